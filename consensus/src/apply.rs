@@ -9,7 +9,9 @@ use std::sync::Arc;
 use serde::Serialize;
 use verdict_config::{Code, Fault, Faults, ObjectId, OrderedMap, TimestampMs};
 
-use crate::catalogue::{AppliedRequest, Catalogue, ChangeHead, HistoryEntry, Object, Version};
+use crate::catalogue::{
+    AppliedRequest, Catalogue, ChangeHead, HistoryEntry, Object, Version, reference_index,
+};
 use crate::command::{AppliedChange, Author, Change, ChangeSet, Command, Op, Propose};
 use crate::digest::ContentHash;
 use crate::error::{ChangeRejected, Conflict, ShortHash, short_hash};
@@ -148,11 +150,11 @@ impl UndoState {
         catalogue.revision = self.revision;
         catalogue.at = self.at;
         for id in objects {
-            references::remove_references(catalogue, id);
+            reference_index::remove_references(catalogue, id);
         }
         for (id, object) in objects.iter().zip(self.objects) {
             match object {
-                Some(object) => references::restore_object(catalogue, object),
+                Some(object) => reference_index::restore_object(catalogue, object),
                 None => {
                     catalogue.objects.remove(id);
                 }
@@ -272,7 +274,7 @@ fn check_expectations(
 fn put_objects(next: &mut Catalogue, set: &ChangeSet, objects: &[ObjectId]) {
     let bodies: Vec<_> = set.changes.iter().map(|change| change.body.as_deref()).collect();
     for (id, body) in objects.iter().zip(&bodies) {
-        references::remove_references(next, id);
+        reference_index::remove_references(next, id);
         match body {
             Some(body) => {
                 let object = Object {
@@ -290,7 +292,7 @@ fn put_objects(next: &mut Catalogue, set: &ChangeSet, objects: &[ObjectId]) {
         }
     }
     for id in objects {
-        references::index_references(next, id);
+        reference_index::index_references(next, id);
     }
 }
 

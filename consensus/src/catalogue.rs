@@ -5,6 +5,7 @@
 
 mod gaps;
 mod history;
+pub(crate) mod reference_index;
 mod snapshot;
 
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The index of references between objects. No change set may break them.
+//! The check of references between objects. No change set may break them.
 //!
 //! A reference is a name and the required parts of the named object: fields of a flow or columns of
 //! a table. The [table of kinds](verdict_config::kinds) finds them in values. It does not compile
@@ -6,51 +6,12 @@
 //! of the compilation as its requirements.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use verdict_config::kinds::Reference;
-use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind, ObjectName};
+use verdict_config::{Code, Fault, Faults, ObjectId};
 
 use crate::catalogue::{Catalogue, Object};
 use crate::digest::{ContentHash, PartsHasher};
-
-/// Removes an object's references from the index, before the object is replaced or deleted.
-pub fn remove_references(catalogue: &mut Catalogue, id: &ObjectId) {
-    let Some(object) = catalogue.objects.get(id).cloned() else { return };
-    for target in object.references.iter().flat_map(Reference::targets) {
-        catalogue.referrers.remove(&(target, id.clone()));
-    }
-}
-
-/// Extracts an object's references and adds them to the index.
-pub fn index_references(catalogue: &mut Catalogue, id: &ObjectId) {
-    let Some(object) = catalogue.objects.get(id).cloned() else { return };
-    let references = references_of(catalogue, &object);
-    if references.is_empty() {
-        return;
-    }
-    for target in references.iter().flat_map(Reference::targets) {
-        catalogue.referrers.insert((target, id.clone()), ());
-    }
-    let object = Object { references, ..Object::clone(&object) };
-    catalogue.objects.insert(id.clone(), Arc::new(object));
-}
-
-/// Restores an object with its known references.
-pub fn restore_object(catalogue: &mut Catalogue, object: Arc<Object>) {
-    for target in object.references.iter().flat_map(Reference::targets) {
-        catalogue.referrers.insert((target, object.id.clone()), ());
-    }
-    catalogue.objects.insert(object.id.clone(), object);
-}
-
-/// Rebuilds all references after a catalogue was read from a snapshot.
-pub fn rebuild(catalogue: &mut Catalogue) {
-    let ids: Vec<_> = catalogue.objects.iter().map(|(id, _)| id.clone()).collect();
-    for id in &ids {
-        index_references(catalogue, id);
-    }
-}
 
 /// Checks the references of changed objects, and references of other objects to them.
 pub fn check_references(next: &Catalogue, touched: &[ObjectId]) -> Faults {
@@ -102,17 +63,6 @@ fn unmet_reference(next: &Catalogue, reference: &Reference) -> Option<String> {
         reference.parts.iter().filter(|part| !has.contains(part.as_str())).cloned().collect();
     let what = object_type.properties().part_name;
     (!missing.is_empty()).then(|| format!("{} has no {what} {}", target.id, missing.join(", ")))
-}
-
-fn references_of(catalogue: &Catalogue, object: &Object) -> Vec<Reference> {
-    let parts_of = |kind: ObjectKind, name: &str| {
-        let id = ObjectName::new(kind, name).ok().map(|name| ObjectId { kind, name });
-        let target = id.and_then(|id| catalogue.get(&id));
-        target.map_or_else(BTreeSet::new, |target| {
-            target.id.object_type().parts_in_text(&target.body)
-        })
-    };
-    object.id.object_type().references_in_text(&object.body, &parts_of)
 }
 
 /// Returns the hash of the interface that other objects are compiled against.

@@ -58,7 +58,8 @@ impl BlobSource for ClusterBlobs {
     fn file_piece(
         &self,
         node_id: u64,
-        (hash, path): (&str, &str),
+        hash: &str,
+        path: &str,
         offset: u64,
     ) -> Result<Vec<u8>, SourceError> {
         let (hash, path) = (hash.to_owned(), path.to_owned());

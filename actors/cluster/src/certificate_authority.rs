@@ -9,15 +9,16 @@
 //! The node applies only states that the leader confirms, never an older state from its own replay.
 //! An older state might distrust the members that the node needs to catch up.
 
-use verdict_config::definition::{AUTHORITY_NAME, ClusterAuthority};
+use verdict_config::Code;
+use verdict_config::definition::ClusterAuthority;
 use verdict_config::model::sha256_hex;
-use verdict_config::{Code, ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::peers::{
     CaRotationState, CertificateAuthority, NodeRequest, NodeResponse, NonSigningCa, Secret,
     StoredIdentity, is_signed_by,
 };
 use verdict_consensus::{Catalogue, Log};
 
+use crate::member_objects::authority_object;
 use crate::{Cluster, ClusterError};
 
 /// The last state that was fully applied: the object's revision, and whether this node was a voter.
@@ -219,13 +220,4 @@ impl Cluster {
         }
         Err(last)
     }
-}
-
-/// Returns the object with the cluster's certificate authorities, and the revision of its last
-/// change.
-pub(super) fn authority_object(catalogue: &Catalogue) -> Option<(u64, ClusterAuthority)> {
-    let kind = ObjectKind::Member;
-    let name = ObjectName::new(kind, AUTHORITY_NAME).ok()?;
-    let object = catalogue.get(&ObjectId { kind, name })?;
-    Some((object.revision, serde_json::from_slice(&object.body).ok()?))
 }

@@ -18,7 +18,7 @@ use verdict_consensus::{
     NodeAttributes, PeerError, TRUST_VERSION, write_whole,
 };
 
-use crate::membership_audit;
+use crate::member_objects;
 use crate::provided_certificates::ProvidedCertificates;
 use crate::token::{JoinToken, StoredToken, token_object_name};
 use crate::{Cluster, ClusterError};
@@ -162,7 +162,7 @@ impl Cluster {
         change.expected_revision = Some(object.revision);
         let id = format!("join-{}-{}", request.token_id, &sha256_hex(&request.public_key)[..16]);
         let learner = MembershipAudit::new(self.cluster_id(), node_id, MembershipState::Learner);
-        let changes = vec![change, membership_audit::put_entry(catalogue, &learner)];
+        let changes = vec![change, member_objects::put_entry(catalogue, &learner)];
         let set = ChangeSet::new(id, format!("node {node_id} joins"), changes);
         self.propose(set, Author::named(node_author(self.node_id()))).await?;
         Ok((node_id, kept.voter && kept.replaces.is_none()))

@@ -23,6 +23,7 @@ mod erasures;
 mod error;
 pub mod join;
 pub mod keys;
+mod member_objects;
 pub mod members;
 pub mod membership_audit;
 pub mod metrics;

@@ -17,13 +17,14 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use verdict_config::definition::{MembershipAudit, MembershipState};
-use verdict_config::{ObjectId, ObjectKind, ObjectName, ObjectType};
+use verdict_config::{ObjectId, ObjectKind, ObjectType};
 use verdict_consensus::command::CHANGES_MAX;
 use verdict_consensus::permissions::MEMBERSHIP_AUTHOR;
 use verdict_consensus::{
     Author, Catalogue, Change, ChangeSet, Log, MemberCommand, MemberPlan, Members,
 };
 
+use crate::member_objects::{missing_entries, required_entries};
 use crate::request_ids::{audit_request_id, result_name};
 use crate::token::StoredToken;
 use crate::{Cluster, ClusterError};
@@ -52,58 +53,12 @@ impl ChangeOrigin {
     }
 }
 
-/// Returns the audit entries that a membership change must leave.
-pub(super) fn required_entries(command: &MemberCommand, cluster_id: &str) -> Vec<MembershipAudit> {
-    let entry = |node_id, standing| MembershipAudit::new(cluster_id, node_id, standing);
-    match *command {
-        MemberCommand::Promote { node_id } => vec![entry(node_id, MembershipState::Voter)],
-        MemberCommand::Remove { node_id } => vec![entry(node_id, MembershipState::Removed)],
-        MemberCommand::Replace { node_id, by } => vec![
-            MembershipAudit { replaced_by: Some(by), ..entry(node_id, MembershipState::Removed) },
-            MembershipAudit { in_place_of: Some(node_id), ..entry(by, MembershipState::Voter) },
-        ],
-        // The entry of a joining node is part of the change that uses its token. The other commands
-        // change no role.
-        MemberCommand::Allocate { .. }
-        | MemberCommand::AddLearner { .. }
-        | MemberCommand::SetAttributes { .. }
-        | MemberCommand::RaiseVersion { .. } => Vec::new(),
-    }
-}
-
-/// Returns a node's audit entry and the revision of its object, or 0 without an object.
-fn audit_entry(catalogue: &Catalogue, node_id: u64) -> (u64, Option<MembershipAudit>) {
-    let kind = ObjectKind::Member;
-    let name = ObjectName::new(kind, MembershipAudit::name_of(node_id)).ok();
-    match name.and_then(|name| catalogue.get(&ObjectId { kind, name })) {
-        Some(object) => (object.revision, serde_json::from_slice(&object.body).ok()),
-        None => (0, None),
-    }
-}
-
-/// Returns the change that writes an audit entry. It expects the current revision, so that only one
-/// of two concurrent changes succeeds.
-pub(super) fn put_entry(catalogue: &Catalogue, standing: &MembershipAudit) -> Change {
-    let body = serde_json::to_string(standing).unwrap_or_default();
-    let name = MembershipAudit::name_of(standing.node_id);
-    let (revision, _) = audit_entry(catalogue, standing.node_id);
-    Change::put(ObjectKind::Member, name, body).expecting(revision)
-}
-
 /// Returns the voters that a planned change removes.
 fn removed_voters(planned: Option<&MemberPlan>) -> Vec<u64> {
     let Some(plan) = planned else { return Vec::new() };
     let stays = |node_id| plan.after.iter().any(|member| member.node_id == node_id);
     let before = plan.before.iter().filter(|member| member.voter && !stays(member.node_id));
     before.map(|member| member.node_id).collect()
-}
-
-/// Returns the changes for wanted audit entries that the catalogue does not have yet.
-pub(super) fn missing_entries(catalogue: &Catalogue, wanted: &[MembershipAudit]) -> Vec<Change> {
-    let news = wanted
-        .iter()
-        .filter(|standing| audit_entry(catalogue, standing.node_id).1.as_ref() != Some(standing));
-    news.map(|standing| put_entry(catalogue, standing)).collect()
 }
 
 /// An audit entry that disagrees with the members.

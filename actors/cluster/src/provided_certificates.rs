@@ -17,7 +17,7 @@ use verdict_consensus::peers::{
     PeerIdentity, StoredIdentity, check_chain_of_node, names_of_certificate,
 };
 
-use crate::{Cluster, ClusterError};
+use crate::ClusterError;
 
 /// Maximum size of a file.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -41,7 +41,7 @@ pub(crate) struct ProvidedCertificates {
 }
 
 /// Modification time and size of each file, to detect replaced files.
-type FileStamps = [Option<(SystemTime, u64)>; 3];
+pub(crate) type FileStamps = [Option<(SystemTime, u64)>; 3];
 
 fn invalid_file(path: &Path, what: impl std::fmt::Display) -> ClusterError {
     ClusterError {
@@ -90,7 +90,8 @@ impl ProvidedCertificatePaths {
         Ok(ProvidedCertificates { cluster_id, node_id, identity })
     }
 
-    fn stamps(&self) -> FileStamps {
+    /// Returns the current stamps of the files.
+    pub(crate) fn stamps(&self) -> FileStamps {
         [&self.certificate, &self.key, &self.authorities].map(|path| {
             let metadata = std::fs::metadata(path).ok()?;
             Some((metadata.modified().ok()?, metadata.len()))
@@ -152,56 +153,5 @@ fn certificates(path: &Path) -> Result<Vec<Vec<u8>>, ClusterError> {
         Err(invalid_file(path, "it holds no certificate in PEM"))
     } else {
         Ok(list)
-    }
-}
-
-/// The operator's files as they were read last.
-pub(crate) struct SeenFiles {
-    paths: ProvidedCertificatePaths,
-    stamps: FileStamps,
-}
-
-impl Cluster {
-    /// Returns the state of the operator's files, or `None` if the cluster's own certificate
-    /// authority signs the certificates.
-    pub(crate) fn seen_certificate_files(&self) -> Option<SeenFiles> {
-        let paths = self.inner.provided_certificates.clone()?;
-        let stamps = paths.stamps();
-        Some(SeenFiles { paths, stamps })
-    }
-
-    /// Loads the operator's files if they have changed. Invalid files are logged once, and the
-    /// previous certificate stays in use.
-    pub(crate) fn reload_certificates(&self, seen: &mut SeenFiles) {
-        let stamps = seen.paths.stamps();
-        if stamps == seen.stamps {
-            return;
-        }
-        seen.stamps = stamps;
-        match seen.paths.load(verdict_actors::clock::now()) {
-            Ok(ProvidedCertificates { cluster_id, node_id, identity })
-                if node_id == self.node_id() && cluster_id == self.cluster_id() =>
-            {
-                self.inner.tls.replace(identity);
-                tracing::info!("the certificate between nodes was renewed");
-            }
-            Ok(ProvidedCertificates { cluster_id, node_id, .. }) => {
-                let code = Code::CertificateInvalid;
-                tracing::error!(
-                    %code,
-                    node_id,
-                    cluster_id,
-                    "the new certificate is of another node or cluster: the one before is used \
-                     on"
-                );
-            }
-            Err(error) => {
-                tracing::error!(
-                    code = %error.code,
-                    %error,
-                    "the new certificate cannot be used: the one before is used on"
-                )
-            }
-        }
     }
 }

@@ -14,7 +14,7 @@
 
 mod pending;
 
-pub(super) use pending::{SeenStep, start_rotation_change};
+pub(super) use pending::SeenStep;
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,7 @@ use verdict_consensus::peers::{
 };
 use verdict_consensus::{Catalogue, Change, ChangeSet, Log, Members};
 
-use crate::certificate_authority::authority_object;
+use crate::member_objects::authority_object;
 use crate::{Cluster, ClusterError};
 
 /// State reported by each member, or `None` if the member cannot be reached.

@@ -294,7 +294,7 @@ impl BlobStore {
                 fs::create_dir_all(parent)?;
             }
             let wanted = ExpectedFile { path: &place, sha256: &file.sha256, size: file.size };
-            let piece = |offset| source.file_piece(node, (hash, &file.path), offset);
+            let piece = |offset| source.file_piece(node, hash, &file.path, offset);
             self.fetch_file(node, &file.path, &wanted, &piece, sources)?;
         }
         sync_folders(&partial, &files)?;

@@ -36,7 +36,8 @@ pub trait BlobSource: Send + Sync {
     fn file_piece(
         &self,
         node_id: u64,
-        file: (&str, &str),
+        hash: &str,
+        path: &str,
         offset: u64,
     ) -> Result<Vec<u8>, SourceError>;
 

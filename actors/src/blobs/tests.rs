@@ -168,7 +168,8 @@ impl BlobSource for Nodes {
     fn file_piece(
         &self,
         node: u64,
-        (_, path): (&str, &str),
+        _: &str,
+        path: &str,
         offset: u64,
     ) -> Result<Vec<u8>, SourceError> {
         self.piece(node, &self.files[path], offset)

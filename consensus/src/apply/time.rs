@@ -85,7 +85,8 @@ mod tests {
     fn propose(
         catalogue: &Catalogue,
         request_id: &str,
-        (at, changes): (i64, Vec<Change>),
+        at: i64,
+        changes: Vec<Change>,
     ) -> Result<Catalogue, ChangeRejected> {
         let change_set = ChangeSet::new(request_id, "w", changes).normalised().unwrap();
         let (author, at) = (Author::named("operator"), TimestampMs(at));
@@ -105,28 +106,28 @@ mod tests {
 
     fn ahead() -> Catalogue {
         let empty = Catalogue::new(Limits { requests_kept: 2, ..Limits::default() });
-        let true_time = propose(&empty, "true", (NOW, setting("a"))).unwrap();
-        propose(&true_time, "ahead", (AHEAD, setting("b"))).unwrap()
+        let true_time = propose(&empty, "true", NOW, setting("a")).unwrap();
+        propose(&true_time, "ahead", AHEAD, setting("b")).unwrap()
     }
 
     #[test]
     fn a_time_reset_lowers_the_time_and_keeps_all_data() {
         let ahead = ahead();
         // Time does not go back by itself.
-        let next = propose(&ahead, "next", (NOW, setting("c"))).unwrap();
+        let next = propose(&ahead, "next", NOW, setting("c")).unwrap();
         assert_eq!(next.at().0, AHEAD);
-        let back = propose(&next, "back", (NOW + 1, reset(AHEAD, NOW))).unwrap();
+        let back = propose(&next, "back", NOW + 1, reset(AHEAD, NOW)).unwrap();
         assert_eq!((back.at().0, back.revision()), (NOW + 1, next.revision() + 1));
         assert_eq!(back.history_len(), next.history_len() + 1);
         assert_eq!(back.requests.len(), next.requests.len() + 1);
         assert!(back.requests.iter().all(|(_, request)| request.at.0 <= NOW + 1));
         // Timestamps follow the clock again, and ids that were stamped ahead expire like others.
-        let after = propose(&back, "after", (NOW + 2, setting("d"))).unwrap();
+        let after = propose(&back, "after", NOW + 2, setting("d")).unwrap();
         assert_eq!(after.at().0, NOW + 2);
-        let retry = propose(&after, "ahead", (NOW + 3, setting("b"))).unwrap();
+        let retry = propose(&after, "ahead", NOW + 3, setting("b")).unwrap();
         assert_eq!(retry.revision(), after.revision(), "a retry is answered");
-        let later = (NOW + 2 * DAY, setting("b"));
-        assert!(matches!(propose(&after, "ahead", later), Err(ChangeRejected::TooOld { .. })));
+        let later = propose(&after, "ahead", NOW + 2 * DAY, setting("b"));
+        assert!(matches!(later, Err(ChangeRejected::TooOld { .. })));
         let (bytes, version) = (crate::catalogue::encode_snapshot(&after).unwrap(), after.version);
         let read = crate::catalogue::decode_snapshot(&bytes).unwrap().at_version(version);
         assert_eq!(read.state_hash(), after.state_hash());
@@ -136,24 +137,24 @@ mod tests {
     fn a_time_reset_is_the_only_change_of_its_set_and_applies_once() {
         let ahead = ahead();
         let refused = |changes: Vec<Change>| {
-            let answer = propose(&ahead, "r", (NOW, changes)).unwrap_err();
+            let answer = propose(&ahead, "r", NOW, changes).unwrap_err();
             assert!(matches!(answer, ChangeRejected::Invalid(_)), "{answer:?}");
         };
         refused([reset(AHEAD, NOW), setting("c")].concat());
         refused(reset(AHEAD - 1, NOW));
         refused(reset(AHEAD, AHEAD + 1));
         refused(vec![Change::put(ObjectKind::Member, TIME_RESET_NAME, "{}")]);
-        let back = propose(&ahead, "back", (NOW, reset(AHEAD, NOW))).unwrap();
-        let again = propose(&back, "again", (NOW, reset(AHEAD, NOW)));
+        let back = propose(&ahead, "back", NOW, reset(AHEAD, NOW)).unwrap();
+        let again = propose(&back, "again", NOW, reset(AHEAD, NOW));
         assert!(matches!(again, Err(ChangeRejected::Invalid(_))), "{again:?}");
-        let deleted = propose(&back, "d", (NOW, vec![Change::delete(ObjectKind::Member, "time")]));
+        let deleted = propose(&back, "d", NOW, vec![Change::delete(ObjectKind::Member, "time")]);
         assert!(matches!(deleted, Err(ChangeRejected::Invalid(_))), "{deleted:?}");
     }
 
     #[test]
     fn an_older_cluster_version_ignores_a_time_reset() {
         let before = ahead().at_version(TIME_RESET_SINCE - 1);
-        let next = propose(&before, "r", (NOW, reset(AHEAD, NOW))).unwrap();
+        let next = propose(&before, "r", NOW, reset(AHEAD, NOW)).unwrap();
         assert_eq!(next.at().0, AHEAD);
     }
 
@@ -162,11 +163,11 @@ mod tests {
         let limits = Limits { requests_kept: 2, requests_max: 1_000, ..Limits::default() };
         let mut many = Catalogue::new(limits);
         for number in 0..200 {
-            many = propose(&many, &format!("r{number}"), (NOW, setting("a"))).unwrap();
+            many = propose(&many, &format!("r{number}"), NOW, setting("a")).unwrap();
         }
-        let next = |catalogue: &Catalogue| propose(catalogue, "x", (AHEAD, setting("b"))).unwrap();
+        let next = |catalogue: &Catalogue| propose(catalogue, "x", AHEAD, setting("b")).unwrap();
         assert_eq!(next(&many).requests.len(), 200 - 64 + 1);
-        let rest = propose(&next(&many), "y", (AHEAD, setting("b"))).unwrap();
+        let rest = propose(&next(&many), "y", AHEAD, setting("b")).unwrap();
         assert_eq!(rest.requests.len(), 200 - 2 * 64 + 2);
         // Older programs drop all of them at once, and still take part at that cluster version.
         let before = many.at_version(TIME_RESET_SINCE - 1);

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use serde::Serialize;
 use verdict_config::{Code, ObjectId, ObjectKind, OrderedMap, TimestampMs};
 
+use super::reference_index;
 use super::{Catalogue, Limits, Object};
 use crate::command::{AppliedChange, Author, Change, ChangeSet, Evidence, Op, Restores};
 use crate::digest::ContentHash;
 use crate::error::{ChangeRejected, short_hash};
-use crate::references;
 
 /// The state of an object before or after a change.
 #[derive(Debug, Clone, PartialEq)]
@@ -379,7 +379,7 @@ impl Catalogue {
         let mut older = Catalogue { revision, at, objects, ..Catalogue::new(self.limits) }
             .at_version(self.version);
         older.history.restorable_from = revision;
-        references::rebuild(&mut older);
+        reference_index::rebuild(&mut older);
         Ok(older)
     }
 

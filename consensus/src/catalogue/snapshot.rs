@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::{ObjectId, TimestampMs};
 
 use super::history::History;
+use super::reference_index;
 use super::{
     AppliedRequest, Catalogue, ChangeHead, HistoryEntry, Limits, Object, RevisionGap, Version,
 };
@@ -17,7 +18,6 @@ use crate::command::{
     Author, EnvelopeError, EvidenceV2, ObjectIdV1, Op, Restores, decode, open, seal,
 };
 use crate::digest::ContentHash;
-use crate::references;
 
 const SNAPSHOT_MAGIC: [u8; 4] = *b"VDCS";
 const SNAPSHOT_VERSION: u16 = 4;
@@ -349,6 +349,6 @@ fn restore<Head: Into<HeadV3>>(snapshot: Payload<Head>) -> Result<Catalogue, Env
         catalogue.requests_by_revision.insert(revision, id);
         catalogue.requests.insert(id, request);
     }
-    references::rebuild(&mut catalogue);
+    reference_index::rebuild(&mut catalogue);
     Ok(catalogue)
 }

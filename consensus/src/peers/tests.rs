@@ -420,8 +420,8 @@ impl Swallowing {
                 let (client_read, client_write) = client.into_split();
                 let (server_read, server_write) = server.into_split();
                 let opened = asked.borrow().0;
-                tokio::spawn(carry(asked.clone(), (opened, false), client_read, server_write));
-                tokio::spawn(carry(asked.clone(), (opened, true), server_read, client_write));
+                tokio::spawn(carry(asked.clone(), opened, false, client_read, server_write));
+                tokio::spawn(carry(asked.clone(), opened, true, server_read, client_write));
             }
         });
         Self { address, swallow, _task: task }
@@ -435,7 +435,8 @@ impl Swallowing {
 
 async fn carry(
     asked: tokio::sync::watch::Receiver<(u64, bool)>,
-    (opened, from_host): (u64, bool),
+    opened: u64,
+    from_host: bool,
     mut from: tokio::net::tcp::OwnedReadHalf,
     mut to: tokio::net::tcp::OwnedWriteHalf,
 ) {

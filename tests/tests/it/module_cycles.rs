@@ -28,11 +28,6 @@ const KNOWN_CIRCLES: &[(&str, &[&str], &str)] = &[
         "a flow begins its sessions and runs its tests, and a session writes the record",
     ),
     (
-        "verdict-consensus",
-        &["catalogue", "references"],
-        "a catalogue has an index of the references between its objects",
-    ),
-    (
         "verdict-actors",
         &["catalogue", "serving", "window_ages"],
         "the publisher compiles a state from the one that is served",
@@ -42,18 +37,6 @@ const KNOWN_CIRCLES: &[(&str, &[&str], &str)] = &[
         "verdict-neural",
         &["engine", "model"],
         "a model runs on an engine, which reads the model's files",
-    ),
-    (
-        "verdict-cluster",
-        &[
-            "certificate_authority",
-            "cluster",
-            "membership_audit",
-            "proof",
-            "provided_certificates",
-            "rotation",
-        ],
-        "the cluster's handle checks proofs, which need what the cluster knows",
     ),
 ];
 

@@ -1,6 +1,6 @@
 use verdict_actors::blobs::BlobStore;
 use verdict_config::settings::Settings;
-use verdict_config::{Code, TimestampMs};
+use verdict_config::{Code, ObjectName, TimestampMs};
 use verdict_consensus::{
     ChangeRejected, Command, DefinitionValidator, HistoryQuery, Member, MemberResponse,
     NodeAttributes, Op, Propose, apply, plan_rollback,
@@ -8,6 +8,7 @@ use verdict_consensus::{
 
 use super::*;
 use crate::keys::KeyRing;
+use crate::member_objects::audit_entry;
 
 const PROMOTE: MemberCommand = MemberCommand::Promote { node_id: 4 };
 

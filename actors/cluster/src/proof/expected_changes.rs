@@ -13,9 +13,9 @@ use verdict_consensus::permissions::cluster_objects;
 use verdict_consensus::{Change, ChangeSet, Denied, Forwarded, MemberCommand, Op};
 
 use super::invalid;
-use crate::certificate_authority::authority_object;
-use crate::membership_audit::{missing_entries, required_entries};
-use crate::rotation::start_rotation_change;
+use crate::member_objects::{
+    authority_object, missing_entries, required_entries, start_rotation_change,
+};
 
 /// The cluster's identity, as known to the checking node.
 pub(super) struct CheckedCluster {

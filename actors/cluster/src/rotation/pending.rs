@@ -10,10 +10,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 use verdict_admin::RotationStep;
 use verdict_config::definition::{ClusterAuthority, PendingRotation, ROTATION_NAME};
-use verdict_config::{ObjectId, ObjectKind, ObjectName, ObjectType, TimestampMs};
+use verdict_config::{ObjectKind, ObjectType, TimestampMs};
 use verdict_consensus::{Author, Catalogue, Change, ChangeSet, Log, TRUST_VERSION};
 
-use super::{RotationRequest, after_use, authority_object};
+use super::{RotationRequest, after_use};
+use crate::member_objects::{authority_object, pending_object, start_rotation_change};
 use crate::token::StoredToken;
 use crate::{Cluster, ClusterError};
 
@@ -60,34 +61,6 @@ fn has_open_tokens(catalogue: &Catalogue, now: TimestampMs) -> bool {
 
 /// The revision of the pending rotation that this leader saw last, and when it first saw it.
 pub(crate) type SeenStep = Option<(u64, Instant)>;
-
-/// Returns the pending rotation in a catalogue, and the revision of its object.
-fn pending_object(catalogue: &Catalogue) -> Option<(u64, PendingRotation)> {
-    let kind = ObjectKind::Member;
-    let name = ObjectName::new(kind, ROTATION_NAME).ok()?;
-    let object = catalogue.get(&ObjectId { kind, name })?;
-    Some((object.revision, object.parse().ok()?))
-}
-
-/// Returns the change that starts or extends a rotation because voters are removed. `trusted` are
-/// the authorities to replace. Returns `None` if the rotation already covers these voters.
-pub(crate) fn start_rotation_change(
-    catalogue: &Catalogue,
-    cluster_id: &str,
-    removed: &[u64],
-    trusted: Vec<String>,
-) -> Option<Change> {
-    let found = pending_object(catalogue);
-    let revision = found.as_ref().map_or(0, |(revision, _)| *revision);
-    let pending = found.map(|(_, pending)| pending).filter(|one| one.cluster_id == cluster_id);
-    let mut pending = pending.unwrap_or_else(|| PendingRotation::new(cluster_id));
-    if removed.iter().all(|node_id| pending.nodes.contains(node_id)) {
-        return None;
-    }
-    pending.add(removed, trusted.into_iter());
-    let body = serde_json::to_string(&pending).unwrap_or_default();
-    Some(Change::put(ObjectKind::Member, ROTATION_NAME, body).expecting(revision))
-}
 
 impl Cluster {
     /// Returns the pending rotation and the revision of its object. A rotation of another cluster,
