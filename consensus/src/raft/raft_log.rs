@@ -166,14 +166,18 @@ impl RaftLog {
             applied_index: *core.shared.applied().borrow(),
             snapshots_corrupted: core.shared.corrupted_snapshots(),
         };
-        let proposer = runtime.spawn(Proposer::new(Arc::clone(&core), queue).run());
+        let watch_task =
+            |name, task| runtime.spawn(fail_log_on_panic(name, task, Arc::clone(&core)));
         let tasks = vec![
-            runtime.spawn(fail_log_on_panic(proposer, Arc::clone(&core))),
-            runtime.spawn(maintain_log(Arc::clone(&core))),
-            runtime.spawn(elector::run(Arc::clone(&core))),
-            runtime.spawn(clock::monitor(Arc::clone(&core))),
-            runtime.spawn(detect_removal(Arc::clone(&core))),
-            runtime.spawn(sync_committed_periodically(Arc::clone(&core))),
+            watch_task(
+                "the proposer",
+                runtime.spawn(Proposer::new(Arc::clone(&core), queue).run()),
+            ),
+            watch_task("the maintenance", runtime.spawn(maintain_log(Arc::clone(&core)))),
+            watch_task("the election timer", runtime.spawn(elector::run(Arc::clone(&core)))),
+            watch_task("the clock check", runtime.spawn(clock::monitor(Arc::clone(&core)))),
+            watch_task("the removal check", runtime.spawn(detect_removal(Arc::clone(&core)))),
+            watch_task("the sync", runtime.spawn(sync_committed_periodically(Arc::clone(&core)))),
         ];
         let log = Self {
             handler: PeerHandler::new(Arc::clone(&core)),

@@ -104,10 +104,15 @@ pub(super) async fn detect_removal(core: Arc<RaftCore>) {
     }
 }
 
-/// Ends the log if the proposer panics. Otherwise callers would wait for ever.
-pub(super) async fn fail_log_on_panic(proposer: JoinHandle<()>, core: Arc<RaftCore>) {
-    if proposer.await.is_err_and(|error| error.is_panic()) {
-        core.store.durable().fail("the proposer panicked");
+/// Ends the log if one of its tasks panics, so that the node reports it. Otherwise the node would
+/// seem healthy while it commits nothing, starts no election or ignores its clock.
+pub(super) async fn fail_log_on_panic(
+    name: &'static str,
+    task: JoinHandle<()>,
+    core: Arc<RaftCore>,
+) {
+    if task.await.is_err_and(|error| error.is_panic()) {
+        core.store.durable().fail(&format!("{name} panicked"));
     }
 }
 
