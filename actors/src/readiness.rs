@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use verdict_consensus::peers::Preparation;
+use serde::{Deserialize, Serialize};
 use verdict_consensus::{BlobRef, Proof};
 
 use crate::blobs::UNREFERENCED_RETENTION;
@@ -28,6 +28,24 @@ const PREPARATIONS_MAX: usize = 2;
 const ITEMS_MAX: usize = 4_096;
 /// Pause before a failed preparation is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+/// The progress of a node in preparing a model or an object. Nodes send it to each other, so new
+/// variants go at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Preparation {
+    /// The preparation is in progress.
+    Loading,
+    /// The data is stored and verified. A model is also loaded and warm.
+    Ready {
+        /// The time when it was ready by the node's clock, in milliseconds since the epoch.
+        at_ms: i64,
+    },
+    /// The preparation failed. The next request starts it again.
+    Failed {
+        /// The reason.
+        detail: String,
+    },
+}
 
 /// Blobs that a change needs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -35,10 +35,7 @@ pub use connection::PeerConnectionCounts;
 pub use frame::PEER_FRAME_BYTES_MAX;
 pub use handshake::TRUST_PROTOCOL;
 pub use identity::{NonSigningCa, StoredIdentity};
-pub use messages::{
-    Admitted, BLOB_CHUNK_BYTES, CaRotationState, DecisionRead, JoinRequest, JoinResponse,
-    NodeRequest, NodeResponse, Order, Preparation, Secret, WIRE_JOIN_BYTES_MAX, WireError,
-};
+pub use messages::{Admitted, JoinRequest, JoinResponse, Secret, WIRE_JOIN_BYTES_MAX, WireError};
 pub use server::{
     JoiningNode, PeerListener, PeerServerOptions, PeerService, ServiceFuture, set_socket_options,
 };

@@ -22,6 +22,8 @@ mod attacks_credentials;
 mod attacks_identity;
 #[path = "it/attacks_proof.rs"]
 mod attacks_proof;
+#[path = "it/attacks_topics.rs"]
+mod attacks_topics;
 #[path = "it/attacks_unknown_server.rs"]
 mod attacks_unknown_server;
 #[path = "it/bad_input.rs"]
@@ -70,5 +72,7 @@ mod responses;
 mod rotation;
 #[path = "it/source_paths.rs"]
 mod source_paths;
+#[path = "it/upgrade.rs"]
+mod upgrade;
 #[path = "it/wrong_files.rs"]
 mod wrong_files;

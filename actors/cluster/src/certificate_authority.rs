@@ -9,16 +9,17 @@
 //! The node applies only states that the leader confirms, never an older state from its own replay.
 //! An older state might distrust the members that the node needs to catch up.
 
+use serde::{Deserialize, Serialize};
 use verdict_config::Code;
 use verdict_config::definition::ClusterAuthority;
 use verdict_config::model::sha256_hex;
 use verdict_consensus::peers::{
-    CaRotationState, CertificateAuthority, NodeRequest, NodeResponse, NonSigningCa, Secret,
-    StoredIdentity, is_signed_by,
+    CertificateAuthority, NonSigningCa, Secret, StoredIdentity, is_signed_by,
 };
 use verdict_consensus::{Catalogue, Log};
 
 use crate::member_objects::authority_object;
+use crate::topic::{Incoming, Senders, TOPICS_VERSION, Topic};
 use crate::{Cluster, ClusterError};
 
 /// The last state that was fully applied: the object's revision, and whether this node was a voter.
@@ -120,9 +121,9 @@ impl Cluster {
         let der = match self.sign_node(self.node_id(), &public_key) {
             Some(signed) => signed?,
             None => {
-                let request = NodeRequest::CertifyNode { public_key };
+                let request = CertificateRequest::CertifyNode { public_key };
                 let certificate = |response| match response {
-                    NodeResponse::Certificate { der } => Some(der),
+                    CertificateResponse::Certificate { der } => Some(der),
                     _ => None,
                 };
                 self.request_from_voters(&request, certificate).await?
@@ -153,9 +154,9 @@ impl Cluster {
             if self.inner.identity.lock().authority_key(&certificate).is_some() {
                 continue;
             }
-            let request = NodeRequest::CaKey { certificate: certificate.clone() };
+            let request = CertificateRequest::CaKey { certificate: certificate.clone() };
             let key = |response| match response {
-                NodeResponse::CaKey(Secret(key_pem)) => Some(key_pem),
+                CertificateResponse::CaKey(Secret(key_pem)) => Some(key_pem),
                 _ => None,
             };
             let key_pem = self.request_from_voters(&request, key).await?;
@@ -206,8 +207,8 @@ impl Cluster {
     /// Asks the other voters one after another until one returns the wanted response.
     async fn request_from_voters<T>(
         &self,
-        request: &NodeRequest,
-        select: impl Fn(NodeResponse) -> Option<T>,
+        request: &CertificateRequest,
+        select: impl Fn(CertificateResponse) -> Option<T>,
     ) -> Result<T, ClusterError> {
         let voters = self.log().members().members.into_iter().filter(|member| member.voter);
         let mut last = refused("there is no other voter");
@@ -220,4 +221,110 @@ impl Cluster {
         }
         Err(last)
     }
+}
+
+/// The requests about certificates of nodes and keys of CAs.
+#[derive(Clone, Serialize, Deserialize)]
+pub enum CertificateRequest {
+    /// Stores the CA's private key, before the node becomes a voter.
+    StoreCaKey {
+        /// The key, PEM.
+        key_pem: Secret,
+    },
+    /// Stores the key of a CA that the cluster is about to trust. Only between voters.
+    StoreNextCaKey {
+        /// The CA's certificate, DER.
+        certificate: Vec<u8>,
+        /// The CA's private key, PEM.
+        key_pem: Secret,
+    },
+    /// Returns the private key of a trusted CA. Only between voters.
+    CaKey {
+        /// The CA's certificate, DER.
+        certificate: Vec<u8>,
+    },
+    /// Signs the calling node's public key with the current signing CA.
+    CertifyNode {
+        /// The public key.
+        public_key: Vec<u8>,
+    },
+    /// Returns the node's progress in a CA rotation.
+    CaRotationState,
+}
+
+/// The responses of the topic `certificates`.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum CertificateResponse {
+    /// The request succeeded.
+    Done,
+    /// The requested private key, PEM.
+    CaKey(Secret),
+    /// A certificate.
+    Certificate {
+        /// The certificate, DER.
+        der: Vec<u8>,
+    },
+    /// The node's progress in a CA rotation.
+    CaRotationState(CaRotationState),
+}
+
+impl Topic for CertificateRequest {
+    const NAME: &'static str = "certificates";
+    const VERSION: u16 = 1;
+    const SINCE: u16 = TOPICS_VERSION;
+    type Response = CertificateResponse;
+
+    fn senders(&self) -> Senders {
+        match self {
+            Self::StoreCaKey { .. } | Self::StoreNextCaKey { .. } | Self::CaKey { .. } => {
+                Senders::Voters
+            }
+            Self::CertifyNode { .. } | Self::CaRotationState => Senders::Members,
+        }
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
+        let Incoming { from, cluster, .. } = incoming;
+        let no_key = || refused("this node has no key of the authority");
+        Ok(match self {
+            Self::StoreCaKey { key_pem } => {
+                cluster.accept_authority_key(key_pem.0)?;
+                CertificateResponse::Done
+            }
+            Self::StoreNextCaKey { certificate, key_pem } => {
+                if !cluster.is_voter() {
+                    return Err(ClusterError::new(
+                        Code::NotAVoter,
+                        "this node does not vote",
+                        false,
+                    ));
+                }
+                cluster.store_authority_key(certificate, key_pem.0)?;
+                CertificateResponse::Done
+            }
+            Self::CaKey { certificate } => {
+                let key_pem = cluster.authority_key(&certificate).ok_or_else(no_key)?;
+                CertificateResponse::CaKey(Secret(key_pem))
+            }
+            Self::CertifyNode { public_key } => {
+                let der = cluster.sign_node(from, &public_key).ok_or_else(no_key)??;
+                CertificateResponse::Certificate { der }
+            }
+            Self::CaRotationState => {
+                CertificateResponse::CaRotationState(cluster.authority_state())
+            }
+        })
+    }
+}
+
+/// The progress of a node in a CA rotation. CAs are named by the SHA-256 of their certificates, in
+/// hex.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CaRotationState {
+    /// The CAs that the node trusts, as stored on its disk.
+    pub trusts: Vec<String>,
+    /// The CA that signed the node's current certificate. Empty if the node does not trust that CA.
+    pub certified_by: String,
+    /// The CAs whose private keys the node has.
+    pub keys: Vec<String>,
 }

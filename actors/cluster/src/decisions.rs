@@ -1,17 +1,18 @@
 //! Reading of decisions. The id of a decision names the node that made it, and only that node has
 //! its record.
 
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 use verdict_actors::placement::Placement;
 use verdict_actors::{Explained, Handle, ReplayReport};
 use verdict_api::{self as api, ExplainedDecision, ReplayedDecision};
 use verdict_config::Code;
 use verdict_consensus::Proof;
-use verdict_consensus::peers::{DecisionRead, NodeRequest, NodeResponse, Order};
 use verdict_decisions::ExplainOptions;
 
-use crate::orders::with_local_times;
-use crate::problem::from_problem;
+use crate::order_format::{DecisionRead, Order};
+use crate::orders::{invalid_proof, with_local_times};
+use crate::topic::{Incoming, Senders, TOPICS_VERSION, Topic};
 use crate::{Cluster, ClusterError};
 
 /// Reads a decision made by this node, as JSON.
@@ -80,13 +81,7 @@ impl Cluster {
         };
         let request = self.request_to_read(runtime, proof, id, read).await?;
         let asked = self.request(node_id, &request).await;
-        match asked.map_err(|error| from_deciding_node(node_id, error))? {
-            NodeResponse::Http { status: 200, body } => Ok(body),
-            NodeResponse::Http { status, body } => Err(from_problem(status, &body)),
-            _ => {
-                Err(ClusterError::new(Code::PeerUnreachable, Code::PeerUnreachable.advice(), true))
-            }
-        }
+        asked.map_err(|error| from_deciding_node(node_id, error))
     }
 
     /// Builds the request to the node that made a decision. Once reading needs proof, a voter signs
@@ -97,19 +92,19 @@ impl Cluster {
         proof: Option<&Proof>,
         id: &str,
         read: DecisionRead,
-    ) -> Result<NodeRequest, ClusterError> {
+    ) -> Result<DecisionRequest, ClusterError> {
         let id = id.to_owned();
         if !self.log().needs_proof() {
-            return Ok(NodeRequest::Decision { id, read });
+            return Ok(DecisionRequest::ReadUnsigned { id, read });
         }
         let order = Order::ReadDecision { id, read, reader: self.node_id(), expires_ms: 0 };
         let sealed = self.request_signature(with_local_times(runtime, order), proof).await?;
-        Ok(NodeRequest::ExecuteOrder { sealed })
+        Ok(DecisionRequest::Read { sealed })
     }
 
     /// Reads a decision for another node. Until this node has fetched its pending erasures, it
     /// returns nothing.
-    pub(crate) async fn read_for_peer(
+    async fn read_for_peer(
         &self,
         runtime: &Handle,
         id: &str,
@@ -123,6 +118,65 @@ impl Cluster {
     }
 }
 
+/// Adds the deciding node to an error about that node. An error about the decision stays as it is,
+/// so that all nodes give the same response.
 fn from_deciding_node(node_id: u64, error: ClusterError) -> ClusterError {
-    ClusterError { detail: format!("Node {node_id} made it: {error}."), ..error }
+    match error.code {
+        Code::PeerUnreachable
+        | Code::PeerTopicUnknown
+        | Code::PeerMessageInvalid
+        | Code::MembershipRefused
+        | Code::ProofMissing
+        | Code::ProofInvalid => {
+            let detail = format!("Node {node_id} made it: {}.", error.detail.trim_end_matches('.'));
+            ClusterError { detail, ..error }
+        }
+        _ => error,
+    }
+}
+
+/// The requests for a decision of the called node. The response is the explanation or the replay,
+/// as JSON.
+#[derive(Clone, Serialize, Deserialize)]
+pub enum DecisionRequest {
+    /// Reads a decision by an order that a voter signed.
+    Read {
+        /// The signed order.
+        sealed: Vec<u8>,
+    },
+    /// Reads a decision without an order.
+    ReadUnsigned {
+        /// The decision's id.
+        id: String,
+        /// The requested view.
+        read: DecisionRead,
+    },
+}
+
+impl Topic for DecisionRequest {
+    const NAME: &'static str = "decisions";
+    const VERSION: u16 = 1;
+    const SINCE: u16 = TOPICS_VERSION;
+    type Response = Vec<u8>;
+
+    fn senders(&self) -> Senders {
+        match self {
+            Self::Read { .. } => Senders::Members,
+            Self::ReadUnsigned { .. } => Senders::MembersUntilProofsApply,
+        }
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
+        let Incoming { from, cluster, runtime } = incoming;
+        let (id, read) = match self {
+            Self::Read { sealed } => match cluster.read_order(from, &sealed)? {
+                Order::ReadDecision { id, read, .. } => (id, read),
+                Order::EraseUnit { .. } => {
+                    return Err(invalid_proof("the order is not one to read"));
+                }
+            },
+            Self::ReadUnsigned { id, read } => (id, read),
+        };
+        cluster.read_for_peer(runtime, &id, read).await
+    }
 }

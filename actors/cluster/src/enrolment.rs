@@ -2,14 +2,17 @@
 
 use std::path::{Path, PathBuf};
 
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use verdict_admin::{AdminAddress, Enrolment, KeyFile};
 use verdict_config::{Code, ObjectKind};
-use verdict_consensus::peers::{NodeRequest, NodeResponse};
-use verdict_consensus::{Author, Change, ChangeRejected, ChangeSet, Log, Proof, ProposeError};
+use verdict_consensus::{
+    Author, Change, ChangeRejected, ChangeSet, Log, Proof, ProofV1, ProposeError,
+};
 
 use crate::keys::{operator_key, public_key_of};
 use crate::proof::Sender;
+use crate::topic::{Incoming, Senders, TOPICS_VERSION, Topic};
 use crate::{Cluster, ClusterError};
 
 /// The name of the first operator's key.
@@ -215,19 +218,66 @@ impl Cluster {
         let (name, public_key) = (name.to_owned(), public_key.to_vec());
         let request = match proof {
             Some(proof) if self.log().needs_proof() => {
-                NodeRequest::CertifyProved { name, public_key, proof: proof.into() }
+                OperatorRequest::Certify { name, public_key, proof: proof.into() }
             }
-            _ => NodeRequest::CertifyOperator { name, public_key },
+            _ => OperatorRequest::CertifyUnproved { name, public_key },
         };
         let voters = self.log().members().members.into_iter().filter(|member| member.voter);
         let mut last = failed(&"no voter has the authority's key");
         for voter in voters.filter(|voter| voter.node_id != self.node_id()) {
             match self.request(voter.node_id, &request).await {
-                Ok(NodeResponse::Certificate { der }) => return Ok(der),
-                Ok(_) => last = failed(&"a voter answers with something else"),
+                Ok(der) => return Ok(der),
                 Err(error) => last = error,
             }
         }
         Err(last)
+    }
+}
+
+/// The requests for an operator's certificate. The response is the certificate, DER.
+#[derive(Clone, Serialize, Deserialize)]
+pub enum OperatorRequest {
+    /// Signs an operator's public key, on behalf of a person with this proof.
+    Certify {
+        /// The name of the operator's key object.
+        name: String,
+        /// The Ed25519 public key, 32 bytes, which must equal the one in the object.
+        public_key: Vec<u8>,
+        /// The person's proof.
+        proof: ProofV1,
+    },
+    /// Signs an operator's public key, because the calling node does not have the CA's key.
+    CertifyUnproved {
+        /// The name of the operator's key object.
+        name: String,
+        /// The Ed25519 public key, 32 bytes, which must equal the one in the object.
+        public_key: Vec<u8>,
+    },
+}
+
+impl Topic for OperatorRequest {
+    const NAME: &'static str = "operators";
+    const VERSION: u16 = 1;
+    const SINCE: u16 = TOPICS_VERSION;
+    type Response = Vec<u8>;
+
+    fn senders(&self) -> Senders {
+        match self {
+            Self::Certify { .. } => Senders::Members,
+            Self::CertifyUnproved { .. } => Senders::MembersUntilProofsApply,
+        }
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
+        let Incoming { from, cluster, .. } = incoming;
+        match self {
+            Self::Certify { name, public_key, proof } => {
+                cluster.certify_for(from, &name, &public_key, &proof.into())
+            }
+            Self::CertifyUnproved { name, public_key } => {
+                let signed = cluster.sign_operator(&name, &public_key);
+                signed.unwrap_or_else(|| Err(failed(&"this node has no key of the authority")))
+            }
+        }
     }
 }

@@ -4,13 +4,15 @@
 //! that they perform it. An erasure can be repeated.
 
 use futures::future::join_all;
+use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
 use verdict_actors::outbox::OutboxEntry;
 use verdict_config::Code;
-use verdict_consensus::Proof;
-use verdict_consensus::peers::{NodeRequest, NodeResponse, Order};
+use verdict_consensus::{Log, Proof};
 
-use crate::orders::with_local_times;
+use crate::order_format::Order;
+use crate::orders::{Erasure, invalid_proof, with_local_times};
+use crate::topic::{Incoming, Senders, TOPICS_VERSION, Topic};
 use crate::{Cluster, ClusterError};
 
 /// Result of an erasure.
@@ -24,7 +26,7 @@ pub struct ErasureResult {
 
 /// Responses of the other members to an erasure.
 #[derive(Default)]
-struct ErasureResponses {
+struct ErasureTally {
     found: bool,
     reached: Vec<u64>,
     pending: Vec<u64>,
@@ -54,12 +56,12 @@ impl Cluster {
         let found_here = runtime.erase_unit(unit).await?;
         let owners = self.placement().owners_of_unit(unit);
         let request = match &order {
-            Some(sealed) => NodeRequest::ExecuteOrder { sealed: sealed.clone() },
-            None => NodeRequest::EraseUnit { unit: unit.to_owned() },
+            Some(sealed) => ErasureRequest::Erase { sealed: sealed.clone() },
+            None => ErasureRequest::EraseUnsigned { unit: unit.to_owned() },
         };
         let others = owners.iter().copied().filter(|node_id| *node_id != self.node_id()).collect();
         let responses = self.erase_on_nodes(others, &request).await;
-        let ErasureResponses { found, reached, pending, failure } = responses;
+        let ErasureTally { found, reached, pending, failure } = responses;
         let result = ErasureResult { found: found_here | found, pending };
         if result.pending.is_empty() {
             return Ok(result);
@@ -76,13 +78,13 @@ impl Cluster {
         Err(ClusterError::new(Code::PeerUnreachable, detail, true))
     }
 
-    async fn erase_on_nodes(&self, nodes: Vec<u64>, request: &NodeRequest) -> ErasureResponses {
+    async fn erase_on_nodes(&self, nodes: Vec<u64>, request: &ErasureRequest) -> ErasureTally {
         let asked =
             nodes.into_iter().map(|id| async move { (id, self.request(id, request).await) });
-        let mut responses = ErasureResponses::default();
+        let mut responses = ErasureTally::default();
         for (node_id, response) in join_all(asked).await {
             match response {
-                Ok(NodeResponse::Erased { found }) => {
+                Ok(ErasureResponse::Erased { found }) => {
                     responses.found |= found;
                     responses.reached.push(node_id);
                 }
@@ -108,15 +110,142 @@ impl Cluster {
         let (kept, request) = match order {
             Some(sealed) => (
                 OutboxEntry::order(unit.to_owned(), &sealed, self.erasure_time_ms(&sealed)),
-                NodeRequest::StoreSignedErasure { sealed, nodes: pending.to_vec() },
+                ErasureRequest::Store { sealed, nodes: pending.to_vec() },
             ),
             None => (
                 OutboxEntry::Erasure(unit.to_owned()),
-                NodeRequest::StoreErasure { unit: unit.to_owned(), nodes: pending.to_vec() },
+                ErasureRequest::StoreUnsigned { unit: unit.to_owned(), nodes: pending.to_vec() },
             ),
         };
         self.store_for(pending.to_vec(), vec![kept]).await?;
         let storing = join_all(reached.iter().map(|id| self.request(*id, &request))).await;
-        Ok(1 + storing.iter().filter(|stored| matches!(stored, Ok(NodeResponse::Done))).count())
+        Ok(1 + storing.iter().filter(|stored| matches!(stored, Ok(ErasureResponse::Done))).count())
     }
+}
+
+/// The requests about erasures.
+#[derive(Clone, Serialize, Deserialize)]
+pub enum ErasureRequest {
+    /// Destroys the key of a unit by an order that a voter signed.
+    Erase {
+        /// The signed order.
+        sealed: Vec<u8>,
+    },
+    /// Stores a signed erasure for nodes that are offline, and delivers it later.
+    Store {
+        /// The signed order.
+        sealed: Vec<u8>,
+        /// The offline nodes.
+        nodes: Vec<u64>,
+    },
+    /// Returns the signed erasures that the calling node has to perform.
+    Pending {
+        /// The number of the last received erasure, or 0 at first.
+        after: u64,
+    },
+    /// Destroys the key of a unit.
+    EraseUnsigned {
+        /// The unit.
+        unit: String,
+    },
+    /// Stores an erasure for nodes that are offline, and delivers it later.
+    StoreUnsigned {
+        /// The unit.
+        unit: String,
+        /// The offline nodes.
+        nodes: Vec<u64>,
+    },
+    /// Returns the erasures that the calling node has to perform.
+    PendingUnsigned {
+        /// The number of the last received erasure, or 0 at first.
+        after: u64,
+    },
+}
+
+/// The responses of the topic `erasures`.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum ErasureResponse {
+    /// The request succeeded.
+    Done,
+    /// The unit's key is destroyed.
+    Erased {
+        /// Whether there was a key.
+        found: bool,
+    },
+    /// Signed erasures, with increasing numbers.
+    Orders(Vec<(u64, Vec<u8>)>),
+    /// Units to erase, with increasing numbers.
+    Erasures(Vec<(u64, String)>),
+}
+
+impl Topic for ErasureRequest {
+    const NAME: &'static str = "erasures";
+    const VERSION: u16 = 1;
+    const SINCE: u16 = TOPICS_VERSION;
+    type Response = ErasureResponse;
+
+    fn senders(&self) -> Senders {
+        match self {
+            Self::Erase { .. } | Self::Store { .. } | Self::Pending { .. } => Senders::Members,
+            Self::EraseUnsigned { .. }
+            | Self::StoreUnsigned { .. }
+            | Self::PendingUnsigned { .. } => Senders::MembersUntilProofsApply,
+        }
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
+        let Incoming { from, cluster, .. } = incoming;
+        let read_erasure = |sealed: &[u8]| match cluster.read_order(from, sealed)? {
+            Order::EraseUnit { unit, issued_ms } => Ok((unit, issued_ms)),
+            Order::ReadDecision { .. } => Err(invalid_proof("the order is not one to erase")),
+        };
+        match self {
+            Self::Erase { sealed } => {
+                let (unit, issued_ms) = read_erasure(&sealed)?;
+                erase_for_peer(incoming, Erasure { unit, issued_ms: Some(issued_ms) }).await
+            }
+            Self::Store { sealed, nodes } => {
+                let (unit, issued_ms) = read_erasure(&sealed)?;
+                store_for_members(cluster, nodes, OutboxEntry::order(unit, &sealed, issued_ms))
+                    .await
+            }
+            Self::Pending { after } => {
+                cluster.pending_orders(from, after).await.map(ErasureResponse::Orders)
+            }
+            Self::EraseUnsigned { unit } => {
+                erase_for_peer(incoming, Erasure { unit, issued_ms: None }).await
+            }
+            Self::StoreUnsigned { unit, nodes } => {
+                store_for_members(cluster, nodes, OutboxEntry::Erasure(unit)).await
+            }
+            Self::PendingUnsigned { after } => {
+                cluster.pending_erasures(from, after).await.map(ErasureResponse::Erasures)
+            }
+        }
+    }
+}
+
+async fn erase_for_peer(
+    incoming: Incoming<'_>,
+    erasure: Erasure,
+) -> Result<ErasureResponse, ClusterError> {
+    let found = erasure.perform(incoming.runtime).await?;
+    // If this node's clock is ahead, the unit's key may only seem to be newer than the order.
+    if !found && erasure.issued_ms.is_some() && !incoming.cluster.log().trusts_clock() {
+        let detail = "the clock of this node is in doubt: it erases the unit once it is not";
+        return Err(ClusterError::new(Code::ClockDoubtful, detail, true));
+    }
+    Ok(ErasureResponse::Erased { found })
+}
+
+/// Stores an erasure once for each member among `nodes`.
+async fn store_for_members(
+    cluster: &Cluster,
+    nodes: Vec<u64>,
+    entry: OutboxEntry,
+) -> Result<ErasureResponse, ClusterError> {
+    let members = cluster.log().members().members.into_iter().map(|member| member.node_id);
+    let away = members.filter(|node_id| nodes.contains(node_id)).collect();
+    cluster.store_for(away, vec![entry]).await?;
+    Ok(ErasureResponse::Done)
 }

@@ -2,7 +2,9 @@
 
 use verdict_actors::RuntimeError;
 use verdict_config::{Code, Faults};
-use verdict_consensus::{Denied, MembershipError, PeerError, ProposeError, ReadError};
+use verdict_consensus::{
+    Denied, EnvelopeError, MembershipError, PeerError, ProposeError, ReadError,
+};
 
 /// Reason that a cluster operation failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -31,7 +33,7 @@ impl ClusterError {
 
     /// Creates the error for a response that does not fit the request.
     pub(crate) fn unexpected_response() -> Self {
-        Self::refused("the response is of another kind")
+        Self::new(Code::PeerMessageInvalid, "the response does not fit the request", false)
     }
 }
 
@@ -70,5 +72,11 @@ impl From<RuntimeError> for ClusterError {
         let detail = format!("{error}. {}", error.code().advice());
         let (code, retryable) = (error.code(), error.is_retryable());
         Self { code, detail, retryable, faults: error.faults() }
+    }
+}
+
+impl From<EnvelopeError> for ClusterError {
+    fn from(error: EnvelopeError) -> Self {
+        Self::new(Code::PeerMessageInvalid, format!("not a message between nodes: {error}"), false)
     }
 }

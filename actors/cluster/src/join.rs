@@ -21,6 +21,7 @@ use verdict_consensus::{
 use crate::member_objects;
 use crate::provided_certificates::ProvidedCertificates;
 use crate::token::{JoinToken, StoredToken, token_object_name};
+use crate::topic::TOPICS_VERSION;
 use crate::{Cluster, ClusterError};
 
 /// Timeout for a join request to one member.
@@ -206,7 +207,12 @@ impl Cluster {
 /// # Errors
 /// The program is older.
 fn check_program_version(protocol: u16, cluster_version: u16) -> Result<(), ClusterError> {
-    if cluster_version < TRUST_VERSION || protocol >= TRUST_PROTOCOL {
+    let needed = match cluster_version {
+        ..TRUST_VERSION => 1,
+        TRUST_VERSION..TOPICS_VERSION => TRUST_PROTOCOL,
+        _ => cluster_version,
+    };
+    if protocol >= needed {
         return Ok(());
     }
     Err(ClusterError::refused(format!(
@@ -365,10 +371,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn older_programs_can_join_only_below_version_3() {
-        for (protocol, cluster_version, may_join) in
-            [(1, 2, true), (1, TRUST_VERSION, false), (2, 2, true), (2, TRUST_VERSION, true)]
-        {
+    fn a_program_joins_only_if_it_knows_the_version_of_the_cluster() {
+        for (protocol, cluster_version, may_join) in [
+            (1, 2, true),
+            (1, TRUST_VERSION, false),
+            (2, 2, true),
+            (2, TRUST_VERSION, true),
+            (2, 4, true),
+            (2, 5, false),
+            (5, 5, true),
+            (5, 6, false),
+        ] {
             let checked = check_program_version(protocol, cluster_version);
             assert_eq!(checked.is_ok(), may_join, "{protocol} {cluster_version}");
         }

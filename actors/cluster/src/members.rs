@@ -2,19 +2,20 @@
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use verdict_config::model::sha256_hex;
 use verdict_config::{Code, ObjectKind, TimestampMs};
-use verdict_consensus::peers::{NodeRequest, NodeResponse, name_of_node};
+use verdict_consensus::peers::{Secret, name_of_node};
 use verdict_consensus::{
     Author, Change, ChangeSet, ClusterStatus, Log, Member, MemberCommand, MemberResponse,
-    MembershipError, PeerChannel, PeerError, PeerTransport, Proof,
+    MembershipError, Proof,
 };
 
-use crate::cluster::REQUEST_TIMEOUT;
+use crate::certificate_authority::CertificateRequest;
 use crate::membership_audit::{ChangeOrigin, origin_from_token};
-use crate::orders::received_denial;
 use crate::request_ids::{result_name, token_request_id};
 use crate::token::{JoinToken, StoredToken, token_object_name};
+use crate::topic::{Incoming, Senders, TOPICS_VERSION, Topic};
 use crate::{Cluster, ClusterError};
 
 /// Timeout for a learner to catch up before its promotion.
@@ -25,9 +26,6 @@ const REPLACEMENT_VALIDITY: Duration = Duration::from_secs(86_400);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(8);
 /// Interval between attempts at a promotion or a removal.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
-
-/// Maximum number of attempts for a request if the connection breaks.
-const ATTEMPTS_MAX: u32 = 3;
 
 /// Options of a join token.
 #[derive(Debug, Clone, Copy)]
@@ -200,7 +198,7 @@ impl Cluster {
             let accepted = if node_id == self.node_id() {
                 self.log().elect().await.is_ok()
             } else {
-                self.send(node_id, &NodeRequest::StandForElection).await.is_ok()
+                self.request(node_id, &MemberRequest::StandForElection).await.is_ok()
             };
             if accepted {
                 return Ok(());
@@ -240,7 +238,8 @@ impl Cluster {
     /// its removal does not rotate the authority.
     pub(super) async fn send_authority_key(&self, node_id: u64) {
         let Some(key_pem) = self.authority_key_for(node_id) else { return };
-        if let Err(error) = self.send(node_id, &NodeRequest::StoreCaKey { key_pem }).await {
+        let request = CertificateRequest::StoreCaKey { key_pem: Secret(key_pem) };
+        if let Err(error) = self.request(node_id, &request).await {
             tracing::info!(node_id, %error, "the new voter has no key of the CA yet: it asks for it");
         }
     }
@@ -250,7 +249,7 @@ impl Cluster {
         if self.authority_key_for(node_id).is_none() {
             return Ok(());
         }
-        let state = self.request(node_id, &NodeRequest::CaRotationState).await;
+        let state = self.request(node_id, &CertificateRequest::CaRotationState).await;
         state.map(|_| ()).map_err(|error| retry_after_catch_up(node_id, error))
     }
 
@@ -298,7 +297,7 @@ impl Cluster {
     /// Transfers leadership to the voter with the most replicated entries, before this node leaves.
     pub async fn step_down(&self) {
         let Some(node_id) = self.log().cluster().as_ref().and_then(next_leader) else { return };
-        match self.send(node_id, &NodeRequest::StandForElection).await {
+        match self.request(node_id, &MemberRequest::StandForElection).await {
             Ok(()) => tracing::info!(node_id, "another node was asked to lead"),
             Err(error) => tracing::debug!(node_id, %error, "nobody takes the lead at once"),
         }
@@ -323,44 +322,30 @@ impl Cluster {
     ) -> Result<MemberResponse, MembershipError> {
         self.log().change_members(command).await
     }
+}
 
-    /// Sends a request without a result to another member.
-    pub async fn send(&self, node_id: u64, request: &NodeRequest) -> Result<(), ClusterError> {
-        match self.request(node_id, request).await? {
-            NodeResponse::Done => Ok(()),
-            _ => Err(ClusterError::refused("the answer is of another kind")),
+/// The requests about leadership.
+#[derive(Clone, Serialize, Deserialize)]
+pub enum MemberRequest {
+    /// Starts an election, because the leader is about to leave.
+    StandForElection,
+}
+
+impl Topic for MemberRequest {
+    const NAME: &'static str = "members";
+    const VERSION: u16 = 1;
+    const SINCE: u16 = TOPICS_VERSION;
+    type Response = ();
+
+    fn senders(&self) -> Senders {
+        match self {
+            Self::StandForElection => Senders::VotersOnceProofsApply,
         }
     }
 
-    /// Sends a request to another member and returns its response.
-    pub async fn request(
-        &self,
-        node_id: u64,
-        request: &NodeRequest,
-    ) -> Result<NodeResponse, ClusterError> {
-        let peer = self
-            .peer(node_id)
-            .ok_or_else(|| ClusterError::refused(format!("node {node_id} is no member")))?;
-        let bytes = request.encode().map_err(|error| ClusterError::refused(error.to_string()))?;
-        let deadline = tokio::time::Instant::now() + REQUEST_TIMEOUT;
-        let mut attempts_left = ATTEMPTS_MAX;
-        let response = loop {
-            attempts_left -= 1;
-            let left = deadline.saturating_duration_since(tokio::time::Instant::now());
-            let call = self.clients().call(peer.clone(), PeerChannel::Blob, bytes.clone(), left);
-            match call.await {
-                // The connection broke. All requests between nodes can be repeated: they either
-                // read, or have the same effect again.
-                Err(PeerError::NoAnswer(_))
-                    if attempts_left > 0 && tokio::time::Instant::now() < deadline => {}
-                other => break other?,
-            }
-        };
-        match NodeResponse::decode(&response) {
-            Ok(NodeResponse::Refused { detail }) => Err(ClusterError::refused(detail)),
-            Ok(NodeResponse::Denied { code, detail }) => Err(received_denial(&code, detail)),
-            Ok(response) => Ok(response),
-            Err(error) => Err(ClusterError::refused(error.to_string())),
-        }
+    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
+        let Self::StandForElection = self;
+        let elected = incoming.cluster.log().elect().await;
+        elected.map_err(|error| ClusterError::refused(error.to_string()))
     }
 }

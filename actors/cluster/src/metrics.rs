@@ -61,6 +61,8 @@ pub fn describe() {
     describe_counter!("verdict_outbox_delivered_total", Unit::Count, delivered);
     let refused = "Outcomes that waited and were refused by their node, since the start.";
     describe_counter!("verdict_outbox_refused_total", Unit::Count, refused);
+    let requests = "Requests to other members outside the log, by topic and form.";
+    describe_counter!("verdict_peer_requests_total", Unit::Count, requests);
     let runs = "Runs of a member's recurring duties, by duty and result.";
     describe_counter!("verdict_duty_runs_total", Unit::Count, runs);
     describe_counter!("verdict_raft_syncs_total", Unit::Count, "Syncs of the log since the start.");

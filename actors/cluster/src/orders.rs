@@ -3,49 +3,35 @@
 //!
 //! ```text
 //!  person ─proof─> voter: signs ────────────────────────────┐
-//!         └proof─> learner ─SignOrder─> voter: signs ───────┴─> signed order ─ExecuteOrder─> any node
+//!         └proof─> learner ───Sign────> voter: signs ───────┴─> signed order ─> any node
 //! ```
 //!
 //! An outbox stores the signed order, never the API key or the signed request. A voter signs a
 //! stored order again when it delivers it to a node that was away. So the order stays valid when
 //! the first signer or its certificate authority is gone.
 
+use serde::{Deserialize, Serialize};
 use verdict_actors::{Handle, RuntimeError};
 use verdict_admin::{NodeSigner, Trust};
 use verdict_config::{Code, TimestampMs};
-use verdict_consensus::peers::{NodeRequest, NodeResponse, Order};
-use verdict_consensus::{Denied, Log, Proof};
+use verdict_consensus::{Denied, Log, Proof, ProofV1};
 
+use crate::order_format::Order;
 use crate::proof::Sender;
+use crate::topic::{Incoming, Senders, TOPICS_VERSION, Topic};
 use crate::{Cluster, ClusterError};
 
 /// Validity of an order to read a decision, in milliseconds. The clocks of two nodes may differ by
 /// almost as much. The order shows one decision to a node that has already read it.
 const READ_ORDER_VALIDITY_MS: i64 = 7_200_000;
 
-fn invalid_proof(error: impl std::fmt::Display) -> ClusterError {
+pub(crate) fn invalid_proof(error: impl std::fmt::Display) -> ClusterError {
     ClusterError {
         code: Code::ProofInvalid,
         detail: error.to_string(),
         retryable: false,
         faults: Vec::new(),
     }
-}
-
-/// Converts a rejection received from another node.
-pub(super) fn received_denial(code: &str, detail: String) -> ClusterError {
-    let code = Code::from_text(code).unwrap_or(Code::Forbidden);
-    ClusterError { code, detail, retryable: false, faults: Vec::new() }
-}
-
-/// Converts a rejection to a response for another node.
-pub(super) fn denial_response(denied: Denied) -> NodeResponse {
-    NodeResponse::Denied { code: denied.code.as_str().to_owned(), detail: denied.detail }
-}
-
-/// Converts the failure of an order to a response for another node.
-pub(super) fn failure_response(error: ClusterError) -> NodeResponse {
-    NodeResponse::Denied { code: error.code.as_str().to_owned(), detail: error.detail }
 }
 
 /// Sets the times of an order from this node's clock, so that the requesting node cannot date it in
@@ -96,12 +82,11 @@ impl Cluster {
             ClusterError::from(Denied::new(Code::ProofMissing, detail))
         };
         let proof = proof.ok_or_else(absent)?.into();
-        let request = NodeRequest::SignOrder { order, proof };
+        let request = OrderRequest::Sign { order, proof };
         let mut last = ClusterError::from(verdict_consensus::ReadError::NoLeader);
         for voter in self.other_voters() {
             match self.request(voter, &request).await {
-                Ok(NodeResponse::Order { sealed }) => return Ok(sealed),
-                Ok(_) => last = ClusterError::refused("a voter sends a response of another kind"),
+                Ok(sealed) => return Ok(sealed),
                 // Another voter would also reject it, unless its catalogue is newer.
                 Err(error) if !error.retryable && error.code != Code::ClockDoubtful => {
                     return Err(error);
@@ -226,5 +211,36 @@ impl Cluster {
             return Err(Denied::new(Code::ProofInvalid, detail));
         }
         Ok(order)
+    }
+}
+
+/// The requests for a voter's signature. The response is the signed order.
+#[derive(Clone, Serialize, Deserialize)]
+pub enum OrderRequest {
+    /// Checks a person's proof and signs an order. Members send it to voters.
+    Sign {
+        /// The order.
+        order: Order,
+        /// The person's proof.
+        proof: ProofV1,
+    },
+}
+
+impl Topic for OrderRequest {
+    const NAME: &'static str = "orders";
+    const VERSION: u16 = 1;
+    const SINCE: u16 = TOPICS_VERSION;
+    type Response = Vec<u8>;
+
+    fn senders(&self) -> Senders {
+        match self {
+            Self::Sign { .. } => Senders::Members,
+        }
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
+        let Incoming { from, cluster, runtime } = incoming;
+        let Self::Sign { order, proof } = self;
+        cluster.sign_order_for(from, &with_local_times(runtime, order), &proof.into())
     }
 }

@@ -12,8 +12,9 @@ use verdict_actors::outbox::{Outbox, OutboxEntry, OutboxError};
 use verdict_actors::{Handle, NewOutcomeInput};
 use verdict_config::{Code, TimestampMs};
 use verdict_consensus::Log;
-use verdict_consensus::peers::{NodeRequest, NodeResponse, Order};
 
+use crate::erasures::{ErasureRequest, ErasureResponse};
+use crate::order_format::Order;
 use crate::orders::Erasure;
 use crate::outcomes::{OutcomeReceipt, ReceiptState, record_here};
 use crate::{Cluster, ClusterError};
@@ -249,21 +250,21 @@ async fn deliver_erasure(
             );
             return Ok(());
         };
-        NodeRequest::ExecuteOrder { sealed }
+        ErasureRequest::Erase { sealed }
     } else {
         match kept {
             OutboxEntry::Erasure(unit) | OutboxEntry::Order { unit, .. } => {
-                NodeRequest::EraseUnit { unit }
+                ErasureRequest::EraseUnsigned { unit }
             }
             OutboxEntry::Outcome(_) => return Ok(()),
         }
     };
     match cluster.request(node_id, &request).await? {
-        NodeResponse::Erased { .. } => {
+        ErasureResponse::Erased { .. } => {
             metrics::counter!("verdict_outbox_delivered_total").increment(1);
             Ok(())
         }
-        _ => Err(ClusterError::refused("the answer is of another kind")),
+        _ => Err(ClusterError::unexpected_response()),
     }
 }
 
@@ -299,23 +300,24 @@ async fn request_erasures(
     node_id: u64,
     after: u64,
 ) -> Result<Vec<(u64, Erasure)>, ClusterError> {
-    let of_another_kind = || ClusterError::refused("the response is of another kind");
     if !cluster.log().needs_proof() {
-        return match cluster.request(node_id, &NodeRequest::PendingErasures { after }).await? {
-            NodeResponse::Erasures(units) => {
+        return match cluster.request(node_id, &ErasureRequest::PendingUnsigned { after }).await? {
+            ErasureResponse::Erasures(units) => {
                 let erasure = |(sequence, unit)| (sequence, Erasure { unit, issued_ms: None });
                 Ok(units.into_iter().map(erasure).collect())
             }
-            _ => Err(of_another_kind()),
+            _ => Err(ClusterError::unexpected_response()),
         };
     }
-    let asked = cluster.request(node_id, &NodeRequest::PendingOrders { after }).await?;
-    let NodeResponse::Orders(orders) = asked else { return Err(of_another_kind()) };
+    let asked = cluster.request(node_id, &ErasureRequest::Pending { after }).await?;
+    let ErasureResponse::Orders(orders) = asked else {
+        return Err(ClusterError::unexpected_response());
+    };
     let unit = |(sequence, sealed): (u64, Vec<u8>)| match cluster.read_order(node_id, &sealed)? {
         Order::EraseUnit { unit, issued_ms } => {
             Ok((sequence, Erasure { unit, issued_ms: Some(issued_ms) }))
         }
-        Order::ReadDecision { .. } => Err(of_another_kind()),
+        Order::ReadDecision { .. } => Err(ClusterError::unexpected_response()),
     };
     orders.into_iter().map(unit).collect()
 }

@@ -10,9 +10,8 @@ use verdict_actors::journal::OutcomeState;
 use verdict_actors::outbox::OutboxEntry;
 use verdict_actors::{Handle, NewOutcomeInput};
 use verdict_config::{Code, Faults};
-use verdict_consensus::peers::{NodeRequest, NodeResponse};
 
-use crate::problem::from_problem;
+use crate::topic::{Incoming, Senders, TOPICS_VERSION, Topic};
 use crate::{Cluster, ClusterError};
 
 /// What became of a reported outcome.
@@ -50,14 +49,6 @@ impl From<OutcomeState> for ReceiptState {
 
 /// Outcomes for one node, with their positions in the request.
 type NodeOutcomes = Vec<(usize, NewOutcomeInput)>;
-
-/// Outcomes for another node, from a key that is limited to some flows. Other outcomes are sent as
-/// a plain list.
-#[derive(Serialize, Deserialize)]
-struct LimitedOutcomes {
-    flows: Vec<String>,
-    outcomes: Vec<NewOutcomeInput>,
-}
 
 /// Records outcomes of this node's decisions and of units. `flows` are those that the reporter's
 /// key is limited to.
@@ -158,42 +149,9 @@ impl Cluster {
         flows: Option<&[String]>,
         outcomes: &[NewOutcomeInput],
     ) -> Result<Vec<OutcomeReceipt>, ClusterError> {
-        let json = match flows {
-            Some(flows) => serde_json::to_vec(&LimitedOutcomes {
-                flows: flows.to_vec(),
-                outcomes: outcomes.to_vec(),
-            }),
-            None => serde_json::to_vec(outcomes),
-        };
-        let internal =
-            |error: serde_json::Error| ClusterError::new(Code::Internal, error.to_string(), false);
-        let request = NodeRequest::RecordLabels { json: json.map_err(internal)? };
-        match self.request(node_id, &request).await? {
-            NodeResponse::Http { status: 200, body } => {
-                serde_json::from_slice(&body).map_err(internal)
-            }
-            NodeResponse::Http { status, body } => Err(from_problem(status, &body)),
-            _ => Err(ClusterError::unexpected_response()),
-        }
+        let (flows, outcomes) = (flows.map(<[String]>::to_vec), outcomes.to_vec());
+        self.request(node_id, &OutcomeRequest::Record { flows, outcomes }).await
     }
-}
-
-/// Records outcomes that another node sends for decisions of this node.
-pub(crate) async fn record_for_peer(
-    runtime: &Handle,
-    json: &[u8],
-) -> Result<Vec<OutcomeReceipt>, ClusterError> {
-    let parsed = if json.starts_with(b"{") {
-        serde_json::from_slice(json)
-            .map(|LimitedOutcomes { flows, outcomes }| (Some(flows), outcomes))
-    } else {
-        serde_json::from_slice(json).map(|outcomes| (None, outcomes))
-    };
-    let unreadable = |error: serde_json::Error| {
-        ClusterError::new(Code::OutcomeInvalid, error.to_string(), false)
-    };
-    let (flows, outcomes): (Option<Vec<String>>, _) = parsed.map_err(unreadable)?;
-    record_here(runtime, flows.as_deref(), outcomes).await
 }
 
 /// Converts fault positions from a part of the request to the whole request.
@@ -210,6 +168,37 @@ fn with_request_positions(mut error: ClusterError, positions: &[usize]) -> Clust
         }
     }
     error
+}
+
+/// The requests about outcomes. The response has a receipt for each outcome.
+#[derive(Clone, Serialize, Deserialize)]
+pub enum OutcomeRequest {
+    /// Records outcomes of decisions that the called node made.
+    Record {
+        /// The flows that the reporter's key is limited to.
+        flows: Option<Vec<String>>,
+        /// The outcomes.
+        #[serde(with = "crate::wire::as_json")]
+        outcomes: Vec<NewOutcomeInput>,
+    },
+}
+
+impl Topic for OutcomeRequest {
+    const NAME: &'static str = "outcomes";
+    const VERSION: u16 = 1;
+    const SINCE: u16 = TOPICS_VERSION;
+    type Response = Vec<OutcomeReceipt>;
+
+    fn senders(&self) -> Senders {
+        match self {
+            Self::Record { .. } => Senders::Members,
+        }
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
+        let Self::Record { flows, outcomes } = self;
+        record_here(incoming.runtime, flows.as_deref(), outcomes).await
+    }
 }
 
 #[cfg(test)]

@@ -15,7 +15,6 @@ use std::net::IpAddr;
 use verdict_admin::{ForwardContext, Request, verify_forwarded};
 use verdict_config::Code;
 use verdict_config::settings::Role;
-use verdict_consensus::peers::{DecisionRead, Order};
 use verdict_consensus::permissions::{
     Action, check_node_change, check_node_member_change, check_role, check_token_unused,
 };
@@ -25,6 +24,7 @@ use verdict_consensus::{
 
 use crate::keys::operator_key;
 use crate::keys::{Caller, KeyRing};
+use crate::order_format::{DecisionRead, Order};
 use crate::request_ids::signed_request_name;
 
 mod expected_changes;

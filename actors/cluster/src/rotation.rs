@@ -23,11 +23,10 @@ use verdict_api::{AuthorityStatus, MemberTrust, RotationStep};
 use verdict_config::definition::{AUTHORITY_NAME, ClusterAuthority, Endorsement, TrustedAuthority};
 use verdict_config::model::sha256_hex;
 use verdict_config::{Code, ObjectKind};
-use verdict_consensus::peers::{
-    CaRotationState, CertificateAuthority, NodeRequest, NodeResponse, NonSigningCa, Secret,
-};
+use verdict_consensus::peers::{CertificateAuthority, NonSigningCa, Secret};
 use verdict_consensus::{Catalogue, Change, ChangeSet, Log, Members};
 
+use crate::certificate_authority::{CaRotationState, CertificateRequest, CertificateResponse};
 use crate::member_objects::authority_object;
 use crate::{Cluster, ClusterError};
 
@@ -229,13 +228,15 @@ impl Cluster {
     async fn distribute_key(&self, new: &CertificateAuthority) -> Result<(), ClusterError> {
         let voters = self.log().members().members.into_iter().filter(|member| member.voter);
         let voters: Vec<u64> = voters.map(|member| member.node_id).collect();
-        let request = NodeRequest::StoreNextCaKey {
+        let request = CertificateRequest::StoreNextCaKey {
             certificate: new.certificate().to_vec(),
             key_pem: Secret(new.key_pem()),
         };
         let others = voters.iter().copied().filter(|node_id| *node_id != self.node_id());
-        let handed = join_all(others.map(|node_id| self.send(node_id, &request))).await;
-        let kept = 1 + handed.iter().filter(|response| response.is_ok()).count();
+        let handed = join_all(others.map(|node_id| self.request(node_id, &request))).await;
+        let stored =
+            handed.iter().filter(|response| matches!(response, Ok(CertificateResponse::Done)));
+        let kept = 1 + stored.count();
         if kept > voters.len() / 2 {
             return Ok(());
         }
@@ -253,8 +254,8 @@ impl Cluster {
             if node_id == self.node_id() {
                 return (node_id, Some(self.authority_state()));
             }
-            match self.request(node_id, &NodeRequest::CaRotationState).await {
-                Ok(NodeResponse::CaRotationState(state)) => (node_id, Some(state)),
+            match self.request(node_id, &CertificateRequest::CaRotationState).await {
+                Ok(CertificateResponse::CaRotationState(state)) => (node_id, Some(state)),
                 _ => (node_id, None),
             }
         });

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use verdict_config::TimestampMs;
 use verdict_config::model::{ModelFile, ModelObject};
-use verdict_consensus::peers::Preparation;
 use verdict_consensus::{BlobRef, ChangeSet, ContentHash, Evidence, Member, NodeAttributes, Proof};
 
 use super::Handle;
@@ -14,7 +13,7 @@ use crate::blobs::{BlobError, BlobStore, Files, FolderWriter};
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::placement::{Placement, Progress, ReadinessQuorum};
-use crate::readiness::{PreparationState, RequiredBlobs};
+use crate::readiness::{Preparation, PreparationState, RequiredBlobs};
 
 /// First interval between readiness requests; it doubles.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);

@@ -8,6 +8,7 @@
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::tls;
+use crate::command::COMMAND_VERSION;
 use crate::transport::PeerChannel;
 
 const HELLO: [u8; 4] = *b"VDPH";
@@ -15,8 +16,10 @@ const WELCOME: [u8; 4] = *b"VDPW";
 /// The protocol version of programs that know version 3 of the cluster. Its frames and messages are
 /// those of version 1.
 pub const TRUST_PROTOCOL: u16 = 2;
-/// The lowest and highest supported version of frames and messages.
-pub const VERSIONS: (u16, u16) = (1, TRUST_PROTOCOL);
+/// The lowest and highest supported version of frames and messages. From 5 on, the highest one is
+/// the newest cluster version that the program knows, so that a member can refuse a joining node
+/// whose program is too old.
+pub const VERSIONS: (u16, u16) = (1, COMMAND_VERSION);
 
 /// The purpose of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -125,6 +125,7 @@ fn create_new_cluster(
     // The old cluster may have made further revisions after this state.
     catalogue.skip_revisions_after_restore();
     let seed = Seed {
+        version: CLUSTER_VERSION,
         attributes,
         log_index: state.last_applied.map_or(0, |id| id.index),
         next_node_id: state.cluster.next_node_id,

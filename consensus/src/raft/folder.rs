@@ -76,13 +76,15 @@ pub struct Seed {
     pub log_index: u64,
     /// The id of the next node. It is at least one more than the first node's id.
     pub next_node_id: NodeId,
+    /// The version of the new cluster.
+    pub version: u16,
 }
 
 impl Seed {
     /// Creates a seed whose log begins at index 0.
     #[must_use]
     pub fn new(attributes: NodeAttributes, catalogue: Catalogue) -> Self {
-        Self { attributes, catalogue, log_index: 0, next_node_id: 0 }
+        Self { attributes, catalogue, log_index: 0, next_node_id: 0, version: CLUSTER_VERSION }
     }
 }
 
@@ -151,14 +153,14 @@ fn initial_state(identity: &FolderIdentity, seed: Seed) -> ReplicatedState {
     let members = Membership::new(vec![std::collections::BTreeSet::from([node_id])], nodes);
     let mut catalogue = seed.catalogue;
     // An older cluster may have evaluated rules differently, so the raise may make a new revision.
-    catalogue.raise_version(CLUSTER_VERSION);
+    catalogue.raise_version(seed.version);
     ReplicatedState {
         last_applied: Some(place),
         members: StoredMembership::new(Some(place), members),
         catalogue: std::sync::Arc::new(catalogue),
         cluster: ClusterState {
             cluster_id: identity.cluster_id.clone(),
-            version: CLUSTER_VERSION,
+            version: seed.version,
             next_node_id: seed.next_node_id.max(node_id.saturating_add(1)),
             ..ClusterState::default()
         },

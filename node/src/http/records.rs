@@ -6,10 +6,10 @@ use axum::http::{HeaderValue, Response, header};
 use serde::Deserialize;
 use verdict_actors::journal::{Hit, SearchQuery};
 use verdict_api as api;
+use verdict_cluster::order_format::DecisionRead;
 use verdict_config::Code;
 use verdict_config::definition::Outcome;
 use verdict_config::settings::Role;
-use verdict_consensus::peers::DecisionRead;
 use verdict_decisions::decision::Detail;
 use verdict_decisions::explain::list_all_unknown;
 

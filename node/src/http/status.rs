@@ -82,6 +82,8 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::NodeRemoved
         | Code::ClockDoubtful
         | Code::LeaderUnknown
+        | Code::PeerTopicUnknown
+        | Code::PeerMessageInvalid
         | Code::StorageFailed
         | Code::DeadlineExceeded
         | Code::Draining => StatusCode::SERVICE_UNAVAILABLE,

@@ -3,6 +3,8 @@
 //! The environment variable `UNDER_TEST_CLOCK` can name a file. The number in the file is the
 //! current offset from the system clock in milliseconds; a negative number sets the clock back. The
 //! released program does not have this feature.
+//!
+//! With `UNDER_TEST_VERSION`, the program announces this older cluster version as its newest one.
 
 use std::path::PathBuf;
 
@@ -11,6 +13,11 @@ use verdict_config::TimestampMs;
 use verdict_tests::chaos::cluster::CLOCK_FILE;
 
 fn main() -> std::process::ExitCode {
+    if let Some(version) =
+        std::env::var("UNDER_TEST_VERSION").ok().and_then(|text| text.parse().ok())
+    {
+        verdict_cluster::program_version::limit(version);
+    }
     let Some(file) = std::env::var_os(CLOCK_FILE).map(PathBuf::from) else {
         return verdict_node::main();
     };

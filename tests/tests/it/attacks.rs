@@ -7,9 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
-use verdict_consensus::peers::{
-    JoinRequest, NodeRequest, PeerClients, PeerClientsOptions, StoredIdentity,
-};
+use verdict_cluster::legacy::NodeRequest;
+use verdict_consensus::peers::{JoinRequest, PeerClients, PeerClientsOptions, StoredIdentity};
 use verdict_consensus::{
     Author, Change, ChangeSet, NodeAttributes, Peer, PeerChannel, PeerError, PeerTransport, Propose,
 };

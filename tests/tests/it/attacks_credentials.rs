@@ -3,10 +3,12 @@
 
 use serde_json::{Value as Json, json};
 use verdict_admin::NodeSigner;
+use verdict_cluster::legacy::NodeRequest;
+use verdict_cluster::order_format::Order;
 use verdict_config::ObjectKind;
 use verdict_config::model::sha256_hex;
 use verdict_consensus::command::Change;
-use verdict_consensus::peers::{NodeKey, NodeRequest, Order, Secret, StoredIdentity};
+use verdict_consensus::peers::{NodeKey, Secret, StoredIdentity};
 use verdict_consensus::{ChangeSet, PeerChannel, ProofV1};
 
 use crate::attacks::{Attacker, NO_VOTER, cluster_state, number, numbers, place, remove_member};

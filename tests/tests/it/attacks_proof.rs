@@ -4,9 +4,11 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value as Json, json};
 use verdict_admin::{KeyFile, NodeSigner, RequestEnvelope};
+use verdict_cluster::legacy::NodeRequest;
+use verdict_cluster::order_format::{DecisionRead, Order};
 use verdict_config::{ObjectKind, TimestampMs};
 use verdict_consensus::command::Change;
-use verdict_consensus::peers::{DecisionRead, NodeKey, NodeRequest, Order, Secret, StoredIdentity};
+use verdict_consensus::peers::{NodeKey, Secret, StoredIdentity};
 use verdict_consensus::{Author, ChangeSet, Command, PeerChannel, ProofV1, Propose};
 
 use crate::attacks::{Attacker, number, numbers};
@@ -29,7 +31,7 @@ pub struct Hostile {
     pub leader: usize,
 }
 
-fn join_learner(cluster: &mut Cluster, place: u16) -> (usize, PathBuf) {
+pub fn join_learner(cluster: &mut Cluster, place: u16) -> (usize, PathBuf) {
     let token = cluster.post(0, "/v1/admin/tokens", &json!({ "voter": false }), 0);
     let token = token.expect("an answer").body["token"].as_str().expect("a token").to_owned();
     let hash = verdict_config::model::sha256_hex(LOCAL_KEY.as_bytes());

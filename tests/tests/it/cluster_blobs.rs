@@ -26,7 +26,7 @@ fn verdict(cluster: &Cluster, node: usize, arguments: &[&str], path: &Path) -> J
 }
 
 /// Creates a model folder like one of the demo's, which no node has yet.
-fn new_model(cluster: &Cluster, version: &str) -> PathBuf {
+pub fn new_model(cluster: &Cluster, version: &str) -> PathBuf {
     let exported = cluster.folder.path().join("exported");
     if !exported.exists() {
         verdict(cluster, 0, &["export"], &exported);

@@ -37,7 +37,10 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "stats",
         ],
     ),
-    ("verdict-tests", &["actors", "admin", "config", "consensus", "decisions", "node", "rules"]),
+    (
+        "verdict-tests",
+        &["actors", "admin", "cluster", "config", "consensus", "decisions", "node", "rules"],
+    ),
 ];
 
 /// Libraries that only some crates may use.

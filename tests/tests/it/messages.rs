@@ -289,6 +289,8 @@ const ELSEWHERE: &[(Code, &str)] = &[
     (Code::CertificateInvalid, "needs certificates: see provided_certificates.rs"),
     (Code::NodeRemoved, "needs a removed node: see attacks.rs"),
     (Code::LeaderUnknown, "needs voters that are gone: see attacks.rs"),
+    (Code::PeerTopicUnknown, "only other nodes receive it: see attacks_topics.rs"),
+    (Code::PeerMessageInvalid, "only other nodes receive it: see attacks_topics.rs"),
     (Code::EnvelopeInvalid, "needs a forged request: see verdict-admin"),
     (Code::EnvelopeExpired, "needs a request that waited: see verdict-admin"),
     (Code::EnvelopeReplayed, "needs a request that is sent twice: see verdict-admin"),

@@ -8,9 +8,8 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
-use verdict_consensus::peers::{
-    NodeRequest, NodeResponse, PeerClients, PeerClientsOptions, StoredIdentity,
-};
+use verdict_cluster::legacy::{NodeRequest, NodeResponse};
+use verdict_consensus::peers::{PeerClients, PeerClientsOptions, StoredIdentity};
 use verdict_consensus::{NodeAttributes, Peer, PeerChannel, PeerError, PeerTransport};
 
 use verdict_test_support::until_blocking;

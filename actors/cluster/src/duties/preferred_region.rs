@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use verdict_actors::placement::Placement;
-use verdict_consensus::peers::NodeRequest;
 use verdict_consensus::{Catalogue, ClusterStatus, Member};
 
 use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
+use crate::members::MemberRequest;
 use crate::observation::{is_up_to_date, policy_of};
 
 /// Minimum time as leader before a leadership transfer.
@@ -44,7 +44,7 @@ impl LeaderDuty for PreferRegion {
             && self.may_transfer(Instant::now())
         {
             tracing::info!(node_id, region, "leadership goes to a voter of the preferred region");
-            leader.cluster.send(node_id, &NodeRequest::StandForElection).await?;
+            leader.cluster.request(node_id, &MemberRequest::StandForElection).await?;
         }
         Ok(Next::Period)
     }

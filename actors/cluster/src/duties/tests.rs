@@ -6,33 +6,16 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
-use verdict_actors::blobs::BlobStore;
 use verdict_actors::supervisor::NodeState;
-use verdict_actors::{Handle, Runtime, RuntimeOptions};
-use verdict_config::settings::Settings;
-use verdict_consensus::Log;
 
 use super::DUTIES;
 use crate::duty::Agent;
-use crate::keys::KeyRing;
-use crate::{Cluster, start};
-
-/// Starts a single node with its supervision tree.
-async fn start_node(folder: &std::path::Path) -> (Cluster, Handle) {
-    let mut settings = Settings::default();
-    settings.node.data_dir = folder.display().to_string();
-    let blobs = BlobStore::open(folder.join("blobs")).unwrap();
-    let http = "127.0.0.1:0".parse().unwrap();
-    let opened = start::open(&settings, http, None, &blobs, &KeyRing::default()).await;
-    let cluster = opened.map_err(|error| error.to_string()).unwrap().cluster;
-    let log = Arc::clone(cluster.log()) as Arc<dyn Log>;
-    let mut options = RuntimeOptions::from_settings(folder, log, &settings);
-    options.blobs = Some(blobs);
-    (cluster, Runtime::start(options).await.unwrap().0)
-}
+use crate::test_node::start_node;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_panic_in_any_duty_is_counted_and_restarts_this_duty_alone() {
+    let recorder =
+        metrics_exporter_prometheus::PrometheusBuilder::new().install_recorder().unwrap();
     let folder = tempfile::tempdir().unwrap();
     let (cluster, runtime) = start_node(folder.path()).await;
     let (runs, leave) = (Arc::new(Mutex::new(BTreeMap::new())), CancellationToken::new());
@@ -64,6 +47,9 @@ async fn a_panic_in_any_duty_is_counted_and_restarts_this_duty_alone() {
     for (duty, row) in branch.children.iter().zip(DUTIES) {
         let found = (&*duty.name, duty.restarts, duty.last_panic.as_deref(), duty.state);
         assert_eq!(found, (row.name, 1, Some("deliberate"), NodeState::Running));
+        let labels = format!("supervisor=\"cluster\",child=\"{}\"", row.name);
+        let samples = recorder.render();
+        assert!(samples.contains(&format!("verdict_restarts_total{{{labels}}} 1\n")), "{samples}");
         let path = format!("cluster/{} ", row.name);
         assert!(details.iter().any(|detail| detail.starts_with(&path)), "{details:?}");
     }

@@ -75,7 +75,7 @@ fn golden_responses() {
 /// writes the same bytes.
 #[test]
 fn messages_of_an_older_release_are_encoded_unchanged() {
-    use crate::peers::{JoinRequest, JoinResponse, NodeRequest, NodeResponse};
+    use crate::peers::{JoinRequest, JoinResponse};
     let recorded = include_str!("../../../../tests/fixtures/e23b5c5/messages.txt");
     let mut families = std::collections::BTreeMap::<&str, u32>::new();
     for line in recorded.lines() {
@@ -87,22 +87,15 @@ fn messages_of_an_older_release_are_encoded_unchanged() {
             "answer" => Response::decode(&bytes).unwrap().encode().unwrap(),
             "join" => JoinRequest::decode(&bytes).unwrap().encode().unwrap(),
             "joined" => JoinResponse::decode(&bytes).unwrap().encode().unwrap(),
-            "node_request" => NodeRequest::decode(&bytes).unwrap().encode().unwrap(),
-            "node_answer" => NodeResponse::decode(&bytes).unwrap().encode().unwrap(),
+            // `verdict-cluster` owns these messages and checks them.
+            "node_request" | "node_answer" => continue,
             _ => panic!("{name}"),
         };
         assert_eq!(hex::encode(again), text, "{name}");
         *families.entry(family).or_default() += 1;
     }
     let counted: Vec<(&str, u32)> = families.into_iter().collect();
-    let expected = [
-        ("answer", 22),
-        ("join", 1),
-        ("joined", 2),
-        ("node_answer", 13),
-        ("node_request", 19),
-        ("request", 14),
-    ];
+    let expected = [("answer", 22), ("join", 1), ("joined", 2), ("request", 14)];
     assert_eq!(counted, expected);
 }
 

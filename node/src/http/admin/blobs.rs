@@ -8,12 +8,11 @@ use axum::extract::{Request, State};
 use axum::http::Response;
 use futures::future::join_all;
 use verdict_actors::NodeBlobs;
-use verdict_actors::blobs::{BlobInventory, StoredBlob};
+use verdict_actors::blobs::StoredBlob;
 use verdict_api as api;
 use verdict_config::ObjectKind;
 use verdict_config::model::ModelObject;
 use verdict_consensus::Log;
-use verdict_consensus::peers::{NodeRequest, NodeResponse};
 
 use super::super::decisions::problem_of;
 use super::super::problem::HandlerResult;
@@ -77,21 +76,10 @@ fn referenced_models(services: &Services) -> BTreeMap<String, String> {
 }
 
 async fn fetch_holdings(cluster: &Cluster, node_id: u64) -> Result<NodeBlobs, String> {
-    let asking = cluster.request(node_id, &NodeRequest::ListBlobs);
+    let asking = cluster.list_blobs_of(node_id);
     let response = tokio::time::timeout(HOLDINGS_TIMEOUT, asking).await;
     let response = response.map_err(|_| "it does not answer in time".to_owned())?;
-    match response.map_err(|error| error.to_string())? {
-        NodeResponse::Blobs { folders, objects, left_out } => {
-            let loaded = folders.iter().filter(|(.., loaded)| *loaded);
-            let loaded = loaded.map(|(hash, ..)| hash.clone()).collect();
-            let folders = folders.into_iter().map(|(hash, bytes, _)| StoredBlob { hash, bytes });
-            let objects = objects.into_iter().map(|(hash, bytes)| StoredBlob { hash, bytes });
-            let held =
-                BlobInventory { folders: folders.collect(), objects: objects.collect(), left_out };
-            Ok(NodeBlobs { held, loaded })
-        }
-        _ => Err("the answer is of another kind".to_owned()),
-    }
+    response.map_err(|error| error.to_string())
 }
 
 fn node_blobs(

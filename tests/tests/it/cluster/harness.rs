@@ -10,12 +10,34 @@ use verdict_tests::ports::PortBlock;
 
 use crate::process::{VERDICT, eventually};
 
+/// A program that nodes run.
+#[derive(Clone)]
+pub struct Program {
+    pub path: PathBuf,
+    /// The older cluster version that the program under test announces, if any.
+    pub version: Option<u16>,
+}
+
+impl Program {
+    pub fn current() -> Self {
+        Self { path: VERDICT.into(), version: None }
+    }
+
+    pub fn command(&self) -> Command {
+        let mut command = Command::new(&self.path);
+        command.envs(self.version.map(|version| ("UNDER_TEST_VERSION", version.to_string())));
+        command
+    }
+}
+
 /// A cluster on this machine. Dropping it kills every node.
 pub struct Cluster {
     pub folder: TempDir,
     pub nodes: Vec<Node>,
     pub key: String,
     pub agent: ureq::Agent,
+    /// The program of the nodes that start next.
+    pub program: Program,
     /// The ports of its nodes.
     ports: PortBlock,
     /// Nodes that the test itself started.
@@ -44,10 +66,15 @@ fn agent() -> ureq::Agent {
 
 impl Cluster {
     pub fn up(nodes: u16, arguments: &[&str]) -> Self {
+        Self::up_with(Program::current(), nodes, arguments)
+    }
+
+    pub fn up_with(program: Program, nodes: u16, arguments: &[&str]) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let ports = PortBlock::claim().expect("ports");
         let port = ports.first().to_string();
-        let output = Command::new(VERDICT)
+        let output = program
+            .command()
             .args(["--json", "cluster", "up", &nodes.to_string(), "--base-port", &port])
             .args(arguments)
             .arg("--dir")
@@ -70,6 +97,7 @@ impl Cluster {
             key: text(&cluster["api_key"]),
             agent: agent(),
             folder,
+            program,
             ports,
             children: Vec::new(),
         }
@@ -80,7 +108,15 @@ impl Cluster {
         let folder = tempfile::tempdir().expect("a folder");
         let ports = PortBlock::claim().expect("ports");
         let key = "the-key-of-a-cluster-of-tests".to_owned();
-        Self { folder, nodes: Vec::new(), key, agent: agent(), ports, children: Vec::new() }
+        Self {
+            folder,
+            nodes: Vec::new(),
+            key,
+            agent: agent(),
+            program: Program::current(),
+            ports,
+            children: Vec::new(),
+        }
     }
 
     /// Starts the node at a place, counted from 1, with this text in its settings' section
@@ -225,7 +261,9 @@ impl Cluster {
     pub fn start_with(&mut self, node: usize, variables: &[(&str, &Path)]) {
         let dir = self.nodes[node].dir.clone();
         let log = std::fs::File::options().append(true).open(dir.join("node.log")).expect("log");
-        let child = Command::new(VERDICT)
+        let child = self
+            .program
+            .command()
             .args(["node", "--config"])
             .arg(dir.join("node.toml"))
             .envs(variables.iter().copied())

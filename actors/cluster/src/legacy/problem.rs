@@ -1,12 +1,13 @@
-//! Errors as HTTP problems: the form in which nodes of cluster version 3 and before send them.
+//! Errors as HTTP problems: the form in which nodes of cluster version 4 and before send them.
 //!
 //! The status says whether the request itself was wrong (400 to 499) or the node could not answer
 //! it. The body is the JSON of RFC 9457.
 
 use serde::{Deserialize, Serialize};
-use verdict_config::{Code, Fault, Faults};
+use verdict_config::{Code, Faults};
 
 use crate::ClusterError;
+use crate::wire::CodedFault;
 
 #[derive(Serialize, Deserialize)]
 struct ProblemJson {
@@ -21,23 +22,11 @@ struct ProblemJson {
     #[serde(default)]
     code: String,
     #[serde(default)]
-    faults: Vec<FaultJson>,
-}
-
-#[derive(Serialize, Deserialize)]
-struct FaultJson {
-    path: String,
-    code: String,
-    message: String,
+    faults: Vec<CodedFault>,
 }
 
 /// Returns the status and the body of an error.
-pub(crate) fn to_problem(error: &ClusterError) -> (u16, Vec<u8>) {
-    let fault = |fault: &Fault| FaultJson {
-        path: fault.path.clone(),
-        code: fault.code.as_str().to_owned(),
-        message: fault.message.clone(),
-    };
+pub(super) fn to_problem(error: &ClusterError) -> (u16, Vec<u8>) {
     let status = status_of(error.code);
     let problem = ProblemJson {
         kind: format!("urn:verdict:error:{}", error.code),
@@ -45,23 +34,20 @@ pub(crate) fn to_problem(error: &ClusterError) -> (u16, Vec<u8>) {
         status,
         detail: error.detail.clone(),
         code: error.code.as_str().to_owned(),
-        faults: error.faults.iter().map(fault).collect(),
+        faults: error.faults.iter().map(CodedFault::new).collect(),
     };
     // A problem has only texts and numbers, so it always serializes.
     (status, serde_json::to_vec(&problem).unwrap_or_default())
 }
 
 /// Reads the error that another node sent.
-pub(crate) fn from_problem(status: u16, body: &[u8]) -> ClusterError {
+pub(super) fn from_problem(status: u16, body: &[u8]) -> ClusterError {
     let retryable = status == 429 || status >= 500;
     let Ok(problem) = serde_json::from_slice::<ProblemJson>(body) else {
         let detail = format!("the node sends the status {status} without an explanation");
         return ClusterError::new(Code::PeerUnreachable, detail, retryable);
     };
-    let fault = |fault: FaultJson| {
-        Some(Fault::new(Code::from_text(&fault.code)?, fault.path, fault.message))
-    };
-    let faults: Faults = problem.faults.into_iter().filter_map(fault).collect();
+    let faults: Faults = problem.faults.into_iter().filter_map(CodedFault::into_fault).collect();
     let code = Code::from_text(&problem.code).unwrap_or(Code::PeerUnreachable);
     ClusterError { code, detail: problem.detail, retryable, faults }
 }
@@ -86,6 +72,8 @@ const fn status_of(code: Code) -> u16 {
 
 #[cfg(test)]
 mod tests {
+    use verdict_config::Fault;
+
     use super::*;
 
     /// The JSON that a node of cluster version 3 sends and reads.

@@ -1,0 +1,155 @@
+//! Topics: the kinds of requests between members, apart from those of the log.
+//!
+//! A topic is an enum of requests in the module that owns the work. It has a name and a version, and
+//! declares who may send each request. Every request passes [`Incoming::serve`], whatever its
+//! encoding, so no encoding can avoid a check.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use verdict_actors::Handle;
+use verdict_config::Code;
+use verdict_consensus::{Log, PeerChannel, PeerError, PeerTransport};
+
+use crate::cluster::REQUEST_TIMEOUT;
+use crate::{Cluster, ClusterError, wire};
+
+/// The first cluster version in which nodes send messages by topic.
+pub const TOPICS_VERSION: u16 = 5;
+/// Maximum number of attempts for a request if the connection breaks.
+const ATTEMPTS_MAX: u32 = 3;
+
+/// The requests of a topic. They must be safe to repeat, and new variants go at the end.
+pub trait Topic: Serialize + DeserializeOwned + Send + Sync + 'static {
+    /// Name in messages and in metrics.
+    const NAME: &'static str;
+    /// Version of the requests and responses. Another version is another type with the same name.
+    const VERSION: u16;
+    /// The first cluster version in which every member knows this version of the topic.
+    const SINCE: u16;
+    /// The response to a request that succeeded.
+    type Response: Serialize + DeserializeOwned + Send;
+
+    /// Returns who may send this request.
+    fn senders(&self) -> Senders;
+
+    /// Handles a request whose sender is permitted.
+    fn handle(
+        self,
+        incoming: Incoming<'_>,
+    ) -> impl Future<Output = Result<Self::Response, ClusterError>> + Send;
+}
+
+/// The form of a topic's messages below [`Topic::SINCE`]. A topic that older programs do not have
+/// implements it without methods: its requests then fail with a code until the version is raised.
+pub trait OlderForm: Topic {
+    /// Encodes the request for an older program.
+    ///
+    /// # Errors
+    /// Older programs have no such request.
+    fn encode_older(&self) -> Result<Vec<u8>, ClusterError> {
+        let detail =
+            format!("the topic {} needs version {} of the cluster", Self::NAME, Self::SINCE);
+        Err(ClusterError::new(Code::PeerTopicUnknown, detail, false))
+    }
+
+    /// Decodes the response of an older program.
+    ///
+    /// # Errors
+    /// The error that the other node sent, or the bytes are no response.
+    fn decode_older(_response: &[u8]) -> Result<Self::Response, ClusterError> {
+        Err(ClusterError::unexpected_response())
+    }
+}
+
+/// The members that may send a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Senders {
+    /// Every member. If the request has a proof or a signed order, its handler checks that.
+    Members,
+    /// Voters.
+    Voters,
+    /// Voters, and also learners until the cluster's version requires proofs.
+    VotersOnceProofsApply,
+    /// Every member until the cluster's version requires proofs, and then none.
+    MembersUntilProofsApply,
+}
+
+/// The sender of a request, and the parts of this node that handle it.
+#[derive(Clone, Copy)]
+pub struct Incoming<'a> {
+    /// The sending node, which its certificate proves.
+    pub(crate) from: u64,
+    pub(crate) cluster: &'a Cluster,
+    pub(crate) runtime: &'a Handle,
+}
+
+impl Incoming<'_> {
+    /// Checks the sender of a request, and handles it.
+    ///
+    /// # Errors
+    /// The sender is not permitted, or the request fails.
+    pub async fn serve<T: Topic>(self, request: T) -> Result<T::Response, ClusterError> {
+        self.check_sender(request.senders())?;
+        request.handle(self).await
+    }
+
+    /// Checks that the sender is one of `senders`.
+    pub(crate) fn check_sender(self, senders: Senders) -> Result<(), ClusterError> {
+        let (from, log) = (self.from, self.cluster.log());
+        let Some(voter) = log.members().get(from).map(|member| member.voter) else {
+            return Err(ClusterError::refused(format!("node {from} is no member")));
+        };
+        match senders {
+            Senders::Members => Ok(()),
+            Senders::Voters | Senders::VotersOnceProofsApply if voter => Ok(()),
+            Senders::Voters => Err(ClusterError::refused("only voters may send this request")),
+            _ if !log.needs_proof() => Ok(()),
+            Senders::VotersOnceProofsApply | Senders::MembersUntilProofsApply => {
+                tracing::warn!(
+                    from,
+                    "a request of a node is refused: it has no proof of who asked for it"
+                );
+                let detail = format!("node {from} may not ask for this without a person's proof");
+                Err(ClusterError::new(Code::ProofMissing, detail, false))
+            }
+        }
+    }
+}
+
+impl Cluster {
+    /// Sends a request to another member, in the form that the cluster's version allows.
+    pub(crate) async fn request<T: OlderForm>(
+        &self,
+        node_id: u64,
+        request: &T,
+    ) -> Result<T::Response, ClusterError> {
+        let older = self.log().command_version() < T::SINCE;
+        let labels = [("topic", T::NAME), ("form", if older { "older" } else { "topic" })];
+        metrics::counter!("verdict_peer_requests_total", &labels).increment(1);
+        if older {
+            return T::decode_older(&self.exchange(node_id, request.encode_older()?).await?);
+        }
+        let bytes = wire::encode_request(T::NAME, T::VERSION, request)?;
+        wire::decode_response(&self.exchange(node_id, bytes).await?)
+    }
+
+    async fn exchange(&self, node_id: u64, bytes: Vec<u8>) -> Result<Vec<u8>, ClusterError> {
+        let peer = self
+            .peer(node_id)
+            .ok_or_else(|| ClusterError::refused(format!("node {node_id} is no member")))?;
+        let deadline = tokio::time::Instant::now() + REQUEST_TIMEOUT;
+        let mut attempts_left = ATTEMPTS_MAX;
+        loop {
+            attempts_left -= 1;
+            let left = deadline.saturating_duration_since(tokio::time::Instant::now());
+            let call = self.clients().call(peer.clone(), PeerChannel::Blob, bytes.clone(), left);
+            match call.await {
+                // The connection broke. All requests between nodes can be repeated: they either
+                // read, or have the same effect again.
+                Err(PeerError::NoAnswer(_))
+                    if attempts_left > 0 && tokio::time::Instant::now() < deadline => {}
+                other => return Ok(other?),
+            }
+        }
+    }
+}
