@@ -213,10 +213,16 @@ async fn a_client_without_a_certificate_may_only_request_to_join() {
         PeerClients::request_to_join(&address, CLUSTER, 1, tls, b"me".to_vec(), WAIT).await
     };
     let joining = JoiningTls::trusting(&[authority.certificate().to_vec()]).unwrap();
-    assert_eq!(ask(&joining).await.unwrap(), b"join by version 2 me");
+    assert_eq!(
+        ask(&joining).await.unwrap(),
+        format!("join by version {} me", handshake::VERSIONS.1).into_bytes()
+    );
     // A node that already has a certificate presents it.
     let shown = identity(&authority, 9).joining();
-    assert_eq!(ask(&shown).await.unwrap(), b"join by version 2 as 9 me");
+    assert_eq!(
+        ask(&shown).await.unwrap(),
+        format!("join by version {} as 9 me", handshake::VERSIONS.1).into_bytes()
+    );
     // The client trusts another CA than the server's.
     let other = CertificateAuthority::generate(CLUSTER, now()).unwrap();
     let strange = JoiningTls::trusting(&[other.certificate().to_vec()]).unwrap();

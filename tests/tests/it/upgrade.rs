@@ -94,6 +94,15 @@ fn expect(status: u16, send: impl Fn() -> Option<JsonResponse>) -> Json {
     body
 }
 
+/// Returns whether a difference is a member that only one of two forms of a response has. A program
+/// from before `exposures` reports these when it replays a decision of a newer program.
+fn is_about_the_form(difference: &Json) -> bool {
+    let path = difference["path"].as_str().unwrap();
+    let changed =
+        matches!(path, "exposures" | "rules.unknown_others") || path.contains(".evidence.");
+    changed && (difference["recorded"].is_null() || difference["replayed"].is_null())
+}
+
 fn path_of(decision: &Json) -> String {
     format!("/v1/decisions/{}", decision["decision_id"].as_str().unwrap())
 }
@@ -259,7 +268,12 @@ impl Upgrade {
             }
             assert_eq!(explained["windows"][0]["value"], earlier, "{explained}");
             let replayed = self.post(other, &format!("{}:replay", path_of(decision)), &json!({}));
-            assert_eq!(replayed["equal"], true, "{replayed}");
+            if replayed["decision"]["exposures"].is_null() && decision["exposures"].is_array() {
+                let differences = replayed["differences"].as_array().unwrap();
+                assert!(differences.iter().all(is_about_the_form), "{replayed}");
+            } else {
+                assert_eq!(replayed["equal"], true, "{replayed}");
+            }
         }
     }
 
