@@ -9,9 +9,9 @@ use verdict_config::definition::RuleSetDefinition;
 use verdict_config::name::is_plain_name;
 use verdict_config::{Code, EvaluationVersion, Fault, Faults};
 
-use crate::evaluator::rule_cost_max;
-use crate::findings;
+use crate::analysis;
 use crate::index::IndexBuilder;
+use crate::phase_run::rule_cost_max;
 use crate::resources::{Resources, ResourcesBuilder, position};
 use crate::{CompiledRuleSet, Environment, Phase, RuleLimits};
 use rule::{CheckedRule, check_rule};
@@ -50,8 +50,8 @@ pub fn compile(
     {
         return Err(vec![fault.clone()]);
     }
-    set.findings = findings::analyse(definition, &set);
-    set.findings.extend(costly.map(findings::costly_finding));
+    set.findings = analysis::analyse(definition, &set);
+    set.findings.extend(costly.map(analysis::costly_finding));
     Ok(set)
 }
 

@@ -2,8 +2,8 @@
 //! hundreds of them a request, and most are only counted. The evaluation stores their evidence once
 //! beside them.
 
-use crate::set::RuleBody;
-use crate::{CompiledRuleSet, Evidence, HitEffect, Slot, UnknownCause};
+use crate::resources::position;
+use crate::{Evidence, HitEffect, Slot, UnknownCause};
 
 /// The result of an evaluation.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -22,7 +22,8 @@ pub struct Evaluation {
     effects: Vec<HitEffect>,
 }
 
-/// A rule that hit. [`CompiledRuleSet::effect`] and [`Evaluation::evidence`] give the details.
+/// A rule that hit. [`CompiledRuleSet::effect`](crate::CompiledRuleSet::effect) and
+/// [`Evaluation::evidence`] give the details.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Hit {
     /// Position of the rule in the set.
@@ -79,8 +80,8 @@ impl Span {
     fn append<T>(all: &mut Vec<T>, more: impl IntoIterator<Item = T>) -> Self {
         let from = all.len();
         all.extend(more);
-        let count = crate::resources::position(all.len() - from);
-        Self { from: crate::resources::position(from), count }
+        let count = position(all.len() - from);
+        Self { from: position(from), count }
     }
 
     const fn shifted(self, by: u32) -> Self {
@@ -110,9 +111,9 @@ impl Evaluation {
 
     /// Adds the results of another evaluation of the same set, such as one of its other phase.
     pub fn append(&mut self, other: Self) {
-        let evidence = crate::resources::position(self.evidence.len());
-        let missing = crate::resources::position(self.missing.len());
-        let made = crate::resources::position(self.effects.len());
+        let evidence = position(self.evidence.len());
+        let missing = position(self.missing.len());
+        let made = position(self.effects.len());
         self.hits.extend(other.hits.into_iter().map(|hit| Hit {
             evidence: hit.evidence.shifted(evidence),
             effect: match hit.effect {
@@ -140,7 +141,7 @@ impl Evaluation {
 
     pub(crate) fn store_one_evidence(&mut self, evidence: Evidence) -> u32 {
         self.evidence.push(evidence);
-        crate::resources::position(self.evidence.len() - 1)
+        position(self.evidence.len() - 1)
     }
 
     /// Returns stored evidence.
@@ -152,25 +153,13 @@ impl Evaluation {
         Span::append(&mut self.missing, slots)
     }
 
+    /// Returns the effect that [`Self::store_effect`] has stored at a position.
+    pub(crate) fn stored_effect(&self, position: u32) -> Option<&HitEffect> {
+        self.effects.get(position as usize)
+    }
+
     pub(crate) fn store_effect(&mut self, effect: HitEffect) -> EffectSource {
         self.effects.push(effect);
-        EffectSource::Made(crate::resources::position(self.effects.len() - 1))
-    }
-}
-
-impl CompiledRuleSet {
-    /// Returns the effect of a hit in an evaluation of this set.
-    #[must_use]
-    pub fn effect<'a>(&'a self, evaluation: &'a Evaluation, hit: &Hit) -> &'a HitEffect {
-        static NONE: HitEffect = HitEffect::NONE;
-        let body = self.bodies.get(hit.rule as usize);
-        let of_row = |body: &'a RuleBody, row: u32| body.table.as_ref()?.effects.get(row as usize);
-        let found = match hit.effect {
-            EffectSource::Rule => body.map(|body| &body.effect),
-            EffectSource::Unknown => body.and_then(|body| body.unknown_effect.as_deref()),
-            EffectSource::Row(row) => body.and_then(|body| of_row(body, row)),
-            EffectSource::Made(at) => evaluation.effects.get(at as usize),
-        };
-        found.unwrap_or(&NONE)
+        EffectSource::Made(position(self.effects.len() - 1))
     }
 }

@@ -1,10 +1,8 @@
 //! Evaluation of typed trees in three-valued logic: a condition is true, false, or unknown with a
 //! cause.
 
-mod evidence;
-mod missing_facts;
+mod cache;
 mod names;
-mod phase_run;
 mod term;
 
 use std::sync::Arc;
@@ -16,11 +14,9 @@ use crate::cost;
 use crate::expression::{AtomKind, Condition, Search, Type};
 use crate::keywords::{KeywordHits, KeywordScratch};
 use crate::resources::Resources;
-use crate::scratch::EvaluationCache;
 use crate::{Evaluation, FactValues, Slot, UnknownCause};
 
-pub(crate) use missing_facts::{Missing, collect_missing, table_cause};
-pub(crate) use phase_run::{PhaseRun, rule_cost_max, unknown_effect};
+pub(crate) use cache::EvaluationCache;
 
 /// True, false, or the cause of an unknown value.
 pub(crate) type Kleene = Result<bool, UnknownCause>;
@@ -281,7 +277,7 @@ impl<'a, 's> Evaluator<'a, 's> {
 }
 
 /// Returns the text of a value, or the items of a set.
-pub(crate) fn texts(value: &Value) -> &[Box<str>] {
+fn texts(value: &Value) -> &[Box<str>] {
     match value {
         Value::Text(text) => std::slice::from_ref(text),
         Value::Set(items) => items,

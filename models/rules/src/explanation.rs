@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use verdict_config::Value;
 
-use crate::evaluator::{Missing, PhaseRun, collect_missing, table_cause};
-use crate::scratch::EvaluationCache;
-use crate::set::{CompiledClause, RuleBody};
+use crate::evaluator::EvaluationCache;
+use crate::phase_run::{Missing, PhaseRun, collect_missing, table_cause};
+use crate::rule_body::{CompiledClause, RuleBody};
 use crate::tables::TableUnknown;
 use crate::{CompiledRuleSet, EvaluationInput, Evidence, Slot, UnknownCause};
 

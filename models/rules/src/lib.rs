@@ -7,6 +7,10 @@
 //!                      Resources ───────────────────────────────────▶ evaluate, explain
 //! ```
 //!
+//! Evaluation has four layers, and each uses only those before it. `evaluator` computes one
+//! condition, `index` finds the rules that can still be true, `set` holds the compiled rules with
+//! their indexes, and `phase_run` evaluates a set for one request.
+//!
 //! A rule set is compiled against a flow's schema, so a wrong name or a type mismatch is a fault of
 //! the text and never of a request. An evaluation cannot fail. An expression without a value is
 //! unknown, with a cause ([`UnknownCause`]), and every rule defines what unknown means for it.
@@ -52,6 +56,7 @@ pub mod names;
 pub mod tables;
 pub mod window;
 
+mod analysis;
 mod arithmetic;
 mod arms;
 mod calendar;
@@ -66,13 +71,15 @@ mod evaluator;
 mod explanation;
 mod expression;
 mod facts;
-mod findings;
+mod finding;
 mod folding;
 mod index;
 mod limits;
 mod mask;
+mod phase_run;
 mod resources;
 mod rule;
+mod rule_body;
 mod rule_tests;
 mod scratch;
 mod set;
@@ -84,7 +91,7 @@ pub use environment::Environment;
 pub use evaluation::{Evaluation, Hit, UnknownRule};
 pub use explanation::{CauseTrace, Clause, FactRead, RuleResult, RuleTrace};
 pub use facts::{DerivedFacts, FactNames, FactValues, Slot};
-pub use findings::{Finding, FindingKind};
+pub use finding::{Finding, FindingKind};
 pub use limits::RuleLimits;
 pub use mask::RuleMask;
 pub use rule::{

@@ -1,19 +1,16 @@
-//! A compiled rule set and its public methods.
+//! A compiled rule set: the data that evaluations, explanations and the analysis read.
 
-use std::ops::Range;
 use std::sync::Arc;
 
 use verdict_config::Schema;
 
-use crate::evaluator::{Evaluator, PhaseRun};
-use crate::expression::Condition;
+use crate::evaluation::EffectSource;
 use crate::index::PhaseIndex;
 use crate::resources::Resources;
-use crate::scratch::EvaluationCache;
-use crate::tables::DecisionTable;
+use crate::rule_body::RuleBody;
 use crate::{
-    DerivedFacts, Evaluation, EvaluationInput, FactValues, Finding, HitEffect, Phase, RuleInfo,
-    RuleLimits, Scratch, Slot, WindowRead,
+    DerivedFacts, Evaluation, EvaluationInput, FactValues, Finding, Hit, HitEffect, Phase,
+    RuleInfo, RuleLimits, Slot, WindowRead,
 };
 
 /// A compiled rule set: immutable, shared by any number of threads.
@@ -31,45 +28,6 @@ pub struct CompiledRuleSet {
     pub(crate) schema: Schema,
     pub(crate) derived: DerivedFacts,
     pub(crate) limits: RuleLimits,
-}
-
-/// Data of one rule for explanations, and for evaluations in which its arm in the index is not
-/// sufficient.
-#[derive(Debug)]
-pub(crate) struct RuleBody {
-    pub(crate) effect: HitEffect,
-    /// Effect of an unknown condition, if any.
-    pub(crate) unknown_effect: Option<Box<HitEffect>>,
-    pub(crate) evidence: Box<[EvidenceSource]>,
-    pub(crate) table: Option<Box<RuleTable>>,
-    /// Parts of the condition that `&&` joins, as written.
-    pub(crate) clauses: Box<[CompiledClause]>,
-    /// Arms of the rule in the index of its phase.
-    pub(crate) arms: Range<u32>,
-}
-
-#[derive(Debug)]
-pub(crate) struct CompiledClause {
-    pub(crate) condition: Condition,
-    pub(crate) text: Arc<str>,
-    pub(crate) column: u32,
-}
-
-#[derive(Debug)]
-pub(crate) struct RuleTable {
-    pub(crate) name: Arc<str>,
-    pub(crate) table: DecisionTable,
-    /// Effect of each row.
-    pub(crate) effects: Vec<HitEffect>,
-}
-
-/// An atom that contributes evidence when its rule hits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum EvidenceSource {
-    /// A keyword list or a code list.
-    Atom(u32),
-    /// A name look-up inside an atom.
-    Name { atom: u32, call: u32 },
 }
 
 impl CompiledRuleSet {
@@ -142,47 +100,22 @@ impl CompiledRuleSet {
         }
     }
 
-    /// Evaluates the rules of one phase. `scratch` may come from any set.
+    /// Returns the effect of a hit in an evaluation of this set.
     #[must_use]
-    pub fn evaluate(
-        &self,
-        phase: Phase,
-        input: &EvaluationInput<'_>,
-        scratch: &mut Scratch,
-    ) -> Evaluation {
-        let index = self.index(phase);
-        if index.is_empty() {
-            return Evaluation::default();
-        }
-        let Scratch { survivors, cache } = scratch;
-        self.phase_run(input, cache).run(index, survivors)
+    pub fn effect<'a>(&'a self, evaluation: &'a Evaluation, hit: &Hit) -> &'a HitEffect {
+        static NONE: HitEffect = HitEffect::NONE;
+        let body = self.bodies.get(hit.rule as usize);
+        let of_row = |body: &'a RuleBody, row: u32| body.table.as_ref()?.effects.get(row as usize);
+        let found = match hit.effect {
+            EffectSource::Rule => body.map(|body| &body.effect),
+            EffectSource::Unknown => body.and_then(|body| body.unknown_effect.as_deref()),
+            EffectSource::Row(row) => body.and_then(|body| of_row(body, row)),
+            EffectSource::Made(at) => evaluation.stored_effect(at),
+        };
+        found.unwrap_or(&NONE)
     }
 
-    /// Evaluates the rules of one phase one by one from their text. This is slower than
-    /// [`evaluate`](Self::evaluate) and has the same hits and unknown rules (without a cost limit),
-    /// so tests compare the index with it.
-    #[must_use]
-    pub fn evaluate_without_index(
-        &self,
-        phase: Phase,
-        input: &EvaluationInput<'_>,
-        scratch: &mut Scratch,
-    ) -> Evaluation {
-        self.phase_run(input, &mut scratch.cache).run_without_index(phase)
-    }
-
-    pub(crate) fn phase_run<'a, 's>(
-        &'a self,
-        input: &'a EvaluationInput<'a>,
-        cache: &'s mut EvaluationCache,
-    ) -> PhaseRun<'a, 's> {
-        let evaluator =
-            Evaluator::new(&self.resources, self.fact_values(input), input.as_of, cache);
-        let evaluation = evaluator.empty_evaluation();
-        PhaseRun { set: self, input, evaluator, evaluation }
-    }
-
-    fn index(&self, phase: Phase) -> &PhaseIndex {
+    pub(crate) fn index(&self, phase: Phase) -> &PhaseIndex {
         match phase {
             Phase::Early => &self.early,
             Phase::Late => &self.late,

@@ -7,10 +7,10 @@ use verdict_config::{Code, Fault, Faults};
 
 use crate::arms::{ArmClauses, arms_of};
 use crate::checker::Checker;
-use crate::evaluator::unknown_effect;
 use crate::expression::{AtomKind, Condition, Term};
+use crate::phase_run::unknown_effect;
 use crate::resources::ResourcesBuilder;
-use crate::set::{CompiledClause, EvidenceSource, RuleBody, RuleTable};
+use crate::rule_body::{CompiledClause, EvidenceSource, RuleBody, RuleTable};
 use crate::syntax::{Node, NodeKind, describe_place, line_and_column, parse_expression_within};
 use crate::tables::{ColumnTarget, DecisionTable, TableContext};
 use crate::unknown_names::unknown_name;

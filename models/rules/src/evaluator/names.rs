@@ -135,7 +135,7 @@ impl<'a> Evaluator<'a, '_> {
     }
 
     /// Returns the evidence of a name look-up: the most similar entry, and the steps of the score.
-    pub(super) fn name_evidence(&mut self, call: u32) -> Option<Evidence> {
+    pub(crate) fn name_evidence(&mut self, call: u32) -> Option<Evidence> {
         // Evidence is computed after the decision and charges nothing.
         let spent = self.cost_units();
         let best = self.find_best_name(call);

@@ -13,7 +13,7 @@ use crate::Slot;
 use crate::cost;
 use crate::expression::{AtomKind, Condition, Constant, Constants, Relation, Term, Type};
 use crate::resources::Resources;
-use crate::set::{EvidenceSource, RuleBody};
+use crate::rule_body::{EvidenceSource, RuleBody};
 
 /// Builder of the index of one phase.
 #[derive(Debug, Default)]

@@ -1,19 +1,65 @@
 //! Evaluation of one phase of a rule set for one request: index, residuals, tables, hits with
 //! evidence.
 
+mod evidence;
+mod missing_facts;
+
 use verdict_config::definition::UnknownPolicy;
 
-use super::missing_facts::{Missing, table_cause};
-use super::{Evaluator, Kleene};
 use crate::cost;
 use crate::evaluation::{EffectSource, Span};
+use crate::evaluator::{EvaluationCache, Evaluator, Kleene};
 use crate::index::{Arm, CompactArm, PhaseIndex, SetBits, Survivors, bits, first_cause};
-use crate::set::{EvidenceSource, RuleBody, RuleTable};
+use crate::rule_body::{EvidenceSource, RuleBody, RuleTable};
 use crate::tables::TableResult;
 use crate::{
-    CompiledRuleSet, Evaluation, EvaluationInput, Evidence, Hit, HitEffect, UnknownCause,
-    UnknownRule,
+    CompiledRuleSet, Evaluation, EvaluationInput, Evidence, Hit, HitEffect, Phase, Scratch,
+    UnknownCause, UnknownRule,
 };
+
+pub(crate) use missing_facts::{Missing, collect_missing, table_cause};
+
+impl CompiledRuleSet {
+    /// Evaluates the rules of one phase. `scratch` may come from any set.
+    #[must_use]
+    pub fn evaluate(
+        &self,
+        phase: Phase,
+        input: &EvaluationInput<'_>,
+        scratch: &mut Scratch,
+    ) -> Evaluation {
+        let index = self.index(phase);
+        if index.is_empty() {
+            return Evaluation::default();
+        }
+        let Scratch { survivors, cache } = scratch;
+        self.phase_run(input, cache).run(index, survivors)
+    }
+
+    /// Evaluates the rules of one phase one by one from their text. This is slower than
+    /// [`evaluate`](Self::evaluate) and has the same hits and unknown rules (without a cost limit),
+    /// so tests compare the index with it.
+    #[must_use]
+    pub fn evaluate_without_index(
+        &self,
+        phase: Phase,
+        input: &EvaluationInput<'_>,
+        scratch: &mut Scratch,
+    ) -> Evaluation {
+        self.phase_run(input, &mut scratch.cache).run_without_index(phase)
+    }
+
+    pub(crate) fn phase_run<'a, 's>(
+        &'a self,
+        input: &'a EvaluationInput<'a>,
+        cache: &'s mut EvaluationCache,
+    ) -> PhaseRun<'a, 's> {
+        let evaluator =
+            Evaluator::new(&self.resources, self.fact_values(input), input.as_of, cache);
+        let evaluation = evaluator.empty_evaluation();
+        PhaseRun { set: self, input, evaluator, evaluation }
+    }
+}
 
 /// The evaluation of one phase.
 pub(crate) struct PhaseRun<'a, 's> {
@@ -33,7 +79,7 @@ struct PendingRule {
 
 impl<'a> PhaseRun<'a, '_> {
     /// Evaluates every rule of the phase with its index.
-    pub(crate) fn run(mut self, index: &'a PhaseIndex, found: &mut Survivors) -> Evaluation {
+    fn run(mut self, index: &'a PhaseIndex, found: &mut Survivors) -> Evaluation {
         index.mark_all_alive(found);
         for rule in self.input.disabled.iter() {
             let arms = self.set.bodies.get(rule as usize).map_or(0..0, |body| body.arms.clone());
@@ -141,7 +187,7 @@ impl<'a> PhaseRun<'a, '_> {
     }
 
     /// Evaluates every rule of the phase from its text, without the index.
-    pub(crate) fn run_without_index(mut self, phase: crate::Phase) -> Evaluation {
+    fn run_without_index(mut self, phase: Phase) -> Evaluation {
         let set = self.set;
         for (rule, body) in (0u32..).zip(&set.bodies) {
             let skipped = set.rules()[rule as usize].phase != phase;

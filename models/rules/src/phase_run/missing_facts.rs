@@ -2,10 +2,10 @@
 
 use smallvec::SmallVec;
 
-use super::Evaluator;
-use super::phase_run::PhaseRun;
+use super::PhaseRun;
+use crate::evaluator::Evaluator;
 use crate::expression::Condition;
-use crate::set::RuleBody;
+use crate::rule_body::RuleBody;
 use crate::tables::TableUnknown;
 use crate::{Slot, UnknownCause};
 

@@ -9,7 +9,7 @@ use crate::calendar::{self, CalendarPart};
 use crate::expression::{Atom, AtomKind, Condition, Constant, Constants, Relation, Term};
 use crate::folding;
 use crate::resources::Resources;
-use crate::set::RuleBody;
+use crate::rule_body::RuleBody;
 
 /// Returns the findings of a rule.
 pub(super) fn find_comparisons(

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use verdict_config::{EvaluationVersion, Value};
 
-use super::phase_run::PhaseRun;
+use super::PhaseRun;
 use crate::Evidence;
 use crate::evaluation::Span;
 use crate::expression::AtomKind;
-use crate::set::{EvidenceSource, RuleBody};
+use crate::rule_body::{EvidenceSource, RuleBody};
 
 impl<'a> PhaseRun<'a, '_> {
     /// Returns the evidence of a rule that hits.
