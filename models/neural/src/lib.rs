@@ -39,6 +39,7 @@ mod dataset;
 mod engine;
 mod error;
 mod features;
+mod folder;
 mod kernel;
 mod model;
 pub mod network;
@@ -49,7 +50,8 @@ pub use dataset::{Dataset, DatasetOptions, FeatureSelection, is_missing_value};
 pub use engine::{Engine, Lane, PreparedRow, RowCost};
 pub use error::NeuralError;
 pub use features::ngrams::normalise;
-pub use model::{EvaluationReport, Model, ModelFiles, content_hash, reference_profile};
+pub use folder::{ModelFiles, content_hash};
+pub use model::{EvaluationReport, Model, reference_profile};
 pub use split::{is_in_part, row_hash};
 pub use training::{
     Network, Progress, Recipe, TrainOptions, TrainReport, Trained, planned_manifest, train,

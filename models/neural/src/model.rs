@@ -1,11 +1,8 @@
 //! Trained model, read from a folder and checked.
 
 mod evaluation;
-pub(crate) mod files;
 mod profile;
-pub(crate) mod tensors;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use verdict_config::model::{
@@ -14,18 +11,14 @@ use verdict_config::model::{
 
 pub use evaluation::EvaluationReport;
 pub(crate) use evaluation::highest;
-pub use files::content_hash;
 pub use profile::reference_profile;
 
 pub(crate) use evaluation::{classification, rarer_label};
-pub(crate) use tensors::round_to_half;
 
-use crate::engine::{AnyEngine, Classifier, Engine, Lane, PreparedRow};
+use crate::engine::{self, AnyEngine, Classifier, Engine, Lane, PreparedRow};
+use crate::folder::{self, ModelFiles};
 use crate::network::NetworkWeights;
 use crate::{Dataset, NeuralError};
-
-/// Files of a model folder: relative path to bytes.
-pub type ModelFiles = BTreeMap<String, Vec<u8>>;
 
 /// A model with its engine. It is immutable and shared between threads.
 #[derive(Debug, Clone)]
@@ -48,14 +41,18 @@ impl Model {
     /// [`NeuralError::Folder`] if a file is missing, corrupted, of a newer format, or contains
     /// numbers that are not finite, or if no engine reads the network.
     pub fn from_files(files: &ModelFiles) -> Result<Self, NeuralError> {
-        files::read(files)
+        let manifest = folder::read_manifest(files)?;
+        let engine = engine::read(&manifest, files)?;
+        Ok(Self { manifest, engine })
     }
 
     /// Returns the files of the folder. `from_files` reads them back to the same model, bit for
     /// bit.
     #[must_use]
     pub fn to_files(&self) -> ModelFiles {
-        files::write(self)
+        let mut files = self.engine.files();
+        folder::write_manifest(&self.manifest, &mut files);
+        files
     }
 
     /// Returns the manifest.

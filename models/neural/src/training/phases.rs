@@ -253,6 +253,6 @@ impl Phases<'_> {
 
 /// Rounds the table to the precision of a folder.
 fn rounded(mut weights: NetworkWeights) -> NetworkWeights {
-    crate::model::round_to_half(&mut weights.table);
+    crate::folder::tensors::round_to_half(&mut weights.table);
     weights
 }

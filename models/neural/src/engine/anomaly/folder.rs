@@ -5,8 +5,8 @@ use verdict_config::model::{ModelManifest, ModelTask};
 use verdict_stats::forest::{ForestParts, IsolationForest};
 
 use super::{AnomalyColumn, AnomalyModel};
-use crate::model::files::{FEATURES, FORMAT, WEIGHTS, check_features, native_files, read_json};
-use crate::model::tensors::{TensorReader, TensorWriter};
+use crate::folder::tensors::{TensorReader, TensorWriter};
+use crate::folder::{FEATURES, FORMAT, WEIGHTS, check_features, native_files, read_json};
 use crate::{ModelFiles, NeuralError};
 
 /// `features.json`.

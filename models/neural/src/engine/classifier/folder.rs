@@ -9,8 +9,8 @@ use crate::features::category::CategoryValues;
 use crate::features::number::NumberBins;
 use crate::features::vocabulary::Vocabulary;
 use crate::features::{ColumnFeatures, FeatureSpace};
-use crate::model::files::{FEATURES, FORMAT, WEIGHTS, check_features, native_files, read_json};
-use crate::model::tensors::{TensorReader, TensorWriter};
+use crate::folder::tensors::{TensorReader, TensorWriter};
+use crate::folder::{FEATURES, FORMAT, WEIGHTS, check_features, native_files, read_json};
 use crate::network::{LayerWeights, NetworkShape, NetworkWeights};
 use crate::{ModelFiles, NeuralError};
 

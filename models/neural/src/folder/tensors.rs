@@ -3,7 +3,7 @@
 use half::f16;
 use safetensors::tensor::{Dtype, SafeTensors, TensorView};
 
-use super::files::{WEIGHTS, read_file};
+use super::{WEIGHTS, read_file};
 use crate::{ModelFiles, NeuralError};
 
 /// Maximum size of a safetensors header in bytes.

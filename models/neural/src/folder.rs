@@ -5,13 +5,19 @@
 //! folder contains data only, never code. It is untrusted input, so every size and every number is
 //! checked before use.
 
+pub mod tensors;
+
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 use verdict_config::model::{ModelManifest, ModelTask};
 
-use super::tensors::TensorWriter;
-use super::{Model, ModelFiles};
-use crate::{NeuralError, engine};
+use crate::NeuralError;
+use tensors::TensorWriter;
+
+/// Files of a model folder: relative path to bytes.
+pub type ModelFiles = BTreeMap<String, Vec<u8>>;
 
 const MANIFEST: &str = "model.json";
 pub const FEATURES: &str = "features.json";
@@ -32,11 +38,9 @@ pub fn content_hash(files: &ModelFiles) -> String {
     hex::encode(hash.finalize())
 }
 
-/// Writes the folder of a model.
-pub fn write(model: &Model) -> ModelFiles {
-    let mut files = model.engine.files();
-    files.insert(MANIFEST.to_owned(), to_json(serde_json::to_vec_pretty(&model.manifest)));
-    files
+/// Adds the manifest to the files of an engine.
+pub fn write_manifest(manifest: &ModelManifest, files: &mut ModelFiles) {
+    files.insert(MANIFEST.to_owned(), to_json(serde_json::to_vec_pretty(manifest)));
 }
 
 /// Returns the files beside the manifest of a model that was trained here.
@@ -53,13 +57,12 @@ fn to_json(written: Result<Vec<u8>, serde_json::Error>) -> Vec<u8> {
     written.unwrap_or_default()
 }
 
-/// Reads the model in a folder.
-pub fn read(files: &ModelFiles) -> Result<Model, NeuralError> {
+/// Reads and checks the manifest of a folder.
+pub fn read_manifest(files: &ModelFiles) -> Result<ModelManifest, NeuralError> {
     let manifest: ModelManifest = read_json(files, MANIFEST)?;
     check_format(MANIFEST, manifest.format)?;
     check_manifest(&manifest)?;
-    let engine = engine::read(&manifest, files)?;
-    Ok(Model { manifest, engine })
+    Ok(manifest)
 }
 
 fn check_format(file: &str, format: u32) -> Result<(), NeuralError> {
