@@ -87,7 +87,8 @@ pub use extension::{
     RolloutRule, ScheduleWindow, SegmentRule,
 };
 pub use file::{
-    FlagFile, RelaxReport, file_text, join_file, parse_file, relax_document, relax_flag, split_file,
+    FLAG_FILE_PREFIX, FlagFile, RelaxReport, file_text, join_file, parse_file, relax_document,
+    relax_flag, split_file,
 };
 pub use fractional::HashVersion;
 pub use hash::{Murmur3, murmur3, position};

@@ -1,18 +1,24 @@
 //! The table of kinds: everything that the program knows about each kind of catalogue object.
 //!
-//! A kind is a type that implements [`Kind`], in a file of [`crate::definition`], and one row of
+//! A kind is a type that implements [`Kind`], in a file of [`definition`], and one row of
 //! the table in `kinds/table.rs`. From the row follow [`ObjectKind`], parsing, validation,
 //! permissions, catalogue files, JSON Schemas, the enum in the API's description and the completion
 //! of names. No other place matches on kinds to find out such a fact: it asks the table.
+//!
+//! The table and the definitions are one module, because the model is recursive: the table lists
+//! each definition, and a definition names the kinds that it refers to. The code that interprets
+//! values, such as [`crate::flags`], does not depend on the table.
 //!
 //! Some objects share a kind, but mean something else: `setting/snooze-1` is a snooze and
 //! `member/node-4` a node's location. Their names say so, and each such group is a row of its own.
 //! [`ObjectType`] is the row of an object. It is computed from the kind and the name, and never
 //! stored.
 
+pub mod definition;
 mod expression_names;
 #[macro_use]
 mod generate;
+mod object_id;
 mod ownership;
 mod properties;
 mod reference;
@@ -26,11 +32,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 
+use crate::Faults;
 use crate::error_messages::{parse_typed, typed_fault};
-use crate::{Faults, ObjectId};
 
 pub use expression_names::ExpressionNames;
-pub use ownership::{Date, Ownership, OwnershipPlace};
+pub use object_id::{ObjectId, ObjectName};
+pub use ownership::{Ownership, OwnershipPlace};
 pub(crate) use properties::number_after;
 pub use properties::{
     CompiledInto, FileFormat, FileSpelling, FlowScope, NamePattern, Properties, Restoration,
@@ -89,22 +96,6 @@ pub trait Kind: Clone + PartialEq + Serialize + DeserializeOwned {
     fn interface_in_text(text: &[u8]) -> Option<Vec<Vec<u8>>> {
         let _ = text;
         None
-    }
-}
-
-impl ObjectId {
-    /// Returns the row of the object in the table of kinds.
-    #[must_use]
-    pub fn object_type(&self) -> ObjectType {
-        ObjectType::of(self.kind, self.name.as_str())
-    }
-
-    /// Parses a value of the object and checks it, without a look at other objects.
-    ///
-    /// # Errors
-    /// Every fault with its path.
-    pub fn parse(&self, json: &Json) -> Result<ObjectValue, Faults> {
-        self.object_type().parse(self.name.as_str(), json)
     }
 }
 

@@ -10,7 +10,8 @@ use super::extension::{
 use super::fractional::HashVersion;
 use super::targeting_check::{RuleFaults, RuleLocation, check_rule};
 use super::value_path::ValuePath;
-use crate::{Code, Fault, Faults, ObjectKind, ObjectName, TimestampMs};
+use crate::name::{invalid_name, is_flag_key};
+use crate::{Code, Fault, Faults, TimestampMs};
 
 /// Maximum number of variants of a flag.
 pub const VARIANTS_MAX: usize = 256;
@@ -182,8 +183,8 @@ pub(super) fn check_shared(
         // The value is the condition itself, so paths start below it.
         fault.path = fault.path.trim_start_matches("when").trim_start_matches('.').to_owned();
     }
-    if let Err(fault) = ObjectName::new(ObjectKind::Segment, name) {
-        faults.push(fault);
+    if !is_flag_key(name) {
+        faults.push(invalid_name("segment", name));
     }
     (faults, warnings)
 }
@@ -192,8 +193,8 @@ pub(super) fn check_shared(
 #[must_use]
 pub fn check_flag<'b>(key: &str, body: &'b Json) -> CheckedFlag<'b> {
     let mut checker = Checker::default();
-    if let Err(fault) = ObjectName::new(ObjectKind::Flag, key) {
-        checker.faults.push(fault);
+    if !is_flag_key(key) {
+        checker.faults.push(invalid_name("flag", key));
     }
     let Json::Object(fields) = body else {
         checker.fault("", "a flag is an object");

@@ -23,9 +23,11 @@ use super::reference_expansion;
 use super::set::{FlagSet, FlagSource, FlagUpdate};
 use super::targeting_check::{RuleLocation, check_rule};
 use super::value_path::ValuePath;
-use crate::definition::FLAG_FILE_PREFIX;
 use crate::fault::BoundedFaults;
 use crate::{Code, Fault, Faults};
+
+/// Prefix of the names of the settings that flag files have.
+pub const FLAG_FILE_PREFIX: &str = "flag-file.";
 
 /// Maximum size of a flagd file in bytes.
 pub const FLAG_FILE_BYTES_MAX: usize = 16 * 1024 * 1024;

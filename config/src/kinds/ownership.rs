@@ -3,17 +3,11 @@
 //! Auditors ask this about every list, rule and model that decides. A catalogue without an answer
 //! only grows, because nobody dares to delete what nobody knows.
 
-use std::fmt;
-use std::str::FromStr;
-
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use super::{ObjectType, parse_stored};
-use crate::TimestampMs;
-
-/// Milliseconds in a day.
-const DAY_MS: i64 = 86_400_000;
+use crate::{Date, TimestampMs};
 
 /// Where the values of a kind hold the ownership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -106,59 +100,8 @@ impl Ownership {
     /// Returns for how many days the review has been overdue at a time, or `None` if it is not.
     #[must_use]
     pub fn days_overdue(&self, at: TimestampMs) -> Option<u32> {
-        let days = at.0.div_euclid(DAY_MS).saturating_sub(self.review_by?.days_since_epoch());
+        let days = self.review_by?.days_until(at);
         u32::try_from(days).ok().filter(|days| *days > 0)
-    }
-}
-
-/// A day of the calendar in UTC, written like `2026-12-31`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Date(jiff::civil::Date);
-
-impl Date {
-    fn days_since_epoch(self) -> i64 {
-        let epoch = jiff::civil::date(1970, 1, 1);
-        self.0.duration_since(epoch).as_secs().div_euclid(DAY_MS / 1_000)
-    }
-}
-
-impl FromStr for Date {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        // The library also reads times and drops them.
-        let date = (text.len() == 10).then(|| text.parse().ok()).flatten();
-        date.map(Self).ok_or_else(|| {
-            format!("{} is no date; write it like 2026-12-31", crate::csv::shown(text))
-        })
-    }
-}
-
-impl fmt::Display for Date {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}", self.0)
-    }
-}
-
-impl Serialize for Date {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
-    }
-}
-
-impl<'de> Deserialize<'de> for Date {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
-    }
-}
-
-impl schemars::JsonSchema for Date {
-    fn schema_name() -> std::borrow::Cow<'static, str> {
-        "Date".into()
-    }
-
-    fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
-        schemars::json_schema!({ "type": "string", "format": "date" })
     }
 }
 
@@ -181,13 +124,6 @@ mod tests {
         check("2027-12-31", Some(365));
         check("1960-01-01", None);
         assert_eq!(Ownership::default().days_overdue(TimestampMs(i64::MAX)), None);
-    }
-
-    #[test]
-    fn only_a_day_is_a_date() {
-        for text in ["2026-12-31T00:00:00Z", "2026-13-01", "31.12.2026", "", "20261231"] {
-            assert!(text.parse::<Date>().is_err(), "{text}");
-        }
     }
 
     #[test]

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::ObjectKind;
-use crate::{ObjectId, ObjectName};
+use super::{ObjectId, ObjectKind, ObjectName};
 
 /// Returns the parts of another object (a flow's fields, a table's columns), or nothing if there is
 /// no such object.

@@ -7,8 +7,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::{Kind, NamePattern, PartsOf, Properties, Reference, validate_text};
-use crate::definition::{
+use super::definition::{
     AUTHORITY_NAME, AliasDefinition, ClusterAuthority, ClusterPolicy, DRAFT_PREFIX, DraftValue,
     ExperimentValue, FLAG_FILE_PREFIX, FlagFileValue, FlagValue, FlowDefinition, JOIN_TOKEN_PREFIX,
     JoinTokenValue, KeyDefinition, ListDefinition, MEMBERSHIP_AUDIT_PREFIX, MemberLocation,
@@ -16,6 +15,7 @@ use crate::definition::{
     RolloutValue, RuleSetDefinition, SNOOZE_LIST_PREFIX, SNOOZE_PREFIX, SegmentValue, SettingValue,
     SnoozeDefinition, TIME_RESET_NAME, TableDefinition, TimeReset, VERSION_HOLD_NAME, VersionHold,
 };
+use super::{Kind, NamePattern, PartsOf, Properties, Reference, validate_text};
 use crate::model::ModelObject;
 use crate::{Code, Fault, Faults};
 
@@ -75,7 +75,7 @@ kinds! {
     },
     /// A kind for tests, to show what a new one takes: this row and one file.
     #[cfg(test)]
-    Dummy = "dummy": crate::definition::DummyDefinition {},
+    Dummy = "dummy": super::definition::DummyDefinition {},
 }
 
 impl fmt::Display for ObjectKind {

@@ -13,16 +13,6 @@ use crate::source_paths::{paths_of, rust_files};
 /// Circles that exist, each with the reason. This list only becomes shorter.
 const KNOWN_CIRCLES: &[(&str, &[&str], &str)] = &[
     (
-        "verdict-config",
-        &["definition", "flags", "kinds", "model", "name", "settings"],
-        "the table of kinds names the type of each kind, and these types have names",
-    ),
-    (
-        "verdict-rules",
-        &["evaluation", "evaluator", "findings", "index", "scratch", "set"],
-        "a compiled set evaluates itself, with its index and its findings",
-    ),
-    (
         "verdict-decisions",
         &["decision", "flow", "record", "replay", "request", "session", "testing"],
         "a flow begins its sessions and runs its tests, and a session writes the record",
@@ -33,11 +23,6 @@ const KNOWN_CIRCLES: &[(&str, &[&str], &str)] = &[
         "the publisher compiles a state from the one that is served",
     ),
     ("verdict-actors", &["core", "decide", "recording"], "a decision's response is recorded"),
-    (
-        "verdict-neural",
-        &["engine", "model"],
-        "a model runs on an engine, which reads the model's files",
-    ),
 ];
 
 type Uses = BTreeMap<String, BTreeSet<String>>;

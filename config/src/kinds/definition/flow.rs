@@ -11,10 +11,10 @@ use super::{
 };
 use crate::fault::BoundedFaults;
 use crate::kinds::{
-    CompiledInto, Date, ExpressionNames, FileFormat, FileSpelling, FlowScope, Kind, PartsOf,
-    Properties, Reference, deserialize_value, parse_stored,
+    CompiledInto, ExpressionNames, FileFormat, FileSpelling, FlowScope, Kind, PartsOf, Properties,
+    Reference, deserialize_value, parse_stored,
 };
-use crate::{Code, Fault, Faults, Field, ObjectKind};
+use crate::{Code, Date, Fault, Faults, Field, ObjectKind};
 
 /// Maximum number of fields in a flow.
 pub const FIELDS_MAX: usize = 512;

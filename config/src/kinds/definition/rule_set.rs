@@ -9,11 +9,11 @@ use serde_json::Value as Json;
 use super::{Category, HitPolicy, Outcome, Severity, validate_own_name};
 use crate::fault::BoundedFaults;
 use crate::kinds::{
-    CompiledInto, Date, ExpressionNames, FileFormat, FileSpelling, FlowScope, Kind, PartsOf,
-    Properties, Reference, deserialize_value,
+    CompiledInto, ExpressionNames, FileFormat, FileSpelling, FlowScope, Kind, PartsOf, Properties,
+    Reference, deserialize_value,
 };
 use crate::name::is_plain_name;
-use crate::{Code, Fault, Faults, ObjectKind};
+use crate::{Code, Date, Fault, Faults, ObjectKind};
 
 /// Maximum number of rules in a rule set.
 pub const RULES_MAX: usize = 20_000;

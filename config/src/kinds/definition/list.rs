@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::fault::BoundedFaults;
-use crate::kinds::{CompiledInto, Date, FileFormat, FileSpelling, Kind, Properties, parse_stored};
-use crate::{Code, Fault, Faults, TimestampMs};
+use crate::kinds::{CompiledInto, FileFormat, FileSpelling, Kind, Properties, parse_stored};
+use crate::{Code, Date, Fault, Faults, TimestampMs};
 
 /// Maximum number of entries in a list.
 pub const ENTRIES_MAX: usize = 1_000_000;

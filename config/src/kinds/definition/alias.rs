@@ -2,11 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::ObjectKind;
-use crate::kinds::{
-    CompiledInto, Date, FileFormat, FileSpelling, Kind, PartsOf, Properties, Reference,
-};
+use crate::kinds::{CompiledInto, FileFormat, FileSpelling, Kind, PartsOf, Properties, Reference};
 use crate::settings::Role;
+use crate::{Date, ObjectKind};
 
 /// A name that points to a model.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -5,8 +5,8 @@ use std::collections::{BTreeSet, HashSet};
 use serde::{Deserialize, Serialize};
 
 use crate::fault::BoundedFaults;
-use crate::kinds::{CompiledInto, Date, FileFormat, FileSpelling, Kind, Properties, parse_stored};
-use crate::{Code, Fault, Faults};
+use crate::kinds::{CompiledInto, FileFormat, FileSpelling, Kind, Properties, parse_stored};
+use crate::{Code, Date, Fault, Faults};
 
 /// Maximum number of rows in a table.
 pub const ROWS_MAX: usize = 1_000_000;

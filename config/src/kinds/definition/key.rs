@@ -3,10 +3,10 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::kinds::{Date, Kind, Properties, Restoration};
+use crate::kinds::{Kind, Properties, Restoration};
 use crate::name::is_plain_name;
 use crate::settings::Role;
-use crate::{Code, Fault, Faults, TimestampMs};
+use crate::{Code, Date, Fault, Faults, TimestampMs};
 
 /// Maximum number of flows in a key.
 pub const KEY_FLOWS_MAX: usize = 256;

@@ -4,12 +4,11 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
+pub use crate::flags::FLAG_FILE_PREFIX;
 use crate::kinds::{CompiledInto, FileFormat, FileSpelling, Kind, OwnershipPlace, Properties};
 
 /// Prefix of the names of drafts.
 pub const DRAFT_PREFIX: &str = "draft.";
-/// Prefix of the names of the settings that flag files have.
-pub const FLAG_FILE_PREFIX: &str = "flag-file.";
 
 const SETTING_FILE: Option<FileSpelling> =
     Some(FileSpelling { folder: "settings", format: FileFormat::Json });
