@@ -121,7 +121,7 @@ fn check_ownership(next: &Catalogue, touched: &[ObjectId]) -> Faults {
         let message = "a node's program is older and cannot read `owner`, `purpose` and \
                        `review_by` here: upgrade every node first";
         let path = format!("changes[{position}].body");
-        (!Ownership::of_text(object_type, &object.body).is_empty())
+        (!Ownership::keys_in_text(object_type, &object.body).is_empty())
             .then(|| Fault::new(Code::UnknownKey, path, message))
     };
     touched.iter().enumerate().filter_map(fault).collect()

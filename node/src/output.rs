@@ -20,6 +20,8 @@ use verdict_config::Fault;
 
 mod text;
 
+pub use text::for_spreadsheet;
+
 /// Setting for coloured output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 pub enum Colour {

@@ -50,6 +50,8 @@ mod durability;
 mod fixture;
 #[path = "it/flows.rs"]
 mod flows;
+#[path = "it/inventory.rs"]
+mod inventory;
 #[path = "it/large_objects.rs"]
 mod large_objects;
 #[path = "it/messages.rs"]

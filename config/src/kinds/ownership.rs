@@ -3,10 +3,13 @@
 //! Auditors ask this about every list, rule and model that decides. A catalogue without an answer
 //! only grows, because nobody dares to delete what nobody knows.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
+use serde_json::value::RawValue;
 
-use super::{ObjectType, parse_stored};
+use super::ObjectType;
 use crate::{Date, TimestampMs};
 
 /// Where the values of a kind hold the ownership.
@@ -48,36 +51,23 @@ impl Ownership {
     /// flags and settings may use the same keys for something else.
     #[must_use]
     pub fn of_text(object_type: ObjectType, text: &[u8]) -> Self {
-        /// The keys of a value that can hold the ownership. All others are skipped.
-        #[derive(Default, Deserialize)]
-        #[serde(default)]
-        struct Places {
-            owner: Json,
-            purpose: Json,
-            review_by: Json,
-            metadata: Json,
-            document: Json,
-        }
-        let place = object_type.properties().ownership;
-        if place == OwnershipPlace::Nowhere {
-            return Self::default();
-        }
-        let Some(places) = parse_stored::<Places>(text) else { return Self::default() };
-        let metadata = match place {
-            OwnershipPlace::Metadata => &places.metadata,
-            OwnershipPlace::FileMetadata => &places.document["metadata"],
-            _ => &Json::Null,
-        };
-        let read = |key: &str, own: &Json| {
-            let found = [&metadata[key], own].into_iter().find_map(Json::as_str);
+        let written = WrittenOwnership::read(object_type, text);
+        let text_of = |key| {
+            let found = written.values(key).find_map(Json::as_str);
             found.filter(|text| !text.trim().is_empty()).map(str::to_owned)
         };
-        let review_by = read("review_by", &places.review_by);
         Self {
-            owner: read("owner", &places.owner),
-            purpose: read("purpose", &places.purpose),
-            review_by: review_by.and_then(|date| date.parse().ok()),
+            owner: text_of("owner"),
+            purpose: text_of("purpose"),
+            review_by: text_of("review_by").and_then(|date| date.parse().ok()),
         }
+    }
+
+    /// Returns those of [`Self::KEYS`] that a stored value has, whatever they contain.
+    #[must_use]
+    pub fn keys_in_text(object_type: ObjectType, text: &[u8]) -> Vec<&'static str> {
+        let written = WrittenOwnership::read(object_type, text);
+        Self::KEYS.into_iter().filter(|key| written.values(key).next().is_some()).collect()
     }
 
     /// Copies the keys of the ownership from the present value of an object to a new one, for
@@ -105,6 +95,39 @@ impl Ownership {
     }
 }
 
+/// The parts of a stored value that can hold its ownership, not yet checked.
+#[derive(Default)]
+struct WrittenOwnership {
+    /// The metadata of a flag or flag file.
+    metadata: Json,
+    /// The ownership's keys at the top of the value.
+    keys: BTreeMap<&'static str, Json>,
+}
+
+impl WrittenOwnership {
+    fn read(object_type: ObjectType, text: &[u8]) -> Self {
+        let place = object_type.properties().ownership;
+        if place == OwnershipPlace::Nowhere {
+            return Self::default();
+        }
+        // The other members stay text, because a list can have megabytes of entries.
+        let members: BTreeMap<String, &RawValue> = serde_json::from_slice(text).unwrap_or_default();
+        let parse = |key: &str| serde_json::from_str::<Json>(members.get(key)?.get()).ok();
+        let metadata = match place {
+            OwnershipPlace::Metadata => parse("metadata"),
+            OwnershipPlace::FileMetadata => parse("document").map(|file| file["metadata"].clone()),
+            _ => None,
+        };
+        let keys = Ownership::KEYS.into_iter().filter_map(|key| Some((key, parse(key)?)));
+        Self { metadata: metadata.unwrap_or_default(), keys: keys.collect() }
+    }
+
+    /// Returns the values of a key, the one from the metadata first.
+    fn values(&self, key: &str) -> impl Iterator<Item = &Json> {
+        self.metadata.get(key).into_iter().chain(self.keys.get(key))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -127,6 +150,14 @@ mod tests {
     }
 
     #[test]
+    fn empty_keys_are_found_although_they_name_no_owner() {
+        let text = br#"{"entries":[],"owner":"","review_by":null}"#;
+        assert!(Ownership::of_text(ObjectType::List, text).is_empty());
+        assert_eq!(Ownership::keys_in_text(ObjectType::List, text), ["owner", "review_by"]);
+        assert!(Ownership::keys_in_text(ObjectType::List, br#"{"entries":[]}"#).is_empty());
+    }
+
+    #[test]
     fn each_kind_has_its_place() {
         let check = |object_type, text: &str, owner: Option<&str>| {
             let found = Ownership::of_text(object_type, text.as_bytes());
@@ -137,6 +168,7 @@ mod tests {
         check(ObjectType::Flag, r#"{"metadata":{"owner":5},"owner":"pay"}"#, Some("pay"));
         check(ObjectType::FlagFile, r#"{"document":{"metadata":{"owner":"a"}}}"#, Some("a"));
         check(ObjectType::Setting, "7", None);
+        check(ObjectType::Setting, r#"["NL","DE"]"#, None);
         check(ObjectType::Setting, r#"{"owner":["a"]}"#, None);
         check(ObjectType::Segment, r#"{"owner":"a"}"#, None);
     }

@@ -63,6 +63,26 @@ fn examples_fit_their_rows() {
 }
 
 #[test]
+fn every_row_takes_the_ownership_where_the_table_says() {
+    let keys = json!({ "owner": "fraud", "purpose": "tests", "review_by": "2026-12-31" });
+    let expected: Ownership = serde_json::from_value(keys.clone()).unwrap();
+    for &object_type in ObjectType::ALL {
+        let (name, example) = object_type.properties().example;
+        let mut value: Json = serde_json::from_str(example).unwrap();
+        match object_type.properties().ownership {
+            OwnershipPlace::Nowhere => continue,
+            OwnershipPlace::Keys => Ownership::keep(&keys, &mut value),
+            OwnershipPlace::FreeKeys => value = keys.clone(),
+            OwnershipPlace::Metadata => value["metadata"] = keys.clone(),
+            OwnershipPlace::FileMetadata => value["document"]["metadata"] = keys.clone(),
+        }
+        let text = value.to_string().into_bytes();
+        assert_eq!(object_type.validate_text(name, &text), [], "{object_type:?}");
+        assert_eq!(Ownership::of_text(object_type, &text), expected, "{object_type:?}");
+    }
+}
+
+#[test]
 fn objects_are_created_after_the_objects_they_refer_to() {
     for object_type in ObjectType::ALL {
         let properties = object_type.properties();

@@ -1,4 +1,4 @@
-//! Escaping and styling of text for terminals and JSON.
+//! Escaping and styling of text for terminals, spreadsheets and JSON.
 //!
 //! Values come from files, requests and other nodes. A control character can move the cursor, and a
 //! direction mark can display a line in another order than it is stored. Both are escaped. Styles
@@ -49,6 +49,13 @@ pub fn for_terminal(text: &str, coloured: bool) -> String {
         }
     }
     shown
+}
+
+/// Prepares an untrusted text for a CSV cell. It escapes invisible characters, and puts an
+/// apostrophe before a text that a spreadsheet would run as a formula.
+pub fn for_spreadsheet(text: &str) -> String {
+    let cell = for_terminal(text, false);
+    if cell.trim_start().starts_with(['=', '+', '-', '@']) { format!("'{cell}") } else { cell }
 }
 
 /// Escapes invisible characters in JSON. They can occur only inside strings.

@@ -6,7 +6,7 @@ use crate::kinds::{
     CompiledInto, FileFormat, FileSpelling, FlowScope, Kind, PartsOf, Properties, Reference,
 };
 use crate::settings::Role;
-use crate::{Code, Fault, Faults, ObjectKind};
+use crate::{Code, Date, Fault, Faults, ObjectKind};
 
 /// A limit for the decisions of a flow.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -16,6 +16,15 @@ pub struct DummyDefinition {
     pub flow: String,
     /// Decisions in a second, from 1.
     pub limit: u32,
+    /// Who answers for the object: a person or a team.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
+    /// Why the object exists.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub purpose: Option<String>,
+    /// The last day on which the object may be in use without a new review.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub review_by: Option<Date>,
 }
 
 impl Kind for DummyDefinition {

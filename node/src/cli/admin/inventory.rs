@@ -5,7 +5,6 @@ use std::cmp::Reverse;
 
 use clap::Args;
 use serde::Serialize;
-use serde_json::json;
 use verdict_admin::Request;
 use verdict_api::ObjectList;
 use verdict_config::kinds::{Ownership, OwnershipPlace};
@@ -13,7 +12,7 @@ use verdict_config::{ObjectKind, ObjectType, TimestampMs};
 
 use crate::cli::client::Client;
 use crate::cli::{CommandResult, EXIT_OK, Failure};
-use crate::output::{BAD, Output};
+use crate::output::{BAD, Output, for_spreadsheet};
 
 /// Help text of the command.
 pub const HELP: &str = "Examples:\n  verdict admin inventory --overdue\n  verdict admin inventory \
@@ -28,6 +27,14 @@ pub struct InventoryArgs {
     /// Show only objects whose review is overdue.
     #[arg(long)]
     overdue: bool,
+}
+
+/// The output with `--json`.
+#[derive(Serialize)]
+struct Inventory {
+    objects: Vec<InventoryItem>,
+    /// Number of objects whose review is overdue.
+    overdue: usize,
 }
 
 /// An object with its ownership.
@@ -95,24 +102,26 @@ fn fetch(client: &mut dyn Client, now: TimestampMs) -> Result<Vec<InventoryItem>
     Ok(items)
 }
 
+fn to_csv(items: &[InventoryItem]) -> String {
+    let mut writer = csv::Writer::from_writer(Vec::new());
+    // Writing to memory does not fail, and every row has the header's length.
+    let _ = writer.write_record(["kind", "name", "owner", "purpose", "review_by", "overdue_days"]);
+    for item in items {
+        let _ = writer.write_record(item.cells().iter().map(|cell| for_spreadsheet(cell)));
+    }
+    String::from_utf8_lossy(&writer.into_inner().unwrap_or_default()).into_owned()
+}
+
 /// Lists the objects, the most urgent first.
 pub fn run(arguments: &InventoryArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
     let mut items = fetch(client, verdict_actors::clock::now())?;
     let (all, overdue) =
         (items.len(), items.iter().filter(|item| item.overdue_days.is_some()).count());
     items.retain(|item| !arguments.overdue || item.overdue_days.is_some());
-    let head = ["kind", "name", "owner", "purpose", "review_by", "overdue_days"];
     if arguments.csv {
-        let mut writer = csv::Writer::from_writer(Vec::new());
-        // Writing to memory does not fail, and every row has the header's length.
-        let _ = writer.write_record(head);
-        for item in &items {
-            let _ = writer.write_record(item.cells());
-        }
-        let text = writer.into_inner().unwrap_or_default();
-        output.raw(String::from_utf8_lossy(&text).trim_end());
+        output.raw(to_csv(&items).trim_end());
     } else if output.is_json() {
-        output.json(&json!({ "objects": items, "overdue": overdue }));
+        output.json(&Inventory { objects: items, overdue });
     } else {
         let rows = items.iter().map(|item| {
             let mut cells = item.cells();

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
-use verdict_admin::Request;
+use verdict_admin::{ObjectChange, Request};
 use verdict_api::{ChangeResponse, ModelReadiness, Object};
 use verdict_config::ObjectKind;
 use verdict_config::kinds::Ownership;
@@ -92,10 +92,23 @@ pub fn run(command: &ModelCommand, client: &mut dyn Client, output: &Output) -> 
         ModelCommand::Activate { alias, model, write } => {
             let why = format!("activate model {model} as {alias}");
             let value = changes::to_value(&Alias { model: model.clone() })?;
-            let change = changes::put(ObjectKind::Alias, alias, None, value);
+            let change = put_keeping_ownership(client, ObjectKind::Alias, alias, value)?;
             changes::propose(client, vec![change], write, &why, output)
         }
     }
+}
+
+/// Returns a change that replaces an object's value but keeps its owner, purpose and review date.
+fn put_keeping_ownership(
+    client: &mut dyn Client,
+    kind: ObjectKind,
+    name: &str,
+    mut value: serde_json::Value,
+) -> Result<ObjectChange, Failure> {
+    if let Some(present) = changes::list(client, kind)?.iter().find(|object| object.name == name) {
+        Ownership::keep(&present.body, &mut value);
+    }
+    Ok(changes::put(kind, name, None, value))
 }
 
 /// Uploads a model folder, waits until the nodes have loaded it, and adds it to the catalogue.
@@ -112,12 +125,7 @@ pub fn push(arguments: &PushArgs, client: &mut dyn Client, output: &Output) -> C
     let model = client.upload_model(train::list_folder(dir)?, output)?;
     let ModelFolder { content_hash } = model.read()?;
     wait_until_loaded(client, std::slice::from_ref(&content_hash), output)?;
-    let mut body = model.json;
-    let present = changes::list(client, ObjectKind::Model)?;
-    if let Some(present) = present.iter().find(|model| model.name == *name) {
-        Ownership::keep(&present.body, &mut body);
-    }
-    let change = changes::put(ObjectKind::Model, name, None, body);
+    let change = put_keeping_ownership(client, ObjectKind::Model, name, model.json)?;
     let response = changes::send(client, vec![change], write, &format!("push model {name}"))?;
     if output.is_json() {
         output.json(&Pushed { change: &response.json, name, content_hash: &content_hash });
