@@ -33,7 +33,7 @@ pub(super) async fn post_model(
     let caller = caller(&request)?;
     let target = last_segment(request.uri())?;
     let Some(name) = target.strip_suffix(":infer") else {
-        let detail = format!("{target:?} names nothing to do; :infer behind a model asks it.");
+        let detail = format!("{target:?} has no action: append :infer to the name of the model.");
         return Err(Problem::new(Code::RouteNotFound, detail));
     };
     Query::read(&request).finish()?;
@@ -53,19 +53,23 @@ pub(super) async fn post_model(
 /// Checks that the model exists. A key that is limited to flows may ask only the models that one of
 /// its flows can call, because their decisions show the outputs, too.
 fn require_model(state: &ServingState, caller: &Caller, name: &str) -> HandlerResult<()> {
-    let Some(model) = state.models.get(name) else {
-        let shown: String = name.chars().take(80).collect();
-        return Err(Problem::new(Code::ModelNotFound, format!("There is no model {shown:?}.")));
+    let model = state.models.get(name);
+    let name: String = name.chars().take(80).collect();
+    let calls_model = |flow: &String| {
+        state.flows.get(flow).zip(model).is_some_and(|(served, model)| {
+            served.flow.calls_model(&model.content_hash, &state.flags)
+        })
     };
-    let calls = |flow: &String| {
-        let served = state.flows.get(flow);
-        served.is_some_and(|served| served.flow.calls_model(&model.content_hash, &state.flags))
-    };
-    if caller.scope().flows.is_none_or(|flows| flows.iter().any(calls)) {
-        return Ok(());
+    // The permission comes first, so that a limited key cannot probe for the names of other models.
+    if caller.scope().flows.is_some_and(|flows| !flows.iter().any(calls_model)) {
+        let detail =
+            format!("The key {} is for no flow that calls the model {name:?}.", caller.name);
+        return Err(Problem::new(Code::Forbidden, detail));
     }
-    let detail = format!("The key {} is for no flow that calls the model {name}.", caller.name);
-    Err(Problem::new(Code::Forbidden, detail))
+    if model.is_none() {
+        return Err(Problem::new(Code::ModelNotFound, format!("There is no model {name:?}.")));
+    }
+    Ok(())
 }
 
 fn response(inferred: Inferred) -> api::InferenceResponse {

@@ -118,6 +118,8 @@ async fn a_key_limited_to_flows_asks_the_models_of_its_flows() {
         let key = json!({ "role": "decider", "hash": hex::encode(digest(flow)), "flows": [flow] });
         world.apply(flow, json!([put("key", flow, key)])).await;
     }
+    let absent = world.infer("scored", "absent:infer", json!([{ "amount": 1 }])).await;
+    assert_eq!(absent.status, 403, "the key does not learn which other models exist");
     for (key, status) in [("scored", 200), ("payment", 403)] {
         for target in ["risk:infer", "current:infer"] {
             let reply = world.infer(key, target, json!([{ "amount": 1 }])).await;
