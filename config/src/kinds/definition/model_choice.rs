@@ -77,6 +77,16 @@ pub enum EnsembleMethod {
 const NO_MODEL: &str = "none";
 
 impl ModelChoice {
+    /// Returns whether the choice itself names a model or alias. It does not look into a flag.
+    #[must_use]
+    pub fn names_model(&self, name: &str) -> bool {
+        let mut references = Vec::new();
+        self.add_references("", &mut references);
+        references
+            .iter()
+            .any(|found| found.kinds.contains(&ObjectKind::Model) && found.name == name)
+    }
+
     /// Adds the references of the choice at a path.
     pub(super) fn add_references(&self, path: &str, references: &mut Vec<Reference>) {
         match self {
@@ -103,5 +113,20 @@ impl ModelSelection {
             let path = format!("{path}.ensemble.members[{position}].model");
             references.push(Reference::to_model(&member.model, path));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_texts_of_a_choice_are_not_model_names() {
+        let parse = |text| serde_json::from_str::<ModelChoice>(text).unwrap();
+        let choice =
+            parse(r#"{"shadow":["b"],"ensemble":{"method":"voting","members":[{"model":"a"}]}}"#);
+        assert!(choice.names_model("a") && choice.names_model("b"));
+        assert!(!choice.names_model("voting"));
+        assert!(!parse(r#"{"flag":"a"}"#).names_model("a"));
     }
 }

@@ -7,10 +7,11 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use serde::Deserialize;
 use serde_json::json;
 use verdict_actors::catalogue::{CatalogueObjects, check_catalogue};
 use verdict_config::catalogue::{CatalogueText, are_equivalent, read_files, write_files};
-use verdict_config::definition::{ClassifyDefinition, FlowDefinition, ModelChoice, ModelSelection};
+use verdict_config::definition::{ClassifyDefinition, FlowDefinition, ModelChoice};
 use verdict_config::model::{
     ColumnKind, ModelFile, ModelManifest, ModelObject, ModelTask, content_hash,
 };
@@ -26,10 +27,12 @@ use crate::error_text;
 /// Returns the positive label of the catalogue's present model of this name. Its successor keeps
 /// it. Otherwise data with other shares of the labels would turn the risk of a flow around.
 pub(super) fn read_positive_label(catalogue: &Path, model: &str) -> Option<String> {
+    #[derive(Deserialize)]
+    struct Manifest {
+        positive_label: Option<String>,
+    }
     let path = catalogue.join("models").join(model).join("model.json");
-    let manifest: serde_json::Value =
-        serde_json::from_slice(&data::read_bytes(&path).ok()?).ok()?;
-    Some(manifest.get("positive_label")?.as_str()?.to_owned())
+    serde_json::from_slice::<Manifest>(&data::read_bytes(&path).ok()?).ok()?.positive_label
 }
 
 /// A catalogue folder and the flow that will serve a model.
@@ -159,15 +162,24 @@ impl ServingFlow {
         let scores = flow.models.values().map(|score| &score.model);
         let mut choices = classify.chain(scores);
         choices.any(|choice| match choice {
-            ModelChoice::Name(name) => name == model,
-            ModelChoice::Choice(selection) => selection_mentions(selection, model),
             ModelChoice::Flag { flag } => {
-                let id = object_id(ObjectKind::Flag, flag).ok();
-                let found = id.and_then(|id| self.text.objects.get(&id));
-                let variants = found.and_then(|flag| flag.body["variants"].as_object());
-                variants.is_some_and(|all| all.values().any(|value| mentions(value, model)))
+                self.choices_of_flag(flag).iter().any(|variant| variant.names_model(model))
             }
+            direct => direct.names_model(model),
         })
+    }
+
+    /// Returns the variants of a flag that select models.
+    fn choices_of_flag(&self, key: &str) -> Vec<ModelChoice> {
+        #[derive(Deserialize)]
+        struct Flag {
+            variants: BTreeMap<String, serde_json::Value>,
+        }
+        let object =
+            object_id(ObjectKind::Flag, key).ok().and_then(|id| self.text.objects.get(&id));
+        let flag = object.and_then(|object| Flag::deserialize(&object.body).ok());
+        let variants = flag.into_iter().flat_map(|flag| flag.variants.into_values());
+        variants.filter_map(|variant| serde_json::from_value(variant).ok()).collect()
     }
 }
 
@@ -195,19 +207,6 @@ fn append_block(
             .is_some_and(|object| are_equivalent(flow, &object.body, body));
         same.then(|| text.into_bytes())
     })
-}
-
-fn selection_mentions(selection: &ModelSelection, model: &str) -> bool {
-    serde_json::to_value(selection).is_ok_and(|value| mentions(&value, model))
-}
-
-fn mentions(value: &serde_json::Value, name: &str) -> bool {
-    match value {
-        serde_json::Value::String(text) => text == name,
-        serde_json::Value::Array(items) => items.iter().any(|item| mentions(item, name)),
-        serde_json::Value::Object(members) => members.values().any(|item| mentions(item, name)),
-        _ => false,
-    }
 }
 
 /// The files to write after the training.
