@@ -84,7 +84,7 @@ impl NodeAdmin {
             let revision = own.unwrap_or_else(|| self.gateway.revision());
             return ResponseBody::Done { revision, answer, trust: self.cluster.trust_digest() };
         }
-        let refusal = to_refusal(&answer);
+        let refusal = to_refusal(answer);
         let code = Code::from_text(&refusal.code);
         if let Some(code @ (Code::Forbidden | Code::OutOfScope)) = code {
             self.rejections.add(self.now(), Some(&name), code, &refusal.detail);
@@ -94,13 +94,10 @@ impl NodeAdmin {
 }
 
 /// Converts a problem of the HTTP interface to a refusal.
-fn to_refusal(problem: &Json) -> Refusal {
-    let text = |key: &str| problem[key].as_str().unwrap_or_default().to_owned();
-    Refusal {
-        code: text("code"),
-        detail: text("detail"),
-        faults: problem["faults"].as_array().cloned().unwrap_or_default(),
-    }
+fn to_refusal(problem: Json) -> Refusal {
+    // A refusal has a subset of the members of a problem.
+    serde_json::from_value(problem)
+        .unwrap_or_else(|_| Refusal::new(Code::Internal, "the route failed and gave no error code"))
 }
 
 impl AdminService for NodeAdmin {
