@@ -273,7 +273,7 @@ fn width_message(record: &CsvRecord, columns: usize) -> String {
         Some((_, name)) => format!("{begins}: its cells are separated by {name}; use commas"),
         None if columns == 1 => format!(
             "{begins}: the first line must name every column (remove a title above that line), and a \
-             cell that contains a comma stands in quotes"
+             cell that contains a comma needs quotes"
         ),
         None if cells > columns => format!("{begins}: put a cell that contains a comma in quotes"),
         None => format!("{begins}: add the cells that are missing (an empty one is two commas)"),
@@ -315,7 +315,7 @@ pub fn read_csv(bytes: &[u8], options: &CsvOptions) -> Result<CsvText, Vec<CsvFa
 }
 
 /// Formats a text for a message: short, on one line, in backticks.
-pub(crate) fn shown(text: &str) -> String {
+pub(crate) fn quote_excerpt(text: &str) -> String {
     let mut short: String = text.chars().take(40).flat_map(visible).collect();
     if text.chars().nth(40).is_some() {
         short.push('…');

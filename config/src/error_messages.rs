@@ -57,7 +57,7 @@ const LIBRARY_MESSAGES: &[(&str, &str)] = &[
 const SYSTEM_NUMBER: &str = " (os error ";
 
 /// Message for errors of unreadable bytes that have no text for users.
-const UNREADABLE: &str = "it is damaged, or of a form that this program does not know";
+const UNREADABLE: &str = "it is corrupted, or of a form that this program does not know";
 
 /// Returns a plain message for an error of a library for TLS, keys or stored bytes. Text that is
 /// already a sentence is returned without the numbers of the operating system's errors.

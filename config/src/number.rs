@@ -48,7 +48,7 @@ fn split_number(text: &str) -> Option<NumberParts<'_>> {
 /// Returns a message that explains why a text is not a number and how to correct it.
 #[must_use]
 pub fn invalid_number_message(text: &str) -> String {
-    let shown = crate::csv::shown(text);
+    let excerpt = crate::csv::quote_excerpt(text);
     let has_digit = text.chars().any(|character| character.is_numeric());
     let advice = if !has_digit {
         "write a number like 1000 or 2.5"
@@ -61,7 +61,7 @@ pub fn invalid_number_message(text: &str) -> String {
     } else {
         "write a number like 1000, 2.5 or 1e3, in decimal digits and without a unit"
     };
-    format!("{shown} is no number: {advice}")
+    format!("{excerpt} is no number: {advice}")
 }
 
 /// Parses a decimal exactly.
@@ -72,9 +72,9 @@ pub fn parse_decimal(text: &str) -> Result<Decimal, String> {
     let found = split_number(text).filter(|_| text.len() <= NUMBER_BYTES_MAX);
     let Some(parts) = found else { return Err(invalid_number_message(text)) };
     let too_long = || {
-        let shown = crate::csv::shown(text);
+        let excerpt = crate::csv::quote_excerpt(text);
         format!(
-            "{shown} has more digits than a decimal holds (28): it would be rounded; shorten it"
+            "{excerpt} has more digits than a decimal holds (28): it would be rounded; shorten it"
         )
     };
     let plain = without_exponent(&parts).ok_or_else(too_long)?;

@@ -209,11 +209,11 @@ impl Schema {
     fn unknown_field(&self, name: &str) -> Fault {
         let known =
             self.fields.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ");
-        let shown: String = name.chars().take(64).collect();
+        let excerpt: String = name.chars().take(64).collect();
         Fault::new(
             Code::UnknownKey,
-            format!("input.{shown}"),
-            format!("the flow has no field {shown:?}; its fields are {known}"),
+            format!("input.{excerpt}"),
+            format!("the flow has no field {excerpt:?}; its fields are {known}"),
         )
     }
 }
@@ -242,7 +242,7 @@ pub fn read_value_as(
             // The number itself shows the problem: 1.5, or more digits than the type has.
             (FieldType::Int | FieldType::Float, Json::Number(number)) => number.to_string(),
             (FieldType::Int | FieldType::Float, Json::String(text)) => {
-                format!("the text {}", crate::csv::shown(text))
+                format!("the text {}", crate::csv::quote_excerpt(text))
             }
             (FieldType::Set, Json::Array(items)) => {
                 let other = items.iter().find(|item| !item.is_string());

@@ -30,8 +30,8 @@ impl TimestampMs {
             instant(&format!("9995{}{rest}", &last[4..])).map(|_| Self::FOR_EVER)
         });
         found.ok_or_else(|| {
-            let shown = crate::csv::shown(text);
-            format!("{shown} is no time; write it like 2026-01-31T12:00:00Z or 2026-01-31")
+            let excerpt = crate::csv::quote_excerpt(text);
+            format!("{excerpt} is no time; write it like 2026-01-31T12:00:00Z or 2026-01-31")
         })
     }
 

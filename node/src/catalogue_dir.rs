@@ -261,13 +261,13 @@ mod tests {
         let gone = PresentObject { revision: 2, body: Json::Null };
         present.insert(id(ObjectKind::List, "c"), gone.clone());
         present.insert(id(ObjectKind::Key, "shop"), gone);
-        let shown = |prune| {
+        let planned_changes = |prune| {
             let changes = changes(&text, &present, prune).unwrap();
-            let shown = |change: Change| (change.op, change.name, change.expected_revision);
-            changes.into_iter().map(shown).collect::<Vec<_>>()
+            let summarise = |change: Change| (change.op, change.name, change.expected_revision);
+            changes.into_iter().map(summarise).collect::<Vec<_>>()
         };
-        assert_eq!(shown(false), [(Op::Put, "b".to_owned(), Some(0))]);
+        assert_eq!(planned_changes(false), [(Op::Put, "b".to_owned(), Some(0))]);
         let both = [(Op::Put, "b".to_owned(), Some(0)), (Op::Delete, "c".to_owned(), Some(2))];
-        assert_eq!(shown(true), both);
+        assert_eq!(planned_changes(true), both);
     }
 }

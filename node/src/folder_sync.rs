@@ -241,12 +241,13 @@ impl FolderSync {
                 self.stage(files, &change.name).await?;
             }
         }
-        let shown = changes.iter().map(|change| describe_change(change, &catalogue)).collect();
+        let descriptions =
+            changes.iter().map(|change| describe_change(change, &catalogue)).collect();
         let mut revision = 0;
         for part in batches(changes) {
             revision = self.propose(text, part).await?;
         }
-        Ok(Some((revision, shown)))
+        Ok(Some((revision, descriptions)))
     }
 
     async fn propose(&self, text: &CatalogueText, changes: Vec<Change>) -> Result<u64, ApplyError> {

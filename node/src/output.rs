@@ -106,8 +106,8 @@ impl Output {
         }
     }
 
-    fn write(&self, shown: &str) {
-        self.raw(text::for_terminal(shown, self.colour_out));
+    fn write(&self, content: &str) {
+        self.raw(text::for_terminal(content, self.colour_out));
     }
 
     /// Prints a line for people; with `--json` it prints nothing.
@@ -171,8 +171,8 @@ impl Output {
         self.write_error(&format!("{head}: {}", text.as_ref()));
     }
 
-    fn write_error(&self, shown: &str) {
-        write_err(&text::for_terminal(shown, self.colour_err));
+    fn write_error(&self, content: &str) {
+        write_err(&text::for_terminal(content, self.colour_err));
     }
 
     /// Prints faults, one per line: place, code, description and advice.
@@ -279,8 +279,8 @@ mod tests {
             table.set_header([paint(is_coloured, HEAD, "name"), paint(is_coloured, HEAD, "n")]);
             table.add_row([paint(is_coloured, GOOD, "a"), "12".to_owned()]);
         }
-        let shown = text::for_terminal(&coloured.to_string(), false);
-        assert_eq!(shown, plain.to_string());
+        let content = text::for_terminal(&coloured.to_string(), false);
+        assert_eq!(content, plain.to_string());
     }
 
     #[test]

@@ -202,15 +202,16 @@ impl KeyFile {
     pub fn open(self, passphrase: Option<&str>) -> Result<DecryptedKey, EnvelopeFault> {
         let wrong = |detail: &str| EnvelopeFault::new(Code::OperatorUnknown, detail);
         let decode_hex =
-            |text: &str| hex::decode(text).map_err(|_| wrong("the key file is damaged"));
+            |text: &str| hex::decode(text).map_err(|_| wrong("the key file is corrupted"));
         let pkcs8 = match (&self.private_key, passphrase) {
             (PrivateKey::Plain(text), _) => decode_hex(text)?,
             (PrivateKey::Sealed { .. }, None) => {
                 return Err(wrong("the key asks for a passphrase"));
             }
             (PrivateKey::Sealed { salt, nonce, sealed }, Some(passphrase)) => {
-                let nonce: [u8; 12] =
-                    decode_hex(nonce)?.try_into().map_err(|_| wrong("the key file is damaged"))?;
+                let nonce: [u8; 12] = decode_hex(nonce)?
+                    .try_into()
+                    .map_err(|_| wrong("the key file is corrupted"))?;
                 let cipher = ChaCha20Poly1305::new(&derive_key(passphrase, &decode_hex(salt)?)?);
                 let opened = cipher.decrypt(&Nonce::from(nonce), decode_hex(sealed)?.as_slice());
                 opened.map_err(|_| wrong("the passphrase is wrong"))?

@@ -302,7 +302,7 @@ impl ServerState {
                 identity.acceptor.accept(stream),
             ) => accepted.map_err(|_| GuardEnd::Timeout("the handshake took too long"))
                 .and_then(|accepted| accepted.map_err(GuardEnd::from)),
-            () = displaced.cancelled() => Err(GuardEnd::Timeout("newcomers needed the place")),
+            () = displaced.cancelled() => Err(GuardEnd::Timeout("newer connections needed the place")),
         };
         self.handshakes.lock().remove(&id);
         accepted

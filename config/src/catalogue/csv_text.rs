@@ -115,7 +115,7 @@ pub fn read_list(file: &str, bytes: &[u8], remarks: &mut Faults) -> Result<ListD
         let message = format!(
             "nothing reads the column {}: lists have value, expires, country, identifier, aliases \
              and comment",
-            crate::csv::shown(name)
+            crate::csv::quote_excerpt(name)
         );
         let (line, position) = text.header.position(column);
         unread.push(Fault::new(Code::UnknownKey, "", message).at(file, line, position));

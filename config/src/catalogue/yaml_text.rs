@@ -9,7 +9,7 @@ use std::rc::Rc;
 use granit_parser::{Event, Parser, ScalarStyle, ScanError, Span};
 use serde_json::{Map, Value as Json};
 
-use crate::csv::shown;
+use crate::csv::quote_excerpt;
 use crate::fault::BoundedFaults;
 use crate::{Code, Fault, Faults};
 

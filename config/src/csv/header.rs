@@ -1,6 +1,6 @@
 //! Checks of a CSV header: unique column names, and names that the reader knows.
 
-use super::{CsvFault, CsvOptions, CsvRecord, shown};
+use super::{CsvFault, CsvOptions, CsvRecord, quote_excerpt};
 use crate::invisible::is_invisible;
 use crate::name_suggestions::suggest_name;
 
@@ -57,24 +57,24 @@ pub fn check_header(
         let message = if header.find_column(near).is_some() {
             format!(
                 "the column {} resembles the column {} of the same file: remove or rename it",
-                shown(name),
-                shown(near)
+                quote_excerpt(name),
+                quote_excerpt(near)
             )
         } else {
             format!(
                 "nothing reads a column {}; did you mean {}? Rename or remove it",
-                shown(name),
-                shown(near)
+                quote_excerpt(name),
+                quote_excerpt(near)
             )
         };
         faults.push(CsvFault::new(header.position(column), message));
     }
     for required in wanted.required {
         if header.find_column(required).is_none() && !suggested.contains(required) {
-            let names: Vec<String> = header.iter().take(20).map(shown).collect();
+            let names: Vec<String> = header.iter().take(20).map(quote_excerpt).collect();
             let message = format!(
                 "the first line must name a column {}; it names {}",
-                shown(required),
+                quote_excerpt(required),
                 names.join(", ")
             );
             faults.push(CsvFault::new((header.line(), 1), message));
@@ -103,14 +103,14 @@ pub(super) fn check_names(header: &CsvRecord, options: &CsvOptions) -> Result<()
             let code = u32::from(character);
             return fault(format!(
                 "the name {} holds the invisible character U+{code:04X}: type the name again",
-                shown(name)
+                quote_excerpt(name)
             ));
         }
         let is_comment = options.comment_columns && name.starts_with('#');
         if !is_comment && !seen.insert(name) {
             return fault(format!(
                 "the column {} is named twice: rename or remove one",
-                shown(name)
+                quote_excerpt(name)
             ));
         }
     }

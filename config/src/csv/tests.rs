@@ -10,10 +10,10 @@ fn rows(text: &[u8]) -> Vec<Vec<String>> {
 }
 
 fn check_fault(text: &[u8], position: (u32, u32), part: &str) {
-    let shown = String::from_utf8_lossy(text).into_owned();
-    let faults = read_csv(text, &CsvOptions::default()).expect_err(&shown);
-    assert_eq!((faults[0].line, faults[0].column), position, "{shown:?}: {}", faults[0]);
-    assert!(faults[0].message.contains(part), "{shown:?}: {}", faults[0]);
+    let input = String::from_utf8_lossy(text).into_owned();
+    let faults = read_csv(text, &CsvOptions::default()).expect_err(&input);
+    assert_eq!((faults[0].line, faults[0].column), position, "{input:?}: {}", faults[0]);
+    assert!(faults[0].message.contains(part), "{input:?}: {}", faults[0]);
 }
 
 #[test]

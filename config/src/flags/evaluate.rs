@@ -250,11 +250,11 @@ fn run(
     Some(match found {
         Some(variant) if is_name => Choice::Variant(variant, Reason::TargetingMatch),
         _ => {
-            let mut shown: String = name.chars().take(80).collect();
-            if shown.len() < name.len() {
-                shown.push('…');
+            let mut excerpt: String = name.chars().take(80).collect();
+            if excerpt.len() < name.len() {
+                excerpt.push('…');
             }
-            let detail = format!("targeting gave {shown:?}, which is no variant");
+            let detail = format!("targeting gave {excerpt:?}, which is no variant");
             Choice::Failed(ResolutionError::new(ErrorCode::General, detail))
         }
     })

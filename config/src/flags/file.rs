@@ -66,6 +66,7 @@ pub fn parse_file(bytes: &[u8]) -> Result<FlagFile, Faults> {
     let update = FlagUpdate {
         flags: flags.keys().copied().collect(),
         segments: BTreeSet::new(),
+        // The only file needs no name.
         files: BTreeSet::from([""]),
         body: &body,
     };
@@ -107,7 +108,7 @@ pub fn relax_document(document: &mut Json, segments: &BTreeSet<String>) -> Relax
             relaxed.findings.push(Fault::new(Code::UnknownReference, path, message));
         }
     }
-    let mut evaluators = Vec::new();
+    let mut violations = Vec::new();
     let mut known = segments.clone();
     for (name, rule) in fields.get("$evaluators").and_then(Json::as_object).into_iter().flatten() {
         known.insert(name.clone());
@@ -116,14 +117,14 @@ pub fn relax_document(document: &mut Json, segments: &BTreeSet<String>) -> Relax
             RuleLocation::Evaluator,
             &ValuePath::start(&format!("$evaluators.{name}")),
         );
-        evaluators.extend(found.schema_violations);
+        violations.extend(found.schema_violations);
         relaxed.findings.extend(found.suspicious);
     }
-    if !evaluators.is_empty() {
+    if !violations.is_empty() {
         relaxed.is_changed |= fields.get("strict") != Some(&Json::Bool(false));
         fields.insert("strict".to_owned(), Json::Bool(false));
     }
-    relaxed.findings.extend(evaluators);
+    relaxed.findings.extend(violations);
     let flags: Box<dyn Iterator<Item = (String, &mut Json)>> = match fields.get_mut("flags") {
         Some(Json::Object(flags)) => {
             Box::new(flags.iter_mut().map(|(key, flag)| (format!("flags.{key}"), flag)))
@@ -142,19 +143,21 @@ pub fn relax_document(document: &mut Json, segments: &BTreeSet<String>) -> Relax
 }
 
 /// Marks one flag, like [`relax_document`], but does not check its references. The paths of
-/// findings begin with `place`.
+/// findings begin with `path`.
 pub fn relax_flag(flag: &mut Json, path: &str) -> RelaxReport {
     relax(flag, path, None)
 }
 
+/// Marks one flag as not strict if it needs that. `known` has the names that `$ref` may use; with
+/// `None` the references are not checked.
 fn relax(flag: &mut Json, path: &str, known: Option<&BTreeSet<String>>) -> RelaxReport {
     let mut findings = Vec::new();
-    let mut doubts = Vec::new();
+    let mut suspicious = Vec::new();
     let Some(fields) = flag.as_object_mut() else { return RelaxReport::default() };
     let mut check = |rule: &Json, path: &str| {
         let found = check_rule(rule, RuleLocation::Targeting, &ValuePath::start(path));
         findings.extend(found.schema_violations);
-        doubts.extend(found.suspicious);
+        suspicious.extend(found.suspicious);
         let is_unknown = |name: &str| known.is_some_and(|known| !known.contains(name));
         for (name, path) in found.references.iter().filter(|(name, _)| is_unknown(name)) {
             let message =
@@ -176,7 +179,7 @@ fn relax(flag: &mut Json, path: &str, known: Option<&BTreeSet<String>>) -> Relax
     if is_changed {
         fields.insert("strict".to_owned(), Json::Bool(false));
     }
-    findings.extend(doubts);
+    findings.extend(suspicious);
     RelaxReport { findings, is_changed }
 }
 
@@ -213,6 +216,7 @@ pub fn split_file(document: Json) -> Result<FlagFile, Faults> {
     Ok(FlagFile { setting: Json::Object(setting), flags })
 }
 
+/// Pairs each flag of a list with its member `key`, which must be unique.
 fn flags_by_key(flags: Vec<Json>) -> Result<Vec<(String, Json)>, Faults> {
     let mut faults = Vec::new();
     let mut seen = BTreeSet::new();
@@ -267,6 +271,7 @@ pub fn file_text(document: &Json) -> String {
     format!("{document:#}\n")
 }
 
+/// Returns a flag for the list form, in which each flag contains its own key.
 fn with_key(key: &str, body: &Json) -> Json {
     match body {
         Json::Object(fields) if !fields.contains_key("key") => {
@@ -342,7 +347,7 @@ fn with_file_path(mut fault: Fault, paths: &BTreeMap<&str, String>) -> Fault {
     fault
 }
 
-/// Returns the stem if the name is that of a flag file's setting.
+/// Returns `pay` for the setting `flag-file.pay`, and `None` for a setting of no flag file.
 #[must_use]
 pub fn stem_of_setting(name: &str) -> Option<&str> {
     name.strip_prefix(FLAG_FILE_PREFIX).filter(|stem| !stem.is_empty())

@@ -116,7 +116,7 @@ impl<'de> Visitor<'de> for Strict {
         let mut map = Map::new();
         while let Some(key) = fields.next_key::<String>()? {
             if map.contains_key(&key) {
-                return Err(A::Error::custom(format!("the key {key:?} stands here twice")));
+                return Err(A::Error::custom(format!("the key {key:?} occurs twice")));
             }
             let value = fields.next_value_seed(below)?;
             map.insert(key, value);

@@ -51,11 +51,18 @@ pub fn check_rule(rule: &Json, location: RuleLocation, value_path: &ValuePath<'_
     checker.found
 }
 
-/// Returns the minimum and maximum number of arguments of an operator, and whether a single
-/// argument may omit the brackets.
-const fn arity(operator: &str) -> Option<(usize, usize, bool)> {
+/// The number of arguments that an operator takes.
+struct Arity {
+    least: usize,
+    most: usize,
+    /// Whether a single argument may omit the brackets.
+    allows_bare: bool,
+}
+
+/// Returns the arity of an operator, or `None` for an unknown one.
+const fn arity(operator: &str) -> Option<Arity> {
     const MANY: usize = usize::MAX;
-    Some(match operator.as_bytes() {
+    let (least, most, allows_bare) = match operator.as_bytes() {
         b"if" | b"or" | b"and" | b"+" | b"-" | b"max" | b"min" | b"merge" | b"cat" => {
             (1, MANY, false)
         }
@@ -66,7 +73,8 @@ const fn arity(operator: &str) -> Option<(usize, usize, bool)> {
         b"*" => (2, MANY, false),
         b"!" | b"!!" => (1, 1, true),
         _ => return None,
-    })
+    };
+    Some(Arity { least, most, allows_bare })
 }
 
 struct Checker {
@@ -143,13 +151,14 @@ impl Checker {
     fn arguments(
         &mut self,
         arguments: &Json,
-        (least, most, bare): (usize, usize, bool),
+        Arity { least, most, allows_bare }: Arity,
         value_path: &ValuePath<'_>,
         depth: usize,
     ) {
         match arguments {
             Json::Array(items) => {
-                let fits = (least..=most).contains(&items.len()) || (bare && items.is_empty());
+                let fits =
+                    (least..=most).contains(&items.len()) || (allows_bare && items.is_empty());
                 if !fits {
                     let wanted = match most {
                         usize::MAX => format!("at least {least}"),
@@ -162,7 +171,7 @@ impl Checker {
                 }
                 self.value(arguments, value_path, depth + 1);
             }
-            _ if bare => self.value(arguments, value_path, depth + 1),
+            _ if allows_bare => self.value(arguments, value_path, depth + 1),
             _ => self.schema_violation(value_path, "takes a list of arguments"),
         }
     }

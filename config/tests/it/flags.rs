@@ -50,6 +50,6 @@ fn context(json: Json) -> EvaluationContext<'static> {
 }
 
 /// Returns the code and path of each fault.
-fn told(faults: &Faults) -> Vec<String> {
+fn codes_and_paths(faults: &Faults) -> Vec<String> {
     faults.iter().map(|fault| format!("{} {}", fault.code, fault.path)).collect()
 }

@@ -172,9 +172,9 @@ fn run(task: &Task, data: &str, settings: &[&String]) {
         (true, []) => FeatureSelection::All,
         (true, dropped) => {
             let mut reader = csv::Reader::from_reader(&bytes[..]);
-            let kept = |name: &&str| !dropped.contains(name) && *name != task.label;
+            let is_feature = |name: &&str| !dropped.contains(name) && *name != task.label;
             let header = reader.headers().unwrap().clone();
-            FeatureSelection::Columns(header.iter().filter(kept).map(str::to_owned).collect())
+            FeatureSelection::Columns(header.iter().filter(is_feature).map(str::to_owned).collect())
         }
     };
     let options = DatasetOptions {

@@ -126,13 +126,13 @@ impl Dataset {
             };
             columns.push((column, ModelColumn { name, kind }));
         }
-        let passed_over: Vec<usize> = columns
+        let lenient_columns: Vec<usize> = columns
             .iter()
             .filter(|(_, model_column)| model_column.kind == ColumnKind::Number)
             .filter(|(column, _)| kinds::check_numbers(&cells, *column).is_ok())
             .map(|(column, _)| *column)
             .collect();
-        let mut dataset = Self::assemble(bytes, &cells, &columns, (label, &passed_over))?;
+        let mut dataset = Self::assemble(bytes, &cells, &columns, label, &lenient_columns)?;
         if let Some(label) = label {
             notes.extend(describe_labels(&cells, label, &columns, &dataset.label_names));
         }
@@ -164,16 +164,17 @@ impl Dataset {
         if !faults.is_empty() {
             return Err(faults);
         }
-        Self::assemble(bytes, &cells, &columns, (label, &[]))
+        Self::assemble(bytes, &cells, &columns, label, &[])
     }
 
-    /// Builds the data set from the given columns. Cells that are not numbers are absent in columns
-    /// of `passed_over`, and faults in others.
+    /// Builds the data set from the given columns. Cells that are not numbers are absent in
+    /// `lenient_columns`, and faults in others.
     fn assemble(
         bytes: &[u8],
         cells: &Cells,
         columns: &[(usize, ModelColumn)],
-        (label, passed_over): (Option<usize>, &[usize]),
+        label: Option<usize>,
+        lenient_columns: &[usize],
     ) -> Result<Self, Faults> {
         let mut faults = Faults::new();
         let mut rows = Vec::with_capacity(cells.records.len());
@@ -181,7 +182,7 @@ impl Dataset {
             let mut row = ModelRow::with_capacity(columns.len());
             for (column, model_column) in columns {
                 let text = record.get(*column).unwrap_or_default();
-                if passed_over.contains(column) && !kinds::is_number(text) {
+                if lenient_columns.contains(column) && !kinds::is_number(text) {
                     row.push(ModelValue::Missing);
                     continue;
                 }

@@ -178,19 +178,20 @@ impl FeatureSpace {
         };
         let mut unseen = 0.0;
         for ((cell, column), &offset) in row.iter().zip(&self.columns).zip(&self.offsets) {
-            let target = (&mut encoded.features, &mut encoded.weights);
+            let (features, weights) = (&mut encoded.features, &mut encoded.weights);
             match column {
                 ColumnFeatures::Text(vocabulary) => {
                     let cell = text(cell).unwrap_or_default();
-                    let Coverage { total, unseen: new } = vocabulary.encode(cell, offset, target);
+                    let Coverage { total, unseen: new } =
+                        vocabulary.encode(cell, offset, features, weights);
                     // A text without any n-gram counts as completely unknown.
                     unseen += if total == 0 { 1.0 } else { new as f32 / total as f32 };
                 }
                 ColumnFeatures::Number(bins) => {
                     let value = number(cell);
                     let push = |feature: usize, weight: f32| {
-                        target.0.push(offset + feature as u32);
-                        target.1.push(weight);
+                        features.push(offset + feature as u32);
+                        weights.push(weight);
                     };
                     if accumulated {
                         bins.encode_accumulated(value, push);
@@ -200,8 +201,8 @@ impl FeatureSpace {
                     unseen += f32::from(u8::from(value.is_some_and(|v| bins.is_outside(v))));
                 }
                 ColumnFeatures::Category(values) => {
-                    target.0.push(offset + values.feature(text(cell)) as u32);
-                    target.1.push(1.0);
+                    features.push(offset + values.feature(text(cell)) as u32);
+                    weights.push(1.0);
                     unseen += f32::from(u8::from(values.is_unknown(text(cell))));
                 }
             }

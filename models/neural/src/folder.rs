@@ -104,7 +104,7 @@ pub fn read_json<T: serde::de::DeserializeOwned>(
         let detail = if error.is_data() {
             format!("not what a model folder of this version holds, at {place}")
         } else {
-            format!("damaged at {place}: it is not JSON from there on")
+            format!("corrupted at {place}: it is not JSON from there on")
         };
         NeuralError::folder(name, detail)
     })
@@ -117,7 +117,7 @@ fn check_manifest(manifest: &ModelManifest) -> Result<(), NeuralError> {
         return refuse("`temperature` must be above 0");
     }
     if distinct.len() != manifest.labels.len() {
-        return refuse("a label stands twice");
+        return refuse("a label occurs twice");
     }
     if manifest.positive_label.as_ref().is_some_and(|label| {
         manifest.task == ModelTask::Classification && !distinct.contains(label)

@@ -93,7 +93,7 @@ impl Checker<'_, '_> {
             NodeKind::Text(text) => {
                 Some(Typed::Term(Term::Constant(Constant::Text(text.clone())), Type::Text))
             }
-            NodeKind::List(_) => self.add_type_fault(node, "a list stands only behind in"),
+            NodeKind::List(_) => self.add_type_fault(node, "a list is allowed only after `in`"),
             NodeKind::Name(name) => self.name(node, name),
             NodeKind::Not(inner) => {
                 let inner = self.condition(inner)?;
@@ -137,7 +137,7 @@ impl Checker<'_, '_> {
                 None => {
                     let message = unknown_name("field", name, names.names());
                     let is_code = name.bytes().all(|byte| byte.is_ascii_uppercase());
-                    let quotes = format!("; a text stands in quotes: \"{name}\"");
+                    let quotes = format!("; a text needs quotes: \"{name}\"");
                     if is_code { message + &quotes } else { message }
                 }
             };

@@ -25,7 +25,7 @@ pub fn compile(
     definition: &RuleSetDefinition,
     environment: &Environment<'_>,
 ) -> Result<CompiledRuleSet, Faults> {
-    let mut faults = check_names(definition, &environment.limits);
+    let mut faults = check_rule_count_and_ids(definition, &environment.limits);
     let mut builder = ResourcesBuilder::new(environment);
     let mut checked = Vec::with_capacity(definition.rules.len());
     for (at, rule) in definition.rules.iter().enumerate() {
@@ -46,7 +46,7 @@ pub fn compile(
     let limit = definition.cost_units_max.unwrap_or(environment.limits.cost_units_max);
     let costly = (set.cost_units_max > limit).then(|| cost_fault(&set, limit));
     if let Some(fault) = &costly
-        && !was_accepted(definition, environment)
+        && !compiles_under_first_version(definition, environment)
     {
         return Err(vec![fault.clone()]);
     }
@@ -57,14 +57,17 @@ pub fn compile(
 
 /// Checks whether a set compiles under the previous version of evaluation, in which names cost
 /// less. Such a set stays in use, but its next change is rejected.
-fn was_accepted(definition: &RuleSetDefinition, environment: &Environment<'_>) -> bool {
+fn compiles_under_first_version(
+    definition: &RuleSetDefinition,
+    environment: &Environment<'_>,
+) -> bool {
     let evaluation = EvaluationVersion::V1;
     let limits = RuleLimits { evaluation, ..environment.limits };
     environment.limits.evaluation != evaluation
         && compile(definition, &Environment { limits, ..*environment }).is_ok()
 }
 
-fn check_names(definition: &RuleSetDefinition, limits: &RuleLimits) -> Faults {
+fn check_rule_count_and_ids(definition: &RuleSetDefinition, limits: &RuleLimits) -> Faults {
     let mut faults = Faults::new();
     if definition.rules.len() > limits.rules_max as usize {
         let message = format!(
@@ -89,6 +92,7 @@ fn check_names(definition: &RuleSetDefinition, limits: &RuleLimits) -> Faults {
     faults
 }
 
+/// Builds the index of each phase from the checked rules, and adds up their worst-case cost.
 fn assemble(
     definition: &RuleSetDefinition,
     environment: &Environment<'_>,
@@ -113,7 +117,7 @@ fn assemble(
     let early = early.finish(&resources, &bodies);
     let late = late.finish(&resources, &bodies);
     let shared = early.cost_units_max(&resources).saturating_add(late.cost_units_max(&resources));
-    // Each phase that has rules caches its own scores.
+    // Each phase that has rules caches its own name scores, so each pays for them.
     let phase = |wanted: Phase| u64::from(rules.iter().any(|rule| rule.phase == wanted));
     let phases = phase(Phase::Early) + phase(Phase::Late);
     let names = crate::cost::names_shared_max(&resources).saturating_mul(phases);
@@ -137,12 +141,12 @@ fn assemble(
 }
 
 fn cost_fault(set: &CompiledRuleSet, limit: u64) -> Fault {
-    let dearest = set.rules.iter().max_by_key(|rule| rule.cost_units_max);
-    let dearest = dearest.map_or(String::new(), |rule| {
-        format!("; the dearest rule is {:?} with {}", rule.id, rule.cost_units_max)
+    let costliest = set.rules.iter().max_by_key(|rule| rule.cost_units_max);
+    let costliest = costliest.map_or(String::new(), |rule| {
+        format!("; the costliest rule is {:?} with {}", rule.id, rule.cost_units_max)
     });
     let message = format!(
-        "the set may cost {} units, the limit is {limit}{dearest}: shorten texts with max_chars, \
+        "the set may cost {} units, the limit is {limit}{costliest}: shorten texts with max_chars, \
          make rules simpler, or raise cost_units_max",
         set.cost_units_max
     );

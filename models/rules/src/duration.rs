@@ -1,9 +1,10 @@
 //! Durations as text: numbers with units (`1h30m`, `7d`).
 
+/// Each unit with its length in milliseconds.
 const UNITS: [(&str, i64); 5] =
     [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
 
-/// Parses a duration to milliseconds. Returns `None` if it is invalid or beyond 292 million years.
+/// Parses a duration to milliseconds. Returns `None` if it is invalid or does not fit an `i64`.
 pub(crate) fn parse_ms(text: &str) -> Option<i64> {
     let (negative, mut rest) = match text.strip_prefix('-') {
         Some(rest) => (true, rest),
@@ -26,8 +27,8 @@ pub(crate) fn parse_ms(text: &str) -> Option<i64> {
     Some(if negative { -total } else { total })
 }
 
-/// Returns the canonical text of a window's length: the largest unit that divides it, and days only
-/// from two on.
+/// Returns the canonical text of a window's length, in the largest unit that divides it: `90m`,
+/// `2h`, `7d`. The exception is one day, which is `24h`.
 pub(crate) fn canonical(milliseconds: u64) -> String {
     let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)];
     for (unit, size) in units {

@@ -19,7 +19,7 @@ pub use parser::parse_expression_within;
 pub struct Span {
     /// Offset of the first byte.
     pub start: u32,
-    /// Offset behind the last byte.
+    /// Offset after the last byte.
     pub end: u32,
 }
 
@@ -30,7 +30,7 @@ pub struct Node {
     pub kind: NodeKind,
     /// Place in the text.
     pub span: Span,
-    /// Height of the tree that begins with the node.
+    /// Height of the subtree whose root is this node.
     pub(crate) depth: u32,
 }
 

@@ -6,17 +6,17 @@ pub(crate) fn unknown_name<'n>(
     name: &str,
     known: impl Iterator<Item = &'n str>,
 ) -> String {
-    let shown: String = name.chars().take(64).collect();
+    let excerpt: String = name.chars().take(64).collect();
     let mut all: Vec<&str> = known.collect();
     match find_nearest(name, all.iter().copied()) {
-        Some(near) => format!("there is no {kind} {shown:?}; did you mean {near:?}?"),
-        None if all.is_empty() => format!("there is no {kind} {shown:?}; there are none"),
+        Some(near) => format!("there is no {kind} {excerpt:?}; did you mean {near:?}?"),
+        None if all.is_empty() => format!("there is no {kind} {excerpt:?}; there are none"),
         None => {
             const SHOWN_MAX: usize = 12;
             let rest = all.len().saturating_sub(SHOWN_MAX);
             all.truncate(SHOWN_MAX);
             let more = if rest > 0 { format!(" and {rest} more") } else { String::new() };
-            format!("there is no {kind} {shown:?}; there are {}{more}", all.join(", "))
+            format!("there is no {kind} {excerpt:?}; there are {}{more}", all.join(", "))
         }
     }
 }

@@ -53,7 +53,7 @@ pub enum ForestError {
         feature: usize,
     },
     /// The arrays do not form valid trees.
-    #[error("the forest is damaged: {0}")]
+    #[error("the forest is corrupted: {0}")]
     Damaged(&'static str),
 }
 

@@ -214,7 +214,7 @@ fn parse_json_lines(path: &Path, bytes: &[u8]) -> Result<Records, Failure> {
                 records.columns.push(column.clone());
             }
             if row.insert(column.clone(), value).is_some() {
-                let message = format!("the key `{column}` stands twice: remove one of the two");
+                let message = format!("the key `{column}` occurs twice: remove one of the two");
                 return Err(refused(line, 1, message));
             }
         }
@@ -380,7 +380,7 @@ mod tests {
         });
         assert_eq!(row, expected);
         for (text, part) in [
-            ("{}\n{\"a\":1,\"a\":2}\n", "`a` stands twice"),
+            ("{}\n{\"a\":1,\"a\":2}\n", "`a` occurs twice"),
             ("\u{feff}7\n", "this line holds something else"),
             ("\u{feff}\n[{\"a\":1}]\n", "the file is a JSON list"),
         ] {

@@ -219,13 +219,13 @@ fn evidence(evidence: &Evidence) -> String {
 
 /// Removes duplicate texts and keeps the order.
 fn distinct(texts: impl IntoIterator<Item = String>) -> Vec<String> {
-    let mut kept: Vec<String> = Vec::new();
+    let mut unique: Vec<String> = Vec::new();
     for text in texts {
-        if !kept.contains(&text) {
-            kept.push(text);
+        if !unique.contains(&text) {
+            unique.push(text);
         }
     }
-    kept
+    unique
 }
 
 fn piece(evidence: &Evidence) -> String {

@@ -18,8 +18,8 @@ use crate::output::{Output, WARN};
 
 /// Help text after the options of `import flagd`.
 pub const FLAGD_HELP: &str = "\
-Flags that flagd's schema refuses and flagd serves with a warning get \"strict\": false; they are served as
-flagd serves them, and each is named.
+flagd serves some flags that violate its own schema. The import lists these flags and sets \"strict\": false
+on them, so that Verdict serves them as flagd does.
 
 Example: verdict import flagd allFlags.flagd.json --catalogue ./catalogue
          verdict import flagd allFlags.flagd.json --why \"flags of the old server\"";
@@ -54,7 +54,7 @@ pub struct FlagdArgs {
 /// Runs an import command.
 pub fn run(command: &ImportCommand, output: &Output) -> CommandResult {
     match command {
-        ImportCommand::Flagd(arguments) => flagd(arguments, output),
+        ImportCommand::Flagd(arguments) => import_flagd(arguments, output),
     }
 }
 
@@ -82,8 +82,8 @@ struct ImportReport<'a> {
     revision: Option<u64>,
 }
 
-fn flagd(arguments: &FlagdArgs, output: &Output) -> CommandResult {
-    let imported = read(&arguments.file)?;
+fn import_flagd(arguments: &FlagdArgs, output: &Output) -> CommandResult {
+    let imported = read_flagd(&arguments.file)?;
     let mut report = ImportReport {
         file: &arguments.file,
         flags: imported.flags,
@@ -125,7 +125,7 @@ fn flagd(arguments: &FlagdArgs, output: &Output) -> CommandResult {
             }
         }
     }
-    show(&report, arguments.dry_run, output);
+    print_report(&report, arguments.dry_run, output);
     Ok(EXIT_OK)
 }
 
@@ -142,28 +142,29 @@ fn check_folder(dir: &Path, imported: &Imported) -> Result<(), Failure> {
     Ok(())
 }
 
-fn read(file: &Path) -> Result<Imported, Failure> {
-    let shown = file.display();
+/// Reads a flagd file, marks the flags that violate the schema as not strict, and checks the result.
+fn read_flagd(file: &Path) -> Result<Imported, Failure> {
+    let source = file.display();
     let bytes = data::read_bytes(file)?;
     let name = file.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     let stem = name.strip_suffix(FLAG_FILE_ENDING).or_else(|| name.strip_suffix(".json"));
     let stem = stem.filter(|stem| !stem.is_empty() && !stem.starts_with('.')).ok_or_else(|| {
-        Failure::new(format!("{shown}: a flagd file is named NAME{FLAG_FILE_ENDING} or NAME.json"))
+        Failure::new(format!("{source}: a flagd file is named NAME{FLAG_FILE_ENDING} or NAME.json"))
     })?;
     let path = format!("flags/{stem}{FLAG_FILE_ENDING}");
-    let placed = |faults: Faults| -> Faults {
-        let place = |fault: Fault| Fault { file: Some(shown.to_string()), ..fault };
+    let with_source = |faults: Faults| -> Faults {
+        let place = |fault: Fault| Fault { file: Some(source.to_string()), ..fault };
         faults.into_iter().map(place).collect()
     };
-    let mut document = parse_strict(&bytes).map_err(|fault| placed(vec![fault.into()]))?;
+    let mut document = parse_strict(&bytes).map_err(|fault| with_source(vec![fault.into()]))?;
     let RelaxReport { findings, is_changed } = relax_document(&mut document, &BTreeSet::new());
     let text = if is_changed { file_text(&document).into_bytes() } else { bytes };
-    let read = read_files(&BTreeMap::from([(path.clone(), text.clone())])).map_err(placed)?;
+    let read = read_files(&BTreeMap::from([(path.clone(), text.clone())])).map_err(with_source)?;
     let flags = read.objects.keys().filter(|id| id.kind == verdict_config::ObjectKind::Flag);
     Ok(Imported { path, flags: flags.count(), text, findings })
 }
 
-fn show(report: &ImportReport<'_>, dry_run: bool, output: &Output) {
+fn print_report(report: &ImportReport<'_>, dry_run: bool, output: &Output) {
     if output.is_json() {
         output.json(report);
         return;

@@ -74,14 +74,14 @@ pub fn load_file(config: &Path, assignments: &[String]) -> Result<Settings, Fail
 /// Checks a settings file and prints the effective settings.
 pub fn check_config(arguments: &NodeArgs, output: &Output) -> CommandResult {
     let settings = load(arguments)?;
-    let shown = settings::redacted(&settings);
+    let redacted = settings::redacted(&settings);
     if output.is_json() {
-        output.json(&shown);
+        output.json(&redacted);
         return Ok(EXIT_OK);
     }
     output.print(format!("{} {}", arguments.config.display(), output.styled(GOOD, "is valid")));
     let mut rows = Vec::new();
-    for (section, members) in shown.as_object().into_iter().flatten() {
+    for (section, members) in redacted.as_object().into_iter().flatten() {
         match members.as_object() {
             Some(members) => rows.extend(
                 members

@@ -260,7 +260,7 @@ const fn kind_name(kind: ColumnKind) -> &'static str {
 
 /// Prints measures as a table. Nested values are omitted.
 fn print_measures(title: &str, measures: &Json, output: &Output) {
-    let shown = |value: &Json| match value {
+    let format_value = |value: &Json| match value {
         Json::Number(number) if number.is_f64() => format!("{:.4}", number.as_f64().unwrap_or(0.0)),
         Json::Null => "-".to_owned(),
         other => other.to_string(),
@@ -268,7 +268,7 @@ fn print_measures(title: &str, measures: &Json, output: &Output) {
     let members = measures.as_object().into_iter().flatten();
     let plain = members.filter(|(_, value)| !value.is_object() && !value.is_array());
     let (names, cells): (Vec<&str>, Vec<String>) =
-        plain.map(|(name, value)| (name.as_str(), shown(value))).unzip();
+        plain.map(|(name, value)| (name.as_str(), format_value(value))).unzip();
     output.print(format!("{title}:"));
     output.table(&names, vec![cells]);
 }

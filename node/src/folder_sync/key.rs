@@ -11,12 +11,13 @@ use verdict_config::{Code, Fault};
 use verdict_consensus::permissions::Action;
 use verdict_consensus::{Author, Catalogue, ChangeSet, Denied, Log, PROOF_FROM_VERSION};
 
-/// Author of a folder's changes in clusters from before folders had keys.
+/// Author of a folder's changes while the cluster's version is too old to require a key.
 const AUTHOR: &str = "catalogue-folder";
 
 /// The API key of a folder.
 #[derive(Clone, Default)]
 pub struct FolderKey {
+    /// The API keys that the node accepts.
     keys: KeyRing,
     /// The key, or `None` if the settings contain none.
     secret: Option<Arc<str>>,

@@ -30,14 +30,14 @@ pub(super) fn reject_mass_deletes(
         if !has_files(kind) || names.len() < DELETES_CHECKED_MIN || names.len() * 2 <= has {
             continue;
         }
-        let shown: Vec<&str> = names.iter().take(5).copied().collect();
-        let more = if names.len() > shown.len() { ", ..." } else { "" };
+        let examples: Vec<&str> = names.iter().take(5).copied().collect();
+        let more = if names.len() > examples.len() { ", ..." } else { "" };
         let message = format!(
             "the folder no longer has {} of the {has} objects of kind {kind} ({}{more}), and they \
              would be deleted: put the files back, or delete the objects on purpose with `verdict \
              apply DIR --prune`",
             names.len(),
-            shown.join(", "),
+            examples.join(", "),
         );
         faults.push(Fault::new(Code::ChangeInvalid, "", message));
     }

@@ -81,7 +81,7 @@ impl Cors {
 mod tests {
     use super::*;
 
-    fn check(origins: &[&str], (origin, public): (&str, bool), expected: Option<&str>) {
+    fn check(origins: &[&str], origin: &str, public: bool, expected: Option<&str>) {
         let origins: Vec<String> = origins.iter().map(|&origin| origin.to_owned()).collect();
         let mut headers = HeaderMap::new();
         Cors::new(&origins).decorate(&mut headers, &HeaderValue::from_str(origin).unwrap(), public);
@@ -95,13 +95,13 @@ mod tests {
     fn origins_are_allowed_by_name_or_wildcard() {
         let shop = "https://shop.example";
         for public in [false, true] {
-            check(&[shop], (shop, public), Some(shop));
-            check(&[shop], ("https://other.example", public), None);
-            check(&[], (shop, public), None);
-            check(&["*"], ("*", public), public.then_some("*"));
+            check(&[shop], shop, public, Some(shop));
+            check(&[shop], "https://other.example", public, None);
+            check(&[], shop, public, None);
+            check(&["*"], "*", public, public.then_some("*"));
         }
-        check(&["*"], (shop, true), Some("*"));
-        check(&["*"], (shop, false), None);
-        check(&["*", shop], (shop, false), Some(shop));
+        check(&["*"], shop, true, Some("*"));
+        check(&["*"], shop, false, None);
+        check(&["*", shop], shop, false, Some(shop));
     }
 }

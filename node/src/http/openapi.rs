@@ -278,7 +278,7 @@ mod tests {
             for (method, operation) in item.as_object().unwrap() {
                 let id = operation["operationId"].as_str().unwrap_or_default();
                 assert!(!id.is_empty(), "{method} {path} has no operationId");
-                assert!(!ids.contains(&id.to_owned()), "{id} stands twice");
+                assert!(!ids.contains(&id.to_owned()), "{id} occurs twice");
                 ids.push(id.to_owned());
                 let guarded = path.starts_with("/v1/") || path.starts_with("/ofrep/");
                 assert_eq!(operation["security"].is_array(), guarded, "{id}");

@@ -63,9 +63,9 @@ impl Origins {
             && self.loopback
             && !self.is_own(host_of(authority))
         {
-            let shown: String = authority.chars().take(128).collect();
+            let excerpt: String = authority.chars().take(128).collect();
             let detail =
-                format!("{shown:?} is no name of this node. {}", Code::HostRefused.advice());
+                format!("{excerpt:?} is no name of this node. {}", Code::HostRefused.advice());
             return Err(Problem::new(Code::HostRefused, detail));
         }
         let Some(origin) = headers.get(header::ORIGIN) else { return Ok(()) };
@@ -79,9 +79,9 @@ impl Origins {
         {
             return Ok(());
         }
-        let shown: String = as_text(origin).chars().take(128).collect();
+        let excerpt: String = as_text(origin).chars().take(128).collect();
         let detail = format!(
-            "A page of {shown:?} may not change anything. {}",
+            "A page of {excerpt:?} may not change anything. {}",
             Code::OriginRefused.advice()
         );
         Err(Problem::new(Code::OriginRefused, detail))

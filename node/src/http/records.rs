@@ -31,7 +31,7 @@ pub(super) async fn get(
     let detail = read_detail(request.uri())?;
     let id = last_segment(request.uri())?;
     let read = DecisionRead::Explain { sees_sensitive: caller.role >= SENSITIVE_FIELDS_ROLE };
-    read_decision(&services, &caller, &id, (read, detail)).await
+    read_decision(&services, &caller, &id, read, detail).await
 }
 
 /// The part of a stored or replayed decision that names its flow.
@@ -60,7 +60,8 @@ async fn read_decision(
     services: &Services,
     caller: &Caller,
     id: &str,
-    (read, detail): (DecisionRead, Detail),
+    read: DecisionRead,
+    detail: Detail,
 ) -> HandlerResult<Response<Body>> {
     let runtime = &services.runtime;
     let mut body = match &services.cluster {
@@ -137,5 +138,5 @@ pub(super) async fn replay(
     let mut query = Query::with_names(request.uri(), &["recompute"]);
     let recompute = query.flag("recompute").unwrap_or(false);
     query.finish()?;
-    read_decision(services, &caller, id, (DecisionRead::Replay { recompute }, Detail::Brief)).await
+    read_decision(services, &caller, id, DecisionRead::Replay { recompute }, Detail::Brief).await
 }

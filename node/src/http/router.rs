@@ -1,6 +1,7 @@
 //! The routes of the node: each declaration with its handler.
 //!
-//! `{flow}`, `{id}` and `:verb` form one path segment (`{key}`), which the handler splits.
+//! The router matches whole path segments. So `/v1/decisions/{key}` also matches a flow or an id
+//! with an action after it, such as `ID:replay`, and the handler splits the segment.
 
 use verdict_api as api;
 

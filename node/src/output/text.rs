@@ -7,7 +7,8 @@
 
 use anstyle::{AnsiColor, Style};
 
-/// The first mark. The range is not assigned by Unicode and has no width.
+/// Code point that marks the first of [`STYLES`]; the other styles follow it. Unicode assigns no
+/// characters in this range, and gives it no width.
 const FIRST_MARK: u32 = 0xe0090;
 
 /// The styles that have a mark. The mark after the last one ends a style.
@@ -28,6 +29,7 @@ pub fn marked(style: Style, text: &str) -> String {
     }
 }
 
+/// Returns the character that marks the style at a position of [`STYLES`].
 fn mark(position: usize) -> Option<char> {
     char::from_u32(FIRST_MARK + u32::try_from(position).ok()?)
 }
@@ -35,20 +37,20 @@ fn mark(position: usize) -> Option<char> {
 /// Prepares a text for a terminal: marks become styles or disappear, and invisible characters are
 /// escaped.
 pub fn for_terminal(text: &str, coloured: bool) -> String {
-    let mut shown = String::with_capacity(text.len());
+    let mut safe = String::with_capacity(text.len());
     for character in text.chars() {
         let position = u32::from(character).checked_sub(FIRST_MARK).map(|at| at as usize);
         match position.filter(|position| *position <= STYLES.len()) {
             Some(_) if !coloured => {}
             Some(position) => match STYLES.get(position) {
-                Some(style) => shown.push_str(&style.render().to_string()),
-                None => shown.push_str(&Style::new().bold().render_reset().to_string()),
+                Some(style) => safe.push_str(&style.render().to_string()),
+                None => safe.push_str(&Style::new().bold().render_reset().to_string()),
             },
-            None if is_hidden(character) => shown.extend(character.escape_unicode()),
-            None => shown.push(character),
+            None if is_hidden(character) => safe.extend(character.escape_unicode()),
+            None => safe.push(character),
         }
     }
-    shown
+    safe
 }
 
 /// Prepares an untrusted text for a CSV cell. It escapes invisible characters, and puts an
@@ -60,17 +62,17 @@ pub fn for_spreadsheet(text: &str) -> String {
 
 /// Escapes invisible characters in JSON. They can occur only inside strings.
 pub fn for_json(json: &str) -> String {
-    let mut shown = String::with_capacity(json.len());
+    let mut safe = String::with_capacity(json.len());
     let mut units = [0; 2];
     for character in json.chars() {
         if is_hidden(character) {
             let escaped = character.encode_utf16(&mut units).iter();
-            shown.extend(escaped.map(|unit| format!("\\u{unit:04x}")));
+            safe.extend(escaped.map(|unit| format!("\\u{unit:04x}")));
         } else {
-            shown.push(character);
+            safe.push(character);
         }
     }
-    shown
+    safe
 }
 
 /// Returns whether a character moves the cursor, ends the line for some programs, or changes the
@@ -108,8 +110,8 @@ mod tests {
     #[test]
     fn escaping_does_not_change_the_json_document() {
         let value = serde_json::json!({ "a\u{202e}": "b\u{7f}\n\u{feff}é" });
-        let shown = for_json(&value.to_string());
-        assert!(shown.chars().all(|character| !is_hidden(character)), "{shown:?}");
-        assert_eq!(serde_json::from_str::<serde_json::Value>(&shown).unwrap(), value);
+        let safe = for_json(&value.to_string());
+        assert!(safe.chars().all(|character| !is_hidden(character)), "{safe:?}");
+        assert_eq!(serde_json::from_str::<serde_json::Value>(&safe).unwrap(), value);
     }
 }

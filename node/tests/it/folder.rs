@@ -43,7 +43,7 @@ async fn saved_files_are_applied_in_one_change_set_or_not_at_all() {
     assert_eq!(
         folder.synchronise().await.unwrap(),
         Synced::Unchanged,
-        "the same faults are told once"
+        "the same faults are reported once"
     );
 
     write(&catalogue, "rules/payment.yaml", &rules);

@@ -85,7 +85,7 @@ fn main() -> Result<ExitCode> {
         tokio::select! {
             ended = run(&arguments) => ended,
             // Dropping the run also drops its nodes.
-            stopped = wait_for_stop_signal() => { stopped?; anyhow::bail!("told to stop") }
+            stopped = wait_for_stop_signal() => { stopped?; anyhow::bail!("signalled to stop") }
         }
     })
 }

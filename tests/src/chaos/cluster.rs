@@ -266,7 +266,7 @@ impl Cluster {
             };
             match status {
                 Some(status) if status.success() => return Ok(()),
-                Some(status) => bail!("node {id}, told to stop, ended with {status}"),
+                Some(status) => bail!("node {id}, signalled to stop, ended with {status}"),
                 None => ensure!(Instant::now() < until, "node {id} does not stop"),
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -359,8 +359,9 @@ impl Cluster {
         let mut votes: BTreeMap<u64, usize> = BTreeMap::new();
         let ids = self.ids();
         for id in &ids {
-            let asked = ApiRequest::get("/v1/admin/members").within(Duration::from_secs(1));
-            let Ok(answer) = self.ask(*id, asked).await else { continue };
+            let members_request =
+                ApiRequest::get("/v1/admin/members").within(Duration::from_secs(1));
+            let Ok(answer) = self.ask(*id, members_request).await else { continue };
             if let Some(leader) = answer.body["leader"].as_u64() {
                 *votes.entry(leader).or_default() += 1;
             }

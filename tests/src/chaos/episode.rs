@@ -209,9 +209,9 @@ async fn explain(shared: &ClientContext, ids: &[u64]) -> Result<()> {
         if !ids.contains(maker) {
             continue;
         }
-        let asked = ids[position % ids.len()];
+        let target_node = ids[position % ids.len()];
         let path = format!("/v1/decisions/{id}");
-        let answer = shared.cluster.ask(asked, ApiRequest::get(&path)).await;
+        let answer = shared.cluster.ask(target_node, ApiRequest::get(&path)).await;
         let answer = answer.map_err(|error| anyhow::anyhow!("{path}: {error:?}"))?;
         let (id, status, body) = (id.clone(), answer.status, answer.body);
         shared.recorder.add(Record::Explained { id, status, body });

@@ -161,9 +161,9 @@ fn reply_of(kind: Kind, answer: Result<ApiResponse, RequestError>) -> Option<Rep
             let mut body = answer.body;
             if kind == Kind::Status {
                 // Keep only the parts that the checks need, so that the history stays small.
-                let kept = ["revision", "stale", "state"];
-                let kept = kept.map(|key| (key.to_owned(), body[key].take()));
-                body = Json::Object(kept.into_iter().collect());
+                let recorded_keys = ["revision", "stale", "state"];
+                let recorded_keys = recorded_keys.map(|key| (key.to_owned(), body[key].take()));
+                body = Json::Object(recorded_keys.into_iter().collect());
             }
             Some(Reply::Ok { revision: answer.revision, body })
         }

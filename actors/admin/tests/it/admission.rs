@@ -157,10 +157,10 @@ fn nonces_are_stored_only_for_known_keys_and_limited_per_key() {
         request
     };
     // Requests under alice's name with another signature leave no nonces.
-    let stranger = World::new().enrol_operator("alice", Vec::new());
+    let foreign_operator = World::new().enrol_operator("alice", Vec::new());
     let find = |name: &str| operators.known.iter().find(|key| key.name == name).cloned();
     for number in 0..5_000 {
-        let sealed = stranger.signer().unwrap().seal(&numbered(number)).unwrap();
+        let sealed = foreign_operator.signer().unwrap().seal(&numbered(number)).unwrap();
         assert!(admission.admit(&sealed, TimestampMs(START + 20), find).is_err());
     }
     for number in 0..4_096 {

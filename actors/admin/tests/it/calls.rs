@@ -81,9 +81,9 @@ async fn an_unknown_or_weak_key_gets_an_error_code() {
 #[tokio::test(flavor = "multi_thread")]
 async fn clusters_do_not_trust_each_other() {
     let server = ServerProcess::start();
-    let stranger = World::new().enrol_operator("alice", server.addresses());
+    let foreign_operator = World::new().enrol_operator("alice", server.addresses());
     let options = ClientOptions { attempts_per_address: 1, ..ClientOptions::default() };
-    let mut client = Client::new(&stranger, Vec::new(), options).await.unwrap();
+    let mut client = Client::new(&foreign_operator, Vec::new(), options).await.unwrap();
     let error = client.call(&Request::Status {}).await.unwrap_err();
     assert!(matches!(error, CallError::Unreachable(_)), "{error}");
 }
@@ -102,9 +102,9 @@ async fn a_retry_at_the_next_address_keeps_the_request_id() {
         "elections",
     ))));
     client(&key).await.call(&change()).await.unwrap();
-    let asked = server.send(&ServerCommand::Report)["asked"].clone();
-    assert_eq!(asked.as_array().unwrap().len(), 2, "refused for want of a leader, then done");
-    assert_eq!(asked[0], asked[1]);
+    let received = server.send(&ServerCommand::Report)["asked"].clone();
+    assert_eq!(received.as_array().unwrap().len(), 2, "refused for want of a leader, then done");
+    assert_eq!(received[0], received[1]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -115,8 +115,8 @@ async fn a_transfer_continues_at_its_node() {
     let mut addresses =
         vec![AdminAddress { node_id: 9, address: other.local_addr().unwrap().to_string() }];
     addresses.extend(server.addresses());
-    let asked = Arc::new(AtomicU32::new(0));
-    let count = Arc::clone(&asked);
+    let received = Arc::new(AtomicU32::new(0));
+    let count = Arc::clone(&received);
     let mut accepting = JoinSet::new();
     accepting.spawn(async move {
         while other.accept().await.is_ok() {
@@ -127,7 +127,7 @@ async fn a_transfer_continues_at_its_node() {
     server.enrol([operator_key(&key, Role::Operator)]);
     let mut client = client(&key).await;
     client.call(&Request::Status {}).await.unwrap();
-    assert_eq!(asked.load(Ordering::SeqCst), 1);
+    assert_eq!(received.load(Ordering::SeqCst), 1);
     for _ in 0..2 {
         server.send(&ServerCommand::SetNextResponse(ResponseBody::Refused(Refusal::new(
             Code::Overloaded,
@@ -136,7 +136,7 @@ async fn a_transfer_continues_at_its_node() {
     }
     let state = Request::Transfer(Transfer::State { id: "t".to_owned() });
     client.call(&state).await.unwrap();
-    assert_eq!(asked.load(Ordering::SeqCst), 1, "nobody else can go on with it");
+    assert_eq!(received.load(Ordering::SeqCst), 1, "nobody else can go on with it");
 }
 
 #[tokio::test(flavor = "multi_thread")]

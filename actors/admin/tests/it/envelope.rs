@@ -121,8 +121,8 @@ fn only_responses_of_cluster_nodes_are_accepted() {
     assert_eq!(code(trust.read_response(&good, NODE + 1, NONCE)), Code::EnvelopeForeign);
 
     // A node of another CA with the same cluster id.
-    let stranger = World::new();
-    let forged = stranger.signer().seal(&response(stranger.node_chain.clone())).unwrap();
+    let other_cluster = World::new();
+    let forged = other_cluster.signer().seal(&response(other_cluster.node_chain.clone())).unwrap();
     assert_eq!(code(trust.read_response(&forged, NODE, NONCE)), Code::EnvelopeForeign);
 
     // The node's certificate with another key.

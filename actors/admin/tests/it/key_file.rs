@@ -55,6 +55,6 @@ fn invalid_and_newer_key_files_are_rejected() {
 #[test]
 fn debug_output_omits_the_private_key() {
     let key = KeyFile::generate("alice", None).unwrap();
-    let shown = format!("{key:?} {:?}", key.file);
-    assert!(!shown.contains(&hex::encode(key.pkcs8())), "{shown}");
+    let debug_text = format!("{key:?} {:?}", key.file);
+    assert!(!debug_text.contains(&hex::encode(key.pkcs8())), "{debug_text}");
 }

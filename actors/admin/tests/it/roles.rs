@@ -45,8 +45,9 @@ fn every_request_covers_every_command() {
     let names = source.split_once("pub const fn name(").expect("names").1;
     let names = names.split("pub const fn required_role(").next().unwrap_or_default();
     let variants = names.lines().filter(|line| line.contains(" => \"") && line.contains("Self::"));
-    let told: BTreeSet<&str> = every_request().iter().map(|request| request.name()).collect();
-    assert_eq!(variants.count(), told.len());
+    let request_names: BTreeSet<&str> =
+        every_request().iter().map(|request| request.name()).collect();
+    assert_eq!(variants.count(), request_names.len());
 }
 
 #[test]

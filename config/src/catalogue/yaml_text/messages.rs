@@ -2,7 +2,7 @@
 
 use granit_parser::{ErrorKind, ScanError, Span};
 
-use super::{PlacedMessage, error_position, shown};
+use super::{PlacedMessage, error_position, quote_excerpt};
 
 /// Characters that have a special meaning at the start of a value.
 const INDICATORS: &str = "!&*%@`|>{}[]\"'?";
@@ -63,7 +63,7 @@ const fn describe_error(kind: &ErrorKind) -> &'static str {
              the value in quotes"
         }
         ErrorKind::RecursionLimitExceeded => "the document has too many levels: simplify it",
-        ErrorKind::BomInsideDocument => "an invisible byte-order mark stands here: remove it",
+        ErrorKind::BomInsideDocument => "an invisible byte-order mark is here: remove it",
         ErrorKind::InvalidBlockScalarHeader | ErrorKind::ZeroBlockScalarIndent => {
             "`>` or `|` begins a text on the lines below: put a value that begins with it in quotes"
         }
@@ -129,7 +129,7 @@ fn hint(text: &str, line: u32) -> Option<String> {
     let (key, value) = (key.trim().trim_start_matches("- "), value.trim());
     let first = value.chars().next()?;
     let needs_quotes = INDICATORS.contains(first) && !matches!(first, '{' | '[' | '"' | '\'');
-    needs_quotes.then(|| format!("the value of {} begins with `{first}`", shown(key)))
+    needs_quotes.then(|| format!("the value of {} begins with `{first}`", quote_excerpt(key)))
 }
 
 /// Returns the message for an explicit tag.
@@ -140,8 +140,8 @@ pub fn tag_message(tag: &Span, text: &str) -> String {
     let is_shown = |(at, (_, character)): &(usize, (usize, char))| {
         *at < LINE_CHARS && !matches!(character, '\n' | '\r')
     };
-    let shown = rest.char_indices().enumerate().take_while(is_shown).last();
-    let end = shown.map_or(0, |(_, (at, character))| at + character.len_utf8());
+    let last_character = rest.char_indices().enumerate().take_while(is_shown).last();
+    let end = last_character.map_or(0, |(_, (at, character))| at + character.len_utf8());
     let value = within_flow(&rest[..end]);
     let quoted: String = written.chars().chain(value.chars()).take(60).collect();
     format!(
@@ -178,7 +178,7 @@ pub fn comment_message(scalar: &Span, text: &str) -> Option<String> {
         format!(
             "{} is a comment and not part of the value: put the value in quotes if it belongs to \
              it, or put a blank behind `#`",
-            shown(line.trim_end())
+            quote_excerpt(line.trim_end())
         )
     })
 }

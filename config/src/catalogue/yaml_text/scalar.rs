@@ -2,7 +2,7 @@
 
 use serde_json::{Number, Value as Json};
 
-use crate::csv::shown;
+use crate::csv::quote_excerpt;
 use crate::number::is_exact_in_float;
 
 /// Returns the value of an unquoted text.
@@ -36,7 +36,7 @@ fn parse_number(text: &str) -> Option<Result<Json, String>> {
         let message = format!(
             "{} is a number to some programs and a text to others: put it in quotes if it is a \
              text, or write the number in decimal digits",
-            shown(text)
+            quote_excerpt(text)
         );
         return Some(Err(message));
     }
@@ -51,13 +51,13 @@ fn parse_number(text: &str) -> Option<Result<Json, String>> {
     if is_padded && !lower.starts_with("0e") {
         let message = format!(
             "{} begins with a zero: put it in quotes if it is a code, or remove the zero",
-            shown(text)
+            quote_excerpt(text)
         );
         return Some(Err(message));
     }
     let exact = exact_number(text, is_whole);
     Some(exact.map(Json::Number).ok_or_else(|| {
-        format!("{} has more digits than a number keeps: put it in quotes", shown(text))
+        format!("{} has more digits than a number keeps: put it in quotes", quote_excerpt(text))
     }))
 }
 

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use granit_parser::ScalarStyle;
 use serde_json::Value as Json;
 
-use super::{PlacedMessage, scalar, shown};
+use super::{PlacedMessage, quote_excerpt, scalar};
 use crate::fault::{BoundedFaults, FAULTS_MAX};
 
 /// Maximum number of levels in a document, including aliases.
@@ -153,7 +153,8 @@ impl Builder {
             // The text of a block begins on a later line than its `>` or `|`.
             let is_block = matches!(style, ScalarStyle::Literal | ScalarStyle::Folded);
             let position = key.filter(|_| is_block).map_or(position, |key| key.position);
-            let of_key = key.map_or_else(String::new, |key| format!("{}: ", shown(&key.text)));
+            let of_key =
+                key.map_or_else(String::new, |key| format!("{}: ", quote_excerpt(&key.text)));
             self.fault(position, format!("{of_key}{message}"));
             Json::Null
         });
@@ -244,8 +245,8 @@ impl Builder {
         }
         let mut faults = self.faults.finish_with(|fault, message| fault.1 = message);
         // The summary of omitted faults stays last.
-        let shown = faults.len().min(FAULTS_MAX);
-        faults[..shown].sort_by_key(|(position, _)| *position);
+        let reported = faults.len().min(FAULTS_MAX);
+        faults[..reported].sort_by_key(|(position, _)| *position);
         (self.root, faults)
     }
 
@@ -266,7 +267,7 @@ impl Builder {
         if let Some((line, _)) = first {
             let message = format!(
                 "the key {} is written twice (first in line {line}): remove one of the two",
-                shown(text)
+                quote_excerpt(text)
             );
             self.fault(position, message);
         }

@@ -96,7 +96,7 @@ impl ClusterAuthority {
                 fault(format!("trusted[{position}].sha256"), message);
             }
             if !seen.insert(&authority.sha256) {
-                fault(format!("trusted[{position}]"), "it stands twice".to_owned());
+                fault(format!("trusted[{position}]"), "it occurs twice".to_owned());
             }
         }
         if !seen.contains(&self.issues) {

@@ -82,7 +82,7 @@ impl SnoozeDefinition {
             }
         }
         if self.comment.trim().is_empty() {
-            let message = "say why: whoever reads the audit wants to know";
+            let message = "give a reason for the audit";
             faults.push(Fault::new(Code::InvalidValue, "comment", message));
         } else if self.comment.chars().count() > SNOOZE_COMMENT_MAX {
             let message = format!("a comment has at most {SNOOZE_COMMENT_MAX} characters");

@@ -6,7 +6,7 @@ use serde_json::{Value as Json, json};
 use verdict_config::TimestampMs;
 use verdict_config::flags::{parse_file, split_file};
 
-use super::{compile_with, context, told};
+use super::{codes_and_paths, compile_with, context};
 
 fn flag(value: Json) -> Json {
     json!({"state": "ENABLED", "variants": {"v": value}, "defaultVariant": "v"})
@@ -37,17 +37,17 @@ fn text_is_read_strictly() {
     ];
     for (text, expected) in cases {
         let faults = parse_file(text.as_bytes()).err().unwrap_or_default();
-        assert_eq!(told(&faults), expected, "{text}");
+        assert_eq!(codes_and_paths(&faults), expected, "{text}");
     }
     let list =
         br#"{"flags": [{"key": "a.b", "state": "ENABLED", "variants": {"on": 1}}, {"key": "a"}]}"#;
     let faults = parse_file(list).unwrap_err();
-    assert_eq!(told(&faults), ["VD0105 flags[1].state", "VD0105 flags[1].variants"]);
+    assert_eq!(codes_and_paths(&faults), ["VD0105 flags[1].state", "VD0105 flags[1].variants"]);
     let fault = &parse_file(b"{\n  \"flags\": nope\n}").unwrap_err()[0];
     assert_eq!((fault.line, fault.column), (Some(2), Some(13)));
     let deep = format!("{}{}", "[".repeat(10_000), "]".repeat(10_000));
-    assert_eq!(told(&parse_file(deep.as_bytes()).unwrap_err()), ["VD0102 "]);
-    assert_eq!(told(&parse_file(b"{\"flags\": \"\xff\"}").unwrap_err()), ["VD0102 "]);
+    assert_eq!(codes_and_paths(&parse_file(deep.as_bytes()).unwrap_err()), ["VD0102 "]);
+    assert_eq!(codes_and_paths(&parse_file(b"{\"flags\": \"\xff\"}").unwrap_err()), ["VD0102 "]);
 }
 
 #[test]

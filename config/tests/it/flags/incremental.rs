@@ -8,7 +8,7 @@ use serde_json::{Value as Json, json};
 use verdict_config::flags::{FlagSet, FlagSource, FlagSources, FlagUpdate, ofrep};
 use verdict_config::{Faults, TimestampMs};
 
-use super::{context, told};
+use super::{codes_and_paths, context};
 
 /// Values of all objects by name.
 #[derive(Debug, Clone, Default)]
@@ -189,7 +189,7 @@ proptest! {
                     (objects, set) = (next, updated);
                 }
                 // A rejected update leaves the set and the objects unchanged.
-                (Err(whole), Err(updated)) => prop_assert_eq!(told(&updated), told(&whole)),
+                (Err(whole), Err(updated)) => prop_assert_eq!(codes_and_paths(&updated), codes_and_paths(&whole)),
                 (whole, updated) => {
                     prop_assert!(false, "{:?} but {:?}", whole.err(), updated.err());
                 }

@@ -6,7 +6,7 @@ use serde_json::{Value as Json, json};
 use verdict_config::TimestampMs;
 use verdict_config::flags::{ErrorCode, EvaluationContext, FlagSet, Reason, validate_flag};
 
-use super::{compile, compile_with, context, told};
+use super::{codes_and_paths, compile, compile_with, context};
 
 /// Returns `REASON VARIANT`, or `REASON CODE` for an error.
 fn resolved(set: &FlagSet, key: &str, context: &EvaluationContext<'_>, at: i64) -> String {
@@ -75,7 +75,7 @@ fn reasons_match_flagd() {
         set.evaluate("missing", &context(json!({})), TimestampMs(0)).error.unwrap().code,
         ErrorCode::FlagNotFound
     );
-    let warned = told(&set.warnings());
+    let warned = codes_and_paths(&set.warnings());
     assert_eq!(
         warned,
         ["VD0107 flag/dangling.targeting", "VD0107 flag/wrong.targeting"],
@@ -268,10 +268,10 @@ fn references_resolve_to_file_evaluators_before_segments() {
     // If other names exist, a reference to an unknown name is a fault. References do not nest.
     let flags = json!({"f": on_off(json!({"targeting": {"if": [{"$ref": "stuff"}, "on"]}}))});
     let faults = compile_with(&flags, &segments, &BTreeMap::new()).unwrap_err();
-    assert_eq!(told(&faults), ["VD0107 flag/f.targeting"]);
+    assert_eq!(codes_and_paths(&faults), ["VD0107 flag/f.targeting"]);
     let nested = json!({"a": {"!": [{"$ref": "b"}]}, "b": {"var": "x"}});
     let faults = compile_with(&json!({}), &nested, &BTreeMap::new()).unwrap_err();
-    assert_eq!(told(&faults), ["VD0301 segment/a.![0].$ref"]);
+    assert_eq!(codes_and_paths(&faults), ["VD0301 segment/a.![0].$ref"]);
 }
 
 #[test]
@@ -357,8 +357,9 @@ fn prerequisites_must_hold_and_must_not_form_cycles() {
     }
 
     let after = |flag: &str| on_off(json!({"prerequisites": [{"flag": flag, "variant": "on"}]}));
-    let refused =
-        |flags: Json| told(&compile_with(&flags, &Json::Null, &BTreeMap::new()).unwrap_err());
+    let refused = |flags: Json| {
+        codes_and_paths(&compile_with(&flags, &Json::Null, &BTreeMap::new()).unwrap_err())
+    };
     assert_eq!(
         refused(json!({"a": after("b"), "b": after("c"), "c": after("a"), "d": on_off(json!({}))})),
         [
@@ -462,7 +463,7 @@ fn faults_have_a_message_and_a_path() {
         ),
     ];
     for (body, expected) in cases {
-        assert_eq!(told(&validate_flag("f", &body)), expected, "{body}");
+        assert_eq!(codes_and_paths(&validate_flag("f", &body)), expected, "{body}");
     }
-    assert_eq!(told(&validate_flag("", &on_off(json!({})))), ["VD0101 name"]);
+    assert_eq!(codes_and_paths(&validate_flag("", &on_off(json!({})))), ["VD0101 name"]);
 }

@@ -6,7 +6,7 @@ use serde_json::{Value as Json, json};
 use verdict_config::flags::{Logic, file_text, join_file, parse_file, split_file, validate_flag};
 use verdict_test_support::test_data;
 
-use super::told;
+use super::codes_and_paths;
 
 fn json_files(folder: &Path) -> Vec<PathBuf> {
     let mut files: Vec<PathBuf> = std::fs::read_dir(folder)
@@ -26,12 +26,12 @@ fn faults_of(path: &Path) -> Vec<String> {
         let targeting: Json = serde_json::from_slice(&text).unwrap();
         let flag = json!({"state": "ENABLED", "variants": {"on": true}, "targeting": targeting});
         let file = json!({"flags": {"tested": flag}}).to_string();
-        let faults = told(&validate_flag("tested", &flag));
+        let faults = codes_and_paths(&validate_flag("tested", &flag));
         let of_file = parse_file(file.as_bytes()).err().unwrap_or_default();
         assert_eq!(faults.len(), of_file.len(), "{path:?}: {of_file:?}");
         return faults;
     }
-    parse_file(&text).err().map(|faults| told(&faults)).unwrap_or_default()
+    parse_file(&text).err().map(|faults| codes_and_paths(&faults)).unwrap_or_default()
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use verdict_config::model::ColumnKind;
 
-use super::reader::{Cells, is_missing_value, shown};
+use super::reader::{Cells, is_missing_value, quote_excerpt};
 
 /// Maximum share of cells in a number column that are not numbers.
 const UNREADABLE_SHARE_MAX: f64 = 0.05;
@@ -160,7 +160,7 @@ impl NumberCounts {
                 numbers.unreadable += 1;
                 numbers.decorated += usize::from(is_decorated(cell));
                 if numbers.examples.len() < EXAMPLES_MAX {
-                    numbers.examples.push(format!("line {line} {}", shown(cell)));
+                    numbers.examples.push(format!("line {line} {}", quote_excerpt(cell)));
                 }
                 continue;
             }
@@ -184,7 +184,7 @@ impl NumberCounts {
             return None;
         }
         if let Some(cell) = &self.leading_zero {
-            return Some(format!("{} begins with 0", shown(cell)));
+            return Some(format!("{} begins with 0", quote_excerpt(cell)));
         }
         let word = words(name).into_iter().find(|word| CODE_WORDS.contains(&word.as_str()))?;
         Some(format!("its name has the word `{word}`"))

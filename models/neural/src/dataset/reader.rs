@@ -103,12 +103,12 @@ pub fn parse_number(text: &str) -> Result<ModelValue, String> {
     }
     match text.parse::<f64>() {
         Ok(number) if number.is_finite() => Ok(ModelValue::Number(number)),
-        Ok(_) => Err(format!("{} is not a finite number", shown(text))),
+        Ok(_) => Err(format!("{} is not a finite number", quote_excerpt(text))),
         Err(_) => match parse_truth(text) {
             Some(truth) => Ok(ModelValue::Number(f64::from(u8::from(truth)))),
             None => Err(format!(
                 "{} is not a number: write it like 1234.5, or leave the cell empty",
-                shown(text)
+                quote_excerpt(text)
             )),
         },
     }
@@ -124,7 +124,7 @@ fn parse_truth(text: &str) -> Option<bool> {
 }
 
 /// Returns the start of a cell in backticks.
-pub fn shown(text: &str) -> String {
+pub fn quote_excerpt(text: &str) -> String {
     let plain = |character: char| if character.is_control() { ' ' } else { character };
     let start: String = text.chars().take(40).map(plain).collect();
     format!("`{start}`")

@@ -272,19 +272,19 @@ fn alternatives(column: &ColumnFeatures, cell: &ModelValue) -> Vec<(String, Mode
         (ColumnFeatures::Text(_), ModelValue::Text(text)) => without_words(text),
         (ColumnFeatures::Text(_), _) => Vec::new(),
         (ColumnFeatures::Number(bins), cell) => {
-            let shown = match cell {
+            let cell_text = match cell {
                 ModelValue::Number(number) => number.to_string(),
                 ModelValue::Missing | ModelValue::Text(_) => "missing".to_owned(),
             };
-            vec![(shown, ModelValue::Number(f64::from(bins.typical)))]
+            vec![(cell_text, ModelValue::Number(f64::from(bins.typical)))]
         }
         (ColumnFeatures::Category(values), cell) => {
-            let shown = match cell {
+            let cell_text = match cell {
                 ModelValue::Text(text) => text.clone(),
                 ModelValue::Missing | ModelValue::Number(_) => "missing".to_owned(),
             };
             let typical = values.typical.clone().map_or(ModelValue::Missing, ModelValue::Text);
-            vec![(shown, typical)]
+            vec![(cell_text, typical)]
         }
     }
 }

@@ -134,7 +134,8 @@ impl Vocabulary {
         &self,
         text: &str,
         offset: u32,
-        (features, weights): (&mut Vec<u32>, &mut Vec<f32>),
+        features: &mut Vec<u32>,
+        weights: &mut Vec<f32>,
     ) -> Coverage {
         let mut coverage = Coverage::default();
         let mut found: Vec<u32> = Vec::new();
@@ -169,7 +170,7 @@ mod tests {
 
     fn encode(vocabulary: &Vocabulary, text: &str) -> (Vec<u32>, Vec<f32>, Coverage) {
         let (mut features, mut weights) = (Vec::new(), Vec::new());
-        let coverage = vocabulary.encode(text, 10, (&mut features, &mut weights));
+        let coverage = vocabulary.encode(text, 10, &mut features, &mut weights);
         (features, weights, coverage)
     }
 

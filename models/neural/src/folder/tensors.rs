@@ -63,8 +63,8 @@ impl<'a> TensorReader<'a> {
             }
             Some(_) => {}
         }
-        let damaged = "damaged: its header or its lengths are not those of a safetensors file";
-        SafeTensors::deserialize(bytes).map(Self).map_err(|_| refuse(damaged.to_owned()))
+        let detail = "corrupted: its header or its lengths are not those of a safetensors file";
+        SafeTensors::deserialize(bytes).map(Self).map_err(|_| refuse(detail.to_owned()))
     }
 
     pub fn take(&self, name: &str, dtype: Dtype, shape: &[usize]) -> Result<&'a [u8], NeuralError> {

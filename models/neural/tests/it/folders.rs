@@ -33,7 +33,7 @@ fn the_content_hash_is_that_of_its_definition() {
 const GOLDEN: &str = "faecbfeeef7407176bd9114e6b0ac1862097d96e9b302a8769776981969603e5";
 
 fn refused(files: &ModelFiles) -> String {
-    let error = Model::from_files(files).expect_err("a damaged folder is refused");
+    let error = Model::from_files(files).expect_err("a corrupted folder is refused");
     assert!(matches!(error, NeuralError::Folder { .. }), "{error}");
     assert_eq!(error.code().as_str(), "VD0502");
     error.to_string()
@@ -44,12 +44,12 @@ fn missing_and_unknown_files_are_rejected() {
     for (_, sample) in all() {
         let files = sample.trained.model.to_files();
         for path in files.keys() {
-            let mut damaged = files.clone();
-            damaged.remove(path);
-            assert!(refused(&damaged).contains(path.as_str()));
+            let mut corrupted = files.clone();
+            corrupted.remove(path);
+            assert!(refused(&corrupted).contains(path.as_str()));
             for bytes in [&b""[..], b"{}", b"[]", b"\xff\xfe", b"12345678901234567890"] {
-                damaged.insert(path.clone(), bytes.to_vec());
-                refused(&damaged);
+                corrupted.insert(path.clone(), bytes.to_vec());
+                refused(&corrupted);
             }
         }
     }
@@ -61,18 +61,18 @@ fn cut_and_flipped_weights_never_panic() {
         let files = sample.trained.model.to_files();
         let weights = files["weights.safetensors"].clone();
         for end in (0..weights.len()).step_by(weights.len() / 20 + 1) {
-            let mut damaged = files.clone();
-            damaged.insert("weights.safetensors".to_owned(), weights[..end].to_vec());
-            refused(&damaged);
+            let mut corrupted = files.clone();
+            corrupted.insert("weights.safetensors".to_owned(), weights[..end].to_vec());
+            refused(&corrupted);
         }
         // A flipped byte may leave a valid model, but it must not cause a panic.
         for at in (0..weights.len()).step_by(weights.len() / 200 + 1).chain(0..600) {
             let mut flipped = weights.clone();
             let at = at % flipped.len();
             flipped[at] ^= 0x55;
-            let mut damaged = files.clone();
-            damaged.insert("weights.safetensors".to_owned(), flipped);
-            if let Ok(model) = Model::from_files(&damaged) {
+            let mut corrupted = files.clone();
+            corrupted.insert("weights.safetensors".to_owned(), flipped);
+            if let Ok(model) = Model::from_files(&corrupted) {
                 let _ = model.predict(&sample.dataset.rows[..3]);
                 let _ = model.explain(&sample.dataset.rows[0], 0, 5);
             }
@@ -87,9 +87,9 @@ fn json_that_contradicts_the_weights_is_rejected() {
         let check = |path: &str, change: &dyn Fn(&mut serde_json::Value)| {
             let mut json: serde_json::Value = serde_json::from_slice(&files[path]).unwrap();
             change(&mut json);
-            let mut damaged = files.clone();
-            damaged.insert(path.to_owned(), serde_json::to_vec(&json).unwrap());
-            refused(&damaged);
+            let mut corrupted = files.clone();
+            corrupted.insert(path.to_owned(), serde_json::to_vec(&json).unwrap());
+            refused(&corrupted);
         };
         check("model.json", &|json| json["format"] = 2.into());
         check("features.json", &|json| json["format"] = 2.into());
@@ -118,9 +118,9 @@ fn json_that_contradicts_the_weights_is_rejected() {
 fn oversized_headers_are_rejected() {
     let files = all()[0].1.trained.model.to_files();
     for header in [u64::MAX, 1 << 40, (1 << 20) + 1] {
-        let mut damaged = files.clone();
-        let weights = damaged.get_mut("weights.safetensors").unwrap();
+        let mut corrupted = files.clone();
+        let weights = corrupted.get_mut("weights.safetensors").unwrap();
         weights[..8].copy_from_slice(&header.to_le_bytes());
-        assert!(refused(&damaged).contains("header"));
+        assert!(refused(&corrupted).contains("header"));
     }
 }

@@ -282,7 +282,7 @@ impl Checker<'_, '_> {
     fn listed(&mut self, node: &Node, list: &Node, field: &Node) -> Option<Typed> {
         let mark = self.reads.len();
         let is_field = matches!(field.kind, NodeKind::Name(_));
-        let asked = if is_field || !self.evaluates_by(EvaluationVersion::V2) {
+        let subject = if is_field || !self.evaluates_by(EvaluationVersion::V2) {
             self.texts_fact(field).map(Ok)
         } else {
             self.text(field).map(Err)
@@ -291,7 +291,7 @@ impl Checker<'_, '_> {
         let Some(id) = self.builder.code_list(name) else {
             return self.add_unknown_list(list, name);
         };
-        let kind = match asked? {
+        let kind = match subject? {
             Ok(field) => AtomKind::Listed { list: id?, field },
             Err(text) => AtomKind::ListedText { list: id?, text },
         };

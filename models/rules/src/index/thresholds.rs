@@ -165,7 +165,7 @@ mod tests {
     fn check<T: PartialOrd + Copy>(
         values: Vec<(T, bool, bool)>,
         build: fn(Vec<Threshold<T>>, usize) -> ThresholdIndex,
-        asked: T,
+        probe: T,
         value: &Value,
     ) -> Result<(), TestCaseError> {
         let all: Vec<Threshold<T>> = (0u32..)
@@ -177,7 +177,7 @@ mod tests {
         let mut alive = vec![u64::MAX; words];
         bounds.apply(value, &mut alive);
         for one in &all {
-            prop_assert_eq!(bits::is_set(&alive, one.arm), holds(&asked, one));
+            prop_assert_eq!(bits::is_set(&alive, one.arm), holds(&probe, one));
         }
         Ok(())
     }
@@ -196,32 +196,32 @@ mod tests {
         #[test]
         fn int_thresholds_match(
             all in proptest::collection::vec((small(), any::<bool>(), any::<bool>()), 0..90),
-            asked in small(),
+            probe in small(),
         ) {
-            check(all, ThresholdIndex::ints, asked, &Value::Int(asked))?;
+            check(all, ThresholdIndex::ints, probe, &Value::Int(probe))?;
         }
 
         #[test]
         fn float_thresholds_match(
             all in proptest::collection::vec((-5i32..5, any::<bool>(), any::<bool>()), 0..90),
-            asked in -11i32..11,
+            probe in -11i32..11,
         ) {
             let all = all.into_iter().map(|(n, a, b)| (-(f64::from(n) * 0.5), a, b)).collect();
-            let asked = f64::from(asked) * 0.25;
-            check(all, ThresholdIndex::floats, asked, &Value::Float(asked))?;
+            let probe = f64::from(probe) * 0.25;
+            check(all, ThresholdIndex::floats, probe, &Value::Float(probe))?;
         }
 
         #[test]
         fn decimal_thresholds_match_at_any_scale(
             all in proptest::collection::vec(((small(), 0u32..4), any::<bool>(), any::<bool>()), 0..90),
-            asked in (small(), prop_oneof![4 => 0u32..6, 1 => 0u32..=28]),
+            probe in (small(), prop_oneof![4 => 0u32..6, 1 => 0u32..=28]),
             few in any::<bool>(),
         ) {
             let fits = |n: &i64| !few || n.abs() < 1_000;
             let all = all.into_iter().filter(|((n, _), ..)| n.checked_abs().is_some_and(|_| fits(n)));
             let all = all.map(|(number, a, b)| (decimal(number), a, b)).collect();
-            let asked = decimal(asked);
-            check(all, ThresholdIndex::decimals, asked, &Value::Decimal(asked))?;
+            let probe = decimal(probe);
+            check(all, ThresholdIndex::decimals, probe, &Value::Decimal(probe))?;
         }
     }
 }

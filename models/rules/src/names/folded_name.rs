@@ -94,8 +94,8 @@ fn split(name: &str, folded: &mut FoldedName) -> Vec<RawToken> {
     let mut raws = Vec::new();
     let mut raw = RawToken::default();
     let mut letters = 0usize;
-    let shown = name.chars().filter(|char| !script::is_invisible(*char));
-    for char in shown.nfkc().chain(std::iter::once(' ')) {
+    let visible = name.chars().filter(|char| !script::is_invisible(*char));
+    for char in visible.nfkc().chain(std::iter::once(' ')) {
         let of = script::alphabet(char);
         if is_combining_mark(char) && of == Alphabet::Common {
             continue;
@@ -148,14 +148,15 @@ fn to_latin(raw: &RawToken, disguise: &Disguise, is_cut: &mut bool) -> String {
     let letters = raw.latin + raw.other;
     let mut text = String::new();
     for char in &raw.chars {
-        let shown = match disguise {
+        let visible = match disguise {
             Disguise::Latin if !char.is_ascii() => script::similar_latin(*char),
             Disguise::Cyrillic => script::similar_cyrillic(*char),
             _ => None,
         };
         // Digits and signs may replace letters that look alike.
-        let shown = shown.unwrap_or(if letters >= 2 { letter_like_digit(*char) } else { *char });
-        script::push_latin(shown, &mut text);
+        let visible =
+            visible.unwrap_or(if letters >= 2 { letter_like_digit(*char) } else { *char });
+        script::push_latin(visible, &mut text);
     }
     if letters >= 2 && raw.chars.iter().any(char::is_ascii_digit) {
         // An ordinal number keeps its digits.

@@ -91,8 +91,8 @@ impl QueryQualifiers {
 
 /// Returns a country code in capitals, or `None` if the text is empty.
 pub fn fold_country(text: &str) -> Option<Box<str>> {
-    let shown: String = text.chars().filter(|char| !is_invisible(*char)).nfkc().collect();
-    let text = shown.trim();
+    let visible: String = text.chars().filter(|char| !is_invisible(*char)).nfkc().collect();
+    let text = visible.trim();
     (!text.is_empty()).then(|| text.chars().take(16).flat_map(char::to_uppercase).collect())
 }
 

@@ -196,8 +196,8 @@ fn names_that_cannot_be_compared_have_a_gap() {
     assert_eq!(gap(&names(&[]), ""), None);
     // An equal identifier is certain.
     let known = list(vec![entry("Rami Makhlouf", &[("identifier", "P1")], None)]);
-    let asked = NameQuery { name: "...", country: None, identifier: Some("P-1") };
-    assert_eq!(found(&known, &asked), NameScore { score: 1.0, gap: None });
+    let searched = NameQuery { name: "...", country: None, identifier: Some("P-1") };
+    assert_eq!(found(&known, &searched), NameScore { score: 1.0, gap: None });
 }
 
 #[test]
@@ -370,8 +370,8 @@ fn cost_equals_the_work_done_and_truncation_is_reported() {
     let values: Vec<String> =
         (0..48).map(|at| [word(at, "x"), word(at + 3, "y"), word(at + 7, "z")].join(" ")).collect();
     let list = names(&values.iter().map(String::as_str).collect::<Vec<_>>());
-    let asked: Vec<String> = (0..24).map(|at| word(at, "g")).collect();
-    assert_eq!(charged(&list, &asked.join(" ")).0, Some(NameGap::Cut));
+    let searched: Vec<String> = (0..24).map(|at| word(at, "g")).collect();
+    assert_eq!(charged(&list, &searched.join(" ")).0, Some(NameGap::Cut));
 }
 
 /// Invisible characters.

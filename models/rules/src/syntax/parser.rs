@@ -299,7 +299,7 @@ impl Parser<'_> {
                 self.advance()?;
                 let mut node = self.expression()?;
                 if self.is_sign(",") {
-                    let message = "a list stands in brackets: country in [\"GB\", \"US\"]";
+                    let message = "a list needs brackets: country in [\"GB\", \"US\"]";
                     return self.error(start, message);
                 }
                 self.expect(")")?;

@@ -39,7 +39,7 @@ impl LookupTable {
         let mut columns = HashMap::new();
         for (index, name) in (0u32..).zip(&table.columns) {
             if columns.insert(Box::from(name.trim()), index).is_some() {
-                let message = format!("the column {name:?} stands twice: rename one");
+                let message = format!("the column {name:?} occurs twice: rename one");
                 faults.push(Fault::new(Code::TableInvalid, format!("columns[{name}]"), message));
             }
         }
@@ -64,7 +64,7 @@ impl LookupTable {
                 faults.push(Fault::new(Code::TableInvalid, place(), message));
             } else if let Some(first) = rows.get(text) {
                 let message = format!(
-                    "the key {text:?} stands in row {} too: remove one of the rows",
+                    "the key {text:?} occurs in row {} too: remove one of the rows",
                     first + 1
                 );
                 faults.push(Fault::new(Code::TableInvalid, place(), message));

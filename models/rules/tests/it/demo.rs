@@ -75,7 +75,7 @@ fn demo() -> Demo {
 #[test]
 fn every_rule_compiles_and_passes_its_tests() {
     let demo = demo();
-    let mut told = String::new();
+    let mut problems = String::new();
     let (mut rules, mut categories, mut severities) = (0, BTreeSet::new(), BTreeSet::new());
     for (name, definition) in &demo.rule_sets {
         let flow = &demo.flows[&definition.flow];
@@ -92,19 +92,19 @@ fn every_rule_compiles_and_passes_its_tests() {
         let set = match compile(definition, &environment) {
             Ok(set) => set,
             Err(faults) => {
-                told.extend(faults.iter().map(|fault| format!("{name}: {fault}\n")));
+                problems.extend(faults.iter().map(|fault| format!("{name}: {fault}\n")));
                 continue;
             }
         };
         let report = set.run_tests(definition);
-        told.extend(report.faults().iter().map(|fault| format!("{name}: {fault}\n")));
+        problems.extend(report.faults().iter().map(|fault| format!("{name}: {fault}\n")));
         if !report.never_hit.is_empty() {
-            told.push_str(&format!("{name}: no test hits {:?}\n", report.never_hit));
+            problems.push_str(&format!("{name}: no test hits {:?}\n", report.never_hit));
         }
         for finding in set.findings() {
             // A table of risks needs no row for inputs without a risk.
             if finding.kind != FindingKind::TableGap {
-                told.push_str(&format!("{name}: {finding:?}\n"));
+                problems.push_str(&format!("{name}: {finding:?}\n"));
             }
         }
         rules += definition.rules.len();
@@ -114,11 +114,11 @@ fn every_rule_compiles_and_passes_its_tests() {
             if let Some(flag) = &rule.flag
                 && !demo.flags.contains(flag)
             {
-                told.push_str(&format!("{name}: there is no flag {flag}\n"));
+                problems.push_str(&format!("{name}: there is no flag {flag}\n"));
             }
         }
     }
-    assert!(told.is_empty(), "\n{told}");
+    assert!(problems.is_empty(), "\n{problems}");
     assert!(rules >= 80, "{rules} rules");
     assert_eq!((categories.len(), severities.len()), (6, 4));
 }

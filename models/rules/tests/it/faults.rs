@@ -57,7 +57,7 @@ fn words_of_other_languages_get_a_hint() {
         ),
         ("country NOT IN (\"GB\", \"US\")", "written !(country in [\"GB\", \"US\"])"),
         ("country IN (\"GB\", \"US\")", "found IN; in is written in small letters"),
-        ("country in (\"GB\", \"US\")", "column 12: a list stands in brackets"),
+        ("country in (\"GB\", \"US\")", "column 12: a list needs brackets"),
         ("amount <> 5", "column 8: found <>; inequality is written !="),
         ("amount => 5", "found =>; at least is written >="),
         ("amount =< 5", "found =<; at most is written <="),
@@ -180,7 +180,7 @@ fn unknown_names_are_reported_with_the_nearest_known_name() {
     check("ammount > 5", Code::RuleUnknownField, "did you mean \"amount\"?");
     check("score.risk > 0.5", Code::RuleUnknownField, "did you mean \"scores.risk\"?");
     check("zzz > 5", Code::RuleUnknownField, "there is no field \"zzz\"");
-    check("country == ZZ", Code::RuleUnknownField, "a text stands in quotes: \"ZZ\"");
+    check("country == ZZ", Code::RuleUnknownField, "a text needs quotes: \"ZZ\"");
     check("keywords(\"gamblin\", name)", Code::UnknownReference, "did you mean \"gambling\"?");
     check("listed(\"nothing\", name)", Code::UnknownReference, "there is no list");
     check("name_match(\"x\", name) > 0.5", Code::UnknownReference, "there is no list");
@@ -205,7 +205,7 @@ fn every_fault_of_every_rule_is_reported() {
         ]))
         .err()
         .unwrap_or_default();
-    let told: Vec<(&str, Code)> = faults.iter().map(|f| (f.path.as_str(), f.code)).collect();
+    let reported: Vec<(&str, Code)> = faults.iter().map(|f| (f.path.as_str(), f.code)).collect();
     for expected in [
         ("rules[0].when", Code::RuleUnknownField),
         ("rules[1].when", Code::RuleSyntax),
@@ -216,9 +216,9 @@ fn every_fault_of_every_rule_is_reported() {
         ("rules[3].when", Code::MissingKey),
         ("rules[4].table.name", Code::UnknownReference),
     ] {
-        assert!(told.contains(&expected), "{expected:?} in {told:?}");
+        assert!(reported.contains(&expected), "{expected:?} in {reported:?}");
     }
-    assert_eq!(told.iter().filter(|one| one.0 == "rules[0].when").count(), 2);
+    assert_eq!(reported.iter().filter(|one| one.0 == "rules[0].when").count(), 2);
 }
 
 #[test]

@@ -49,7 +49,7 @@ fn shadowed_and_contradictory_pairs_are_found() {
         }
         found(json!(rules))
     };
-    let told =
+    let pair_finding =
         |kind, rule: &str, other: &str| vec![(kind, rule.to_owned(), Some(other.to_owned()))];
     let review = json!({ "outcome": "review" });
     assert_eq!(
@@ -57,14 +57,14 @@ fn shadowed_and_contradictory_pairs_are_found() {
             json!({ "when": "count > 10 && active", "then": review }),
             json!({ "when": "count > 5", "then": { "outcome": "decline" } })
         ),
-        told(FindingKind::Shadowed, "a", "b")
+        pair_finding(FindingKind::Shadowed, "a", "b")
     );
     assert_eq!(
         pair(
             json!({ "when": "country == \"GB\"", "then": { "outcome": "block" } }),
             json!({ "when": "country in [\"GB\", \"US\"]", "then": { "allow": true } })
         ),
-        told(FindingKind::Contradictory, "a", "b")
+        pair_finding(FindingKind::Contradictory, "a", "b")
     );
     assert_eq!(
         pair(
@@ -79,7 +79,7 @@ fn shadowed_and_contradictory_pairs_are_found() {
             json!({ "when": "active && count > 5", "then": { "points": 5 } }),
             json!({ "when": "5 < count && active", "then": { "points": 5 } })
         ),
-        told(FindingKind::Shadowed, "b", "a")
+        pair_finding(FindingKind::Shadowed, "b", "a")
     );
     assert_eq!(
         pair(
@@ -94,7 +94,7 @@ fn shadowed_and_contradictory_pairs_are_found() {
             json!({ "when": "count > 10", "then": review }),
             json!({ "when": "count > 20", "then": review })
         ),
-        told(FindingKind::Shadowed, "b", "a")
+        pair_finding(FindingKind::Shadowed, "b", "a")
     );
     assert_eq!(
         pair(

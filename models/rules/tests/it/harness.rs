@@ -183,21 +183,21 @@ fn shown_hits<'a>(
     set: &'a CompiledRuleSet,
     evaluation: &'a Evaluation,
 ) -> Vec<(u32, bool, bool, &'a HitEffect, &'a [Evidence])> {
-    let shown = |hit: &Hit| {
+    let describe = |hit: &Hit| {
         let (effect, evidence) = (set.effect(evaluation, hit), evaluation.evidence(hit));
         (hit.rule, hit.as_unknown, hit.snoozed, effect, evidence)
     };
-    evaluation.hits.iter().map(shown).collect()
+    evaluation.hits.iter().map(describe).collect()
 }
 
 /// Returns each unknown rule with its missing facts.
 fn shown_unknown(evaluation: &Evaluation) -> Vec<(u32, Vec<Slot>)> {
-    let shown = |unknown: &UnknownRule| {
+    let describe = |unknown: &UnknownRule| {
         let mut missing = evaluation.missing(unknown).to_vec();
         missing.sort_unstable();
         (unknown.rule, missing)
     };
-    evaluation.unknown.iter().map(shown).collect()
+    evaluation.unknown.iter().map(describe).collect()
 }
 
 /// Returns `true`, `false`, or the word of the cause.

@@ -21,7 +21,7 @@ pub enum SketchError {
     #[error("sketches of different accuracy do not merge")]
     DifferentAccuracy,
     /// The data is not a valid sketch.
-    #[error("the sketch is damaged")]
+    #[error("the sketch is corrupted")]
     Damaged,
 }
 

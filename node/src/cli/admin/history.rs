@@ -107,15 +107,15 @@ fn page(limit: u32) -> Request {
 
 /// Shows the audit.
 pub fn log(arguments: &LogArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
-    let mut shown = entries(client, &page(arguments.limit))?;
+    let mut first_page = entries(client, &page(arguments.limit))?;
     if output.is_json() && !arguments.follow {
-        output.json(&Entries { entries: shown });
+        output.json(&Entries { entries: first_page });
         return Ok(EXIT_OK);
     }
     // The newest entry comes last, because `--follow` adds later ones below it.
-    shown.reverse();
-    show_entries(&shown, output);
-    let mut last = revision_of(shown.last());
+    first_page.reverse();
+    show_entries(&first_page, output);
+    let mut last = revision_of(first_page.last());
     if !arguments.follow {
         return Ok(EXIT_OK);
     }

@@ -23,7 +23,7 @@ const DAY_MS: i64 = 86_400_000;
 const ADD_HELP: &str = "Examples:\n  \
     verdict admin snooze add payment_fraud blocked_device --unit card-77 --for 7d --comment \"case 12\"\n  \
     verdict admin snooze add payment_fraud blocked_device --unit - --until 2027-01-31 --comment \"case 12\"\n\
-    The second reads the key from the standard input, so that it stands in no list of processes.";
+    The second reads the key from the standard input, so that it appears in no list of processes.";
 
 /// Commands for snoozes.
 #[derive(Debug, Subcommand)]

@@ -67,8 +67,8 @@ impl ColumnUse {
                  reads {}. Rename the columns",
                 arguments.flow,
                 arguments.data.display(),
-                shown(&columns.unread_names()),
-                shown(&columns.without_column),
+                list_names(&columns.unread_names()),
+                list_names(&columns.without_column),
             )));
         }
         Ok(columns)
@@ -89,13 +89,13 @@ impl ColumnUse {
         }
         if !self.unread.is_empty() {
             let misspelt = self.unread.iter().any(|(_, near)| near.is_some());
-            let text = format!("No field reads the columns {}.", shown(&self.unread_names()));
+            let text = format!("No field reads the columns {}.", list_names(&self.unread_names()));
             if misspelt { output.warn(text) } else { output.note(text) }
         }
         if !self.without_column.is_empty() {
             output.note(format!(
                 "These fields have no column and are absent in every record: {}.",
-                shown(&self.without_column)
+                list_names(&self.without_column)
             ));
         }
     }
@@ -153,13 +153,13 @@ pub fn check_named<'n>(
         return Err(Failure::new(format!(
             "{} has no column `{name}`; it has {}",
             file.display(),
-            shown(&records.columns)
+            list_names(&records.columns)
         )));
     }
     Ok(())
 }
 
-fn shown(names: &[String]) -> String {
+fn list_names(names: &[String]) -> String {
     let first = names.iter().take(SHOWN_MAX).map(String::as_str).collect::<Vec<_>>().join(", ");
     match names.len().saturating_sub(SHOWN_MAX) {
         0 => first,

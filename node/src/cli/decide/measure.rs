@@ -43,17 +43,17 @@ pub struct Measures {
 impl Measures {
     /// Returns the names of the measures and their values as text.
     pub fn cells(&self) -> [(&'static str, String); 6] {
-        let shown = |value: Option<f64>| match value {
+        let format_metric = |value: Option<f64>| match value {
             Some(value) => format!("{value:.4}"),
             None => "-".to_owned(),
         };
         [
             ("n", self.n.to_string()),
-            ("accuracy", shown(Some(self.accuracy))),
-            ("macro_f1", shown(Some(self.macro_f1))),
-            ("auc", shown(self.auc)),
-            ("brier", shown(self.brier)),
-            ("ece", shown(self.ece)),
+            ("accuracy", format_metric(Some(self.accuracy))),
+            ("macro_f1", format_metric(Some(self.macro_f1))),
+            ("auc", format_metric(self.auc)),
+            ("brier", format_metric(self.brier)),
+            ("ece", format_metric(self.ece)),
         ]
     }
 }

@@ -167,10 +167,10 @@ pub fn eval(arguments: &EvalArgs, output: &Output) -> CommandResult {
 /// Joins the first names of a long list.
 fn shortened(names: &[String]) -> String {
     const SHOWN_MAX: usize = 20;
-    let shown = names.iter().take(SHOWN_MAX).map(String::as_str).collect::<Vec<_>>().join(", ");
+    let listed = names.iter().take(SHOWN_MAX).map(String::as_str).collect::<Vec<_>>().join(", ");
     match names.len().saturating_sub(SHOWN_MAX) {
-        0 => shown,
-        more => format!("{shown} and {more} more"),
+        0 => listed,
+        more => format!("{listed} and {more} more"),
     }
 }
 

@@ -24,8 +24,8 @@ use crate::catalogue_dir;
 use crate::cli::{Failure, data};
 use crate::error_text;
 
-/// Returns the positive label of the catalogue's present model of this name. Its successor keeps
-/// it. Otherwise data with other shares of the labels would turn the risk of a flow around.
+/// Returns the positive label of the catalogue's present model of this name. The new model keeps
+/// it. The default is the rarer label, so new data could otherwise invert the risk score of a flow.
 pub(super) fn read_positive_label(catalogue: &Path, model: &str) -> Option<String> {
     #[derive(Deserialize)]
     struct Manifest {
@@ -108,15 +108,15 @@ impl ServingFlow {
                 )));
             }
             if let Some((path, source)) = &self.source
-                && let Some(kept) = append_block(&flow, &body, path, source, &files)
+                && let Some(appended) = append_block(&flow, &body, path, source, &files)
             {
-                files = BTreeMap::from([(path.clone(), kept)]);
+                files = BTreeMap::from([(path.clone(), appended)]);
             }
         }
         let report = check_catalogue(&objects, None, RuleLimits::default());
-        let ours =
+        let own_faults =
             report.faults.into_iter().filter(|fault| [&model, &flow].contains(&&fault.object));
-        let faults: Vec<Fault> = ours.map(|found| found.fault).collect();
+        let faults: Vec<Fault> = own_faults.map(|found| found.fault).collect();
         if !faults.is_empty() {
             return Err(Failure::Faults(with_advice(faults)));
         }
@@ -133,11 +133,11 @@ impl ServingFlow {
             return Ok(None);
         }
         let mut definition = existing.clone();
-        let is_free = match &definition.classify {
+        let has_no_model = match &definition.classify {
             Some(classify) => classify.model.is_none(),
             None => definition.models.is_empty(),
         };
-        if !is_free {
+        if !has_no_model {
             return Err(Failure::new(format!(
                 "the flow {flow} names other models than {model}, so that it would not be served: \
                  name one of the flow's models with --name, put {model} into {place} first, or \
@@ -327,6 +327,7 @@ fn new_flow(flow: &str, manifest: &ModelManifest) -> FlowDefinition {
     definition
 }
 
+/// Adds the stage that calls the model: `classify` for a classifier, a score for an anomaly model.
 fn put_model(definition: &mut FlowDefinition, manifest: &ModelManifest) {
     match manifest.task {
         ModelTask::Classification => {
@@ -397,7 +398,7 @@ mod tests {
         };
         let extended = |text: &str| {
             let mut definition = read(text);
-            let manifest = ClassifyDefinition {
+            let classify = ClassifyDefinition {
                 scheme: "loan".to_owned(),
                 rules: Vec::new(),
                 model: Some(ModelChoice::Name("m".to_owned())),
@@ -407,18 +408,18 @@ mod tests {
                 alternatives: 3,
                 codes: None,
             };
-            definition.classify = Some(manifest);
+            definition.classify = Some(classify);
             let body = serde_json::to_value(&definition).unwrap();
             let written = write_files(&BTreeMap::from([(flow.clone(), body.clone())])).unwrap();
-            let kept = append_block(&flow, &body, "flows/loan.yaml", text, &written)?;
-            let kept = String::from_utf8(kept).unwrap();
-            assert_eq!(read(&kept), definition, "{kept}");
-            Some(kept)
+            let appended = append_block(&flow, &body, "flows/loan.yaml", text, &written)?;
+            let appended = String::from_utf8(appended).unwrap();
+            assert_eq!(read(&appended), definition, "{appended}");
+            Some(appended)
         };
         let source = "flow: loan\n# Agreed with the branches.\nfields: { amount: { type: decimal } }\n\
                       rules: []\n\n";
-        let kept = extended(source).unwrap();
-        assert!(kept.starts_with(source.trim_end()), "{kept}");
+        let appended = extended(source).unwrap();
+        assert!(appended.starts_with(source.trim_end()), "{appended}");
         let windows = source.replace('\n', "\r\n");
         assert!(extended(&windows).unwrap().starts_with(windows.trim_end()));
         // Text after the end of a YAML document would be ignored.

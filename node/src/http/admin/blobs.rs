@@ -47,9 +47,9 @@ pub(in crate::http) async fn blobs(
     let mut not_asked = Vec::new();
     let members = cluster.log().members().members;
     let others = members.iter().map(|member| member.node_id).filter(|id| *id != cluster.node_id());
-    let asked =
+    let requests =
         others.map(|node_id| async move { (node_id, fetch_holdings(cluster, node_id).await) });
-    for (node_id, response) in join_all(asked).await {
+    for (node_id, response) in join_all(requests).await {
         match response {
             Ok(holdings) => nodes.push((node_id, holdings)),
             Err(reason) => not_asked.push(api::UnreachedNode { node_id, reason }),

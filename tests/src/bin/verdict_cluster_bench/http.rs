@@ -38,8 +38,9 @@ impl Client {
 
     /// Sends a request. Returns status and body.
     pub async fn ask(&mut self, method: Method, path: &str, body: Bytes) -> Result<(u16, Bytes)> {
-        let asked = tokio::time::timeout(REQUEST_TIMEOUT, self.ask_once(method, path, body)).await;
-        let answer = asked.context("no answer in time").and_then(|answer| answer);
+        let exchange =
+            tokio::time::timeout(REQUEST_TIMEOUT, self.ask_once(method, path, body)).await;
+        let answer = exchange.context("no answer in time").and_then(|answer| answer);
         if answer.is_err() {
             self.sender = None;
         }
@@ -130,13 +131,13 @@ impl Multiplexed {
             .header("content-type", "application/json")
             .header("x-api-key", &self.key)
             .body(Full::new(body))?;
-        let asked = async {
+        let exchange = async {
             let response = self.sender.send_request(request).await?;
             let status = response.status().as_u16();
             anyhow::Ok((status, response.into_body().collect().await?.to_bytes()))
         };
-        let asked = tokio::time::timeout(REQUEST_TIMEOUT, asked).await;
-        let (status, answer) = asked.context("no answer in time")??;
+        let exchange = tokio::time::timeout(REQUEST_TIMEOUT, exchange).await;
+        let (status, answer) = exchange.context("no answer in time")??;
         revision_of(status, &answer)
     }
 }

@@ -97,8 +97,8 @@ async fn look(
             continue;
         }
         let body = Bytes::from_static(b"{\"context\":{\"targetingKey\":\"u\"}}");
-        let asked = client.ask(Method::POST, "/ofrep/v1/evaluate/flags/visible", body).await;
-        if let Ok((200, answer)) = asked {
+        let response = client.ask(Method::POST, "/ofrep/v1/evaluate/flags/visible", body).await;
+        if let Ok((200, answer)) = response {
             let answer: Json = serde_json::from_slice(&answer)?;
             let value = answer["value"].as_u64().unwrap_or(0);
             if value > known {

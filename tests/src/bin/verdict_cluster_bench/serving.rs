@@ -121,8 +121,9 @@ impl Serving {
                 let mut number = connection as u64;
                 while Instant::now() < until {
                     number += 97;
-                    let asked = client.ask(Method::POST, "/v1/decisions/payment", payment(number));
-                    let (status, answer) = asked.await?;
+                    let pending =
+                        client.ask(Method::POST, "/v1/decisions/payment", payment(number));
+                    let (status, answer) = pending.await?;
                     let text = || String::from_utf8_lossy(&answer).into_owned();
                     ensure!(status == 200, "a decision: {status} {}", text());
                     decided.fetch_add(1, Ordering::Relaxed);

@@ -125,7 +125,7 @@ impl FaultRunner {
                 if damaged.is_empty() {
                     break;
                 }
-                ensure!(Instant::now() < until, "node {id} does not mend {damaged:?}");
+                ensure!(Instant::now() < until, "node {id} does not repair {damaged:?}");
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         }

@@ -81,10 +81,10 @@ fn epochs_agree(call: &Call, body: &Json, rebuilt: &Rebuilt, checks: &mut CheckR
         return;
     }
     let Some(revision) = body["revision"].as_u64() else { return };
-    let stands = epoch_at(rebuilt, revision);
-    if stands.is_some() && flags != stands {
+    let expected_epoch = epoch_at(rebuilt, revision);
+    if expected_epoch.is_some() && flags != expected_epoch {
         let what = format!(
-            "an answer of node {} under revision {revision} is of epoch {flags:?}, not {stands:?}",
+            "an answer of node {} under revision {revision} is of epoch {flags:?}, not {expected_epoch:?}",
             call.node
         );
         checks.add(3, what);
@@ -111,12 +111,12 @@ fn twins_agree(call: &Call, body: &Json, rebuilt: &Rebuilt, checks: &mut CheckRe
         checks.add(5, what);
     }
     let reported = one.as_ref().and_then(|one| one.as_str()?.strip_prefix('e')?.parse().ok());
-    let stands = call.revision().and_then(|revision| epoch_at(rebuilt, revision));
-    if stands.is_some() && reported != stands {
+    let expected_epoch = call.revision().and_then(|revision| epoch_at(rebuilt, revision));
+    if expected_epoch.is_some() && reported != expected_epoch {
         let (at, revision) = (call.begin_us, call.revision());
         let what = format!(
             "flags of node {node} at {at} us are of epoch {reported:?}, and revision {revision:?}, \
-             which they name, is of {stands:?}"
+             which they name, is of {expected_epoch:?}"
         );
         checks.add(5, what);
     }

@@ -34,12 +34,12 @@ pub fn check(calls: &[&Call], records: &[Record], checks: &mut CheckResult) {
 
 /// Returns the revision that a node served for a call, if the response shows it. `asked` contains
 /// the request ids of earlier decisions.
-fn served<'a>(call: &'a Call, asked: &mut HashSet<&'a str>) -> Option<u64> {
+fn served<'a>(call: &'a Call, seen_requests: &mut HashSet<&'a str>) -> Option<u64> {
     match call.kind {
         // The response to a change contains the change's revision. For a retry that is an old one.
         Kind::Change | Kind::Rollback => None,
         // A retry of a decision returns the old result, even if the first response was lost.
-        Kind::Decision if !asked.insert(call.request_id()) => None,
+        Kind::Decision if !seen_requests.insert(call.request_id()) => None,
         Kind::Decision => call.body()?["revision"].as_u64(),
         Kind::Flags | Kind::Read | Kind::Status => call.revision(),
     }
@@ -56,7 +56,7 @@ fn revisions(calls: &[&Call], checks: &mut CheckResult) {
         let mut reported: Vec<(u64, u64)> =
             calls.iter().filter_map(|call| Some((call.end_us, call.revision()?))).collect();
         reported.sort_unstable();
-        let (mut newest, mut position, mut asked) = (0, 0, HashSet::new());
+        let (mut newest, mut position, mut seen_requests) = (0, 0, HashSet::new());
         for call in calls {
             while let Some((_, revision)) =
                 reported.get(position).filter(|(end, _)| *end < call.begin_us)
@@ -64,7 +64,7 @@ fn revisions(calls: &[&Call], checks: &mut CheckResult) {
                 newest = newest.max(*revision);
                 position += 1;
             }
-            let Some(revision) = served(call, &mut asked) else { continue };
+            let Some(revision) = served(call, &mut seen_requests) else { continue };
             if call.min_revision.is_some_and(|wanted| revision < wanted) {
                 let wanted = call.min_revision;
                 let what = format!("node {node} was asked for {wanted:?}, and answered {revision}");
@@ -77,7 +77,7 @@ fn revisions(calls: &[&Call], checks: &mut CheckResult) {
                     _ => 2,
                 };
                 let what = format!(
-                    "node {node} had told revision {newest}, and answered {:?} at {} us under {revision}",
+                    "node {node} had reported revision {newest}, and answered {:?} at {} us under {revision}",
                     call.kind, call.begin_us
                 );
                 checks.add(invariant, what);
@@ -89,10 +89,10 @@ fn revisions(calls: &[&Call], checks: &mut CheckResult) {
 /// Checks that a node without a majority continues and marks its responses.
 fn stale_marks(calls: &[&Call], records: &[Record], checks: &mut CheckResult) {
     // A retry of a decision returns the old result with its old mark.
-    let mut asked: HashSet<(u64, &str)> = HashSet::new();
+    let mut seen_requests: HashSet<(u64, &str)> = HashSet::new();
     let mut first: Vec<&Call> = Vec::with_capacity(calls.len());
     for call in calls {
-        if call.kind != Kind::Decision || asked.insert((call.node, call.request_id())) {
+        if call.kind != Kind::Decision || seen_requests.insert((call.node, call.request_id())) {
             first.push(call);
         }
     }

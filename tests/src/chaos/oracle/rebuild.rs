@@ -14,6 +14,9 @@ use verdict_consensus::{
 use super::CheckResult;
 use crate::chaos::history::{Call, Kind};
 
+/// Number of the oracle's invariant under which this module reports violations.
+const INVARIANT: u8 = 1;
+
 /// The catalogue's history as computed by the pure state machine.
 pub struct Rebuilt {
     /// The catalogue of each revision.
@@ -25,7 +28,7 @@ pub struct Rebuilt {
 }
 
 impl Rebuilt {
-    /// Returns a history that was not read back.
+    /// Returns a history without revisions, for runs that could not read one from a node.
     pub fn empty() -> Self {
         let (catalogues, requests) = (BTreeMap::new(), HashMap::new());
         Self { catalogues, requests, entries: BTreeMap::new() }
@@ -51,14 +54,15 @@ pub fn rebuild(entries: &[Json], calls: &[&Call], checks: &mut CheckResult) -> R
     for (revision, entries) in &rebuilt.entries {
         let request_id = entries[0]["request_id"].as_str().unwrap_or_default();
         if let Some(first) = rebuilt.requests.insert(request_id.to_owned(), *revision) {
-            let what = format!("{request_id} is applied at revision {first} and at {revision}");
-            checks.add(1, what);
-            // The rebuild continues as a state machine without the request id would.
+            let violation =
+                format!("{request_id} is applied at revision {first} and at {revision}");
+            checks.add(INVARIANT, violation);
+            // Apply the revision anyway, to find further violations.
         }
-        match next(&catalogue, *revision, entries, sent.get(request_id).copied()) {
-            Ok(made) => catalogue = made,
+        match apply_revision(&catalogue, *revision, entries, sent.get(request_id).copied()) {
+            Ok(computed) => catalogue = computed,
             Err(error) => {
-                checks.add(1, format!("revision {revision} ({request_id}): {error:#}"));
+                checks.add(INVARIANT, format!("revision {revision} ({request_id}): {error:#}"));
                 break;
             }
         }
@@ -68,7 +72,9 @@ pub fn rebuild(entries: &[Json], calls: &[&Call], checks: &mut CheckResult) -> R
     rebuilt
 }
 
-fn next(
+/// Computes the catalogue of one revision, and checks it against the entries that the node reported.
+/// `sent` is the call that caused the revision, or `None` if a node made the change.
+fn apply_revision(
     catalogue: &Catalogue,
     revision: u64,
     entries: &[Json],
@@ -85,12 +91,12 @@ fn next(
         // A change by a node itself: tokens, joins, membership audit entries, and steps of a
         // rotation. The last two set an expected revision.
         None => {
-            let mut of_members = entries.iter().filter_map(|entry| entry["name"].as_str());
-            let expecting = of_members.any(|name| {
+            let mut names = entries.iter().filter_map(|entry| entry["name"].as_str());
+            let expects_revisions = names.any(|name| {
                 name.starts_with(MEMBERSHIP_AUDIT_PREFIX)
                     || [ROTATION_NAME, AUTHORITY_NAME].contains(&name)
             });
-            reported_set(entries, expecting)?
+            reported_set(entries, expects_revisions)?
         }
     };
     let change_set = set.normalised().map_err(|faults| anyhow::anyhow!("{faults:?}"))?;
@@ -99,18 +105,21 @@ fn next(
     let author = Author { name, address: head["address"].as_str().map(str::to_owned), proof: None };
     let command = Command::Propose(Propose { change_set, author, at });
     let index = head["log_index"].as_u64().unwrap_or(0);
-    let made = apply(catalogue, &command, index, &NoValidation)
+    let computed = apply(catalogue, &command, index, &NoValidation)
         .map_err(|refused| anyhow::anyhow!("the state machine refuses it: {refused}"))?;
-    ensure!(!made.applied.repeated, "the state machine knows its request id");
-    ensure!(made.catalogue.at() == at, "its time goes back");
-    ensure!(made.applied.applied.len() == entries.len(), "it has other changes than were sent");
+    ensure!(!computed.applied.repeated, "the state machine knows its request id");
+    ensure!(computed.catalogue.at() == at, "its time goes back");
+    ensure!(computed.applied.applied.len() == entries.len(), "it has other changes than were sent");
     for entry in entries {
         let id = object_id(entry)?;
-        let made = made.catalogue.get(&id).map(|object| object.hash.to_hex());
+        let computed = computed.catalogue.get(&id).map(|object| object.hash.to_hex());
         let reported = entry["after"]["hash"].as_str();
-        ensure!(made.as_deref() == reported, "{id} is {reported:?}, and was to be {made:?}");
+        ensure!(
+            computed.as_deref() == reported,
+            "{id} is {reported:?}, and was to be {computed:?}"
+        );
     }
-    Ok(made.catalogue)
+    Ok(computed.catalogue)
 }
 
 /// Returns the object that an entry or a change names.
@@ -138,8 +147,9 @@ fn sent_set(request: &Json) -> Result<ChangeSet> {
     Ok(ChangeSet::new(text("request_id"), text("why"), changes.collect::<Result<_>>()?))
 }
 
-/// Returns a change set from history entries; `expecting` sets expected revisions.
-fn reported_set(entries: &[Json], expecting: bool) -> Result<ChangeSet> {
+/// Returns a change set from history entries; with `expects_revisions`, each change expects the
+/// revision that its object had before.
+fn reported_set(entries: &[Json], expects_revisions: bool) -> Result<ChangeSet> {
     let changes = entries.iter().map(|entry| {
         let object = object_id(entry)?;
         let op: Op = serde_json::from_value(entry["op"].clone())?;
@@ -149,7 +159,7 @@ fn reported_set(entries: &[Json], expecting: bool) -> Result<ChangeSet> {
             kind: object.kind,
             name: object.name.as_str().to_owned(),
             op,
-            expected_revision: expecting.then_some(before),
+            expected_revision: expects_revisions.then_some(before),
             body: body.transpose()?,
             blob: None,
         })
@@ -158,6 +168,7 @@ fn reported_set(entries: &[Json], expecting: bool) -> Result<ChangeSet> {
     Ok(ChangeSet::new(text("request_id"), text("why"), changes.collect::<Result<_>>()?))
 }
 
+/// Returns the target of a rollback request.
 fn restores(request: &Json) -> Result<Restores> {
     let objects = request["objects"].as_array().map(Vec::as_slice).unwrap_or_default();
     Ok(Restores {

@@ -40,10 +40,10 @@ pub fn check(calls: &[&Call], rebuilt: &Rebuilt, checks: &mut CheckResult) {
                 checks.add(1, format!("{id}, acknowledged at revision {revision}, is lost"));
             }
             (Some(revision), Some(found)) if revision != *found => {
-                checks.add(1, format!("{id}, acknowledged at {revision}, stands at {found}"));
+                checks.add(1, format!("{id}, acknowledged at {revision}, is at {found}"));
             }
             (None, Some(found)) if !known.unknown => {
-                checks.add(1, format!("{id} was refused, and stands at revision {found}"));
+                checks.add(1, format!("{id} was refused, and is at revision {found}"));
             }
             _ => {}
         }

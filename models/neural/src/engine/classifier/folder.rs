@@ -95,7 +95,7 @@ pub fn read(manifest: &ModelManifest, files: &ModelFiles) -> Result<Classifier, 
                 ColumnFeatures::Category(values)
             }
             (ColumnFile::Text { .. } | ColumnFile::Number(_), _) | (ColumnFile::Category(_), _) => {
-                return Err(refuse(&format!("column `{}` is damaged", stated.name)));
+                return Err(refuse(&format!("column `{}` is corrupted", stated.name)));
             }
         };
         columns.push(read);
@@ -127,6 +127,6 @@ fn read_vocabulary(
     let word = tensors.take(&format!("columns.{column}.word"), Dtype::U8, &[ngrams])?;
     let word = word.iter().map(|byte| *byte != 0).collect();
     Vocabulary::from_parts(names, idf, word).ok_or_else(|| {
-        NeuralError::folder(WEIGHTS, format!("the n-grams of column {column} are damaged"))
+        NeuralError::folder(WEIGHTS, format!("the n-grams of column {column} are corrupted"))
     })
 }

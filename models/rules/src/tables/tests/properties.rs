@@ -224,9 +224,9 @@ proptest! {
                 .filter(|finding| finding.kind == TableFindingKind::NeverReached)
                 .map(|finding| finding.rows[0]).collect();
             let results = |without: &[u32]| {
-                let kept = (0u32..).zip(&lines[1..]).filter(|(row, _)| !without.contains(row));
+                let remaining = (0u32..).zip(&lines[1..]).filter(|(row, _)| !without.contains(row));
                 let mut rest = vec![lines[0].clone()];
-                rest.extend(kept.map(|(_, line)| line.clone()));
+                rest.extend(remaining.map(|(_, line)| line.clone()));
                 let table = compiled(&rest, policy);
                 inputs.iter().map(|given| result(&table, given)).collect::<Vec<_>>()
             };
