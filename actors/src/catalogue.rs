@@ -17,15 +17,16 @@ mod flow_tests;
 mod last_compiled;
 mod objects;
 mod report;
+mod state;
 mod validator;
 
-pub(crate) use compile::flows::{findings_of_flow, findings_of_set};
 pub use compile::{Compilation, CompileOptions, check_catalogue, compile};
 pub(crate) use flow_tests::run_flow_tests;
 pub use flow_tests::{FlowTests, check_catalogue_with_models};
 pub use last_compiled::LastCompiled;
 pub use objects::CatalogueObjects;
-pub(crate) use objects::TypedObject;
 pub use report::{CheckReport, ObjectFault, ObjectFinding, RuleSetTests};
+pub(crate) use state::FlowWindows;
+pub use state::{ServedFlow, ServingState};
 pub use validator::CompilingValidator;
 pub(crate) use validator::is_compiled;

@@ -15,7 +15,6 @@
 //! catches the rest.
 
 mod models;
-mod response;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -29,14 +28,14 @@ use verdict_decisions::{
 };
 use verdict_rules::Scratch;
 
-pub use response::DecisionResponse;
-
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::journal::{DecisionId, RequestGuard};
 use crate::monitoring::CountedDecision;
 use crate::pool::{JobResult, PoolError};
-use crate::recording::{ReadSeries, ReadWindows, RecordOptions, RecordOrigin, RequestTurn};
+use crate::recording::{
+    DecisionResponse, ReadSeries, ReadWindows, RecordOptions, RecordOrigin, RequestTurn,
+};
 use crate::serving::{ServedFlow, ServingState};
 use crate::spawn::panic_text;
 

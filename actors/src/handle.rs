@@ -22,8 +22,9 @@ use verdict_decisions::{DecideRequest, RequestRejected};
 
 use crate::admission::AdmittedRequest;
 use crate::core::RuntimeCore;
-use crate::decide::{DecisionResponse, Timing, catch_panic, decide};
+use crate::decide::{Timing, catch_panic, decide};
 use crate::error::RuntimeError;
+use crate::recording::DecisionResponse;
 use crate::serving::ServingState;
 use crate::supervisor::{ChildSpec, SupervisorMessage, TreeNode};
 
@@ -216,8 +217,8 @@ impl Handle {
         match options.min_revision {
             Some(wanted) if state.revision < wanted => {
                 let now = std::time::Instant::now();
-                let patience = options.timing.deadline.saturating_duration_since(now);
-                let limit = patience.min(self.core.options.revision_wait);
+                let remaining = options.timing.deadline.saturating_duration_since(now);
+                let limit = remaining.min(self.core.options.revision_wait);
                 self.wait_for_revision(wanted, limit).await
             }
             _ => Ok(state),

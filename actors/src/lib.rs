@@ -37,7 +37,7 @@ pub mod spawn;
 pub mod supervisor;
 mod window_ages;
 
-pub use decide::{DecisionResponse, Timing};
+pub use decide::Timing;
 pub use descriptions::describe_metrics;
 pub use error::{RuntimeError, StartError};
 pub use handle::{
@@ -45,6 +45,7 @@ pub use handle::{
     NodeReadiness, Proposal, Proposed, Readiness, ReplayReport, Rollback, RowError, RuntimeStatus,
     Snapshot,
 };
+pub use recording::DecisionResponse;
 pub use runtime::{Runtime, RuntimeOptions, StartReport};
 
 #[cfg(test)]

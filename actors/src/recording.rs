@@ -1,5 +1,7 @@
 //! Conversion between decisions and journal records.
 
+mod response;
+
 use std::sync::Arc;
 
 use smallvec::SmallVec;
@@ -10,7 +12,8 @@ use verdict_decisions::{
 };
 use verdict_rules::WindowRead;
 
-use crate::decide::DecisionResponse;
+pub use response::DecisionResponse;
+
 use crate::error::RuntimeError;
 use crate::journal::{
     DecisionId, Journal, JournalError, KeyWindows, NewRecord, NewWindowEvent, RequestGuard,

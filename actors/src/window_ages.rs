@@ -14,12 +14,12 @@ use std::path::{Path, PathBuf};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use verdict_config::{FieldType, TimestampMs};
-use verdict_decisions::{CompiledFlow, Session};
+use verdict_decisions::CompiledFlow;
 use verdict_rules::WindowRead;
 use verdict_rules::window::WindowMeasure;
 
+use crate::catalogue::{FlowWindows, ServingState};
 use crate::journal::{Journal, JournalError, SearchQuery, files};
-use crate::serving::ServingState;
 
 const FILE_NAME: &str = "windows.since";
 const VERSION: u32 = 1;
@@ -59,25 +59,6 @@ struct KnownWindows {
     first: bool,
     /// Whether the file is up to date.
     written: bool,
-}
-
-/// Time until which each window of a flow is incomplete, in the order of the flow's windows.
-#[derive(Debug)]
-pub(crate) struct FlowWindows {
-    until_ms: Box<[i64]>,
-    /// The latest of these times.
-    last_ms: i64,
-}
-
-impl FlowWindows {
-    /// Returns whether a session reads a window that has not yet counted for its full length.
-    pub(crate) fn is_partial(&self, session: &Session) -> bool {
-        let as_of = session.as_of().0;
-        as_of < self.last_ms
-            && session
-                .window_positions()
-                .any(|position| self.until_ms.get(position).is_some_and(|until| as_of < *until))
-    }
 }
 
 /// Returns the name of a window's series, without its key. Windows with the same measure, length

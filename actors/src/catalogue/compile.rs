@@ -24,7 +24,7 @@ use verdict_rules::RuleLimits;
 
 use super::objects::{TypedObject, TypedValue, objects_of_kind};
 use super::{CatalogueObjects, CheckReport, ObjectFault, ObjectFinding};
-use crate::serving::{ServedFlow, ServingState};
+use crate::catalogue::{ServedFlow, ServingState};
 
 /// Maximum faults in a report.
 const FAULTS_MAX: usize = 1_000;

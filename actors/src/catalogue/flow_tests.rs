@@ -9,7 +9,7 @@ use serde::Serialize;
 use verdict_decisions::{FlowCoverage, FlowTestReport, TestScorer};
 
 use super::{CatalogueObjects, CheckReport, CompileOptions, compile};
-use crate::serving::{ServedFlow, ServingState};
+use crate::catalogue::{ServedFlow, ServingState};
 
 /// Test results of one flow.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

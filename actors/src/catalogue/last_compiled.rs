@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::serving::ServingState;
+use crate::catalogue::ServingState;
 
 /// The last compiled state. Clones share it: on a leader, the publisher serves the state that the
 /// validator compiled. So the state is compiled and held in memory once.

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::definition::{Category, Level, Outcome};
 
-use crate::session::{ModelFailure, ModelRole};
+use crate::stage::{ModelFailure, ModelRole};
 
 pub use evidence::{Evidence, REDACTED, SHOWN_CHARS_MAX, ShownValue};
 pub use members::Members;

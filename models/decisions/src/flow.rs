@@ -21,6 +21,7 @@ use verdict_config::{ChangeRejection, Code, EvaluationVersion, Fault, Faults, Ob
 use verdict_rules::{CompiledRuleSet, WindowRead};
 
 use crate::decision::{CodePairs, shown_probability};
+use crate::stage::Stage;
 
 pub use compatibility::IncompatibleModel;
 pub(crate) use compatibility::{Incompatibility, class_incompatibility, risk_incompatibility};
@@ -261,6 +262,31 @@ impl CompiledFlow {
         } else {
             probability
         }
+    }
+
+    /// Returns the stages that can ask models, in the order in which they run.
+    pub(crate) fn stages(&self) -> impl Iterator<Item = Stage> + use<> {
+        std::iter::once(Stage::Classify).chain(self.risk_stages())
+    }
+
+    /// Returns the stages of the score.
+    pub(crate) fn risk_stages(&self) -> impl Iterator<Item = Stage> + use<> {
+        (0..self.risks.len()).map(Stage::Risk)
+    }
+
+    /// Returns `classify` or `scores.KEY`.
+    pub(crate) fn stage_name(&self, stage: Stage) -> Arc<str> {
+        match stage {
+            Stage::Classify => "classify".into(),
+            Stage::Risk(risk) => {
+                self.risks.get(risk).map(|risk| Arc::clone(&risk.fact)).unwrap_or_default()
+            }
+        }
+    }
+
+    /// Returns the label whose probability is the risk in a stage of the score, if the flow names one.
+    pub(crate) fn risk_label(&self, risk: usize) -> Option<&str> {
+        self.risks.get(risk)?.label.as_deref()
     }
 
     /// Returns the number of facts that the stages derive.

@@ -21,6 +21,7 @@ pub mod replay;
 pub mod request;
 pub mod score;
 pub mod session;
+mod stage;
 pub mod testing;
 
 pub use decision::Decision;
@@ -31,8 +32,8 @@ pub use record::{DecisionRecord, OpenRecord, RecordError, SensitiveRecord};
 pub use replay::{ReplayError, ReplayOptions, Replayed, replay};
 pub use request::{DecideRequest, JSON_DEPTH_MAX, RequestRejected};
 pub use session::{
-    BeginOptions, CompletedDecision, MODEL_CALL_COST_UNITS, ModelCall, ModelFailure, ModelRole,
-    REPORTED_MAX, RulesError, RulesFailure, SerializedDecision, Session, Snooze, WindowEvent,
-    WindowQuery,
+    BeginOptions, CompletedDecision, MODEL_CALL_COST_UNITS, ModelCall, REPORTED_MAX, RulesError,
+    SerializedDecision, Session, Snooze, WindowEvent, WindowQuery,
 };
+pub use stage::{ModelFailure, ModelRole, RulesFailure};
 pub use testing::{FlowCoverage, FlowTestReport, FlowTestResult, NoModels, TestScorer};

@@ -24,7 +24,7 @@ use verdict_config::{Code, EvaluationVersion, TimestampMs};
 pub use stored::{StoredCall, StoredFlag, StoredScores, StoredValue};
 
 use crate::decision::{Exposure, ExposureKind};
-use crate::session::RulesFailure;
+use crate::stage::RulesFailure;
 
 /// Maximum size of an encoded part in bytes.
 pub const RECORD_BYTES_MAX: usize = 8 << 20;

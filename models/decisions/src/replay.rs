@@ -5,7 +5,8 @@
 //! for bit on the same kernel, and within a tolerance on another. They are compared separately and
 //! do not affect the comparison of the logic.
 
-mod older_answer;
+mod inputs;
+mod older_response;
 
 use std::sync::Arc;
 
@@ -19,7 +20,8 @@ use verdict_rules::Scratch;
 use crate::decision::{Decision, Detail};
 use crate::flow::CompiledFlow;
 use crate::record::{DecisionRecord, StoredCall};
-use crate::session::{DecisionInputs, ModelCall, ModelFailure, Session, Windows};
+use crate::session::{DecisionInputs, ModelCall, Session, Windows};
+use crate::stage::ModelFailure;
 
 /// Maximum difference between scores of different kernels.
 pub const SCORE_TOLERANCE: f64 = 1e-4;
@@ -205,7 +207,7 @@ pub fn replay(
     // The decision is converted through text, like the recorded response.
     let replayed: Json =
         serde_json::from_slice(&text).map_err(|error| ReplayError::Corrupted(error.to_string()))?;
-    older_answer::convert(&mut recorded, &replayed);
+    older_response::convert(&mut recorded, &replayed);
     let mut differences = Vec::new();
     compare("", &recorded, &replayed, &mut differences);
     let tolerance = options.tolerance.unwrap_or(SCORE_TOLERANCE);

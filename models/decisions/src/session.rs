@@ -17,12 +17,12 @@ mod calls;
 mod conclude;
 pub(crate) mod evidence;
 mod hits;
+mod outputs;
 mod report;
 pub(crate) mod rules;
 
 use std::sync::Arc;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use verdict_config::flags::FlagSet;
 use verdict_config::model::{ModelRow, ModelScores};
@@ -33,10 +33,11 @@ use crate::decision::Decision;
 use crate::flow::CompiledFlow;
 use crate::record::{DecisionRecord, RecordError};
 use crate::request::DecideRequest;
+use crate::stage::{ModelFailure, ModelRole, RulesFailure};
 
 pub(crate) use assess::{Assessment, Candidate, StageOutputs, level_outcome};
-pub(crate) use begin::{DecisionInputs, FlagValue, ResolvedFlag};
-pub(crate) use calls::{CLASSIFY, CallState, ModelUse, Planned};
+pub(crate) use begin::{DecisionInputs, FlagValue, ResolvedFlag, Stages};
+pub(crate) use calls::{CallState, ModelUse, Planned};
 pub use rules::{RulesJob, RulesResult};
 
 /// Cost of one model call in cost units.
@@ -120,87 +121,6 @@ pub struct ModelCall {
     pub role: ModelRole,
     /// `classify`, or `scores.KEY`.
     pub stage: Arc<str>,
-}
-
-/// Use of a model's output, from the most important to the least.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
-#[serde(rename_all = "snake_case")]
-pub enum ModelRole {
-    /// The output affects the decision, alone.
-    Primary,
-    /// The output affects the decision, together with others.
-    Ensemble,
-    /// The output replaces that of a failed model.
-    Fallback,
-    /// The output does not affect the decision.
-    Shadow,
-}
-
-impl ModelRole {
-    /// Returns the role as a stable word.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Primary => "primary",
-            Self::Ensemble => "ensemble",
-            Self::Fallback => "fallback",
-            Self::Shadow => "shadow",
-        }
-    }
-}
-
-/// Reason why a model has no output.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum ModelFailure {
-    /// The model does not exist here.
-    Absent,
-    /// The inputs or labels of the model do not fit the flow.
-    Unfit,
-    /// The model's queue is full or its breaker is open.
-    Overloaded,
-    /// The model exceeded its timeout.
-    TimedOut,
-    /// The model failed or returned an invalid output.
-    Failed,
-    /// The cost budget was exhausted before the call.
-    Skipped,
-}
-
-impl ModelFailure {
-    /// Returns the failure as a stable word.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Absent => "absent",
-            Self::Unfit => "unfit",
-            Self::Overloaded => "overloaded",
-            Self::TimedOut => "timed_out",
-            Self::Failed => "failed",
-            Self::Skipped => "skipped",
-        }
-    }
-}
-
-/// Reason why the rules did not run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum RulesFailure {
-    /// A worker panicked.
-    Failed,
-    /// The pool's queue is full.
-    Overloaded,
-}
-
-impl RulesFailure {
-    const fn degraded(self) -> &'static str {
-        match self {
-            Self::Failed => "rules_failed",
-            Self::Overloaded => "rules_overloaded",
-        }
-    }
 }
 
 /// Error of a flow whose policy rejects requests if the rules did not run.
@@ -352,7 +272,7 @@ impl Session {
             && state.result.is_none()
         {
             state.result =
-                Some(output.and_then(|output| calls::check_output(&state.model, output)));
+                Some(output.and_then(|output| outputs::check_output(&state.model, output)));
         }
     }
 }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 use serde_json::{Map, Value as Json};
-use verdict_config::definition::{FLOW_TESTS_BYTES_MAX, FLOW_TESTS_MAX, FlowTest};
+use verdict_config::definition::FlowTest;
 use verdict_config::flags::FlagSet;
 use verdict_config::model::ModelScores;
 use verdict_config::schema::read_value;
@@ -23,7 +23,8 @@ use verdict_rules::{Scratch, WindowRead};
 
 use crate::flow::CompiledFlow;
 use crate::request::DecideRequest;
-use crate::session::{BeginOptions, ModelCall, ModelFailure, Session};
+use crate::session::{BeginOptions, ModelCall, Session};
+use crate::stage::ModelFailure;
 
 pub use coverage::FlowCoverage;
 use supplied_outputs::SuppliedOutputs;
@@ -110,21 +111,6 @@ impl FlowTestReport {
         };
         self.results.iter().filter(|result| !result.passed()).map(fault).collect()
     }
-}
-
-/// Checks the number and the size of a flow's tests.
-pub(crate) fn check_sizes(tests: &[FlowTest]) -> Option<Fault> {
-    if tests.len() > FLOW_TESTS_MAX {
-        let message = format!("a flow has at most {FLOW_TESTS_MAX} tests, got {}", tests.len());
-        return Some(Fault::new(Code::LimitExceeded, "tests", message));
-    }
-    let bytes = serde_json::to_vec(tests).map_or(0, |text| text.len());
-    (bytes > FLOW_TESTS_BYTES_MAX).then(|| {
-        let message = format!(
-            "the tests of a flow have at most {FLOW_TESTS_BYTES_MAX} bytes as JSON, got {bytes}"
-        );
-        Fault::new(Code::LimitExceeded, "tests", message)
-    })
 }
 
 impl CompiledFlow {

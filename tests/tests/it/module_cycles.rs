@@ -10,21 +10,6 @@ use std::path::Path;
 use crate::dependencies::packages;
 use crate::source_paths::{paths_of, rust_files};
 
-/// Circles that exist, each with the reason. This list only becomes shorter.
-const KNOWN_CIRCLES: &[(&str, &[&str], &str)] = &[
-    (
-        "verdict-decisions",
-        &["decision", "flow", "record", "replay", "request", "session", "testing"],
-        "a flow begins its sessions and runs its tests, and a session writes the record",
-    ),
-    (
-        "verdict-actors",
-        &["catalogue", "serving", "window_ages"],
-        "the publisher compiles a state from the one that is served",
-    ),
-    ("verdict-actors", &["core", "decide", "recording"], "a decision's response is recorded"),
-];
-
 type Uses = BTreeMap<String, BTreeSet<String>>;
 
 /// Returns the module that a file defines, from the root of the crate.
@@ -110,39 +95,17 @@ fn circles(uses: &Uses) -> BTreeSet<BTreeSet<String>> {
 
 #[test]
 fn top_modules_of_a_crate_have_no_circles() {
-    let (mut found, mut gone) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
     for package in packages() {
         let uses = uses_between_modules(&package.folder.join("src"));
-        let known: Vec<_> =
-            KNOWN_CIRCLES.iter().filter(|(name, ..)| *name == package.name).collect();
-        let circles = circles(&uses);
-        for circle in &circles {
-            let is_known = |(_, modules, _): &&&(&str, &[&str], &str)| {
-                circle.iter().all(|module| modules.contains(&module.as_str()))
-            };
-            if !known.iter().any(|entry| is_known(&entry)) {
-                let edges = circle.iter().map(|module| {
-                    let used: Vec<_> = uses[module].intersection(circle).cloned().collect();
-                    format!("{module} -> {}", used.join(", "))
-                });
-                found.push(format!(
-                    "{}:\n  {}",
-                    package.name,
-                    edges.collect::<Vec<_>>().join("\n  ")
-                ));
-            }
-        }
-        for (name, modules, _) in known {
-            let exists = circles
-                .iter()
-                .any(|circle| circle.iter().all(|module| modules.contains(&module.as_str())));
-            if !exists {
-                gone.push(format!("{name}: {}", modules.join(", ")));
+        for circle in circles(&uses) {
+            for module in &circle {
+                let used: Vec<_> = uses[module].intersection(&circle).cloned().collect();
+                found.push(format!("{}: {module} -> {}", package.name, used.join(", ")));
             }
         }
     }
     assert!(found.is_empty(), "modules that use each other:\n{}", found.join("\n"));
-    assert!(gone.is_empty(), "delete these from KNOWN_CIRCLES, they are gone: {gone:#?}");
 }
 
 #[test]

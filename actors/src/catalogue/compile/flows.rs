@@ -13,9 +13,9 @@ use verdict_decisions::{CompiledFlow, FlowDependencies, FlowFinding, RuleSetDepe
 use verdict_rules::CompiledRuleSet;
 
 use super::{ChangedObject, Compiler, id_of, is_for_flows};
+use crate::catalogue::ServedFlow;
 use crate::catalogue::objects::{TypedObject, TypedValue, objects_of_kind};
 use crate::catalogue::{ObjectFinding, RuleSetTests};
-use crate::serving::ServedFlow;
 
 /// Inputs of one flow's compilation.
 #[derive(Default)]

@@ -2,7 +2,7 @@
 
 use super::Explainer;
 use super::explanation::{StageStatus, StageTrace};
-use crate::session::ModelRole;
+use crate::stage::{ModelRole, Stage};
 
 fn trace(stage: &str, status: StageStatus, detail: &str) -> StageTrace {
     StageTrace { stage: stage.into(), status, detail: detail.to_owned() }
@@ -31,9 +31,9 @@ impl Explainer<'_> {
         }
         if flow.classify.is_some() {
             stages.push(self.classify_rules_stage(failed));
-            stages.push(self.model_stage(0, inputs.stages.classify_model, settled));
+            stages.push(self.model_stage(Stage::Classify, inputs.stages.classify_model, settled));
         }
-        for stage in 1..=flow.risks.len() {
+        for stage in flow.risk_stages() {
             stages.push(self.model_stage(stage, inputs.stages.models, settled));
         }
         stages.push(match inputs.stages.score {
@@ -81,7 +81,7 @@ impl Explainer<'_> {
         }
     }
 
-    fn model_stage(&self, stage: usize, on: bool, settled: bool) -> StageTrace {
+    fn model_stage(&self, stage: Stage, on: bool, settled: bool) -> StageTrace {
         let name = self.flow().stage_name(stage);
         if !on {
             return trace(&name, StageStatus::Off, "a flag switched it off");

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use verdict_config::flags::{FlagSet, VariantReach};
 
 use super::{Choice, CompiledFlow, FlowModel, Selection};
-use crate::session::CLASSIFY;
+use crate::stage::Stage;
 
 /// A model whose columns do not fit the flow's fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,10 +59,10 @@ impl CompiledFlow {
     }
 
     /// Returns the stages whose model a flag selects, with the flag's key.
-    fn model_flags(&self) -> impl Iterator<Item = (usize, &Arc<str>)> {
+    fn model_flags(&self) -> impl Iterator<Item = (Stage, &Arc<str>)> {
         let classify = self.classify.as_ref().and_then(|stage| stage.choice.as_ref());
         let risks = self.risks.iter().map(|risk| Some(&risk.choice));
-        let choices = std::iter::once(classify).chain(risks).enumerate();
+        let choices = self.stages().zip(std::iter::once(classify).chain(risks));
         choices.filter_map(|(stage, choice)| match choice? {
             Choice::Flag(position) => Some((stage, self.flags.get(*position)?)),
             Choice::Fixed(_) => None,
@@ -75,7 +75,7 @@ impl CompiledFlow {
         let mut misfits = Vec::new();
         for (stage, flag) in self.model_flags() {
             for variant in flags.variant_reach(flag) {
-                self.add_incompatible_models(stage, (flag, &variant), &mut misfits);
+                self.add_incompatible_models(stage, flag, &variant, &mut misfits);
             }
         }
         misfits
@@ -83,8 +83,9 @@ impl CompiledFlow {
 
     fn add_incompatible_models(
         &self,
-        stage: usize,
-        (flag, variant): (&Arc<str>, &VariantReach<'_>),
+        stage: Stage,
+        flag: &Arc<str>,
+        variant: &VariantReach<'_>,
         misfits: &mut Vec<IncompatibleModel>,
     ) {
         let path = self.choice_path(stage);
@@ -117,7 +118,7 @@ impl CompiledFlow {
     }
 
     /// Returns the reasons why a model cannot be used in a stage, by own name or alias.
-    fn incompatibilities(&self, name: &str, stage: usize) -> Vec<String> {
+    fn incompatibilities(&self, name: &str, stage: Stage) -> Vec<String> {
         match (self.models.get(name), self.incompatibilities.get(name)) {
             (Some(model), _) => self.incompatibility(model, stage).into_iter().collect(),
             (None, Some(misfit)) => misfit.messages.clone(),
@@ -126,18 +127,27 @@ impl CompiledFlow {
     }
 
     /// Returns the reason why a model with suitable columns cannot be used in a stage.
-    pub(crate) fn incompatibility(&self, model: &FlowModel, stage: usize) -> Option<String> {
-        match stage.checked_sub(1) {
-            None => class_incompatibility(model),
-            Some(risk) => risk_incompatibility(model, self.risks.get(risk)?.label.as_deref()),
+    pub(crate) fn incompatibility(&self, model: &FlowModel, stage: Stage) -> Option<String> {
+        match stage {
+            Stage::Classify => class_incompatibility(model),
+            Stage::Risk(risk) => risk_incompatibility(model, self.risk_label(risk)),
         }
     }
 
+    /// Returns whether a model fits a stage: it has labels, or the label whose probability is the
+    /// risk.
+    pub(crate) fn is_compatible(&self, model: &FlowModel, stage: Stage) -> bool {
+        self.incompatibility(model, stage).is_none()
+    }
+
     /// Returns the path of a stage's model choice in the definition.
-    pub(crate) fn choice_path(&self, stage: usize) -> String {
-        match self.definition.models.get_index(stage.wrapping_sub(1)) {
-            Some((key, _)) if stage != CLASSIFY => format!("models.{key}.model"),
-            _ => "classify.model".to_owned(),
+    fn choice_path(&self, stage: Stage) -> String {
+        match stage {
+            Stage::Classify => "classify.model".to_owned(),
+            Stage::Risk(risk) => {
+                let key = self.definition.models.get_index(risk).map_or("", |(key, _)| key);
+                format!("models.{key}.model")
+            }
         }
     }
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::model::ModelScores;
 use verdict_config::{TimestampMs, Value};
 
-use crate::session::ModelFailure;
+use crate::stage::ModelFailure;
 
 /// A typed value, exact to the bit.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

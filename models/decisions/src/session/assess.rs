@@ -11,13 +11,14 @@ use verdict_config::Value;
 use verdict_config::definition::{Level, ModelFailurePolicy, Outcome};
 use verdict_rules::{Phase, Scratch};
 
-use super::calls::{CLASSIFY, ClassOutput, RiskOutput};
 use super::hits::{EffectiveHit, has_allow};
+use super::outputs::{ClassOutput, RiskOutput};
 use super::rules::{self, RulesResult};
 use super::{CONFLICT_CONFIDENCE_MIN, MODEL_CALL_COST_UNITS, Session};
 use crate::decision::Abstention;
 use crate::flow::ClassifyStage;
 use crate::score::{self, Tally};
+use crate::stage::Stage;
 
 /// A label with its confidence and source.
 #[derive(Debug, Clone, PartialEq)]
@@ -81,7 +82,7 @@ impl Session {
     pub(crate) fn assess(
         &self,
         outputs: &StageOutputs,
-        replaced: Option<usize>,
+        replaced: Option<Stage>,
         scratch: &mut Scratch,
     ) -> Assessment {
         let class = self.classify(outputs.class.as_ref());
@@ -262,7 +263,7 @@ impl Session {
     fn outcome(
         &self,
         outputs: &StageOutputs,
-        replaced: Option<usize>,
+        replaced: Option<Stage>,
         assessment: &mut Assessment,
     ) {
         let definition = &self.inputs.flow.definition;
@@ -285,8 +286,8 @@ impl Session {
         if self.rules.as_ref().is_none_or(Result::is_err) {
             outcome = outcome.max(Outcome::Review);
         }
-        let failed = |stage: usize| Some(stage) != replaced && self.stage_failed(stage);
-        if self.reviews_failed_models() && (CLASSIFY..=self.inputs.flow.risks.len()).any(failed) {
+        let failed = |stage: Stage| Some(stage) != replaced && self.stage_failed(stage);
+        if self.reviews_failed_models() && self.inputs.flow.stages().any(failed) {
             outcome = outcome.max(Outcome::Review);
         }
         assessment.outcome = outcome;
@@ -350,8 +351,8 @@ impl Session {
     }
 
     /// Returns the stages whose models were needed and all failed.
-    pub(crate) fn failed_stages(&self) -> impl Iterator<Item = usize> {
-        (CLASSIFY..=self.inputs.flow.risks.len()).filter(|stage| self.stage_failed(*stage))
+    pub(crate) fn failed_stages(&self) -> impl Iterator<Item = Stage> {
+        self.inputs.flow.stages().filter(|stage| self.stage_failed(*stage))
     }
 }
 

@@ -14,8 +14,7 @@ use super::{BeginOptions, Planned, Session, Snooze, WindowQuery, Windows};
 use crate::canonical;
 use crate::decision::{Detail, Exposure, ExposureKind};
 use crate::flow::{CompiledFlow, SwitchFlags};
-use crate::record::{DecisionRecord, RequestMark};
-use crate::replay::ReplayError;
+use crate::record::RequestMark;
 use crate::request::{DecideRequest, RequestRejected};
 
 /// Inputs of a decision. They never change and are shared with the rules worker.
@@ -76,7 +75,7 @@ pub(crate) struct Stages {
 }
 
 impl Stages {
-    fn new(switches: &SwitchFlags, flags: &[ResolvedFlag]) -> Self {
+    pub(crate) fn new(switches: &SwitchFlags, flags: &[ResolvedFlag]) -> Self {
         let on = |position: Option<usize>| {
             let flag = position.and_then(|position| flags.get(position));
             flag.is_none_or(|flag| flag.value != FlagValue::Bool(false))
@@ -257,7 +256,7 @@ impl CompiledFlow {
 
     /// Returns the input in canonical form: fields that may be stored in plain text, and sensitive
     /// ones.
-    fn split_input(&self, input: &Map<String, Json>) -> (Vec<u8>, Vec<u8>) {
+    pub(crate) fn split_input(&self, input: &Map<String, Json>) -> (Vec<u8>, Vec<u8>) {
         let sensitive =
             |name: &str| self.schema.slot(name).is_some_and(|slot| self.is_sensitive(slot));
         let mut open = Vec::with_capacity(input.len() * 32);
@@ -266,15 +265,16 @@ impl CompiledFlow {
             return (open, Vec::new());
         }
         canonical::write_object(&mut open, input.iter().filter(|(name, _)| !sensitive(name)));
-        let told = |(name, value): &(&String, &Json)| !value.is_null() && sensitive(name);
+        let is_hidden = |(name, value): &(&String, &Json)| !value.is_null() && sensitive(name);
         let mut hidden = Vec::new();
-        if input.iter().any(|member| told(&member)) {
-            canonical::write_object(&mut hidden, input.iter().filter(told));
+        if input.iter().any(|member| is_hidden(&member)) {
+            canonical::write_object(&mut hidden, input.iter().filter(is_hidden));
         }
         (open, hidden)
     }
 
-    fn disabled(&self, flags: &[ResolvedFlag]) -> SmallVec<[RuleMask; 2]> {
+    /// Returns the rules that flags switch off, by rule set.
+    pub(crate) fn disabled(&self, flags: &[ResolvedFlag]) -> SmallVec<[RuleMask; 2]> {
         let mask = |set: &crate::flow::FlowSet| {
             let off = |flag: usize| {
                 flags.get(flag).is_some_and(|flag| flag.value == FlagValue::Bool(false))
@@ -313,87 +313,6 @@ impl CompiledFlow {
             // Sanctions rules cannot be snoozed.
             (category != Some(verdict_config::definition::Category::Sanctions))
                 .then_some((position, u32::try_from(rule).ok()?))
-        })
-    }
-}
-
-impl DecisionInputs {
-    /// Restores the inputs of a recorded decision.
-    pub(crate) fn from_record(
-        record: &DecisionRecord,
-        flow: &Arc<CompiledFlow>,
-    ) -> Result<Self, ReplayError> {
-        let open = &record.open;
-        if open.flow != flow.name || &open.flow_hash != flow.content_hash() {
-            return Err(ReplayError::WrongFlow);
-        }
-        let mut inputs = Self::for_other_version(record, flow)?;
-        for (set, rule) in &open.snoozed {
-            let known = flow.sets.get(*set as usize).is_some_and(|set| set.rule(*rule).is_some());
-            match inputs.snoozed.get_mut(*set as usize).filter(|_| known) {
-                Some(mask) => mask.insert(*rule),
-                None => {
-                    return Err(ReplayError::Corrupted("an unknown rule is snoozed".to_owned()));
-                }
-            }
-        }
-        Ok(inputs)
-    }
-
-    /// Returns the inputs of a recorded decision for another version of its flow: the same input
-    /// and flags, without snoozes.
-    pub(crate) fn for_other_version(
-        record: &DecisionRecord,
-        flow: &Arc<CompiledFlow>,
-    ) -> Result<Self, ReplayError> {
-        let open = &record.open;
-        if record.is_erased() {
-            return Err(ReplayError::UnitErased);
-        }
-        let input = record.input().map_err(|error| ReplayError::Corrupted(error.to_string()))?;
-        let facts = flow.schema.read_recorded(&input).map_err(ReplayError::Input)?;
-        let flags = flow.flags.iter().map(|key| ResolvedFlag::from_record(record, key));
-        let flags = flags.collect::<Result<Vec<ResolvedFlag>, ReplayError>>()?;
-        let (input_open, input_sensitive) = flow.split_input(&input);
-        Ok(Self {
-            flow: Arc::clone(flow),
-            id: Arc::clone(&open.decision_id),
-            revision: open.revision,
-            as_of: open.as_of,
-            received_at: open.received_at,
-            test: open.test,
-            request: open.request.clone(),
-            unit: record.unit().cloned(),
-            unit_sensitive: flow.unit_slot.is_some_and(|slot| flow.is_sensitive(slot)),
-            input_open,
-            input_sensitive,
-            facts,
-            stages: Stages::new(&flow.switches, &flags),
-            disabled: flow.disabled(&flags),
-            snoozed: flow.sets.iter().map(|_| RuleMask::none()).collect(),
-            flags,
-            exposures: open.exposures(),
-            detail: Detail::Full,
-        })
-    }
-}
-
-impl ResolvedFlag {
-    /// Restores the recorded result of a flag. A flag that the decision did not read is absent.
-    fn from_record(record: &DecisionRecord, key: &Arc<str>) -> Result<Self, ReplayError> {
-        let Some(flag) = record.open.flags.iter().find(|flag| flag.key == *key) else {
-            return Ok(Self { found: false, variant: None, value: FlagValue::None });
-        };
-        let value = flag.value.as_deref().map(serde_json::from_str).transpose();
-        let value = value.map_err(|error| ReplayError::Corrupted(error.to_string()))?;
-        Ok(Self {
-            found: flag.found,
-            variant: flag.variant.clone(),
-            value: match value {
-                None | Some(Json::Null) => FlagValue::None,
-                Some(Json::Bool(value)) => FlagValue::Bool(value),
-                Some(value) => FlagValue::Other(value),
-            },
         })
     }
 }

@@ -9,7 +9,7 @@ use verdict_config::{EvaluationVersion, Facts, Field, TimestampMs, Value};
 use verdict_rules::Scratch;
 
 use super::assess::StageOutputs;
-use super::calls;
+use super::outputs::{class_of, risk_of};
 use super::{Assessment, CompletedDecision, FlagValue, ModelRole, Session, WindowEvent};
 use crate::decision::{
     Alternative, Classification, Decision, ModelReport, Risk, RiskSource, RulesReport,
@@ -19,6 +19,7 @@ use crate::flow::{CompiledFlow, FlowModel};
 use crate::record::{
     DecisionRecord, OpenRecord, SensitiveRecord, StoredCall, StoredFlag, StoredScores, StoredValue,
 };
+use crate::stage::Stage;
 
 impl Session {
     /// Ends the session. Missing windows, rules and model outputs count as failed, and the decision
@@ -141,7 +142,10 @@ impl Session {
         counting
             .map(|used| {
                 let output = self.output(used);
-                let risk = used.stage.checked_sub(1);
+                let risk = match used.stage {
+                    Stage::Classify => None,
+                    Stage::Risk(risk) => Some(risk),
+                };
                 let (score, label) = match &output {
                     Ok((model, output)) => self.shown_output(used.stage, model, output),
                     Err(_) => (None, None),
@@ -184,13 +188,12 @@ impl Session {
                     Ok((model, output)) => {
                         (report.score, report.label) = self.shown_output(used.stage, model, output);
                         let mut with = outputs.clone();
-                        match used.stage.checked_sub(1) {
-                            None => with.class = Some(calls::class_of(model, output)),
-                            Some(risk) => {
-                                let stage = self.inputs.flow.risks.get(risk);
-                                let label = stage.and_then(|stage| stage.label.as_deref());
+                        match used.stage {
+                            Stage::Classify => with.class = Some(class_of(model, output)),
+                            Stage::Risk(risk) => {
+                                let label = self.inputs.flow.risk_label(risk);
                                 if let Some(stage_output) = with.risks.get_mut(risk) {
-                                    *stage_output = calls::risk_of(model, output, label);
+                                    *stage_output = risk_of(model, output, label);
                                 }
                             }
                         }
@@ -206,22 +209,21 @@ impl Session {
     /// Returns the rounded score of a model, and its label.
     fn shown_output(
         &self,
-        stage: usize,
+        stage: Stage,
         model: &FlowModel,
         output: &verdict_config::model::ModelScores,
     ) -> (Option<f64>, Option<Arc<str>>) {
-        match stage.checked_sub(1) {
-            None => {
-                let stage_output = calls::class_of(model, output);
+        match stage {
+            Stage::Classify => {
+                let stage_output = class_of(model, output);
                 let best = stage_output.distribution.best();
                 best.map_or((None, None), |(label, share)| {
                     (Some(shown_probability(share)), Some(Arc::clone(label)))
                 })
             }
-            Some(risk) => {
-                let stage = self.inputs.flow.risks.get(risk);
-                let label = stage.and_then(|stage| stage.label.as_deref());
-                let stage_output = calls::risk_of(model, output, label);
+            Stage::Risk(risk) => {
+                let label = self.inputs.flow.risk_label(risk);
+                let stage_output = risk_of(model, output, label);
                 (stage_output.map(|stage_output| shown_probability(stage_output.probability)), None)
             }
         }
@@ -288,8 +290,9 @@ impl Session {
     /// Decisions of the first evaluation version have no report on windows.
     fn windows_report(&self) -> Option<WindowsReport> {
         let flow = &self.inputs.flow;
-        let said = flow.evaluation >= EvaluationVersion::V2 && !flow.windows.is_empty();
-        said.then_some(WindowsReport { lag_ms: self.windows.lag_ms, partial: self.windows.partial })
+        let is_reported = flow.evaluation >= EvaluationVersion::V2 && !flow.windows.is_empty();
+        is_reported
+            .then_some(WindowsReport { lag_ms: self.windows.lag_ms, partial: self.windows.partial })
     }
 
     fn window_events(&self) -> Vec<WindowEvent> {

@@ -7,6 +7,7 @@ use verdict_rules::{Evidence, Scratch};
 
 use crate::flow::CompiledFlow;
 use crate::session::Session;
+use crate::stage::Stage;
 
 /// Parts of a flow that tests reach or can reach.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -27,11 +28,11 @@ impl FlowCoverage {
         let outputs = session.stage_outputs();
         let flow = session.flow();
         if outputs.class.is_some() {
-            self.stages.insert(flow.stage_name(0).to_string());
+            self.stages.insert(flow.stage_name(Stage::Classify).to_string());
         }
         for (position, stage_output) in outputs.risks.iter().enumerate() {
             if stage_output.is_some() {
-                self.stages.insert(flow.stage_name(position + 1).to_string());
+                self.stages.insert(flow.stage_name(Stage::Risk(position)).to_string());
             }
         }
         for (key, flag) in flow.flags.iter().zip(&session.inputs.flags) {
@@ -87,9 +88,9 @@ impl CompiledFlow {
             all.variants.extend(variants.map(|known| (key.to_string(), known.name.to_owned())));
         }
         if self.classify.as_ref().is_some_and(|stage| stage.choice.is_some()) {
-            all.stages.insert(self.stage_name(0).to_string());
+            all.stages.insert(self.stage_name(Stage::Classify).to_string());
         }
-        all.stages.extend((1..=self.risks.len()).map(|stage| self.stage_name(stage).to_string()));
+        all.stages.extend(self.risk_stages().map(|stage| self.stage_name(stage).to_string()));
         all
     }
 }

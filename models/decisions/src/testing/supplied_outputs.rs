@@ -9,7 +9,8 @@ use verdict_config::model::{ModelScores, ModelTask};
 
 use crate::dependencies::ModelInterface;
 use crate::flow::CompiledFlow;
-use crate::session::{ModelCall, ModelFailure};
+use crate::session::ModelCall;
+use crate::stage::ModelFailure;
 
 /// Kernel name for scores that a test supplies.
 const KERNEL: &str = "test";

@@ -1,12 +1,13 @@
 //! Checks of a flow definition that need no other object.
 
-use verdict_config::definition::{FlowDefinition, Level, LevelThresholds, Outcome};
+use verdict_config::definition::{
+    FLOW_TESTS_BYTES_MAX, FLOW_TESTS_MAX, FlowDefinition, FlowTest, Level, LevelThresholds, Outcome,
+};
 use verdict_config::name::is_plain_name;
 use verdict_config::{Code, Fault, Faults, Field, FieldType};
 
 use crate::flow::FlowFinding;
 use crate::score::SCORE_MAX;
-use crate::testing;
 
 /// Maximum number of fields in a flow.
 const FIELDS_MAX: usize = 512;
@@ -27,7 +28,22 @@ pub(super) fn check(
     check.models(definition);
     check.score(definition);
     check.sizes(definition);
-    check.faults.extend(testing::check_sizes(&definition.tests));
+    check.faults.extend(check_test_sizes(&definition.tests));
+}
+
+/// Checks the number and the size of a flow's tests.
+fn check_test_sizes(tests: &[FlowTest]) -> Option<Fault> {
+    if tests.len() > FLOW_TESTS_MAX {
+        let message = format!("a flow has at most {FLOW_TESTS_MAX} tests, got {}", tests.len());
+        return Some(Fault::new(Code::LimitExceeded, "tests", message));
+    }
+    let bytes = serde_json::to_vec(tests).map_or(0, |text| text.len());
+    (bytes > FLOW_TESTS_BYTES_MAX).then(|| {
+        let message = format!(
+            "the tests of a flow have at most {FLOW_TESTS_BYTES_MAX} bytes as JSON, got {bytes}"
+        );
+        Fault::new(Code::LimitExceeded, "tests", message)
+    })
 }
 
 struct Check<'a> {

@@ -54,7 +54,8 @@ impl Compiler<'_> {
     /// also fit. A shadow or fallback model that does not fit is a finding, and its calls fail.
     fn check_model(
         &mut self,
-        (name, counts): (&str, bool),
+        name: &str,
+        counts: bool,
         path: &str,
         problem: impl Fn(&FlowModel) -> Option<Problem>,
     ) {
@@ -93,10 +94,10 @@ impl Compiler<'_> {
         problem: impl Fn(&FlowModel) -> Option<Problem>,
     ) {
         for member in &selection.members {
-            self.check_model((&member.model, true), path, &problem);
+            self.check_model(&member.model, true, path, &problem);
         }
         for shadow in &selection.shadow {
-            self.check_model((shadow, false), path, &problem);
+            self.check_model(shadow, false, path, &problem);
         }
     }
 
@@ -198,7 +199,7 @@ impl Compiler<'_> {
             let problems = classify.and_then(|_| classes_problem(model)).into_iter();
             found.extend(problems.chain(definition.models.values().filter_map(of_risk)));
         }
-        self.check_model((name, false), path, |_| None);
+        self.check_model(name, false, path, |_| None);
         for problem in found {
             self.finding(path, problem.message);
         }

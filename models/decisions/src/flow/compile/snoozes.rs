@@ -19,7 +19,7 @@ impl Compiler<'_> {
                 let mut rules = set.compiled.rules().iter();
                 rules.position(|rule| is_meant && *rule.id == *snooze.rule)
             };
-            let found = self.snoozed_rule(&snooze.rule, in_set, (snooze.until, name));
+            let found = self.snoozed_rule(&snooze.rule, in_set, snooze.until, name);
             match (found, snooze.hash_bytes()) {
                 (Ok(rule), Some(hash)) => snoozes.add_hashed(&snooze.salt, hash, rule),
                 (Ok(_), None) => {
@@ -51,7 +51,7 @@ impl Compiler<'_> {
                 continue;
             };
             let in_set = |set: &FlowSet| set.rules.iter().position(|rule| *rule.name == **name);
-            match self.snoozed_rule(name, in_set, (expires, &list_name)) {
+            match self.snoozed_rule(name, in_set, expires, &list_name) {
                 Ok(rule) => snoozes.add_plain(&entry.value, rule),
                 Err(message) => self.finding(format!("list/{list_name}.{}", path("rule")), message),
             }
@@ -66,7 +66,8 @@ impl Compiler<'_> {
         &self,
         name: &str,
         find: impl Fn(&FlowSet) -> Option<usize>,
-        (expires, source): (TimestampMs, &str),
+        expires: TimestampMs,
+        source: &str,
     ) -> Result<SnoozedRule, String> {
         for (set_position, set) in (0u32..).zip(&self.sets) {
             let Some(position) = find(set) else { continue };

@@ -1,0 +1,161 @@
+//! The result of a compilation: an immutable state, all of one catalogue revision.
+//!
+//! Two states share the parts that did not change between them.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+use metrics::{Counter, Histogram, counter, histogram};
+use verdict_config::definition::Outcome;
+use verdict_config::flags::FlagSet;
+use verdict_config::{EvaluationVersion, ObjectId, OrderedMap, TimestampMs};
+use verdict_consensus::Object;
+use verdict_decisions::{CompiledFlow, ModelInterface, Session};
+use verdict_rules::RuleLimits;
+
+use super::compile::flows::{findings_of_flow, findings_of_set};
+use super::objects::TypedObject;
+use super::{ObjectFinding, RuleSetTests};
+
+/// Everything that decisions use, all of one revision.
+pub struct ServingState {
+    /// The catalogue's revision.
+    pub revision: u64,
+    /// Timestamp of the revision, from the log.
+    pub at: TimestampMs,
+    /// The flags.
+    pub flags: Arc<FlagSet>,
+    /// The flows by name.
+    pub flows: Arc<BTreeMap<String, Arc<ServedFlow>>>,
+    /// The models by each of their names, including aliases.
+    pub models: Arc<BTreeMap<String, Arc<ModelInterface>>>,
+    /// Findings for models that a flag can select but that do not fit its flow.
+    pub(crate) unfit_models: Arc<[ObjectFinding]>,
+    /// Findings for lists and tables whose next change is rejected because of their text.
+    pub(crate) refused_texts: Arc<[ObjectFinding]>,
+    /// Regions of the members by node id, from the catalogue.
+    pub regions: BTreeMap<u64, Box<str>>,
+    /// The objects from which this state was compiled. The next compilation compares with them.
+    pub(crate) objects: OrderedMap<ObjectId, Arc<Object>>,
+    /// The parsed values of the objects from which flows are compiled.
+    pub(crate) typed: OrderedMap<ObjectId, TypedObject>,
+    /// The limits with which flows were compiled.
+    pub(crate) limits: RuleLimits,
+}
+
+impl ServingState {
+    /// Returns the evaluation version of this state's rules.
+    #[must_use]
+    pub const fn evaluation(&self) -> EvaluationVersion {
+        self.limits.evaluation
+    }
+
+    /// Returns the findings that block the next change of an object.
+    #[must_use]
+    pub fn refusals(&self) -> Vec<ObjectFinding> {
+        let findings = self.flows.iter().flat_map(|(name, served)| {
+            let sets = served.flow.rule_sets().flat_map(|set| findings_of_set(set));
+            findings_of_flow(name, &served.flow).into_iter().chain(sets).collect::<Vec<_>>()
+        });
+        let of_objects = self.unfit_models.iter().chain(self.refused_texts.iter());
+        let findings = findings.chain(of_objects.cloned());
+        findings.filter(|finding| finding.refusal.is_some()).collect()
+    }
+}
+
+impl std::fmt::Debug for ServingState {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter
+            .debug_struct("ServingState")
+            .field("revision", &self.revision)
+            .field("flows", &self.flows.keys())
+            .field("models", &self.models.keys())
+            .finish_non_exhaustive()
+    }
+}
+
+/// A compiled flow with the data that the node caches for it.
+pub struct ServedFlow {
+    /// The flow.
+    pub flow: Arc<CompiledFlow>,
+    /// Hash of all compilation inputs. An equal hash means an equal flow.
+    pub(crate) key: [u8; 32],
+    /// The same hash for each of its rule sets, by name.
+    pub(crate) rule_set_keys: BTreeMap<String, [u8; 32]>,
+    /// Results of its rule sets' own tests, computed on first use.
+    pub(crate) tests: OnceLock<Arc<[RuleSetTests]>>,
+    /// Times until which its windows are incomplete; set when the flow is first served.
+    pub(crate) windows: OnceLock<FlowWindows>,
+    metrics: OnceLock<FlowMetrics>,
+}
+
+impl ServedFlow {
+    pub(crate) fn new(
+        flow: CompiledFlow,
+        key: [u8; 32],
+        rule_set_keys: BTreeMap<String, [u8; 32]>,
+    ) -> Self {
+        let (tests, windows, metrics) = (OnceLock::new(), OnceLock::new(), OnceLock::new());
+        Self { flow: Arc::new(flow), key, rule_set_keys, tests, windows, metrics }
+    }
+
+    /// Returns the flow's metrics, and registers them at the first decision.
+    pub(crate) fn metrics(&self) -> &FlowMetrics {
+        self.metrics.get_or_init(|| FlowMetrics::new(self.flow.name()))
+    }
+}
+
+/// Metrics of a flow, registered once.
+pub(crate) struct FlowMetrics {
+    /// Decisions by outcome, in the order of [`Outcome::ALL`].
+    decisions: Vec<Counter>,
+    tests: Counter,
+    /// Time from the request's arrival until its record is written, in seconds.
+    pub seconds: Histogram,
+}
+
+impl FlowMetrics {
+    fn new(flow: &Arc<str>) -> Self {
+        let flow = || Arc::clone(flow);
+        let decision_counter = |outcome: &Outcome| counter!("verdict_decisions_total", "flow" => flow(), "outcome" => outcome.as_str());
+        Self {
+            decisions: Outcome::ALL.iter().map(decision_counter).collect(),
+            tests: counter!("verdict_test_decisions_total", "flow" => flow()),
+            seconds: histogram!("verdict_decision_seconds", "flow" => flow()),
+        }
+    }
+
+    /// Counts a decision. A test decision counts only as a test.
+    pub fn decided(&self, outcome: Outcome, test: bool) {
+        if test {
+            self.tests.increment(1);
+        } else if let Some(counter) = self.decisions.get(outcome as usize) {
+            counter.increment(1);
+        }
+    }
+}
+
+impl std::fmt::Debug for ServedFlow {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "ServedFlow({})", self.flow.name())
+    }
+}
+
+/// Time until which each window of a flow is incomplete, in the order of the flow's windows.
+#[derive(Debug)]
+pub(crate) struct FlowWindows {
+    pub until_ms: Box<[i64]>,
+    /// The latest of these times.
+    pub last_ms: i64,
+}
+
+impl FlowWindows {
+    /// Returns whether a session reads a window that has not yet counted for its full length.
+    pub(crate) fn is_partial(&self, session: &Session) -> bool {
+        let as_of = session.as_of().0;
+        as_of < self.last_ms
+            && session
+                .window_positions()
+                .any(|position| self.until_ms.get(position).is_some_and(|until| as_of < *until))
+    }
+}
