@@ -3,9 +3,13 @@
 //! `verdict-load run` opens a fixed number of connections. It sends one request after the other on
 //! each (closed loop), or at a fixed rate (open loop). Open-loop latency counts from when a request
 //! was due, so that a slow server cannot hide its queue. `verdict-load bare` serves responses of a
-//! fixed size from the same HTTP stack. Both exit by themselves.
+//! fixed size from the same HTTP stack. `verdict-load compare` measures whole nodes beside that
+//! baseline. All exit by themselves.
 
 #![allow(clippy::print_stdout, reason = "a program whose product is its output")]
+
+mod compare;
+mod server;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -35,6 +39,9 @@ enum Mode {
     Run(Run),
     /// Serves POST requests with responses of a fixed size.
     Bare(Bare),
+    /// Measures decisions, flags and memory of nodes, by turns with the bare server.
+    #[command(after_help = "Example: scripts/bench-node --verdict ./verdict-before")]
+    Compare(compare::Compare),
 }
 
 #[derive(Args, Clone)]
@@ -79,7 +86,8 @@ fn main() -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         match Command::parse().mode {
-            Mode::Run(run) => generate(run).await,
+            Mode::Run(run) => generate(run).await.map(|result| println!("{result}")),
+            Mode::Compare(options) => compare::run(&options).await,
             Mode::Bare(bare) => serve(bare).await,
         }
     })
@@ -106,7 +114,7 @@ struct Tally {
     answer_bytes: u64,
 }
 
-async fn generate(run: Run) -> Result<()> {
+async fn generate(run: Run) -> Result<serde_json::Value> {
     let text = std::fs::read_to_string(&run.bodies).context("the file of bodies")?;
     let bodies: Arc<Vec<Bytes>> =
         Arc::new(text.lines().map(|line| Bytes::copy_from_slice(line.as_bytes())).collect());
@@ -146,8 +154,7 @@ async fn generate(run: Run) -> Result<()> {
         "latency_us": {"p50": quantile(0.50), "p90": quantile(0.90), "p99": quantile(0.99),
                        "p999": quantile(0.999), "max": histogram.max()},
     });
-    println!("{result}");
-    Ok(())
+    Ok(result)
 }
 
 /// Waits until a request is due. Timers wake up to a millisecond late, and that would count as
