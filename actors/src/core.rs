@@ -4,16 +4,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use metrics::{Histogram, histogram};
 use ractor::ActorRef;
 use verdict_config::EvaluationVersion;
-use verdict_consensus::Log;
+use verdict_consensus::{ContentHash, Log};
+use verdict_decisions::CompiledFlow;
 use verdict_rules::{RuleLimits, Scratch};
 
 use crate::admission::Gate;
 use crate::blobs::BlobStore;
 use crate::inference::Inference;
 use crate::monitoring::Monitoring;
+use crate::observation::Subscribers;
 use crate::pool::Pool;
 use crate::readiness::{ReadyPeers, Staging};
 use crate::recording::Recording;
@@ -36,6 +37,15 @@ pub(crate) struct CoreOptions {
     pub blob_replicas: usize,
 }
 
+/// Source of the objects from which a past flow is compiled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum FlowSource {
+    /// A flow in the journal's store.
+    Stored(ContentHash),
+    /// A revision in the catalogue's history.
+    Revision(u64),
+}
+
 /// Everything that a request needs.
 pub(crate) struct RuntimeCore {
     pub options: CoreOptions,
@@ -50,10 +60,10 @@ pub(crate) struct RuntimeCore {
     pub peers: Option<Arc<dyn ReadyPeers>>,
     pub gate: Gate,
     pub monitoring: Monitoring,
-    pub metrics: StageMetrics,
+    pub subscribers: Subscribers,
     pub spawner: Spawner,
-    /// States rebuilt for replay, by revision and evaluation version.
-    pub rebuilt: moka::sync::Cache<(u64, EvaluationVersion), Arc<ServingState>>,
+    /// Flows that were compiled again for replays.
+    pub rebuilt: moka::sync::Cache<(FlowSource, EvaluationVersion), Arc<[Arc<CompiledFlow>]>>,
     pub tree: Arc<TreeEntry>,
     pub root: ActorRef<SupervisorMessage>,
     pub stale: StaleCheck,
@@ -97,26 +107,5 @@ impl StaleCheck {
         let stale = look();
         self.seen.store((now_ms << 1) | u64::from(stale), Ordering::Relaxed);
         stale
-    }
-}
-
-/// Histograms of the decision's stages, in seconds, registered once.
-#[derive(Clone)]
-pub(crate) struct StageMetrics {
-    pub windows: Histogram,
-    pub rules: Histogram,
-    pub models: Histogram,
-    pub journal: Histogram,
-}
-
-impl Default for StageMetrics {
-    fn default() -> Self {
-        let stage = |stage: &'static str| histogram!("verdict_stage_seconds", "stage" => stage);
-        Self {
-            windows: stage("windows"),
-            rules: stage("rules"),
-            models: stage("models"),
-            journal: stage("journal"),
-        }
     }
 }

@@ -8,6 +8,7 @@
 //!   -> models: all calls at once, then the fallbacks of failed ones              one hop per batch
 //!   -> rules pool: late rules and the conclusion, if models ran
 //!   -> journal: written before the response (async), or synced before it (durable)
+//!   -> observation: counters and subscribers
 //! ```
 //!
 //! A decision without a model stays in one task while the rules pool is not busy. A panic costs only its
@@ -24,14 +25,15 @@ use futures::FutureExt;
 use tracing::Instrument;
 use verdict_config::TimestampMs;
 use verdict_decisions::{
-    BeginOptions, CompletedDecision, DecideRequest, ModelCall, RulesError, RulesFailure, Session,
+    BeginOptions, CompletedDecision, DecideRequest, Features, ModelCall, RulesError, RulesFailure,
+    SerializedDecision, Session,
 };
 use verdict_rules::Scratch;
 
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::journal::{DecisionId, RequestGuard};
-use crate::monitoring::CountedDecision;
+use crate::observation::{Durations, Observation};
 use crate::pool::{JobResult, PoolError};
 use crate::recording::{
     DecisionResponse, ReadSeries, ReadWindows, RecordOptions, RecordOrigin, RequestTurn,
@@ -58,8 +60,8 @@ impl Timing {
         Self { received_at: crate::clock::now(), received, deadline: received + limit }
     }
 
-    fn took_us(&self) -> u64 {
-        u64::try_from(self.received.elapsed().as_micros()).unwrap_or(u64::MAX)
+    fn microseconds_until(&self, now: Instant) -> u64 {
+        u64::try_from((now - self.received).as_micros()).unwrap_or(u64::MAX)
     }
 }
 
@@ -94,17 +96,10 @@ pub(crate) async fn decide(
     };
     // Spans contain the flow's name and never the input.
     let span = tracing::debug_span!("decide", flow, revision = state.revision);
-    let decision = Decision { core, state, served, timing };
+    let mut decision = Decision { core, state, served, timing, durations: Durations::default() };
     let result = decision.run(request).instrument(span).await;
     if let Err(error) = &result {
-        let name = served.flow.name();
-        core.monitoring.failed(name, timing.received_at);
-        metrics::counter!(
-            "verdict_decision_errors_total",
-            "flow" => Arc::clone(name),
-            "code" => error.code().as_str()
-        )
-        .increment(1);
+        core.monitoring.failed(served.flow.name(), timing.received_at, error.code());
     }
     result
 }
@@ -124,10 +119,11 @@ struct Decision<'a> {
     state: &'a Arc<ServingState>,
     served: &'a Arc<ServedFlow>,
     timing: Timing,
+    durations: Durations,
 }
 
 impl Decision<'_> {
-    async fn run(&self, request: DecideRequest) -> Result<DecisionResponse, RuntimeError> {
+    async fn run(&mut self, request: DecideRequest) -> Result<DecisionResponse, RuntimeError> {
         let Some(request_id) = &request.request_id else {
             return self.decide_anew(request, None).await;
         };
@@ -147,7 +143,7 @@ impl Decision<'_> {
 
     /// Decides a new request. Dropping the guard without a record releases the request id.
     async fn decide_anew(
-        &self,
+        &mut self,
         request: DecideRequest,
         guard: Option<RequestGuard>,
     ) -> Result<DecisionResponse, RuntimeError> {
@@ -161,19 +157,23 @@ impl Decision<'_> {
             revision: self.state.revision,
             snoozes: &[],
         })?;
+        let features = session.features();
         let series = self.read_windows(&mut session);
         let decided = match self.first_stage(session).await? {
             FirstStage::Decided(decided) => decided,
             FirstStage::Refused(refused) => return Err(rules_error(refused)),
             FirstStage::Models(session, calls) => {
+                let started = Instant::now();
                 let session = self.core.ask_models(session, calls, self.timing.deadline).await;
+                self.durations.models = Some(started.elapsed());
                 self.conclude(session).await?
             }
         };
-        self.record(id, *decided, RecordOrigin { request: guard, series }).await
+        let recorded = self.record(id, *decided, RecordOrigin { request: guard, series }).await?;
+        Ok(self.finish(recorded, features))
     }
 
-    fn read_windows(&self, session: &mut Session) -> ReadSeries {
+    fn read_windows(&mut self, session: &mut Session) -> ReadSeries {
         if session.window_queries().is_empty() {
             return ReadSeries::new();
         }
@@ -185,11 +185,11 @@ impl Decision<'_> {
         if has_new_window || !complete {
             session.mark_windows_partial();
         }
-        self.core.metrics.windows.record(started.elapsed().as_secs_f64());
+        self.durations.windows = Some(started.elapsed());
         series
     }
 
-    async fn first_stage(&self, mut session: Session) -> Result<FirstStage, RuntimeError> {
+    async fn first_stage(&mut self, mut session: Session) -> Result<FirstStage, RuntimeError> {
         let started = Instant::now();
         let permit = match self.core.rules.admit() {
             Ok(permit) => permit,
@@ -217,7 +217,7 @@ impl Decision<'_> {
             JobResult { result, panic }
         });
         let result = ran.await.map_err(pool_error);
-        self.core.metrics.rules.record(started.elapsed().as_secs_f64());
+        self.durations.rules = Some(started.elapsed());
         result
     }
 
@@ -242,33 +242,47 @@ impl Decision<'_> {
     }
 
     async fn record(
-        &self,
+        &mut self,
         id: DecisionId,
         decided: CompletedDecision,
         origin: RecordOrigin,
-    ) -> Result<DecisionResponse, RuntimeError> {
-        let flow = self.served.flow.name();
-        let took_us = self.timing.took_us();
-        let counted = CountedDecision {
-            outcome: decided.decision.outcome,
-            abstained: !decided.decision.abstained.is_empty(),
-            degraded: !decided.decision.degraded.is_empty(),
-            took_us,
-        };
-        let test = decided.decision.test;
+    ) -> Result<SerializedDecision, RuntimeError> {
         let started = Instant::now();
-        let mode = self.served.flow.record_mode();
-        let stale = self.core.is_stale();
-        let sealing = RecordOptions { took_us, stale, mode };
-        let answer = self.core.recording.append(id, decided, origin, sealing).await?;
-        self.core.metrics.journal.record(started.elapsed().as_secs_f64());
-        if !test {
-            self.core.monitoring.decided(flow, self.timing.received_at, counted);
-        }
-        let measured = self.served.metrics();
-        measured.decided(counted.outcome, test);
-        measured.seconds.record(self.timing.received.elapsed().as_secs_f64());
-        Ok(answer)
+        let options = RecordOptions {
+            took_us: self.timing.microseconds_until(started),
+            stale: self.core.is_stale(),
+            mode: self.served.flow.record_mode(),
+            lease: self.served.lease.get().map(Arc::as_ref),
+            cluster_version: self.core.log.catalogue().version(),
+        };
+        let recorded = self.core.recording.append(id, decided, origin, options).await?;
+        let ended = Instant::now();
+        self.durations.journal = ended - started;
+        self.durations.total = ended - self.timing.received;
+        Ok(recorded)
+    }
+
+    /// Publishes the observation of a recorded decision, and returns its response.
+    fn finish(&self, recorded: SerializedDecision, features: Features) -> DecisionResponse {
+        let SerializedDecision { decision, answer, record } = recorded;
+        let response = DecisionResponse {
+            decision_id: record.open.decision_id,
+            revision: decision.revision,
+            outcome: decision.outcome,
+            json: answer,
+            repeated: false,
+        };
+        let observation = Observation {
+            decision,
+            flow_hash: record.open.flow_hash,
+            received_at: self.timing.received_at,
+            features,
+            models: record.open.calls,
+            durations: self.durations,
+        };
+        self.core.monitoring.observe(&observation);
+        self.core.subscribers.publish(observation);
+        response
     }
 }
 

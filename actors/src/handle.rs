@@ -4,9 +4,11 @@
 
 mod batch;
 mod changes;
+mod export;
 mod infer;
 mod inventory;
 mod outcomes;
+mod recorded_flow;
 mod repair;
 mod replay;
 mod staging;
@@ -24,12 +26,14 @@ use crate::admission::AdmittedRequest;
 use crate::core::RuntimeCore;
 use crate::decide::{Timing, catch_panic, decide};
 use crate::error::RuntimeError;
+use crate::observation::Subscription;
 use crate::recording::DecisionResponse;
 use crate::serving::ServingState;
 use crate::supervisor::{ChildSpec, SupervisorMessage, TreeNode};
 
 use batch::BatchOrder;
 pub use changes::{Proposal, Proposed, Rollback};
+pub use export::{ExportPage, ExportedRecord};
 pub use infer::{Inferred, RowError};
 pub use inventory::NodeBlobs;
 pub use outcomes::NewOutcomeInput;
@@ -122,6 +126,21 @@ impl Handle {
         Ok(futures::stream::iter(deciding).buffered(concurrency).collect().await)
     }
 
+    /// Subscribes to the observations of all later decisions. `name` labels the metric of missed
+    /// observations. At most `capacity` of them wait, 1 to [`crate::observation::QUEUED_MAX`].
+    ///
+    /// # Errors
+    /// `Overloaded` beyond [`crate::observation::SUBSCRIBERS_MAX`], or `Draining`.
+    pub fn subscribe(
+        &self,
+        name: &'static str,
+        capacity: usize,
+    ) -> Result<Subscription, RuntimeError> {
+        let _admitted = self.admit()?;
+        let subscription = self.core.subscribers.add(name, capacity);
+        subscription.ok_or(RuntimeError::Overloaded("the list of subscribers"))
+    }
+
     /// Returns the serving state.
     #[must_use]
     pub fn serving(&self) -> Arc<ServingState> {
@@ -192,6 +211,7 @@ impl Handle {
     pub async fn drain(&self, limit: Duration) -> bool {
         let until = tokio::time::Instant::now() + limit;
         let finished = self.core.gate.close(limit).await;
+        self.core.subscribers.close();
         let storing = async {
             self.core.log.drain().await;
             self.core.recording.journal.drain().await;

@@ -22,6 +22,7 @@ mod core;
 mod error;
 mod events;
 pub(crate) mod files;
+pub(crate) mod flows;
 pub(crate) mod frame;
 mod head;
 mod id;
@@ -127,14 +128,16 @@ impl Journal {
         may_expire: MayExpire,
     ) -> Result<(Self, JournalRecovery), JournalError> {
         let lock = files::lock_folder(folder)?;
-        let recovered = recovery::recover(folder, &options, &clock)?;
+        let mut recovered = recovery::recover(folder, &options, &clock)?;
         let newest = recovered.segments.last().cloned();
         let segment =
             newest.ok_or_else(|| JournalError::corrupted(folder, 0, "it has no segment file"))?;
+        let flows = flows::FlowStore::open(folder, segment.number, &mut recovered.report.damage)?;
         let writer = Writer { segment, offset: recovered.offset, sequence: recovered.sequence };
         let core = Arc::new(JournalCore {
             folder: folder.to_owned(),
             node,
+            flows,
             keys: recovered.keys,
             windows: recovered.windows,
             series_names: series_names::SeriesNames::new(options.window_series_max),
@@ -173,6 +176,16 @@ impl Journal {
 
     fn core(&self) -> &Arc<JournalCore> {
         &self.handle.core
+    }
+
+    /// Returns the store of the flows that records name.
+    pub(crate) fn flows(&self) -> &flows::FlowStore {
+        &self.core().flows
+    }
+
+    /// Keeps a flow for as long as the records that have been written so far.
+    pub(crate) fn retain_flow(&self, lease: &flows::FlowLease) {
+        lease.extend_to(self.core().newest());
     }
 
     /// Returns a new decision id of this node.
@@ -362,13 +375,14 @@ impl Journal {
             };
             segments.iter().map(piece).collect()
         };
-        let (bytes_max, days_max) = (core.options.bytes_max, core.options.days_max);
+        let bytes_max = core.options.bytes_max.saturating_sub(core.flows.bytes());
+        let days_max = core.options.days_max;
         let days_held =
             retention_estimate::estimate_days(&pieces, core.now().0, bytes_max, days_max);
         let sync = core.sync.status();
         JournalStatus {
             segments: pieces.len() as u64,
-            bytes: pieces.iter().map(|piece| piece.bytes).sum(),
+            bytes: pieces.iter().map(|piece| piece.bytes).sum::<u64>() + core.flows.bytes(),
             days_held,
             retention_days: days_max,
             records: core.counts.records.load(Ordering::Relaxed),
@@ -394,47 +408,4 @@ impl Journal {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Older programs stored the plain hash of a body. Their records must still match retries.
-    #[tokio::test]
-    async fn a_record_with_a_plain_hash_of_its_body_still_answers_retries() {
-        let folder = tempfile::tempdir().unwrap();
-        let clock: Clock = Arc::new(|| TimestampMs(1_800_000_000_000));
-        let open = || {
-            let options = JournalOptions { sync_ms_max: 5, ..JournalOptions::default() };
-            Journal::open(folder.path(), options, 7, Arc::clone(&clock)).unwrap().0
-        };
-        let journal = open();
-        let (body, other) = ([1; 32], [2; 32]);
-        let guard = {
-            let (core, request) = (journal.core(), request_hash("payment", "r1"));
-            let mut shard = core.in_flight.shard(request);
-            RequestGuard::take(&core.in_flight, &mut shard, request, content_hash(&body))
-        };
-        let record = NewRecord {
-            id: journal.next_id(),
-            at: clock(),
-            flow: "payment",
-            outcome: verdict_config::definition::Outcome::Approve,
-            reasons: &[],
-            test: false,
-            request: Some(guard),
-            unit: None,
-            open: b"open",
-            sensitive: None,
-            window_events: &[],
-        };
-        journal.append(record).unwrap();
-        journal.drain().await;
-        drop(journal);
-        let journal = open();
-        for (body, expected) in [(body, true), (other, false)] {
-            match journal.reserve("payment", "r1", &body).unwrap() {
-                Reservation::Known { same_body, .. } => assert_eq!(same_body, expected),
-                other => panic!("{other:?}"),
-            }
-        }
-    }
-}
+mod tests;

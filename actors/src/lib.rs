@@ -25,6 +25,7 @@ pub mod inference;
 pub mod journal;
 mod metrics_reporter;
 pub mod monitoring;
+pub mod observation;
 pub mod outbox;
 pub mod placement;
 pub mod pool;
@@ -41,9 +42,9 @@ pub use decide::Timing;
 pub use descriptions::describe_metrics;
 pub use error::{RuntimeError, StartError};
 pub use handle::{
-    DecideOptions, Explained, Handle, Inferred, ModelContributions, NewOutcomeInput, NodeBlobs,
-    NodeReadiness, Proposal, Proposed, Readiness, ReplayReport, Rollback, RowError, RuntimeStatus,
-    Snapshot,
+    DecideOptions, Explained, ExportPage, ExportedRecord, Handle, Inferred, ModelContributions,
+    NewOutcomeInput, NodeBlobs, NodeReadiness, Proposal, Proposed, Readiness, ReplayReport,
+    Rollback, RowError, RuntimeStatus, Snapshot,
 };
 pub use recording::DecisionResponse;
 pub use runtime::{Runtime, RuntimeOptions, StartReport};

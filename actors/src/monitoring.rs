@@ -1,7 +1,9 @@
-//! Rolling counts of decisions for status pages.
+//! Exact counts of decisions, from their observations: metrics, and rolling counts for status pages.
 //!
 //! A ring holds one hour of counts by minute. A write takes a lock for some tens of nanoseconds on
 //! the request path. Nothing is sampled, and memory is bounded.
+
+mod decision_metrics;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,8 +11,11 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::Serialize;
-use verdict_config::TimestampMs;
 use verdict_config::definition::Outcome;
+use verdict_config::{Code, TimestampMs};
+
+use crate::observation::Observation;
+use decision_metrics::DecisionMetrics;
 
 /// Minutes in the ring.
 const MINUTES: usize = 60;
@@ -48,7 +53,7 @@ impl Ring {
 
 /// Properties of a decision that are counted.
 #[derive(Debug, Clone, Copy)]
-pub struct CountedDecision {
+struct CountedDecision {
     /// The outcome.
     pub outcome: Outcome,
     /// Whether the flow abstained.
@@ -82,6 +87,7 @@ pub struct FlowCounts {
 #[derive(Debug, Clone, Default)]
 pub struct Monitoring {
     flows: Arc<Mutex<BTreeMap<Arc<str>, Ring>>>,
+    metrics: Arc<DecisionMetrics>,
 }
 
 impl Monitoring {
@@ -95,8 +101,22 @@ impl Monitoring {
         use_ring(flows.entry(name).or_insert_with(empty))
     }
 
-    /// Counts a decision.
-    pub fn decided(&self, flow: &Arc<str>, at: TimestampMs, counted: CountedDecision) {
+    /// Counts a decision. The rolling counts leave tests out.
+    pub fn observe(&self, observation: &Observation) {
+        self.metrics.observe(observation);
+        let decision = &observation.decision;
+        if !decision.test {
+            let counted = CountedDecision {
+                outcome: decision.outcome,
+                abstained: !decision.abstained.is_empty(),
+                degraded: !decision.degraded.is_empty(),
+                took_us: decision.took_us,
+            };
+            self.decided(&decision.flow, observation.received_at, counted);
+        }
+    }
+
+    fn decided(&self, flow: &Arc<str>, at: TimestampMs, counted: CountedDecision) {
         self.with(flow, |ring| {
             let minute = ring.at(at.0.div_euclid(60_000));
             minute.outcomes[counted.outcome as usize] += 1;
@@ -108,7 +128,10 @@ impl Monitoring {
     }
 
     /// Counts a request without a decision.
-    pub fn failed(&self, flow: &Arc<str>, at: TimestampMs) {
+    pub fn failed(&self, flow: &Arc<str>, at: TimestampMs, code: Code) {
+        let (name, code) = (Arc::clone(flow), code.as_str());
+        metrics::counter!("verdict_decision_errors_total", "flow" => name, "code" => code)
+            .increment(1);
         self.with(flow, |ring| ring.at(at.0.div_euclid(60_000)).errors += 1);
     }
 
@@ -156,7 +179,7 @@ mod tests {
         let time_in = |minute: i64| TimestampMs(minute * 60_000 + 1);
         monitoring.decided(&flow, time_in(100), counted(Outcome::Approve));
         monitoring.decided(&flow, time_in(101), counted(Outcome::Block));
-        monitoring.failed(&flow, time_in(101));
+        monitoring.failed(&flow, time_in(101), Code::Internal);
         let hour = Duration::from_secs(3_600);
         let counts = &monitoring.counts(time_in(101), hour)["payment"];
         assert_eq!((counts.decisions, counts.errors, counts.abstained), (2, 1, 2));
@@ -173,7 +196,7 @@ mod tests {
     fn flows_beyond_the_limit_share_an_entry() {
         let monitoring = Monitoring::default();
         for number in 0..300 {
-            monitoring.failed(&format!("flow-{number:03}").into(), TimestampMs(0));
+            monitoring.failed(&format!("flow-{number:03}").into(), TimestampMs(0), Code::Internal);
         }
         let counts = monitoring.counts(TimestampMs(0), Duration::from_secs(60));
         assert_eq!(counts.len(), FLOWS_MAX + 1);

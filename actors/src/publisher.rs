@@ -32,6 +32,7 @@ use crate::catalogue::{
 };
 use crate::inference::Inference;
 use crate::readiness::Staging;
+use crate::recording::Recording;
 use crate::serving::{FINDINGS_MAX, PublisherStatus, Serving, ServingState};
 use crate::spawn::{Spawner, catch_panic};
 use crate::supervisor::{ChildSpec, LoopResult, RestartPolicy, TreeEntry};
@@ -64,6 +65,8 @@ pub struct Publisher {
     pub staging: Staging,
     /// Start times of the windows.
     pub(crate) ages: Arc<WindowAges>,
+    /// The journal, which stores each flow before it is served.
+    pub(crate) recording: Recording,
     /// The log. Its range limits garbage collection.
     pub log: Arc<dyn Log>,
     /// Limits of rule sets.
@@ -161,7 +164,11 @@ impl Publisher {
                 _ = again.tick() => retry = !self.serving.status().faults.is_empty(),
                 _ = garbage.tick() => {
                     let (publisher, newest) = (self.clone(), Arc::clone(&self.catalogue.borrow()));
-                    self.blocking("garbage", move || publisher.collect_garbage(&newest)).await?;
+                    self.blocking("garbage", move || {
+                        publisher.collect_garbage(&newest);
+                        // The disk may now have room for a flow that could not be stored.
+                        publisher.recording.store_flows(&publisher.serving.state());
+                    }).await?;
                 }
             }
         }
@@ -234,20 +241,21 @@ impl Publisher {
         if !newly.is_empty() {
             return self.report_faults(status, newly);
         }
-        let mut kept = models_of(&state).chain(models_of(&before)).collect();
-        self.staging.release(&kept);
-        kept.extend(self.staging.retained(Instant::now()));
+        let mut retained = models_of(&state).chain(models_of(&before)).collect();
+        self.staging.release(&retained);
+        retained.extend(self.staging.retained(Instant::now()));
         self.compiled.record_served(&state);
         self.ages.observe(&state, crate::clock::now());
-        // Findings concern only flows and what they read.
+        // A change of flags alone stores nothing and has no findings.
         if !Arc::ptr_eq(&state.flows, &before.flows) {
+            self.recording.store_flows(&state);
             let findings = first_findings(&state);
             log_findings(&findings, &status.findings);
             status.findings = findings;
         }
         self.serving.publish(state);
         // Requests may still use the previous state, and a rollback would most likely return to it.
-        self.inference.retain(&kept);
+        self.inference.retain(&retained);
         status.serving_revision = catalogue.revision();
         status.faults.clear();
         status.models_unavailable = unavailable;

@@ -7,18 +7,26 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 use verdict_config::Value;
 use verdict_config::definition::RecordMode;
+use verdict_consensus::ContentHash;
 use verdict_decisions::{
-    CompiledFlow, CompletedDecision, DecisionRecord, OpenRecord, Session, WindowEvent, WindowQuery,
+    CompiledFlow, CompletedDecision, DecisionRecord, OpenRecord, SerializedDecision, Session,
+    WindowEvent, WindowQuery,
 };
 use verdict_rules::WindowRead;
 
 pub use response::DecisionResponse;
 
+use crate::catalogue::ServingState;
 use crate::error::RuntimeError;
+use crate::journal::flows::{FlowLease, NewFlow};
 use crate::journal::{
     DecisionId, Journal, JournalError, KeyWindows, NewRecord, NewWindowEvent, RequestGuard,
     Reservation, Sensitive, SeriesId, StoredRecord,
 };
+
+/// The first cluster version with compact records. Below it, a node may return to a program that
+/// cannot read them.
+const COMPACT_RECORDS_SINCE: u16 = 5;
 
 /// The decision path's access to the journal. Clones share it.
 #[derive(Clone)]
@@ -41,13 +49,17 @@ pub(crate) struct ReadWindows {
 
 /// Data that the node adds to a decision before it is written.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct RecordOptions {
+pub(crate) struct RecordOptions<'a> {
     /// Microseconds since the request arrived.
     pub took_us: u64,
     /// Whether the node may have missed newer changes.
     pub stale: bool,
     /// Required durability of the record before the response.
     pub mode: RecordMode,
+    /// The flow in the journal's store; `None` if it could not be stored.
+    pub lease: Option<&'a FlowLease>,
+    /// The cluster's version, which limits the format of the record.
+    pub cluster_version: u16,
 }
 
 /// Origin of a record.
@@ -141,7 +153,7 @@ impl Recording {
     fn first_response(&self, id: DecisionId) -> Result<DecisionResponse, RuntimeError> {
         let missing = || RuntimeError::DecisionNotFound(id.to_string());
         let stored = self.journal.get(id)?.ok_or_else(missing)?;
-        let open = OpenRecord::decode(&stored.open).map_err(record_error)?;
+        let open = self.decode_open(&stored.open)?;
         Ok(DecisionResponse {
             decision_id: open.decision_id,
             revision: open.revision,
@@ -184,13 +196,18 @@ impl Recording {
         id: DecisionId,
         mut decided: CompletedDecision,
         origin: RecordOrigin,
-        RecordOptions { took_us, stale, mode }: RecordOptions,
-    ) -> Result<DecisionResponse, RuntimeError> {
+        options: RecordOptions<'_>,
+    ) -> Result<SerializedDecision, RuntimeError> {
+        let RecordOptions { took_us, stale, mode, lease, cluster_version } = options;
         let RecordOrigin { request, series } = origin;
         let unit = decided.unit.take();
         let window_events = std::mem::take(&mut decided.window_events);
         let sealed = decided.seal(took_us, stale).map_err(record_error)?;
-        let open = sealed.record.encode_open().map_err(record_error)?;
+        let open = match lease.filter(|_| cluster_version >= COMPACT_RECORDS_SINCE) {
+            Some(lease) => sealed.record.open.encode_compact(&lease.template),
+            None => sealed.record.encode_open(),
+        };
+        let open = open.map_err(record_error)?;
         let sensitive = sealed.record.encode_sensitive().map_err(record_error)?;
         let flow = &sealed.record.open.flow;
         let events: Vec<NewWindowEvent<'_>> = window_events
@@ -216,16 +233,13 @@ impl Recording {
             sensitive: sensitive.as_deref(),
             window_events: &events,
         })?;
+        if let Some(lease) = lease {
+            self.journal.retain_flow(lease);
+        }
         if mode == RecordMode::Durable {
             self.journal.synced(appended).await?;
         }
-        Ok(DecisionResponse {
-            decision_id: Arc::clone(&record.decision_id),
-            revision: record.revision,
-            outcome: record.outcome,
-            json: sealed.answer,
-            repeated: false,
-        })
+        Ok(sealed)
     }
 
     /// Reads a record by its id. Blocking.
@@ -237,12 +251,58 @@ impl Recording {
             Sensitive::Plain(bytes) => Some(bytes.as_slice()),
             Sensitive::None | Sensitive::Erased => None,
         };
-        let record = DecisionRecord::decode(&stored.open, sensitive).map_err(record_error)?;
+        let open = self.decode_open(&stored.open)?;
+        let record = DecisionRecord::with_sensitive(open, sensitive).map_err(record_error)?;
         Ok((stored, record))
+    }
+
+    fn decode_open(&self, bytes: &[u8]) -> Result<OpenRecord, RuntimeError> {
+        let Some(flow) = OpenRecord::stored_flow(bytes) else {
+            return OpenRecord::decode(bytes).map_err(record_error);
+        };
+        let template = self.journal.flows().template(ContentHash(flow))?;
+        OpenRecord::decode_compact(bytes, &template).map_err(record_error)
+    }
+
+    /// Stores the flows of a state that the journal does not have yet. Blocking.
+    ///
+    /// A disk error must not hold up a rollback. So a flow that cannot be stored is served
+    /// nevertheless, and its records are written in full.
+    pub(crate) fn store_flows(&self, state: &ServingState) {
+        for (name, served) in state.flows.iter().filter(|(_, served)| served.lease.get().is_none())
+        {
+            let flow = NewFlow {
+                compiled: ContentHash(*served.flow.content_hash()),
+                template: served.flow.record_template(),
+                objects: &served.sources,
+            };
+            match self.journal.flows().store(flow) {
+                Ok(lease) => drop(served.lease.set(lease)),
+                Err(error) => {
+                    metrics::counter!("verdict_journal_flow_failures_total").increment(1);
+                    tracing::error!(
+                        flow = name,
+                        code = %error.code(),
+                        %error,
+                        "the journal cannot store a flow, so its decisions can be explained only \
+                         while the history has their revision: check the disk"
+                    );
+                }
+            }
+        }
+    }
+
+    /// Stores the first flows that this process serves. Records of an older program may name them
+    /// too, so they stay as long as these records. Blocking.
+    pub(crate) fn store_first_flows(&self, state: &ServingState) {
+        self.store_flows(state);
+        for lease in state.flows.values().filter_map(|served| served.lease.get()) {
+            self.journal.retain_flow(lease);
+        }
     }
 }
 
-fn record_error(error: verdict_decisions::RecordError) -> RuntimeError {
+pub(crate) fn record_error(error: verdict_decisions::RecordError) -> RuntimeError {
     RuntimeError::Journal {
         code: error.code(),
         detail: error.to_string(),

@@ -11,7 +11,7 @@ use verdict_rules::RuleLimits;
 use crate::admission::Gate;
 use crate::blobs::BlobStore;
 use crate::catalogue::LastCompiled;
-use crate::core::{CoreOptions, RuntimeCore, StageMetrics, StaleCheck};
+use crate::core::{CoreOptions, RuntimeCore, StaleCheck};
 use crate::error::StartError;
 use crate::handle::Handle;
 use crate::inference::{
@@ -20,6 +20,7 @@ use crate::inference::{
 use crate::journal::{Journal, JournalOptions, JournalRecovery};
 use crate::metrics_reporter::MetricsReporter;
 use crate::monitoring::Monitoring;
+use crate::observation::Subscribers;
 use crate::pool::{Pool, PoolOptions};
 use crate::publisher::Publisher;
 use crate::readiness::{ReadyPeers, Staging};
@@ -191,6 +192,7 @@ impl Runtime {
             inference: inference.clone(),
             blobs: blobs.clone(),
             ages: Arc::clone(&ages),
+            recording: Recording { journal: journal.clone() },
             limits: options.rule_limits,
             compiled: options.compiled.clone(),
             catalogue: options.log.watch(),
@@ -229,7 +231,7 @@ impl Runtime {
             blobs,
             gate: Gate::default(),
             monitoring: Monitoring::default(),
-            metrics: StageMetrics::default(),
+            subscribers: Subscribers::default(),
             spawner,
             rebuilt: moka::sync::Cache::new(REBUILT_STATES_MAX),
             tree,
@@ -281,6 +283,7 @@ fn prepare(options: RuntimeOptions) -> Result<Prepared, StartError> {
             .map_err(StartError::Catalogue)?;
     let ages = Arc::new(WindowAges::open(&options.data_dir.join("journal"), journal.clone()));
     ages.observe(&serving.state(), crate::clock::now());
+    Recording { journal: journal.clone() }.store_first_flows(&serving.state());
     Ok(Prepared { options, journal, recovery, blobs, inference, serving, ages })
 }
 

@@ -19,7 +19,11 @@ mod incremental;
 mod journal;
 #[path = "it/models.rs"]
 mod models;
+#[path = "it/observations.rs"]
+mod observations;
 #[path = "it/outbox.rs"]
 mod outbox;
+#[path = "it/stored_flows.rs"]
+mod stored_flows;
 #[path = "it/support.rs"]
 mod support;

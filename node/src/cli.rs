@@ -23,6 +23,7 @@ mod connect;
 mod data;
 mod decide;
 mod explanation;
+mod export_decisions;
 mod import;
 mod node;
 mod objects;
@@ -99,6 +100,9 @@ enum Command {
     /// Write a node's catalogue to a folder.
     #[command(after_help = "Example: verdict export ./catalogue")]
     Export(objects::ExportArgs),
+    /// Write a node's decisions with their input and outcomes, one line of JSON each.
+    #[command(after_help = export_decisions::HELP)]
+    ExportDecisions(OverHttp<export_decisions::ExportDecisionsArgs>),
     /// Import files of other systems into a catalogue folder or a node.
     #[command(subcommand)]
     Import(import::ImportCommand),
@@ -287,6 +291,9 @@ fn dispatch(command: Command, output: &Output) -> CommandResult {
         }
         Command::Apply(arguments) => objects::apply(&arguments, output),
         Command::Export(arguments) => objects::export(&arguments, output),
+        Command::ExportDecisions(OverHttp { arguments, target }) => {
+            export_decisions::export(&arguments, &mut target.connect()?, output)
+        }
         Command::Explain(OverHttp { arguments, target }) => {
             explanation::explain(&arguments, &mut target.connect()?, output)
         }

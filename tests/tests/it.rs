@@ -66,6 +66,8 @@ mod process;
 mod provided_certificates;
 #[path = "it/readme.rs"]
 mod readme;
+#[path = "it/records.rs"]
+mod records;
 #[path = "it/release_fixtures.rs"]
 mod release_fixtures;
 #[path = "it/responses.rs"]

@@ -5,8 +5,6 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use metrics::{Counter, Histogram, counter, histogram};
-use verdict_config::definition::Outcome;
 use verdict_config::flags::FlagSet;
 use verdict_config::{EvaluationVersion, ObjectId, OrderedMap, TimestampMs};
 use verdict_consensus::Object;
@@ -16,6 +14,7 @@ use verdict_rules::RuleLimits;
 use super::compile::flows::{findings_of_flow, findings_of_set};
 use super::objects::TypedObject;
 use super::{ObjectFinding, RuleSetTests};
+use crate::journal::flows::FlowLease;
 
 /// Everything that decisions use, all of one revision.
 pub struct ServingState {
@@ -86,7 +85,10 @@ pub struct ServedFlow {
     pub(crate) tests: OnceLock<Arc<[RuleSetTests]>>,
     /// Times until which its windows are incomplete; set when the flow is first served.
     pub(crate) windows: OnceLock<FlowWindows>,
-    metrics: OnceLock<FlowMetrics>,
+    /// The objects that it was compiled from. They compile to the same flow without any other.
+    pub(crate) sources: Vec<Arc<Object>>,
+    /// Its lease in the journal's flow store; set once it is stored there.
+    pub(crate) lease: OnceLock<Arc<FlowLease>>,
 }
 
 impl ServedFlow {
@@ -94,44 +96,10 @@ impl ServedFlow {
         flow: CompiledFlow,
         key: [u8; 32],
         rule_set_keys: BTreeMap<String, [u8; 32]>,
+        sources: Vec<Arc<Object>>,
     ) -> Self {
-        let (tests, windows, metrics) = (OnceLock::new(), OnceLock::new(), OnceLock::new());
-        Self { flow: Arc::new(flow), key, rule_set_keys, tests, windows, metrics }
-    }
-
-    /// Returns the flow's metrics, and registers them at the first decision.
-    pub(crate) fn metrics(&self) -> &FlowMetrics {
-        self.metrics.get_or_init(|| FlowMetrics::new(self.flow.name()))
-    }
-}
-
-/// Metrics of a flow, registered once.
-pub(crate) struct FlowMetrics {
-    /// Decisions by outcome, in the order of [`Outcome::ALL`].
-    decisions: Vec<Counter>,
-    tests: Counter,
-    /// Time from the request's arrival until its record is written, in seconds.
-    pub seconds: Histogram,
-}
-
-impl FlowMetrics {
-    fn new(flow: &Arc<str>) -> Self {
-        let flow = || Arc::clone(flow);
-        let decision_counter = |outcome: &Outcome| counter!("verdict_decisions_total", "flow" => flow(), "outcome" => outcome.as_str());
-        Self {
-            decisions: Outcome::ALL.iter().map(decision_counter).collect(),
-            tests: counter!("verdict_test_decisions_total", "flow" => flow()),
-            seconds: histogram!("verdict_decision_seconds", "flow" => flow()),
-        }
-    }
-
-    /// Counts a decision. A test decision counts only as a test.
-    pub fn decided(&self, outcome: Outcome, test: bool) {
-        if test {
-            self.tests.increment(1);
-        } else if let Some(counter) = self.decisions.get(outcome as usize) {
-            counter.increment(1);
-        }
+        let (tests, windows, lease) = (OnceLock::new(), OnceLock::new(), OnceLock::new());
+        Self { flow: Arc::new(flow), key, rule_set_keys, sources, tests, windows, lease }
     }
 }
 

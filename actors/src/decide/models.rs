@@ -20,22 +20,20 @@ impl RuntimeCore {
         mut calls: Vec<ModelCall>,
         deadline: Instant,
     ) -> Box<Session> {
-        let started = Instant::now();
         for _ in 0..ROUNDS_MAX {
             if calls.is_empty() {
                 break;
             }
-            let asked = calls.into_iter().map(|call| async move {
+            let running = calls.into_iter().map(|call| async move {
                 let until = self.model_deadline(deadline);
                 let output = self.inference.predict(&call.content_hash, call.row, until).await;
                 (call.call, output.map_err(|error| self.model_failure(&call.model, &error)))
             });
-            for (call, output) in futures::future::join_all(asked).await {
+            for (call, output) in futures::future::join_all(running).await {
                 session.set_output(call, output);
             }
             calls = session.model_calls();
         }
-        self.metrics.models.record(started.elapsed().as_secs_f64());
         session
     }
 

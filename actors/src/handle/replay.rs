@@ -4,24 +4,22 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
-use verdict_config::EvaluationVersion;
 use verdict_config::model::{Contribution, ModelTask};
 use verdict_decisions::decision::REDACTED;
 use verdict_decisions::replay::{RecomputedOutput, replay_calls};
 use verdict_decisions::{
-    CompiledFlow, DecisionRecord, ExplainOptions, Explanation, ModelCall, ModelFailure,
+    CompiledFlow, DecisionRecord, ExplainOptions, Explanation, ModelCall, ModelFailure, OpenRecord,
     ReplayError, ReplayOptions, Replayed, explain, replay,
 };
 use verdict_rules::Scratch;
 
 use super::Handle;
 use super::outcomes::NewOutcomeInput;
-use crate::catalogue::{CatalogueObjects, CompileOptions, compile};
+use super::recorded_flow::flow_of;
 use crate::core::RuntimeCore;
 use crate::decide::pool_error;
 use crate::error::RuntimeError;
 use crate::journal::{OutcomeTarget, Page, SearchQuery, StoredOutcome};
-use crate::serving::ServingState;
 
 /// Maximum contributions in an explanation, per model.
 const CONTRIBUTIONS_MAX: usize = 10;
@@ -146,18 +144,12 @@ impl Handle {
     async fn snapshot(&self, decision_id: &str) -> Result<Snapshot, RuntimeError> {
         let text = decision_id.to_owned();
         self.blocking("read record", move |core| {
-            let (_, record) = core.recording.read(&text)?;
+            let (stored, record) = core.recording.read(&text)?;
             if record.is_erased() {
                 return Err(RuntimeError::UnitErased);
             }
-            let evaluation = record.open.replay_evaluation();
-            let state = state_at(core, record.open.revision, evaluation)?;
-            let missing = || {
-                let text = format!("flow {} is not in its revision", record.open.flow);
-                RuntimeError::ReplayUnavailable(text)
-            };
-            let served = state.flows.get(&*record.open.flow).ok_or_else(missing)?;
-            Ok(Snapshot { flow: Arc::clone(&served.flow), record: Arc::new(record) })
+            let flow = flow_of(core, &record.open, OpenRecord::stored_flow(&stored.open))?;
+            Ok(Snapshot { flow, record: Arc::new(record) })
         })
         .await
     }
@@ -180,13 +172,13 @@ impl Handle {
     }
 
     async fn recompute(&self, calls: Vec<ModelCall>, deadline: Instant) -> Vec<RecomputedOutput> {
-        let asked = calls.into_iter().map(|call| async move {
+        let running = calls.into_iter().map(|call| async move {
             let predicted =
                 self.core.inference.predict(&call.content_hash, call.row, deadline).await;
             let output = predicted.map_err(|_| ModelFailure::Failed);
             RecomputedOutput { call: call.call, output }
         });
-        futures::future::join_all(asked).await
+        futures::future::join_all(running).await
     }
 
     async fn explain_models(
@@ -196,7 +188,7 @@ impl Handle {
         options: ExplainOptions,
         deadline: Instant,
     ) -> Vec<ModelContributions> {
-        let asked = calls.into_iter().filter_map(|call| {
+        let running = calls.into_iter().filter_map(|call| {
             let stored = snapshot.record.open.calls.get(call.call as usize)?;
             let scores = &stored.result.as_ref().ok()?.bits;
             let (_, model) = snapshot
@@ -226,7 +218,7 @@ impl Handle {
                 ModelContributions { model, stage, label: name, contributions, unavailable }
             })
         });
-        futures::future::join_all(asked).await
+        futures::future::join_all(running).await
     }
 }
 
@@ -251,38 +243,7 @@ fn redact_contributions(
     contributions
 }
 
-/// Returns the state of a revision for an evaluation version: the served one, a cached one, or one
-/// rebuilt from the history.
-fn state_at(
-    core: &RuntimeCore,
-    revision: u64,
-    evaluation: EvaluationVersion,
-) -> Result<Arc<ServingState>, RuntimeError> {
-    let serving = core.serving.state();
-    if serving.revision == revision && serving.evaluation() == evaluation {
-        return Ok(serving);
-    }
-    if let Some(state) = core.rebuilt.get(&(revision, evaluation)) {
-        return Ok(state);
-    }
-    let unavailable = |text: String| RuntimeError::ReplayUnavailable(text);
-    let catalogue = core
-        .log
-        .catalogue()
-        .at_revision(revision)
-        .map_err(|error| unavailable(error.to_string()))?;
-    let options = CompileOptions { limits: core.options.limits, check: false };
-    let objects = CatalogueObjects { evaluation, ..CatalogueObjects::from(&catalogue) };
-    let compilation = compile(&objects, Some(&serving), options);
-    let faults = compilation.report.faults.len();
-    let state = compilation.state.map(Arc::new).ok_or_else(|| {
-        unavailable(format!("revision {revision} no longer compiles: {faults} faults"))
-    })?;
-    core.rebuilt.insert((revision, evaluation), Arc::clone(&state));
-    Ok(state)
-}
-
-fn outcomes_of(
+pub(super) fn outcomes_of(
     core: &RuntimeCore,
     decision_id: &str,
 ) -> Result<Vec<serde_json::Value>, RuntimeError> {

@@ -13,6 +13,7 @@ use verdict_consensus::disk_failure;
 
 use super::columns::Columns;
 use super::events::{self, SeriesEvent};
+use super::flows::FlowStore;
 use super::frame::{self, FILE_HEAD_BYTES, KIND_ERASURE, KIND_RECORD, PAYLOAD_BYTES_MAX};
 use super::head::{ErasureHead, RecordHead, push_head, push_part};
 use super::index::Index;
@@ -33,6 +34,7 @@ pub struct JournalCore {
     /// Whether records may expire by age.
     pub may_expire: MayExpire,
     pub node: u16,
+    pub flows: FlowStore,
     pub keys: Keys,
     pub windows: Windows,
     pub series_names: SeriesNames,

@@ -85,6 +85,19 @@ pub fn sync_folder(folder: &Path) -> Result<(), JournalError> {
 
 /// Writes a file atomically and durably.
 pub fn replace_file(folder: &Path, name: &str, bytes: &[u8]) -> Result<(), JournalError> {
+    write_file(folder, name, bytes)?;
+    sync_folder(folder)
+}
+
+/// Writes a file atomically, unless it has this content already. The caller syncs the folder.
+pub fn ensure_file(folder: &Path, name: &str, bytes: &[u8]) -> Result<(), JournalError> {
+    if fs::read(folder.join(name)).is_ok_and(|content| content == bytes) {
+        return Ok(());
+    }
+    write_file(folder, name, bytes)
+}
+
+fn write_file(folder: &Path, name: &str, bytes: &[u8]) -> Result<(), JournalError> {
     let (unfinished, path) = (folder.join(format!("{name}.tmp")), folder.join(name));
     let write = || {
         let mut file = OpenOptions::new()
@@ -97,21 +110,23 @@ pub fn replace_file(folder: &Path, name: &str, bytes: &[u8]) -> Result<(), Journ
         file.sync_all()?;
         fs::rename(&unfinished, &path)
     };
-    write().map_err(io(&path))?;
-    sync_folder(folder)
+    write().map_err(io(&path))
+}
+
+/// Returns the names in a folder.
+pub fn names(folder: &Path) -> Result<Vec<String>, JournalError> {
+    let entries = fs::read_dir(folder).map_err(io(folder))?;
+    entries
+        .map(|entry| Ok(entry.map_err(io(folder))?.file_name().to_string_lossy().into()))
+        .collect()
 }
 
 /// Returns the sorted numbers of files named `PREFIX-NUMBER.SUFFIX`.
 pub fn numbered(folder: &Path, prefix: &str, suffix: &str) -> Result<Vec<u64>, JournalError> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(folder).map_err(io(folder))? {
-        let name = entry.map_err(io(folder))?.file_name();
-        let number = name
-            .to_str()
-            .and_then(|name: &str| name.strip_prefix(prefix)?.strip_prefix('-'))
-            .and_then(|rest| rest.strip_suffix(suffix)?.parse::<u64>().ok());
-        found.extend(number);
-    }
+    let number_of = |name: &String| {
+        name.strip_prefix(prefix)?.strip_prefix('-')?.strip_suffix(suffix)?.parse().ok()
+    };
+    let mut found: Vec<u64> = names(folder)?.iter().filter_map(number_of).collect();
     found.sort_unstable();
     Ok(found)
 }

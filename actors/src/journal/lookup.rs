@@ -12,6 +12,7 @@ use super::keys::KeyLookup;
 use super::query::{Page, SearchQuery};
 use super::requests::RequestGuard;
 use super::segment::{Segment, SegmentIndex};
+use super::sidecar::Sidecar;
 use super::{
     DecisionId, JournalError, Reservation, Sensitive, StoredOutcome, StoredRecord, content_hash,
 };
@@ -134,14 +135,13 @@ impl JournalCore {
             if outside {
                 continue;
             }
-            let ended = match self.columns_of(segment)? {
-                Some(columns) => columns.search(query, before, wanted, &mut budget, &mut page.hits),
-                None => match &*segment.index.read() {
-                    SegmentIndex::Live(index) => {
-                        index.columns.search(query, before, wanted, &mut budget, &mut page.hits)
-                    }
-                    SegmentIndex::Sealed(_) => 0,
-                },
+            let mut scan = |columns: &Columns| {
+                columns.search(query, before, wanted, &mut budget, &mut page.hits)
+            };
+            // One lock covers the choice and the scan, because the segment may be sealed meanwhile.
+            let ended = match &*segment.index.read() {
+                SegmentIndex::Live(index) => scan(&index.columns),
+                SegmentIndex::Sealed(sidecar) => scan(&*self.columns_of(segment, sidecar)?),
             };
             if page.hits.len() == wanted || budget == 0 {
                 let is_last =
@@ -153,16 +153,18 @@ impl JournalCore {
         Ok(page)
     }
 
-    /// Returns the columns of a sealed segment; `None` for other segments.
-    fn columns_of(&self, segment: &Segment) -> Result<Option<Arc<Columns>>, JournalError> {
-        let index = segment.index.read();
-        let SegmentIndex::Sealed(sidecar) = &*index else { return Ok(None) };
+    /// Returns the columns of a sealed segment.
+    fn columns_of(
+        &self,
+        segment: &Segment,
+        sidecar: &Sidecar,
+    ) -> Result<Arc<Columns>, JournalError> {
         let mut cached = self.columns.lock();
         if let Some(at) = cached.iter().position(|(number, _)| *number == segment.number) {
             let found = cached.remove(at);
             let columns = Arc::clone(&found.1);
             cached.push(found);
-            return Ok(Some(columns));
+            return Ok(columns);
         }
         drop(cached);
         let columns = Arc::new(sidecar.columns()?);
@@ -171,7 +173,7 @@ impl JournalCore {
             cached.remove(0);
         }
         cached.push((segment.number, Arc::clone(&columns)));
-        Ok(Some(columns))
+        Ok(columns)
     }
 
     /// Returns the reported outcomes of a target, oldest first.

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
-use super::JournalError;
 use super::core::{DAY_MS, JournalCore};
 use super::segment::{Segment, SegmentIndex};
 use super::sidecar::{self, Sidecar};
+use super::{JournalError, files};
 
 /// Interval between retention checks when no segment is full.
 const RETENTION_INTERVAL: Duration = Duration::from_secs(60);
@@ -90,7 +90,7 @@ impl JournalCore {
 
     fn seal(&self, segment: &Segment) -> Result<(), JournalError> {
         // Retention may have dropped the segment already.
-        if !self.segments.read().iter().any(|kept| kept.number == segment.number) {
+        if !self.segments.read().iter().any(|other| other.number == segment.number) {
             return Ok(());
         }
         let bytes = segment.length();
@@ -104,38 +104,38 @@ impl JournalCore {
     }
 
     /// Drops the oldest segments while the journal is too large or all their records are too old.
-    /// The active segment always stays.
+    /// The active segment always stays. A stored flow is dropped with its last record.
     pub fn apply_retention(&self) -> Result<(), JournalError> {
-        let may_expire = (self.may_expire)();
-        let oldest_kept =
-            self.now().0.saturating_sub(i64::from(self.options.days_max).saturating_mul(DAY_MS));
-        let mut dropped = Vec::new();
-        {
-            let mut segments = self.segments.write();
-            let mut bytes: u64 = segments.iter().map(|segment| segment.length()).sum();
-            while segments.len() > 1 {
-                let oldest = &segments[0];
-                let span = oldest.span();
-                let too_old = may_expire && span.at_max < oldest_kept;
-                if bytes <= self.options.bytes_max && !too_old {
-                    break;
-                }
-                bytes -= oldest.length();
-                dropped.push(segments.remove(0));
-            }
-        }
-        if dropped.is_empty() {
-            return Ok(());
-        }
-        for segment in &dropped {
-            let numbers = |(number, _): &(u64, _)| *number != segment.number;
-            self.columns.lock().retain(numbers);
+        let first = self.oldest();
+        self.flows.collect(first)?;
+        while let Some(segment) = self.take_expired_segment() {
+            self.columns.lock().retain(|(number, _)| *number != segment.number);
             std::fs::remove_file(&segment.path)
                 .map_err(|error| JournalError::io(&segment.path, &error))?;
             let _ = std::fs::remove_file(self.folder.join(sidecar::name(segment.number)));
+            self.counts.segments_dropped.fetch_add(1, Ordering::Relaxed);
+            // After a crash, the records must not return without their flows.
+            files::sync_folder(&self.folder)?;
+            self.flows.collect(self.oldest())?;
         }
-        self.counts.segments_dropped.fetch_add(dropped.len() as u64, Ordering::Relaxed);
-        let oldest = self.segments.read().first().map_or(0, |segment| segment.number);
-        self.keys.collect(oldest)
+        if self.oldest() == first { Ok(()) } else { self.keys.collect(self.oldest()) }
+    }
+
+    /// Removes the oldest segment from the list if it is beyond a retention limit.
+    fn take_expired_segment(&self) -> Option<Arc<Segment>> {
+        let may_expire = (self.may_expire)();
+        let retained_since =
+            self.now().0.saturating_sub(i64::from(self.options.days_max).saturating_mul(DAY_MS));
+        let mut segments = self.segments.write();
+        let [oldest, _, ..] = &segments[..] else { return None };
+        let bytes: u64 = segments.iter().map(|segment| segment.length()).sum();
+        let too_large = bytes + self.flows.bytes() > self.options.bytes_max;
+        let too_old = may_expire && oldest.span().at_max < retained_since;
+        (too_large || too_old).then(|| segments.remove(0))
+    }
+
+    /// Returns the number of the oldest segment.
+    fn oldest(&self) -> u64 {
+        self.segments.read().first().map_or(0, |segment| segment.number)
     }
 }

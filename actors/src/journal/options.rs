@@ -17,7 +17,7 @@ pub type MayExpire = Arc<dyn Fn() -> bool + Send + Sync>;
 pub struct JournalOptions {
     /// Size in bytes at which a segment file is full.
     pub segment_bytes: u64,
-    /// Maximum size of all segments in bytes. The oldest segment is dropped first.
+    /// Maximum size of all segments and stored flows in bytes. The oldest segment is dropped first.
     pub bytes_max: u64,
     /// Maximum age of a record in days.
     pub days_max: u32,
@@ -130,7 +130,7 @@ pub struct JournalRecovery {
 pub struct JournalStatus {
     /// Segments.
     pub segments: u64,
-    /// Size of all segments in bytes.
+    /// Size of all segments and stored flows in bytes.
     pub bytes: u64,
     /// Days of records that fit into the size limit at the rate of the last day, at most
     /// `retention_days`; `None` until a minute is measured.

@@ -101,7 +101,7 @@ pub fn model_object(name: &str) -> ModelObject {
     ModelObject::new(manifest(name), files, content_hash)
 }
 
-fn model(name: &str) -> Change {
+pub fn model(name: &str) -> Change {
     put(ObjectKind::Model, name, &serde_json::to_value(model_object(name)).unwrap())
 }
 

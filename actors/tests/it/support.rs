@@ -18,7 +18,7 @@ pub use verdict_test_support::until;
 pub const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[allow(clippy::disallowed_methods, reason = "of a test")]
-fn now() -> TimestampMs {
+pub fn now() -> TimestampMs {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
     TimestampMs(i64::try_from(since.as_millis()).unwrap())
 }

@@ -28,12 +28,12 @@ pub use decision::Decision;
 pub use dependencies::{FlowDependencies, ModelInterface, RuleSetDependency};
 pub use explain::{ExplainOptions, Explanation, explain};
 pub use flow::{CompiledFlow, FlowError, FlowFinding, IncompatibleModel};
-pub use record::{DecisionRecord, OpenRecord, RecordError, SensitiveRecord};
+pub use record::{DecisionRecord, OpenRecord, RecordError, RecordTemplate, SensitiveRecord};
 pub use replay::{ReplayError, ReplayOptions, Replayed, replay};
 pub use request::{DecideRequest, JSON_DEPTH_MAX, RequestRejected};
 pub use session::{
-    BeginOptions, CompletedDecision, MODEL_CALL_COST_UNITS, ModelCall, REPORTED_MAX, RulesError,
-    SerializedDecision, Session, Snooze, WindowEvent, WindowQuery,
+    BeginOptions, CompletedDecision, Features, MODEL_CALL_COST_UNITS, ModelCall, REPORTED_MAX,
+    RulesError, SerializedDecision, Session, Snooze, WindowEvent, WindowQuery,
 };
 pub use stage::{ModelFailure, ModelRole, RulesFailure};
 pub use testing::{FlowCoverage, FlowTestReport, FlowTestResult, NoModels, TestScorer};

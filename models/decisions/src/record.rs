@@ -11,6 +11,7 @@
 //! `[magic: 4][version: u16, little endian][payload]` with the payload in bincode. A reader rejects
 //! unknown versions, envelopes that are too long, and bytes after the payload.
 
+mod compact;
 mod stored;
 
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use serde_json::{Map, Value as Json};
 use verdict_config::definition::Outcome;
 use verdict_config::{Code, EvaluationVersion, TimestampMs};
 
+pub use compact::RecordTemplate;
 pub use stored::{StoredCall, StoredFlag, StoredScores, StoredValue};
 
 use crate::decision::{Exposure, ExposureKind};
@@ -28,10 +30,10 @@ use crate::stage::RulesFailure;
 
 /// Maximum size of an encoded part in bytes.
 pub const RECORD_BYTES_MAX: usize = 8 << 20;
-/// Newest version of the envelope's payload. A part is written in the oldest version that can
-/// represent it. Version 2 adds the evaluation version and the partial windows to the open part. It
-/// is used from [`EvaluationVersion::V2`] on.
-pub const RECORD_VERSION: u16 = 2;
+/// Newest version of the envelope's payload. Version 2 adds the evaluation version and the partial
+/// windows to the open part, from [`EvaluationVersion::V2`] on. Version 3 is the compact record
+/// ([`OpenRecord::encode_compact`]), which also lists the exposures.
+pub const RECORD_VERSION: u16 = compact::COMPACT_VERSION;
 
 const OPEN_MAGIC: [u8; 4] = *b"VDRO";
 const SENSITIVE_MAGIC: [u8; 4] = *b"VDRS";
@@ -106,8 +108,8 @@ pub struct OpenRecord {
     /// of the first version.
     #[serde(skip)]
     pub windows_partial: bool,
-    /// The assignments to arms; empty in a record that was read. [`Self::exposures`] returns those
-    /// of its response.
+    /// The assignments to arms; only compact records store them. [`Self::exposures`] also
+    /// finds those of other records.
     #[serde(skip)]
     pub exposures: Arc<[Exposure]>,
 }
@@ -165,6 +167,9 @@ pub enum RecordError {
         /// Size of the record in bytes.
         bytes: usize,
     },
+    /// The record is compact, and the reader lacks the template of its flow.
+    #[error("the record cannot be read without the stored flow that it names")]
+    TemplateNeeded,
     /// The payload cannot be read.
     #[error("the record's payload is damaged: {0}")]
     CorruptedPayload(String),
@@ -175,7 +180,9 @@ impl RecordError {
     #[must_use]
     pub const fn code(&self) -> Code {
         match self {
-            Self::Envelope(_) | Self::CorruptedPayload(_) => Code::StateDamaged,
+            Self::Envelope(_) | Self::TemplateNeeded | Self::CorruptedPayload(_) => {
+                Code::StateDamaged
+            }
             Self::Version { .. } => Code::StateVersion,
             Self::TooLarge { .. } => Code::LimitExceeded,
         }
@@ -189,19 +196,19 @@ impl RecordError {
 }
 
 impl DecisionRecord {
-    /// Encodes the open part in its envelope.
+    /// Encodes the open part so that it can be read alone, also by older programs.
     ///
     /// # Errors
     /// [`RecordError::TooLarge`].
     pub fn encode_open(&self) -> Result<Vec<u8>, RecordError> {
         let (open, evaluation) = (&self.open, self.open.evaluation);
-        let bytes_expected = open.input.len() + open.answer.len() + 512;
+        let bytes_expected = open.bytes_expected();
         if evaluation == first_evaluation() {
-            return encode((OPEN_MAGIC, 1), open, bytes_expected);
+            return encode(Envelope { magic: OPEN_MAGIC, version: 1 }, open, bytes_expected);
         }
         let windows_partial = open.windows_partial;
         let part = OpenV2 { record: open, evaluation, windows_partial };
-        encode((OPEN_MAGIC, 2), &part, bytes_expected)
+        encode(Envelope { magic: OPEN_MAGIC, version: 2 }, &part, bytes_expected)
     }
 
     /// Encodes the sensitive part in its envelope, if there is one.
@@ -210,7 +217,10 @@ impl DecisionRecord {
     /// [`RecordError::TooLarge`].
     pub fn encode_sensitive(&self) -> Result<Option<Vec<u8>>, RecordError> {
         let part = self.sensitive.as_ref();
-        part.map(|part| encode((SENSITIVE_MAGIC, 1), part, part.input.len() + 128)).transpose()
+        part.map(|part| {
+            encode(Envelope { magic: SENSITIVE_MAGIC, version: 1 }, part, part.input.len() + 128)
+        })
+        .transpose()
     }
 
     /// Reads a record. Without its sensitive part, operations that need it report that the unit was
@@ -219,7 +229,14 @@ impl DecisionRecord {
     /// # Errors
     /// Errors of either envelope.
     pub fn decode(open: &[u8], sensitive: Option<&[u8]>) -> Result<Self, RecordError> {
-        let open = OpenRecord::decode(open)?;
+        Self::with_sensitive(OpenRecord::decode(open)?, sensitive)
+    }
+
+    /// Joins an open part and the encoded sensitive part.
+    ///
+    /// # Errors
+    /// Errors of the envelope.
+    pub fn with_sensitive(open: OpenRecord, sensitive: Option<&[u8]>) -> Result<Self, RecordError> {
         let sensitive = sensitive.map(|bytes| {
             let (_, payload) = payload_of(SENSITIVE_MAGIC, 1, bytes)?;
             decode(payload)
@@ -256,6 +273,11 @@ impl DecisionRecord {
 }
 
 impl OpenRecord {
+    /// Estimates the encoded size, so that the buffer need not grow.
+    const fn bytes_expected(&self) -> usize {
+        self.input.len() + self.answer.len() + 512
+    }
+
     /// Reads only the open part. It suffices for searches, retries and statistics.
     ///
     /// # Errors
@@ -264,6 +286,9 @@ impl OpenRecord {
         let (version, payload) = payload_of(OPEN_MAGIC, RECORD_VERSION, bytes)?;
         if version == 1 {
             return decode(payload);
+        }
+        if version == compact::COMPACT_VERSION {
+            return Err(RecordError::TemplateNeeded);
         }
         let OpenV2 { record, evaluation, windows_partial } = decode(payload)?;
         Ok(Self { evaluation, windows_partial, ..record })
@@ -306,8 +331,14 @@ fn object(bytes: &[u8]) -> Result<Map<String, Json>, RecordError> {
     serde_json::from_slice(bytes).map_err(|error| RecordError::CorruptedPayload(error.to_string()))
 }
 
+/// The header of an encoded part.
+struct Envelope {
+    magic: [u8; 4],
+    version: u16,
+}
+
 fn encode<T: Serialize>(
-    (magic, version): ([u8; 4], u16),
+    Envelope { magic, version }: Envelope,
     part: &T,
     bytes_expected: usize,
 ) -> Result<Vec<u8>, RecordError> {
@@ -316,8 +347,12 @@ fn encode<T: Serialize>(
     writer.extend_from_slice(&version.to_le_bytes());
     bincode::serde::encode_into_std_write(part, &mut writer, bincode::config::standard())
         .map_err(|error| RecordError::CorruptedPayload(error.to_string()))?;
-    match writer.len() {
-        0..=RECORD_BYTES_MAX => Ok(writer),
+    within_limit(writer)
+}
+
+fn within_limit(part: Vec<u8>) -> Result<Vec<u8>, RecordError> {
+    match part.len() {
+        0..=RECORD_BYTES_MAX => Ok(part),
         bytes => Err(RecordError::TooLarge { bytes }),
     }
 }

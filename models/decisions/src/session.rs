@@ -16,10 +16,12 @@ mod begin;
 mod calls;
 mod conclude;
 pub(crate) mod evidence;
+mod features;
 mod hits;
 mod outputs;
 mod report;
 pub(crate) mod rules;
+mod template;
 
 use std::sync::Arc;
 
@@ -38,6 +40,7 @@ use crate::stage::{ModelFailure, ModelRole, RulesFailure};
 pub(crate) use assess::{Assessment, Candidate, StageOutputs, level_outcome};
 pub(crate) use begin::{DecisionInputs, FlagValue, ResolvedFlag, Stages};
 pub(crate) use calls::{CallState, ModelUse, Planned};
+pub use features::Features;
 pub use rules::{RulesJob, RulesResult};
 
 /// Cost of one model call in cost units.
@@ -187,6 +190,8 @@ pub struct CompletedDecision {
 /// A decision in the form that is sent and stored.
 #[derive(Debug, Clone, PartialEq)]
 pub struct SerializedDecision {
+    /// The decision.
+    pub decision: Decision,
     /// JSON of the response.
     pub answer: Vec<u8>,
     /// The record with the response.
@@ -201,11 +206,11 @@ impl CompletedDecision {
     pub fn seal(mut self, took_us: u64, stale: bool) -> Result<SerializedDecision, RecordError> {
         self.decision.took_us = took_us;
         self.decision.stale = stale;
-        let mut answer = Vec::with_capacity(1_024);
+        let mut answer = Vec::with_capacity(4_096);
         serde_json::to_writer(&mut answer, &self.decision)
             .map_err(|error| RecordError::CorruptedPayload(error.to_string()))?;
         self.record.open.answer.clone_from(&answer);
-        Ok(SerializedDecision { answer, record: self.record })
+        Ok(SerializedDecision { decision: self.decision, answer, record: self.record })
     }
 }
 

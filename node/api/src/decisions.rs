@@ -126,6 +126,47 @@ pub struct FoundDecision {
     pub test: bool,
 }
 
+/// A page of records, newest first.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct RecordPage {
+    /// The records. A page can have fewer than the limit although another page follows.
+    pub records: Vec<ExportedDecision>,
+    /// The records of this page that the node cannot read.
+    pub unreadable: Vec<UnreadableRecord>,
+    /// Cursor of the next page; `null` on the last page.
+    pub next: Option<String>,
+}
+
+/// The record of a decision.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ExportedDecision {
+    /// Time when the request arrived.
+    pub at: TimestampMs,
+    /// The decision as it was sent, also by an older version of the program.
+    pub decision: Map<String, Json>,
+    /// SHA-256 of the flow with everything that it was compiled against.
+    pub flow_hash: String,
+    /// The input. Sensitive fields are redacted below the role `operator`, and absent if `erased`.
+    pub input: Map<String, Json>,
+    /// The unit, which is treated like its field.
+    pub unit: Option<String>,
+    /// Whether the unit was erased.
+    pub erased: bool,
+    /// Outcomes that were reported for the decision, oldest first.
+    pub observed: Vec<ReportedOutcome>,
+}
+
+/// A record that cannot be read.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct UnreadableRecord {
+    /// Id of the decision.
+    pub decision_id: String,
+    /// Code of the error.
+    pub code: String,
+    /// Description of the error.
+    pub detail: String,
+}
+
 /// The decision of [`GET_DECISION`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DecisionParameters {
@@ -148,7 +189,7 @@ pub struct DecideParameters {
     pub detail: Option<Detail>,
 }
 
-/// Filters of [`SEARCH_DECISIONS`].
+/// Filters of [`SEARCH_DECISIONS`] and [`EXPORT_DECISIONS`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct DecisionFilter {
@@ -203,6 +244,17 @@ pub const SEARCH_DECISIONS: Route = Route::get(
 .role(Role::Viewer)
 .parameters::<DecisionFilter>()
 .returns::<DecisionPage>("A page.");
+
+/// Export of decisions.
+pub const EXPORT_DECISIONS: Route = Route::get(
+    "/v1/records",
+    "export_decisions",
+    "Returns the decisions that this node made with their input and outcomes, newest first.",
+)
+.area(Area::Deciding)
+.role(Role::Viewer)
+.parameters::<DecisionFilter>()
+.returns::<RecordPage>("A page.");
 
 /// Explanation of a decision.
 pub const GET_DECISION: Route = Route::get(

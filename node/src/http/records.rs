@@ -1,4 +1,4 @@
-//! Stored decisions: explanation, search and replay.
+//! Stored decisions: explanation, search, export and replay.
 
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -10,6 +10,7 @@ use verdict_cluster::order_format::DecisionRead;
 use verdict_config::Code;
 use verdict_config::definition::Outcome;
 use verdict_config::settings::Role;
+use verdict_decisions::ExplainOptions;
 use verdict_decisions::decision::Detail;
 use verdict_decisions::explain::list_all_unknown;
 
@@ -84,7 +85,56 @@ pub(super) async fn search(
     request: Request,
 ) -> HandlerResult<Response<Body>> {
     let caller = caller(&request)?;
-    let mut query = Query::read(&request);
+    let search = read_filter(&request)?;
+    let page = services.runtime.search(search).await.map_err(|error| problem_of(&error))?;
+    let decisions = page
+        .hits
+        .into_iter()
+        // A page of a key that is limited to flows may be short; `next` continues the search.
+        .filter(|hit| caller.require_flow(&hit.flow).is_ok())
+        .map(found_decision)
+        .collect();
+    json(&api::DecisionPage { decisions, next: page.next })
+}
+
+/// Returns the records of the decisions that a search finds.
+pub(super) async fn export(
+    State(services): SharedServices,
+    request: Request,
+) -> HandlerResult<Response<Body>> {
+    let caller = caller(&request)?;
+    let options = ExplainOptions { may_see_sensitive: caller.role >= SENSITIVE_FIELDS_ROLE };
+    let search = read_filter(&request)?;
+    let found = services.runtime.export(search, options).await;
+    let found = found.map_err(|error| problem_of(&error))?;
+    let (mut records, mut unreadable) = (Vec::new(), Vec::new());
+    for (hit, record) in found.records {
+        if caller.require_flow(&hit.flow).is_err() {
+            continue;
+        }
+        match record {
+            Ok(record) => records.push(api::ExportedDecision {
+                at: hit.at,
+                decision: record.decision,
+                flow_hash: hex::encode(record.flow_hash),
+                input: record.input,
+                unit: record.unit,
+                erased: record.erased,
+                observed: serde_json::from_value(record.observed.into())
+                    .map_err(|_| Problem::of(Code::Internal))?,
+            }),
+            Err(error) => unreadable.push(api::UnreadableRecord {
+                decision_id: hit.id.to_string(),
+                code: error.code().to_string(),
+                detail: error.to_string(),
+            }),
+        }
+    }
+    json(&api::RecordPage { records, unreadable, next: found.next })
+}
+
+fn read_filter(request: &Request) -> HandlerResult<SearchQuery> {
+    let mut query = Query::read(request);
     let outcome = query.text("outcome").and_then(|text| {
         let found = Outcome::ALL.iter().copied().find(|outcome| outcome.as_str() == text);
         if found.is_none() {
@@ -104,15 +154,7 @@ pub(super) async fn search(
         include_test: query.flag("test").unwrap_or(false),
     };
     query.finish()?;
-    let page = services.runtime.search(search).await.map_err(|error| problem_of(&error))?;
-    let decisions = page
-        .hits
-        .into_iter()
-        // A page of a key that is limited to flows may be short; `next` continues the search.
-        .filter(|hit| caller.require_flow(&hit.flow).is_ok())
-        .map(found_decision)
-        .collect();
-    json(&api::DecisionPage { decisions, next: page.next })
+    Ok(search)
 }
 
 fn found_decision(hit: Hit) -> api::FoundDecision {

@@ -15,6 +15,7 @@ use super::{
 pub(super) fn table() -> RouteTable {
     RouteTable::default()
         .add(&api::SEARCH_DECISIONS, records::search)
+        .add(&api::EXPORT_DECISIONS, records::export)
         .add(&api::GET_DECISION, records::get)
         .add(&api::DECIDE, decisions::post)
         .add(&api::INFER, infer::post_model)

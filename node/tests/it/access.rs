@@ -23,6 +23,7 @@ const fn role(role: Role) -> Access {
 
 const MATRIX: &[(&str, &str, Access)] = &[
     ("get", "/v1/decisions", role(Viewer)),
+    ("get", "/v1/records", role(Viewer)),
     ("get", "/v1/decisions/{key}", role(Viewer)),
     ("post", "/v1/decisions/{key}", role(Decider)),
     ("post", "/v1/outcomes", role(Decider)),
@@ -229,6 +230,8 @@ async fn a_key_limited_to_a_flow_reads_only_decisions_of_that_flow() {
         assert_eq!(replayed.status, status, "{replayed:?}");
         let search = world.send(key, "GET", "/v1/decisions", b"").await.json();
         assert_eq!(search["decisions"].as_array().unwrap().len(), found, "{search}");
+        let export = world.send(key, "GET", "/v1/records", b"").await.json();
+        assert_eq!(export["records"].as_array().unwrap().len(), found, "{export}");
     }
 }
 

@@ -8,7 +8,7 @@ use serde_json::Value as Json;
 use crate::fixture::FILES;
 use crate::process::{KEY, Node, VERDICT, VIEWER_KEY, write_files};
 
-fn run(folder: &Path, key: &str, arguments: &[&str]) -> Output {
+pub fn run(folder: &Path, key: &str, arguments: &[&str]) -> Output {
     let mut command = Command::new(VERDICT);
     command.args(arguments).current_dir(folder).env("VERDICT_API_KEY", key);
     command.output().expect("the command runs")

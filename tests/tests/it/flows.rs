@@ -8,7 +8,7 @@ use crate::fixture::FILES;
 use crate::process::{Node, eventually};
 
 /// Copies a folder with all its contents.
-fn copy(from: &Path, to: &Path) {
+pub fn copy(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).expect("a folder");
     for entry in std::fs::read_dir(from).expect("the folder").map(|entry| entry.expect("an entry"))
     {
@@ -23,7 +23,7 @@ fn copy(from: &Path, to: &Path) {
 
 /// Requests a decision from the demo. Checks that all models responded and that nothing is
 /// degraded.
-fn decided(node: &Node, flow: &str, input: &Json) -> Json {
+pub fn decided(node: &Node, flow: &str, input: &Json) -> Json {
     let answer = node.post(&format!("/v1/decisions/{flow}"), &json!({ "input": input }));
     assert_eq!(answer.status, 200, "{flow} {input}: {}", answer.text);
     let answer = answer.json();

@@ -9,6 +9,7 @@ use verdict_config::definition::{
 };
 use verdict_config::flags::FlagSet;
 use verdict_config::{ObjectId, ObjectKind};
+use verdict_consensus::Object;
 use verdict_decisions::{CompiledFlow, FlowDependencies, FlowFinding, RuleSetDependency};
 use verdict_rules::CompiledRuleSet;
 
@@ -106,7 +107,8 @@ impl Compiler<'_> {
             };
             match CompiledFlow::compile(definition, &parts) {
                 Ok(flow) => {
-                    let served = Arc::new(ServedFlow::new(flow, key, rule_set_keys));
+                    let sources = self.sources_of(&name, &inputs);
+                    let served = Arc::new(ServedFlow::new(flow, key, rule_set_keys, sources));
                     self.report_flow(&name, &served, &inputs);
                     served_flows.insert(name, served);
                 }
@@ -162,6 +164,20 @@ impl Compiler<'_> {
             }
         }
         inputs
+    }
+
+    /// Returns the objects that a flow is compiled from. A flag may select any model, so all models
+    /// are among them. Flags are not, because a record has their results.
+    fn sources_of(&self, flow: &str, inputs: &FlowInputs) -> Vec<Arc<Object>> {
+        let mut ids = vec![id_of(ObjectKind::Flow, flow)];
+        ids.extend(inputs.rule_sets.keys().map(|name| id_of(ObjectKind::RuleSet, name)));
+        ids.extend(inputs.lists.keys().map(|name| id_of(ObjectKind::List, name)));
+        ids.extend(inputs.tables.keys().map(|name| id_of(ObjectKind::Table, name)));
+        ids.extend(inputs.snoozes.keys().map(|name| id_of(ObjectKind::Setting, name)));
+        for kind in [ObjectKind::Model, ObjectKind::Alias] {
+            ids.extend(objects_of_kind(&self.typed, kind).map(|(name, _)| id_of(kind, name)));
+        }
+        ids.iter().flatten().filter_map(|id| self.objects.objects.get(id).cloned()).collect()
     }
 
     fn flow_key(

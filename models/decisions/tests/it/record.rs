@@ -2,7 +2,9 @@
 
 use serde_json::json;
 use verdict_config::Value;
-use verdict_decisions::record::{DecisionRecord, OpenRecord, RECORD_BYTES_MAX, RecordError};
+use verdict_decisions::record::{
+    DecisionRecord, OpenRecord, RECORD_BYTES_MAX, RecordError, RecordTemplate,
+};
 
 use super::support::{World, fields, request};
 
@@ -25,6 +27,16 @@ fn sealed() -> DecisionRecord {
     record
 }
 
+fn from_hex(text: &str) -> Vec<u8> {
+    let byte = |position: usize| u8::from_str_radix(&text[position..position + 2], 16).unwrap();
+    (0..text.trim().len()).step_by(2).map(byte).collect()
+}
+
+/// Returns a template that never changes.
+fn template() -> RecordTemplate {
+    RecordTemplate { flow: [9; 32], bytes: from_hex(include_str!("golden/open.hex")).into() }
+}
+
 #[test]
 fn bytes_are_golden() {
     let record = sealed();
@@ -39,6 +51,7 @@ fn bytes_are_golden() {
         };
         write("open", &first.encode_open().unwrap());
         write("open_v2", &record.encode_open().unwrap());
+        write("open_v3", &record.open.encode_compact(&template()).unwrap());
         write("sensitive", &sensitive);
     }
     // Older nodes of the cluster can read records of the first evaluation version.
@@ -55,9 +68,7 @@ fn records_omit_the_body_hash_and_old_records_with_one_are_readable() {
     let record = sealed();
     let mark = record.open.request.clone().unwrap();
     assert_eq!((&*mark.request_id, mark.body_sha256), ("req", [0; 32]));
-    let older = include_str!("golden/open_with_plain_hash.hex").trim();
-    let byte = |position: usize| u8::from_str_radix(&older[position..position + 2], 16).unwrap();
-    let older: Vec<u8> = (0..older.len()).step_by(2).map(byte).collect();
+    let older = from_hex(include_str!("golden/open_with_plain_hash.hex"));
     let mut older = OpenRecord::decode(&older).unwrap();
     assert_ne!(older.request.as_ref().unwrap().body_sha256, [0; 32]);
     older.request = Some(mark);
@@ -84,8 +95,8 @@ fn corrupted_bytes_are_rejected() {
     assert!(matches!(refused(b""), RecordError::Envelope(_)));
     assert!(matches!(refused(&sensitive), RecordError::Envelope(_)));
     let mut newer = open.clone();
-    newer[4] = 3;
-    assert_eq!(refused(&newer), RecordError::Version { found: 3 });
+    newer[4] = 4;
+    assert_eq!(refused(&newer), RecordError::Version { found: 4 });
     assert_eq!(refused(&newer).code().as_str(), "VD0702");
     let mut longer = open.clone();
     longer.push(0);
@@ -117,4 +128,30 @@ fn an_oversized_record_is_rejected() {
     let mut record = sealed();
     record.open.answer = vec![b' '; RECORD_BYTES_MAX];
     assert!(matches!(record.encode_open(), Err(RecordError::TooLarge { .. })));
+}
+
+/// An encoder may find other matches than the one before, so this test only reads.
+#[test]
+fn a_golden_compact_record_is_read_with_its_template_only() {
+    let bytes = from_hex(include_str!("golden/open_v3.hex"));
+    assert_eq!(OpenRecord::stored_flow(&bytes), Some([9; 32]));
+    assert_eq!(OpenRecord::decode_compact(&bytes, &template()), Ok(sealed().open));
+    let other = RecordTemplate { flow: [8; 32], ..template() };
+    assert_eq!(OpenRecord::decode_compact(&bytes, &other), Err(RecordError::TemplateNeeded));
+    assert_eq!(OpenRecord::decode(&bytes), Err(RecordError::TemplateNeeded));
+    assert_eq!(OpenRecord::stored_flow(&sealed().encode_open().unwrap()), None);
+}
+
+#[test]
+fn a_corrupted_compact_record_never_panics() {
+    let template = template();
+    let whole = sealed().open.encode_compact(&template).unwrap();
+    for position in 0..whole.len() {
+        assert!(OpenRecord::decode_compact(&whole[..position], &template).is_err(), "{position}");
+        for bit in 0..8 {
+            let mut bytes = whole.clone();
+            bytes[position] ^= 1 << bit;
+            let _ = OpenRecord::decode_compact(&bytes, &template);
+        }
+    }
 }

@@ -15,7 +15,8 @@ use verdict_decisions::decision::Detail;
 use verdict_decisions::request::DecideRequest;
 use verdict_decisions::{
     BeginOptions, CompiledFlow, CompletedDecision, FlowDependencies, FlowError, ModelCall,
-    ModelFailure, ModelInterface, RuleSetDependency, RulesFailure, Session, Snooze,
+    ModelFailure, ModelInterface, OpenRecord, RecordTemplate, RuleSetDependency, RulesFailure,
+    Session, Snooze,
 };
 use verdict_rules::{RuleLimits, Scratch};
 
@@ -200,6 +201,11 @@ impl World {
     /// Returns the JSON of the sealed response to an input.
     pub fn answer_to(&self, input: Json) -> Json {
         let sealed = self.decide(input).seal(38, false).unwrap();
+        // The decisions of all tests also show that a compact record loses nothing.
+        let template =
+            RecordTemplate { flow: [1; 32], bytes: self.compile().record_template().into() };
+        let compact = sealed.record.open.encode_compact(&template).unwrap();
+        assert_eq!(OpenRecord::decode_compact(&compact, &template).unwrap(), sealed.record.open);
         serde_json::from_slice(&sealed.answer).unwrap()
     }
 

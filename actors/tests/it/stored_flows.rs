@@ -1,0 +1,127 @@
+//! Tests of records whose revision is no longer in the catalogue's history.
+
+use std::sync::Arc;
+
+use serde_json::json;
+use verdict_actors::journal::SearchQuery;
+use verdict_actors::{DecisionResponse, Handle, Runtime, RuntimeOptions};
+use verdict_config::{Code, ObjectKind};
+use verdict_consensus::{Catalogue, Limits, MemoryLog};
+use verdict_decisions::{DecideRequest, ExplainOptions};
+
+use crate::support::{
+    Node, TIMEOUT, decide, json_of, now, payment, payment_rules, propose, put, request, restart,
+};
+
+const AS_OPERATOR: ExplainOptions = ExplainOptions { may_see_sensitive: true };
+
+/// Starts a node with a history of four entries and a journal of 128 KiB.
+async fn small_node() -> Node {
+    let folder = tempfile::tempdir().unwrap();
+    let catalogue = Catalogue::new(Limits { history_entries_max: 4, ..Limits::default() });
+    let mut options = RuntimeOptions::new(folder.path(), Arc::new(MemoryLog::new(catalogue, now)));
+    (options.journal.segment_bytes, options.journal.bytes_max) = (64 << 10, 128 << 10);
+    let handle = Runtime::start(options).await.unwrap().0;
+    propose(&handle, "first", payment()).await.unwrap();
+    Node { handle, folder }
+}
+
+async fn pay(handle: &Handle, request_id: &str) -> DecisionResponse {
+    let input = json!({"card": "stolen", "amount": 2_000, "holder": "Ada"});
+    let request = DecideRequest { request_id: Some(request_id.into()), ..request(input) };
+    decide(handle, "payment", request).await.unwrap()
+}
+
+/// Changes the rules and the list, so that none of them would hit a payment any more.
+async fn change_flow(handle: &Handle, number: u32) {
+    let list = json!({"entries": [{"value": format!("other-{number}")}]});
+    let changes = vec![
+        put(ObjectKind::RuleSet, "payment_risk", &payment_rules(5_000 + number)),
+        put(ObjectKind::List, "blocked_cards", &list),
+    ];
+    propose(handle, &format!("change-{number}"), changes).await.unwrap();
+}
+
+async fn trim_history(handle: &Handle, revision: u64) {
+    for number in 10..15 {
+        change_flow(handle, number).await;
+    }
+    assert!(handle.log().catalogue().at_revision(revision).is_err());
+}
+
+fn stored_files(node: &Node, extension: &str) -> Vec<std::path::PathBuf> {
+    let entries = std::fs::read_dir(node.folder.path().join("journal/flows")).unwrap();
+    let paths = entries.map(|entry| entry.unwrap().path());
+    paths.filter(|path| path.extension().is_some_and(|found| found == extension)).collect()
+}
+
+async fn drain_and_restart(node: Node) -> Node {
+    node.handle.drain(TIMEOUT).await;
+    restart(node).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_record_is_read_explained_replayed_and_exported_without_its_history() {
+    let mut node = small_node().await;
+    let response = pay(&node.handle, "first").await;
+    let id = &response.decision_id;
+    assert_eq!(json_of(&response)["rules"]["hits"], json!(["blocked", "large"]));
+    let explained = node.handle.explain(id, AS_OPERATOR).await.unwrap();
+    trim_history(&node.handle, response.revision).await;
+    for _ in 0..3 {
+        assert_eq!(pay(&node.handle, "first").await.json, response.json);
+        assert_eq!(node.handle.explain(id, AS_OPERATOR).await.unwrap(), explained);
+        assert!(node.handle.replay(id, false).await.unwrap().replayed.equal);
+        let page = node.handle.export(SearchQuery::default(), AS_OPERATOR).await.unwrap();
+        let [(_, Ok(record))] = &page.records[..] else { panic!("{page:?}") };
+        assert_eq!(serde_json::to_vec(&record.decision).unwrap(), response.json);
+        assert_eq!(record.input["holder"], "Ada");
+        node = drain_and_restart(node).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retention_drops_a_flow_with_its_last_record() {
+    let node = small_node().await;
+    let first = pay(&node.handle, "first").await;
+    trim_history(&node.handle, first.revision).await;
+    assert_eq!(stored_files(&node, "flow").len(), 6);
+    for number in 0..1_000 {
+        pay(&node.handle, &number.to_string()).await;
+    }
+    let last = pay(&node.handle, "last").await;
+    let node = drain_and_restart(node).await;
+    assert_eq!((stored_files(&node, "flow").len(), stored_files(&node, "chunk").len()), (1, 3));
+    let error = node.handle.replay(&first.decision_id, false).await.unwrap_err();
+    assert_eq!(error.code(), Code::DecisionNotFound);
+    assert!(node.handle.replay(&last.decision_id, false).await.unwrap().replayed.equal);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_history_replaces_a_corrupted_flow_for_as_long_as_it_can() {
+    let node = small_node().await;
+    let response = pay(&node.handle, "first").await;
+    change_flow(&node.handle, 1).await;
+    for path in stored_files(&node, "chunk") {
+        std::fs::write(path, "corrupted").unwrap();
+    }
+    assert!(node.handle.replay(&response.decision_id, false).await.unwrap().replayed.equal);
+    trim_history(&node.handle, response.revision).await;
+    let node = drain_and_restart(node).await;
+    let error = node.handle.replay(&response.decision_id, false).await.unwrap_err();
+    assert_eq!(error.code(), Code::StateDamaged);
+    assert_eq!(pay(&node.handle, "first").await.json, response.json);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_flow_that_cannot_be_stored_is_served_and_stored_later() {
+    let node = small_node().await;
+    std::fs::remove_dir_all(node.folder.path().join("journal/flows")).unwrap();
+    change_flow(&node.handle, 1).await;
+    let response = pay(&node.handle, "first").await;
+    assert_eq!(json_of(&response)["outcome"], "approve");
+    // This record is not compact, like those of older programs.
+    let node = drain_and_restart(node).await;
+    trim_history(&node.handle, response.revision).await;
+    assert!(node.handle.replay(&response.decision_id, false).await.unwrap().replayed.equal);
+}

@@ -1,0 +1,95 @@
+//! Compact records, which name their flow by a hash and store only what differs from its template.
+//!
+//! Most bytes of a record are equal for all decisions of a flow: names of members, rules, flags and
+//! fields. The template has these bytes once, and serves as the dictionary of an LZ4 block. A reader
+//! gets the response back byte for byte, without running any rule.
+//!
+//! ```text
+//! [magic: 4][version 3: u16][hash of the stored flow: 32][length: u32][LZ4 block of bincode]
+//! ```
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Envelope, HEADER_BYTES, OPEN_MAGIC, OpenRecord, RECORD_BYTES_MAX, RECORD_VERSION, RecordError,
+    decode, encode, payload_of, within_limit,
+};
+use crate::decision::Exposure;
+
+/// Version of the envelope of a compact record.
+pub(super) const COMPACT_VERSION: u16 = 3;
+
+/// The bytes that the records of one flow have in common.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RecordTemplate {
+    /// Content hash of the stored flow, which includes `bytes`.
+    pub flow: [u8; 32],
+    /// The result of [`crate::CompiledFlow::record_template`] when the flow was stored.
+    pub bytes: Arc<[u8]>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct CompactPayload<Record> {
+    record: Record,
+    evaluation: u16,
+    windows_partial: bool,
+    exposures: Arc<[Exposure]>,
+}
+
+impl OpenRecord {
+    /// Encodes this part as its difference from a template.
+    ///
+    /// # Errors
+    /// [`RecordError::TooLarge`].
+    pub fn encode_compact(&self, template: &RecordTemplate) -> Result<Vec<u8>, RecordError> {
+        let payload = CompactPayload {
+            record: self,
+            evaluation: self.evaluation,
+            windows_partial: self.windows_partial,
+            exposures: Arc::clone(&self.exposures),
+        };
+        let envelope = Envelope { magic: OPEN_MAGIC, version: COMPACT_VERSION };
+        let mut bytes = encode(envelope, &payload, self.bytes_expected())?;
+        let block = lz4_flex::block::compress_prepend_size_with_dict(
+            &bytes[HEADER_BYTES..],
+            &template.bytes,
+        );
+        bytes.truncate(HEADER_BYTES);
+        bytes.extend_from_slice(&template.flow);
+        bytes.extend_from_slice(&block);
+        within_limit(bytes)
+    }
+
+    /// Returns the hash of the stored flow that an encoded part needs, or `None` if the part is no
+    /// compact record.
+    #[must_use]
+    pub fn stored_flow(bytes: &[u8]) -> Option<[u8; 32]> {
+        match payload_of(OPEN_MAGIC, RECORD_VERSION, bytes) {
+            Ok((COMPACT_VERSION, payload)) => payload.first_chunk().copied(),
+            _ => None,
+        }
+    }
+
+    /// Reads a compact record with the template of its [stored flow](Self::stored_flow).
+    ///
+    /// # Errors
+    /// Errors of the envelope, or [`RecordError::TemplateNeeded`] for another template.
+    pub fn decode_compact(bytes: &[u8], template: &RecordTemplate) -> Result<Self, RecordError> {
+        let (COMPACT_VERSION, payload) = payload_of(OPEN_MAGIC, RECORD_VERSION, bytes)? else {
+            return Err(RecordError::Envelope("not a compact record"));
+        };
+        let block = payload.strip_prefix(&template.flow).ok_or(RecordError::TemplateNeeded)?;
+        let (length, block) =
+            block.split_first_chunk().ok_or(RecordError::Envelope("shorter than its header"))?;
+        let length = u32::from_le_bytes(*length) as usize;
+        if length > RECORD_BYTES_MAX {
+            return Err(RecordError::TooLarge { bytes: length });
+        }
+        let payload = lz4_flex::block::decompress_with_dict(block, length, &template.bytes)
+            .map_err(|error| RecordError::CorruptedPayload(error.to_string()))?;
+        let CompactPayload { record, evaluation, windows_partial, exposures } = decode(&payload)?;
+        Ok(Self { evaluation, windows_partial, exposures, ..record })
+    }
+}
