@@ -29,11 +29,14 @@ pub(crate) fn read_row(
     let mut faults = Faults::new();
     let known = |name: &String| columns.iter().any(|column| column.name == *name);
     for name in members.keys().filter(|name| !known(name)).take(FAULTS_MAX) {
-        let shown: String = name.chars().take(80).collect();
-        let names = columns.iter().map(|column| column.name.as_str()).take(COLUMNS_SHOWN);
-        let names = names.collect::<Vec<_>>().join(", ");
-        let message = format!("the model has no column {shown:?}; its columns are {names}");
-        faults.push(Fault::new(Code::UnknownKey, format!("{path}.{shown}"), message));
+        let name: String = name.chars().take(80).collect();
+        let mut message = format!("the model has no column {name:?}");
+        // A list in each fault would make the response many times as large as the request.
+        if faults.is_empty() {
+            let names = columns.iter().map(|column| column.name.as_str()).take(COLUMNS_SHOWN);
+            message.extend(["; its columns are ", &names.collect::<Vec<_>>().join(", ")]);
+        }
+        faults.push(Fault::new(Code::UnknownKey, format!("{path}.{name}"), message));
     }
     let mut row = Vec::with_capacity(columns.len());
     for column in columns {

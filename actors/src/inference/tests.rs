@@ -4,6 +4,7 @@ use std::sync::atomic::AtomicU64;
 use verdict_config::Code;
 use verdict_config::model::{ColumnKind, ModelColumn, ModelManifest, ModelTask};
 use verdict_neural::{Engine, NeuralError};
+use verdict_test_support::until;
 
 use super::*;
 use crate::supervisor::{Supervisor, TreeNode};
@@ -163,15 +164,6 @@ async fn score(inference: &Inference, number: f64) -> Result<f32, InferenceError
     score_by(inference, "m", number).await
 }
 
-async fn until(mut reached: impl FnMut() -> bool) {
-    let waiting = async {
-        while !reached() {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(20), waiting).await.unwrap();
-}
-
 #[tokio::test]
 async fn rows_that_wait_become_one_batch_and_a_panic_costs_one_of_them() {
     let (inference, loader, root) = start(InferenceOptions::default()).await;
@@ -179,7 +171,7 @@ async fn rows_that_wait_become_one_batch_and_a_panic_costs_one_of_them() {
         let inference = inference.clone();
         crate::spawn::Spawner::default().spawn("test", async move { score(&inference, HOLD).await })
     };
-    until(|| *loader.batches.lock() == [1]).await;
+    until("a batch runs", || *loader.batches.lock() == [1]).await;
     let waiting: Vec<_> = [1.0, PANIC, 2.0, BAD_ROW, 3.0]
         .into_iter()
         .map(|number| {
@@ -188,7 +180,7 @@ async fn rows_that_wait_become_one_batch_and_a_panic_costs_one_of_them() {
                 .spawn("test", async move { score(&inference, number).await })
         })
         .collect();
-    until(|| root.snapshot().children[0].queue_depth == Some(5)).await;
+    until("rows wait", || root.snapshot().children[0].queue_depth == Some(5)).await;
     loader.gate.open();
     let mut answers = Vec::new();
     for task in waiting {
@@ -207,7 +199,7 @@ async fn rows_that_wait_become_one_batch_and_a_panic_costs_one_of_them() {
     );
     assert_eq!(held.await.unwrap().unwrap(), Ok(-3.0));
     assert_eq!(*loader.batches.lock(), [1, 5, 1, 1, 1, 1, 1], "one batch, then each for itself");
-    until(|| root.snapshot().restarts_total() == 1).await;
+    until("the thread restarts", || root.snapshot().restarts_total() == 1).await;
     assert_eq!(score(&inference, 4.0).await, Ok(4.0), "the thread was restarted");
 }
 
@@ -235,7 +227,7 @@ async fn repeated_failures_pause_a_model() {
     assert_eq!(inference.status().circuits_open, ["m"]);
     let other = inference.predict(&model("other"), row(1.0), soon()).await;
     assert!(other.is_ok(), "the circuit is the model's own");
-    until(|| root.snapshot().restarts_total() == 3).await;
+    until("the thread restarts", || root.snapshot().restarts_total() == 3).await;
 }
 
 #[tokio::test]
@@ -249,9 +241,9 @@ async fn a_full_queue_sheds_and_a_late_request_gets_an_error() {
             .spawn("test", async move { score(&inference, number).await })
     };
     let held = hold(HOLD);
-    until(|| loader.batches.lock().len() == 1).await;
+    until("a batch runs", || loader.batches.lock().len() == 1).await;
     let waits = hold(1.0);
-    until(|| root.snapshot().children[0].queue_depth == Some(1)).await;
+    until("rows wait", || root.snapshot().children[0].queue_depth == Some(1)).await;
     assert_eq!(score(&inference, 2.0).await, Err(InferenceError::Overloaded));
     let late = inference.predict(&model("other"), row(1.0), Instant::now()).await;
     assert_eq!(late, Err(InferenceError::DeadlineExceeded));
@@ -269,7 +261,7 @@ async fn explanations_and_absent_models_are_answered() {
     assert_eq!(panicked, Err(InferenceError::Panicked("deliberate".into())));
     let absent = inference.predict(&model("absent"), row(1.0), soon()).await.unwrap_err();
     assert!(matches!(absent, InferenceError::Failed(error) if error.code == Code::ModelNotFound));
-    until(|| root.snapshot().restarts_total() == 1).await;
+    until("the thread restarts", || root.snapshot().restarts_total() == 1).await;
 }
 
 #[tokio::test]
@@ -315,9 +307,9 @@ async fn a_blocked_encoder_delays_no_small_model() {
             .spawn("test", async move { score_by(&inference, "encoder", number).await })
     };
     let blocked = ask(HOLD);
-    until(|| *loader.batches.lock() == [1]).await;
+    until("a batch runs", || *loader.batches.lock() == [1]).await;
     let waits = ask(1.0);
-    until(|| encoder_lane(&root).queue_depth == Some(1)).await;
+    until("rows wait", || encoder_lane(&root).queue_depth == Some(1)).await;
     for number in 0..100 {
         assert!(score(&inference, f64::from(number)).await.is_ok());
     }

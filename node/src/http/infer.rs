@@ -42,6 +42,9 @@ pub(super) async fn post_model(
     body::require_json(&parts.headers)?;
     let bytes = body::read(&parts.headers, content, services.http.body_bytes_max).await?;
     let request: api::InferenceRequest = body::parse(&bytes, services.http.json_depth_max)?;
+    // Of a column that a row has twice, one value would be ignored in silence.
+    verdict_config::flags::parse_strict(&bytes)
+        .map_err(|fault| Problem::new(Code::RequestInvalid, fault.to_string()))?;
     if request.rows.len() > ROWS_MAX {
         let detail = format!("{} rows; send at most {ROWS_MAX}", request.rows.len());
         return Err(Problem::parameter("rows", detail));

@@ -96,6 +96,9 @@ async fn a_model_is_asked_without_a_flow() {
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_that_no_model_can_answer_are_rejected() {
     let world = world_with(&model()).await;
+    let twice = br#"{"rows": [{"amount": 1, "amount": 2}]}"#;
+    let reply = world.send("decider", "POST", "/v1/models/risk:infer", twice).await;
+    assert!(reply.status == 400 && reply.text.contains("amount"), "{reply:?}");
     let most = json!(vec![json!({ "amount": 1 }); 1_000]);
     assert_eq!(world.infer("decider", "risk:infer", most).await.status, 200);
     let too_many = json!(vec![json!({}); 1_001]);
