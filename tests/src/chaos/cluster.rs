@@ -81,6 +81,11 @@ impl Cluster {
             ensure!(Instant::now() < until, "not every node votes");
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+        if nodes > 1 {
+            // The last voter is listed while its promotion still needs every earlier voter. The
+            // leader plans another change only once the promotion is complete.
+            cluster.change_member(nodes, "remove?dry_run=true").await?;
+        }
         Ok(cluster)
     }
 

@@ -240,6 +240,7 @@ fn by_errors(messages: &mut Messages) {
     let failure = disk_failure("a sync failed: No space left on device (os error 28)");
     let logs = [
         damage(),
+        LogError::Obsolete("verdict-dev/data/log".into()),
         LogError::Newer { folder: folder(), found: 4, known: 3 },
         LogError::Locked(folder()),
         LogError::Gap {

@@ -9,7 +9,7 @@ use std::path::Path;
 use regex::Regex;
 use serde_json::{Value as Json, json};
 
-use crate::process::{KEY, Node, TextResponse};
+use crate::process::{KEY, Node, TextResponse, eventually};
 
 const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/responses.txt");
 
@@ -233,6 +233,9 @@ fn responses_keep_their_text() {
     write_catalogue(folder.path());
     let normaliser = Normaliser::new();
     let node = Node::start_in(folder.path());
+    // A duty publishes the admin port's address shortly after the start.
+    let member = || node.get("/v1/admin/members").json()["peers"][0]["member"].take();
+    eventually(member, |member| member["attributes"]["admin_address"] != "");
     let mut transcript = Transcript { node, normaliser, text: String::new() };
     decisions(&mut transcript);
     changes(&mut transcript);
