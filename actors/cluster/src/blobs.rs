@@ -216,7 +216,7 @@ impl Topic for BlobRequest {
                 )
             }
             Self::FolderChunk { hash, path, offset } => BlobResponse::Chunk(
-                runtime.model_piece((hash, path), (offset, BLOB_CHUNK_BYTES)).await?,
+                runtime.model_piece(hash, path, (offset, BLOB_CHUNK_BYTES)).await?,
             ),
             Self::ObjectChunk { hash, offset } => {
                 BlobResponse::Chunk(runtime.object_piece(hash, (offset, BLOB_CHUNK_BYTES)).await?)

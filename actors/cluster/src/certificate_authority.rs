@@ -79,9 +79,9 @@ impl Cluster {
     /// Trusts the agreed certificate authorities, also after a restart.
     pub(super) fn apply_authorities(&self, agreed: &ClusterAuthority) -> Result<(), ClusterError> {
         let certificates = agreed.certificates();
-        self.change_identity(|kept| {
-            (kept.authorities != certificates)
-                .then(|| kept.trusting(&certificates, verdict_actors::clock::now()))
+        self.change_identity(|identity| {
+            (identity.authorities != certificates)
+                .then(|| identity.trusting(&certificates, verdict_actors::clock::now()))
         })
     }
 
@@ -133,7 +133,7 @@ impl Cluster {
         if !is_signed_by(&chain, &signs, now) {
             return Err(refused("the certificate is of another authority: it is asked for again"));
         }
-        self.change_identity(|kept| Some(kept.certified(chain, now)))?;
+        self.change_identity(|identity| Some(identity.certified(chain, now)))?;
         tracing::info!(authority = agreed.issues, "this node has a certificate of the new CA");
         Ok(())
     }
@@ -175,9 +175,9 @@ impl Cluster {
         if CertificateAuthority::of_key(&self.cluster_id(), own, &key_pem).is_none() {
             return Err(refused("the key is not of this authority"));
         }
-        self.change_identity(|kept| {
-            let pending = !kept.authorities.contains(&certificate);
-            Some(kept.with_spare(NonSigningCa { certificate, key_pem, pending }))
+        self.change_identity(|identity| {
+            let pending = !identity.authorities.contains(&certificate);
+            Some(identity.with_spare(NonSigningCa { certificate, key_pem, pending }))
         })
     }
 

@@ -80,8 +80,8 @@ impl Cluster {
             return read_here(runtime, id, read).await;
         };
         let request = self.request_to_read(runtime, proof, id, read).await?;
-        let asked = self.request(node_id, &request).await;
-        asked.map_err(|error| from_deciding_node(node_id, error))
+        let response = self.request(node_id, &request).await;
+        response.map_err(|error| from_deciding_node(node_id, error))
     }
 
     /// Builds the request to the node that made a decision. Once reading needs proof, a voter signs

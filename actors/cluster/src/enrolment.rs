@@ -46,12 +46,12 @@ async fn enrol_first_operator(
     let catalogue = cluster.log().linearizable().await?;
     let keys = catalogue.of_kind(ObjectKind::Key);
     let enrolled: Vec<Vec<u8>> = keys.filter_map(|object| public_key_of(object)).collect();
-    let kept = KeyFile::load(path).ok();
-    if let Some(kept) = &kept
-        && enrolled.iter().any(|key| hex::encode(key) == kept.public_key)
-        && !kept.chain.is_empty()
+    let existing = KeyFile::load(path).ok();
+    if let Some(existing) = &existing
+        && enrolled.iter().any(|key| hex::encode(key) == existing.public_key)
+        && !existing.chain.is_empty()
     {
-        refresh_key_file(cluster, kept, path).await?;
+        refresh_key_file(cluster, existing, path).await?;
         return Ok(FirstEnrolment::AlreadyEnrolled);
     }
     if !enrolled.is_empty() {
@@ -85,16 +85,16 @@ async fn enrol_first_operator(
 /// folder, which permits more than the file.
 async fn refresh_key_file(
     cluster: &Cluster,
-    kept: &KeyFile,
+    existing: &KeyFile,
     path: &Path,
 ) -> Result<(), ClusterError> {
     let trusted = cluster.tls_identity().authorities;
-    if trusted.iter().map(hex::encode).eq(kept.authorities.iter().cloned()) {
+    if trusted.iter().map(hex::encode).eq(existing.authorities.iter().cloned()) {
         return Ok(());
     }
-    let public = hex::decode(&kept.public_key).map_err(|error| failed(&error))?;
-    let mut file = kept.clone();
-    let enrolment = cluster.certify(&kept.name, &public, None).await?;
+    let public = hex::decode(&existing.public_key).map_err(|error| failed(&error))?;
+    let mut file = existing.clone();
+    let enrolment = cluster.certify(&existing.name, &public, None).await?;
     file.complete(enrolment).map_err(|error| failed(&error))?;
     file.save(path).map_err(|error| failed(&error))?;
     tracing::info!(file = %path.display(), "the key file of the first operator was renewed");

@@ -79,10 +79,10 @@ impl Cluster {
     }
 
     async fn erase_on_nodes(&self, nodes: Vec<u64>, request: &ErasureRequest) -> ErasureTally {
-        let asked =
+        let requests =
             nodes.into_iter().map(|id| async move { (id, self.request(id, request).await) });
         let mut responses = ErasureTally::default();
-        for (node_id, response) in join_all(asked).await {
+        for (node_id, response) in join_all(requests).await {
             match response {
                 Ok(ErasureResponse::Erased { found }) => {
                     responses.found |= found;
@@ -107,7 +107,7 @@ impl Cluster {
         reached: &[u64],
         pending: &[u64],
     ) -> Result<usize, ClusterError> {
-        let (kept, request) = match order {
+        let (entry, request) = match order {
             Some(sealed) => (
                 OutboxEntry::order(unit.to_owned(), &sealed, self.erasure_time_ms(&sealed)),
                 ErasureRequest::Store { sealed, nodes: pending.to_vec() },
@@ -117,7 +117,7 @@ impl Cluster {
                 ErasureRequest::StoreUnsigned { unit: unit.to_owned(), nodes: pending.to_vec() },
             ),
         };
-        self.store_for(pending.to_vec(), vec![kept]).await?;
+        self.store_for(pending.to_vec(), vec![entry]).await?;
         let storing = join_all(reached.iter().map(|id| self.request(*id, &request))).await;
         Ok(1 + storing.iter().filter(|stored| matches!(stored, Ok(ErasureResponse::Done))).count())
     }

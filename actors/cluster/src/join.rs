@@ -138,12 +138,13 @@ impl Cluster {
             let detail = "the token is of the cluster before the restore: make a new one";
             return Err(ClusterError::refused(detail));
         }
-        let mut kept: StoredToken = serde_json::from_slice(&object.body).map_err(|_| invalid())?;
-        let known = kept
+        let mut stored_token: StoredToken =
+            serde_json::from_slice(&object.body).map_err(|_| invalid())?;
+        let known = stored_token
             .check_use(&request.secret, &request.public_key, verdict_actors::clock::now())
             .map_err(ClusterError::refused)?;
         if let Some(node_id) = known {
-            return Ok((node_id, kept.voter && kept.replaces.is_none()));
+            return Ok((node_id, stored_token.voter && stored_token.replaces.is_none()));
         }
         let command = MemberCommand::Allocate { request_id: request.token_id.clone() };
         let MemberResponse::Allocated(node_id) = self.change_members(command).await? else {
@@ -156,8 +157,8 @@ impl Cluster {
                 format!("the token is for node {node_id}, the certificate for node {certified_id}");
             return Err(ClusterError::refused(detail));
         }
-        kept.used_by = Some((node_id, sha256_hex(&request.public_key)));
-        let body = serde_json::to_string(&kept).unwrap_or_default();
+        stored_token.used_by = Some((node_id, sha256_hex(&request.public_key)));
+        let body = serde_json::to_string(&stored_token).unwrap_or_default();
         let mut change = Change::put(ObjectKind::Member, name.as_str(), body);
         // If two nodes use the same token, only the first change succeeds.
         change.expected_revision = Some(object.revision);
@@ -166,7 +167,7 @@ impl Cluster {
         let changes = vec![change, member_objects::put_entry(catalogue, &learner)];
         let set = ChangeSet::new(id, format!("node {node_id} joins"), changes);
         self.propose(set, Author::named(node_author(self.node_id()))).await?;
-        Ok((node_id, kept.voter && kept.replaces.is_none()))
+        Ok((node_id, stored_token.voter && stored_token.replaces.is_none()))
     }
 
     async fn add_member(
@@ -251,17 +252,17 @@ pub(crate) async fn join(
             return Err(provided.mismatch(&needed));
         }
     };
-    let kept = match StoredIdentity::load(folder).map_err(disk)? {
-        Some(kept) => kept,
+    let stored_identity = match StoredIdentity::load(folder).map_err(disk)? {
+        Some(stored_identity) => stored_identity,
         None => {
             let key =
                 NodeKey::generate().map_err(|error| ClusterError::refused(error.to_string()))?;
-            let kept = StoredIdentity::joining(&key);
-            kept.save(folder).map_err(disk)?;
-            kept
+            let stored_identity = StoredIdentity::joining(&key);
+            stored_identity.save(folder).map_err(disk)?;
+            stored_identity
         }
     };
-    let key = NodeKey::from_pem(&kept.key_pem)
+    let key = NodeKey::from_pem(&stored_identity.key_pem)
         .map_err(|error| ClusterError::refused(error.to_string()))?;
     let request = JoinRequest {
         token_id: token.id.clone(),
@@ -273,15 +274,15 @@ pub(crate) async fn join(
     // The voters are saved before the identity: once the identity is complete, the node does not
     // ask again.
     save_voters(folder, &voters).map_err(disk)?;
-    let kept = StoredIdentity {
+    let stored_identity = StoredIdentity {
         cluster_id: token.cluster_id,
         node_id: admitted.node_id,
         chain: admitted.chain,
         authorities: admitted.authorities,
-        ..kept
+        ..stored_identity
     };
-    kept.save(folder).map_err(disk)?;
-    Ok(kept)
+    stored_identity.save(folder).map_err(disk)?;
+    Ok(stored_identity)
 }
 
 /// File next to the identity with the voters that admitted this node.

@@ -86,14 +86,14 @@ impl Cluster {
         let id = result_name(origin.author.proof.as_ref());
         let now = verdict_actors::clock::now();
         let valid = i64::try_from(options.valid.as_millis()).unwrap_or(i64::MAX);
-        let kept = StoredToken {
+        let stored_token = StoredToken {
             secret_sha256: sha256_hex(secret.as_bytes()),
             expires: TimestampMs(now.0.saturating_add(valid)),
             voter: options.voter,
             used_by: None,
             replaces: options.replaces,
         };
-        let body = serde_json::to_string(&kept).unwrap_or_default();
+        let body = serde_json::to_string(&stored_token).unwrap_or_default();
         let change = Change::put(ObjectKind::Member, token_object_name(&id), body);
         let request_id = origin.request_id.clone().unwrap_or_else(|| token_request_id(&id));
         let set = ChangeSet::new(request_id, origin.why.clone(), vec![change]);

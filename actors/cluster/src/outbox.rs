@@ -39,10 +39,11 @@ impl Cluster {
     pub(crate) async fn store_for(
         &self,
         nodes: Vec<u64>,
-        kept: Vec<OutboxEntry>,
+        entries: Vec<OutboxEntry>,
     ) -> Result<(), ClusterError> {
         let (outbox, at) = (Arc::clone(self.outbox()), verdict_actors::clock::now());
-        let put = move || nodes.into_iter().try_for_each(|node_id| outbox.put(node_id, &kept, at));
+        let put =
+            move || nodes.into_iter().try_for_each(|node_id| outbox.put(node_id, &entries, at));
         let put = tokio::task::spawn_blocking(put).await;
         let failed = |error: OutboxError| {
             let full = matches!(error, OutboxError::Full { .. });
@@ -63,12 +64,12 @@ impl Cluster {
         node_id: u64,
         after: u64,
     ) -> Result<Vec<(u64, String)>, ClusterError> {
-        let unit = |kept| match kept {
+        let unit = |entry| match entry {
             OutboxEntry::Erasure(unit) | OutboxEntry::Order { unit, .. } => Some(unit),
             OutboxEntry::Outcome(_) => None,
         };
-        let kept = self.stored_erasures(node_id, after).await?.into_iter();
-        Ok(kept.filter_map(|(sequence, kept)| Some((sequence, unit(kept)?))).collect())
+        let entries = self.stored_erasures(node_id, after).await?.into_iter();
+        Ok(entries.filter_map(|(sequence, entry)| Some((sequence, unit(entry)?))).collect())
     }
 
     /// Returns the signed erasures for a node, from entries after the given number.
@@ -77,10 +78,10 @@ impl Cluster {
         node_id: u64,
         after: u64,
     ) -> Result<Vec<(u64, Vec<u8>)>, ClusterError> {
-        let kept = self.stored_erasures(node_id, after).await?.into_iter();
-        let signed = kept.filter_map(|(sequence, kept)| {
+        let entries = self.stored_erasures(node_id, after).await?.into_iter();
+        let signed = entries.filter_map(|(sequence, entry)| {
             let since = self.outbox().arrived_at(node_id, sequence);
-            Some((sequence, self.signed_order(kept, since)?))
+            Some((sequence, self.signed_order(entry, since)?))
         });
         Ok(signed.collect())
     }
@@ -99,8 +100,8 @@ impl Cluster {
     /// Returns the signed order of a stored erasure. A voter signs it again, because the first
     /// signer may be gone; the order keeps its time. A learner returns `None` for an erasure that
     /// nobody signed.
-    fn signed_order(&self, kept: OutboxEntry, came_in: Option<TimestampMs>) -> Option<Vec<u8>> {
-        let (unit, sealed, issued_ms) = match kept {
+    fn signed_order(&self, entry: OutboxEntry, came_in: Option<TimestampMs>) -> Option<Vec<u8>> {
+        let (unit, sealed, issued_ms) = match entry {
             OutboxEntry::Outcome(_) => return None,
             // Older entries have no time of their own. The time they arrived is the latest possible
             // time of the order.
@@ -162,13 +163,13 @@ pub(crate) async fn deliver_to(
     let member = cluster.log().members().get(node_id).is_some();
     let mut outcomes: Vec<NewOutcomeInput> = Vec::new();
     let mut last = 0;
-    for (sequence, kept) in entries {
-        match kept {
+    for (sequence, entry) in entries {
+        match entry {
             OutboxEntry::Outcome(outcome) => outcomes.push(outcome),
             OutboxEntry::Erasure(_) | OutboxEntry::Order { .. } if !outcomes.is_empty() => break,
-            kept => {
+            entry => {
                 if member {
-                    deliver_erasure(cluster, node_id, sequence, kept).await?;
+                    deliver_erasure(cluster, node_id, sequence, entry).await?;
                 } else {
                     tracing::warn!(
                         node_id,
@@ -236,11 +237,11 @@ async fn deliver_erasure(
     cluster: &Cluster,
     node_id: u64,
     sequence: u64,
-    kept: OutboxEntry,
+    entry: OutboxEntry,
 ) -> Result<(), ClusterError> {
     let request = if cluster.log().needs_proof() {
         let Some(sealed) =
-            cluster.signed_order(kept, cluster.outbox().arrived_at(node_id, sequence))
+            cluster.signed_order(entry, cluster.outbox().arrived_at(node_id, sequence))
         else {
             // The erasure is from before erasures were signed, and the target accepts nothing
             // unsigned from a learner. Most members have also stored the erasure.
@@ -252,7 +253,7 @@ async fn deliver_erasure(
         };
         ErasureRequest::Erase { sealed }
     } else {
-        match kept {
+        match entry {
             OutboxEntry::Erasure(unit) | OutboxEntry::Order { unit, .. } => {
                 ErasureRequest::EraseUnsigned { unit }
             }
@@ -309,8 +310,8 @@ async fn request_erasures(
             _ => Err(ClusterError::unexpected_response()),
         };
     }
-    let asked = cluster.request(node_id, &ErasureRequest::Pending { after }).await?;
-    let ErasureResponse::Orders(orders) = asked else {
+    let response = cluster.request(node_id, &ErasureRequest::Pending { after }).await?;
+    let ErasureResponse::Orders(orders) = response else {
         return Err(ClusterError::unexpected_response());
     };
     let unit = |(sequence, sealed): (u64, Vec<u8>)| match cluster.read_order(node_id, &sealed)? {

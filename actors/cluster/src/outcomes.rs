@@ -133,8 +133,8 @@ impl Cluster {
             state: ReceiptState::Pending,
         };
         let receipts = outcomes.iter().map(pending).collect();
-        let kept = outcomes.into_iter().map(OutboxEntry::Outcome).collect();
-        self.store_for(vec![node_id], kept).await?;
+        let entries = outcomes.into_iter().map(OutboxEntry::Outcome).collect();
+        self.store_for(vec![node_id], entries).await?;
         Ok(receipts)
     }
 

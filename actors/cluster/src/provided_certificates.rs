@@ -104,11 +104,11 @@ impl ProvidedCertificates {
     ///
     /// # Errors
     /// [`Code::CertificateInvalid`].
-    pub(crate) fn matching(self, kept: &StoredIdentity) -> Result<Self, ClusterError> {
-        if (self.node_id, &self.cluster_id) == (kept.node_id, &kept.cluster_id) {
+    pub(crate) fn matching(self, stored: &StoredIdentity) -> Result<Self, ClusterError> {
+        if (self.node_id, &self.cluster_id) == (stored.node_id, &stored.cluster_id) {
             return Ok(self);
         }
-        Err(self.mismatch(&format!("node {} of cluster {}", kept.node_id, kept.cluster_id)))
+        Err(self.mismatch(&format!("node {} of cluster {}", stored.node_id, stored.cluster_id)))
     }
 
     /// Returns the id of the cluster to create as node `node_id`.

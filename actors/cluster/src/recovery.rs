@@ -171,9 +171,12 @@ pub fn restore(backup: &Path, settings: &Settings) -> Result<BackupInfo, String>
     let state = data_dir.join("restore.state");
     let unpacked = unpack(backup, &state, &data_dir.join("blobs"));
     let restored = unpacked.and_then(|info| {
-        let kept = new_cluster_identity(settings, u64::from(settings.node.id), &info.cluster_id)?;
-        let identity =
-            FolderIdentity { cluster_id: kept.cluster_id.clone(), node_id: kept.node_id };
+        let stored_identity =
+            new_cluster_identity(settings, u64::from(settings.node.id), &info.cluster_id)?;
+        let identity = FolderIdentity {
+            cluster_id: stored_identity.cluster_id.clone(),
+            node_id: stored_identity.node_id,
+        };
         let attributes = NodeAttributes {
             region: settings.node.region.clone(),
             zone: settings.node.zone.clone(),
@@ -182,7 +185,7 @@ pub fn restore(backup: &Path, settings: &Settings) -> Result<BackupInfo, String>
         let raft = data_dir.join("raft");
         restore_backup(&state, &raft, &identity, attributes).map_err(error_message)?;
         record_restore_time(&raft, info.revision)?;
-        kept.save(&identity_dir).map_err(error_message)?;
+        stored_identity.save(&identity_dir).map_err(error_message)?;
         Ok(info)
     });
     let _ = std::fs::remove_file(&state);
@@ -364,9 +367,10 @@ fn clean_up_interrupted_recovery(raft: &Path, recovered: &Path) -> std::io::Resu
 pub fn recover(settings: &Settings) -> Result<(SurvivorReport, PathBuf), String> {
     let data_dir = PathBuf::from(&settings.node.data_dir);
     let (identity_dir, raft) = (data_dir.join("identity"), data_dir.join("raft"));
-    let kept = StoredIdentity::load(&identity_dir).map_err(error_message)?;
-    let kept = kept.ok_or_else(|| no_state_message(&data_dir))?;
-    let next = new_cluster_identity(settings, kept.node_id, &kept.cluster_id)?;
+    let stored_identity = StoredIdentity::load(&identity_dir).map_err(error_message)?;
+    let stored_identity = stored_identity.ok_or_else(|| no_state_message(&data_dir))?;
+    let next =
+        new_cluster_identity(settings, stored_identity.node_id, &stored_identity.cluster_id)?;
     let recovered = data_dir.join("raft.recovered");
     clean_up_interrupted_recovery(&raft, &recovered).map_err(error_message)?;
     let mut options = RaftLogOptions::new(verdict_actors::clock::now);

@@ -216,7 +216,7 @@ impl Cluster {
                 key_pem: new.key_pem(),
                 pending: true,
             };
-            self.change_identity(|kept| Some(kept.with_spare(spare)))?;
+            self.change_identity(|identity| Some(identity.with_spare(spare)))?;
             self.distribute_key(&new).await?;
         }
         let endorsed = Endorsement { by: sha256_hex(signs.certificate()), signature };
@@ -236,20 +236,20 @@ impl Cluster {
         let handed = join_all(others.map(|node_id| self.request(node_id, &request))).await;
         let stored =
             handed.iter().filter(|response| matches!(response, Ok(CertificateResponse::Done)));
-        let kept = 1 + stored.count();
-        if kept > voters.len() / 2 {
+        let holders = 1 + stored.count();
+        if holders > voters.len() / 2 {
             return Ok(());
         }
         let code = Code::PeerUnreachable;
         let detail =
-            format!("{kept} of {} voters keep the new key: a majority has to", voters.len());
+            format!("{holders} of {} voters keep the new key: a majority has to", voters.len());
         Err(ClusterError { code, detail, retryable: true, faults: Vec::new() })
     }
 
     /// Returns the rotation state of every member.
     async fn authority_states(&self) -> MemberStates {
         let members = self.log().members().members.into_iter();
-        let asked = members.map(|member| async move {
+        let requests = members.map(|member| async move {
             let node_id = member.node_id;
             if node_id == self.node_id() {
                 return (node_id, Some(self.authority_state()));
@@ -259,7 +259,7 @@ impl Cluster {
                 _ => (node_id, None),
             }
         });
-        join_all(asked).await.into_iter().collect()
+        join_all(requests).await.into_iter().collect()
     }
 
     /// Returns the authorities, the state of each member, and the next step.

@@ -150,9 +150,11 @@ pub async fn open(
     let files = ProvidedCertificatePaths::from_settings(&settings.cluster);
     let provided = files.as_ref().map(|files| files.load(verdict_actors::clock::now())).transpose();
     let provided = provided.map_err(|error| cluster_error(&error))?;
-    let kept = StoredIdentity::load(&folder).map_err(|error| log_error(&error))?;
-    let (kept, joined) = match kept.filter(|kept| kept.node_id != 0) {
-        Some(kept) => (kept, false),
+    let stored_identity = StoredIdentity::load(&folder).map_err(|error| log_error(&error))?;
+    let (stored_identity, joined) = match stored_identity
+        .filter(|stored_identity| stored_identity.node_id != 0)
+    {
+        Some(stored_identity) => (stored_identity, false),
         None if settings.cluster.join.is_empty() => {
             (create_identity(settings, &folder, provided.as_ref())?, false)
         }
@@ -169,11 +171,13 @@ pub async fn open(
             (joining.map_err(|error| cluster_error(&error))?, true)
         }
     };
-    let first_authority = kept.authorities.first().filter(|_| provided.is_none());
+    let first_authority = stored_identity.authorities.first().filter(|_| provided.is_none());
     let first_authority = first_authority.map(|der| sha256_hex(der));
     let identity = match provided {
-        Some(provided) => provided.matching(&kept).map_err(|error| cluster_error(&error))?.identity,
-        None => kept.peer_identity(&folder).map_err(|error| log_error(&error))?,
+        Some(provided) => {
+            provided.matching(&stored_identity).map_err(|error| cluster_error(&error))?.identity
+        }
+        None => stored_identity.peer_identity(&folder).map_err(|error| log_error(&error))?,
     };
     let identity = SharedPeerIdentity::from(identity);
     let compiled = LastCompiled::default();
@@ -188,15 +192,15 @@ pub async fn open(
     let raft_dir = data_dir.join("raft");
     let authoriser = Arc::new(ForwardedRequestAuthoriser::new(
         keys.clone(),
-        kept.cluster_id.clone(),
+        stored_identity.cluster_id.clone(),
         first_authority,
     ));
-    let opening = LogOpening { folder: folder.clone(), kept, raft_dir, joined };
+    let opening = LogOpening { folder: folder.clone(), stored_identity, raft_dir, joined };
     let known = attributes.clone();
     options.proofs = Some(Arc::clone(&authoriser) as Arc<dyn ProofCheck>);
     let opened =
         tokio::task::spawn_blocking(move || opening.open_log(&known, options, transport)).await;
-    let (log, kept) = opened
+    let (log, stored_identity) = opened
         .map_err(|error| StartError::Process(error.to_string()))?
         .map_err(|error| log_error(&error))?;
     let log = Arc::new(log);
@@ -216,7 +220,7 @@ pub async fn open(
         tls: identity,
         provided_certificates: files,
         folder,
-        identity: kept,
+        identity: stored_identity,
         attributes,
         outbox,
         authoriser,
@@ -323,14 +327,14 @@ fn create_identity(
     let authority = CertificateAuthority::generate(&cluster_id, now).map_err(creation_failed)?;
     let key = NodeKey::generate().map_err(creation_failed)?;
     let certificate = authority.issue(node_id, &key.public(), now).map_err(creation_failed)?;
-    let kept = StoredIdentity::first(node_id, &key, certificate, &authority);
-    kept.save(folder).map_err(|error| log_error(&error))?;
-    Ok(kept)
+    let stored_identity = StoredIdentity::first(node_id, &key, certificate, &authority);
+    stored_identity.save(folder).map_err(|error| log_error(&error))?;
+    Ok(stored_identity)
 }
 
 struct LogOpening {
     folder: PathBuf,
-    kept: StoredIdentity,
+    stored_identity: StoredIdentity,
     raft_dir: PathBuf,
     joined: bool,
 }
@@ -343,14 +347,16 @@ impl LogOpening {
         options: RaftLogOptions,
         transport: Arc<dyn PeerTransport>,
     ) -> Result<(RaftLog, StoredIdentity), LogError> {
-        let identity =
-            FolderIdentity { cluster_id: self.kept.cluster_id.clone(), node_id: self.kept.node_id };
-        if !self.kept.complete {
+        let identity = FolderIdentity {
+            cluster_id: self.stored_identity.cluster_id.clone(),
+            node_id: self.stored_identity.node_id,
+        };
+        if !self.stored_identity.complete {
             if !self.raft_dir.exists() {
                 self.create_folder(&identity, attributes, &options)?;
             }
-            self.kept.complete = true;
-            self.kept.save(&self.folder)?;
+            self.stored_identity.complete = true;
+            self.stored_identity.save(&self.folder)?;
         }
         let (log, recovery) = RaftLog::open(&self.raft_dir, Some(&identity), options, transport)?;
         let FolderIdentity { cluster_id, node_id } = &identity;
@@ -365,7 +371,7 @@ impl LogOpening {
             snapshots_corrupted = found.snapshots_corrupted,
             "the log is open"
         );
-        Ok((log, self.kept))
+        Ok((log, self.stored_identity))
     }
 
     fn create_folder(
@@ -374,7 +380,7 @@ impl LogOpening {
         attributes: &NodeAttributes,
         options: &RaftLogOptions,
     ) -> Result<(), LogError> {
-        let first = self.kept.authority_key_pem.is_some();
+        let first = self.stored_identity.authority_key_pem.is_some();
         if self.joined || !first {
             let voters = join::load_voters(&self.folder)?;
             let start = match voters.is_empty() {

@@ -150,21 +150,21 @@ mod tests {
 
     #[test]
     fn a_token_admits_one_node_before_it_expires() {
-        let kept = StoredToken {
+        let stored = StoredToken {
             secret_sha256: sha256_hex(b"secret"),
             expires: TimestampMs(1_000),
             voter: false,
             used_by: None,
             replaces: None,
         };
-        let check = |kept: &StoredToken, secret, key: &[u8], now, expected| {
-            assert_eq!(kept.check_use(secret, key, TimestampMs(now)).ok(), expected, "{now}");
+        let check = |stored: &StoredToken, secret, key: &[u8], now, expected| {
+            assert_eq!(stored.check_use(secret, key, TimestampMs(now)).ok(), expected, "{now}");
         };
-        check(&kept, "secret", b"key", 999, Some(None));
-        check(&kept, "secret", b"key", 1_000, None);
-        check(&kept, "another", b"key", 999, None);
-        check(&kept, "", b"key", 999, None);
-        let used = StoredToken { used_by: Some((4, sha256_hex(b"key"))), ..kept };
+        check(&stored, "secret", b"key", 999, Some(None));
+        check(&stored, "secret", b"key", 1_000, None);
+        check(&stored, "another", b"key", 999, None);
+        check(&stored, "", b"key", 999, None);
+        let used = StoredToken { used_by: Some((4, sha256_hex(b"key"))), ..stored };
         check(&used, "secret", b"key", 999, Some(Some(4)));
         // The node that used the token may ask again later, because the response may have been
         // lost.

@@ -270,9 +270,10 @@ fn young_windows(
 ) -> Vec<ObjectFinding> {
     let mut findings = Vec::new();
     for (name, served) in state.flows.iter() {
-        let kept = serving.flows.get(name).is_some_and(|before| Arc::ptr_eq(before, served));
+        let is_unchanged =
+            serving.flows.get(name).is_some_and(|before| Arc::ptr_eq(before, served));
         let Ok(object) = ObjectName::new(ObjectKind::Flow, name.as_str()) else { continue };
-        let young = if kept { Vec::new() } else { core.ages.young_windows(&served.flow) };
+        let young = if is_unchanged { Vec::new() } else { core.ages.young_windows(&served.flow) };
         for text in young {
             let message = format!(
                 "{text} is new to a flow that has decided before: it counts from the publication on, \

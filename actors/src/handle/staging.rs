@@ -98,7 +98,8 @@ impl Handle {
     /// `Model` for an absent folder or an invalid path.
     pub async fn model_piece(
         &self,
-        (hash, path): (String, String),
+        hash: String,
+        path: String,
         span: (u64, usize),
     ) -> Result<Vec<u8>, RuntimeError> {
         let piece =

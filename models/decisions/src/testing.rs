@@ -237,13 +237,14 @@ impl TestRun<'_> {
 
     /// Returns the values of the windows in the order of the session's queries.
     fn windows(&self, session: &Session, failures: &mut Vec<String>) -> Vec<Option<Value>> {
-        let mut given: Vec<(String, &String, &Json)> = Vec::new();
+        let mut fixed: Vec<(String, &String, &Json)> = Vec::new();
         for (text, value) in &self.test.windows {
             let canonical = self.flow.canonical_window(text);
             let known = self.flow.windows.iter().any(|window| window.text == canonical);
-            let asked = session.window_queries().iter().any(|query| query.read.text == canonical);
-            if known && asked {
-                given.push((canonical, text, value));
+            let is_queried =
+                session.window_queries().iter().any(|query| query.read.text == canonical);
+            if known && is_queried {
+                fixed.push((canonical, text, value));
             } else if known {
                 let message = "the input has no value for the field that the window counts by";
                 failures.push(format!("windows.{text}: {message}"));
@@ -260,7 +261,7 @@ impl TestRun<'_> {
         let queries = session.window_queries().iter();
         queries
             .map(|query| {
-                let found = given.iter().find(|(canonical, ..)| *canonical == query.read.text);
+                let found = fixed.iter().find(|(canonical, ..)| *canonical == query.read.text);
                 match found {
                     None => empty_window(&query.read, as_of),
                     Some((_, _, Json::Null)) => None,

@@ -65,9 +65,9 @@ mod tests {
         let token = |id: u64, voter: bool, replaces: Option<u64>| {
             let (secret_sha256, expires) = ("0".repeat(64), TimestampMs(0));
             let used_by = Some((id, "1".repeat(64)));
-            let kept = StoredToken { secret_sha256, expires, voter, used_by, replaces };
+            let stored_token = StoredToken { secret_sha256, expires, voter, used_by, replaces };
             let name = format!("{JOIN_TOKEN_PREFIX}{id}");
-            Change::put(ObjectKind::Member, name, serde_json::to_string(&kept).unwrap())
+            Change::put(ObjectKind::Member, name, serde_json::to_string(&stored_token).unwrap())
         };
         let changes = vec![
             token(2, true, None),

@@ -60,26 +60,31 @@ impl SignedRequest {
                 self.check_name_and_reason(set, None, why.as_deref().unwrap_or(TOKEN_REASON))?;
                 self.check_token(set, *voter, None, *valid_s)
             }
-            Request::Replace(asked) if !asked.dry_run => {
-                let voter = forwarded.members.get(asked.node_id).is_some_and(|member| member.voter);
-                let why = member_change_reason("replace", asked.node_id);
+            Request::Replace(requested) if !requested.dry_run => {
+                let voter =
+                    forwarded.members.get(requested.node_id).is_some_and(|member| member.voter);
+                let why = member_change_reason("replace", requested.node_id);
                 self.check_name_and_reason(
                     set,
-                    asked.request_id.as_deref(),
-                    asked.why.as_deref().unwrap_or(&why),
+                    requested.request_id.as_deref(),
+                    requested.why.as_deref().unwrap_or(&why),
                 )?;
-                self.check_token(set, voter, Some(asked.node_id), REPLACEMENT_VALIDITY_S)
+                self.check_token(set, voter, Some(requested.node_id), REPLACEMENT_VALIDITY_S)
             }
-            Request::Promote(asked) | Request::Remove(asked) | Request::Retire(asked)
-                if !asked.dry_run =>
+            Request::Promote(requested)
+            | Request::Remove(requested)
+            | Request::Retire(requested)
+                if !requested.dry_run =>
             {
-                self.check_audit_entry(asked, forwarded, set)?;
-                own.check_member_change(forwarded, &self.member_command(asked.node_id), set)
+                self.check_audit_entry(requested, forwarded, set)?;
+                own.check_member_change(forwarded, &self.member_command(requested.node_id), set)
             }
-            Request::Rotate(asked) if !asked.dry_run => {
-                check_rotation_request(asked, forwarded, set)
+            Request::Rotate(requested) if !requested.dry_run => {
+                check_rotation_request(requested, forwarded, set)
             }
-            Request::ResetTime(asked) if !asked.dry_run => check_reset_request(asked, set),
+            Request::ResetTime(requested) if !requested.dry_run => {
+                check_reset_request(requested, set)
+            }
             other => Err(invalid(format!("the signed request {} changes nothing", other.name()))),
         }
     }
@@ -137,7 +142,7 @@ impl SignedRequest {
     /// Checks the name and the reason of an entry in the membership audit.
     fn check_audit_entry(
         &self,
-        asked: &MemberRequest,
+        requested: &MemberRequest,
         forwarded: &Forwarded<'_>,
         set: &ChangeSet,
     ) -> Result<(), Denied> {
@@ -146,14 +151,14 @@ impl SignedRequest {
             Request::Retire(_) => "drain",
             _ => "remove",
         };
-        let why = member_change_reason(verb, asked.node_id);
-        let why = asked.why.as_deref().unwrap_or(&why);
+        let why = member_change_reason(verb, requested.node_id);
+        let why = requested.why.as_deref().unwrap_or(&why);
         // If the leader has corrected an audit entry, a new attempt needs another name.
         let used = |id: &str| {
             let done = forwarded.catalogue.changes_of_request(id);
             !done.is_empty() && done.iter().all(is_cluster_object)
         };
-        let named = match asked.request_id.as_deref() {
+        let named = match requested.request_id.as_deref() {
             Some(id) if set.request_id == id => true,
             Some(id) if !used(id) => false,
             _ => set.request_id == audit_request_id(&self.name),
@@ -170,18 +175,18 @@ impl SignedRequest {
     /// [`Code::ProofInvalid`].
     pub(super) fn check_member_command(&self, command: &MemberCommand) -> Result<(), Denied> {
         let covered = match (&self.request, command) {
-            (Request::Promote(asked), MemberCommand::Promote { node_id })
+            (Request::Promote(requested), MemberCommand::Promote { node_id })
             | (
-                Request::Remove(asked) | Request::Retire(asked),
+                Request::Remove(requested) | Request::Retire(requested),
                 MemberCommand::Remove { node_id },
-            ) => asked.node_id == *node_id && !asked.dry_run,
+            ) => requested.node_id == *node_id && !requested.dry_run,
             // If the operator provides the certificates, a token reserves a node id. Only the token
             // of this request may do so.
             (Request::Token { dry_run, .. }, MemberCommand::Allocate { request_id }) => {
                 !dry_run && *request_id == self.name
             }
-            (Request::Replace(asked), MemberCommand::Allocate { request_id }) => {
-                !asked.dry_run && *request_id == self.name
+            (Request::Replace(requested), MemberCommand::Allocate { request_id }) => {
+                !requested.dry_run && *request_id == self.name
             }
             _ => false,
         };
@@ -196,13 +201,13 @@ fn check_requested_changes(change: &ChangeRequest, set: &ChangeSet) -> Result<()
     if cluster_objects(set).next().is_some() {
         return Err(invalid("the change touches an object that only follows the cluster"));
     }
-    let asked = requested_changes(change).normalised();
-    let asked = asked.map_err(|_| invalid("the signed change set is not valid"))?;
+    let requested = requested_changes(change).normalised();
+    let requested = requested.map_err(|_| invalid("the signed change set is not valid"))?;
     let same = !change.dry_run
         && set.restores.is_none()
-        && set.request_id == asked.request_id
-        && set.why == asked.why
-        && same_changes(set, &asked);
+        && set.request_id == requested.request_id
+        && set.why == requested.why
+        && same_changes(set, &requested);
     if same { Ok(()) } else { Err(invalid("the change set is not the one that was signed")) }
 }
 
@@ -252,20 +257,20 @@ fn is_cluster_object(change: &Change) -> bool {
 }
 
 fn check_rotation_request(
-    asked: &RotateRequest,
+    requested: &RotateRequest,
     forwarded: &Forwarded<'_>,
     set: &ChangeSet,
 ) -> Result<(), Denied> {
     check_rotation_step(forwarded, set)?;
-    if set.request_id == asked.request_id && set.why == asked.why {
+    if set.request_id == requested.request_id && set.why == requested.why {
         return Ok(());
     }
     Err(invalid("the signed request is another step of a rotation"))
 }
 
-fn check_reset_request(asked: &ResetTimeRequest, set: &ChangeSet) -> Result<(), Denied> {
+fn check_reset_request(requested: &ResetTimeRequest, set: &ChangeSet) -> Result<(), Denied> {
     check_time_reset(set)?;
-    if set.request_id == asked.request_id && set.why == asked.why {
+    if set.request_id == requested.request_id && set.why == requested.why {
         return Ok(());
     }
     Err(invalid("the signed request is another order about the time"))

@@ -76,13 +76,14 @@ impl Compiler<'_> {
     pub(super) fn find_refused_texts(&mut self) {
         let changed: Vec<&ObjectId> = self.changed.iter().map(|changed| changed.key).collect();
         let before = self.previous.map(|state| &*state.refused_texts).unwrap_or_default();
-        let kept = before.iter().filter(|finding| !changed.contains(&&finding.object)).cloned();
+        let unchanged =
+            before.iter().filter(|finding| !changed.contains(&&finding.object)).cloned();
         let found = changed.iter().filter_map(|id| match &self.typed.get(id)?.value {
             TypedValue::List(list) => find_refusal(id, list),
             TypedValue::Table(table) => find_in_table(id, table),
             _ => None,
         });
-        let mut refused: Vec<ObjectFinding> = kept.chain(found).collect();
+        let mut refused: Vec<ObjectFinding> = unchanged.chain(found).collect();
         refused.sort_by(|left, right| left.object.cmp(&right.object));
         self.refused_texts = refused.into();
     }

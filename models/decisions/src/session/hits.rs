@@ -67,8 +67,8 @@ impl<'a> EffectiveHit<'a> {
             None => written,
             Some(score) if score >= SANCTIONS_SETTLE_AT => written.or(Some(Outcome::Block)),
             Some(_) => {
-                let asked = written.unwrap_or(Outcome::Review);
-                Some(asked.clamp(Outcome::Review, Outcome::Decline))
+                let requested = written.unwrap_or(Outcome::Review);
+                Some(requested.clamp(Outcome::Review, Outcome::Decline))
             }
         }
     }
