@@ -92,8 +92,8 @@ codes! {
     NodeRemoved = "VD0620", "this node was removed from the cluster", "Stop it; to add the machine again, start it with an empty state folder and a new token.";
     ClockDoubtful = "VD0621", "the node's clock is in doubt", "Correct the clock; if it is right, confirm it with `verdict admin clock confirm`.";
     LeaderUnknown = "VD0622", "the node does not know its leader", "Start the voters that the node knows; where they are gone, stop the node and name a leader with `verdict recover --trust-leader NODE`.";
-    PeerTopicUnknown = "VD0623", "another node does not know the request's topic or version", "Run the same program on all nodes; `verdict admin version` shows the version of the cluster.";
-    PeerMessageInvalid = "VD0624", "a message between nodes cannot be read", "Run the same program on all nodes; if they do, report it with the logs of both nodes.";
+    PeerTopicUnknown = "VD0623", "another node does not know the request's topic or version", "Use the same program on all nodes; `verdict admin version` shows the version of the cluster.";
+    PeerMessageInvalid = "VD0624", "a message between nodes cannot be read", "Use the same program on all nodes; if they do, report it with the logs of both nodes.";
     StateDamaged = "VD0701", "a file of the state folder is damaged", "Restore the folder from a backup, or move the file away and start again.";
     StateVersion = "VD0702", "the state folder was written by a newer program", "Start the newer program, or restore a backup that this one has written.";
     StateLocked = "VD0703", "another process uses the state folder", "Stop the other process first.";
