@@ -36,8 +36,9 @@ fn build() -> Result<PrometheusHandle, String> {
     Ok(handle)
 }
 
-/// Interval at which samples are folded into their buckets.
-pub const UPKEEP_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval at which samples are folded into their buckets. It is short, because samples take memory
+/// until then, and because folding many of them delays the requests of a thread.
+pub const UPKEEP_INTERVAL: Duration = Duration::from_millis(50);
 
 fn describe() {
     verdict_actors::describe_metrics();

@@ -257,7 +257,12 @@ impl Connection {
             let running = requests.begin();
             async move {
                 let _running = running;
-                Ok::<_, std::convert::Infallible>(gateway.handle(request.map(Body::new)).await)
+                let response = gateway.handle(request.map(Body::new)).await;
+                // A busy thread first handles the other requests that are ready, and then sends all
+                // responses. Running the same code many times in a row is faster than alternating
+                // with the kernel's network code (`benches/RESULTS.md`).
+                tokio::task::yield_now().await;
+                Ok::<_, std::convert::Infallible>(response)
             }
         });
         let connection = self.builder.serve_connection(TokioIo::new(stream), service);
