@@ -1,6 +1,6 @@
 //! The command `export-decisions`: the records of one node as lines of JSON.
 
-use std::io::{BufWriter, Write};
+use std::io::{BufWriter, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -70,7 +70,9 @@ pub fn export(
             let summary = write_records(arguments, client, &mut file, output)?;
             file.as_file().sync_all().map_err(failed)?;
             file.persist(path).map_err(|error| failed(error.error))?;
-            output.json(&summary);
+            if output.is_json() {
+                output.json(&summary);
+            }
             output.print(format!("Wrote {} decisions to {}.", summary.decisions, path.display()));
             summary
         }
@@ -94,16 +96,16 @@ fn write_records(
         test: Some(arguments.test),
         ..DecisionFilter::default()
     };
-    let mut lines = BufWriter::new(target);
     let bar = output.progress(0, "exporting decisions");
     // Each cursor is older than the one before, so new decisions do not prolong the export.
     loop {
         let path = EXPORT_DECISIONS.call(&filter).path;
         let call = GeneralCall { method: CallMethod::Get, path, body: None };
         let page: RecordPage = client.call(&Request::Call(call))?.read()?;
-        for record in &page.records {
-            let line = serde_json::to_string(record).map_err(anyhow::Error::from)?;
-            writeln!(lines, "{line}").map_err(anyhow::Error::from)?;
+        match write_lines(target, &page) {
+            // The reader of a pipe, such as `head`, needs no more.
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => break,
+            written => written.map_err(anyhow::Error::from)?,
         }
         for record in &page.unreadable {
             let (code, id, detail) = (&record.code, &record.decision_id, &record.detail);
@@ -118,8 +120,15 @@ fn write_records(
         }
     }
     bar.finish_and_clear();
-    lines.flush().map_err(anyhow::Error::from)?;
     Ok(summary)
+}
+
+fn write_lines(target: &mut dyn Write, page: &RecordPage) -> std::io::Result<()> {
+    let mut lines = BufWriter::new(target);
+    for record in &page.records {
+        writeln!(lines, "{}", serde_json::to_string(record)?)?;
+    }
+    lines.flush()
 }
 
 /// Warns of an unknown flow and of other members, and returns the ids of these members.

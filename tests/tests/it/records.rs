@@ -24,6 +24,7 @@ fn payment(account: &str) -> Json {
 fn export(node: &Node, key: &str, since: &str) -> (Option<i32>, Vec<Json>) {
     let arguments = ["export-decisions", "--url", &node.address, "--since", since, "--out", "all"];
     let output = run(&node.folder, key, &arguments);
+    assert!(output.stdout.starts_with(b"Wrote "), "{output:?}");
     let text = std::fs::read_to_string(node.folder.join("all"));
     let text = text.unwrap_or_else(|error| panic!("{error}: {output:?}"));
     (output.status.code(), text.lines().map(|line| line.parse().expect("JSON")).collect())
