@@ -60,7 +60,10 @@ impl Manifest {
         }
         let bytes = std::fs::read(path).map_err(|error| JournalError::io(path, &error))?;
         let (first, second) = bytes.split_at(bytes.len() / 2);
-        let intact = [first, second].into_iter().find(|copy| ContentHash::of(copy) == hash);
+        // The halves survive a corrupted line break, and the lines survive a changed length.
+        let lines = bytes.split_inclusive(|byte| *byte == b'\n');
+        let intact =
+            [first, second].into_iter().chain(lines).find(|copy| ContentHash::of(copy) == hash);
         let json = intact
             .ok_or_else(|| JournalError::corrupted(path, 0, "neither copy matches its hash"))?;
         let invalid =

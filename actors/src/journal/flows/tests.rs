@@ -113,3 +113,14 @@ fn a_manifest_of_a_newer_program_is_refused() {
     let error = FlowStore::open(folder.path(), 1, &mut Vec::new()).unwrap_err();
     assert_eq!((error.code(), path.exists()), (Code::StateVersion, true));
 }
+
+#[test]
+fn a_truncated_manifest_is_read_from_its_first_copy() {
+    let folder = tempfile::tempdir().unwrap();
+    let (flows, _) = open(folder.path(), 1);
+    let (hash, _lease) = store(&flows, "cards");
+    let path = flows.folder.join(file_name(hash, None));
+    let bytes = std::fs::read(&path).unwrap();
+    std::fs::write(path, &bytes[..bytes.len() - 9]).unwrap();
+    assert_eq!(value_of(&flows, hash).as_deref(), Some("cards"));
+}
