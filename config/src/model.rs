@@ -13,6 +13,8 @@ pub enum ModelTask {
     Classification,
     /// A score of how unusual a row is.
     Anomaly,
+    /// A vector whose distance to others measures likeness.
+    Embedding,
 }
 
 /// Data type of a column.
@@ -48,7 +50,7 @@ pub struct ModelManifest {
     pub version: String,
     /// Kind of output.
     pub task: ModelTask,
-    /// The network: `ngram_mlp`, `tabular_mlp`, `joined_mlp`, `isolation_forest`.
+    /// The network, which selects the engine: for example `ngram_mlp`, `trees` or `bert`.
     pub network: String,
     /// Labels in the order of scores; empty for anomaly models (one score).
     pub labels: Vec<String>,
@@ -78,6 +80,36 @@ pub struct ModelManifest {
     /// Input distributions at training time, open JSON.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reference_profile: Option<serde_json::Value>,
+    /// Whether the import reproduced golden rows of the original model. Models that were trained
+    /// here have no value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verified: Option<bool>,
+}
+
+impl ModelManifest {
+    /// Creates the manifest of an uncalibrated model named `model`, without labels and metrics.
+    #[must_use]
+    pub fn new(task: ModelTask, network: &str, columns: Vec<ModelColumn>) -> Self {
+        Self {
+            format: 1,
+            name: "model".to_owned(),
+            version: "1".to_owned(),
+            task,
+            network: network.to_owned(),
+            labels: Vec::new(),
+            positive_label: None,
+            columns,
+            temperature: 1.0,
+            ood_threshold: None,
+            metrics: IndexMap::new(),
+            training_data_sha256: None,
+            seed: 0,
+            parent: None,
+            licence: None,
+            reference_profile: None,
+            verified: None,
+        }
+    }
 }
 
 /// One cell of a row.
@@ -133,6 +165,10 @@ pub struct Contribution {
     /// Decrease of the label's log-odds without the word, or with a typical value instead of this
     /// one. For anomaly models, the share of the shortened path.
     pub value: f32,
+    /// Start and end of the word in the original text, in Unicode characters from 0. The end is
+    /// exclusive. Numbers and categories have no span.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub span: Option<[u32; 2]>,
 }
 
 /// One file of a model folder.

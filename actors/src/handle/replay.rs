@@ -198,7 +198,7 @@ impl Handle {
             let label = position_of_highest(scores);
             let name = match model.interface.task {
                 ModelTask::Classification => model.interface.labels.get(label).cloned(),
-                ModelTask::Anomaly => None,
+                ModelTask::Anomaly | ModelTask::Embedding => None,
             };
             Some(async move {
                 let explained = self.core.inference.explain(

@@ -60,6 +60,7 @@ fn manifest() -> ModelManifest {
         parent: None,
         licence: None,
         reference_profile: None,
+        verified: None,
     }
 }
 
@@ -98,7 +99,7 @@ impl Engine for TestEngine {
         label: usize,
     ) -> Result<Vec<Contribution>, NeuralError> {
         assert!(label < 2, "deliberate");
-        Ok(vec![Contribution { column: "x".into(), feature: "1".into(), value: 0.5 }])
+        Ok(vec![Contribution { column: "x".into(), feature: "1".into(), value: 0.5, span: None }])
     }
 
     fn bytes(&self) -> usize {

@@ -41,6 +41,7 @@ fn manifest(name: &str) -> ModelManifest {
         parent: None,
         licence: None,
         reference_profile: None,
+        verified: None,
     }
 }
 
@@ -73,7 +74,12 @@ impl Engine for TestEngine {
         _: &ModelRow,
         _: usize,
     ) -> Result<Vec<Contribution>, NeuralError> {
-        Ok(vec![Contribution { column: "amount".into(), feature: "x".into(), value: 1.0 }])
+        Ok(vec![Contribution {
+            column: "amount".into(),
+            feature: "x".into(),
+            value: 1.0,
+            span: None,
+        }])
     }
 
     fn bytes(&self) -> usize {

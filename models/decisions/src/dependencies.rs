@@ -85,6 +85,7 @@ impl ModelInterface {
         match self.task {
             ModelTask::Classification => self.labels.len(),
             ModelTask::Anomaly => 1,
+            ModelTask::Embedding => 0,
         }
     }
 }

@@ -456,6 +456,7 @@ mod tests {
             parent: None,
             licence: None,
             reference_profile: None,
+            verified: None,
         };
         let file = "colour,size,text\nred,NA,x\nred,much,x\n";
         let faults = Dataset::for_model(file.as_bytes(), &manifest, None).unwrap_err();

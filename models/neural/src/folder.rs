@@ -126,9 +126,9 @@ fn check_manifest(manifest: &ModelManifest) -> Result<(), NeuralError> {
     }
     match manifest.task {
         ModelTask::Classification if manifest.labels.len() < 2 => refuse("fewer than two labels"),
-        ModelTask::Anomaly if !manifest.labels.is_empty() => {
-            refuse("an anomaly model has no labels")
+        ModelTask::Anomaly | ModelTask::Embedding if !manifest.labels.is_empty() => {
+            refuse("only a classification model has labels")
         }
-        ModelTask::Classification | ModelTask::Anomaly => Ok(()),
+        ModelTask::Classification | ModelTask::Anomaly | ModelTask::Embedding => Ok(()),
     }
 }

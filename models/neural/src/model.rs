@@ -151,6 +151,7 @@ impl Model {
                 Ok(evaluation::classification(&self.manifest, &outputs, dataset))
             }
             ModelTask::Anomaly => evaluation::anomaly(&self.manifest, &outputs, dataset),
+            ModelTask::Embedding => Err(NeuralError::training("an embedding model has no labels")),
         }
     }
 

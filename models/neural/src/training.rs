@@ -178,5 +178,6 @@ fn manifest(dataset: &Dataset, options: &TrainOptions, network: Network) -> Mode
         parent: options.parent.clone(),
         licence: options.licence.clone(),
         reference_profile: Some(reference_profile(dataset)),
+        verified: None,
     }
 }

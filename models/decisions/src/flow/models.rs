@@ -73,6 +73,7 @@ impl FlowModel {
     pub(crate) fn risk_position(&self, label: Option<&str>) -> Option<usize> {
         match self.interface.task {
             ModelTask::Anomaly => Some(0),
+            ModelTask::Embedding => None,
             ModelTask::Classification => {
                 let wanted = label.or(self.interface.positive_label.as_deref())?;
                 self.interface.labels.iter().position(|label| label.as_ref() == wanted)

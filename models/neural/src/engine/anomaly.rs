@@ -189,7 +189,7 @@ impl Engine for AnomalyModel {
                 ModelValue::Number(number) => number.to_string(),
             };
             let column = name.name.clone();
-            contributions.push(Contribution { column, feature, value: value as f32 });
+            contributions.push(Contribution { column, feature, value: value as f32, span: None });
         }
         Ok(contributions)
     }

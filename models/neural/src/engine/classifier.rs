@@ -240,7 +240,12 @@ impl Engine for Classifier {
             for (feature, cell) in alternatives(column, &row[index]) {
                 other[index] = cell;
                 let value = whole - odds(&other);
-                contributions.push(Contribution { column: name.name.clone(), feature, value });
+                contributions.push(Contribution {
+                    column: name.name.clone(),
+                    feature,
+                    value,
+                    span: None,
+                });
             }
             other[index] = row[index].clone();
         }

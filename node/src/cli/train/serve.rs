@@ -342,6 +342,7 @@ fn put_model(definition: &mut FlowDefinition, manifest: &ModelManifest) {
                 codes: None,
             });
         }
+        ModelTask::Embedding => {}
         ModelTask::Anomaly => {
             let risk =
                 json!({ "model": manifest.name, "points_per_logit": 100.0, "reason": "UNUSUAL" });

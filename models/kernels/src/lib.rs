@@ -1,0 +1,1 @@
+//! The CPU engine of encoders: packed weights in f32 and int8.

@@ -1,0 +1,1 @@
+//! Boosted trees and scorecards: training, scoring, SHAP values, files of other libraries.
