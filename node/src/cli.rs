@@ -25,6 +25,7 @@ mod decide;
 mod explanation;
 mod export_decisions;
 mod import;
+mod model;
 mod node;
 mod objects;
 mod recovery;
@@ -91,9 +92,9 @@ enum Command {
     /// Decide a file of records, offline with a catalogue or on a node.
     #[command(after_help = decide::DECIDE_HELP)]
     Decide(decide::DecideArgs),
-    /// Manage a node's models.
+    /// Import, inspect and upload models.
     #[command(subcommand)]
-    Model(ModelCommand),
+    Model(model::ModelCommand),
     /// Apply a catalogue folder to a node in one change set.
     #[command(after_help = "Example: verdict apply ./catalogue --why \"stricter gambling rules\"")]
     Apply(objects::ApplyArgs),
@@ -146,13 +147,6 @@ enum Command {
     /// Print the description of the HTTP API.
     #[command(after_help = "Example: verdict openapi > openapi.json")]
     Openapi,
-}
-
-#[derive(Debug, Subcommand)]
-enum ModelCommand {
-    /// Upload a model folder to a node.
-    #[command(after_help = "Example: verdict model push ./model --name industry")]
-    Push(OverHttp<admin::models::PushArgs>),
 }
 
 /// A folder as the only argument.
@@ -286,9 +280,7 @@ fn dispatch(command: Command, output: &Output) -> CommandResult {
         Command::Eval(arguments) => train::eval(&arguments, output),
         Command::Predict(arguments) => train::predict(&arguments, output),
         Command::Decide(arguments) => decide::decide(&arguments, output),
-        Command::Model(ModelCommand::Push(OverHttp { arguments, target })) => {
-            admin::models::push(&arguments, &mut target.connect()?, output)
-        }
+        Command::Model(command) => model::run(&command, output),
         Command::Apply(arguments) => objects::apply(&arguments, output),
         Command::Export(arguments) => objects::export(&arguments, output),
         Command::ExportDecisions(OverHttp { arguments, target }) => {

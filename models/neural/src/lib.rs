@@ -40,6 +40,7 @@ mod engine;
 mod error;
 mod features;
 mod folder;
+pub mod import;
 mod kernel;
 mod model;
 pub mod network;

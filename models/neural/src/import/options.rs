@@ -1,0 +1,74 @@
+//! Options and result of an import, which all importers share.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+
+use crate::{Model, NeuralError};
+
+/// Purpose of an imported model.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ImportTask {
+    /// Probabilities of labels for one text or row.
+    Classification,
+    /// A vector for one text or row.
+    Embedding,
+    /// Probabilities of labels for two texts.
+    Pair,
+}
+
+/// Mapping from the columns of a table to the inputs of a model: the file of `--columns`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct ColumnMapping {
+    /// Columns in the order of the model's inputs. If empty, the model's own names apply.
+    pub columns: Vec<String>,
+    /// Columns of each named input.
+    pub inputs: BTreeMap<String, Vec<String>>,
+    /// Values of each column that the model reads as a code. A value's position is its code.
+    pub categories: BTreeMap<String, Vec<String>>,
+}
+
+/// Choices of an import. With the defaults, the model's files decide everything.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ImportOptions {
+    /// Purpose of the model.
+    pub task: Option<ImportTask>,
+    /// Labels in the order of the model's outputs.
+    pub labels: Vec<String>,
+    /// With two labels, the one whose probability is the risk score; by default the last one.
+    pub positive_label: Option<String>,
+    /// Mapping from columns to inputs.
+    pub columns: ColumnMapping,
+}
+
+impl ImportOptions {
+    /// Returns the labels of a model with `count` classes: the given ones, else the model's `own`
+    /// if it has one for each class, else `0`, `1` and so on.
+    ///
+    /// # Errors
+    /// [`NeuralError::Folder`] if the number of given labels is not `count`.
+    pub fn labels_for(&self, count: usize, own: Vec<String>) -> Result<Vec<String>, NeuralError> {
+        match self.labels.len() {
+            0 if own.len() == count => Ok(own),
+            0 => Ok((0..count).map(|class| class.to_string()).collect()),
+            given if given == count => Ok(self.labels.clone()),
+            given => Err(NeuralError::folder(
+                "",
+                format!(
+                    "--labels names {given} labels, but the model has {count} classes: name each \
+                     class, in the order of the model's outputs"
+                ),
+            )),
+        }
+    }
+}
+
+/// An imported model.
+#[derive(Debug, Clone)]
+pub struct Imported {
+    /// The model. [`Model::to_files`] returns its folder.
+    pub model: Model,
+    /// Assumptions of the importer and parts that it ignored, as sentences without a full stop.
+    pub notes: Vec<String>,
+}
