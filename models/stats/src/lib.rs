@@ -14,6 +14,7 @@
 //! ```
 
 pub mod calibration;
+pub mod ensemble;
 pub mod forest;
 pub mod metrics;
 pub mod random;
