@@ -49,6 +49,8 @@ pub struct Dataset {
     pub label_names: Vec<String>,
     /// The label of each row as an index into `label_names`; empty if no labels were read.
     pub labels: Vec<u32>,
+    /// The time of each row, of which only the order matters; empty without a time column.
+    pub times: Vec<f64>,
     /// SHA-256 of the source file, hex.
     pub sha256: Option<String>,
     /// Doubtful choices of the reader, as sentences without a full stop.
@@ -209,23 +211,30 @@ impl Dataset {
         }
         let columns = columns.iter().map(|(_, column)| column.clone()).collect();
         let sha256 = Some(hex::encode(Sha256::digest(bytes)));
-        Ok(Self { columns, rows, label_names, labels, sha256, notes: Vec::new() })
+        Ok(Self { columns, rows, label_names, labels, sha256, ..Self::default() })
     }
 
     /// Returns the rows for which `keep` is true, with the same columns and label names.
     #[must_use]
-    pub fn subset(&self, mut keep: impl FnMut(usize, &ModelRow) -> bool) -> Self {
+    pub fn filter(&self, mut keep: impl FnMut(usize, &ModelRow) -> bool) -> Self {
+        let rows = (0..self.rows.len()).filter(|index| keep(*index, &self.rows[*index]));
+        self.subset(&rows.collect::<Vec<_>>())
+    }
+
+    /// Returns the rows at some positions, with the same columns and label names. Positions out of
+    /// range are ignored.
+    #[must_use]
+    pub fn subset(&self, rows: &[usize]) -> Self {
         let mut part = Self {
             columns: self.columns.clone(),
             label_names: self.label_names.clone(),
             sha256: self.sha256.clone(),
             ..Self::default()
         };
-        for (index, row) in self.rows.iter().enumerate() {
-            if keep(index, row) {
-                part.rows.push(row.clone());
-                part.labels.extend(self.labels.get(index));
-            }
+        for &index in rows {
+            part.rows.extend(self.rows.get(index).cloned());
+            part.labels.extend(self.labels.get(index));
+            part.times.extend(self.times.get(index));
         }
         part
     }

@@ -32,6 +32,9 @@ pub enum NeuralError {
     /// Every fault in a data file.
     #[error("{}", list(.0))]
     Data(Faults),
+    /// The host stopped the training.
+    #[error("the training was interrupted")]
+    Interrupted,
 }
 
 fn list(faults: &[Fault]) -> String {
@@ -46,7 +49,7 @@ impl NeuralError {
         match self {
             Self::Folder { .. } => Code::ModelInvalid,
             Self::Input { .. } => Code::ModelInput,
-            Self::Training { .. } | Self::Data(_) => Code::TrainingData,
+            Self::Training { .. } | Self::Data(_) | Self::Interrupted => Code::TrainingData,
         }
     }
 

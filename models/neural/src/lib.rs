@@ -55,5 +55,7 @@ pub use folder::{ModelFiles, content_hash};
 pub use model::{EvaluationReport, Model, reference_profile};
 pub use split::{is_in_part, row_hash};
 pub use training::{
-    Network, Progress, Recipe, TrainOptions, TrainReport, Trained, planned_manifest, train,
+    CurvePoint, HeldOut, Network, Progress, Recipe, ReportTable, Schedule, ScopedHost, Split,
+    Store, TrainHost, TrainOptions, TrainReport, Trained, label_weights, planned_manifest, train,
+    train_with,
 };

@@ -6,12 +6,16 @@
 //! model thus also learns from the validation rows, and the metrics stay an honest (slightly
 //! pessimistic) estimate.
 
+mod finish;
 mod forest;
+mod host;
 mod linear;
 mod options;
 mod phases;
 mod recipe;
 mod run;
+mod schedule;
+mod split;
 mod table;
 
 use indexmap::IndexMap;
@@ -20,10 +24,14 @@ use verdict_config::model::{ModelManifest, ModelTask};
 use crate::model::reference_profile;
 use crate::{Dataset, EvaluationReport, NeuralError};
 use forest::train_forest;
-use phases::Phases;
 
-pub use options::{Network, Progress, TrainOptions, TrainReport, Trained};
+pub use host::{ScopedHost, Store, TrainHost};
+pub use options::{
+    CurvePoint, HeldOut, Network, Progress, ReportTable, TrainOptions, TrainReport, Trained,
+};
 pub use recipe::Recipe;
+pub use schedule::Schedule;
+pub use split::{Split, label_weights};
 
 /// Minimum number of rows for training.
 pub const ROWS_MIN: usize = 8;
@@ -38,14 +46,40 @@ pub fn train(
     options: &TrainOptions,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Trained, NeuralError> {
-    let network = options.network.unwrap_or_else(|| Network::for_dataset(dataset));
+    train_with(dataset, options, &mut host::ProgressHost(progress))
+}
+
+/// Trains and calibrates a model, with a host that shows progress and stores checkpoints.
+///
+/// # Errors
+/// Those of [`train`], and [`NeuralError::Interrupted`] if the host stops the training.
+pub fn train_with(
+    dataset: &Dataset,
+    options: &TrainOptions,
+    host: &mut dyn TrainHost,
+) -> Result<Trained, NeuralError> {
+    let network = chosen_network(dataset, options);
     check(dataset, network, options)?;
-    if network == Network::IsolationForest {
-        return train_forest(dataset, options);
+    let trained = match network {
+        Network::IsolationForest => train_forest(dataset, options),
+        Network::Trees | Network::Scorecard => Err(NeuralError::training("no such trainer")),
+        Network::Bag | Network::NgramMlp | Network::TabularMlp | Network::JoinedMlp => {
+            phases::train(dataset, options, host)
+        }
+        Network::Cnn | Network::Lstm | Network::Gru | Network::Transformer | Network::Layers => {
+            Err(NeuralError::training("no such trainer"))
+        }
+        Network::Auto => Err(NeuralError::training("no such trainer")),
+    }?;
+    Ok(finish::finish(trained, dataset))
+}
+
+/// Returns the network of the options, or the bag network that fits the columns.
+fn chosen_network(dataset: &Dataset, options: &TrainOptions) -> Network {
+    match options.network {
+        None | Some(Network::Bag) => Network::for_dataset(dataset),
+        Some(network) => network,
     }
-    let mut phases =
-        Phases { dataset, network, options, progress, recipe: recipe(dataset, options, network) };
-    phases.train()
 }
 
 /// Returns the manifest that training with this data and these options would produce, without the
@@ -58,7 +92,7 @@ pub fn planned_manifest(
     dataset: &Dataset,
     options: &TrainOptions,
 ) -> Result<ModelManifest, NeuralError> {
-    let network = options.network.unwrap_or_else(|| Network::for_dataset(dataset));
+    let network = chosen_network(dataset, options);
     check(dataset, network, options)?;
     let mut planned = manifest(dataset, options, network);
     if network == Network::IsolationForest {
@@ -91,7 +125,7 @@ fn check(dataset: &Dataset, network: Network, options: &TrainOptions) -> Result<
         );
     }
     let fitting = Network::for_dataset(dataset);
-    if network != fitting && network != Network::JoinedMlp {
+    if network != fitting && matches!(network, Network::NgramMlp | Network::TabularMlp) {
         return refuse(format!(
             "`{}` cannot read these columns; `{}` can",
             network.as_str(),
@@ -142,6 +176,7 @@ fn recipe(dataset: &Dataset, options: &TrainOptions, network: Network) -> Recipe
     let scale = options.learning_rate.map_or(1.0, |rate| rate / chosen.rate);
     let mut recipe = Recipe {
         epochs_max: options.epochs_max.unwrap_or(chosen.epochs_max),
+        patience: options.patience.unwrap_or(chosen.patience),
         batch_size: options.batch_size.unwrap_or(chosen.batch_size),
         rate: chosen.rate * scale,
         rate_sparse: chosen.rate_sparse * scale,

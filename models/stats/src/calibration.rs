@@ -2,7 +2,12 @@
 //!
 //! Temperature scaling divides logits by one number, fitted on rows outside the training data (Guo,
 //! Pleiss, Sun and Weinberger 2017). It changes the confidence of the model but not the ranking of
-//! labels.
+//! labels. [`Calibration`] adds Platt scaling and isotonic regression, and chooses among them.
+
+mod fit;
+mod map;
+
+pub use map::{Calibration, CalibrationChoice, CalibrationMethod};
 
 /// Lower limit of fitted temperatures. A model that needs a value outside the range cannot be
 /// calibrated by a temperature.

@@ -2,7 +2,7 @@
 
 use verdict_config::model::{ColumnKind, ModelTask};
 
-use super::options::{Network, TrainOptions, TrainReport, Trained};
+use super::options::{HeldOut, Network, TrainOptions, TrainReport, Trained};
 use super::{manifest, set_metrics};
 use crate::engine::AnomalyModel;
 use crate::{Dataset, Model, NeuralError};
@@ -46,6 +46,7 @@ pub(super) fn train_forest(
         weights,
         best_epoch: 0,
         validation,
+        ..TrainReport::default()
     };
-    Ok(Trained { model, report })
+    Ok(Trained::new(model, report, HeldOut::default()))
 }

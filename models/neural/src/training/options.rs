@@ -1,8 +1,10 @@
 //! Options, progress and results of training.
 
+use std::collections::BTreeMap;
+
 use verdict_config::model::ColumnKind;
 
-use super::Recipe;
+use super::{Recipe, Schedule};
 use crate::{Dataset, EvaluationReport, Model};
 
 /// Kind of network.
@@ -16,12 +18,43 @@ pub enum Network {
     JoinedMlp,
     /// Anomalies in numbers and categories. It needs no labels.
     IsolationForest,
+    /// The one of the three bag networks that fits the columns.
+    Bag,
+    /// Convolutions over tokens.
+    Cnn,
+    /// An LSTM with attention.
+    Lstm,
+    /// A GRU with attention.
+    Gru,
+    /// A small transformer.
+    Transformer,
+    /// The layers of a network file.
+    Layers,
+    /// Gradient-boosted trees.
+    Trees,
+    /// A table of whole points.
+    Scorecard,
+    /// The best on validation among the networks that fit the time.
+    Auto,
 }
 
 impl Network {
     /// Every network.
-    pub const ALL: [Self; 4] =
-        [Self::NgramMlp, Self::TabularMlp, Self::JoinedMlp, Self::IsolationForest];
+    pub const ALL: [Self; 13] = [
+        Self::NgramMlp,
+        Self::TabularMlp,
+        Self::JoinedMlp,
+        Self::IsolationForest,
+        Self::Bag,
+        Self::Cnn,
+        Self::Lstm,
+        Self::Gru,
+        Self::Transformer,
+        Self::Layers,
+        Self::Trees,
+        Self::Scorecard,
+        Self::Auto,
+    ];
 
     /// Returns the name in manifests and on the command line.
     #[must_use]
@@ -31,13 +64,26 @@ impl Network {
             Self::TabularMlp => "tabular_mlp",
             Self::JoinedMlp => "joined_mlp",
             Self::IsolationForest => "isolation_forest",
+            Self::Bag => "bag",
+            Self::Cnn => "cnn",
+            Self::Lstm => "lstm",
+            Self::Gru => "gru",
+            Self::Transformer => "transformer",
+            Self::Layers => "layers",
+            Self::Trees => "trees",
+            Self::Scorecard => "scorecard",
+            Self::Auto => "auto",
         }
     }
 
-    /// Returns the network with a name.
+    /// Returns the network with a name. `tabular` and `forest` are short names.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|network| network.as_str() == name)
+        match name {
+            "tabular" => Some(Self::TabularMlp),
+            "forest" => Some(Self::IsolationForest),
+            _ => Self::ALL.into_iter().find(|network| network.as_str() == name),
+        }
     }
 
     /// Returns the network that fits the kinds of a data set's columns.
@@ -54,7 +100,7 @@ impl Network {
 }
 
 /// Options of training. If an option is `None`, its value is chosen from the data.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub struct TrainOptions {
     /// Name in the manifest.
     pub name: String,
@@ -74,6 +120,14 @@ pub struct TrainOptions {
     pub validation_share: f64,
     /// Whether labels are weighted by the inverse of their frequency.
     pub balanced: bool,
+    /// Factors of the weights of labels, by name; 1 for other labels.
+    pub class_weights: BTreeMap<String, f32>,
+    /// Course of the learning rate.
+    pub schedule: Schedule,
+    /// Number of epochs or rounds without a gain on validation after which training stops.
+    pub patience: Option<u32>,
+    /// Whether the trainer may finally learn from the validation rows too.
+    pub refit: bool,
     /// Probability mass spread over all labels, 0 to 0.5.
     pub label_smoothing: Option<f32>,
     /// Share of hidden units dropped in a step, 0 to 0.9.
@@ -101,6 +155,10 @@ impl Default for TrainOptions {
             learning_rate: None,
             validation_share: 0.1,
             balanced: false,
+            class_weights: BTreeMap::new(),
+            schedule: Schedule::default(),
+            patience: None,
+            refit: true,
             label_smoothing: None,
             dropout: None,
             positive_label: None,
@@ -112,7 +170,7 @@ impl Default for TrainOptions {
 }
 
 /// Progress of training.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct Progress {
     /// Number of completed steps in both phases.
     pub step: u64,
@@ -131,7 +189,7 @@ pub struct Progress {
 }
 
 /// Report of a training.
-#[derive(Debug, Clone, PartialEq, serde::Serialize)]
+#[derive(Debug, Clone, PartialEq, Default, serde::Serialize, serde::Deserialize)]
 pub struct TrainReport {
     /// The network.
     pub network: String,
@@ -148,6 +206,52 @@ pub struct TrainReport {
     /// Metrics on the validation part, before the second phase; `None` for anomaly models without
     /// labels.
     pub validation: Option<EvaluationReport>,
+    /// The learning curve, before any refit.
+    pub curve: Vec<CurvePoint>,
+    /// Further results, for people to read.
+    pub tables: Vec<ReportTable>,
+}
+
+/// Point of a learning curve.
+#[derive(Debug, Clone, Copy, PartialEq, Default, serde::Serialize, serde::Deserialize)]
+pub struct CurvePoint {
+    /// The epoch or boosting round, from 1.
+    pub epoch: u32,
+    /// Mean loss on the training rows, in nats.
+    pub train_loss: f64,
+    /// Mean loss on the validation rows, in nats.
+    pub validation_loss: f64,
+    /// Accuracy on the validation rows, if the trainer measures it.
+    pub validation_accuracy: Option<f64>,
+}
+
+/// Table in a report.
+#[derive(Debug, Clone, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize)]
+pub struct ReportTable {
+    /// The title.
+    pub title: String,
+    /// Names of the columns.
+    pub header: Vec<String>,
+    /// The cells, row by row.
+    pub rows: Vec<Vec<String>>,
+}
+
+impl ReportTable {
+    /// Creates a table.
+    #[must_use]
+    pub fn new(title: &str, header: &[&str], rows: Vec<Vec<String>>) -> Self {
+        let header = header.iter().map(|&name| name.to_owned()).collect();
+        Self { title: title.to_owned(), header, rows }
+    }
+}
+
+/// Probabilities of the validation rows, from a model that has not learnt from them.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct HeldOut {
+    /// Positions of the rows in the data set.
+    pub rows: Vec<usize>,
+    /// For each row, the probability of each label of the manifest.
+    pub scores: Vec<Vec<f32>>,
 }
 
 /// A trained model and the report of its training.
@@ -157,4 +261,15 @@ pub struct Trained {
     pub model: Model,
     /// Report of the training.
     pub report: TrainReport,
+    /// Probabilities of the validation rows; empty for anomaly models.
+    pub held_out: HeldOut,
+}
+
+impl Trained {
+    /// Joins the results of a trainer. [`super::train_with`] then calibrates the model on
+    /// `held_out`, and sets the metrics in the report and the manifest.
+    #[must_use]
+    pub const fn new(model: Model, report: TrainReport, held_out: HeldOut) -> Self {
+        Self { model, report, held_out }
+    }
 }

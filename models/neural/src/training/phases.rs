@@ -5,14 +5,13 @@ use verdict_config::model::ModelScores;
 use verdict_stats::calibration::{fit_temperature, fit_weights, softmax};
 
 use super::linear::{LinearOptions, LinearPath};
-use super::options::{Network, Progress, TrainOptions, TrainReport, Trained};
+use super::options::{HeldOut, Network, Progress, TrainOptions, TrainReport, Trained};
 use super::run::{EncodedRows, RunOptions, steps_per_epoch};
-use super::{Recipe, manifest, run, set_metrics};
+use super::{Recipe, Split, TrainHost, manifest, run, set_metrics};
 use crate::engine::{Classifier, Distance, Spread};
 use crate::features::FeatureSpace;
 
 use crate::network::NetworkWeights;
-use crate::split::{is_in_part, row_hash};
 use crate::{Dataset, EvaluationReport, Model, NeuralError};
 
 fn energies(logits: &[f32], labels: usize) -> Vec<f32> {
@@ -35,44 +34,42 @@ struct Calibrated {
     trained_energies: Spread,
     ood_threshold: f64,
     report: EvaluationReport,
+    scores: Vec<Vec<f32>>,
     epoch: u32,
     train_rows: usize,
     validation_rows: usize,
 }
 
-pub(super) struct Phases<'a> {
-    pub(super) dataset: &'a Dataset,
-    pub(super) network: Network,
-    pub(super) options: &'a TrainOptions,
-    pub(super) progress: &'a mut dyn FnMut(Progress),
-    pub(super) recipe: Recipe,
+/// Trains a bag network.
+pub(super) fn train(
+    dataset: &Dataset,
+    options: &TrainOptions,
+    host: &mut dyn TrainHost,
+) -> Result<Trained, NeuralError> {
+    let network = super::chosen_network(dataset, options);
+    Phases { dataset, network, options, host, recipe: super::recipe(dataset, options, network) }
+        .train()
+}
+
+struct Phases<'a> {
+    dataset: &'a Dataset,
+    network: Network,
+    options: &'a TrainOptions,
+    host: &'a mut dyn TrainHost,
+    recipe: Recipe,
 }
 
 impl Phases<'_> {
-    pub(super) fn train(&mut self) -> Result<Trained, NeuralError> {
-        let rows = self.dataset.rows.len();
-        let in_validation: Vec<bool> = self
-            .dataset
-            .rows
-            .iter()
-            .map(|row| is_in_part(row_hash(row, self.options.seed), self.options.validation_share))
-            .collect();
-        let validation: Vec<usize> = (0..rows).filter(|row| in_validation[*row]).collect();
-        let train: Vec<usize> = (0..rows).filter(|row| !in_validation[*row]).collect();
-        if train.is_empty() || validation.is_empty() {
-            return Err(NeuralError::training(
-                "the data has too few distinct rows to keep a part of them for validation: add rows, \
-                 or raise --validation-share",
-            ));
+    fn train(&mut self) -> Result<Trained, NeuralError> {
+        let Split { train, validation } = Split::new(self.dataset, self.options)?;
+        let (calibrated, mut space, mut weights) = self.first_phase(&train, &validation)?;
+        let mut distance = calibrated.distance;
+        if self.options.refit {
+            let all: Vec<usize> = (0..self.dataset.rows.len()).collect();
+            (space, weights) = self.second_phase(&all, &calibrated)?;
+            let energies = trained_energies(&weights, &space, &self.encode(&space, &train));
+            distance = distance.adapt_to_refit(calibrated.trained_energies, energies);
         }
-        let calibrated = self.first_phase(&train, &validation)?;
-        let all: Vec<usize> = (0..rows).collect();
-        let (space, weights) = self.second_phase(&all, &calibrated)?;
-        let trained = self.encode(&space, &train);
-        let distance = calibrated.distance.adapt_to_refit(
-            calibrated.trained_energies,
-            trained_energies(&weights, &space, &trained),
-        );
         let classifier = Classifier::new(space, weights, distance);
         let weights = classifier.trained_weights().shape;
         let report = TrainReport {
@@ -83,19 +80,21 @@ impl Phases<'_> {
             weights: weights.weights(),
             best_epoch: calibrated.epoch,
             validation: Some(calibrated.report.clone()),
+            ..TrainReport::default()
         };
         let mut manifest = manifest(self.dataset, self.options, self.network);
         manifest.temperature = calibrated.temperature;
         manifest.ood_threshold = Some(calibrated.ood_threshold);
         set_metrics(&mut manifest.metrics, &calibrated.report);
-        Ok(Trained { model: Model::new(manifest, classifier), report })
+        let held_out = HeldOut { rows: validation, scores: calibrated.scores };
+        Ok(Trained::new(Model::new(manifest, classifier), report, held_out))
     }
 
     fn first_phase(
         &mut self,
         train: &[usize],
         validation: &[usize],
-    ) -> Result<Calibrated, NeuralError> {
+    ) -> Result<(Calibrated, FeatureSpace, NetworkWeights), NeuralError> {
         let space = self.space(train);
         let (train_rows, validation_rows) =
             (self.encode(&space, train), self.encode(&space, validation));
@@ -128,9 +127,9 @@ impl Phases<'_> {
                 ModelScores { scores: row.to_vec(), ood_distance: None, kernel: String::new() }
             })
             .collect();
-        let part = self.dataset.subset(|index, _| validation.binary_search(&index).is_ok());
+        let part = self.dataset.subset(validation);
         let manifest = manifest(self.dataset, self.options, self.network);
-        Ok(Calibrated {
+        let calibrated = Calibrated {
             temperature,
             weights: pool,
             distance,
@@ -140,7 +139,9 @@ impl Phases<'_> {
             epoch,
             train_rows: train.len(),
             validation_rows: validation.len(),
-        })
+            scores: outputs.into_iter().map(|output| output.scores).collect(),
+        };
+        Ok((calibrated, space, weights))
     }
 
     fn second_phase(
@@ -216,9 +217,9 @@ impl Phases<'_> {
                 (first, first + second)
             }
         };
-        let progress = &mut *self.progress;
+        let host = &mut *self.host;
         let result = run::run(&options, train, validation, &mut |at| {
-            progress(Progress {
+            host.progress(Progress {
                 step: before + at.step,
                 steps_max,
                 epoch: at.epoch,

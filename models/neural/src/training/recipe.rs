@@ -57,8 +57,8 @@ impl Recipe {
     pub fn choose(network: Network, labels: usize, rows: usize) -> Self {
         let mut recipe = match network {
             Network::NgramMlp => Self::ngram(),
-            Network::TabularMlp | Network::IsolationForest => Self::tabular(),
             Network::JoinedMlp => Self::joined(),
+            _ => Self::tabular(),
         };
         if labels > LINEAR_LABELS_MAX {
             // With many labels a linear path would be most of the folder. Wider members replace it.

@@ -23,8 +23,8 @@ fn learn(
         ..DatasetOptions::default()
     };
     let dataset = Dataset::from_csv(&data(file)?, &options).unwrap();
-    let train_part = dataset.subset(|_, row| row_hash(row, 9).is_multiple_of(8));
-    let test_part = dataset.subset(|_, row| row_hash(row, 9) % 8 == 1);
+    let train_part = dataset.filter(|_, row| row_hash(row, 9).is_multiple_of(8));
+    let test_part = dataset.filter(|_, row| row_hash(row, 9) % 8 == 1);
     let options = TrainOptions { epochs_max: Some(epochs), ..TrainOptions::default() };
     let model = train(&train_part, &options, &mut |_| ()).unwrap().model;
     let report = model.evaluate(&test_part).unwrap();

@@ -81,7 +81,7 @@ fn invalid_data_and_options_are_rejected() {
     };
     let options = || quick(Network::NgramMlp);
     check(&Dataset::default(), options(), "rows");
-    check(&good.subset(|index, _| index < 3), options(), "rows");
+    check(&good.filter(|index, _| index < 3), options(), "rows");
     check(&Dataset { labels: vec![], ..good.clone() }, options(), "labels");
     let one = Dataset {
         labels: vec![0; good.rows.len()],
