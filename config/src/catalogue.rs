@@ -20,7 +20,10 @@ mod yaml_text;
 
 pub use crate::encoding::decode_utf8;
 pub use csv_text::suggest_qualifier;
-pub use files::{CatalogueText, FILE_BYTES_MAX, SourceObject, file_path, read_files, write_files};
+pub use files::{
+    CatalogueText, FILE_BYTES_MAX, SourceObject, file_path, read_files, read_hashed_files,
+    write_files,
+};
 pub use flag_files::{FLAG_FILE_ENDING, relax_flag_files};
 pub use json_schema::editor_schemas;
 pub use plan::{FilePlan, are_equivalent, plan_files};

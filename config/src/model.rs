@@ -17,6 +17,60 @@ pub enum ModelTask {
     Embedding,
 }
 
+/// Device that computes models, written `auto`, `cpu` or `gpu:N`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub enum DeviceChoice {
+    /// A GPU if the program and the machine have one, else the CPU.
+    #[default]
+    Auto,
+    /// The CPU.
+    Cpu,
+    /// The GPU with this number, from 0.
+    Gpu(u16),
+}
+
+impl std::str::FromStr for DeviceChoice {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let gpu = text.strip_prefix("gpu:").and_then(|number| number.parse().ok());
+        match (text, gpu) {
+            ("auto", _) => Ok(Self::Auto),
+            ("cpu", _) => Ok(Self::Cpu),
+            (_, Some(number)) => Ok(Self::Gpu(number)),
+            (_, None) => Err(format!("{text:?} is no device: write auto, cpu or gpu:0")),
+        }
+    }
+}
+
+impl std::fmt::Display for DeviceChoice {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Auto => formatter.write_str("auto"),
+            Self::Cpu => formatter.write_str("cpu"),
+            Self::Gpu(number) => write!(formatter, "gpu:{number}"),
+        }
+    }
+}
+
+impl TryFrom<String> for DeviceChoice {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        text.parse()
+    }
+}
+
+impl From<DeviceChoice> for String {
+    fn from(device: DeviceChoice) -> Self {
+        device.to_string()
+    }
+}
+
+/// End of the name of a kernel that ran on the CPU because its GPU was lost.
+pub const FALLBACK_KERNEL_SUFFIX: &str = "+fallback";
+
 /// Data type of a column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -135,6 +189,17 @@ pub enum ModelOutput {
     Embedding(Embedding),
 }
 
+impl ModelOutput {
+    /// Returns the kernel that computed the output.
+    #[must_use]
+    pub fn kernel(&self) -> &str {
+        match self {
+            Self::Scores(scores) => &scores.kernel,
+            Self::Embedding(embedding) => &embedding.kernel,
+        }
+    }
+}
+
 /// Vector of a row.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Embedding {
@@ -183,6 +248,14 @@ pub struct ModelFile {
     pub size: u64,
 }
 
+impl ModelFile {
+    /// Hashes the bytes of a file.
+    #[must_use]
+    pub fn describe(path: &str, bytes: &[u8]) -> Self {
+        Self { path: path.to_owned(), sha256: sha256_hex(bytes), size: bytes.len() as u64 }
+    }
+}
+
 /// Catalogue object of one model version. It contains the hashes of the files, never their bytes.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -216,17 +289,20 @@ impl ModelObject {
     /// # Errors
     /// A message if `model.json` is missing or invalid.
     pub fn describe(files: &std::collections::BTreeMap<String, Vec<u8>>) -> Result<Self, String> {
-        let manifest = files.get("model.json").ok_or("the folder has no model.json")?;
+        let hashed = files.iter().map(|(path, bytes)| ModelFile::describe(path, bytes)).collect();
+        Self::from_hashes(files.get("model.json").map(Vec::as_slice), hashed)
+    }
+
+    /// Creates the object for a folder from its `model.json` and the hashes of all its files.
+    pub(crate) fn from_hashes(
+        manifest: Option<&[u8]>,
+        mut files: Vec<ModelFile>,
+    ) -> Result<Self, String> {
+        let manifest =
+            manifest.ok_or("the folder has no model.json; `verdict model import` writes one")?;
         let manifest =
             serde_json::from_slice(manifest).map_err(|error| format!("model.json: {error}"))?;
-        let files: Vec<ModelFile> = files
-            .iter()
-            .map(|(path, bytes)| ModelFile {
-                path: path.clone(),
-                sha256: sha256_hex(bytes),
-                size: bytes.len() as u64,
-            })
-            .collect();
+        files.sort_by(|a, b| a.path.cmp(&b.path));
         let content_hash = content_hash(&files);
         Ok(Self::new(manifest, files, content_hash))
     }

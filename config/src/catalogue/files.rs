@@ -12,7 +12,7 @@ use crate::encoding::decode_utf8;
 use crate::fault::BoundedFaults;
 use crate::flags::parse_strict;
 use crate::kinds::{FileFormat, FileSpelling, ObjectValue, Ownership, deserialize_value};
-use crate::model::ModelObject;
+use crate::model::{ModelFile, ModelObject};
 use crate::{Code, Fault, Faults, ObjectId, ObjectKind, ObjectName};
 
 /// Maximum size of a catalogue file, in bytes. The blob store limits model files.
@@ -171,9 +171,29 @@ fn detect_content(path: &str) -> FileContent<'_> {
 /// # Errors
 /// Every fault of every file, with file, line and column. There is no partial result.
 pub fn read_files(files: &BTreeMap<String, Vec<u8>>) -> Result<CatalogueText, Faults> {
+    read_hashed_files(files, &[])
+}
+
+/// Parses a folder whose large model files the caller has hashed. These are in `hashed`, with their
+/// paths in the catalogue folder, and not in `files`.
+///
+/// # Errors
+/// Those of [`read_files`].
+pub fn read_hashed_files(
+    files: &BTreeMap<String, Vec<u8>>,
+    hashed: &[ModelFile],
+) -> Result<CatalogueText, Faults> {
     let mut catalogue = CatalogueText::default();
     let mut faults = Faults::new();
-    let mut models: BTreeMap<&str, BTreeMap<String, Vec<u8>>> = BTreeMap::new();
+    let mut models: BTreeMap<&str, Vec<ModelFile>> = BTreeMap::new();
+    for file in hashed {
+        if let FileContent::ModelFile(name, path) = detect_content(&file.path) {
+            models
+                .entry(name)
+                .or_default()
+                .push(ModelFile { path: path.to_owned(), ..file.clone() });
+        }
+    }
     let mut ownerships = Vec::new();
     for (path, bytes) in files {
         if bytes.len() > FILE_BYTES_MAX && !path.starts_with("models/") {
@@ -191,7 +211,7 @@ pub fn read_files(files: &BTreeMap<String, Vec<u8>>) -> Result<CatalogueText, Fa
                 Err(vec![Fault::new(Code::InvalidName, "", message)])
             }
             FileContent::ModelFile(name, file) => {
-                models.entry(name).or_default().insert(file.to_owned(), bytes.clone());
+                models.entry(name).or_default().push(ModelFile::describe(file, bytes));
                 continue;
             }
             FileContent::Ownership(kind, name) => {
@@ -208,7 +228,8 @@ pub fn read_files(files: &BTreeMap<String, Vec<u8>>) -> Result<CatalogueText, Fa
     }
     for (name, folder) in models {
         let file = format!("models/{name}");
-        let found = ModelObject::describe(&folder)
+        let manifest = files.get(&format!("{file}/model.json")).map(Vec::as_slice);
+        let found = ModelObject::from_hashes(manifest, folder)
             .map_err(|message| vec![Fault::new(Code::ModelInvalid, "", message)])
             .and_then(|model| single_object(ObjectKind::Model, name, to_json(&model)));
         catalogue.add_file(&file, &[], found, &mut faults);

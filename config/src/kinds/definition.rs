@@ -7,6 +7,7 @@
 
 mod alias;
 mod certificate_authority;
+mod code_level;
 #[cfg(test)]
 mod dummy;
 mod experiment;
@@ -31,6 +32,7 @@ mod vocabulary;
 
 pub use alias::*;
 pub use certificate_authority::*;
+pub use code_level::*;
 #[cfg(test)]
 pub use dummy::*;
 pub use experiment::*;

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::model::DeviceChoice;
+
 /// Feature flags.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -44,6 +46,9 @@ impl Default for RulesSettings {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct InferenceSettings {
+    /// Device of encoders: `auto`, `cpu` or `gpu:N`.
+    #[schemars(with = "String")]
+    pub device: DeviceChoice,
     /// Number of compute threads for small models; 0 for one per core.
     pub threads: usize,
     /// Maximum number of rows that wait for one small model. Further rows are shed. A long text
@@ -78,6 +83,7 @@ pub struct InferenceSettings {
 impl Default for InferenceSettings {
     fn default() -> Self {
         Self {
+            device: DeviceChoice::Auto,
             threads: 0,
             queue_max: 1_024,
             batch_rows_max: 32,
@@ -88,7 +94,7 @@ impl Default for InferenceSettings {
             gpu_queue_tokens_max: 262_144,
             gpu_batch_tokens_max: 32_768,
             cache_entries_max: 16_384,
-            models_bytes_max: 1 << 30,
+            models_bytes_max: 2 << 30,
             timeout_ms: 1_000,
             breaker_failures: 5,
             breaker_pause_ms: 5_000,

@@ -19,7 +19,8 @@ pub const COMMAND_MAGIC: [u8; 4] = *b"VDCM";
 /// member supports it. Version 2 allows blobs outside the log. Version 3 requires proof of the
 /// author and evaluates rules by [`verdict_config::EvaluationVersion::V2`]. Version 4 allows the keys
 /// of [`verdict_config::kinds::Ownership`] in values. Version 5 has messages by topic between nodes.
-pub const COMMAND_VERSION: u16 = 5;
+/// Version 6 allows encoders, trees and imported models, and the keys of flows that came with them.
+pub const COMMAND_VERSION: u16 = 6;
 /// The first cluster version that evaluates rules by [`verdict_config::EvaluationVersion::V2`].
 pub const EVALUATION_V2_SINCE: u16 = 3;
 /// The newest binary format of a command. A command is written in the oldest format that can hold

@@ -66,9 +66,11 @@ pub fn combine(method: EnsembleMethod, members: &[MemberOutput]) -> Option<Distr
     match members {
         [] => None,
         // A single remaining member keeps its own calibration. Only stacking rescales it.
-        [only] if method != EnsembleMethod::Stacking => Some(only.distribution.clone()),
+        [only] if method != EnsembleMethod::Stacking | EnsembleMethod::Pool => {
+            Some(only.distribution.clone())
+        }
         _ => match method {
-            EnsembleMethod::WeightedAverage => {
+            EnsembleMethod::WeightedAverage | EnsembleMethod::SoftVoting => {
                 weighted(members, |member, label| member.distribution.probability(label))
             }
             EnsembleMethod::Voting => weighted(members, |member, label| {

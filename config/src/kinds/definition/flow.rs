@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use super::{
-    FlowTest, ModelChoice, Outcome, RiskModelDefinition, ScoreDefinition, validate_own_name,
+    CodeLevel, FlowTest, ModelChoice, ModelSelection, Outcome, PrincipalReasonsDefinition,
+    RiskModelDefinition, ScoreDefinition, validate_own_name,
 };
 use crate::fault::BoundedFaults;
 use crate::kinds::{
@@ -59,6 +60,9 @@ pub struct FlowDefinition {
     /// Conditions for abstention.
     #[serde(default)]
     pub abstain: AbstainDefinition,
+    /// Limits of the principal reasons of a decision that is not an approval.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub principal_reasons: Option<PrincipalReasonsDefinition>,
     /// Policies for failed stages.
     #[serde(default)]
     pub on_failure: FailurePolicies,
@@ -117,6 +121,10 @@ pub struct ClassifyDefinition {
     /// The crosswalk from the label to other codes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub codes: Option<Crosswalk>,
+    /// Levels of a hierarchy of codes, coarsest first. The last one is that of the labels. The flow
+    /// responds at the finest level that has enough confidence.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub levels: Vec<CodeLevel>,
 }
 
 impl ClassifyDefinition {
@@ -287,7 +295,7 @@ impl Kind for FlowDefinition {
         let mut flow: Self = match deserialize_value(&shell, "") {
             Ok(flow) => flow,
             Err(found) => {
-                faults.extend(found);
+                faults.extend(selection_faults(&shell).unwrap_or(found));
                 return Err(faults.finish());
             }
         };
@@ -320,6 +328,13 @@ impl Kind for FlowDefinition {
                 let mut table = Reference::new(&[ObjectKind::Table], &codes.table, path);
                 table.parts = vec![codes.key.clone()];
                 table.parts.extend(codes.columns.values().cloned());
+                references.push(table);
+            }
+            for (position, level) in classify.levels.iter().enumerate() {
+                let Some(name) = &level.table else { continue };
+                let path = format!("classify.levels[{position}].table");
+                let mut table = Reference::new(&[ObjectKind::Table], name, path);
+                table.parts = level.key.iter().chain(&level.column).cloned().collect();
                 references.push(table);
             }
             if let Some(choice) = &classify.model {
@@ -356,6 +371,13 @@ impl Kind for FlowDefinition {
 }
 
 impl FlowDefinition {
+    /// Returns the rule sets that are members of the flow's own ensembles. A name may repeat.
+    pub fn member_rule_sets(&self) -> impl Iterator<Item = &String> {
+        let classify = self.classify.iter().filter_map(|classify| classify.model.as_ref());
+        let choices = classify.chain(self.models.values().map(|risk| &risk.model));
+        choices.flat_map(ModelChoice::member_rule_sets)
+    }
+
     /// Adds faults of the flow's name and of the number of fields.
     fn add_shared_faults(&self, name: &str, faults: &mut BoundedFaults) {
         if self.fields.len() > FIELDS_MAX {
@@ -364,6 +386,17 @@ impl FlowDefinition {
         }
         faults.extend(validate_own_name(name, &self.flow, "flow"));
     }
+}
+
+/// Returns the fault of the first invalid ensemble with its exact path. serde reports only that a
+/// choice of models has none of its forms.
+fn selection_faults(flow: &Json) -> Option<Faults> {
+    let risks = flow["models"].as_object().into_iter().flatten();
+    let risks = risks.map(|(key, risk)| (format!("models.{key}.model"), &risk["model"]));
+    std::iter::once(("classify.model".to_owned(), &flow["classify"]["model"]))
+        .chain(risks)
+        .filter(|(_, choice)| choice.get("ensemble").is_some())
+        .find_map(|(path, choice)| deserialize_value::<ModelSelection>(choice, &path).err())
 }
 
 fn add_field_faults(name: &str, field: &Field, faults: &mut BoundedFaults) {

@@ -1,5 +1,7 @@
 //! The choice of models for a stage of a flow.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::ObjectKind;
@@ -46,17 +48,60 @@ pub struct EnsembleDefinition {
     pub method: EnsembleMethod,
     /// Members, 1 to 8.
     pub members: Vec<EnsembleMember>,
+    /// For `stacking`: a constant for each label that is added before the softmax; 0 if absent.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub intercepts: BTreeMap<String, f64>,
+    /// For `best_single`: the field whose value selects the members, by their `values`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub segment: Option<String>,
+    /// Calibration of the combined probabilities.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub calibration: Option<EnsembleCalibration>,
 }
 
-/// A member of an ensemble.
+/// Calibration of the combined probabilities of an ensemble.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(tag = "method", rename_all = "snake_case", deny_unknown_fields)]
+pub enum EnsembleCalibration {
+    /// Softmax of the log-probabilities divided by a temperature.
+    Temperature {
+        /// The temperature, above 0.
+        temperature: f64,
+    },
+    /// A logistic function of the logit.
+    Platt {
+        /// Factor of the logit, above 0.
+        slope: f64,
+        /// Constant that is added to the scaled logit.
+        intercept: f64,
+    },
+    /// A rising line through points.
+    Isotonic {
+        /// Pairs of a probability and its calibrated value, in ascending order.
+        points: Vec<[f64; 2]>,
+    },
+}
+
+/// A member of an ensemble: a model or a rule set.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EnsembleMember {
     /// The model.
-    pub model: String,
-    /// Its weight (weighted average and voting), or its coefficient (stacking); 1 if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub model: Option<String>,
+    /// The rule set, in place of a model. It takes part only if one of its rules hits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rules: Option<String>,
+    /// Its weight (averages and votes), or its coefficient (pool and stacking); 1 if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub weight: Option<f64>,
+    /// For `stacking`: a coefficient for each label. Other labels have the `weight`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub coefficients: BTreeMap<String, f64>,
+    /// For `best_single` with a `segment`: the values of that field for which this member is used.
+    /// Members without values are used for all other requests.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub values: Vec<String>,
 }
 
 /// Method that combines the members of an ensemble.
@@ -71,6 +116,25 @@ pub enum EnsembleMethod {
     Stacking,
     /// The output of the member with the highest confidence.
     BestSingle,
+    /// Each member divides its vote by its probabilities. The result equals `weighted_average`.
+    SoftVoting,
+    /// Log-linear pool: the normalised product of the probabilities, each raised to its weight.
+    Pool,
+}
+
+impl EnsembleMethod {
+    /// Returns the method as a flow writes it.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::WeightedAverage => "weighted_average",
+            Self::Voting => "voting",
+            Self::Stacking => "stacking",
+            Self::BestSingle => "best_single",
+            Self::SoftVoting => "soft_voting",
+            Self::Pool => "pool",
+        }
+    }
 }
 
 /// The choice that uses no model, only rules.
@@ -85,6 +149,16 @@ impl ModelChoice {
         references
             .iter()
             .any(|found| found.kinds.contains(&ObjectKind::Model) && found.name == name)
+    }
+
+    /// Returns the rule sets that are members of the choice's own ensemble.
+    pub fn member_rule_sets(&self) -> impl Iterator<Item = &String> {
+        let ensemble = match self {
+            Self::Choice(selection) => selection.ensemble.as_ref(),
+            Self::Name(_) | Self::Flag { .. } => None,
+        };
+        let members = ensemble.into_iter().flat_map(|ensemble| &ensemble.members);
+        members.filter_map(|member| member.rules.as_ref())
     }
 
     /// Adds the references of the choice at a path.
@@ -110,8 +184,17 @@ impl ModelSelection {
         }
         let members = self.ensemble.iter().flat_map(|ensemble| &ensemble.members);
         for (position, member) in members.enumerate() {
-            let path = format!("{path}.ensemble.members[{position}].model");
-            references.push(Reference::to_model(&member.model, path));
+            let path = format!("{path}.ensemble.members[{position}]");
+            if let Some(model) = &member.model {
+                references.push(Reference::to_model(model, format!("{path}.model")));
+            }
+            if let Some(rules) = &member.rules {
+                references.push(Reference::new(
+                    &[ObjectKind::RuleSet],
+                    rules,
+                    format!("{path}.rules"),
+                ));
+            }
         }
     }
 }

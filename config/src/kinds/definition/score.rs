@@ -103,3 +103,20 @@ pub struct ScoreSegment {
     /// Thresholds of the segment.
     pub levels: LevelThresholds,
 }
+
+/// Limits of the principal reasons of a decision.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct PrincipalReasonsDefinition {
+    /// Maximum number of reasons, 0 to 32.
+    pub count: u8,
+    /// Maximum time that a decision waits for the explanations of its models, 0 to 10,000 ms. Beyond
+    /// it only rules are ranked, and `degraded` has `reasons_partial`.
+    pub budget_ms: u32,
+}
+
+impl Default for PrincipalReasonsDefinition {
+    fn default() -> Self {
+        Self { count: 4, budget_ms: 250 }
+    }
+}

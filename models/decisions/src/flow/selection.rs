@@ -67,7 +67,7 @@ impl Selection {
                     faults.push(format!("an ensemble has 1 to {MEMBERS_MAX} members"));
                 }
                 let member = |member: &verdict_config::definition::EnsembleMember| Member {
-                    model: member.model.as_str().into(),
+                    model: member.model.as_deref().unwrap_or_default().into(),
                     weight: member.weight.unwrap_or(1.0),
                 };
                 Self {

@@ -176,12 +176,7 @@ fn ensemble_source<'a>(
     method: EnsembleMethod,
     models: impl Iterator<Item = &'a FlowModel>,
 ) -> Arc<str> {
-    let method = match method {
-        EnsembleMethod::WeightedAverage => "weighted_average",
-        EnsembleMethod::Voting => "voting",
-        EnsembleMethod::Stacking => "stacking",
-        EnsembleMethod::BestSingle => "best_single",
-    };
+    let method = method.as_str();
     let members: Vec<&str> = models.map(|model| model.label.as_ref()).collect();
     format!("ensemble:{method}({})", members.join(",")).into()
 }

@@ -340,6 +340,7 @@ fn put_model(definition: &mut FlowDefinition, manifest: &ModelManifest) {
                 min_confidence: 0.0,
                 alternatives: 3,
                 codes: None,
+                levels: Vec::new(),
             });
         }
         ModelTask::Embedding => {}
@@ -367,6 +368,7 @@ fn empty_flow() -> FlowDefinition {
         models: indexmap::IndexMap::new(),
         score: Default::default(),
         abstain: Default::default(),
+        principal_reasons: None,
         on_failure: Default::default(),
         switches: Default::default(),
         record: Default::default(),
@@ -408,6 +410,7 @@ mod tests {
                 min_confidence: 0.0,
                 alternatives: 3,
                 codes: None,
+                levels: Vec::new(),
             };
             definition.classify = Some(classify);
             let body = serde_json::to_value(&definition).unwrap();

@@ -1,0 +1,93 @@
+//! The gate for models and keys of flows that programs before cluster version 6 cannot serve.
+//!
+//! Such a program would stay at its last good revision, or ignore a file and compute other scores.
+//! The lists below describe that program, so they never grow.
+
+use serde_json::Value as Json;
+use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
+
+use crate::catalogue::Catalogue;
+
+/// The first cluster version without this gate.
+const MODEL_FEATURES_SINCE: u16 = 6;
+
+const OLDER_NETWORKS: [&str; 4] = ["ngram_mlp", "tabular_mlp", "joined_mlp", "isolation_forest"];
+const OLDER_FILES: [&str; 3] = ["model.json", "features.json", "weights.safetensors"];
+const OLDER_METHODS: [&str; 4] = ["weighted_average", "voting", "stacking", "best_single"];
+/// Endings of files that are for people and never affect a score.
+const DOCUMENTS: [&str; 4] = ["card.json", ".html", ".md", "LICENSE"];
+
+/// Rejects the objects that need version 6 until the cluster has it.
+pub(super) fn check(next: &Catalogue, touched: &[ObjectId]) -> Faults {
+    if next.version() >= MODEL_FEATURES_SINCE {
+        return Faults::new();
+    }
+    let fault = |(position, id): (usize, &ObjectId)| {
+        let feature = find_feature(id.kind, &next.get(id)?.body)?;
+        let message = format!(
+            "{feature} needs version {MODEL_FEATURES_SINCE} of the cluster, which has version {}: \
+             upgrade every node first, and release the version if it is held",
+            next.version()
+        );
+        Some(Fault::new(Code::UnknownKey, format!("changes[{position}].body"), message))
+    };
+    touched.iter().enumerate().filter_map(fault).collect()
+}
+
+/// Returns the first part of a value that an older program cannot serve.
+fn find_feature(kind: ObjectKind, text: &[u8]) -> Option<String> {
+    let parse = || serde_json::from_slice::<Json>(text).ok();
+    if kind == ObjectKind::Model {
+        find_in_model(&parse()?)
+    } else if kind == ObjectKind::Flow {
+        find_in_flow(&parse()?)
+    } else if kind == ObjectKind::Flag {
+        parse()?["variants"].as_object()?.values().find_map(find_in_choice)
+    } else {
+        None
+    }
+}
+
+fn find_in_model(model: &Json) -> Option<String> {
+    let manifest = &model["manifest"];
+    let network = manifest["network"].as_str()?;
+    if !OLDER_NETWORKS.contains(&network) {
+        return Some(format!("the network `{network}`"));
+    }
+    if manifest["task"] == "embedding" {
+        return Some("the task `embedding`".to_owned());
+    }
+    if manifest["format"] != 1 || !manifest["verified"].is_null() {
+        return Some("the format of this model.json".to_owned());
+    }
+    let mut paths = model["files"].as_array()?.iter().filter_map(|file| file["path"].as_str());
+    let is_document = |path: &str| DOCUMENTS.iter().any(|ending| path.ends_with(*ending));
+    let path = paths.find(|path| !OLDER_FILES.contains(path) && !is_document(path))?;
+    Some(format!("the model's file `{path}`"))
+}
+
+fn find_in_flow(flow: &Json) -> Option<String> {
+    if flow.get("principal_reasons").is_some() {
+        return Some("the key `principal_reasons`".to_owned());
+    }
+    if flow["classify"].get("levels").is_some() {
+        return Some("the key `classify.levels`".to_owned());
+    }
+    let risks = flow["models"].as_object().into_iter().flat_map(serde_json::Map::values);
+    risks.chain([&flow["classify"]]).find_map(|stage| find_in_choice(&stage["model"]))
+}
+
+fn find_in_choice(choice: &Json) -> Option<String> {
+    let ensemble = &choice["ensemble"];
+    let (method, members) = (ensemble["method"].as_str()?, ensemble["members"].as_array()?);
+    if !OLDER_METHODS.contains(&method) {
+        return Some(format!("the ensemble method `{method}`"));
+    }
+    find_other_key(ensemble, ["method", "members"])
+        .or_else(|| members.iter().find_map(|member| find_other_key(member, ["model", "weight"])))
+}
+
+fn find_other_key(value: &Json, known: [&str; 2]) -> Option<String> {
+    let key = value.as_object()?.keys().find(|key| !known.contains(&key.as_str()))?;
+    Some(format!("the key `{key}` of an ensemble"))
+}
