@@ -1,0 +1,68 @@
+//! Multi-head self-attention within one text (Vaswani et al. 2017, section 3.2).
+
+use crate::float::{FloatProduct, MatrixView, pack};
+use crate::simd::{FloatBlock, InstructionSet, LANES};
+use crate::tiles::Target;
+use crate::vector::Softmax;
+
+/// Number of queries whose scores exist at once. Memory thus grows with the length, not its square.
+const QUERIES_AT_ONCE: usize = 24;
+
+/// Attention with its working memory.
+pub struct Attention {
+    set: InstructionSet,
+    width: usize,
+    head_width: usize,
+    keys: Vec<FloatBlock>,
+    values: Vec<FloatBlock>,
+    /// Minus infinity for the lanes behind the last key.
+    mask: Vec<FloatBlock>,
+    scores: Vec<f32>,
+}
+
+impl Attention {
+    pub fn new(set: InstructionSet, width: usize, heads: usize) -> Self {
+        let (keys, values, mask, scores) = Default::default();
+        Self { set, width, head_width: width / heads, keys, values, mask, scores }
+    }
+
+    /// Replaces each query by its context. All arguments are `[tokens, width]`.
+    pub fn attend(&mut self, queries: &mut [f32], keys: &[f32], values: &[f32]) {
+        let Self { set, width, head_width, .. } = *self;
+        let tokens = keys.len() / width;
+        let padded = tokens.next_multiple_of(LANES);
+        self.mask.clear();
+        self.mask.resize(padded / LANES, FloatBlock::default());
+        if let Some(last) = self.mask.get_mut(tokens / LANES) {
+            last.0[tokens % LANES..].fill(f32::NEG_INFINITY);
+        }
+        self.scores.resize(QUERIES_AT_ONCE * padded, 0.0);
+        let scale = 1.0 / (head_width as f32).sqrt();
+        for first in (0..width).step_by(head_width) {
+            pack(view(&keys[first..], tokens, head_width, width).transposed(), &mut self.keys);
+            pack(view(&values[first..], tokens, head_width, width), &mut self.values);
+            for queries in queries.chunks_mut(QUERIES_AT_ONCE * width) {
+                let rows = queries.len() / width;
+                let head = &mut queries[first..];
+                let scores = &mut self.scores[..rows * padded];
+                set.run(FloatProduct {
+                    input: view(head, rows, head_width, width),
+                    weights: &self.keys,
+                    bias: &self.mask,
+                    target: Target::dense(scores, padded),
+                });
+                set.run(Softmax { rows: scores, width: padded, scale });
+                set.run(FloatProduct {
+                    input: view(scores, rows, tokens, padded),
+                    weights: &self.values,
+                    bias: &[],
+                    target: Target { values: head, stride: width, columns: head_width },
+                });
+            }
+        }
+    }
+}
+
+const fn view(values: &[f32], rows: usize, columns: usize, stride: usize) -> MatrixView<'_> {
+    MatrixView { stride, ..MatrixView::new(values, rows, columns) }
+}

@@ -1,0 +1,156 @@
+//! The matrix product in int8. Each row of the input gets its own 256 levels.
+
+use crate::float::to_blocks;
+use crate::quantize::QuantizedWeights;
+use crate::simd::{ByteBlock, FloatBlock, LANES, ROUNDER, STEP, Simd, Task};
+use crate::tiles::{Target, Tile, Tiled, walk};
+use crate::vector::{largest, smallest};
+
+/// Packed weights in int8.
+#[derive(Clone)]
+pub struct IntegerWeights {
+    blocks: Vec<ByteBlock>,
+    scales: Vec<FloatBlock>,
+    /// Sum of the weights of each output. It multiplies the lowest level of a row.
+    totals: Vec<FloatBlock>,
+    centres: Vec<f32>,
+    factors: Vec<f32>,
+}
+
+impl IntegerWeights {
+    /// Packs weights that have been checked.
+    pub fn pack(weights: &QuantizedWeights) -> Self {
+        let inputs = weights.centres.len();
+        let steps = inputs.div_ceil(STEP);
+        let mut blocks = vec![ByteBlock::default(); weights.bias.len().div_ceil(LANES) * steps];
+        let mut totals = Vec::with_capacity(weights.bias.len());
+        for (output, row) in weights.values.chunks_exact(inputs).enumerate() {
+            for (input, value) in row.iter().enumerate() {
+                let block = &mut blocks[output / LANES * steps + input / STEP];
+                block.0[input % STEP / 4][output % LANES][input % 4] = *value;
+            }
+            totals.push(row.iter().copied().map(i32::from).sum::<i32>() as f32);
+        }
+        Self {
+            blocks,
+            scales: to_blocks(&weights.scales),
+            totals: to_blocks(&totals),
+            centres: weights.centres.clone(),
+            factors: weights.factors.clone(),
+        }
+    }
+
+    pub fn value(&self, output: usize, input: usize) -> i8 {
+        let block = &self.blocks[output / LANES * self.steps() + input / STEP];
+        block.0[input % STEP / 4][output % LANES][input % 4]
+    }
+
+    pub fn bytes(&self) -> usize {
+        size_of_val(self.blocks.as_slice())
+            + 2 * size_of_val(self.scales.as_slice())
+            + 2 * size_of_val(self.centres.as_slice())
+    }
+
+    fn steps(&self) -> usize {
+        self.centres.len().div_ceil(STEP)
+    }
+}
+
+/// Rows in 256 levels: `value = low + level * width`. The memory is reused between layers.
+#[derive(Default)]
+pub struct Levels {
+    levels: Vec<[u8; STEP]>,
+    /// `[low, width]` of each row.
+    ranges: Vec<[f32; 2]>,
+    /// One row after centring and scaling, filled up with zeros.
+    row: Vec<[f32; STEP]>,
+}
+
+/// `target = input * weights + bias`.
+pub struct IntegerProduct<'a> {
+    pub input: &'a [f32],
+    pub weights: &'a IntegerWeights,
+    pub bias: &'a [FloatBlock],
+    pub levels: &'a mut Levels,
+    pub target: Target<'a>,
+}
+
+impl IntegerProduct<'_> {
+    #[inline(always)]
+    fn quantize_rows<S: Simd>(&mut self, simd: S) {
+        let IntegerWeights { centres, factors, .. } = self.weights;
+        let Levels { levels, ranges, row } = self.levels;
+        let steps = self.weights.steps();
+        let inputs = self.input.chunks_exact(centres.len());
+        levels.resize(levels.len().max(inputs.len() * steps), [0; STEP]);
+        ranges.clear();
+        row.clear();
+        row.resize(steps, [0.0; STEP]);
+        for (input, levels) in inputs.zip(levels.chunks_exact_mut(steps)) {
+            let sources = input.iter().zip(centres).zip(factors);
+            for (value, ((input, centre), factor)) in row.as_flattened_mut().iter_mut().zip(sources)
+            {
+                *value = (input - centre) * factor;
+            }
+            let low = smallest(simd, row);
+            let width = ((largest(simd, row) - low) / 255.0).max(f32::MIN_POSITIVE);
+            let inverse = 1.0 / width;
+            for (level, value) in levels.as_flattened_mut().iter_mut().zip(row.as_flattened()) {
+                *level = (value - low).mul_add(inverse, ROUNDER).to_bits() as u8;
+            }
+            ranges.push([low, width]);
+        }
+    }
+}
+
+impl Task for IntegerProduct<'_> {
+    #[inline(always)]
+    fn run<S: Simd>(mut self, simd: S) {
+        self.quantize_rows(simd);
+        let (rows, weights) = (self.levels.ranges.len(), self.weights);
+        walk(simd, &mut self, rows, &weights.blocks, weights.scales.len());
+    }
+}
+
+impl Tiled for IntegerProduct<'_> {
+    #[inline(always)]
+    #[expect(clippy::needless_range_loop, reason = "constant ranges keep the sums in registers")]
+    fn tile<S: Simd, const ROWS: usize, const PANELS: usize>(&mut self, simd: S, tile: Tile) {
+        let steps = self.weights.steps();
+        let mut inputs: [&[[u8; STEP]]; ROWS] = [&[]; ROWS];
+        for row in 0..ROWS {
+            inputs[row] = &self.levels.levels[(tile.row + row) * steps..][..steps];
+        }
+        let mut panels: [&[ByteBlock]; PANELS] = [&[]; PANELS];
+        for panel in 0..PANELS {
+            panels[panel] = &self.weights.blocks[(tile.panel + panel) * steps..][..steps];
+        }
+        let mut sums = [[simd.zeros(); PANELS]; ROWS];
+        let mut ahead = tile.ahead;
+        for at in 0..steps {
+            for _ in 0..2 * PANELS {
+                simd.prefetch(ahead);
+                ahead = ahead.wrapping_add(2 / PANELS * tile.ahead_step);
+            }
+            for row in 0..ROWS {
+                for panel in 0..PANELS {
+                    let sum = sums[row][panel];
+                    sums[row][panel] = simd.dot(sum, &inputs[row][at], &panels[panel][at]);
+                }
+            }
+        }
+        let ranges = &self.levels.ranges[tile.row..][..ROWS];
+        for panel in 0..PANELS {
+            let at = tile.panel + panel;
+            let scales = simd.load(&self.weights.scales[at].0);
+            let totals = simd.load(&self.weights.totals[at].0);
+            let bias = simd.load(&self.bias[at].0);
+            for row in 0..ROWS {
+                let [low, width] = ranges[row];
+                let base = simd.mul(simd.splat(low), totals);
+                let sum = simd.mul_add(simd.to_floats(sums[row][panel]), simd.splat(width), base);
+                self.target.store(tile.row + row, at, simd.lanes(simd.mul_add(sum, scales, bias)));
+            }
+        }
+    }
+}

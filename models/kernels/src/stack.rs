@@ -1,0 +1,153 @@
+//! The layers of a BERT-like encoder (Devlin et al. 2019): attention and feed-forward, each followed
+//! by a normalisation.
+
+use std::sync::Arc;
+
+use crate::attention::Attention;
+use crate::error::{KernelError, require};
+use crate::integer::Levels;
+use crate::linear::Linear;
+use crate::simd::{InstructionSet, LANES};
+use crate::vector::{Activate, Activation, Norm, Normalise};
+
+/// Number of linear layers in a [`Layer`].
+pub const PROJECTIONS: usize = 6;
+
+/// One layer of an encoder.
+#[derive(Debug, Clone)]
+pub struct Layer {
+    /// Query, key, value, output of the attention, and the two feed-forward layers.
+    pub projections: [Arc<Linear>; PROJECTIONS],
+    /// The normalisations after the attention and after the feed-forward layers.
+    pub norms: [Norm; 2],
+}
+
+/// The parts of an encoder beside its layers.
+#[derive(Debug, Clone)]
+pub struct StackOptions {
+    /// The normalisation of the embeddings. Its length is the width of the encoder.
+    pub first_norm: Norm,
+    /// Number of attention heads. It divides the width.
+    pub heads: usize,
+    /// The function between the feed-forward layers.
+    pub activation: Activation,
+}
+
+/// A place inside a [`Stack`] whose values an observer sees.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Probe {
+    /// The input of a projection, counted over all layers from 0.
+    Input(usize),
+    /// The output of a layer, from 0.
+    Output(usize),
+}
+
+/// Layers whose sizes fit together.
+#[derive(Debug, Clone)]
+pub struct Stack {
+    layers: Vec<Layer>,
+    options: StackOptions,
+    inner_width: usize,
+}
+
+impl Stack {
+    /// Joins layers.
+    ///
+    /// # Errors
+    /// If a size does not fit the others, or there is no layer.
+    pub fn new(layers: Vec<Layer>, options: StackOptions) -> Result<Self, KernelError> {
+        let width = options.first_norm.scale.len();
+        let inner_width = layers.first().map_or(0, |layer| layer.projections[4].outputs());
+        require(width > 0 && inner_width > 0, "the encoder is empty")?;
+        require(width.is_multiple_of(options.heads), "the heads do not divide the width")?;
+        let mut norms =
+            layers.iter().flat_map(|layer| &layer.norms).chain(Some(&options.first_norm));
+        let norms_fit = norms.all(|norm| norm.scale.len() == width && norm.shift.len() == width);
+        let shapes =
+            |layer: &Layer| layer.projections.each_ref().map(|p| [p.outputs(), p.inputs()]);
+        let fits = layers.iter().all(|layer| shapes(layer) == Self::shapes(width, inner_width));
+        require(fits && norms_fit, "the widths of the layers do not fit together")?;
+        Ok(Self { layers, options, inner_width })
+    }
+
+    /// Returns `[outputs, inputs]` of each projection of a layer.
+    #[must_use]
+    pub const fn shapes(width: usize, inner_width: usize) -> [[usize; 2]; PROJECTIONS] {
+        let square = [width, width];
+        [square, square, square, square, [inner_width, width], [width, inner_width]]
+    }
+
+    /// Returns the projections of all layers, in the order of [`Probe::Input`].
+    pub fn projections(&self) -> impl Iterator<Item = &Arc<Linear>> {
+        self.layers.iter().flat_map(|layer| &layer.projections)
+    }
+
+    /// Returns the stack with those projections replaced for whose number `replace` gives another.
+    ///
+    /// # Errors
+    /// If a replacement has another size.
+    pub fn with_projections(
+        &self,
+        replace: impl Fn(usize) -> Option<Arc<Linear>>,
+    ) -> Result<Self, KernelError> {
+        let mut layers = self.layers.clone();
+        for (number, old) in layers.iter_mut().flat_map(|layer| &mut layer.projections).enumerate()
+        {
+            if let Some(new) = replace(number) {
+                *old = new;
+            }
+        }
+        Self::new(layers, self.options.clone())
+    }
+
+    /// Replaces the embeddings `[tokens, width]` in `states` by the outputs of the last layer. The
+    /// texts follow each other without padding, and `lengths` has their numbers of tokens.
+    ///
+    /// # Errors
+    /// If the lengths do not fit `states`, or one is 0.
+    pub fn run(
+        &self,
+        set: InstructionSet,
+        states: &mut [f32],
+        lengths: &[usize],
+        observe: &mut dyn FnMut(Probe, &[f32]),
+    ) -> Result<(), KernelError> {
+        let StackOptions { first_norm, heads, activation } = &self.options;
+        let width = first_norm.scale.len();
+        let tokens = lengths.iter().fold(0_usize, |sum, length| sum.saturating_add(*length));
+        let fits = tokens.checked_mul(width) == Some(states.len()) && !lengths.contains(&0);
+        require(fits, "the lengths of the texts do not fit their embeddings")?;
+        // The feed-forward layers reuse the memory of the attention, which is still in the cache.
+        let mut memory = vec![0.0; tokens * (width + self.inner_width.max(2 * width)) + LANES];
+        let aligned = memory.as_ptr().align_offset(64).min(LANES);
+        let (first, rest) = memory[aligned..].split_at_mut(states.len());
+        let mut attention = Attention::new(set, width, *heads);
+        let mut levels = Levels::default();
+        set.run(Normalise { norm: first_norm, rows: states, added: &[] });
+        for (number, layer) in self.layers.iter().enumerate() {
+            let mut project = |at: usize, input: &[f32], out: &mut [f32]| {
+                observe(Probe::Input(number * PROJECTIONS + at), input);
+                layer.projections[at].compute(set, input, out, &mut levels);
+            };
+            let (keys, values) = rest.split_at_mut(states.len());
+            project(0, states, first);
+            project(1, states, keys);
+            project(2, states, values);
+            let mut start = 0;
+            for length in lengths {
+                let end = start + length * width;
+                attention.attend(&mut first[start..end], &keys[start..end], &values[start..end]);
+                start = end;
+            }
+            project(3, first, keys);
+            set.run(Normalise { norm: &layer.norms[0], rows: states, added: keys });
+            let inner = &mut rest[..tokens * self.inner_width];
+            project(4, states, inner);
+            set.run(Activate(*activation, inner));
+            project(5, inner, first);
+            set.run(Normalise { norm: &layer.norms[1], rows: states, added: first });
+            observe(Probe::Output(number), states);
+        }
+        Ok(())
+    }
+}
