@@ -65,7 +65,7 @@ pub struct EnsembleDefinition {
 pub enum EnsembleCalibration {
     /// Softmax of the log-probabilities divided by a temperature.
     Temperature {
-        /// The temperature, above 0.
+        /// The temperature, 0.05 to 20.
         temperature: f64,
     },
     /// A logistic function of the logit.
@@ -77,7 +77,7 @@ pub enum EnsembleCalibration {
     },
     /// A rising line through points.
     Isotonic {
-        /// Pairs of a probability and its calibrated value, in ascending order.
+        /// Pairs of log-odds before and after, in ascending order.
         points: Vec<[f64; 2]>,
     },
 }
