@@ -2,6 +2,7 @@
 
 mod kinds;
 mod reader;
+mod times;
 
 use std::collections::BTreeMap;
 
@@ -30,6 +31,8 @@ pub enum FeatureSelection {
 pub struct DatasetOptions {
     /// The label column; `None` reads rows without labels.
     pub label: Option<String>,
+    /// The column that orders the rows in time. It is an input only if `features` lists it.
+    pub time: Option<String>,
     /// The text columns.
     pub text: Vec<String>,
     /// Further input columns.
@@ -49,6 +52,8 @@ pub struct Dataset {
     pub label_names: Vec<String>,
     /// The label of each row as an index into `label_names`; empty if no labels were read.
     pub labels: Vec<u32>,
+    /// The line of each row in the source file; empty without a file.
+    pub lines: Vec<u32>,
     /// The time of each row, of which only the order matters; empty without a time column.
     pub times: Vec<f64>,
     /// SHA-256 of the source file, hex.
@@ -77,6 +82,7 @@ impl Dataset {
         let mut faults = Faults::new();
         let label =
             options.label.as_ref().and_then(|name| cells.column(name, "label", &mut faults));
+        let time = options.time.as_ref().and_then(|name| cells.column(name, "time", &mut faults));
         let texts: Vec<usize> = options
             .text
             .iter()
@@ -84,7 +90,9 @@ impl Dataset {
             .collect();
         let others: Vec<usize> = match &options.features {
             FeatureSelection::None if !options.text.is_empty() => Vec::new(),
-            FeatureSelection::None | FeatureSelection::All => (0..cells.names.len()).collect(),
+            FeatureSelection::None | FeatureSelection::All => {
+                (0..cells.names.len()).filter(|column| Some(*column) != time).collect()
+            }
             FeatureSelection::Columns(names) => {
                 names.iter().filter_map(|name| cells.column(name, "feature", &mut faults)).collect()
             }
@@ -137,6 +145,9 @@ impl Dataset {
         let mut dataset = Self::assemble(bytes, &cells, &columns, label, &lenient_columns)?;
         if let Some(label) = label {
             notes.extend(describe_labels(&cells, label, &columns, &dataset.label_names));
+        }
+        if let Some(time) = time {
+            dataset.times = times::read(&cells, time)?;
         }
         dataset.notes = notes;
         Ok(dataset)
@@ -211,7 +222,13 @@ impl Dataset {
         }
         let columns = columns.iter().map(|(_, column)| column.clone()).collect();
         let sha256 = Some(hex::encode(Sha256::digest(bytes)));
-        Ok(Self { columns, rows, label_names, labels, sha256, ..Self::default() })
+        let lines = cells.cells(0).map(|(line, _)| line).collect();
+        Ok(Self { columns, rows, label_names, labels, lines, sha256, ..Self::default() })
+    }
+
+    /// Returns the line of a row in the source file, or the line that it would have below a header.
+    pub(crate) fn line(&self, row: usize) -> u32 {
+        self.lines.get(row).copied().unwrap_or(row as u32 + 2)
     }
 
     /// Returns the rows for which `keep` is true, with the same columns and label names.
@@ -234,6 +251,7 @@ impl Dataset {
         for &index in rows {
             part.rows.extend(self.rows.get(index).cloned());
             part.labels.extend(self.labels.get(index));
+            part.lines.extend(self.lines.get(index));
             part.times.extend(self.times.get(index));
         }
         part
@@ -283,7 +301,7 @@ fn labels(cells: &Cells, column: usize, faults: &mut Faults) -> (Vec<String>, Ve
     (names.keys().map(|&name| name.to_owned()).collect(), labels)
 }
 
-/// Returns notes about labels that differ only in case, and about inputs that repeat the label.
+/// Returns notes about labels that differ only in case or spaces, and about inputs that repeat the label.
 fn describe_labels(
     cells: &Cells,
     label: usize,
@@ -293,12 +311,20 @@ fn describe_labels(
     let mut notes = Vec::new();
     let mut spellings = BTreeMap::<String, &str>::new();
     for name in names {
-        if let Some(other) = spellings.insert(name.to_lowercase(), name.as_str()) {
+        let plain = name.to_lowercase().split_whitespace().collect();
+        if let Some(other) = spellings.insert(plain, name.as_str()) {
             notes.push(format!(
-                "the labels `{other}` and `{name}` differ only in case and count as two: write \
-                 them alike"
+                "the labels `{other}` and `{name}` differ only in case or spaces and count as \
+                 two: write them alike"
             ));
         }
+    }
+    if let Some((line, cell)) = cells.cells(label).find(|(_, cell)| cell.trim() != *cell) {
+        notes.push(format!(
+            "spaces around labels are ignored: {} in line {line} counts as {}",
+            reader::quote_excerpt(cell),
+            reader::quote_excerpt(cell.trim())
+        ));
     }
     let repeats_label = |column: usize| {
         cells.records.iter().all(|record| {
@@ -327,7 +353,7 @@ mod tests {
             label: Some(label.to_owned()),
             text: text.iter().map(|&name| name.to_owned()).collect(),
             features,
-            kinds: BTreeMap::new(),
+            ..DatasetOptions::default()
         }
     }
 

@@ -24,6 +24,8 @@ pub const FEATURES: &str = "features.json";
 pub const WEIGHTS: &str = "weights.safetensors";
 /// Format version of written folders.
 pub const FORMAT: u32 = 1;
+/// Format version of a manifest whose folder has a calibration file.
+pub const FORMAT_CALIBRATED: u32 = 2;
 /// Maximum size of a JSON file in bytes.
 const JSON_BYTES_MAX: usize = 16 << 20;
 
@@ -60,16 +62,16 @@ fn to_json(written: Result<Vec<u8>, serde_json::Error>) -> Vec<u8> {
 /// Reads and checks the manifest of a folder.
 pub fn read_manifest(files: &ModelFiles) -> Result<ModelManifest, NeuralError> {
     let manifest: ModelManifest = read_json(files, MANIFEST)?;
-    check_format(MANIFEST, manifest.format)?;
+    check_format(MANIFEST, manifest.format, FORMAT_CALIBRATED)?;
     check_manifest(&manifest)?;
     Ok(manifest)
 }
 
-fn check_format(file: &str, format: u32) -> Result<(), NeuralError> {
-    if format == FORMAT {
+fn check_format(file: &str, format: u32, newest: u32) -> Result<(), NeuralError> {
+    if (FORMAT..=newest).contains(&format) {
         return Ok(());
     }
-    Err(NeuralError::folder(file, format!("format {format}, this program reads {FORMAT}")))
+    Err(NeuralError::folder(file, format!("format {format}, this program reads up to {newest}")))
 }
 
 /// Checks the format of `features.json` and its number of columns.
@@ -78,7 +80,7 @@ pub fn check_features(
     columns: usize,
     manifest: &ModelManifest,
 ) -> Result<(), NeuralError> {
-    check_format(FEATURES, format)?;
+    check_format(FEATURES, format, FORMAT)?;
     if columns == manifest.columns.len() {
         return Ok(());
     }

@@ -35,6 +35,7 @@
 //! # Ok::<(), String>(())
 //! ```
 
+mod card;
 mod dataset;
 mod engine;
 mod error;
@@ -47,15 +48,16 @@ pub mod network;
 mod split;
 mod training;
 
+pub use card::ModelCard;
 pub use dataset::{Dataset, DatasetOptions, FeatureSelection, is_missing_value};
 pub use engine::{Engine, Lane, PreparedRow, RowCost};
 pub use error::NeuralError;
 pub use features::ngrams::normalise;
 pub use folder::{ModelFiles, content_hash};
-pub use model::{EvaluationReport, Model, reference_profile};
+pub use model::{CALIBRATION_FILE, EvaluationReport, Model, reference_profile};
 pub use split::{is_in_part, row_hash};
 pub use training::{
     CurvePoint, HeldOut, Network, Progress, Recipe, ReportTable, Schedule, ScopedHost, Split,
-    Store, TrainHost, TrainOptions, TrainReport, Trained, label_weights, planned_manifest, train,
-    train_with,
+    Store, TrainHost, TrainOptions, TrainReport, Trained, check_data, label_weights,
+    planned_manifest, train, train_with,
 };

@@ -1,5 +1,6 @@
 //! Trained model, read from a folder and checked.
 
+mod calibration;
 mod evaluation;
 mod profile;
 
@@ -8,12 +9,14 @@ use std::sync::Arc;
 use verdict_config::model::{
     Contribution, ModelManifest, ModelOutput, ModelRow, ModelScores, ModelTask,
 };
+use verdict_stats::calibration::Calibration;
 
+pub use calibration::CALIBRATION_FILE;
 pub use evaluation::EvaluationReport;
 pub(crate) use evaluation::highest;
 pub use profile::reference_profile;
 
-pub(crate) use evaluation::{classification, rarer_label};
+pub(crate) use evaluation::{classification, label_positions, rarer_label};
 
 use crate::engine::{self, AnyEngine, Classifier, Engine, Lane, PreparedRow};
 use crate::folder::{self, ModelFiles};
@@ -25,13 +28,15 @@ use crate::{Dataset, NeuralError};
 pub struct Model {
     manifest: ModelManifest,
     engine: Arc<dyn AnyEngine>,
+    calibration: Calibration,
 }
 
 impl Model {
     /// Creates a model that an engine computes.
     #[must_use]
     pub fn new(manifest: ModelManifest, engine: impl Engine) -> Self {
-        Self { manifest, engine: Arc::new(engine) }
+        let manifest = ModelManifest { format: folder::FORMAT, ..manifest };
+        Self { manifest, engine: Arc::new(engine), calibration: Calibration::Identity }
     }
 
     /// Reads a model folder: `model.json`, and the files that the engine of its network needs.
@@ -43,7 +48,8 @@ impl Model {
     pub fn from_files(files: &ModelFiles) -> Result<Self, NeuralError> {
         let manifest = folder::read_manifest(files)?;
         let engine = engine::read(&manifest, files)?;
-        Ok(Self { manifest, engine })
+        let calibration = calibration::read(&manifest, files)?;
+        Ok(Self { manifest, engine, calibration })
     }
 
     /// Returns the files of the folder. `from_files` reads them back to the same model, bit for
@@ -51,6 +57,7 @@ impl Model {
     #[must_use]
     pub fn to_files(&self) -> ModelFiles {
         let mut files = self.engine.files();
+        calibration::write(self, &mut files);
         folder::write_manifest(&self.manifest, &mut files);
         files
     }
@@ -99,7 +106,7 @@ impl Model {
     /// # Errors
     /// [`NeuralError::Input`] for the first row without a valid output.
     pub fn run(&self, rows: &[&PreparedRow]) -> Result<Vec<ModelOutput>, NeuralError> {
-        self.engine.run(&self.manifest, rows)
+        Ok(self.calibrate(self.engine.run(&self.manifest, rows)?))
     }
 
     /// Computes the scores of rows. The scores of a row do not depend on the other rows.
@@ -114,7 +121,7 @@ impl Model {
                 Err(NeuralError::input("the model gives vectors and not scores"))
             }
         };
-        self.engine.predict(&self.manifest, rows)?.into_iter().map(scores).collect()
+        self.calibrate(self.engine.predict(&self.manifest, rows)?).into_iter().map(scores).collect()
     }
 
     /// Returns the parts of a row that contribute most to a label (positive) or against it
@@ -142,15 +149,43 @@ impl Model {
     /// [`NeuralError::Input`] for a row that does not fit; [`NeuralError::Training`] without
     /// labels.
     pub fn evaluate(&self, dataset: &Dataset) -> Result<EvaluationReport, NeuralError> {
+        self.measure(dataset, &self.predict(&dataset.rows)?)
+    }
+
+    /// Returns the probability of each row's predicted label, and whether that label is right.
+    #[must_use]
+    pub fn confidences(&self, dataset: &Dataset, outputs: &[ModelScores]) -> (Vec<f64>, Vec<bool>) {
+        let judge = |(output, truth): (&ModelScores, u32)| {
+            let predicted = highest(&output.scores);
+            (
+                output.scores.get(predicted).copied().map_or(0.0, f64::from),
+                predicted == truth as usize,
+            )
+        };
+        outputs.iter().zip(label_positions(&self.manifest, dataset)).map(judge).unzip()
+    }
+
+    /// Like [`Self::evaluate`], with the scores of each row already computed.
+    ///
+    /// # Errors
+    /// [`NeuralError::Training`] without labels, or if the scores do not fit the rows and labels.
+    pub fn measure(
+        &self,
+        dataset: &Dataset,
+        outputs: &[ModelScores],
+    ) -> Result<EvaluationReport, NeuralError> {
         if dataset.labels.len() != dataset.rows.len() || dataset.rows.is_empty() {
             return Err(NeuralError::training("evaluation needs rows with labels"));
         }
-        let outputs = self.predict(&dataset.rows)?;
+        let fits = |output: &ModelScores| output.scores.len() == self.manifest.labels.len().max(1);
+        if outputs.len() != dataset.rows.len() || !outputs.iter().all(fits) {
+            return Err(NeuralError::training("evaluation needs a score for each row and label"));
+        }
         match self.manifest.task {
             ModelTask::Classification => {
-                Ok(evaluation::classification(&self.manifest, &outputs, dataset))
+                Ok(evaluation::classification(&self.manifest, outputs, dataset))
             }
-            ModelTask::Anomaly => evaluation::anomaly(&self.manifest, &outputs, dataset),
+            ModelTask::Anomaly => evaluation::anomaly(&self.manifest, outputs, dataset),
             ModelTask::Embedding => Err(NeuralError::training("an embedding model has no labels")),
         }
     }

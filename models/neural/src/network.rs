@@ -144,6 +144,15 @@ impl Head {
         Self { bias: Param::from_data(bias, device), layers: layers.collect() }
     }
 
+    /// Replaces the random ids of the parameters, by which a saved optimiser finds its state.
+    pub(crate) fn with_stable_ids(mut self) -> Self {
+        self.bias.id = 0u64.into();
+        for (number, layer) in (1u64..).zip(&mut self.layers) {
+            (layer.weight.id, layer.bias.id) = ((2 * number).into(), (2 * number + 1).into());
+        }
+        self
+    }
+
     /// Copies the head's weights to plain memory.
     pub fn store(&self, weights: &mut NetworkWeights) {
         weights.bias = tensor_values(self.bias.val());

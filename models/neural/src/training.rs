@@ -6,6 +6,7 @@
 //! model thus also learns from the validation rows, and the metrics stay an honest (slightly
 //! pessimistic) estimate.
 
+mod data_checks;
 mod finish;
 mod forest;
 mod host;
@@ -16,6 +17,7 @@ mod recipe;
 mod run;
 mod schedule;
 mod split;
+mod state;
 mod table;
 
 use indexmap::IndexMap;
@@ -25,6 +27,7 @@ use crate::model::reference_profile;
 use crate::{Dataset, EvaluationReport, NeuralError};
 use forest::train_forest;
 
+pub use data_checks::check_data;
 pub use host::{ScopedHost, Store, TrainHost};
 pub use options::{
     CurvePoint, HeldOut, Network, Progress, ReportTable, TrainOptions, TrainReport, Trained,
@@ -71,7 +74,7 @@ pub fn train_with(
         }
         Network::Auto => Err(NeuralError::training("no such trainer")),
     }?;
-    Ok(finish::finish(trained, dataset))
+    finish::finish(trained, dataset, options)
 }
 
 /// Returns the network of the options, or the bag network that fits the columns.
@@ -156,13 +159,18 @@ fn check(dataset: &Dataset, network: Network, options: &TrainOptions) -> Result<
             options.batch_size.is_none_or(|value| (1..=65_536).contains(&value)),
             "1 to 65536",
         ),
+        ("--patience", options.patience != Some(0), "1 or more"),
+        (
+            "a class weight",
+            options.class_weights.values().all(|weight| (1e-3..=1e3).contains(weight)),
+            "0.001 to 1000",
+        ),
     ];
     if let Some((name, _, range)) = within.iter().find(|(_, fits, _)| !fits) {
         return refuse(format!("{name} is out of its range: give {range}"));
     }
-    if let Some(label) = &options.positive_label
-        && !dataset.label_names.contains(label)
-    {
+    let mut named = options.positive_label.iter().chain(options.class_weights.keys());
+    if let Some(label) = named.find(|label| !dataset.label_names.contains(label)) {
         let known: Vec<&str> = dataset.label_names.iter().take(20).map(String::as_str).collect();
         return refuse(format!("no row has the label `{label}`; there are {}", known.join(", ")));
     }

@@ -13,6 +13,7 @@
 //! assert_eq!(metrics::auc(&scores, &positive), Some(0.75));
 //! ```
 
+pub mod abstention;
 pub mod calibration;
 pub mod ensemble;
 pub mod forest;

@@ -23,6 +23,17 @@ impl SeededRandom {
         Self { stream }
     }
 
+    /// Returns the position in the sequence, for a checkpoint.
+    #[must_use]
+    pub fn position(&self) -> u64 {
+        self.stream.get_word_pos() as u64
+    }
+
+    /// Continues the sequence from a [`Self::position`].
+    pub fn seek(&mut self, position: u64) {
+        self.stream.set_word_pos(position.into());
+    }
+
     /// Returns 64 random bits.
     pub fn bits(&mut self) -> u64 {
         self.stream.next_u64()

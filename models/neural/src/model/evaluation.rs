@@ -83,6 +83,11 @@ impl MappedLabels {
     }
 }
 
+/// Returns the position of each row's label among the model's labels. Unknown labels follow them.
+pub fn label_positions(manifest: &ModelManifest, dataset: &Dataset) -> Vec<u32> {
+    MappedLabels::new(manifest, dataset).positions
+}
+
 /// Computes the metrics of a classifier.
 pub fn classification(
     manifest: &ModelManifest,

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use verdict_config::model::ColumnKind;
+use verdict_config::model::{ColumnKind, ModelScores};
+use verdict_stats::calibration::CalibrationMethod;
 
 use super::{Recipe, Schedule};
 use crate::{Dataset, EvaluationReport, Model};
@@ -128,6 +129,10 @@ pub struct TrainOptions {
     pub patience: Option<u32>,
     /// Whether the trainer may finally learn from the validation rows too.
     pub refit: bool,
+    /// Method of the calibration that follows the trainer.
+    pub calibration: Option<CalibrationMethod>,
+    /// Time for [`Network::Auto`]; ten minutes if `None`.
+    pub time_limit: Option<std::time::Duration>,
     /// Probability mass spread over all labels, 0 to 0.5.
     pub label_smoothing: Option<f32>,
     /// Share of hidden units dropped in a step, 0 to 0.9.
@@ -159,6 +164,8 @@ impl Default for TrainOptions {
             schedule: Schedule::default(),
             patience: None,
             refit: true,
+            calibration: None,
+            time_limit: None,
             label_smoothing: None,
             dropout: None,
             positive_label: None,
@@ -246,12 +253,21 @@ impl ReportTable {
 }
 
 /// Probabilities of the validation rows, from a model that has not learnt from them.
-#[derive(Debug, Clone, PartialEq, Default)]
+#[derive(Debug, Clone, PartialEq, Default, serde::Serialize, serde::Deserialize)]
 pub struct HeldOut {
     /// Positions of the rows in the data set.
     pub rows: Vec<usize>,
     /// For each row, the probability of each label of the manifest.
     pub scores: Vec<Vec<f32>>,
+}
+
+impl HeldOut {
+    /// Returns the probabilities in the form of a model's outputs.
+    #[must_use]
+    pub fn outputs(&self) -> Vec<ModelScores> {
+        let output = |scores| ModelScores { scores, ood_distance: None, kernel: String::new() };
+        self.scores.iter().cloned().map(output).collect()
+    }
 }
 
 /// A trained model and the report of its training.

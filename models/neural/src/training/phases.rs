@@ -5,9 +5,9 @@ use verdict_config::model::ModelScores;
 use verdict_stats::calibration::{fit_temperature, fit_weights, softmax};
 
 use super::linear::{LinearOptions, LinearPath};
-use super::options::{HeldOut, Network, Progress, TrainOptions, TrainReport, Trained};
-use super::run::{EncodedRows, RunOptions, steps_per_epoch};
-use super::{Recipe, Split, TrainHost, manifest, run, set_metrics};
+use super::options::{CurvePoint, HeldOut, Network, Progress, TrainOptions, TrainReport, Trained};
+use super::run::{EncodedRows, RunOptions, RunResult, steps_per_epoch};
+use super::{Recipe, Split, TrainHost, label_weights, manifest, run};
 use crate::engine::{Classifier, Distance, Spread};
 use crate::features::FeatureSpace;
 
@@ -35,6 +35,7 @@ struct Calibrated {
     ood_threshold: f64,
     report: EvaluationReport,
     scores: Vec<Vec<f32>>,
+    curve: Vec<CurvePoint>,
     epoch: u32,
     train_rows: usize,
     validation_rows: usize,
@@ -79,13 +80,12 @@ impl Phases<'_> {
             features: weights.features,
             weights: weights.weights(),
             best_epoch: calibrated.epoch,
-            validation: Some(calibrated.report.clone()),
+            curve: calibrated.curve,
             ..TrainReport::default()
         };
         let mut manifest = manifest(self.dataset, self.options, self.network);
         manifest.temperature = calibrated.temperature;
         manifest.ood_threshold = Some(calibrated.ood_threshold);
-        set_metrics(&mut manifest.metrics, &calibrated.report);
         let held_out = HeldOut { rows: validation, scores: calibrated.scores };
         Ok(Trained::new(Model::new(manifest, classifier), report, held_out))
     }
@@ -98,9 +98,11 @@ impl Phases<'_> {
         let space = self.space(train);
         let (train_rows, validation_rows) =
             (self.encode(&space, train), self.encode(&space, validation));
-        let (members, epoch) = self.run(&space, &train_rows, &validation_rows, None)?;
+        let options = self.run_options(&space, train, None);
+        let RunResult { weights: members, epoch, curve } =
+            run::run(&options, &train_rows, &validation_rows, self.host)?;
         let labels = self.dataset.label_names.len();
-        let (weights, pool) = match self.linear_path(&space, &train_rows) {
+        let (weights, pool) = match self.linear_path(&options, &train_rows) {
             None => (members, (1.0, 0.0)),
             Some(path) => {
                 let first = run::logits(&members, &space, &validation_rows.rows);
@@ -136,6 +138,7 @@ impl Phases<'_> {
             trained_energies: trained_energies(&weights, &space, &train_rows),
             ood_threshold: f64::from(threshold),
             report: crate::model::classification(&manifest, &outputs, &part),
+            curve,
             epoch,
             train_rows: train.len(),
             validation_rows: validation.len(),
@@ -152,8 +155,9 @@ impl Phases<'_> {
         let space = self.space(all);
         let rows = self.encode(&space, all);
         let none = EncodedRows { rows: Vec::new(), labels: Vec::new() };
-        let (members, _) = self.run(&space, &rows, &none, Some(calibrated))?;
-        let weights = match self.linear_path(&space, &rows) {
+        let options = self.run_options(&space, all, Some(calibrated));
+        let members = run::run(&options, &rows, &none, self.host)?.weights;
+        let weights = match self.linear_path(&options, &rows) {
             None => members,
             Some(path) => path.join(&members, calibrated.weights),
         };
@@ -173,82 +177,50 @@ impl Phases<'_> {
     }
 
     /// Trains the linear path over the text features, if the recipe has one.
-    fn linear_path(&self, space: &FeatureSpace, rows: &EncodedRows) -> Option<LinearPath> {
-        let ranges = space.text_ranges();
+    fn linear_path(&self, run: &RunOptions<'_>, rows: &EncodedRows) -> Option<LinearPath> {
+        let ranges = run.space.text_ranges();
         let options = LinearOptions {
-            features: space.len(),
+            features: run.space.len(),
             labels: self.dataset.label_names.len(),
             ranges: &ranges,
             cost: self.recipe.cost,
-            label_weights: &self.label_weights(&rows.labels),
+            label_weights: &run.label_weights,
             seed: self.options.seed,
         };
         let wanted = self.recipe.linear && !ranges.is_empty();
         wanted.then(|| LinearPath::fit(&options, &rows.rows, &rows.labels))
     }
 
-    /// Trains the members once.
-    fn run(
-        &mut self,
-        space: &FeatureSpace,
-        train: &EncodedRows,
-        validation: &EncodedRows,
-        calibrated: Option<&Calibrated>,
-    ) -> Result<(NetworkWeights, u32), NeuralError> {
-        let options = RunOptions {
+    /// Returns the options of the first phase on `rows`, or of the second if the first has a result.
+    fn run_options<'a>(
+        &self,
+        space: &'a FeatureSpace,
+        rows: &[usize],
+        first: Option<&Calibrated>,
+    ) -> RunOptions<'a> {
+        let steps =
+            |rows, epochs| steps_per_epoch(rows, self.recipe.batch_size) * u64::from(epochs);
+        let epochs_max = first.map_or(self.recipe.epochs_max, |first| first.epoch);
+        let first_steps =
+            steps(first.map_or(rows.len(), |first| first.train_rows), self.recipe.epochs_max);
+        let second_steps =
+            if self.options.refit { steps(self.dataset.rows.len(), epochs_max) } else { 0 };
+        RunOptions {
             recipe: self.recipe,
             seed: self.options.seed,
             space,
-            label_weights: self.label_weights(&train.labels),
-            epochs: calibrated.map(|calibrated| calibrated.epoch),
-        };
-        let epochs_max = self.recipe.epochs_max;
-        let batch_size = self.recipe.batch_size;
-        let rows = self.dataset.rows.len();
-        let (before, steps_max) = match calibrated {
-            None => {
-                let first = steps_per_epoch(train.rows.len(), batch_size);
-                (0, (first + steps_per_epoch(rows, batch_size)) * u64::from(epochs_max))
-            }
-            Some(calibrated) => {
-                let first = steps_per_epoch(calibrated.train_rows, batch_size);
-                let first = first * u64::from(epochs_max);
-                let second = steps_per_epoch(rows, batch_size) * u64::from(calibrated.epoch);
-                (first, first + second)
-            }
-        };
-        let host = &mut *self.host;
-        let result = run::run(&options, train, validation, &mut |at| {
-            host.progress(Progress {
-                step: before + at.step,
-                steps_max,
-                epoch: at.epoch,
-                epochs_max: calibrated.map_or(epochs_max, |calibrated| calibrated.epoch),
-                loss: at.loss,
-                validation_accuracy: at
-                    .validation_accuracy
-                    .or(calibrated.map(|calibrated| calibrated.report.accuracy)),
-                refit: calibrated.is_some(),
-            });
-        })?;
-        Ok((result.weights, result.epoch))
-    }
-
-    /// Returns 1 for every label, or `rows / (labels * rows of the label)` if labels are balanced.
-    fn label_weights(&self, train: &[u32]) -> Vec<f32> {
-        let labels = self.dataset.label_names.len();
-        let mut counts = vec![0u32; labels];
-        for label in train {
-            counts[*label as usize] += 1;
+            label_weights: label_weights(self.dataset, rows, self.options),
+            epochs: first.map(|first| first.epoch),
+            schedule: self.options.schedule,
+            start: Progress {
+                step: if first.is_some() { first_steps } else { 0 },
+                steps_max: first_steps + second_steps,
+                epochs_max,
+                validation_accuracy: first.map(|first| first.report.accuracy),
+                refit: first.is_some(),
+                ..Progress::default()
+            },
         }
-        let weight = |count: u32| {
-            if self.options.balanced && count > 0 {
-                train.len() as f32 / (labels as f32 * count as f32)
-            } else {
-                1.0
-            }
-        };
-        counts.into_iter().map(weight).collect()
     }
 }
 

@@ -1,5 +1,7 @@
 //! One training run: batches, steps, and the best weights on the validation part.
 
+mod checkpoint;
+
 use burn::module::Module;
 use burn::optim::{AdamWConfig, GradientsParams, ModuleOptimizer};
 use burn::tensor::{Device, Tensor, TensorData, activation};
@@ -13,6 +15,7 @@ use crate::model::highest;
 use crate::network::{Head, LayerWeights, NetworkShape, NetworkWeights, tensor_values};
 use crate::training::recipe::Recipe;
 use crate::training::table::{TableOptimiser, TrainingTable};
+use crate::training::{CurvePoint, Progress, Schedule, Store, TrainHost};
 
 /// Purpose numbers of the random sequences, so that one does not affect another.
 const PURPOSE_INITIAL: u64 = 10;
@@ -40,18 +43,33 @@ pub struct RunOptions<'a> {
     /// Stop after this epoch and return its weights. If `None`, the run stops early and returns the
     /// best weights.
     pub epochs: Option<u32>,
+    /// Course of the learning rate.
+    pub schedule: Schedule,
+    /// Progress of the whole training at the start of this run.
+    pub start: Progress,
 }
 
-/// Progress of a run.
-pub struct RunProgress {
-    /// The epoch, from 1.
-    pub epoch: u32,
-    /// Number of completed steps.
-    pub step: u64,
-    /// Mean loss of the epoch so far.
-    pub loss: f64,
-    /// Accuracy on the validation part after the last full epoch.
-    pub validation_accuracy: Option<f64>,
+impl RunOptions<'_> {
+    const fn checkpoint_key(&self) -> &'static str {
+        if self.epochs.is_some() { "bag refit" } else { "bag" }
+    }
+}
+
+/// Counters and history of a run.
+#[derive(Default, serde::Serialize, serde::Deserialize)]
+struct Position {
+    /// Number of completed epochs.
+    epochs: u32,
+    /// Number of completed steps in the current epoch.
+    batches: usize,
+    /// Sum of their losses.
+    loss_sum: f64,
+    /// Number of completed steps in all epochs.
+    step: u64,
+    /// The best epoch on the validation part.
+    best: Option<CurvePoint>,
+    curve: Vec<CurvePoint>,
+    is_finished: bool,
 }
 
 /// The result of a run.
@@ -60,6 +78,8 @@ pub struct RunResult {
     pub weights: NetworkWeights,
     /// The epoch of the weights.
     pub epoch: u32,
+    /// The learning curve; empty for a fixed number of epochs.
+    pub curve: Vec<CurvePoint>,
 }
 
 /// Returns the number of steps in one epoch.
@@ -72,37 +92,49 @@ pub fn run(
     options: &RunOptions<'_>,
     train: &EncodedRows,
     validation: &EncodedRows,
-    progress: &mut dyn FnMut(RunProgress),
+    host: &mut dyn TrainHost,
 ) -> Result<RunResult, NeuralError> {
     let labels = options.label_weights.len();
     let shape = options.recipe.shape(options.space.len(), labels);
     if !shape.is_sound() {
         return Err(NeuralError::training("the network would be too large for these columns"));
     }
-    let mut state = RunState::new(options, shape, train);
+    let initial = || RunState::new(options, shape, train);
+    let mut state = match host.load(Store::Checkpoint, options.checkpoint_key()) {
+        None => initial(),
+        Some(bytes) => initial().restore(&bytes).unwrap_or_else(|| {
+            host.note("a checkpoint does not fit the network, so its work is repeated".to_owned());
+            initial()
+        }),
+    };
+    let mut random = SeededRandom::new(options.seed, PURPOSE_ORDER);
     let epochs = options.epochs.unwrap_or(options.recipe.epochs_max);
-    let mut best: Option<(f64, RunResult)> = None;
-    let mut accuracy = None;
     for epoch in 1..=epochs {
-        state.epoch(train, &mut |step, loss| {
-            progress(RunProgress { epoch, step, loss, validation_accuracy: accuracy });
-        })?;
-        if options.epochs.is_some() {
-            continue;
-        }
-        let weights = state.weights();
-        let (loss, right) = validate(&weights, options.space, validation);
-        accuracy = Some(right);
-        if best.as_ref().is_none_or(|(least, _)| loss < *least) {
-            best = Some((loss, RunResult { weights, epoch }));
-        } else if best.as_ref().is_some_and(|(_, b)| epoch - b.epoch >= options.recipe.patience) {
+        if state.position.is_finished {
             break;
         }
+        // A resumed run repeats the shuffles of completed epochs, to reach the same order.
+        let mut order: Vec<usize> = (0..train.rows.len()).collect();
+        random.shuffle(&mut order);
+        if epoch > state.position.epochs {
+            let loss = state.epoch(train, &order, host)?;
+            let has_stalled = options.epochs.is_none() && state.record_epoch(loss, validation);
+            state.position.is_finished = has_stalled || epoch == epochs;
+        }
     }
-    match best {
-        Some((_, result)) => Ok(result),
-        None => Ok(RunResult { weights: state.weights(), epoch: epochs }),
+    if state.best.is_none() {
+        state.best = Some(state.weights());
     }
+    state.save(host);
+    Ok(RunResult {
+        weights: state.best.take().unwrap_or_else(|| state.weights()),
+        epoch: state.position.best.map_or(epochs, |best| best.epoch),
+        curve: state.position.curve,
+    })
+}
+
+fn new_optimiser(recipe: &Recipe) -> ModuleOptimizer {
+    AdamWConfig::new().with_weight_decay(recipe.weight_decay).with_epsilon(1e-8).init()
 }
 
 /// Returns the logits of encoded rows, row-major.
@@ -140,9 +172,10 @@ struct RunState<'a> {
     table: TrainingTable,
     head: Head,
     optimiser: ModuleOptimizer,
-    order: SeededRandom,
     dropout: SeededRandom,
-    step: u64,
+    position: Position,
+    /// Weights of the best epoch, or the result of a finished run.
+    best: Option<NetworkWeights>,
     steps_max: u64,
     template: NetworkWeights,
 }
@@ -154,9 +187,8 @@ impl<'a> RunState<'a> {
         let mut template = initial_weights(options, shape, &train.rows);
         let table =
             TrainingTable::new(std::mem::take(&mut template.table), shape.width(), options.space);
-        let head = Head::from_weights(&template, &device);
-        let optimiser =
-            AdamWConfig::new().with_weight_decay(recipe.weight_decay).with_epsilon(1e-8).init();
+        let head = Head::from_weights(&template, &device).with_stable_ids();
+        let optimiser = new_optimiser(&recipe);
         let per_epoch = steps_per_epoch(train.rows.len(), recipe.batch_size);
         Self {
             options,
@@ -165,40 +197,67 @@ impl<'a> RunState<'a> {
             table,
             head,
             optimiser,
-            order: SeededRandom::new(options.seed, PURPOSE_ORDER),
             dropout: SeededRandom::new(options.seed, PURPOSE_DROPOUT),
-            step: 0,
+            position: Position::default(),
+            best: None,
             steps_max: per_epoch * u64::from(recipe.epochs_max),
             template,
         }
     }
 
-    /// Returns the current fraction of the maximum learning rate: it rises over the first twentieth
-    /// of the steps, and then falls to a hundredth.
-    fn schedule(&self) -> f64 {
-        let at = self.step as f64 / self.steps_max.max(1) as f64;
-        if at < 0.05 { (at / 0.05).max(0.02) } else { ((1.0 - at) / 0.95).max(0.01) }
-    }
-
+    /// Runs the remaining steps of the current epoch, and returns the epoch's mean loss.
     fn epoch(
         &mut self,
         train: &EncodedRows,
-        progress: &mut dyn FnMut(u64, f64),
-    ) -> Result<(), NeuralError> {
-        let mut order: Vec<usize> = (0..train.rows.len()).collect();
-        self.order.shuffle(&mut order);
-        let (mut sum, mut steps) = (0.0, 0.0);
-        for batch in order.chunks(self.options.recipe.batch_size.max(1)) {
+        order: &[usize],
+        host: &mut dyn TrainHost,
+    ) -> Result<f64, NeuralError> {
+        let start = self.options.start;
+        let accuracy = self.position.curve.last().and_then(|point| point.validation_accuracy);
+        for batch in order.chunks(self.options.recipe.batch_size.max(1)).skip(self.position.batches)
+        {
             let loss = self.batch(train, batch);
             if !loss.is_finite() {
                 return Err(NeuralError::training("the loss is not a number: lower the rate"));
             }
-            sum += loss;
-            steps += 1.0;
-            self.step += 1;
-            progress(self.step, sum / steps);
+            let position = &mut self.position;
+            position.loss_sum += loss;
+            position.batches += 1;
+            position.step += 1;
+            host.progress(Progress {
+                step: start.step + position.step,
+                epoch: position.epochs + 1,
+                loss: position.loss_sum / position.batches as f64,
+                validation_accuracy: accuracy.or(start.validation_accuracy),
+                ..start
+            });
+            let must_stop = host.should_stop();
+            if must_stop || host.is_checkpoint_due() {
+                self.save(host);
+            }
+            if must_stop {
+                return Err(NeuralError::Interrupted);
+            }
         }
-        Ok(())
+        self.position.epochs += 1;
+        Ok(std::mem::take(&mut self.position.loss_sum)
+            / std::mem::take(&mut self.position.batches) as f64)
+    }
+
+    /// Validates the completed epoch and keeps the best weights. Returns whether to stop early.
+    fn record_epoch(&mut self, train_loss: f64, validation: &EncodedRows) -> bool {
+        let (weights, epoch) = (self.weights(), self.position.epochs);
+        let (validation_loss, accuracy) = validate(&weights, self.options.space, validation);
+        let point =
+            CurvePoint { epoch, train_loss, validation_loss, validation_accuracy: Some(accuracy) };
+        self.position.curve.push(point);
+        if self.position.best.is_none_or(|best| validation_loss < best.validation_loss) {
+            (self.position.best, self.best) = (Some(point), Some(weights));
+            return false;
+        }
+        self.position
+            .best
+            .is_some_and(|best| epoch.saturating_sub(best.epoch) >= self.options.recipe.patience)
     }
 
     /// Runs one step and returns the loss of the batch.
@@ -220,7 +279,7 @@ impl<'a> RunState<'a> {
         let bag_gradient = bag.grad_remove(&mut gradients).map(tensor_values).unwrap_or_default();
         let loss = tensor_values(loss).first().copied().unwrap_or(f32::NAN);
 
-        let share = self.schedule();
+        let share = self.options.schedule.factor(self.position.step, self.steps_max);
         let recipe = self.options.recipe;
         let gradients = GradientsParams::from_grads(gradients, &self.head);
         self.head = self.optimiser.step(recipe.rate * share, self.head.clone(), gradients);

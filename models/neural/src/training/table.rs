@@ -6,6 +6,7 @@
 //! moments wait (as in the sparse variants of Adam), and each row has its own step count for the
 //! bias correction.
 
+use super::state::{StateReader, StateWriter};
 use crate::features::{EncodedRow, FeatureSpace};
 use crate::kernel::add_scaled;
 
@@ -70,6 +71,28 @@ impl TrainingTable {
     /// Returns the values as trained.
     pub fn values(&self) -> &[f32] {
         &self.values
+    }
+
+    /// Writes the values and the optimiser's state, between two steps.
+    pub(super) fn write(&self, writer: &mut StateWriter) {
+        writer.json(&self.steps);
+        for values in [&self.values, &self.first, &self.second] {
+            writer.floats(values);
+        }
+    }
+
+    /// Reads the state that [`Self::write`] wrote for a table of the same size.
+    pub(super) fn read(
+        &mut self,
+        reader: &mut StateReader<'_>,
+        space: &FeatureSpace,
+    ) -> Option<()> {
+        self.steps = reader.json().filter(|steps: &Vec<u32>| steps.len() == self.steps.len())?;
+        for values in [&mut self.values, &mut self.first, &mut self.second] {
+            reader.floats(values)?;
+        }
+        self.accumulate(space);
+        Some(())
     }
 
     fn accumulate(&mut self, space: &FeatureSpace) {

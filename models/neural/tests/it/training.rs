@@ -117,5 +117,7 @@ fn networks_have_names() {
     for network in Network::ALL {
         assert_eq!(Network::from_name(network.as_str()), Some(network));
     }
-    assert_eq!(Network::from_name("transformer"), None);
+    assert_eq!(Network::from_name("tabular"), Some(Network::TabularMlp));
+    assert_eq!(Network::from_name("forest"), Some(Network::IsolationForest));
+    assert_eq!(Network::from_name("perceptron"), None);
 }

@@ -26,6 +26,7 @@ pub(super) fn choose(
         text: arguments.text.clone(),
         features: selection(arguments.features.as_deref()),
         kinds: BTreeMap::new(),
+        time: None,
     };
     let Some(fields) = fields else { return Ok(options) };
     let header = CsvReader::new(bytes, &CsvOptions::default()).map_err(|fault| {

@@ -1,0 +1,71 @@
+//! Calibration of any engine's probabilities, and its file in a model folder.
+//!
+//! A folder with a calibration has format 2. Programs that do not know the file would ignore it and
+//! give other scores, but they reject that format. All other folders keep format 1.
+
+use verdict_config::model::{ModelManifest, ModelOutput, ModelTask};
+use verdict_stats::calibration::Calibration;
+
+use super::Model;
+use crate::NeuralError;
+use crate::folder::{self, FORMAT, FORMAT_CALIBRATED, ModelFiles};
+
+/// Name of the calibration's file in a model folder.
+pub const CALIBRATION_FILE: &str = "calibration.json";
+
+impl Model {
+    /// Returns the map that follows the engine.
+    #[must_use]
+    pub const fn calibration(&self) -> &Calibration {
+        &self.calibration
+    }
+
+    /// Replaces the map that follows the engine. Fit it on the probabilities of the model with
+    /// [`Calibration::Identity`]. Models other than classifiers stay unchanged.
+    #[must_use]
+    pub fn with_calibration(mut self, calibration: Calibration) -> Self {
+        if self.manifest.task == ModelTask::Classification {
+            let is_plain = calibration == Calibration::Identity;
+            self.manifest.format = if is_plain { FORMAT } else { FORMAT_CALIBRATED };
+            self.calibration = calibration;
+        }
+        self
+    }
+
+    pub(super) fn calibrate(&self, mut outputs: Vec<ModelOutput>) -> Vec<ModelOutput> {
+        for output in &mut outputs {
+            if let ModelOutput::Scores(output) = output {
+                self.calibration.apply(&mut output.scores);
+            }
+        }
+        outputs
+    }
+}
+
+pub(super) fn read(
+    manifest: &ModelManifest,
+    files: &ModelFiles,
+) -> Result<Calibration, NeuralError> {
+    let refuse = |detail: &str| Err(NeuralError::folder(CALIBRATION_FILE, detail));
+    if manifest.format != FORMAT_CALIBRATED {
+        if files.contains_key(CALIBRATION_FILE) {
+            return refuse("a folder of format 1 has no such file: remove it, or train again");
+        }
+        return Ok(Calibration::Identity);
+    }
+    let calibration: Calibration = folder::read_json(files, CALIBRATION_FILE)?;
+    if manifest.task != ModelTask::Classification {
+        return refuse("only a classification model has a calibration");
+    }
+    if !calibration.is_sound() {
+        return refuse("a number is out of range, or the map does not rise: train again");
+    }
+    Ok(calibration)
+}
+
+pub(super) fn write(model: &Model, files: &mut ModelFiles) {
+    if model.manifest.format == FORMAT_CALIBRATED {
+        let json = serde_json::to_vec(&model.calibration).unwrap_or_default();
+        files.insert(CALIBRATION_FILE.to_owned(), json);
+    }
+}
