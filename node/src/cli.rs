@@ -78,7 +78,7 @@ enum Command {
     Test(check::TestArgs),
     /// Train a model from a CSV file.
     #[command(after_help = train::TRAIN_HELP)]
-    Train(train::TrainArgs),
+    Train(Box<train::TrainArgs>),
     /// Measure a model on labelled rows.
     #[command(
         after_help = "Example: verdict eval --model ./model --data held-out.csv --label label --json"

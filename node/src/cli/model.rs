@@ -12,6 +12,8 @@ pub enum ModelCommand {
     /// Upload a model folder to a node.
     #[command(after_help = "Example: verdict model push ./model --name industry")]
     Push(OverHttp<admin::models::PushArgs>),
+    /// Write a model card: one HTML page that opens without a network.
+    Card(super::train::CardArgs),
 }
 
 /// Runs a command for model folders.
@@ -20,5 +22,6 @@ pub fn run(command: &ModelCommand, output: &Output) -> CommandResult {
         ModelCommand::Push(OverHttp { arguments, target }) => {
             admin::models::push(arguments, &mut target.connect()?, output)
         }
+        ModelCommand::Card(arguments) => super::train::card(arguments, output),
     }
 }

@@ -1,23 +1,36 @@
 //! The commands `train`, `eval` and `predict`, which train and run models on data files without a
 //! node.
 
+mod abstention;
+mod card;
+mod checkpoints;
+mod host;
 mod inputs;
+mod meter;
 mod score;
 mod serve;
+mod store;
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::Args;
 use serde_json::{Value as Json, json};
 use verdict_config::model::{ColumnKind, ModelTask};
 use verdict_neural::{
-    Dataset, FeatureSelection, ModelFiles, Network, NeuralError, Progress, TrainOptions, Trained,
+    CALIBRATION_FILE, Dataset, FeatureSelection, ModelCard, ModelFiles, Network, NeuralError,
+    Schedule, TrainHost, TrainOptions, Trained,
 };
+use verdict_stats::calibration::CalibrationMethod;
 
 use super::{CommandResult, EXIT_OK, Failure, data};
 use crate::output::{GOOD, Output};
+use abstention::AbstentionReport;
+use checkpoints::TrainingIdentity;
+use host::{CommandHost, HostArgs};
 use serve::ServingFlow;
 
+pub use card::{CardArgs, card};
 pub use score::{EvalArgs, PredictArgs, eval, list_folder, predict};
 
 pub const TRAIN_HELP: &str = "Examples:
@@ -84,6 +97,57 @@ pub struct TrainArgs {
     /// Name of the flow.
     #[arg(long, value_name = "NAME", requires = "catalogue")]
     flow: Option<String>,
+    /// Validate on the latest rows by this column of dates or numbers; default: by a hash of the row.
+    #[arg(long, value_name = "COLUMN")]
+    time: Option<String>,
+    /// Time for --network auto; default: 10.
+    #[arg(long, value_name = "N", value_parser = minutes)]
+    minutes: Option<Duration>,
+    /// Learning rate after a short warm-up: linear (default), cosine or constant.
+    #[arg(long, value_name = "NAME", value_parser = schedule)]
+    schedule: Option<Schedule>,
+    /// Stop early after this many epochs or rounds without a gain on validation.
+    #[arg(long, value_name = "N")]
+    patience: Option<u32>,
+    /// Factor of a label's weight, such as fraud=5; can be repeated.
+    #[arg(long, value_name = "LABEL=WEIGHT", value_parser = class_weight)]
+    class_weight: Vec<(String, f32)>,
+    /// Keep the validated model; do not train again with the validation rows.
+    #[arg(long)]
+    no_refit: bool,
+    /// Final calibration: none, temperature, platt or isotonic; default: chosen on validation.
+    #[arg(long, value_name = "METHOD", value_parser = calibration)]
+    calibration: Option<CalibrationMethod>,
+    /// Print the abstention curve, and the confidence threshold that reaches this accuracy.
+    #[arg(long, value_name = "SHARE", value_parser = abstention::parse_accuracy)]
+    target_accuracy: Option<f64>,
+    /// Also write a model card with the cells of the worst errors. card.html in --out omits them.
+    #[arg(long, value_name = "FILE.html")]
+    card: Option<PathBuf>,
+    #[command(flatten)]
+    host: HostArgs,
+}
+
+fn minutes(text: &str) -> Result<Duration, String> {
+    let minutes = text.parse::<f64>().ok().filter(|minutes| *minutes > 0.0 && *minutes <= 1e5);
+    let minutes = minutes.ok_or("expected a number above 0 and at most 100000, like 5 or 0.5")?;
+    Ok(Duration::from_secs_f64(60.0 * minutes))
+}
+
+fn schedule(text: &str) -> Result<Schedule, String> {
+    let found = Schedule::ALL.into_iter().find(|schedule| schedule.as_str() == text);
+    found.ok_or_else(|| format!("there are {}", Schedule::ALL.map(Schedule::as_str).join(", ")))
+}
+
+fn calibration(text: &str) -> Result<CalibrationMethod, String> {
+    let methods = CalibrationMethod::ALL;
+    let found = methods.into_iter().find(|method| method.as_str() == text);
+    found.ok_or_else(|| format!("there are {}", methods.map(CalibrationMethod::as_str).join(", ")))
+}
+
+fn class_weight(text: &str) -> Result<(String, f32), String> {
+    let parse = |(label, weight): (&str, &str)| Some((label.to_owned(), weight.parse().ok()?));
+    text.rsplit_once('=').and_then(parse).ok_or_else(|| "write it like fraud=5".to_owned())
 }
 
 fn network(text: &str) -> Result<Network, String> {
@@ -96,6 +160,9 @@ fn network(text: &str) -> Result<Network, String> {
 fn refused(error: NeuralError) -> Failure {
     match error {
         NeuralError::Data(faults) => Failure::Faults(faults),
+        NeuralError::Interrupted => Failure::new(
+            "the training was interrupted: repeat the command with --resume to continue it",
+        ),
         other => Failure::new(format!("{} {other}", other.code())),
     }
 }
@@ -123,6 +190,10 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
         return Err(Failure::new(format!("{flow:?} is no name. {advice}")));
     }
     data::check_out_dir(&arguments.out)?;
+    if let Some(path) = &arguments.card {
+        data::check_out_file(path, output.is_json())?;
+        card::check_outside(path, &arguments.out)?;
+    }
     let serving = match (&arguments.catalogue, &arguments.flow) {
         (Some(catalogue), Some(flow)) => Some(ServingFlow::open(catalogue, flow)?),
         _ => None,
@@ -141,28 +212,41 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
             .filter(|label| dataset.label_names.contains(label));
     }
     let manifest = verdict_neural::planned_manifest(&dataset, &options).map_err(refused)?;
+    abstention::check_target(manifest.task, arguments.target_accuracy)?;
     let plan = serving.map(|serving| serving.plan(&manifest)).transpose()?;
-    for note in &dataset.notes {
+    let warnings = verdict_neural::check_data(&dataset, &options).map_err(refused)?;
+    let mut notes = [dataset.notes.as_slice(), &warnings].concat();
+    for note in &notes {
         output.warn(format!("{}: {note}.", arguments.data.display()));
     }
-    let bar = output.progress(0, "training");
-    let mut on_progress = |progress: Progress| {
-        bar.set_length(progress.steps_max);
-        bar.set_position(progress.step);
-        let accuracy = progress
-            .validation_accuracy
-            .map_or_else(String::new, |accuracy| format!(", validation {accuracy:.4}"));
-        let phase = if progress.refit { "refit" } else { "epoch" };
-        bar.set_message(format!("{phase} {}, loss {:.4}{accuracy}", progress.epoch, progress.loss));
-    };
-    let trained = verdict_neural::train(&dataset, &options, &mut on_progress).map_err(refused)?;
-    bar.finish_and_clear();
-    let files = trained.model.to_files();
+    let identity = TrainingIdentity::new(&dataset, &options);
+    let mut host = CommandHost::open(&arguments.host, &arguments.out, identity, output)?;
+    let trained = verdict_neural::train_with(&dataset, &options, &mut host).map_err(refused)?;
+    host.stage("writing the model and its card");
+    let Trained { model, held_out, .. } = &trained;
+    let card = ModelCard::of_training(&trained, &dataset, &warnings).map_err(refused)?;
+    let mut files = model.to_files();
+    files.extend(card.to_files(model));
     write_model(&arguments.out, &files)?;
-    let manifest = trained.model.manifest();
-    let served = plan.map(|plan| plan.write(manifest, &files)).transpose()?;
-    print_trained(arguments, &trained, &dataset.notes, served.as_deref(), output);
+    if let Some(path) = &arguments.card {
+        data::write_bytes(path, card.to_html(model).as_bytes())?;
+    }
+    let flow = plan.map(|plan| plan.write(model.manifest(), &files)).transpose()?;
+    notes.extend(host.finish());
+    let validation = dataset.subset(&held_out.rows);
+    let abstention =
+        AbstentionReport::new(model, &validation, &held_out.outputs(), arguments.target_accuracy);
+    let written = Written { hash: verdict_neural::content_hash(&files), flow, notes, abstention };
+    print_trained(arguments, &trained, &written, output);
     Ok(EXIT_OK)
+}
+
+/// Results of the command beside the trained model.
+struct Written {
+    hash: String,
+    flow: Option<PathBuf>,
+    notes: Vec<String>,
+    abstention: Option<AbstentionReport>,
 }
 
 fn train_options(arguments: &TrainArgs) -> TrainOptions {
@@ -177,6 +261,12 @@ fn train_options(arguments: &TrainArgs) -> TrainOptions {
         batch_size: arguments.batch_size,
         learning_rate: arguments.learning_rate,
         validation_share: arguments.validation_share,
+        class_weights: arguments.class_weight.iter().cloned().collect(),
+        schedule: arguments.schedule.unwrap_or_default(),
+        patience: arguments.patience,
+        refit: !arguments.no_refit,
+        calibration: arguments.calibration,
+        time_limit: arguments.minutes,
         balanced: arguments.balanced,
         positive_label: arguments.positive_label.clone(),
         licence: arguments.licence.clone(),
@@ -196,28 +286,39 @@ fn plain_name(text: &str) -> String {
     if name.is_empty() { "model".to_owned() } else { name.to_owned() }
 }
 
-fn write_model(folder: &Path, files: &ModelFiles) -> Result<(), Failure> {
+/// Writes a model's files, and removes those of a model that the folder held before. Other files
+/// stay.
+pub(super) fn write_model(folder: &Path, files: &ModelFiles) -> Result<(), Failure> {
+    let mut earlier = Vec::new();
+    if folder.join("model.json").is_file() {
+        earlier.extend(ModelCard::FILES.into_iter().chain([CALIBRATION_FILE]).map(str::to_owned));
+        earlier.extend(score::open(folder).iter().flat_map(|model| model.to_files().into_keys()));
+    }
     for (path, bytes) in files {
         data::write_bytes(&folder.join(path), bytes)?;
+    }
+    earlier.retain(|name| !files.contains_key(name));
+    if earlier.is_empty() {
+        return Ok(());
+    }
+    // Only listed files are removed, because the earlier model's names are untrusted.
+    for (_, path) in list_folder(folder)?.iter().filter(|(name, _)| earlier.contains(name)) {
+        std::fs::remove_file(path).map_err(|error| Failure::new(data::unwritable(path, &error)))?;
     }
     Ok(())
 }
 
-fn print_trained(
-    arguments: &TrainArgs,
-    trained: &Trained,
-    notes: &[String],
-    flow: Option<&Path>,
-    output: &Output,
-) {
+fn print_trained(arguments: &TrainArgs, trained: &Trained, written: &Written, output: &Output) {
     let manifest = trained.model.manifest();
-    let hash = verdict_neural::content_hash(&trained.model.to_files());
+    let Written { hash, flow, notes, abstention } = written;
+    let card = arguments.card.clone().unwrap_or_else(|| arguments.out.join("card.html"));
     if output.is_json() {
         output.json(&json!({
             "model": manifest.name, "version": manifest.version, "content_hash": hash,
             "out": arguments.out, "flow": flow, "labels": manifest.labels,
             "positive_label": manifest.positive_label,
             "columns": manifest.columns, "notes": notes, "report": trained.report,
+            "calibration": trained.model.calibration(), "abstention": abstention, "card": card,
         }));
         return;
     }
@@ -225,6 +326,11 @@ fn print_trained(
     let rows = rows.map(|column| vec![column.name.clone(), kind_name(column.kind).to_owned()]);
     output.table(&["column", "read as"], rows.collect());
     let report = &trained.report;
+    for table in &report.tables {
+        output.print(format!("{}:", table.title));
+        let header: Vec<&str> = table.header.iter().map(String::as_str).collect();
+        output.table(&header, table.rows.clone());
+    }
     output.print(format!(
         "{} {} ({}) on {} rows, {} features, {} weights, best epoch {}",
         output.styled(GOOD, "Trained"),
@@ -244,7 +350,11 @@ fn print_trained(
         let json = serde_json::to_value(validation).unwrap_or_default();
         print_measures("Validation", &json, output);
     }
+    if let Some(abstention) = abstention {
+        abstention.print(output);
+    }
     output.print(format!("Model folder: {}", arguments.out.display()));
+    output.print(format!("Model card: {}", card.display()));
     if let Some(flow) = flow {
         output.print(format!("Flow: {}", flow.display()));
     }

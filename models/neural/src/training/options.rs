@@ -176,6 +176,14 @@ impl Default for TrainOptions {
     }
 }
 
+impl TrainOptions {
+    /// Returns a SHA-256 of the options, hex. It is stable within one version of the program.
+    #[must_use]
+    pub fn fingerprint(&self) -> String {
+        verdict_config::model::sha256_hex(format!("{self:?}").as_bytes())
+    }
+}
+
 /// Progress of training.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct Progress {

@@ -26,7 +26,7 @@ pub(super) fn choose(
         text: arguments.text.clone(),
         features: selection(arguments.features.as_deref()),
         kinds: BTreeMap::new(),
-        time: None,
+        time: arguments.time.clone(),
     };
     let Some(fields) = fields else { return Ok(options) };
     let header = CsvReader::new(bytes, &CsvOptions::default()).map_err(|fault| {
@@ -57,6 +57,7 @@ pub(super) fn choose(
         let reads = |column: &&String| {
             misfit(column, fields).is_none()
                 && options.label.as_ref() != Some(*column)
+                && options.time.as_ref() != Some(*column)
                 && !options.text.contains(*column)
         };
         let all = columns.iter().filter(reads).cloned().collect();

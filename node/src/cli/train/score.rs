@@ -4,9 +4,11 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde_json::{Value as Json, json};
-use verdict_config::model::ModelManifest;
-use verdict_neural::{Dataset, Model, ModelFiles};
+use verdict_config::model::{ModelManifest, ModelScores};
+use verdict_neural::{Dataset, Lane, Model, ModelFiles, NeuralError};
 
+use super::abstention::{self, AbstentionReport};
+use super::meter::Meter;
 use super::{print_measures, refused};
 use crate::cli::data::Records;
 use crate::cli::{CommandResult, EXIT_OK, Failure, data};
@@ -14,6 +16,8 @@ use crate::output::Output;
 
 /// Number of rows scored in one call. It limits the memory use and the steps of the progress bar.
 const PREDICT_ROWS: usize = 256;
+/// The same for models that take milliseconds a row.
+const PREDICT_ROWS_SLOW: usize = 32;
 
 /// Maximum size of a model folder in bytes.
 const MODEL_BYTES_MAX: u64 = 4 << 30;
@@ -30,6 +34,9 @@ pub struct EvalArgs {
     /// Column with the label.
     #[arg(long, value_name = "COLUMN")]
     label: String,
+    /// Print the abstention curve, and the confidence threshold that reaches this accuracy.
+    #[arg(long, value_name = "SHARE", value_parser = abstention::parse_accuracy)]
+    target_accuracy: Option<f64>,
 }
 
 /// Arguments of `predict`.
@@ -87,12 +94,12 @@ pub fn read_folder(folder: &Path) -> Result<ModelFiles, Failure> {
     list_folder(folder)?.into_iter().map(read).collect()
 }
 
-fn open(folder: &Path) -> Result<Model, Failure> {
+pub(super) fn open(folder: &Path) -> Result<Model, Failure> {
     Model::from_files(&read_folder(folder)?).map_err(refused)
 }
 
 /// Reads the rows of a data file, both as input of the model and unchanged.
-fn read_rows(
+pub(super) fn read_rows(
     path: &Path,
     manifest: &ModelManifest,
     label: Option<&str>,
@@ -110,18 +117,42 @@ fn read_rows(
 }
 
 /// Returns the data's columns that the model does not read.
-fn unread(manifest: &ModelManifest, columns: &[String], label: Option<&str>) -> Vec<String> {
+pub(super) fn unread(
+    manifest: &ModelManifest,
+    columns: &[String],
+    label: Option<&str>,
+) -> Vec<String> {
     let is_read = |name: &str| {
         Some(name) == label || manifest.columns.iter().any(|column| column.name == name)
     };
     columns.iter().filter(|name| !is_read(name)).cloned().collect()
 }
 
-fn note_unread(columns: &[String], output: &Output) {
+pub(super) fn note_unread(columns: &[String], output: &Output) {
     if !columns.is_empty() {
         let names = columns.join(", ");
         output.note(format!("The model does not read the columns: {names}."));
     }
+}
+
+/// Passes the scores of each row to `take`, and shows the progress.
+pub(super) fn score_rows(
+    model: &Model,
+    dataset: &Dataset,
+    output: &Output,
+    mut take: impl FnMut(ModelScores),
+) -> Result<(), Failure> {
+    let size = if model.lane() == Lane::Small { PREDICT_ROWS } else { PREDICT_ROWS_SLOW };
+    let mut meter = Meter::new(output, "scoring");
+    for (first, rows) in (0..).step_by(size).zip(dataset.rows.chunks(size)) {
+        meter.update(first as u64, dataset.rows.len() as u64, "");
+        let outputs = model.predict(rows).map_err(|error| match error {
+            NeuralError::Input { row, detail } => NeuralError::Input { row: first + row, detail },
+            other => other,
+        });
+        outputs.map_err(refused)?.into_iter().for_each(&mut take);
+    }
+    Ok(())
 }
 
 /// Measures a model on labelled rows.
@@ -132,9 +163,11 @@ pub fn eval(arguments: &EvalArgs, output: &Output) -> CommandResult {
     let (dataset, records) = read_rows(&arguments.data, manifest, Some(label))?;
     let unread = unread(manifest, &records.columns, Some(label));
     drop(records);
-    let bar = output.progress(dataset.rows.len() as u64, "evaluating");
-    let report = model.evaluate(&dataset).map_err(refused)?;
-    bar.finish_and_clear();
+    abstention::check_target(manifest.task, arguments.target_accuracy)?;
+    let mut outputs = Vec::with_capacity(dataset.rows.len());
+    score_rows(&model, &dataset, output, |scores| outputs.push(scores))?;
+    let report = model.measure(&dataset, &outputs).map_err(refused)?;
+    let abstention = AbstentionReport::new(&model, &dataset, &outputs, arguments.target_accuracy);
     note_unread(&unread, output);
     let unknown: usize = report.unknown_labels.values().sum();
     if unknown > 0 {
@@ -152,6 +185,7 @@ pub fn eval(arguments: &EvalArgs, output: &Output) -> CommandResult {
     if output.is_json() {
         json["model"] = json!(manifest.name);
         json["unread_columns"] = json!(unread);
+        json["abstention"] = json!(abstention);
         output.json(&json);
     } else {
         let title = format!("{} on {}", manifest.name, arguments.data.display());
@@ -160,6 +194,9 @@ pub fn eval(arguments: &EvalArgs, output: &Output) -> CommandResult {
             "macro_f1 is over the labels that occur in the data or the predictions, macro_f1_known \
              over those that the model knows.",
         );
+        if let Some(abstention) = abstention {
+            abstention.print(output);
+        }
     }
     Ok(EXIT_OK)
 }
@@ -181,14 +218,8 @@ pub fn predict(arguments: &PredictArgs, output: &Output) -> CommandResult {
     let (dataset, mut records) = read_rows(&arguments.data, model.manifest(), None)?;
     let [predicted, score_column] = records.added_columns(["predicted", "score"])?;
     let unread = unread(model.manifest(), &records.columns, None);
-    let bar = output.progress(records.rows.len() as u64, "scoring");
     let mut scored = Vec::with_capacity(records.rows.len());
-    for chunk in dataset.rows.chunks(PREDICT_ROWS) {
-        let outputs = model.predict(chunk).map_err(refused)?;
-        scored.extend(outputs.into_iter().map(|response| best(model.manifest(), &response.scores)));
-        bar.inc(chunk.len() as u64);
-    }
-    bar.finish_and_clear();
+    score_rows(&model, &dataset, output, |row| scored.push(best(model.manifest(), &row.scores)))?;
     for (row, (label, score)) in records.rows.iter_mut().zip(scored) {
         row.insert(predicted.clone(), label.map_or(Json::Null, Json::from));
         row.insert(score_column.clone(), json!(score));
