@@ -24,3 +24,5 @@ mod models;
 mod routes;
 #[path = "it/settings.rs"]
 mod settings;
+#[path = "it/training.rs"]
+mod training;

@@ -5,8 +5,14 @@
 
 #[path = "it/answers.rs"]
 mod answers;
+#[path = "it/cards.rs"]
+mod cards;
+#[path = "it/data_checks.rs"]
+mod data_checks;
 #[path = "it/folders.rs"]
 mod folders;
+#[path = "it/hosts.rs"]
+mod hosts;
 #[path = "it/real_data.rs"]
 mod real_data;
 #[path = "it/samples.rs"]

@@ -3,5 +3,7 @@
 #![allow(clippy::print_stdout, reason = "a test or a benchmark fails by panicking, and prints")]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::print_stderr)]
 
+#[path = "it/calibration.rs"]
+mod calibration;
 #[path = "it/drift_parity.rs"]
 mod drift_parity;

@@ -32,7 +32,7 @@ pub(super) struct HostArgs {
     #[arg(long, value_name = "DIR")]
     checkpoint_dir: Option<PathBuf>,
     /// Folder for embeddings that later trainings reuse; default: ~/.cache/verdict.
-    #[arg(long, value_name = "DIR", env = "VERDICT_CACHE_DIR")]
+    #[arg(long, value_name = "DIR")]
     cache_dir: Option<PathBuf>,
     /// Maximum size of the cache in megabytes; 0 turns it off.
     #[arg(long, value_name = "N", default_value_t = 2_000)]

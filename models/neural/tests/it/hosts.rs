@@ -1,0 +1,80 @@
+//! Tests of training with a host: interruption, resumption and the search within a time limit.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use verdict_neural::{
+    Dataset, Network, NeuralError, Progress, Store, TrainHost, TrainOptions, Trained, train_with,
+};
+
+use crate::samples::{JOINED, quick};
+
+/// Host whose clock advances by one second a step.
+#[derive(Default)]
+struct SteppedHost {
+    steps: u64,
+    stop_at: Option<u64>,
+    saved: BTreeMap<String, Vec<u8>>,
+    notes: Vec<String>,
+}
+
+impl TrainHost for SteppedHost {
+    fn progress(&mut self, _: Progress) {
+        self.steps += 1;
+    }
+    fn note(&mut self, note: String) {
+        self.notes.push(note);
+    }
+    fn elapsed(&self) -> Duration {
+        Duration::from_secs(self.steps)
+    }
+    fn should_stop(&self) -> bool {
+        self.stop_at.is_some_and(|step| self.steps >= step)
+    }
+    fn is_checkpoint_due(&self) -> bool {
+        false
+    }
+    fn load(&mut self, _: Store, key: &str) -> Option<Vec<u8>> {
+        self.saved.get(key).cloned()
+    }
+    fn save(&mut self, _: Store, key: &str, bytes: &[u8]) {
+        self.saved.insert(key.to_owned(), bytes.to_vec());
+    }
+}
+
+/// Interrupts and resumes a training at an interval of steps. Returns the steps of all runs.
+fn train_in_pieces(dataset: &Dataset, options: &TrainOptions, interval: u64) -> (Trained, u64) {
+    let mut host = SteppedHost::default();
+    for _ in 0..100 {
+        host.stop_at = Some(host.steps + interval);
+        match train_with(dataset, options, &mut host) {
+            Ok(trained) => return (trained, host.steps),
+            Err(error) => assert_eq!(error, NeuralError::Interrupted),
+        }
+    }
+    panic!("the training does not advance");
+}
+
+#[test]
+fn a_resumed_bag_network_has_the_same_bits_and_repeats_no_step() {
+    let options = quick(Network::JoinedMlp);
+    let (whole, steps) = train_in_pieces(&JOINED.dataset, &options, 1 << 40);
+    let per_epoch = whole.report.train_rows.div_ceil(16) as u64;
+    for interval in [per_epoch, 17] {
+        let (resumed, resumed_steps) = train_in_pieces(&JOINED.dataset, &options, interval);
+        assert!(resumed.model.to_files() == whole.model.to_files());
+        assert_eq!((&resumed.report, resumed_steps), (&whole.report, steps));
+    }
+}
+
+#[test]
+fn a_truncated_checkpoint_is_reported_and_changes_nothing() {
+    let options = quick(Network::JoinedMlp);
+    let mut host = SteppedHost { stop_at: Some(30), ..SteppedHost::default() };
+    train_with(&JOINED.dataset, &options, &mut host).unwrap_err();
+    host.saved.values_mut().for_each(|bytes| bytes.truncate(bytes.len() - 9));
+    host.stop_at = None;
+    let trained = train_with(&JOINED.dataset, &options, &mut host).unwrap();
+    assert!(trained.model.to_files() == JOINED.trained.model.to_files());
+    assert!(host.notes[0].contains("checkpoint"));
+}

@@ -1,0 +1,113 @@
+//! Tests of `verdict train` and `verdict model card` as processes.
+
+use std::fs;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use serde_json::Value as Json;
+
+const TRAIN: &str = "train --data loans.csv --label result";
+
+fn folder() -> tempfile::TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("loans.csv"), include_str!("../../../docs/examples/loans.csv"))
+        .unwrap();
+    folder
+}
+
+fn start(folder: &Path, line: &str) -> Child {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_verdict"));
+    command.args(line.split(' ')).arg("--json").current_dir(folder);
+    command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+}
+
+/// Returns the document and the standard error of a process.
+fn finish(child: Child, succeeds: bool) -> (Json, String) {
+    let output = child.wait_with_output().unwrap();
+    assert_eq!(output.status.success(), succeeds, "{output:?}");
+    (serde_json::from_slice(&output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap())
+}
+
+fn run(folder: &Path, line: &str) -> Json {
+    finish(start(folder, line), true).0
+}
+
+fn check_refused(folder: &Path, line: &str, part: &str) {
+    let (_, errors) = finish(start(folder, line), false);
+    assert!(errors.contains(part), "{line}: {errors}");
+}
+
+/// Waits until a running training has this many complete entries in its checkpoint folder.
+fn await_entries(child: &mut Child, checkpoints: &Path, count: usize) {
+    let is_complete = |entry: &fs::DirEntry| !entry.file_name().to_string_lossy().starts_with('.');
+    while !fs::read_dir(checkpoints)
+        .is_ok_and(|all| all.flatten().filter(is_complete).count() >= count)
+    {
+        assert!(child.try_wait().unwrap().is_none());
+        std::thread::yield_now();
+    }
+}
+
+#[test]
+fn a_killed_training_resumes_to_the_same_folder() {
+    let folder = folder();
+    let (here, checkpoints) = (folder.path(), folder.path().join(".m.checkpoint"));
+    let whole = run(here, &format!("{TRAIN} --epochs 3 --out whole/m"));
+    // A card that is a pipe without a reader keeps the process from ending before the kill.
+    assert!(Command::new("mkfifo").arg(here.join("pipe")).status().unwrap().success());
+    let line = format!("{TRAIN} --epochs 3 --out m --resume");
+    let mut child = start(here, &format!("{line} --card pipe"));
+    await_entries(&mut child, &checkpoints, 2);
+    let second = start(here, &line).wait_with_output().unwrap();
+    child.kill().unwrap();
+    child.wait().unwrap();
+    assert!(String::from_utf8_lossy(&second.stderr).contains("another training"));
+    check_refused(here, &format!("{line} --seed 2"), "other options");
+    check_refused(here, &format!("{line} --features amount"), "other columns");
+    fs::write(here.join("new.csv"), include_str!("../../../docs/examples/loans-new.csv")).unwrap();
+    check_refused(here, &line.replace("loans", "new"), "other data");
+    let (resumed, errors) = finish(start(here, &line), true);
+    assert!(errors.contains("Resuming") && !errors.contains("repeated"), "{errors}");
+    assert_eq!(resumed["content_hash"], whole["content_hash"]);
+    assert!(!checkpoints.exists());
+}
+
+#[test]
+fn ctrl_c_leaves_a_checkpoint_and_no_model() {
+    let folder = folder();
+    let (here, checkpoints) = (folder.path(), folder.path().join(".m.checkpoint"));
+    let mut child = start(here, &format!("{TRAIN} --epochs 1000 --patience 1000 --out m"));
+    await_entries(&mut child, &checkpoints, 0);
+    assert!(
+        Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap().success()
+    );
+    assert!(finish(child, false).1.contains("--resume"));
+    assert_eq!(fs::read_dir(checkpoints).unwrap().count(), 2);
+    assert!(!here.join("m").exists());
+}
+
+#[test]
+fn a_model_gets_a_calibration_a_threshold_and_a_card() {
+    let folder = folder();
+    let here = folder.path();
+    let read = |name: &str| fs::read_to_string(here.join(name)).unwrap();
+    let line = format!("{TRAIN} --epochs 3 --out m --calibration");
+    assert_eq!(
+        run(here, &format!("{line} platt --card full.html"))["calibration"]["method"],
+        "platt"
+    );
+    let measured =
+        run(here, "eval --model m --data loans.csv --label result --target-accuracy 0.8");
+    assert!(measured["abstention"]["target"]["accuracy"].as_f64().unwrap() >= 0.8);
+    run(here, "model card m --out again.html");
+    assert_eq!(read("again.html"), read("m/card.html"));
+    assert!(read("full.html").contains("amount: ") && !read("again.html").contains("amount: "));
+    let with_rows = "model card m --data loans.csv --label result --out";
+    let card = run(here, &format!("{with_rows} new.html"));
+    assert_eq!(card["metrics"]["auc"], measured["auc"]);
+    assert!(read("new.html").contains("trained on these rows"));
+    check_refused(here, &format!("{with_rows} ./m/rows.html"), "goes to every node");
+    fs::write(here.join("m/NOTES"), "mine").unwrap();
+    run(here, &format!("{line} none"));
+    assert!(!here.join("m/calibration.json").exists() && here.join("m/NOTES").exists());
+}
