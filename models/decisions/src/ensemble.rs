@@ -66,7 +66,7 @@ pub fn combine(method: EnsembleMethod, members: &[MemberOutput]) -> Option<Distr
     match members {
         [] => None,
         // A single remaining member keeps its own calibration. Only stacking rescales it.
-        [only] if method != EnsembleMethod::Stacking | EnsembleMethod::Pool => {
+        [only] if !matches!(method, EnsembleMethod::Stacking | EnsembleMethod::Pool) => {
             Some(only.distribution.clone())
         }
         _ => match method {

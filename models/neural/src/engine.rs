@@ -14,6 +14,7 @@ mod anomaly;
 mod classifier;
 #[cfg(test)]
 mod constant;
+pub(crate) mod encoder;
 
 use std::any::Any;
 use std::fmt::Debug;
@@ -24,6 +25,7 @@ use verdict_config::model::{Contribution, ModelManifest, ModelOutput, ModelRow};
 pub(crate) use anomaly::AnomalyModel;
 pub(crate) use classifier::{Classifier, Distance, Spread, energy};
 
+use crate::encoder::{TextEncoder, Tokens};
 use crate::{ModelFiles, NeuralError};
 
 /// Maximum number of rows that [`AnyEngine::predict`] prepares at once. It bounds the memory of a
@@ -34,6 +36,7 @@ const PREDICTED_AT_ONCE: usize = 256;
 pub(crate) const ENGINES: &[EngineEntry] = &[
     classifier::ENTRY,
     anomaly::ENTRY,
+    encoder::ENTRY,
     #[cfg(test)]
     constant::ENTRY,
 ];
@@ -169,6 +172,16 @@ pub trait Engine: Debug + Send + Sync + 'static {
     fn files(&self) -> ModelFiles {
         ModelFiles::new()
     }
+
+    /// Returns the pretrained encoder inside the model, if it has one.
+    fn encoder(&self) -> Option<&TextEncoder> {
+        None
+    }
+
+    /// Returns the tokens that this encoder gets for an input.
+    fn tokens<'a>(&self, _: &'a Self::Input) -> Vec<&'a Tokens> {
+        Vec::new()
+    }
 }
 
 /// A row that is ready for a batch.
@@ -198,6 +211,8 @@ pub(crate) trait AnyEngine: Debug + Send + Sync {
     fn bytes(&self) -> usize;
     fn files(&self) -> ModelFiles;
     fn as_any(&self) -> &dyn Any;
+    fn encoder(&self) -> Option<&TextEncoder>;
+    fn tokens<'a>(&self, row: &'a PreparedRow) -> Vec<&'a Tokens>;
 
     fn prepare(&self, manifest: &ModelManifest, row: &ModelRow)
     -> Result<PreparedRow, NeuralError>;
@@ -238,6 +253,14 @@ impl<E: Engine> AnyEngine for E {
 
     fn files(&self) -> ModelFiles {
         Engine::files(self)
+    }
+
+    fn encoder(&self) -> Option<&TextEncoder> {
+        Engine::encoder(self)
+    }
+
+    fn tokens<'a>(&self, row: &'a PreparedRow) -> Vec<&'a Tokens> {
+        row.input.downcast_ref().map_or_else(Vec::new, |input| Engine::tokens(self, input))
     }
 
     fn as_any(&self) -> &dyn Any {

@@ -1,5 +1,6 @@
 //! Import of models that other programs trained.
 
+pub mod hugging_face;
 mod options;
 
 pub use options::{ColumnMapping, ImportOptions, ImportTask, Imported};

@@ -36,7 +36,9 @@
 //! ```
 
 mod card;
+mod backend;
 mod dataset;
+mod encoder;
 mod engine;
 mod error;
 mod features;
@@ -45,11 +47,14 @@ pub mod import;
 mod kernel;
 mod model;
 pub mod network;
+mod occlusion;
 mod split;
 mod training;
 
 pub use card::ModelCard;
+pub use backend::Backend;
 pub use dataset::{Dataset, DatasetOptions, FeatureSelection, is_missing_value};
+pub use encoder::{EncoderOptions, Pooling, TextEncoder, Tokens, read_tokenizer};
 pub use engine::{Engine, Lane, PreparedRow, RowCost};
 pub use error::NeuralError;
 pub use features::ngrams::normalise;

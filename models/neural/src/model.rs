@@ -18,6 +18,7 @@ pub use profile::reference_profile;
 
 pub(crate) use evaluation::{classification, label_positions, rarer_label};
 
+use crate::encoder::{TextEncoder, Tokens};
 use crate::engine::{self, AnyEngine, Classifier, Engine, Lane, PreparedRow};
 use crate::folder::{self, ModelFiles};
 use crate::network::NetworkWeights;
@@ -84,6 +85,18 @@ impl Model {
     #[must_use]
     pub fn engine(&self) -> &'static str {
         self.engine.name()
+    }
+
+    /// Returns the pretrained encoder inside the model, if it has one.
+    #[must_use]
+    pub fn encoder(&self) -> Option<&TextEncoder> {
+        self.engine.encoder()
+    }
+
+    /// Returns the tokens that the model's encoder gets for a row; none without an encoder.
+    #[must_use]
+    pub fn tokens<'a>(&self, row: &'a PreparedRow) -> Vec<&'a Tokens> {
+        self.engine.tokens(row)
     }
 
     /// Returns the lane whose threads run the model.

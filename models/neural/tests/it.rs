@@ -9,6 +9,10 @@ mod answers;
 mod cards;
 #[path = "it/data_checks.rs"]
 mod data_checks;
+#[path = "it/encoder_faults.rs"]
+mod encoder_faults;
+#[path = "it/encoders.rs"]
+mod encoders;
 #[path = "it/folders.rs"]
 mod folders;
 #[path = "it/hosts.rs"]

@@ -76,9 +76,25 @@ pub fn test_data(name: &str) -> Option<PathBuf> {
     }
     let message = format!("{} is absent: set VERDICT_TESTDATA", path.display());
     assert!(std::env::var_os("CI").is_none(), "{message}");
+    report_left_out(&message);
+    None
+}
+
+/// Returns the folder of all-MiniLM-L6-v2: `VERDICT_ENCODER`, else `minilm` in this repository. Returns
+/// `None` if it is absent, and says on the terminal that a test is left out.
+#[must_use]
+pub fn pretrained_encoder() -> Option<PathBuf> {
+    let inside = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../minilm");
+    let path = std::env::var_os("VERDICT_ENCODER").map_or_else(inside, PathBuf::from);
+    if !path.exists() {
+        report_left_out("the pretrained encoder is absent: run scripts/fetch-encoder");
+    }
+    path.canonicalize().ok()
+}
+
+fn report_left_out(message: &str) {
     let thread = std::thread::current();
     let test = thread.name().unwrap_or("a test");
     // The test runner hides what a passing test prints, but not what is written here.
     let _ = writeln!(std::io::stderr(), "LEFT OUT: {test}: {message}");
-    None
 }

@@ -47,24 +47,29 @@ impl TensorWriter {
     }
 }
 
+/// Opens a safetensors file of a folder.
+pub fn open<'a>(files: &'a ModelFiles, name: &str) -> Result<SafeTensors<'a>, NeuralError> {
+    let bytes = read_file(files, name)?;
+    let refuse = |detail: String| NeuralError::folder(name, detail);
+    let header: Option<[u8; 8]> = bytes.get(..8).and_then(|head| head.try_into().ok());
+    match header.map(u64::from_le_bytes) {
+        None => return Err(refuse("shorter than a header".to_owned())),
+        Some(header) if header > HEADER_BYTES_MAX => {
+            return Err(refuse(format!("a header of more than {HEADER_BYTES_MAX} bytes")));
+        }
+        Some(_) => {}
+    }
+    let detail = "corrupted: its header or its lengths are not those of a safetensors file";
+    SafeTensors::deserialize(bytes).map_err(|_| refuse(detail.to_owned()))
+}
+
 /// Tensors of a file. Each is checked for type, shape and finite values.
 pub struct TensorReader<'a>(SafeTensors<'a>);
 
 impl<'a> TensorReader<'a> {
     /// Opens the weights of a folder.
     pub fn open(files: &'a ModelFiles) -> Result<Self, NeuralError> {
-        let bytes = read_file(files, WEIGHTS)?;
-        let refuse = |detail: String| NeuralError::folder(WEIGHTS, detail);
-        let header: Option<[u8; 8]> = bytes.get(..8).and_then(|head| head.try_into().ok());
-        match header.map(u64::from_le_bytes) {
-            None => return Err(refuse("shorter than a header".to_owned())),
-            Some(header) if header > HEADER_BYTES_MAX => {
-                return Err(refuse(format!("a header of more than {HEADER_BYTES_MAX} bytes")));
-            }
-            Some(_) => {}
-        }
-        let detail = "corrupted: its header or its lengths are not those of a safetensors file";
-        SafeTensors::deserialize(bytes).map(Self).map_err(|_| refuse(detail.to_owned()))
+        open(files, WEIGHTS).map(Self)
     }
 
     pub fn take(&self, name: &str, dtype: Dtype, shape: &[usize]) -> Result<&'a [u8], NeuralError> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::{Model, NeuralError};
+use crate::{EncoderOptions, Model, NeuralError};
 
 /// Purpose of an imported model.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,6 +40,8 @@ pub struct ImportOptions {
     pub positive_label: Option<String>,
     /// Mapping from columns to inputs.
     pub columns: ColumnMapping,
+    /// Choices for a Hugging Face folder.
+    pub encoder: EncoderOptions,
 }
 
 impl ImportOptions {

@@ -1,0 +1,151 @@
+//! An encoder on the packed CPU engine. All models with equal weights share one.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+use sha2::{Digest, Sha256};
+use verdict_kernels::{
+    InstructionSet, KernelError, Layer, Linear, Norm, Probe, QuantizedWeights, Stack, StackOptions,
+};
+
+use super::config::{Config, FIRST_NORM, Family};
+use super::tokens::TokenRows;
+use super::weights::{Array, Weights};
+use crate::NeuralError;
+
+/// Packed weights.
+pub struct Packed {
+    pub config: Config,
+    /// SHA-256 of the sizes and the weights.
+    pub hash: [u8; 32],
+    pub stack: Stack,
+    head: Vec<Linear>,
+    /// The weights. The matrices of the projections have no bytes, because the stack has them.
+    rest: Weights,
+}
+
+impl Packed {
+    /// Packs checked weights, unless a model of this process has the same.
+    pub fn shared(config: Config, weights: Weights) -> Result<Arc<Self>, NeuralError> {
+        static LOADED: Mutex<BTreeMap<[u8; 32], Weak<Packed>>> = Mutex::new(BTreeMap::new());
+        let mut hash = Sha256::new_with_prefix(format!("{config:?}"));
+        for (name, array) in &weights.0 {
+            hash.update(format!("{name} {:?} {:?}", array.dtype, array.shape));
+            hash.update(&array.bytes);
+        }
+        let hash = hash.finalize().into();
+        let mut loaded = LOADED.lock().unwrap_or_else(PoisonError::into_inner);
+        loaded.retain(|_, packed| packed.strong_count() > 0);
+        if let Some(packed) = loaded.get(&hash).and_then(Weak::upgrade) {
+            return Ok(packed);
+        }
+        let packed = Arc::new(Self::new(config, hash, weights)?);
+        loaded.insert(hash, Arc::downgrade(&packed));
+        Ok(packed)
+    }
+
+    fn new(config: Config, hash: [u8; 32], mut rest: Weights) -> Result<Self, NeuralError> {
+        let mut projections = Vec::new();
+        for (name, [_, inputs]) in config.projections() {
+            projections.push(Arc::new(pack_linear(&rest, &name, inputs)?));
+            rest.0.entry(format!("{name}.weight")).and_modify(|array| array.bytes = Vec::new());
+        }
+        let norm = |name: &str| Norm {
+            scale: rest.floats(name, "weight"),
+            shift: rest.floats(name, "bias"),
+            epsilon: config.epsilon,
+        };
+        let layers = projections.as_chunks().0.iter().cloned().enumerate();
+        let layers = layers.map(|(number, projections)| Layer {
+            projections,
+            norms: config.family.norms(number).map(|name| norm(&name)),
+        });
+        let Config { heads, activation, .. } = config;
+        let options = StackOptions { first_norm: norm(FIRST_NORM), heads, activation };
+        let stack = Stack::new(layers.collect(), options).map_err(unfit)?;
+        let head =
+            config.family.head().into_iter().filter(|name| rest.part(name, "bias").is_some());
+        let head = head.map(|name| pack_linear(&rest, name, config.width));
+        Ok(Self { config, hash, stack, head: head.collect::<Result<_, _>>()?, rest })
+    }
+
+    /// Returns the weights as they were read.
+    pub fn weights(&self) -> Weights {
+        let mut weights = self.rest.clone();
+        for ((name, shape), linear) in self.config.projections().zip(self.stack.projections()) {
+            let array = weights.0.entry(format!("{name}.weight"));
+            array.and_modify(|array| *array = Array::new(array.dtype, &shape, &linear.weights()));
+        }
+        weights
+    }
+
+    pub fn is_quantized(&self) -> bool {
+        self.stack.projections().any(|linear| linear.is_quantized())
+    }
+
+    pub fn bytes(&self) -> usize {
+        let linears = self.stack.projections().map(Arc::as_ref).chain(&self.head);
+        let arrays = self.rest.0.values().map(|array| array.bytes.len());
+        linears.map(Linear::bytes).chain(arrays).sum()
+    }
+
+    /// Runs windows through `stack`, which is the encoder's own or a variant of it. Returns the states
+    /// `[tokens, width]` of the last layer.
+    pub fn run(
+        &self,
+        stack: &Stack,
+        windows: &[&[TokenRows]],
+        observe: &mut dyn FnMut(Probe, &[f32]),
+    ) -> Result<Vec<f32>, NeuralError> {
+        let lengths: Vec<usize> = windows.iter().map(|window| window.len()).collect();
+        let mut states = vec![0.0; lengths.iter().sum::<usize>() * self.config.width];
+        let tables = self.config.tables().filter_map(|(name, _)| self.rest.0.get(name));
+        for (at, table) in tables.enumerate() {
+            let tokens = windows.iter().copied().flatten();
+            for (state, rows) in states.chunks_exact_mut(self.config.width).zip(tokens) {
+                for (sum, value) in state.iter_mut().zip(table.row(rows[at] as usize)) {
+                    *sum += value;
+                }
+            }
+        }
+        stack.run(InstructionSet::best(), &mut states, &lengths, observe).map_err(unfit)?;
+        Ok(states)
+    }
+
+    /// Returns the logits of the classification head for the pooled vector of a window.
+    pub fn classify(&self, pooled: &[f32]) -> Result<Vec<f32>, NeuralError> {
+        let [dense, output] = &self.head[..] else {
+            return Err(NeuralError::input("the encoder has no classification head"));
+        };
+        let (mut hidden, mut logits) = (Vec::new(), Vec::new());
+        dense.apply(pooled, &mut hidden).map_err(unfit)?;
+        for value in &mut hidden {
+            *value = match self.config.family {
+                Family::DistilBert => value.max(0.0),
+                Family::Bert | Family::Roberta => f64::from(*value).tanh() as f32,
+            };
+        }
+        output.apply(&hidden, &mut logits).map_err(unfit)?;
+        Ok(logits)
+    }
+}
+
+fn pack_linear(weights: &Weights, name: &str, inputs: usize) -> Result<Linear, NeuralError> {
+    let (values, bias) = (weights.floats(name, "weight"), weights.floats(name, "bias"));
+    let linear = if weights.is_quantized(name) {
+        Linear::quantized(&QuantizedWeights {
+            values: values.into_iter().map(|value| value as i8).collect(),
+            scales: weights.floats(name, "weight_scale"),
+            bias,
+            centres: weights.floats(name, "input_centre"),
+            factors: weights.floats(name, "input_factor"),
+        })
+    } else {
+        Linear::new(&values, &bias, inputs)
+    };
+    linear.map_err(|error| NeuralError::folder("", format!("`{name}`: {error}")))
+}
+
+pub fn unfit(error: KernelError) -> NeuralError {
+    NeuralError::folder("", error.to_string())
+}
