@@ -20,6 +20,8 @@ mod gateway;
 mod keys;
 #[path = "it/models.rs"]
 mod models;
+#[path = "it/networks.rs"]
+mod networks;
 #[path = "it/routes.rs"]
 mod routes;
 #[path = "it/settings.rs"]

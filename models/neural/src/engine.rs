@@ -15,6 +15,7 @@ mod classifier;
 #[cfg(test)]
 mod constant;
 pub(crate) mod encoder;
+mod layers;
 
 use std::any::Any;
 use std::fmt::Debug;
@@ -24,6 +25,8 @@ use verdict_config::model::{Contribution, ModelManifest, ModelOutput, ModelRow};
 
 pub(crate) use anomaly::AnomalyModel;
 pub(crate) use classifier::{Classifier, Distance, Spread, energy};
+pub(crate) use layers::LayerModel;
+pub use layers::layer_reference_logits;
 
 use crate::encoder::{TextEncoder, Tokens};
 use crate::{ModelFiles, NeuralError};
@@ -35,6 +38,7 @@ const PREDICTED_AT_ONCE: usize = 256;
 /// The engines. The first one that reads a model's network serves it.
 pub(crate) const ENGINES: &[EngineEntry] = &[
     classifier::ENTRY,
+    layers::ENTRY,
     anomaly::ENTRY,
     encoder::ENTRY,
     #[cfg(test)]

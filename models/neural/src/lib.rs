@@ -39,12 +39,14 @@ mod card;
 mod backend;
 mod dataset;
 mod encoder;
+mod dropout;
 mod engine;
 mod error;
 mod features;
 mod folder;
 pub mod import;
 mod kernel;
+mod layers;
 mod model;
 pub mod network;
 mod occlusion;
@@ -55,14 +57,19 @@ pub use card::ModelCard;
 pub use backend::Backend;
 pub use dataset::{Dataset, DatasetOptions, FeatureSelection, is_missing_value};
 pub use encoder::{EncoderOptions, Pooling, TextEncoder, Tokens, read_tokenizer};
+pub use engine::layer_reference_logits;
 pub use engine::{Engine, Lane, PreparedRow, RowCost};
 pub use error::NeuralError;
 pub use features::ngrams::normalise;
 pub use folder::{ModelFiles, content_hash};
 pub use model::{CALIBRATION_FILE, EvaluationReport, Model, reference_profile};
+pub use layers::description::NetworkFile;
+pub use layers::plan::DataSizes;
+pub use layers::vocabulary::VocabularyKind;
 pub use split::{is_in_part, row_hash};
 pub use training::{
     CurvePoint, HeldOut, Network, Progress, Recipe, ReportTable, Schedule, ScopedHost, Split,
     Store, TrainHost, TrainOptions, TrainReport, Trained, check_data, label_weights,
     planned_manifest, train, train_with,
 };
+pub use training::{DistillationReport, LayerOptions, Teacher};

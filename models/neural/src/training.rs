@@ -7,9 +7,12 @@
 //! pessimistic) estimate.
 
 mod data_checks;
+mod distillation;
 mod finish;
+mod fitting;
 mod forest;
 mod host;
+mod layers;
 mod linear;
 mod options;
 mod phases;
@@ -28,7 +31,9 @@ use crate::{Dataset, EvaluationReport, NeuralError};
 use forest::train_forest;
 
 pub use data_checks::check_data;
+pub use distillation::{DistillationReport, Teacher};
 pub use host::{ScopedHost, Store, TrainHost};
+pub use layers::LayerOptions;
 pub use options::{
     CurvePoint, HeldOut, Network, Progress, ReportTable, TrainOptions, TrainReport, Trained,
 };
@@ -70,7 +75,7 @@ pub fn train_with(
             phases::train(dataset, options, host)
         }
         Network::Cnn | Network::Lstm | Network::Gru | Network::Transformer | Network::Layers => {
-            Err(NeuralError::training("no such trainer"))
+            layers::train(dataset, options, host)
         }
         Network::Auto => Err(NeuralError::training("no such trainer")),
     }?;
@@ -115,6 +120,8 @@ fn check(dataset: &Dataset, network: Network, options: &TrainOptions) -> Result<
             dataset.columns.len()
         ));
     }
+    layers::check(dataset, network, options)?;
+    distillation::check(dataset, network, options)?;
     if network == Network::IsolationForest {
         return forest::check(dataset);
     }

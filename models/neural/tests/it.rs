@@ -17,6 +17,10 @@ mod encoders;
 mod folders;
 #[path = "it/hosts.rs"]
 mod hosts;
+#[path = "it/layer_folders.rs"]
+mod layer_folders;
+#[path = "it/layer_training.rs"]
+mod layer_training;
 #[path = "it/real_data.rs"]
 mod real_data;
 #[path = "it/samples.rs"]

@@ -84,6 +84,15 @@ impl Distance {
         (unseen / self.unseen_scale).max(energy).max(0.0)
     }
 
+    /// Returns a distance, at least 1, that at most one in a hundred of some rows exceeds.
+    pub fn threshold(&self, unseen: &[f32], energies: &[f32]) -> f32 {
+        let mut distances: Vec<f32> =
+            unseen.iter().zip(energies).map(|(u, e)| self.row_distance(*u, *e)).collect();
+        distances.sort_by(f32::total_cmp);
+        let high = distances.get(distances.len().saturating_sub(1) * 99 / 100);
+        high.map_or(1.0, |high| (high * 1.0001).max(1.0))
+    }
+
     /// Adapts the scales to a network that was trained again on more rows. The arguments are the
     /// energies of training rows under the old and the new network. The logits of another run have
     /// another position and spread. Only one quantity is transferable: the distance by which
@@ -263,7 +272,7 @@ impl Engine for Classifier {
 }
 
 /// Returns `ln (p / (1 - p))` of a label's calibrated probability `p`.
-fn log_odds(logits: &[f32], label: usize, temperature: f64) -> f32 {
+pub(super) fn log_odds(logits: &[f32], label: usize, temperature: f64) -> f32 {
     let scaled = |logit: f32| f64::from(logit) / temperature;
     let others = logits.iter().enumerate().filter(|(index, _)| *index != label);
     let highest = others.clone().map(|(_, logit)| scaled(*logit)).fold(f64::MIN, f64::max);

@@ -72,6 +72,11 @@ impl<'a> TensorReader<'a> {
         open(files, WEIGHTS).map(Self)
     }
 
+    /// Returns the names of all tensors, in any order.
+    pub fn names(&self) -> Vec<&str> {
+        self.0.names()
+    }
+
     pub fn take(&self, name: &str, dtype: Dtype, shape: &[usize]) -> Result<&'a [u8], NeuralError> {
         let tensor = self.tensor(name)?;
         if tensor.dtype() != dtype || tensor.shape() != shape {

@@ -115,6 +115,10 @@ pub struct TrainOptions {
     pub epochs_max: Option<u32>,
     /// Number of rows per step.
     pub batch_size: Option<usize>,
+    /// Options of the networks of layers.
+    pub layers: super::LayerOptions,
+    /// A model whose probabilities the network learns.
+    pub teacher: Option<super::Teacher>,
     /// Maximum learning rate of AdamW.
     pub learning_rate: Option<f64>,
     /// Share of rows reserved for early stopping and calibration, 0.05 to 0.5.
@@ -157,6 +161,8 @@ impl Default for TrainOptions {
             seed: 1,
             epochs_max: None,
             batch_size: None,
+            layers: super::LayerOptions::default(),
+            teacher: None,
             learning_rate: None,
             validation_share: 0.1,
             balanced: false,
@@ -218,6 +224,9 @@ pub struct TrainReport {
     pub weights: usize,
     /// The epoch that was best on the validation part.
     pub best_epoch: u32,
+    /// Comparison with the teacher, if there was one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub distillation: Option<super::DistillationReport>,
     /// Metrics on the validation part, before the second phase; `None` for anomaly models without
     /// labels.
     pub validation: Option<EvaluationReport>,
