@@ -287,7 +287,8 @@ mod tests {
 
     fn fixture() -> ModelFiles {
         let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/encoders/bert_embedding");
-        let read = |name: &str| (name.to_owned(), std::fs::read(format!("{folder}/{name}")).unwrap());
+        let read =
+            |name: &str| (name.to_owned(), std::fs::read(format!("{folder}/{name}")).unwrap());
         [CONFIG, TOKENIZER, WEIGHTS].map(read).into()
     }
 

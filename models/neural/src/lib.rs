@@ -35,11 +35,11 @@
 //! # Ok::<(), String>(())
 //! ```
 
-mod card;
 mod backend;
+mod card;
 mod dataset;
-mod encoder;
 mod dropout;
+mod encoder;
 mod engine;
 mod error;
 mod features;
@@ -53,8 +53,8 @@ mod occlusion;
 mod split;
 mod training;
 
-pub use card::ModelCard;
 pub use backend::Backend;
+pub use card::ModelCard;
 pub use dataset::{Dataset, DatasetOptions, FeatureSelection, is_missing_value};
 pub use encoder::{EncoderOptions, Pooling, TextEncoder, Tokens, read_tokenizer};
 pub use engine::layer_reference_logits;
@@ -62,10 +62,10 @@ pub use engine::{Engine, Lane, PreparedRow, RowCost};
 pub use error::NeuralError;
 pub use features::ngrams::normalise;
 pub use folder::{ModelFiles, content_hash};
-pub use model::{CALIBRATION_FILE, EvaluationReport, Model, reference_profile};
 pub use layers::description::NetworkFile;
 pub use layers::plan::DataSizes;
 pub use layers::vocabulary::VocabularyKind;
+pub use model::{CALIBRATION_FILE, EvaluationReport, Model, reference_profile};
 pub use split::{is_in_part, row_hash};
 pub use training::{
     CurvePoint, HeldOut, Network, Progress, Recipe, ReportTable, Schedule, ScopedHost, Split,

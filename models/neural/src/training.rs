@@ -79,7 +79,9 @@ pub fn train_with(
         }
         Network::Auto => Err(NeuralError::training("no such trainer")),
     }?;
-    finish::finish(trained, dataset, options)
+    let mut trained = finish::finish(trained, dataset, options)?;
+    distillation::compare(&mut trained, dataset, options, host)?;
+    Ok(trained)
 }
 
 /// Returns the network of the options, or the bag network that fits the columns.

@@ -7,6 +7,7 @@ mod checkpoints;
 mod host;
 mod inputs;
 mod meter;
+mod networks;
 mod score;
 mod serve;
 mod store;
@@ -125,6 +126,8 @@ pub struct TrainArgs {
     #[arg(long, value_name = "FILE.html")]
     card: Option<PathBuf>,
     #[command(flatten)]
+    networks: networks::NetworkArgs,
+    #[command(flatten)]
     host: HostArgs,
 }
 
@@ -205,6 +208,7 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
         .map_err(|faults| data::in_file(faults, &arguments.data))?;
     drop(bytes);
     let mut options = train_options(arguments);
+    arguments.networks.apply(&mut options)?;
     if options.positive_label.is_none()
         && let Some(catalogue) = &arguments.catalogue
     {

@@ -104,7 +104,7 @@ pub(super) fn train(
             dataset.rows.len()
         ));
     }
-    let device = Device::flex().autodiff();
+    let device = crate::backend::training_device();
     let fitted = Fitting {
         learner: &LayerLearner { plan: &plan, inputs: &inputs },
         examples: Examples {

@@ -4,6 +4,7 @@
 use verdict_config::model::ModelScores;
 use verdict_stats::calibration::{fit_temperature, fit_weights, softmax};
 
+use super::distillation::TrainingSet;
 use super::linear::{LinearOptions, LinearPath};
 use super::options::{CurvePoint, HeldOut, Network, Progress, TrainOptions, TrainReport, Trained};
 use super::run::{EncodedRows, RunOptions, RunResult, steps_per_epoch};
@@ -48,12 +49,16 @@ pub(super) fn train(
     host: &mut dyn TrainHost,
 ) -> Result<Trained, NeuralError> {
     let network = super::chosen_network(dataset, options);
-    Phases { dataset, network, options, host, recipe: super::recipe(dataset, options, network) }
-        .train()
+    let recipe = super::recipe(dataset, options, network);
+    let split = Split::new(dataset, options)?;
+    let set = &TrainingSet::new(dataset, &split.train, options, host)?;
+    Phases { dataset, set, network, options, host, recipe }.train(split)
 }
 
 struct Phases<'a> {
     dataset: &'a Dataset,
+    /// The data with the copies and targets of a teacher. Row numbers refer to it.
+    set: &'a TrainingSet<'a>,
     network: Network,
     options: &'a TrainOptions,
     host: &'a mut dyn TrainHost,
@@ -61,21 +66,23 @@ struct Phases<'a> {
 }
 
 impl Phases<'_> {
-    fn train(&mut self) -> Result<Trained, NeuralError> {
-        let Split { train, validation } = Split::new(self.dataset, self.options)?;
-        let (calibrated, mut space, mut weights) = self.first_phase(&train, &validation)?;
+    fn train(&mut self, split: Split) -> Result<Trained, NeuralError> {
+        let Split { train, validation } = split;
+        let (calibrated, mut space, mut weights) =
+            self.first_phase(&self.set.train, &validation)?;
         let mut distance = calibrated.distance;
         if self.options.refit {
-            let all: Vec<usize> = (0..self.dataset.rows.len()).collect();
+            let all: Vec<usize> = (0..self.set.dataset.rows.len()).collect();
             (space, weights) = self.second_phase(&all, &calibrated)?;
-            let energies = trained_energies(&weights, &space, &self.encode(&space, &train));
+            let energies =
+                trained_energies(&weights, &space, &self.encode(&space, &self.set.train));
             distance = distance.adapt_to_refit(calibrated.trained_energies, energies);
         }
         let classifier = Classifier::new(space, weights, distance);
         let weights = classifier.trained_weights().shape;
         let report = TrainReport {
             network: self.network.as_str().to_owned(),
-            train_rows: calibrated.train_rows,
+            train_rows: train.len(),
             validation_rows: calibrated.validation_rows,
             features: weights.features,
             weights: weights.weights(),
@@ -117,11 +124,7 @@ impl Phases<'_> {
         let energies = energies(&logits, labels);
         let unseen: Vec<f32> = validation_rows.rows.iter().map(|row| row.unseen).collect();
         let distance = Distance::fit(&mut unseen.clone(), &mut energies.clone());
-        let mut distances: Vec<f32> =
-            unseen.iter().zip(&energies).map(|(u, e)| distance.row_distance(*u, *e)).collect();
-        distances.sort_by(f32::total_cmp);
-        // At most one in a hundred validation rows exceeds the threshold.
-        let threshold = (distances[(distances.len() - 1) * 99 / 100] * 1.0001).max(1.0);
+        let threshold = distance.threshold(&unseen, &energies);
         let outputs: Vec<ModelScores> = logits
             .chunks_exact_mut(labels)
             .map(|row| {
@@ -154,7 +157,7 @@ impl Phases<'_> {
     ) -> Result<(FeatureSpace, NetworkWeights), NeuralError> {
         let space = self.space(all);
         let rows = self.encode(&space, all);
-        let none = EncodedRows { rows: Vec::new(), labels: Vec::new() };
+        let none = EncodedRows { rows: Vec::new(), labels: Vec::new(), targets: Vec::new() };
         let options = self.run_options(&space, all, Some(calibrated));
         let members = run::run(&options, &rows, &none, self.host)?.weights;
         let weights = match self.linear_path(&options, &rows) {
@@ -165,14 +168,19 @@ impl Phases<'_> {
     }
 
     fn space(&self, rows: &[usize]) -> FeatureSpace {
-        let rows: Vec<_> = rows.iter().map(|row| &self.dataset.rows[*row]).collect();
+        // Copies add no features: their new pairs of words are accidental.
+        let rows: Vec<_> = rows.iter().filter_map(|row| self.dataset.rows.get(*row)).collect();
         FeatureSpace::fit(&self.dataset.columns, &rows, self.recipe.features())
     }
 
     fn encode(&self, space: &FeatureSpace, rows: &[usize]) -> EncodedRows {
+        let TrainingSet { dataset, targets, .. } = self.set;
+        let labels = dataset.label_names.len();
+        let target = |row: &usize| targets.as_ref()?.chunks_exact(labels).nth(*row);
         EncodedRows {
-            rows: rows.iter().map(|row| space.encode(&self.dataset.rows[*row], true)).collect(),
-            labels: rows.iter().map(|row| self.dataset.labels[*row]).collect(),
+            rows: rows.iter().map(|row| space.encode(&dataset.rows[*row], true)).collect(),
+            labels: rows.iter().map(|row| dataset.labels[*row]).collect(),
+            targets: rows.iter().filter_map(target).flatten().copied().collect(),
         }
     }
 
@@ -204,12 +212,12 @@ impl Phases<'_> {
         let first_steps =
             steps(first.map_or(rows.len(), |first| first.train_rows), self.recipe.epochs_max);
         let second_steps =
-            if self.options.refit { steps(self.dataset.rows.len(), epochs_max) } else { 0 };
+            if self.options.refit { steps(self.set.dataset.rows.len(), epochs_max) } else { 0 };
         RunOptions {
             recipe: self.recipe,
             seed: self.options.seed,
             space,
-            label_weights: label_weights(self.dataset, rows, self.options),
+            label_weights: label_weights(&self.set.dataset, rows, self.options),
             epochs: first.map(|first| first.epoch),
             schedule: self.options.schedule,
             start: Progress {

@@ -28,6 +28,8 @@ pub struct EncodedRows {
     pub rows: Vec<EncodedRow>,
     /// The label of each row.
     pub labels: Vec<u32>,
+    /// Probabilities `[rows, labels]` that replace the labels as targets; empty without a teacher.
+    pub targets: Vec<f32>,
 }
 
 /// Options of a training run.
@@ -335,7 +337,10 @@ impl<'a> RunState<'a> {
             let label = train.labels[index] as usize;
             let weight = self.options.label_weights[label];
             target.fill(weight * smoothing / labels as f32);
-            target[label] += weight * (1.0 - smoothing);
+            match train.targets.chunks_exact(labels).nth(index) {
+                Some(shares) => kernel::add_scaled(target, weight * (1.0 - smoothing), shares),
+                None => target[label] += weight * (1.0 - smoothing),
+            }
             total += weight;
         }
         let data = TensorData::new(targets, [1, batch.len(), labels]);
