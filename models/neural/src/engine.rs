@@ -16,6 +16,8 @@ mod classifier;
 mod constant;
 pub(crate) mod encoder;
 mod layers;
+pub(crate) mod scorecard;
+pub(crate) mod trees;
 
 use std::any::Any;
 use std::fmt::Debug;
@@ -39,6 +41,8 @@ const PREDICTED_AT_ONCE: usize = 256;
 pub(crate) const ENGINES: &[EngineEntry] = &[
     classifier::ENTRY,
     layers::ENTRY,
+    trees::ENTRY,
+    scorecard::ENTRY,
     anomaly::ENTRY,
     encoder::ENTRY,
     #[cfg(test)]

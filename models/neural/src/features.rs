@@ -4,6 +4,7 @@
 pub mod category;
 pub mod ngrams;
 pub mod number;
+pub mod stored;
 pub mod vocabulary;
 
 use verdict_config::model::{ColumnKind, ModelColumn, ModelRow, ModelValue};

@@ -2,6 +2,7 @@
 
 pub mod hugging_face;
 mod options;
+pub mod trees;
 
 pub use options::{ColumnMapping, ImportOptions, ImportTask, Imported};
 

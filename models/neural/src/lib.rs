@@ -67,9 +67,11 @@ pub use layers::plan::DataSizes;
 pub use layers::vocabulary::VocabularyKind;
 pub use model::{CALIBRATION_FILE, EvaluationReport, Model, reference_profile};
 pub use split::{is_in_part, row_hash};
+pub use training::TreeOptions;
 pub use training::{
     CurvePoint, HeldOut, Network, Progress, Recipe, ReportTable, Schedule, ScopedHost, Split,
     Store, TrainHost, TrainOptions, TrainReport, Trained, check_data, label_weights,
     planned_manifest, train, train_with,
 };
 pub use training::{DistillationReport, LayerOptions, Teacher};
+pub use verdict_trees::Trend;

@@ -22,6 +22,7 @@ mod schedule;
 mod split;
 mod state;
 mod table;
+mod trees;
 
 use indexmap::IndexMap;
 use verdict_config::model::{ModelManifest, ModelTask};
@@ -40,6 +41,7 @@ pub use options::{
 pub use recipe::Recipe;
 pub use schedule::Schedule;
 pub use split::{Split, label_weights};
+pub use trees::TreeOptions;
 
 /// Minimum number of rows for training.
 pub const ROWS_MIN: usize = 8;
@@ -70,7 +72,8 @@ pub fn train_with(
     check(dataset, network, options)?;
     let trained = match network {
         Network::IsolationForest => train_forest(dataset, options),
-        Network::Trees | Network::Scorecard => Err(NeuralError::training("no such trainer")),
+        Network::Trees => trees::train(dataset, options, host),
+        Network::Scorecard => trees::train_scorecard(dataset, options, host),
         Network::Bag | Network::NgramMlp | Network::TabularMlp | Network::JoinedMlp => {
             phases::train(dataset, options, host)
         }
@@ -123,6 +126,7 @@ fn check(dataset: &Dataset, network: Network, options: &TrainOptions) -> Result<
         ));
     }
     layers::check(dataset, network, options)?;
+    trees::check(dataset, network, options)?;
     distillation::check(dataset, network, options)?;
     if network == Network::IsolationForest {
         return forest::check(dataset);

@@ -11,6 +11,7 @@ mod networks;
 mod score;
 mod serve;
 mod store;
+mod trees;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -125,6 +126,8 @@ pub struct TrainArgs {
     /// Also write a model card with the cells of the worst errors. card.html in --out omits them.
     #[arg(long, value_name = "FILE.html")]
     card: Option<PathBuf>,
+    #[command(flatten)]
+    trees: trees::TreeArgs,
     #[command(flatten)]
     networks: networks::NetworkArgs,
     #[command(flatten)]
@@ -261,6 +264,7 @@ fn train_options(arguments: &TrainArgs) -> TrainOptions {
         version: arguments.model_version.clone(),
         network: arguments.network,
         seed: arguments.seed,
+        trees: arguments.trees.options(),
         epochs_max: arguments.epochs,
         batch_size: arguments.batch_size,
         learning_rate: arguments.learning_rate,

@@ -111,6 +111,8 @@ pub struct TrainOptions {
     pub network: Option<Network>,
     /// Seed of every random choice.
     pub seed: u64,
+    /// Options of boosted trees and scorecards.
+    pub trees: super::TreeOptions,
     /// Maximum number of passes over the data.
     pub epochs_max: Option<u32>,
     /// Number of rows per step.
@@ -159,6 +161,7 @@ impl Default for TrainOptions {
             version: "1".to_owned(),
             network: None,
             seed: 1,
+            trees: super::TreeOptions::default(),
             epochs_max: None,
             batch_size: None,
             layers: super::LayerOptions::default(),

@@ -1,0 +1,6 @@
+//! Fuzz target of the reader of CatBoost's JSON: no file causes a panic or an endless loop.
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
+    let _ = verdict_trees::foreign::Format::Catboost.read(bytes);
+});
