@@ -16,6 +16,8 @@ mod flag_events;
 mod folder;
 #[path = "it/gateway.rs"]
 mod gateway;
+#[path = "it/heads.rs"]
+mod heads;
 #[path = "it/keys.rs"]
 mod keys;
 #[path = "it/models.rs"]

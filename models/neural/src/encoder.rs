@@ -277,7 +277,7 @@ fn overflow() -> NeuralError {
 
 impl std::fmt::Debug for TextEncoder {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.debug_tuple("TextEncoder").field(&self.packed.config).finish_non_exhaustive()
+        formatter.debug_tuple("TextEncoder").field(&self.fingerprint).finish_non_exhaustive()
     }
 }
 

@@ -15,6 +15,7 @@ mod classifier;
 #[cfg(test)]
 mod constant;
 pub(crate) mod encoder;
+pub(crate) mod head;
 mod layers;
 pub(crate) mod scorecard;
 pub(crate) mod trees;
@@ -43,6 +44,7 @@ pub(crate) const ENGINES: &[EngineEntry] = &[
     layers::ENTRY,
     trees::ENTRY,
     scorecard::ENTRY,
+    head::ENTRY,
     anomaly::ENTRY,
     encoder::ENTRY,
     #[cfg(test)]

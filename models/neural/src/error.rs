@@ -76,6 +76,14 @@ impl NeuralError {
         }
     }
 
+    /// Replaces the position of the row, for a batch that was selected from the given rows.
+    pub(crate) fn renumbered(mut self, rows: &[usize]) -> Self {
+        if let Self::Input { row, .. } = &mut self {
+            *row = rows.get(*row).copied().unwrap_or(0);
+        }
+        self
+    }
+
     pub(crate) fn training(detail: impl Into<String>) -> Self {
         Self::Training { detail: detail.into() }
     }

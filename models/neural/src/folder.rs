@@ -92,6 +92,28 @@ pub fn read_file<'a>(files: &'a ModelFiles, name: &str) -> Result<&'a [u8], Neur
     files.get(name).map(Vec::as_slice).ok_or_else(|| NeuralError::folder(name, "is missing"))
 }
 
+/// Adds the files of an inner folder. `prefix` is its path and ends with `/`.
+pub fn nest(files: &mut ModelFiles, prefix: &str, inner: ModelFiles) {
+    files.extend(inner.into_iter().map(|(path, bytes)| (format!("{prefix}{path}"), bytes)));
+}
+
+/// Reads the inner folder below `prefix`. Errors name files by their whole path.
+pub fn read_nested<T>(
+    files: &ModelFiles,
+    prefix: &str,
+    read: impl FnOnce(&ModelFiles) -> Result<T, NeuralError>,
+) -> Result<T, NeuralError> {
+    let inner = files
+        .iter()
+        .filter_map(|(path, bytes)| Some((path.strip_prefix(prefix)?.to_owned(), bytes.clone())));
+    read(&inner.collect()).map_err(|error| match error {
+        NeuralError::Folder { file, detail } => {
+            NeuralError::Folder { file: format!("{prefix}{file}"), detail }
+        }
+        error => error,
+    })
+}
+
 /// Parses a JSON file.
 pub fn read_json<T: serde::de::DeserializeOwned>(
     files: &ModelFiles,

@@ -47,6 +47,7 @@ mod folder;
 pub mod import;
 mod kernel;
 mod layers;
+mod levels;
 mod model;
 pub mod network;
 mod occlusion;
@@ -57,6 +58,7 @@ pub use backend::Backend;
 pub use card::ModelCard;
 pub use dataset::{Dataset, DatasetOptions, FeatureSelection, is_missing_value};
 pub use encoder::{EncoderOptions, Pooling, TextEncoder, Tokens, read_tokenizer};
+pub use engine::head::{NEIGHBOUR_COLUMN, Neighbour};
 pub use engine::layer_reference_logits;
 pub use engine::{Engine, Lane, PreparedRow, RowCost};
 pub use error::NeuralError;
@@ -65,9 +67,13 @@ pub use folder::{ModelFiles, content_hash};
 pub use layers::description::NetworkFile;
 pub use layers::plan::DataSizes;
 pub use layers::vocabulary::VocabularyKind;
+pub use levels::{Grouping, Level, LevelGroups};
+pub use model::scope::{LevelReport, ScopeReport};
 pub use model::{CALIBRATION_FILE, EvaluationReport, Model, reference_profile};
 pub use split::{is_in_part, row_hash};
 pub use training::TreeOptions;
+pub use training::ensemble::{EnsembleMember, EnsembleMethod, EnsembleOptions};
+pub use training::head::HeadOptions;
 pub use training::{
     CurvePoint, HeldOut, Network, Progress, Recipe, ReportTable, Schedule, ScopedHost, Split,
     Store, TrainHost, TrainOptions, TrainReport, Trained, check_data, label_weights,

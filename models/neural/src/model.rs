@@ -1,8 +1,10 @@
 //! Trained model, read from a folder and checked.
 
 mod calibration;
+pub(crate) mod ensemble;
 mod evaluation;
 mod profile;
+pub(crate) mod scope;
 
 use std::sync::Arc;
 
@@ -48,7 +50,11 @@ impl Model {
     /// numbers that are not finite, or if no engine reads the network.
     pub fn from_files(files: &ModelFiles) -> Result<Self, NeuralError> {
         let manifest = folder::read_manifest(files)?;
-        let engine = engine::read(&manifest, files)?;
+        // An ensemble consists of whole models, so it is above the table of engines.
+        let engine: Arc<dyn AnyEngine> = match manifest.network.as_str() {
+            ensemble::NETWORK => Arc::new(ensemble::Ensemble::read(&manifest, files)?),
+            _ => engine::read(&manifest, files)?,
+        };
         let calibration = calibration::read(&manifest, files)?;
         Ok(Self { manifest, engine, calibration })
     }

@@ -8,9 +8,11 @@
 
 mod data_checks;
 mod distillation;
+pub(crate) mod ensemble;
 mod finish;
 mod fitting;
 mod forest;
+pub(crate) mod head;
 mod host;
 mod layers;
 mod linear;
@@ -23,6 +25,7 @@ mod split;
 mod state;
 mod table;
 mod trees;
+mod usage;
 
 use indexmap::IndexMap;
 use verdict_config::model::{ModelManifest, ModelTask};
@@ -71,6 +74,8 @@ pub fn train_with(
     let network = chosen_network(dataset, options);
     check(dataset, network, options)?;
     let trained = match network {
+        Network::EncoderHead => head::train(dataset, options, host),
+        Network::Ensemble => ensemble::train(dataset, options, host),
         Network::IsolationForest => train_forest(dataset, options),
         Network::Trees => trees::train(dataset, options, host),
         Network::Scorecard => trees::train_scorecard(dataset, options, host),
@@ -90,6 +95,8 @@ pub fn train_with(
 /// Returns the network of the options, or the bag network that fits the columns.
 fn chosen_network(dataset: &Dataset, options: &TrainOptions) -> Network {
     match options.network {
+        None if !options.ensemble.members.is_empty() => Network::Ensemble,
+        None if options.head.encoder.is_some() => Network::EncoderHead,
         None | Some(Network::Bag) => Network::for_dataset(dataset),
         Some(network) => network,
     }
@@ -107,7 +114,11 @@ pub fn planned_manifest(
 ) -> Result<ModelManifest, NeuralError> {
     let network = chosen_network(dataset, options);
     check(dataset, network, options)?;
-    let mut planned = manifest(dataset, options, network);
+    let mut planned = match network {
+        Network::EncoderHead => head::Plan::new(dataset, options)?.manifest,
+        Network::Ensemble => ensemble::Plan::new(dataset, options)?.manifest,
+        _ => manifest(dataset, options, network),
+    };
     if network == Network::IsolationForest {
         planned.task = ModelTask::Anomaly;
         planned.labels = Vec::new();
@@ -125,8 +136,12 @@ fn check(dataset: &Dataset, network: Network, options: &TrainOptions) -> Result<
             dataset.columns.len()
         ));
     }
-    layers::check(dataset, network, options)?;
     trees::check(dataset, network, options)?;
+    // An ensemble checks each member with its own options.
+    if network != Network::Ensemble {
+        layers::check(dataset, network, options)?;
+    }
+    usage::check(network, options)?;
     distillation::check(dataset, network, options)?;
     if network == Network::IsolationForest {
         return forest::check(dataset);

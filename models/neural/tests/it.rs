@@ -13,8 +13,12 @@ mod data_checks;
 mod encoder_faults;
 #[path = "it/encoders.rs"]
 mod encoders;
+#[path = "it/ensembles.rs"]
+mod ensembles;
 #[path = "it/folders.rs"]
 mod folders;
+#[path = "it/heads.rs"]
+mod heads;
 #[path = "it/hosts.rs"]
 mod hosts;
 #[path = "it/layer_folders.rs"]

@@ -4,6 +4,11 @@
 //! flow. All members list the same labels in the same order. Every function returns `None` without
 //! members, for lists of different lengths, and for weights that allow no result.
 
+mod fit;
+mod minimise;
+
+pub use fit::{Predictions, Stacking};
+
 /// Minimum probability for a logarithm. Without it, one member could veto a label.
 pub const PROBABILITY_MIN: f64 = 1e-6;
 

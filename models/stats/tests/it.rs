@@ -7,3 +7,5 @@
 mod calibration;
 #[path = "it/drift_parity.rs"]
 mod drift_parity;
+#[path = "it/ensemble.rs"]
+mod ensemble;

@@ -4,10 +4,12 @@
 mod abstention;
 mod card;
 mod checkpoints;
+mod heads;
 mod host;
 mod inputs;
 mod meter;
 mod networks;
+mod scope;
 mod score;
 mod serve;
 mod store;
@@ -37,6 +39,9 @@ pub use score::{EvalArgs, PredictArgs, eval, list_folder, predict};
 
 pub const TRAIN_HELP: &str = "Examples:
   verdict train --data messages.csv --label label --text text --out ./model
+  verdict train --data trades.csv --label code --text text --encoder ./minilm --neighbours \\
+      --level division=2 --out ./model
+  verdict train --data clients.csv --label default --ensemble trees,tabular --out ./model
   verdict train --data urls.csv --label status --text URL --features all --out ./model
   verdict train --data clients.csv --label default --features all --out ./model \\
       --catalogue ./catalogue --flow credit";
@@ -132,6 +137,8 @@ pub struct TrainArgs {
     networks: networks::NetworkArgs,
     #[command(flatten)]
     host: HostArgs,
+    #[command(flatten)]
+    heads: heads::HeadArgs,
 }
 
 fn minutes(text: &str) -> Result<Duration, String> {
@@ -206,12 +213,15 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
     };
     let bytes = data::read_bytes(&arguments.data)?;
     let fields = serving.as_ref().and_then(ServingFlow::fields);
-    let options = inputs::choose(arguments, &bytes, fields)?;
+    let mut options = inputs::choose(arguments, &bytes, fields)?;
+    let head = arguments.heads.read_head(&arguments.data, &arguments.out, &mut options)?;
+    let ensemble = arguments.heads.read_ensemble(&arguments.out, &mut options)?;
     let dataset = Dataset::from_csv(&bytes, &options)
         .map_err(|faults| data::in_file(faults, &arguments.data))?;
     drop(bytes);
     let mut options = train_options(arguments);
     arguments.networks.apply(&mut options)?;
+    (options.head, options.ensemble) = (head, ensemble);
     if options.positive_label.is_none()
         && let Some(catalogue) = &arguments.catalogue
     {

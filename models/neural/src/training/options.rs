@@ -37,11 +37,15 @@ pub enum Network {
     Scorecard,
     /// The best on validation among the networks that fit the time.
     Auto,
+    /// A head over a frozen encoder.
+    EncoderHead,
+    /// A combination of several models.
+    Ensemble,
 }
 
 impl Network {
     /// Every network.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 15] = [
         Self::NgramMlp,
         Self::TabularMlp,
         Self::JoinedMlp,
@@ -55,6 +59,8 @@ impl Network {
         Self::Trees,
         Self::Scorecard,
         Self::Auto,
+        Self::EncoderHead,
+        Self::Ensemble,
     ];
 
     /// Returns the name in manifests and on the command line.
@@ -74,14 +80,17 @@ impl Network {
             Self::Trees => "trees",
             Self::Scorecard => "scorecard",
             Self::Auto => "auto",
+            Self::EncoderHead => "encoder_head",
+            Self::Ensemble => "ensemble",
         }
     }
 
-    /// Returns the network with a name. `tabular` and `forest` are short names.
+    /// Returns the network with a name. `tabular`, `encoder` and `forest` are short names.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         match name {
             "tabular" => Some(Self::TabularMlp),
+            "encoder" => Some(Self::EncoderHead),
             "forest" => Some(Self::IsolationForest),
             _ => Self::ALL.into_iter().find(|network| network.as_str() == name),
         }
@@ -145,6 +154,10 @@ pub struct TrainOptions {
     pub dropout: Option<f32>,
     /// The label whose probability is the risk score, for two labels; the rarer one if `None`.
     pub positive_label: Option<String>,
+    /// Options of a head over an encoder.
+    pub head: super::head::HeadOptions,
+    /// Options of an ensemble.
+    pub ensemble: super::ensemble::EnsembleOptions,
     /// All sizes and rates. They replace the defaults, and the options above take precedence over
     /// them.
     pub recipe: Option<Recipe>,
@@ -178,6 +191,8 @@ impl Default for TrainOptions {
             label_smoothing: None,
             dropout: None,
             positive_label: None,
+            head: super::head::HeadOptions::default(),
+            ensemble: super::ensemble::EnsembleOptions::default(),
             recipe: None,
             parent: None,
             licence: None,

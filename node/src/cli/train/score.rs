@@ -9,6 +9,7 @@ use verdict_neural::{Dataset, Lane, Model, ModelFiles, NeuralError};
 
 use super::abstention::{self, AbstentionReport};
 use super::meter::Meter;
+use super::scope::{DetailArgs, DetailColumns, ScopeMeasures, check_outlier_label};
 use super::{print_measures, refused};
 use crate::cli::data::Records;
 use crate::cli::{CommandResult, EXIT_OK, Failure, data};
@@ -37,6 +38,10 @@ pub struct EvalArgs {
     /// Print the abstention curve, and the confidence threshold that reaches this accuracy.
     #[arg(long, value_name = "SHARE", value_parser = abstention::parse_accuracy)]
     target_accuracy: Option<f64>,
+    /// Label of the rows that are out of scope; default: as in the training, else every label that
+    /// the model does not know.
+    #[arg(long, value_name = "LABEL")]
+    outlier_label: Option<String>,
 }
 
 /// Arguments of `predict`.
@@ -52,6 +57,8 @@ pub struct PredictArgs {
     /// names, they are called `verdict_predicted` and `verdict_score`.
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
+    #[command(flatten)]
+    details: DetailArgs,
 }
 
 /// Lists the files of a model folder and its sub-folders, with their paths on disk.
@@ -164,9 +171,14 @@ pub fn eval(arguments: &EvalArgs, output: &Output) -> CommandResult {
     let unread = unread(manifest, &records.columns, Some(label));
     drop(records);
     abstention::check_target(manifest.task, arguments.target_accuracy)?;
+    if let Some(label) = &arguments.outlier_label {
+        check_outlier_label(&model, &dataset, label)?;
+    }
     let mut outputs = Vec::with_capacity(dataset.rows.len());
     score_rows(&model, &dataset, output, |scores| outputs.push(scores))?;
     let report = model.measure(&dataset, &outputs).map_err(refused)?;
+    let further =
+        ScopeMeasures::new(&model, &dataset, &outputs, arguments.outlier_label.as_deref());
     let abstention = AbstentionReport::new(&model, &dataset, &outputs, arguments.target_accuracy);
     note_unread(&unread, output);
     let unknown: usize = report.unknown_labels.values().sum();
@@ -186,6 +198,8 @@ pub fn eval(arguments: &EvalArgs, output: &Output) -> CommandResult {
         json["model"] = json!(manifest.name);
         json["unread_columns"] = json!(unread);
         json["abstention"] = json!(abstention);
+        json["levels"] = json!(further.levels);
+        json["scope"] = json!(further.scope);
         output.json(&json);
     } else {
         let title = format!("{} on {}", manifest.name, arguments.data.display());
@@ -194,6 +208,7 @@ pub fn eval(arguments: &EvalArgs, output: &Output) -> CommandResult {
             "macro_f1 is over the labels that occur in the data or the predictions, macro_f1_known \
              over those that the model knows.",
         );
+        further.print(output);
         if let Some(abstention) = abstention {
             abstention.print(output);
         }
@@ -219,24 +234,32 @@ pub fn predict(arguments: &PredictArgs, output: &Output) -> CommandResult {
     let [predicted, score_column] = records.added_columns(["predicted", "score"])?;
     let unread = unread(model.manifest(), &records.columns, None);
     let mut scored = Vec::with_capacity(records.rows.len());
-    score_rows(&model, &dataset, output, |row| scored.push(best(model.manifest(), &row.scores)))?;
-    for (row, (label, score)) in records.rows.iter_mut().zip(scored) {
+    let details = DetailColumns::new(&arguments.details, &model, &records)?;
+    score_rows(&model, &dataset, output, |row| {
+        let cells = details.cells(&dataset.rows[scored.len()], &row);
+        scored.push((best(model.manifest(), &row.scores), cells));
+    })?;
+    for (row, ((label, score), cells)) in records.rows.iter_mut().zip(scored) {
         row.insert(predicted.clone(), label.map_or(Json::Null, Json::from));
         row.insert(score_column.clone(), json!(score));
+        row.extend(details.names.iter().cloned().zip(cells.map_err(refused)?));
     }
-    records.columns.extend([predicted.clone(), score_column.clone()]);
+    let added = [vec![predicted, score_column], details.names].concat();
+    records.columns.extend_from_slice(&added);
     let count = records.rows.len();
     data::write_records(&arguments.out, &records)?;
     note_unread(&unread, output);
     if output.is_json() {
         output.json(&json!({
-            "n": count, "out": arguments.out, "columns": [predicted, score_column],
+            "n": count, "out": arguments.out, "columns": added,
             "unread_columns": unread,
         }));
     } else if !data::is_stdout(&arguments.out) {
         output.print(format!(
-            "Scored {count} rows into {}, with the columns {predicted} and {score_column}.",
-            arguments.out.display()
+            "Scored {count} rows into {}, with the columns {} and {}.",
+            arguments.out.display(),
+            added[..added.len() - 1].join(", "),
+            added[added.len() - 1]
         ));
     }
     Ok(EXIT_OK)

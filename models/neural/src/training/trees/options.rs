@@ -56,7 +56,7 @@ impl TreeOptions {
     }
 
     /// Returns the command line's names of the options that are set.
-    fn names(&self) -> Vec<&'static str> {
+    pub(crate) fn names(&self) -> Vec<&'static str> {
         let options = [
             ("--monotone", !self.monotone.is_empty()),
             ("--derive", self.derive),

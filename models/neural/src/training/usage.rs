@@ -1,0 +1,70 @@
+//! Options that only some networks use. A member of an ensemble gets those of its network, and an
+//! option that no network of a training uses is refused.
+
+use super::ensemble::{EnsembleMember, EnsembleOptions};
+use super::head::HeadOptions;
+use super::{LayerOptions, Network, TrainOptions, layers};
+use crate::NeuralError;
+
+impl TrainOptions {
+    /// Returns the options for one network, without those that it does not use.
+    pub(super) fn for_network(&self, network: Network) -> Self {
+        let mut own =
+            Self { network: Some(network), ensemble: EnsembleOptions::default(), ..self.clone() };
+        if network == Network::EncoderHead {
+            own.patience = None;
+        } else {
+            own.head = HeadOptions::default();
+        }
+        if !layers::trains(network) {
+            own.layers = LayerOptions::default();
+        }
+        if network != Network::Layers {
+            own.layers.file = None;
+        }
+        own.trees = self.trees.for_network(network);
+        own
+    }
+
+    /// Returns the command line's names of the options that are set.
+    fn given(&self) -> Vec<&'static str> {
+        let options = [
+            ("--encoder", self.head.encoder.is_some()),
+            ("--epochs", self.epochs_max.is_some()),
+            ("--batch-size", self.batch_size.is_some()),
+            ("--learning-rate", self.learning_rate.is_some()),
+            ("--patience", self.patience.is_some()),
+            ("--balanced", self.balanced),
+            ("--class-weight", !self.class_weights.is_empty()),
+            ("--network-file", self.layers.file.is_some()),
+            ("--vocabulary", self.layers.vocabulary.is_some()),
+            ("--vocabulary-size", self.layers.vocabulary_size.is_some()),
+            ("--tokens", self.layers.tokens_max.is_some()),
+        ];
+        let given = options.into_iter().filter_map(|(name, is_set)| is_set.then_some(name));
+        given.chain(self.head.first_given()).chain(self.trees.names()).collect()
+    }
+}
+
+/// Refuses an option that neither the network nor one of its members uses.
+pub(super) fn check(network: Network, options: &TrainOptions) -> Result<(), NeuralError> {
+    let (used, mut given): (Vec<&str>, _) = match network {
+        Network::Ensemble => {
+            let used = options.ensemble.members.iter().flat_map(|member| match member {
+                EnsembleMember::Network(network) => options.for_network(*network).given(),
+                EnsembleMember::Model(_) => Vec::new(),
+            });
+            (used.collect(), options.given())
+        }
+        Network::Auto => (Vec::new(), Vec::new()),
+        _ => (options.for_network(network).given(), options.given()),
+    };
+    given.extend(options.ensemble.first_given().filter(|_| network != Network::Ensemble));
+    let Some(name) = given.into_iter().find(|name| !used.contains(name)) else { return Ok(()) };
+    Err(NeuralError::training(match network {
+        Network::Ensemble => {
+            format!("no member of the ensemble uses {name}: remove it, or add such a member")
+        }
+        _ => format!("`{}` does not use {name}: remove it, or change --network", network.as_str()),
+    }))
+}

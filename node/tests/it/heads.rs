@@ -1,0 +1,74 @@
+//! Heads, levels and ensembles, through the command line.
+
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::{Value as Json, json};
+
+const ENCODER: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../models/neural/tests/fixtures/encoders/bert_embedding");
+
+/// Runs a command on `rows.csv`, and returns its JSON or its error.
+fn run(folder: &Path, arguments: &str) -> Result<Json, String> {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_verdict"));
+    command.args(arguments.split(' ').map(|word| if word == "ENCODER" { ENCODER } else { word }));
+    let output =
+        command.args(["--data", "rows.csv", "--json"]).current_dir(folder).output().unwrap();
+    match output.status.success() {
+        true => Ok(serde_json::from_slice(&output.stdout).unwrap()),
+        false => Err(format!("{output:?}")),
+    }
+}
+
+fn write_rows() -> tempfile::TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    let kinds = ["bread,11,food", "coffee cakes,12,food", "casino,21,play", "lazy dog,other,"];
+    let rows = (0..240).map(|row| format!("{} {}\n", row / 4, kinds[row % 4]));
+    let text = format!("text,code,sector\n{}", rows.collect::<String>());
+    std::fs::write(folder.path().join("rows.csv"), text).unwrap();
+    folder
+}
+
+#[test]
+fn a_head_reports_levels_rows_out_of_scope_and_neighbours() {
+    let folder = write_rows();
+    let run = |arguments: &str| run(folder.path(), arguments).unwrap();
+    let train = "train --label code --text text --features all --encoder ENCODER --neighbours \
+                 --level sector=sector --outlier-label other --cache-dir cache --out head";
+    let (first, second) = (run(train), run(train));
+    assert_eq!(first["columns"], json!([{ "name": "text", "kind": "text" }]));
+    assert_eq!(first["report"]["tables"][0]["rows"], json!([["240", "0"]]));
+    assert_eq!(second["report"]["tables"][0]["rows"], json!([["0", "240"]]));
+
+    let report = run("eval --model head --label code");
+    assert_eq!(report["scope"]["in_scope_accuracy"], 1.0);
+    assert_eq!(report["scope"]["out_of_scope_recall"], 1.0);
+    assert_eq!(report["levels"][0]["accuracy"], 0.75);
+
+    run("predict --model head --neighbours 1 --out scored.jsonl");
+    let scored = std::fs::read_to_string(folder.path().join("scored.jsonl")).unwrap();
+    let rows: Vec<Json> = scored.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    assert_eq!(rows[2]["predicted_sector"], "play");
+    assert_eq!(rows[2]["neighbour_1"], "21: 0 casino (similarity 1.00)");
+    assert!(rows[2]["out_of_distribution"] == false && rows[3]["out_of_distribution"] == true);
+}
+
+#[test]
+fn an_ensemble_of_a_folder_and_a_network_needs_no_other_folder() {
+    let folder = write_rows();
+    let run = |arguments: &str| run(folder.path(), arguments);
+    let train = |more: &str| run(&format!("train --label code --text text --cache-mb 0 {more}"));
+    train("--encoder ENCODER --out head").unwrap();
+    for (arguments, expected) in [
+        ("--ensemble head,bag --out head", "would overwrite head"),
+        ("--ensemble head,baag --out both", "`baag` of --ensemble is no folder"),
+        ("--ensemble head,bag --encoder ENCODER --out both", "--encoder"),
+    ] {
+        let error = train(arguments).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+    train("--ensemble head,bag --epochs 2 --folds 2 --ensemble-method stacking --out both")
+        .unwrap();
+    std::fs::remove_dir_all(folder.path().join("head")).unwrap();
+    assert_eq!(run("eval --model both --label code").unwrap()["accuracy"], 1.0);
+}
