@@ -6,6 +6,7 @@
 //! model thus also learns from the validation rows, and the metrics stay an honest (slightly
 //! pessimistic) estimate.
 
+mod auto;
 mod data_checks;
 mod distillation;
 pub(crate) mod ensemble;
@@ -85,7 +86,7 @@ pub fn train_with(
         Network::Cnn | Network::Lstm | Network::Gru | Network::Transformer | Network::Layers => {
             layers::train(dataset, options, host)
         }
-        Network::Auto => Err(NeuralError::training("no such trainer")),
+        Network::Auto => return auto::train(dataset, options, host),
     }?;
     let mut trained = finish::finish(trained, dataset, options)?;
     distillation::compare(&mut trained, dataset, options, host)?;
@@ -141,7 +142,7 @@ fn check(dataset: &Dataset, network: Network, options: &TrainOptions) -> Result<
     if network != Network::Ensemble {
         layers::check(dataset, network, options)?;
     }
-    usage::check(network, options)?;
+    usage::check(dataset, network, options)?;
     distillation::check(dataset, network, options)?;
     if network == Network::IsolationForest {
         return forest::check(dataset);

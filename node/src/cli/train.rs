@@ -2,6 +2,7 @@
 //! node.
 
 mod abstention;
+mod arguments;
 mod card;
 mod checkpoints;
 mod heads;
@@ -16,159 +17,25 @@ mod store;
 mod trees;
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use clap::Args;
 use serde_json::{Value as Json, json};
 use verdict_config::model::{ColumnKind, ModelTask};
 use verdict_neural::{
-    CALIBRATION_FILE, Dataset, FeatureSelection, ModelCard, ModelFiles, Network, NeuralError,
-    Schedule, TrainHost, TrainOptions, Trained,
+    CALIBRATION_FILE, Dataset, FeatureSelection, ModelCard, ModelFiles, NeuralError, TrainHost,
+    Trained,
 };
-use verdict_stats::calibration::CalibrationMethod;
 
 use super::{CommandResult, EXIT_OK, Failure, data};
 use crate::output::{GOOD, Output};
 use abstention::AbstentionReport;
+use arguments::train_options;
 use checkpoints::TrainingIdentity;
-use host::{CommandHost, HostArgs};
+use host::CommandHost;
 use serve::ServingFlow;
 
+pub use arguments::{TRAIN_HELP, TrainArgs};
 pub use card::{CardArgs, card};
 pub use score::{EvalArgs, PredictArgs, eval, list_folder, predict};
-
-pub const TRAIN_HELP: &str = "Examples:
-  verdict train --data messages.csv --label label --text text --out ./model
-  verdict train --data trades.csv --label code --text text --encoder ./minilm --neighbours \\
-      --level division=2 --out ./model
-  verdict train --data clients.csv --label default --ensemble trees,tabular --out ./model
-  verdict train --data urls.csv --label status --text URL --features all --out ./model
-  verdict train --data clients.csv --label default --features all --out ./model \\
-      --catalogue ./catalogue --flow credit";
-
-/// Arguments of `train`.
-#[derive(Debug, Args)]
-pub struct TrainArgs {
-    /// CSV file with a header line.
-    #[arg(long, value_name = "FILE")]
-    data: PathBuf,
-    /// Column with the label.
-    #[arg(long, value_name = "COLUMN", required_unless_present = "network")]
-    label: Option<String>,
-    /// Column with free text; can be repeated.
-    #[arg(long, value_name = "COLUMN")]
-    text: Vec<String>,
-    /// Other input columns: `all`, or names separated by commas.
-    #[arg(long, value_name = "all|COLUMN,...")]
-    features: Option<String>,
-    /// Folder for the model.
-    #[arg(long, value_name = "DIR")]
-    out: PathBuf,
-    /// ngram_mlp, tabular_mlp, joined_mlp or isolation_forest; default: depends on the columns.
-    #[arg(long, value_name = "NAME", value_parser = network)]
-    network: Option<Network>,
-    /// Seed of all random choices.
-    #[arg(long, default_value_t = 1, value_name = "N")]
-    seed: u64,
-    /// Name of the model; default: the name of the flow or the folder.
-    #[arg(long, value_name = "NAME")]
-    name: Option<String>,
-    /// Version of the model, for people to read.
-    #[arg(long, default_value = "1", value_name = "TEXT")]
-    model_version: String,
-    /// Maximum number of epochs.
-    #[arg(long, value_name = "N")]
-    epochs: Option<u32>,
-    /// Number of rows per step.
-    #[arg(long, value_name = "N")]
-    batch_size: Option<usize>,
-    /// Maximum learning rate.
-    #[arg(long, value_name = "RATE")]
-    learning_rate: Option<f64>,
-    /// Share of rows kept for early stopping and calibration.
-    #[arg(long, default_value_t = 0.1, value_name = "SHARE")]
-    validation_share: f64,
-    /// Weight labels by the inverse of their frequency.
-    #[arg(long)]
-    balanced: bool,
-    /// With two labels, the one whose probability is the risk score; default: as in the catalogue's
-    /// model of this name, or the rarer one.
-    #[arg(long, value_name = "LABEL")]
-    positive_label: Option<String>,
-    /// Licence of the weights.
-    #[arg(long, value_name = "TEXT")]
-    licence: Option<String>,
-    /// Catalogue folder for the model and a flow that serves it.
-    #[arg(long, value_name = "DIR", requires = "flow")]
-    catalogue: Option<PathBuf>,
-    /// Name of the flow.
-    #[arg(long, value_name = "NAME", requires = "catalogue")]
-    flow: Option<String>,
-    /// Validate on the latest rows by this column of dates or numbers; default: by a hash of the row.
-    #[arg(long, value_name = "COLUMN")]
-    time: Option<String>,
-    /// Time for --network auto; default: 10.
-    #[arg(long, value_name = "N", value_parser = minutes)]
-    minutes: Option<Duration>,
-    /// Learning rate after a short warm-up: linear (default), cosine or constant.
-    #[arg(long, value_name = "NAME", value_parser = schedule)]
-    schedule: Option<Schedule>,
-    /// Stop early after this many epochs or rounds without a gain on validation.
-    #[arg(long, value_name = "N")]
-    patience: Option<u32>,
-    /// Factor of a label's weight, such as fraud=5; can be repeated.
-    #[arg(long, value_name = "LABEL=WEIGHT", value_parser = class_weight)]
-    class_weight: Vec<(String, f32)>,
-    /// Keep the validated model; do not train again with the validation rows.
-    #[arg(long)]
-    no_refit: bool,
-    /// Final calibration: none, temperature, platt or isotonic; default: chosen on validation.
-    #[arg(long, value_name = "METHOD", value_parser = calibration)]
-    calibration: Option<CalibrationMethod>,
-    /// Print the abstention curve, and the confidence threshold that reaches this accuracy.
-    #[arg(long, value_name = "SHARE", value_parser = abstention::parse_accuracy)]
-    target_accuracy: Option<f64>,
-    /// Also write a model card with the cells of the worst errors. card.html in --out omits them.
-    #[arg(long, value_name = "FILE.html")]
-    card: Option<PathBuf>,
-    #[command(flatten)]
-    trees: trees::TreeArgs,
-    #[command(flatten)]
-    networks: networks::NetworkArgs,
-    #[command(flatten)]
-    host: HostArgs,
-    #[command(flatten)]
-    heads: heads::HeadArgs,
-}
-
-fn minutes(text: &str) -> Result<Duration, String> {
-    let minutes = text.parse::<f64>().ok().filter(|minutes| *minutes > 0.0 && *minutes <= 1e5);
-    let minutes = minutes.ok_or("expected a number above 0 and at most 100000, like 5 or 0.5")?;
-    Ok(Duration::from_secs_f64(60.0 * minutes))
-}
-
-fn schedule(text: &str) -> Result<Schedule, String> {
-    let found = Schedule::ALL.into_iter().find(|schedule| schedule.as_str() == text);
-    found.ok_or_else(|| format!("there are {}", Schedule::ALL.map(Schedule::as_str).join(", ")))
-}
-
-fn calibration(text: &str) -> Result<CalibrationMethod, String> {
-    let methods = CalibrationMethod::ALL;
-    let found = methods.into_iter().find(|method| method.as_str() == text);
-    found.ok_or_else(|| format!("there are {}", methods.map(CalibrationMethod::as_str).join(", ")))
-}
-
-fn class_weight(text: &str) -> Result<(String, f32), String> {
-    let parse = |(label, weight): (&str, &str)| Some((label.to_owned(), weight.parse().ok()?));
-    text.rsplit_once('=').and_then(parse).ok_or_else(|| "write it like fraud=5".to_owned())
-}
-
-fn network(text: &str) -> Result<Network, String> {
-    Network::from_name(text).ok_or_else(|| {
-        let names = Network::ALL.map(Network::as_str).join(", ");
-        format!("there are {names}")
-    })
-}
 
 fn refused(error: NeuralError) -> Failure {
     match error {
@@ -264,32 +131,6 @@ struct Written {
     flow: Option<PathBuf>,
     notes: Vec<String>,
     abstention: Option<AbstentionReport>,
-}
-
-fn train_options(arguments: &TrainArgs) -> TrainOptions {
-    let folder = arguments.out.file_name().and_then(|name| name.to_str());
-    let name = arguments.name.as_deref().or(arguments.flow.as_deref()).or(folder);
-    TrainOptions {
-        name: plain_name(name.unwrap_or("model")),
-        version: arguments.model_version.clone(),
-        network: arguments.network,
-        seed: arguments.seed,
-        trees: arguments.trees.options(),
-        epochs_max: arguments.epochs,
-        batch_size: arguments.batch_size,
-        learning_rate: arguments.learning_rate,
-        validation_share: arguments.validation_share,
-        class_weights: arguments.class_weight.iter().cloned().collect(),
-        schedule: arguments.schedule.unwrap_or_default(),
-        patience: arguments.patience,
-        refit: !arguments.no_refit,
-        calibration: arguments.calibration,
-        time_limit: arguments.minutes,
-        balanced: arguments.balanced,
-        positive_label: arguments.positive_label.clone(),
-        licence: arguments.licence.clone(),
-        ..TrainOptions::default()
-    }
 }
 
 /// Converts a text to a valid name; invalid characters become `-`.

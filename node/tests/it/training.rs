@@ -111,3 +111,26 @@ fn a_model_gets_a_calibration_a_threshold_and_a_card() {
     run(here, &format!("{line} none"));
     assert!(!here.join("m/calibration.json").exists() && here.join("m/NOTES").exists());
 }
+
+#[test]
+fn options_that_the_network_does_not_use_are_refused() {
+    let folder = folder();
+    for (network, option, value) in [
+        ("bag", "--minutes", "1"),
+        ("trees", "--batch-size", "8"),
+        ("trees", "--schedule", "cosine"),
+        ("scorecard", "--calibration", "platt"),
+        ("scorecard", "--epochs", "3"),
+        ("forest", "--class-weight", "repaid=2"),
+        ("forest", "--time", "amount"),
+        ("forest", "--target-accuracy", "0.9"),
+        ("auto", "--tokens", "16"),
+    ] {
+        check_refused(
+            folder.path(),
+            &format!("{TRAIN} --out m --network {network} {option} {value}"),
+            option,
+        );
+    }
+    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+}

@@ -7,7 +7,7 @@ use verdict_neural::{
     Dataset, Network, NeuralError, Progress, Store, TrainHost, TrainOptions, Trained, train_with,
 };
 
-use crate::samples::{JOINED, quick};
+use crate::samples::{JOINED, TABLE, TEXT, quick};
 
 /// Host whose clock advances by one second a step.
 #[derive(Default)]
@@ -77,4 +77,46 @@ fn a_truncated_checkpoint_is_reported_and_changes_nothing() {
     let trained = train_with(&JOINED.dataset, &options, &mut host).unwrap();
     assert!(trained.model.to_files() == JOINED.trained.model.to_files());
     assert!(host.notes[0].contains("checkpoint"));
+}
+
+fn search(recipe: Network, seconds: u64) -> TrainOptions {
+    TrainOptions {
+        network: Some(Network::Auto),
+        time_limit: Some(Duration::from_secs(seconds)),
+        ..quick(recipe)
+    }
+}
+
+#[test]
+fn a_search_keeps_the_best_network_also_across_interruptions() {
+    let mut options = search(Network::TabularMlp, 100_000);
+    options.epochs_max = Some(6);
+    let (found, _) = train_in_pieces(&TABLE.dataset, &options, 1 << 40);
+    let rows = &found.report.tables.last().unwrap().rows;
+    assert_eq!(
+        rows.iter().map(|row| row[0].as_str()).collect::<Vec<_>>(),
+        ["scorecard", "trees", "bag"]
+    );
+    let best = rows.iter().min_by_key(|row| &row[1]).unwrap();
+    assert_eq!(best[5], "kept", "{rows:?}");
+    let alone = TrainOptions {
+        network: Network::from_name(&best[0]),
+        epochs_max: options.epochs_max.filter(|_| best[0] != "scorecard"),
+        ..quick(Network::TabularMlp)
+    };
+    for options in [alone, options] {
+        assert!(
+            train_in_pieces(&TABLE.dataset, &options, 40).0.model.to_files()
+                == found.model.to_files()
+        );
+    }
+}
+
+#[test]
+fn a_short_search_shortens_its_first_network_and_skips_the_slow_ones() {
+    let (found, steps) = train_in_pieces(&TEXT.dataset, &search(Network::NgramMlp, 100), 1 << 40);
+    let rows = &found.report.tables.last().unwrap().rows;
+    assert_eq!([&rows[0][0], &rows[0][5]], ["bag --epochs 1", "kept"], "{rows:?}");
+    assert!(rows[1..].iter().all(|row| row[5].ends_with("for lack of time")), "{rows:?}");
+    assert!(rows.len() == 6 && steps <= 101, "{steps}");
 }
