@@ -7,6 +7,7 @@
 //!   -> rules pool: rules, and the conclusion if no model is needed
 //!   -> models: all calls at once, then the fallbacks of failed ones              one hop per batch
 //!   -> rules pool: late rules and the conclusion, if models ran
+//!   -> explanations for the principal reasons, if models added points and it is no approval
 //!   -> journal: written before the response (async), or synced before it (durable)
 //!   -> observation: counters and subscribers
 //! ```
@@ -166,7 +167,9 @@ impl Decision<'_> {
                 let started = Instant::now();
                 let session = self.core.ask_models(session, calls, self.timing.deadline).await;
                 self.durations.models = Some(started.elapsed());
-                self.conclude(session).await?
+                let mut decided = self.conclude(session).await?;
+                self.core.complete_reasons(&mut decided, self.timing.deadline).await;
+                decided
             }
         };
         let recorded = self.record(id, *decided, RecordOrigin { request: guard, series }).await?;

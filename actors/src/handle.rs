@@ -122,7 +122,14 @@ impl Handle {
                 catch_panic(decide(core, state, flow, request?, timing)).await
             }
         });
-        let concurrency = core.options.batch_concurrency;
+        let concurrency = state
+            .models
+            .values()
+            .filter_map(|model| {
+                let rows = core.inference.rows_at_once(&model.content_hash)?;
+                served.flow.calls_model(&model.content_hash, &state.flags).then_some(rows)
+            })
+            .fold(core.options.batch_concurrency, usize::min);
         Ok(futures::stream::iter(deciding).buffered(concurrency).collect().await)
     }
 

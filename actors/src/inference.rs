@@ -28,6 +28,7 @@ mod breaker;
 mod cache;
 mod compute;
 mod cost;
+mod explanation;
 mod json_row;
 mod lane;
 mod loader;
@@ -41,12 +42,12 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
-use verdict_config::model::{Contribution, ModelOutput, ModelRow, ModelScores, ModelValue};
-use verdict_neural::{Lane, Model, PreparedRow, RowCost};
+use verdict_config::model::{ModelOutput, ModelRow, ModelScores, ModelValue};
+use verdict_neural::{Lane, Model, PreparedRow};
 
 use crate::spawn::{Spawner, catch_panic};
 use crate::supervisor::{ChildSpec, Gauge, RestartPolicy, TreeEntry};
-use model::{ModelState, QueuedRow, RowWork};
+use model::{ModelState, QueuedRow};
 
 pub use breaker::{Breaker, BreakerOptions};
 pub use cache::{ResultCache, ResultKey};
@@ -60,12 +61,6 @@ pub(crate) use state::InferenceState;
 /// Text of a row in bytes up to which the caller's thread prepares it. Longer rows would delay
 /// other requests of the thread, so a blocking thread prepares them.
 const INLINE_TEXT_BYTES_MAX: usize = 16 << 10;
-
-/// Cost of an explanation in costs of its row: the row runs once for each of its words or columns.
-const EXPLANATION_COST: u32 = 32;
-
-/// Bucket of explanations. They never share a batch with other rows.
-const EXPLANATION_BUCKET: u32 = u32::MAX;
 
 /// Sizes and limits of inference.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -96,7 +91,7 @@ impl Default for InferenceOptions {
             encoder: lane(65_536, 4_096),
             gpu: lane(262_144, 32_768),
             cache_results_max: 16_384,
-            resident_bytes_max: 1 << 30,
+            resident_bytes_max: 2 << 30,
             breaker: BreakerOptions::default(),
         }
     }
@@ -234,8 +229,8 @@ impl Inference {
         let (state, model) = self.admit(content_hash, deadline).await?;
         let row = prepare(&state, &model, row).await?;
         let (reply, result) = oneshot::channel();
-        let (cost, work) = (row.cost(), RowWork::Run { row, key, reply });
-        let row = QueuedRow { model, cost, queued_at: Instant::now(), deadline, work };
+        let cost = row.cost();
+        let row = QueuedRow { model, cost, queued_at: Instant::now(), deadline, row, key, reply };
         self.shared.lane(row.model.lane()).push(&state, row)?;
         wait_for_result(deadline, result).await
     }
@@ -253,27 +248,12 @@ impl Inference {
         scores(self.infer(content_hash, row, deadline).await?.output)
     }
 
-    /// Returns the parts of a row that speak for and against a label.
-    ///
-    /// # Errors
-    /// [`InferenceError`].
-    pub async fn explain(
-        &self,
-        content_hash: &Arc<str>,
-        row: ModelRow,
-        label: usize,
-        top: usize,
-        deadline: Instant,
-    ) -> Result<Vec<Contribution>, InferenceError> {
-        let (state, model) = self.admit(content_hash, deadline).await?;
-        let units = model.prepare(&row).map_err(ModelError::from)?.cost().units;
-        let units = units.saturating_mul(EXPLANATION_COST);
-        let (reply, result) = oneshot::channel();
-        let work = RowWork::Explain { row, label, top, reply };
-        let cost = RowCost { units, bucket: EXPLANATION_BUCKET };
-        let row = QueuedRow { model, cost, queued_at: Instant::now(), deadline, work };
-        self.shared.lane(row.model.lane()).push(&state, row)?;
-        wait_for_result(deadline, result).await
+    /// Returns how many rows of one request should wait for a model at once, if it is an encoder on the
+    /// CPU. More rows would not raise its throughput, and would make other requests miss their timeout.
+    #[must_use]
+    pub fn rows_at_once(&self, content_hash: &str) -> Option<usize> {
+        let lane = *self.shared.models.read().get(content_hash)?.lane.get()?;
+        (lane == Lane::Encoder).then(|| 2 * self.shared.options.encoder.threads.max(1))
     }
 
     /// Returns the name of a model's engine, and loads the model if necessary.

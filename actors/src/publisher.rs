@@ -100,7 +100,7 @@ impl Publisher {
         let Some(state) = compilation.state else { return Err(compilation.report.faults) };
         let state = Arc::new(state);
         compiled.record_served(&state);
-        let models_unavailable = warm(inference, &state);
+        let models_unavailable = warm(inference, &state, []);
         let findings = first_findings(&state);
         log_findings(&findings, &[]);
         let serving = Serving::new(state);
@@ -231,8 +231,11 @@ impl Publisher {
             return self.report_faults(status, compilation.report.faults);
         };
         let state = Arc::new(state);
-        let unavailable = warm(&self.inference, &state);
         let known = &self.serving.status().models_unavailable;
+        // Otherwise every change of a flag would run each encoder, and load the evicted ones again.
+        let served = before.models.iter().filter(|(name, _)| !known.contains_key(*name));
+        let unavailable =
+            warm(&self.inference, &state, served.map(|(_, model)| &model.content_hash));
         let newly: Vec<ObjectFault> = unavailable
             .iter()
             .filter(|(name, reason)| known.get(*name) != Some(*reason))
@@ -303,11 +306,16 @@ impl Publisher {
     }
 }
 
-/// Loads and warms every model of a state, as far as memory allows. Returns those that failed, with
-/// the reason.
-fn warm(inference: &Inference, state: &ServingState) -> BTreeMap<String, String> {
+/// Loads and warms the models of a state except the `skipped` ones, as far as memory allows. Returns
+/// those that failed, with the reason.
+fn warm<'a>(
+    inference: &Inference,
+    state: &'a ServingState,
+    skipped: impl IntoIterator<Item = &'a Arc<str>>,
+) -> BTreeMap<String, String> {
     let mut unavailable = BTreeMap::new();
-    let mut done: BTreeMap<&Arc<str>, Result<(), String>> = BTreeMap::new();
+    let mut done: BTreeMap<&Arc<str>, Result<(), String>> =
+        skipped.into_iter().map(|hash| (hash, Ok(()))).collect();
     for (name, model) in &*state.models {
         let hash = &model.content_hash;
         let result = done

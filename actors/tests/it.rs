@@ -23,6 +23,8 @@ mod models;
 mod observations;
 #[path = "it/outbox.rs"]
 mod outbox;
+#[path = "it/slow_models.rs"]
+mod slow_models;
 #[path = "it/stored_flows.rs"]
 mod stored_flows;
 #[path = "it/support.rs"]

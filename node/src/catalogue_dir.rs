@@ -53,6 +53,15 @@ pub enum FolderError {
 /// [`FolderError`].
 pub fn read_dir(folder: &Path) -> Result<BTreeMap<String, Vec<u8>>, FolderError> {
     let mut files = BTreeMap::new();
+    for (relative, path) in list_dir(folder)? {
+        files.extend(read_file(&path)?.map(|bytes| (relative, bytes)));
+    }
+    Ok(files)
+}
+
+/// Lists all files below a folder by their relative paths with `/`.
+pub(crate) fn list_dir(folder: &Path) -> Result<BTreeMap<String, PathBuf>, FolderError> {
+    let mut files = BTreeMap::new();
     let mut waiting = vec![(folder.to_owned(), 0usize)];
     while let Some((current, depth)) = waiting.pop() {
         let failed = |source| FolderError::Io { path: current.clone(), source };
@@ -75,9 +84,7 @@ pub fn read_dir(folder: &Path) -> Result<BTreeMap<String, Vec<u8>>, FolderError>
             }
             let relative = path.strip_prefix(folder).unwrap_or(&path);
             let relative = relative.to_string_lossy().replace('\\', "/");
-            if let Some(bytes) = read_file(&path)? {
-                files.insert(relative, bytes);
-            }
+            files.insert(relative, path);
         }
     }
     Ok(files)
@@ -85,7 +92,7 @@ pub fn read_dir(folder: &Path) -> Result<BTreeMap<String, Vec<u8>>, FolderError>
 
 /// Returns the bytes of a file, or `None` if an editor has removed or replaced it since the folder
 /// was listed. Pipes and devices are rejected, because reading them may never end.
-fn read_file(path: &Path) -> Result<Option<Vec<u8>>, FolderError> {
+pub(crate) fn read_file(path: &Path) -> Result<Option<Vec<u8>>, FolderError> {
     let failed = |source| FolderError::Io { path: path.to_owned(), source };
     let is_gone = |error: &std::io::Error| error.kind() == std::io::ErrorKind::NotFound;
     let found = match std::fs::metadata(path) {

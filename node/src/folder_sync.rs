@@ -10,6 +10,7 @@
 //! catalogue's value) in a file beside the state. So a restart neither reverts changes made through
 //! the API nor misses files saved in the meantime.
 
+mod contents;
 mod disk;
 mod key;
 mod mass_deletes;
@@ -23,16 +24,15 @@ use serde_json::Value as Json;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use verdict_actors::{Handle, Proposal};
-use verdict_config::catalogue::{
-    CatalogueText, are_equivalent, plan_files, read_files, relax_flag_files,
-};
-use verdict_config::model::sha256_hex;
+use verdict_config::catalogue::{CatalogueText, are_equivalent, plan_files, relax_flag_files};
+use verdict_config::model::{ModelObject, sha256_hex};
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 use verdict_consensus::{Catalogue, Change, ChangeSet, Op};
 
 use crate::catalogue_dir;
 use crate::catalogue_dir::{FolderError, batches, write};
-use disk::{Retries, fingerprint, remove, wait_until_quiet, watch};
+use contents::{FolderContents, KnownHashes};
+use disk::{Retries, remove, wait_until_quiet, watch};
 use mass_deletes::reject_mass_deletes;
 use messages::{describe_change, located_faults};
 
@@ -102,6 +102,7 @@ pub struct FolderSync {
     flags_strict: bool,
     /// Findings about files that were already logged.
     logged_remarks: HashSet<Fault>,
+    known_hashes: KnownHashes,
 }
 
 impl FolderSync {
@@ -121,6 +122,7 @@ impl FolderSync {
             is_waiting: false,
             flags_strict: true,
             logged_remarks: HashSet::new(),
+            known_hashes: KnownHashes::new(),
         }
     }
 
@@ -137,16 +139,19 @@ impl FolderSync {
     }
 
     /// Reads the files of the folder.
-    async fn read(&self) -> Result<BTreeMap<String, Vec<u8>>, FolderError> {
+    async fn read(&mut self) -> Result<FolderContents, FolderError> {
+        let known = std::mem::take(&mut self.known_hashes);
         let (dir, flags_strict) = (self.dir.clone(), self.flags_strict);
         let read = move || {
-            let mut files = catalogue_dir::read_dir(&dir)?;
+            let (mut contents, known) = FolderContents::read(&dir, known)?;
             if !flags_strict {
-                relax_flag_files(&mut files);
+                relax_flag_files(&mut contents.files);
             }
-            Ok(files)
+            Ok::<_, FolderError>((contents, known))
         };
-        blocking(read).await?
+        let (contents, known) = blocking(read).await??;
+        self.known_hashes = known;
+        Ok(contents)
     }
 
     /// Compares both sides and synchronises them: first saved files, then changes of the catalogue.
@@ -157,16 +162,16 @@ impl FolderSync {
         let files = self.read().await?;
         // Files that were rejected under one revision may be valid under the next.
         let fingerprint =
-            format!("{} {}", self.runtime.log().catalogue().revision(), fingerprint(&files));
+            format!("{} {}", self.runtime.log().catalogue().revision(), files.fingerprint());
         if self.rejected.as_ref() == Some(&fingerprint) {
             return Ok(Synced::Unchanged);
         }
-        let (text, files) = match blocking(move || (read_files(&files), files)).await? {
-            (Ok(text), files) => (text, files),
-            (Err(faults), _) => return Ok(self.reject(fingerprint, faults)),
+        let text = match blocking(move || files.parse()).await? {
+            Ok(text) => text,
+            Err(faults) => return Ok(self.reject(fingerprint, faults)),
         };
         self.log_remarks(&text);
-        let applied = self.apply_saves(&text, &files).await;
+        let applied = self.apply_saves(&text).await;
         self.is_waiting = matches!(applied, Err(ApplyError { retryable: true, .. }));
         let applied = match applied {
             Ok(applied) => applied,
@@ -191,11 +196,11 @@ impl FolderSync {
     /// The folder cannot be read.
     pub async fn apply_folder(&mut self) -> Result<Synced, FolderError> {
         let files = self.read().await?;
-        let text = match read_files(&files) {
+        let text = match files.parse() {
             Ok(text) => text,
             Err(faults) => return Ok(Synced::Refused(faults)),
         };
-        Ok(match self.apply_saves(&text, &files).await {
+        Ok(match self.apply_saves(&text).await {
             Ok(Some((revision, changes))) => Synced::Applied { revision, changes },
             Ok(None) => Synced::Unchanged,
             Err(ApplyError { faults, .. }) => Synced::Refused(faults),
@@ -225,7 +230,6 @@ impl FolderSync {
     async fn apply_saves(
         &self,
         text: &CatalogueText,
-        files: &BTreeMap<String, Vec<u8>>,
     ) -> Result<Option<(u64, Vec<String>)>, ApplyError> {
         let catalogue = self.runtime.log().catalogue();
         let changes = self.saved_changes(text, &catalogue);
@@ -238,7 +242,7 @@ impl FolderSync {
         }
         for change in &changes {
             if change.kind == ObjectKind::Model && change.op == Op::Put {
-                self.stage(files, &change.name).await?;
+                self.stage(change).await?;
             }
         }
         let descriptions =
@@ -299,14 +303,32 @@ impl FolderSync {
         changes
     }
 
-    async fn stage(&self, files: &BTreeMap<String, Vec<u8>>, name: &str) -> Result<(), ApplyError> {
-        let folder = catalogue_dir::model_files(files, name);
-        let Err(error) = self.runtime.stage_model(folder).await else { return Ok(()) };
+    /// Copies the files that a model's object lists into the blob store. Others, such as a README, are
+    /// not part of its content hash.
+    async fn stage(&self, change: &Change) -> Result<(), ApplyError> {
+        let place = format!("models/{}", change.name);
+        let reject = |code, message: String, retryable| {
+            let mut fault = Fault::new(code, "", message);
+            fault.file = Some(place.clone());
+            ApplyError { faults: vec![fault], retryable }
+        };
+        let (folder, store, body) =
+            (self.dir.join(&place), self.runtime.blobs().clone(), change.body.clone());
+        let copy = move || -> anyhow::Result<_> {
+            let model: ModelObject = serde_json::from_slice(body.as_deref().unwrap_or_default())?;
+            let mut writer = store.writer()?;
+            for file in &model.files {
+                writer.add(&file.path, &mut std::fs::File::open(folder.join(&file.path))?)?;
+            }
+            Ok(writer)
+        };
+        let copied = blocking(copy).await.unwrap_or_else(|error| Err(error.into()));
+        let writer =
+            copied.map_err(|error| reject(Code::ModelInvalid, error.to_string(), false))?;
+        let Err(error) = self.runtime.stage_written(writer).await else { return Ok(()) };
         let retryable = error.is_retryable();
         let code = if retryable { error.code() } else { Code::ModelInvalid };
-        let mut fault = Fault::new(code, "", error.to_string());
-        fault.file = Some(format!("models/{name}"));
-        Err(ApplyError { faults: vec![fault], retryable })
+        Err(reject(code, error.to_string(), retryable))
     }
 
     /// Writes files for objects that changed in the catalogue, and stores the new agreed state.
@@ -352,11 +374,11 @@ impl FolderSync {
         match self.runtime.model_files(hash.to_owned()).await {
             Ok(files) => {
                 let folder = self.dir.join("models").join(name);
-                remove(&folder, true)?;
-                for (path, bytes) in &files {
-                    write(&folder.join(path), bytes)?;
-                }
-                Ok(())
+                blocking(move || {
+                    remove(&folder, true)?;
+                    files.iter().try_for_each(|(path, bytes)| write(&folder.join(path), bytes))
+                })
+                .await?
             }
             Err(error) => {
                 tracing::warn!(
@@ -381,7 +403,7 @@ impl FolderSync {
             text
         } else {
             // The written files have the formatting of the writer, so they are read again.
-            reread = read_files(&self.read().await?).unwrap_or_default();
+            reread = self.read().await?.parse().unwrap_or_default();
             &reread
         };
         let mut agreed = BTreeMap::new();

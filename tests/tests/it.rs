@@ -56,6 +56,8 @@ mod inventory;
 mod large_objects;
 #[path = "it/messages.rs"]
 mod messages;
+#[path = "it/model_serving.rs"]
+mod model_serving;
 #[path = "it/module_cycles.rs"]
 mod module_cycles;
 #[path = "it/names.rs"]

@@ -43,6 +43,7 @@ fn explained_decision(explained: Explained) -> ExplainedDecision {
     let models = models.into_iter().map(|model| api::ModelContributions {
         model: model.model.to_string(),
         stage: model.stage.to_string(),
+        engine: Some(model.engine.to_string()),
         label: model.label.map(|label| label.to_string()),
         contributions: model.contributions,
         unavailable: model.unavailable,

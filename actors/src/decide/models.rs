@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use verdict_config::Code;
-use verdict_decisions::{ModelCall, ModelFailure, Session};
+use verdict_decisions::{CompletedDecision, ModelCall, ModelFailure, Session};
 
 use crate::core::RuntimeCore;
 use crate::inference::InferenceError;
@@ -25,7 +25,7 @@ impl RuntimeCore {
                 break;
             }
             let running = calls.into_iter().map(|call| async move {
-                let until = self.model_deadline(deadline);
+                let until = step_deadline(deadline, self.options.model_timeout);
                 let output = self.inference.predict(&call.content_hash, call.row, until).await;
                 (call.call, output.map_err(|error| self.model_failure(&call.model, &error)))
             });
@@ -37,13 +37,21 @@ impl RuntimeCore {
         session
     }
 
-    /// Returns a model call's deadline: its own timeout, but a quarter of the request's remaining
-    /// time (at most 250 ms) is left for fallbacks and the conclusion.
-    fn model_deadline(&self, deadline: Instant) -> Instant {
-        let now = Instant::now();
-        let remaining = deadline.saturating_duration_since(now);
-        let share = remaining.saturating_sub((remaining / 4).min(Duration::from_millis(250)));
-        now + share.min(self.options.model_timeout)
+    /// Explains the models behind a decision's principal reasons, within the flow's budget.
+    pub(crate) async fn complete_reasons(
+        &self,
+        decided: &mut CompletedDecision,
+        deadline: Instant,
+    ) {
+        let Some(pending) = decided.pending_reasons.take() else { return };
+        let until = step_deadline(deadline, pending.budget());
+        let explaining: Vec<_> =
+            pending.calls().map(|call| self.inference.explain_columns(call, until)).collect();
+        let contributions = futures::future::try_join_all(explaining).await.ok();
+        if contributions.is_none() {
+            metrics::counter!("verdict_reasons_partial_total").increment(1);
+        }
+        pending.complete(contributions.as_deref(), &mut decided.decision);
     }
 
     fn model_failure(&self, model: &str, error: &InferenceError) -> ModelFailure {
@@ -65,4 +73,13 @@ impl RuntimeCore {
         .increment(1);
         failure
     }
+}
+
+/// Returns the deadline of a step: its own timeout, but a quarter of the request's remaining time (at
+/// most 250 ms) is left for later steps.
+fn step_deadline(deadline: Instant, timeout: Duration) -> Instant {
+    let now = Instant::now();
+    let remaining = deadline.saturating_duration_since(now);
+    let share = remaining.saturating_sub((remaining / 4).min(Duration::from_millis(250)));
+    now + share.min(timeout)
 }

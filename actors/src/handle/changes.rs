@@ -223,6 +223,7 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Vec<
         report.findings.extend(young_windows(core, &state, &serving));
         // A rollback restores a state that passed its tests, and an emergency may require it.
         if change_set.restores.is_none() {
+            report.faults.extend(flipped_risks(&state, &serving));
             let models = NodeModels(&core.inference);
             report.flow_tests = run_flow_tests(&state, Some(&serving), &models);
         }
@@ -258,6 +259,19 @@ fn load_models(core: &RuntimeCore, changes: &[Change]) -> Vec<ObjectFault> {
                 faults.push(ObjectFault { object, fault });
             }
         }
+    }
+    faults
+}
+
+/// Returns a fault for each score whose risk a change would reverse.
+fn flipped_risks(state: &ServingState, serving: &ServingState) -> Vec<ObjectFault> {
+    let mut faults = Vec::new();
+    for (name, served) in state.flows.iter() {
+        let Some(before) = serving.flows.get(name) else { continue };
+        let Ok(name) = ObjectName::new(ObjectKind::Flow, name.as_str()) else { continue };
+        let object = ObjectId { kind: ObjectKind::Flow, name };
+        let found = served.flow.flipped_risks(&before.flow, &state.flags).into_iter();
+        faults.extend(found.map(|fault| ObjectFault { object: object.clone(), fault }));
     }
     faults
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use serde_json::Value as Json;
-use verdict_config::model::ModelOutput;
+use verdict_config::model::{FALLBACK_KERNEL_SUFFIX, ModelOutput};
 use verdict_config::{Code, Faults};
 use verdict_decisions::ModelInterface;
 
@@ -22,8 +22,8 @@ const ROWS_AT_ONCE: usize = 128;
 pub struct Inferred {
     /// The model, under its own name also if the request named an alias.
     pub model: Arc<ModelInterface>,
-    /// Name of the engine that runs the model.
-    pub engine: &'static str,
+    /// Name of the engine that runs the model, or of its fallback if that computed any row.
+    pub engine: String,
     /// One output or error per row, in order.
     pub outputs: Vec<Result<ModelOutput, RowError>>,
     /// Longest time that a row waited for a compute thread.
@@ -82,8 +82,9 @@ impl Handle {
             let row = row.map_err(RowError::Invalid)?;
             Ok(inference.infer(&model.content_hash, row, deadline).await?)
         });
+        let at_once = inference.rows_at_once(&model.content_hash).unwrap_or(ROWS_AT_ONCE);
         let outputs: Vec<Result<_, RowError>> =
-            futures::stream::iter(outputs).buffered(ROWS_AT_ONCE).collect().await;
+            futures::stream::iter(outputs).buffered(at_once).collect().await;
         if let Some(error) = shared_error(&outputs) {
             return Err(whole_error(error));
         }
@@ -91,9 +92,12 @@ impl Handle {
         let computed = timed().count();
         count_rows("output", computed);
         count_rows("error", outputs.len() - computed);
+        let fallback = timed()
+            .map(|timed| timed.output.kernel())
+            .find(|kernel| kernel.ends_with(FALLBACK_KERNEL_SUFFIX));
         Ok(Inferred {
             model: Arc::clone(model),
-            engine,
+            engine: fallback.unwrap_or(engine).to_owned(),
             queued: timed().map(|timed| timed.queued).max().unwrap_or_default(),
             computed: timed().map(|timed| timed.computed).sum(),
             outputs: outputs.into_iter().map(|output| output.map(|timed| timed.output)).collect(),

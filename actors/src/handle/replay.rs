@@ -19,11 +19,15 @@ use super::recorded_flow::flow_of;
 use crate::core::RuntimeCore;
 use crate::decide::pool_error;
 use crate::error::RuntimeError;
+use crate::inference::InferenceError;
 use crate::journal::{OutcomeTarget, Page, SearchQuery, StoredOutcome};
 
 /// Maximum contributions in an explanation, per model.
 const CONTRIBUTIONS_MAX: usize = 10;
 const REPLAY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum wait for the contributions of models. The rest of an explanation must reach a node that
+/// forwarded the request within 5 s.
+const CONTRIBUTIONS_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// A decision's explanation, with its models' contributions and its reported outcomes.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -46,6 +50,8 @@ pub struct ModelContributions {
     pub model: Arc<str>,
     /// `classify`, or `scores.KEY`.
     pub stage: Arc<str>,
+    /// The engine that computed the recorded scores.
+    pub engine: Arc<str>,
     /// The explained class; `null` for anomaly models.
     pub label: Option<Arc<str>>,
     /// Parts of the row, the strongest first.
@@ -96,6 +102,7 @@ impl Handle {
                 Ok((explanation, replay_calls(record, flow, scratch)?))
             })
             .await?;
+        let deadline = deadline.min(Instant::now() + CONTRIBUTIONS_TIMEOUT);
         let models = self.explain_models(&snapshot, calls, options, deadline).await;
         let text = decision_id.to_owned();
         let observed = self.blocking("outcomes of", move |core| outcomes_of(core, &text)).await?;
@@ -190,12 +197,12 @@ impl Handle {
     ) -> Vec<ModelContributions> {
         let running = calls.into_iter().filter_map(|call| {
             let stored = snapshot.record.open.calls.get(call.call as usize)?;
-            let scores = &stored.result.as_ref().ok()?.bits;
+            let scores = stored.result.as_ref().ok()?;
             let (_, model) = snapshot
                 .flow
                 .models()
                 .find(|(_, model)| model.interface.content_hash == call.content_hash)?;
-            let label = position_of_highest(scores);
+            let label = position_of_highest(&scores.bits);
             let name = match model.interface.task {
                 ModelTask::Classification => model.interface.labels.get(label).cloned(),
                 ModelTask::Anomaly | ModelTask::Embedding => None,
@@ -212,10 +219,22 @@ impl Handle {
                     Ok(contributions) => {
                         (redact_contributions(contributions, &snapshot.flow, options), None)
                     }
+                    Err(InferenceError::DeadlineExceeded) => {
+                        let text =
+                            "the explanation needs more time: repeat the request in a few seconds";
+                        (Vec::new(), Some(text.to_owned()))
+                    }
                     Err(error) => (Vec::new(), Some(error.to_string())),
                 };
                 let (model, stage) = (call.model, call.stage);
-                ModelContributions { model, stage, label: name, contributions, unavailable }
+                ModelContributions {
+                    model,
+                    stage,
+                    engine: Arc::clone(&scores.kernel),
+                    label: name,
+                    contributions,
+                    unavailable,
+                }
             })
         });
         futures::future::join_all(running).await
@@ -238,6 +257,8 @@ fn redact_contributions(
         let slot = flow.schema().slot(&contribution.column);
         if !options.may_see_sensitive && slot.is_none_or(|slot| flow.is_sensitive(slot)) {
             REDACTED.clone_into(&mut contribution.feature);
+            // Positions reveal the lengths of words.
+            contribution.span = None;
         }
     }
     contributions

@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use verdict_config::Code;
-use verdict_config::model::ModelOutput;
+use verdict_config::model::{FALLBACK_KERNEL_SUFFIX, ModelOutput};
 use verdict_neural::{Lane, Model, PreparedRow};
 
 use super::lane::batch_cost;
-use super::model::{ModelState, QueuedRow, RowWork, TimedOutput};
+use super::model::{ModelState, QueuedRow, TimedOutput};
 use super::{InferenceError, InferenceState, ModelError};
 use crate::spawn::panic_text;
 use crate::supervisor::LoopResult;
@@ -55,16 +55,12 @@ fn compute(shared: &InferenceState, lane: Lane, stop: &CancellationToken) -> Loo
         let Some(first) = batch.first() else { continue };
         shared.touch(&state);
         let run = BatchRun { shared, state: &state, model: Arc::clone(&first.model) };
-        // Explanations have a bucket of their own, so a batch has one kind of work.
-        match first.work {
-            RowWork::Run { .. } => run.run(batch)?,
-            RowWork::Explain { .. } => run.explain(batch)?,
-        }
+        run.run(batch)?;
     }
     Ok(())
 }
 
-fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, String> {
+pub(super) fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, String> {
     std::panic::catch_unwind(AssertUnwindSafe(work)).map_err(|panic| panic_text(&*panic))
 }
 
@@ -123,11 +119,7 @@ impl BatchRun<'_> {
 
     /// Computes one output per row. The outer error is the text of a panic.
     fn compute(&self, rows: &[QueuedRow]) -> Result<Result<Vec<ModelOutput>, ModelError>, String> {
-        let prepared = rows.iter().filter_map(|row| match &row.work {
-            RowWork::Run { row, .. } => Some(row),
-            RowWork::Explain { .. } => None,
-        });
-        let prepared: Vec<&PreparedRow> = prepared.collect();
+        let prepared: Vec<&PreparedRow> = rows.iter().map(|row| &row.row).collect();
         let outputs = catch_panic(|| self.model.run(&prepared))?;
         let outputs = outputs.map_err(ModelError::from);
         Ok(outputs.and_then(|outputs| {
@@ -154,36 +146,14 @@ impl BatchRun<'_> {
     }
 
     fn send(&self, row: QueuedRow, result: Result<TimedOutput, InferenceError>) {
-        if let RowWork::Run { key, reply, .. } = row.work {
-            if let Ok(computed) = &result {
-                self.shared.cache.insert(key, &computed.output);
+        if let Ok(computed) = &result {
+            if computed.output.kernel().ends_with(FALLBACK_KERNEL_SUFFIX) {
+                metrics::counter!("verdict_device_fallback_rows_total").increment(1);
             }
-            // The caller may have left. The result stays in the cache.
-            drop(reply.send(result));
+            self.shared.cache.insert(row.key, &computed.output);
         }
-    }
-
-    /// Explains rows and sends the contributions.
-    ///
-    /// # Errors
-    /// The text of the last panic.
-    fn explain(&self, rows: Vec<QueuedRow>) -> Result<(), String> {
-        let mut ended = Ok(());
-        for row in rows {
-            let RowWork::Explain { row, label, top, reply } = row.work else { continue };
-            let explained = catch_panic(|| self.model.explain(&row, label, top));
-            let result = match explained {
-                Ok(result) => result.map_err(|error| InferenceError::Failed(error.into())),
-                Err(text) => {
-                    self.state.record_failure();
-                    ended = Err(text.clone());
-                    Err(InferenceError::Panicked(text))
-                }
-            };
-            // The caller may have left.
-            drop(reply.send(result));
-        }
-        ended
+        // The caller may have left. The result stays in the cache.
+        drop(row.reply.send(result));
     }
 
     fn report(&self, rows: usize, cost: u64, took: Duration) {

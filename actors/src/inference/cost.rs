@@ -35,6 +35,12 @@ impl BatchCost {
         self.cost_seconds = self.cost_seconds.mul_add(DECAY, cost * seconds);
     }
 
+    /// Returns the cost that fits a duration at the mean speed of recent batches; 0 before the first.
+    #[must_use]
+    pub fn cost_within(&self, duration: Duration) -> u64 {
+        (duration.as_secs_f64() * self.cost / self.seconds.max(1e-9)) as u64
+    }
+
     /// Estimates the duration of a batch; zero until enough batches are recorded.
     #[must_use]
     pub fn estimate(&self, cost: u64) -> Duration {

@@ -7,15 +7,20 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
+use verdict_neural::Lane;
 
 use super::InferenceError;
 use super::model::{ModelState, QueuedRow};
 use crate::supervisor::Gauge;
+
+/// Intended maximum duration of an encoder's batch. A full batch of a large encoder takes seconds,
+/// and all its rows would miss their timeout together.
+const BATCH_DURATION: Duration = Duration::from_millis(100);
 
 /// Threads and limits of a lane. The unit of cost is a row for small models, else a padded token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,7 +35,10 @@ pub struct LaneOptions {
 
 /// State of a lane.
 pub(super) struct LaneState {
+    lane: Lane,
     pub options: LaneOptions,
+    /// Permits for explanations, which run beside the compute threads.
+    pub explanations: Arc<Semaphore>,
     /// Models with queued rows, each at most once. A free thread takes the first.
     ready: Mutex<VecDeque<Arc<ModelState>>>,
     wake: Condvar,
@@ -51,8 +59,11 @@ impl Gauge for LaneState {
 }
 
 impl LaneState {
-    pub(super) fn new(options: LaneOptions) -> Self {
+    pub(super) fn new(lane: Lane, options: LaneOptions) -> Self {
+        let explanations = if lane == Lane::Small { options.threads.clamp(1, 64) } else { 1 };
         Self {
+            lane,
+            explanations: Arc::new(Semaphore::new(explanations)),
             options,
             ready: Mutex::default(),
             wake: Condvar::new(),
@@ -124,10 +135,13 @@ impl LaneState {
     /// Takes a batch from a model's queue. Skips rows whose caller has left, and sheds rows that
     /// would miss their deadline. A model with more rows goes to the end of the ready list.
     pub(super) fn take_batch(&self, model: &Arc<ModelState>, now: Instant) -> Vec<QueuedRow> {
+        let mut limit = self.options.batch_cost_max;
+        if self.lane != Lane::Small {
+            limit = limit.min(model.cost.lock().cost_within(BATCH_DURATION));
+        }
         let (batch, more) = {
             let mut queue = model.queue.lock();
-            let limit = self.options.batch_cost_max;
-            let batch = queue.rows.take(limit, |row| !row.work.is_abandoned());
+            let batch = queue.rows.take(limit, |row| !row.reply.is_closed());
             queue.listed = !queue.rows.is_empty();
             (batch, queue.listed)
         };
@@ -159,7 +173,8 @@ fn shed_late_rows(model: &ModelState, batch: Vec<QueuedRow>, now: Instant) -> Ve
             .increment(late.len() as u64);
     }
     for row in late {
-        row.work.fail(InferenceError::Overloaded);
+        // The caller may have left.
+        drop(row.reply.send(Err(InferenceError::Overloaded)));
     }
     in_time
 }

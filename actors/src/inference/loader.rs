@@ -1,11 +1,14 @@
 //! Source of the models that run.
 
-use std::sync::Arc;
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use verdict_config::Code;
+use verdict_config::model::{ModelFile, ModelManifest, content_hash};
 use verdict_neural::{Model, NeuralError};
 
-use crate::blobs::BlobStore;
+use crate::blobs::{BlobStore, Files};
 
 /// Error of loading or running a model.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -39,16 +42,20 @@ pub trait ModelLoader: Send + Sync {
 }
 
 /// Loader of the model folders in a blob store. It verifies each folder's hash.
+///
+/// Folders that differ only in the model's name and version share one loaded model.
 #[derive(Debug, Clone)]
 pub struct BlobLoader {
     store: BlobStore,
+    /// Models in memory, by [`sharing_key`].
+    loaded: Arc<Mutex<HashMap<String, Weak<Model>>>>,
 }
 
 impl BlobLoader {
     /// Creates a loader for a store.
     #[must_use]
-    pub const fn new(store: BlobStore) -> Self {
-        Self { store }
+    pub fn new(store: BlobStore) -> Self {
+        Self { store, loaded: Arc::default() }
     }
 }
 
@@ -58,6 +65,26 @@ impl ModelLoader for BlobLoader {
             .store
             .read_or_fetch(content_hash)
             .map_err(|error| ModelError { code: error.code(), detail: error.to_string() })?;
-        Ok(Arc::new(Model::from_files(&files)?))
+        let key = sharing_key(&files);
+        if let Some(model) = key.as_ref().and_then(|key| self.loaded.lock().get(key)?.upgrade()) {
+            return Ok(model);
+        }
+        let model = Arc::new(Model::from_files(&files)?);
+        let mut loaded = self.loaded.lock();
+        loaded.retain(|_, model| model.strong_count() > 0);
+        loaded.extend(key.map(|key| (key, Arc::downgrade(&model))));
+        Ok(model)
     }
+}
+
+/// Returns the content hash that a folder would have without its model's name and version.
+fn sharing_key(files: &Files) -> Option<String> {
+    const MANIFEST: &str = "model.json";
+    let manifest: ModelManifest = serde_json::from_slice(files.get(MANIFEST)?).ok()?;
+    let unnamed = ModelManifest { name: String::new(), version: String::new(), ..manifest };
+    let unnamed = serde_json::to_vec(&unnamed).ok()?;
+    let hashed = files.iter().map(|(path, bytes)| {
+        ModelFile::describe(path, if path == MANIFEST { &unnamed } else { bytes })
+    });
+    Some(content_hash(&hashed.collect::<Vec<_>>()))
 }

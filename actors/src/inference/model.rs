@@ -1,14 +1,14 @@
 //! Per-model state: queue, breaker, batch cost and the loaded model.
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwapOption;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-use verdict_config::model::{Contribution, ModelOutput, ModelRow};
-use verdict_neural::{Model, PreparedRow, RowCost};
+use verdict_config::model::ModelOutput;
+use verdict_neural::{Lane, Model, PreparedRow, RowCost};
 
 use super::queue::RowQueue;
 use super::{BatchCost, Breaker, BreakerOptions, InferenceError, ResultKey};
@@ -24,34 +24,6 @@ pub struct TimedOutput {
     pub computed: Duration,
 }
 
-/// Sender of a result to the caller of a row.
-pub(super) type Reply<T> = oneshot::Sender<Result<T, InferenceError>>;
-
-/// Work that a caller requests for a row.
-pub(super) enum RowWork {
-    /// Compute the output.
-    Run { row: PreparedRow, key: ResultKey, reply: Reply<TimedOutput> },
-    /// Compute the contributions to a label.
-    Explain { row: ModelRow, label: usize, top: usize, reply: Reply<Vec<Contribution>> },
-}
-
-impl RowWork {
-    pub(super) fn is_abandoned(&self) -> bool {
-        match self {
-            Self::Run { reply, .. } => reply.is_closed(),
-            Self::Explain { reply, .. } => reply.is_closed(),
-        }
-    }
-
-    pub(super) fn fail(self, error: InferenceError) {
-        // The caller may have left.
-        match self {
-            Self::Run { reply, .. } => drop(reply.send(Err(error))),
-            Self::Explain { reply, .. } => drop(reply.send(Err(error))),
-        }
-    }
-}
-
 /// A queued row.
 pub(super) struct QueuedRow {
     /// The model that prepared the row. It stays in memory for the row even if it is unloaded.
@@ -59,7 +31,9 @@ pub(super) struct QueuedRow {
     pub cost: RowCost,
     pub queued_at: Instant,
     pub deadline: Instant,
-    pub work: RowWork,
+    pub row: PreparedRow,
+    pub key: ResultKey,
+    pub reply: oneshot::Sender<Result<TimedOutput, InferenceError>>,
 }
 
 /// Queued rows, and whether the model is in its lane's ready list.
@@ -77,6 +51,8 @@ pub(super) struct ModelState {
     pub cost: Mutex<BatchCost>,
     /// The model, while it is in memory.
     pub loaded: ArcSwapOption<Model>,
+    /// The lane, once the model has been loaded. It stays known after the model is unloaded.
+    pub lane: OnceLock<Lane>,
     /// Held while a thread loads the model, so that no other one does.
     pub loading: Mutex<()>,
     /// Held by the request that has the model loaded. Requests that wait for it share its error.
@@ -93,6 +69,7 @@ impl ModelState {
             breaker: Mutex::new(Breaker::new(breaker)),
             cost: Mutex::default(),
             loaded: ArcSwapOption::empty(),
+            lane: OnceLock::new(),
             loading: Mutex::default(),
             load_error: tokio::sync::Mutex::default(),
             used: AtomicU64::new(0),

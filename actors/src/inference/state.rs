@@ -4,9 +4,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use verdict_neural::{Lane, Model};
 
+use super::explanation::{self, ExplanationCache};
 use super::lane::LaneState;
 use super::model::ModelState;
 use super::{InferenceError, InferenceOptions, ModelLoader, ResultCache};
@@ -18,9 +19,12 @@ pub(crate) struct InferenceState {
     pub(super) loader: Arc<dyn ModelLoader>,
     pub(super) models: RwLock<HashMap<Arc<str>, Arc<ModelState>>>,
     pub(super) cache: ResultCache,
+    pub(super) explanations: ExplanationCache,
     /// The lanes in the order of [`Lane::ALL`].
     pub(super) lanes: [Arc<LaneState>; 3],
     pub(super) resident_bytes: AtomicU64,
+    /// The loaded models. Several content hashes may share one, and then it is listed for each.
+    resident: Mutex<Vec<Arc<Model>>>,
     clock: AtomicU64,
 }
 
@@ -38,11 +42,13 @@ impl InferenceState {
     pub(super) fn new(options: InferenceOptions, loader: Arc<dyn ModelLoader>) -> Self {
         Self {
             cache: ResultCache::new(options.cache_results_max),
-            lanes: Lane::ALL.map(|lane| Arc::new(LaneState::new(*options.lane(lane)))),
+            lanes: Lane::ALL.map(|lane| Arc::new(LaneState::new(lane, *options.lane(lane)))),
             options,
             loader,
             models: RwLock::default(),
             resident_bytes: AtomicU64::new(0),
+            resident: Mutex::default(),
+            explanations: explanation::new_cache(),
             clock: AtomicU64::new(0),
         }
     }
@@ -75,7 +81,8 @@ impl InferenceState {
             return Ok(model);
         }
         let model = self.loader.load(&state.hash)?;
-        self.resident_bytes.fetch_add(model.bytes() as u64, Ordering::Relaxed);
+        self.change_resident(|resident| resident.push(Arc::clone(&model)));
+        state.lane.get_or_init(|| model.lane());
         self.lane(model.lane()).add_model();
         state.loaded.store(Some(Arc::clone(&model)));
         drop(turn);
@@ -92,10 +99,24 @@ impl InferenceState {
 
     pub(super) fn unload(&self, state: &ModelState) {
         if let Some(model) = state.loaded.swap(None) {
-            self.resident_bytes.fetch_sub(model.bytes() as u64, Ordering::Relaxed);
+            self.change_resident(|resident| {
+                if let Some(position) = resident.iter().position(|known| Arc::ptr_eq(known, &model))
+                {
+                    resident.swap_remove(position);
+                }
+            });
             self.lane(model.lane()).remove_model();
             self.report_memory();
         }
+    }
+
+    /// Changes the list of loaded models, and counts the memory of each shared model once.
+    fn change_resident(&self, change: impl FnOnce(&mut Vec<Arc<Model>>)) {
+        let mut resident = self.resident.lock();
+        change(&mut resident);
+        resident.sort_unstable_by_key(Arc::as_ptr);
+        let bytes = resident.chunk_by(Arc::ptr_eq).map(|shared| shared[0].bytes() as u64).sum();
+        self.resident_bytes.store(bytes, Ordering::Relaxed);
     }
 
     /// Unloads the least recently used models, but never the one that was just loaded.

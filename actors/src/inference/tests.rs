@@ -2,7 +2,7 @@ use indexmap::IndexMap;
 use parking_lot::{Condvar, Mutex};
 use std::sync::atomic::AtomicU64;
 use verdict_config::Code;
-use verdict_config::model::{ColumnKind, ModelColumn, ModelManifest, ModelTask};
+use verdict_config::model::{ColumnKind, Contribution, ModelColumn, ModelManifest, ModelTask};
 use verdict_neural::{Engine, NeuralError};
 use verdict_test_support::until;
 
@@ -262,7 +262,7 @@ async fn explanations_and_absent_models_are_answered() {
     assert_eq!(panicked, Err(InferenceError::Panicked("deliberate".into())));
     let absent = inference.predict(&model("absent"), row(1.0), soon()).await.unwrap_err();
     assert!(matches!(absent, InferenceError::Failed(error) if error.code == Code::ModelNotFound));
-    until("the thread restarts", || root.snapshot().restarts_total() == 1).await;
+    assert_eq!(root.snapshot().restarts_total(), 0, "no compute thread ran an explanation");
 }
 
 #[tokio::test]

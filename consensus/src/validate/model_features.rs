@@ -91,3 +91,64 @@ fn find_other_key(value: &Json, known: [&str; 2]) -> Option<String> {
     let key = value.as_object()?.keys().find(|key| !known.contains(&key.as_str()))?;
     Some(format!("the key `{key}` of an ensemble"))
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use verdict_config::TimestampMs;
+
+    use super::*;
+    use crate::command::{Author, Change, ChangeSet, Command, Propose};
+    use crate::validate::DefinitionValidator;
+
+    #[test]
+    fn what_older_programs_cannot_serve_waits_for_cluster_version_6() {
+        let check = |kind: ObjectKind, value: &Json, is_new: bool| {
+            for version in [5, 6] {
+                let change_set =
+                    ChangeSet::new("r", "w", vec![Change::put(kind, "x", value.to_string())]);
+                let propose =
+                    Propose { change_set, author: Author::named("ann"), at: TimestampMs(1) };
+                let (catalogue, command) =
+                    (Catalogue::default().at_version(version), Command::Propose(propose));
+                let error = crate::apply(&catalogue, &command, 1, &DefinitionValidator).err();
+                assert_eq!(error.is_some(), is_new && version == 5, "{version} {value}: {error:?}");
+            }
+        };
+        let model = ObjectKind::Model.object_type().properties().example.1;
+        for (old, new) in [
+            ("ngram_mlp", "ngram_mlp"),
+            ("ngram_mlp", "trees"),
+            ("classification", "embedding"),
+            ("model.json", "calibration.json"),
+            (r#""format":1"#, r#""format":2"#),
+            (r#""seed":1"#, r#""seed":1,"verified":false"#),
+        ] {
+            check(
+                ObjectKind::Model,
+                &serde_json::from_str(&model.replace(old, new)).unwrap(),
+                old != new,
+            );
+        }
+        for (method, key, is_new) in
+            [("voting", "model", false), ("pool", "model", true), ("voting", "rules", true)]
+        {
+            let choice = json!({"ensemble": {"method": method, "members": [{key: "a"}]}});
+            let flag =
+                json!({"state": "ENABLED", "variants": {"a": choice}, "defaultVariant": "a"});
+            check(ObjectKind::Flag, &flag, is_new);
+        }
+        for (key, value, is_new) in [
+            ("classify", json!({"scheme": "s"}), false),
+            ("classify", json!({"scheme": "s", "levels": []}), true),
+            (
+                "models",
+                json!({"m": {"model": {"ensemble": {"method": "pool", "members": []}}}}),
+                true,
+            ),
+            ("principal_reasons", json!({}), true),
+        ] {
+            check(ObjectKind::Flow, &json!({"flow": "x", "fields": {}, key: value}), is_new);
+        }
+    }
+}

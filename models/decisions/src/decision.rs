@@ -38,6 +38,10 @@ pub struct Decision {
     pub risk: Option<Risk>,
     /// Reasons, sorted by most severe outcome, then most points, then code.
     pub reasons: Vec<Reason>,
+    /// The rules and model columns that added most points, after any rule that settled the outcome;
+    /// empty for an approval.
+    #[serde(default)]
+    pub principal_reasons: Vec<PrincipalReason>,
     /// Reasons to abstain; empty if the flow did not abstain.
     pub abstained: Vec<Abstention>,
     /// The experiment and arm of the first exposure of kind `experiment`.
@@ -101,6 +105,21 @@ pub struct Classification {
     /// The label in other schemes; `null` if the flow has no crosswalk or the crosswalk has no such
     /// label.
     pub codes: Option<CodePairs>,
+    /// Name of the label's level; `null` if the flow has no hierarchy of codes.
+    pub level: Option<Arc<str>>,
+    /// The label and the coarser codes that contain it, coarsest first; `null` without a hierarchy.
+    pub levels: Option<Vec<LevelCode>>,
+}
+
+/// The code of a classification at one level of a hierarchy.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct LevelCode {
+    /// Name of the level.
+    pub level: Arc<str>,
+    /// The code.
+    pub label: Arc<str>,
+    /// Confidence, 0 to 1, rounded to 6 digits. It is at least that of the next finer level.
+    pub confidence: f64,
 }
 
 /// Another label that was considered.
@@ -154,6 +173,19 @@ pub struct Reason {
     pub unknown: bool,
     /// Evidence; `null` if there is nothing to show.
     pub evidence: Option<Evidence>,
+}
+
+/// A rule or a model column that counted against a request. It never contains a value of the input.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PrincipalReason {
+    /// The rule's reason code, or the column's name.
+    pub code: Arc<str>,
+    /// Description of the rule or of the column's field; `null` if there is none.
+    pub text: Option<Arc<str>>,
+    /// `rule:ID`, `model:NAME@VERSION` or `ensemble:METHOD(...)`.
+    pub source: Arc<str>,
+    /// Points that the rule or column added to the score.
+    pub weight: i32,
 }
 
 /// Reason for an abstention.

@@ -1,16 +1,19 @@
 //! Ensembles: combination of the outputs of several models.
 //!
-//! The code is pure arithmetic on calibrated distributions. Members may list their labels in
+//! The formulas are those of fitted ensembles. Members may list their labels in
 //! different orders and may know different labels. A label that a member does not know has
 //! probability 0 for that member.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use verdict_config::definition::EnsembleMethod;
+use verdict_config::definition::{
+    EnsembleCalibration, EnsembleDefinition, EnsembleMember, EnsembleMethod,
+};
+use verdict_stats::calibration::Calibration;
+use verdict_stats::ensemble::{self as formulas, Member, StackedMember};
 
-/// Minimum probability for a logarithm.
-pub const PROBABILITY_MIN: f64 = 1e-6;
+pub use verdict_stats::ensemble::PROBABILITY_MIN;
 
 /// A distribution over labels. Probabilities are 0 to 1. Their sum may differ slightly from 1,
 /// because members may compute in `f32`.
@@ -50,113 +53,159 @@ impl Distribution {
     }
 }
 
-/// Output of one member with its weight.
+/// Output of one member.
 #[derive(Debug, Clone, PartialEq)]
-pub struct MemberOutput {
-    /// Its weight (average, voting) or coefficient (stacking).
-    pub weight: f64,
-    /// Output of the member.
+pub(crate) struct MemberOutput<'a> {
+    pub member: &'a EnsembleMember,
     pub distribution: Distribution,
 }
 
-/// Combines the outputs of the members. Returns `None` without members, or if their weights do not
-/// allow a result (an average or a vote needs a positive sum).
-#[must_use]
-pub fn combine(method: EnsembleMethod, members: &[MemberOutput]) -> Option<Distribution> {
-    match members {
-        [] => None,
-        // A single remaining member keeps its own calibration. Only stacking rescales it.
-        [only] if !matches!(method, EnsembleMethod::Stacking | EnsembleMethod::Pool) => {
-            Some(only.distribution.clone())
-        }
-        _ => match method {
-            EnsembleMethod::WeightedAverage | EnsembleMethod::SoftVoting => {
-                weighted(members, |member, label| member.distribution.probability(label))
-            }
-            EnsembleMethod::Voting => weighted(members, |member, label| {
-                f64::from(u8::from(
-                    member.distribution.best().is_some_and(|best| best.0.as_ref() == label),
-                ))
-            }),
-            EnsembleMethod::Stacking => stacked(members),
-            EnsembleMethod::BestSingle => best_single(members),
-        },
+impl MemberOutput<'_> {
+    pub fn weight(&self) -> f64 {
+        self.member.weight.unwrap_or(1.0)
     }
 }
 
-/// Returns the labels of all members in the order of their first occurrence.
-fn labels(members: &[MemberOutput]) -> Vec<Arc<str>> {
-    let mut seen: BTreeSet<&str> = BTreeSet::new();
-    let entries = members.iter().flat_map(|member| &member.distribution.entries);
-    entries.filter(|(label, _)| seen.insert(label)).map(|(label, _)| Arc::clone(label)).collect()
-}
+/// Finds a label's number among coefficients or intercepts.
+pub(crate) type LabelLookup<'a> = &'a dyn Fn(&BTreeMap<String, f64>, &str) -> Option<f64>;
 
-fn weighted(
-    members: &[MemberOutput],
-    share: impl Fn(&MemberOutput, &str) -> f64,
+/// Combines and calibrates the outputs of the members. Returns `None` without members, or if their
+/// weights do not allow a result (an average or a vote needs a positive sum).
+pub(crate) fn combine(
+    ensemble: &EnsembleDefinition,
+    members: &[MemberOutput<'_>],
+    lookup: LabelLookup<'_>,
 ) -> Option<Distribution> {
-    let total: f64 = members.iter().map(|member| member.weight).sum();
-    if !(total.is_finite() && total > 0.0) {
-        return None;
+    let mut combined = match (ensemble.method, members) {
+        (EnsembleMethod::Stacking | EnsembleMethod::Pool, _) => stack(ensemble, members, lookup)?,
+        // An average or a vote of a single remaining member keeps that member's calibration.
+        (EnsembleMethod::BestSingle, _) | (_, [_]) => {
+            members.get(most_confident(members)?)?.distribution.clone()
+        }
+        (EnsembleMethod::WeightedAverage | EnsembleMethod::SoftVoting, _) => average(members)?,
+        (EnsembleMethod::Voting, _) => average(&members.iter().map(vote).collect::<Vec<_>>())?,
+    };
+    if let Some(written) = &ensemble.calibration {
+        calibrate(&mut combined, &read_calibration(written));
     }
-    let entries = labels(members)
-        .into_iter()
-        .map(|label| {
-            let sum: f64 = members.iter().map(|member| member.weight * share(member, &label)).sum();
-            (label, (sum / total).clamp(0.0, 1.0))
-        })
-        .collect();
-    Some(Distribution { entries })
+    Some(combined)
 }
 
-/// Computes the softmax of the weighted sum of log-probabilities (a product of experts with
-/// exponents).
-fn stacked(members: &[MemberOutput]) -> Option<Distribution> {
-    let labels = labels(members);
-    let logits: Vec<f64> = labels
-        .iter()
-        .map(|label| {
-            let log = |member: &MemberOutput| {
-                member.weight * member.distribution.probability(label).max(PROBABILITY_MIN).ln()
-            };
-            members.iter().map(log).sum()
-        })
-        .collect();
-    let top = logits.iter().copied().fold(f64::NEG_INFINITY, f64::max);
-    if !top.is_finite() {
-        return None;
+/// Converts a calibration from its written form.
+pub(crate) fn read_calibration(written: &EnsembleCalibration) -> Calibration {
+    match written.clone() {
+        EnsembleCalibration::Temperature { temperature } => {
+            Calibration::Temperature { temperature }
+        }
+        EnsembleCalibration::Platt { slope, intercept } => Calibration::Platt { slope, intercept },
+        EnsembleCalibration::Isotonic { points } => Calibration::Isotonic { points },
     }
-    let powers: Vec<f64> = logits.iter().map(|logit| (logit - top).exp()).collect();
-    let total: f64 = powers.iter().sum();
-    let entries =
-        labels.into_iter().zip(powers).map(|(label, power)| (label, power / total)).collect();
-    Some(Distribution { entries })
 }
 
-fn best_single(members: &[MemberOutput]) -> Option<Distribution> {
-    let confidence =
-        |member: &MemberOutput| member.distribution.best().map_or(0.0, |(_, share)| share);
-    let mut best = members.first()?;
-    for member in members {
-        // The comparison is strict, so the first of several equal members wins.
-        if confidence(member) > confidence(best) {
-            best = member;
+fn calibrate(distribution: &mut Distribution, calibration: &Calibration) {
+    // Of two labels the second is mapped. It must not depend on which members responded.
+    distribution.entries.sort_by(|a, b| a.0.cmp(&b.0));
+    let mut shares: Vec<f32> =
+        distribution.entries.iter().map(|(_, share)| *share as f32).collect();
+    calibration.apply(&mut shares);
+    for (entry, share) in distribution.entries.iter_mut().zip(shares) {
+        entry.1 = f64::from(share);
+    }
+}
+
+/// Returns the labels of all members in the order of their first occurrence, and each member's
+/// probabilities in that order.
+fn align(members: &[MemberOutput<'_>]) -> (Vec<Arc<str>>, Vec<Vec<f64>>) {
+    let mut positions: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut labels = Vec::new();
+    let mut rows = vec![Vec::new(); members.len()];
+    for (number, member) in members.iter().enumerate() {
+        for (label, share) in &member.distribution.entries {
+            let position = *positions.entry(label).or_insert(labels.len());
+            if position == labels.len() {
+                labels.push(Arc::clone(label));
+                rows.iter_mut().for_each(|row| row.push(0.0));
+            }
+            rows[number][position] = *share;
         }
     }
-    Some(best.distribution.clone())
+    (labels, rows)
+}
+
+/// Gives all probability to the best label. Ties go by name, because the order of labels differs
+/// between members.
+fn vote<'a>(output: &MemberOutput<'a>) -> MemberOutput<'a> {
+    let best = output.distribution.best().map(|(label, _)| label);
+    let mut vote = output.clone();
+    for (label, share) in &mut vote.distribution.entries {
+        *share = f64::from(u8::from(Some(&*label) == best));
+    }
+    vote
+}
+
+fn average(members: &[MemberOutput<'_>]) -> Option<Distribution> {
+    let (labels, rows) = align(members);
+    let aligned = members.iter().zip(&rows);
+    let aligned =
+        aligned.map(|(output, row)| Member { weight: output.weight(), probabilities: row });
+    let shares = formulas::weighted_average(&aligned.collect::<Vec<_>>())?;
+    Some(Distribution { entries: labels.into_iter().zip(shares).collect() })
+}
+
+/// Computes stacking. Without coefficients and intercepts it is the log-linear pool.
+fn stack(
+    ensemble: &EnsembleDefinition,
+    members: &[MemberOutput<'_>],
+    lookup: LabelLookup<'_>,
+) -> Option<Distribution> {
+    let (labels, rows) = align(members);
+    let by_label = |numbers: &BTreeMap<String, f64>, default: f64| -> Vec<f64> {
+        labels.iter().map(|label| lookup(numbers, label).unwrap_or(default)).collect()
+    };
+    let coefficients: Vec<Vec<f64>> = members
+        .iter()
+        .map(|output| by_label(&output.member.coefficients, output.weight()))
+        .collect();
+    let aligned = coefficients.iter().zip(&rows);
+    let aligned =
+        aligned.map(|(coefficients, probabilities)| StackedMember { coefficients, probabilities });
+    let shares =
+        formulas::stack(&aligned.collect::<Vec<_>>(), &by_label(&ensemble.intercepts, 0.0))?;
+    Some(Distribution { entries: labels.into_iter().zip(shares).collect() })
+}
+
+/// Returns the position of the member with the highest confidence, the first of several equal ones.
+pub(crate) fn most_confident(members: &[MemberOutput<'_>]) -> Option<usize> {
+    let confidence =
+        |position: &usize| members[*position].distribution.best().map_or(0.0, |(_, share)| share);
+    (0..members.len()).rev().max_by(|a, b| confidence(a).total_cmp(&confidence(b)))
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
-    fn member(weight: f64, entries: &[(&str, f64)]) -> MemberOutput {
+    fn member(weight: f64, entries: &[(&str, f64)]) -> (f64, Distribution) {
         let entries = entries.iter().map(|(label, share)| (Arc::from(*label), *share)).collect();
-        MemberOutput { weight, distribution: Distribution { entries } }
+        (weight, Distribution { entries })
     }
 
-    fn check(method: EnsembleMethod, members: &[MemberOutput], expected: Option<&[(&str, f64)]>) {
-        let got = combine(method, members);
+    fn check(
+        method: EnsembleMethod,
+        members: &[(f64, Distribution)],
+        expected: Option<&[(&str, f64)]>,
+    ) {
+        let weights: Vec<_> = members.iter().map(|(weight, _)| json!({"weight": weight})).collect();
+        let ensemble: EnsembleDefinition =
+            serde_json::from_value(json!({"method": method, "members": weights})).unwrap();
+        let outputs = ensemble
+            .members
+            .iter()
+            .zip(members.iter().cloned())
+            .map(|(member, (_, distribution))| MemberOutput { member, distribution });
+        let got = combine(&ensemble, &outputs.collect::<Vec<_>>(), &|_, _| None);
         match (&got, expected) {
             (None, None) => {}
             (Some(got), Some(expected)) => {
@@ -203,9 +252,9 @@ mod tests {
 
     #[test]
     fn ties_are_broken_by_label_and_member_order() {
-        let tied = member(1.0, &[("b", 0.5), ("a", 0.5)]);
-        assert_eq!(tied.distribution.best(), Some((&Arc::from("a"), 0.5)));
-        assert_eq!(tied.distribution.ranked()[0], (&Arc::from("a"), 0.5));
+        let (_, tied) = member(1.0, &[("b", 0.5), ("a", 0.5)]);
+        assert_eq!(tied.best(), Some((&Arc::from("a"), 0.5)));
+        assert_eq!(tied.ranked()[0], (&Arc::from("a"), 0.5));
         let members = [member(1.0, &[("b", 0.8)]), member(1.0, &[("a", 0.8)])];
         check(EnsembleMethod::BestSingle, &members, Some(&[("b", 0.8)]));
     }

@@ -7,6 +7,8 @@ mod called_models;
 mod compatibility;
 mod compile;
 mod crosswalk;
+mod ensembles;
+mod hierarchy;
 mod models;
 mod selection;
 mod sets;
@@ -25,7 +27,9 @@ use crate::stage::Stage;
 
 pub use compatibility::IncompatibleModel;
 pub(crate) use compatibility::{Incompatibility, class_incompatibility, risk_incompatibility};
+pub(crate) use hierarchy::Hierarchy;
 pub use models::FlowModel;
+pub(crate) use models::cell;
 pub(crate) use selection::{Choice, Selection};
 pub(crate) use sets::{FlowRule, FlowSet};
 pub(crate) use snoozes::{SnoozedRule, Snoozes};
@@ -74,6 +78,7 @@ pub(crate) struct ClassifyStage {
     pub min_confidence: f64,
     pub alternatives: usize,
     pub codes: Option<Codes>,
+    pub hierarchy: Hierarchy,
 }
 
 /// One model of the score.

@@ -32,8 +32,9 @@ pub use record::{DecisionRecord, OpenRecord, RecordError, RecordTemplate, Sensit
 pub use replay::{ReplayError, ReplayOptions, Replayed, replay};
 pub use request::{DecideRequest, JSON_DEPTH_MAX, RequestRejected};
 pub use session::{
-    BeginOptions, CompletedDecision, Features, MODEL_CALL_COST_UNITS, ModelCall, REPORTED_MAX,
-    RulesError, SerializedDecision, Session, Snooze, WindowEvent, WindowQuery,
+    BeginOptions, CompletedDecision, Features, MODEL_CALL_COST_UNITS, ModelCall, PendingReasons,
+    REPORTED_MAX, ReasonCall, RulesError, SerializedDecision, Session, Snooze, WindowEvent,
+    WindowQuery,
 };
 pub use stage::{ModelFailure, ModelRole, RulesFailure};
 pub use testing::{FlowCoverage, FlowTestReport, FlowTestResult, NoModels, TestScorer};

@@ -80,6 +80,9 @@ pub struct Replayed {
     pub tolerance: f64,
     /// Recomputed scores, by call.
     pub scores: Vec<ScoreComparison>,
+    /// Whether another engine recomputed a score than the one in the record; `scores` names both. It
+    /// is `null` if the models did not run again.
+    pub engine_changed: Option<bool>,
     /// Whether the rules used another evaluation version than the record, because this program does
     /// not support that one. This can cause differences.
     pub evaluation_changed: bool,
@@ -143,6 +146,13 @@ pub struct ScoreComparison {
     pub difference_max: Option<f64>,
 }
 
+impl ScoreComparison {
+    fn has_other_kernel(&self) -> bool {
+        let kernels = self.kernel_recorded.as_deref().zip(self.kernel_recomputed.as_deref());
+        kernels.is_some_and(|(recorded, recomputed)| recorded != recomputed)
+    }
+}
+
 /// Result of a comparison of scores.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -199,7 +209,10 @@ pub fn replay(
         inputs.detail = Detail::Brief;
     }
     let (session, _) = restore_session(record, inputs, scratch)?;
-    let mut decision = session.decide(scratch);
+    let (mut decision, pending) = session.decide_with_pending(scratch);
+    if let Some(pending) = pending {
+        pending.restore(&recorded, &mut decision);
+    }
     decision.took_us = recorded["took_us"].as_u64().unwrap_or(0);
     decision.stale = recorded["stale"].as_bool().unwrap_or(false);
     let text =
@@ -231,6 +244,9 @@ pub fn replay(
             None => ScoreMode::Recorded,
             Some(_) => ScoreMode::Recomputed,
         },
+        engine_changed: options
+            .recomputed
+            .map(|_| scores.iter().any(ScoreComparison::has_other_kernel)),
         tolerance,
         scores,
         evaluation_changed: evaluation.recorded != evaluation.replayed,
@@ -246,6 +262,7 @@ pub(crate) fn restore_session(
 ) -> Result<(Session, Vec<ModelCall>), ReplayError> {
     let open = &record.open;
     let mut session = Session::new(inputs);
+    session.replays_older_program = older_response::lacks_principal_reasons(&open.answer);
     if open.windows.len() != session.inputs.flow.windows.len() {
         return Err(ReplayError::Corrupted("the windows are not the flow's".to_owned()));
     }

@@ -79,6 +79,13 @@ pub fn logit_points(probability: f64, points_per_logit: f64, offset: f64, points
     points
 }
 
+/// Returns each value's share of the sum of the positive values, or `None` if there are none.
+pub(crate) fn positive_shares(values: impl Iterator<Item = f64>) -> Option<Vec<f64>> {
+    let values: Vec<f64> = values.map(|value| value.max(0.0)).collect();
+    let total: f64 = values.iter().sum();
+    (total.is_finite() && total > 0.0).then(|| values.iter().map(|value| value / total).collect())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -4,7 +4,7 @@
 //! begin ── window_queries ── set_windows ── rules_job ── set_rules ─┐
 //!                                                                   │
 //!             ┌── model_calls ── set_output ... ── model_calls ─────┘   (again: fallbacks)
-//!             └── conclude ── CompletedDecision
+//!             └── conclude ── CompletedDecision ── pending_reasons, if any ── seal
 //! ```
 //!
 //! The session reads no clock, window store or model. It returns what it needs, and the caller (a
@@ -14,11 +14,14 @@
 mod assess;
 mod begin;
 mod calls;
+mod classify;
 mod conclude;
+mod ensembles;
 pub(crate) mod evidence;
 mod features;
 mod hits;
 mod outputs;
+mod principal_reasons;
 mod report;
 pub(crate) mod rules;
 mod template;
@@ -37,10 +40,12 @@ use crate::record::{DecisionRecord, RecordError};
 use crate::request::DecideRequest;
 use crate::stage::{ModelFailure, ModelRole, RulesFailure};
 
-pub(crate) use assess::{Assessment, Candidate, StageOutputs, level_outcome};
+pub(crate) use assess::{Assessment, StageOutputs, level_outcome};
 pub(crate) use begin::{DecisionInputs, FlagValue, ResolvedFlag, Stages};
 pub(crate) use calls::{CallState, ModelUse, Planned};
+pub(crate) use classify::Candidate;
 pub use features::Features;
+pub use principal_reasons::{PendingReasons, ReasonCall};
 pub use rules::{RulesJob, RulesResult};
 
 /// Cost of one model call in cost units.
@@ -162,6 +167,9 @@ pub struct Session {
     pub(crate) uses: Vec<ModelUse>,
     pub(crate) calls: Vec<CallState>,
     pub(crate) budget_spent: bool,
+    /// Whether the record is of a program before cluster version 6, in which any fallback model
+    /// replaced a failed anomaly model.
+    pub(crate) replays_older_program: bool,
 }
 
 /// Window values, in the order of the flow's windows.
@@ -185,6 +193,9 @@ pub struct CompletedDecision {
     pub window_events: Vec<WindowEvent>,
     /// The unit, whose key encrypts the sensitive part.
     pub unit: Option<Arc<str>>,
+    /// Principal reasons that still need explanations of models. The caller takes and completes them.
+    /// Otherwise the sealed response ranks only rules.
+    pub pending_reasons: Option<PendingReasons>,
 }
 
 /// A decision in the form that is sent and stored.
@@ -204,6 +215,9 @@ impl CompletedDecision {
     /// # Errors
     /// [`RecordError::CorruptedPayload`] if the response cannot be serialised.
     pub fn seal(mut self, took_us: u64, stale: bool) -> Result<SerializedDecision, RecordError> {
+        if let Some(pending) = self.pending_reasons {
+            pending.complete(None, &mut self.decision);
+        }
         self.decision.took_us = took_us;
         self.decision.stale = stale;
         let mut answer = Vec::with_capacity(4_096);

@@ -19,8 +19,10 @@ mod it {
     pub mod first_version;
     pub mod fit;
     pub mod flow_tests;
+    pub mod hierarchy;
     pub mod lattice;
     pub mod models;
+    pub mod principal_reasons;
     pub mod properties;
     pub mod record;
     pub mod replay;

@@ -92,6 +92,8 @@ pub struct ModelContributions {
     pub model: String,
     /// `classify`, or `scores.KEY`.
     pub stage: String,
+    /// The engine that computed the recorded scores; `null` from a node of an older program.
+    pub engine: Option<String>,
     /// The explained class; `null` for anomaly models.
     pub label: Option<String>,
     /// Parts of the row, the strongest first; at most 10.

@@ -32,6 +32,11 @@ pub const DECIDE_HELP: &str = "Examples:
 
 /// Number of records in one request to a node.
 const BATCH_RECORDS: usize = 200;
+/// Size of the first batch that is sent to a node. A full one of a slow encoder would miss the
+/// node's timeout.
+const FIRST_BATCH_RECORDS: usize = 16;
+/// Duration of a batch below which the next one is larger.
+const BATCH_DURATION: Duration = Duration::from_secs(2);
 
 /// Arguments of `decide`.
 #[derive(Debug, Args)]
@@ -261,12 +266,18 @@ fn decide_on_node(
     let mut decided = Vec::with_capacity(records.rows.len());
     let route =
         DECIDE.call(&DecideParameters { key: arguments.flow.clone(), detail: None }).verb("batch");
-    for chunk in records.rows.chunks(BATCH_RECORDS) {
+    let (mut rest, mut size) = (&records.rows[..], FIRST_BATCH_RECORDS);
+    while !rest.is_empty() {
+        let (chunk, later) = rest.split_at(size.min(rest.len()));
+        rest = later;
+        let started = std::time::Instant::now();
         let items = chunk.iter().map(|row| request(&definition, arguments, row)).collect();
         let call = route.clone().body(&Batch { items });
         // An accepted batch must not be sent twice, because windows count its decisions.
         let response = retry_while_busy(|| client.send(&call), RETRY_PAUSE)?;
         let response = Response { node_id: None, json: require_success(response)? };
+        size = if started.elapsed() < BATCH_DURATION { size * 2 } else { size / 2 };
+        size = size.clamp(1, BATCH_RECORDS);
         let Responses { items } = response.read()?;
         if items.len() != chunk.len() {
             return Err(Failure::new("the node answered another number of decisions"));

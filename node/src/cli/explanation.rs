@@ -5,6 +5,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value as Json};
 use verdict_admin::Request;
 use verdict_api::{ModelContributions, ReportedOutcome};
+use verdict_decisions::decision::{LevelCode, PrincipalReason};
 
 use super::CommandResult;
 use super::client::Client;
@@ -57,6 +58,8 @@ struct Decision {
     degraded: Vec<String>,
     #[serde(default)]
     reasons: Vec<Reason>,
+    #[serde(default)]
+    principal_reasons: Vec<PrincipalReason>,
 }
 
 #[derive(Default, Deserialize)]
@@ -69,6 +72,7 @@ struct Risk {
 struct Classification {
     label: String,
     confidence: Json,
+    levels: Option<Vec<LevelCode>>,
     source: Option<String>,
 }
 
@@ -160,9 +164,14 @@ fn show(explained: &Explained, output: &Output) {
         as_text(&risk.and_then(|risk| risk.score)),
         as_text(&risk.and_then(|risk| risk.level.as_ref())),
     ));
-    if let Some(Classification { label, confidence, source }) = &explained.decision.classification {
+    if let Some(Classification { label, confidence, levels, source }) =
+        &explained.decision.classification
+    {
         let (confidence, source) = (as_text(confidence), as_text(source));
         output.print(format!("class {label} ({confidence}) by {source}"));
+        for LevelCode { level, label, confidence } in levels.iter().flatten() {
+            output.print(format!("  {level} {label} ({confidence})"));
+        }
     }
     let Decision { abstained, degraded, .. } = &explained.decision;
     for (title, names) in [("abstained", abstained), ("degraded", degraded)] {
@@ -170,6 +179,7 @@ fn show(explained: &Explained, output: &Output) {
             output.print(format!("{title} {}", output.styled(WARN, &names.join(", "))));
         }
     }
+    show_principal_reasons(&explained.decision.principal_reasons, output);
     show_reasons(&explained.decision.reasons, output);
     show_points(explained, output);
     explained.hits.iter().for_each(|rule| show_rule(rule, output.styled(BAD, "hit"), output));
@@ -185,14 +195,27 @@ fn show(explained: &Explained, output: &Output) {
 
 /// Shows the evidence for each model's label.
 fn show_contributions(models: &[ModelContributions], output: &Output) {
-    for ModelContributions { model, label, contributions, .. } in models {
+    for ModelContributions { model, label, contributions, unavailable, .. } in models {
         output.print(output.styled(HEAD, &format!("{model} says {}", as_text(label))));
-        let rows = contributions
-            .iter()
-            .map(|part| vec![part.column.clone(), part.feature.clone(), as_text(&part.value)]);
-        if !contributions.is_empty() {
-            output.table(&["column", "feature", "speaks for it"], rows.collect());
+        let rows = contributions.iter().map(|part| {
+            let span = part.span.map(|[start, end]| format!("{start}..{end}"));
+            vec![part.column.clone(), part.feature.clone(), as_text(&span), as_text(&part.value)]
+        });
+        if let Some(reason) = unavailable {
+            output.print(output.styled(WARN, reason));
         }
+        if !contributions.is_empty() {
+            output.table(&["column", "feature", "characters", "speaks for it"], rows.collect());
+        }
+    }
+}
+
+fn show_principal_reasons(reasons: &[PrincipalReason], output: &Output) {
+    let rows = reasons.iter().map(|PrincipalReason { code, text, source, weight }| {
+        vec![code.to_string(), weight.to_string(), source.to_string(), as_text(text)]
+    });
+    if !reasons.is_empty() {
+        output.table(&["principal reason", "points", "source", "text"], rows.collect());
     }
 }
 

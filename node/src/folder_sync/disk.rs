@@ -1,14 +1,12 @@
 //! Access to the folder on disk: watching, waiting for writes to finish, writing and removing
 //! files.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
 use notify::{RecommendedWatcher, RecursiveMode, Watcher};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
-use verdict_config::model::sha256_hex;
 
 use crate::catalogue_dir::FolderError;
 
@@ -115,15 +113,6 @@ pub(super) fn watch(
     .map_err(failed)?;
     watcher.watch(dir, RecursiveMode::Recursive).map_err(failed)?;
     Ok(watcher)
-}
-
-pub(super) fn fingerprint(files: &BTreeMap<String, Vec<u8>>) -> String {
-    use std::fmt::Write as _;
-    let mut text = String::new();
-    for (path, bytes) in files {
-        let _ = writeln!(text, "{} {path}", sha256_hex(bytes));
-    }
-    sha256_hex(text.as_bytes())
 }
 
 pub(super) fn remove(path: &Path, folder: bool) -> Result<(), FolderError> {

@@ -90,7 +90,7 @@ fn response(inferred: Inferred) -> api::InferenceResponse {
         model: model.name.clone(),
         version: model.version.clone(),
         content_hash: model.content_hash.to_string(),
-        engine: engine.to_owned(),
+        engine,
         queue_us: microseconds(queued),
         compute_us: microseconds(computed),
     }

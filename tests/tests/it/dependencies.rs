@@ -18,7 +18,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("verdict-trees", &["stats"]),
     ("verdict-kernels", &[]),
     ("verdict-neural", &["config", "kernels", "stats", "trees"]),
-    ("verdict-decisions", &["config", "rules"]),
+    ("verdict-decisions", &["config", "rules", "stats"]),
     ("verdict-api", &["config", "decisions"]),
     ("verdict-consensus", &["config"]),
     ("verdict-actors", &["config", "consensus", "decisions", "neural", "rules"]),

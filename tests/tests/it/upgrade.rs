@@ -95,11 +95,11 @@ fn expect(status: u16, send: impl Fn() -> Option<JsonResponse>) -> Json {
 }
 
 /// Returns whether a difference is a member that only one of two forms of a response has. A program
-/// from before `exposures` reports these when it replays a decision of a newer program.
+/// from before such a member reports these when it replays a decision of a newer program.
 fn is_about_the_form(difference: &Json) -> bool {
     let path = difference["path"].as_str().unwrap();
-    let changed =
-        matches!(path, "exposures" | "rules.unknown_others") || path.contains(".evidence.");
+    let changed = matches!(path, "exposures" | "principal_reasons" | "rules.unknown_others")
+        || path.contains(".evidence.");
     changed && (difference["recorded"].is_null() || difference["replayed"].is_null())
 }
 

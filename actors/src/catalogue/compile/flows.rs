@@ -132,7 +132,8 @@ impl Compiler<'_> {
         definition: &FlowDefinition,
     ) -> FlowInputs {
         let classify = definition.classify.iter().flat_map(|classify| &classify.rules);
-        let names: BTreeSet<&String> = definition.rules.iter().chain(classify).collect();
+        let names: BTreeSet<&String> =
+            definition.rules.iter().chain(classify).chain(definition.member_rule_sets()).collect();
         let mut readers = vec![flow.clone()];
         let mut inputs = FlowInputs::default();
         for set in names {

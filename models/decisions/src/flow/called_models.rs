@@ -1,6 +1,7 @@
 //! Models that a flow can call.
 
 use verdict_config::flags::FlagSet;
+use verdict_config::{Code, Fault, Faults};
 
 use super::{Choice, CompiledFlow, Selection};
 
@@ -19,16 +20,51 @@ impl CompiledFlow {
         };
         let classify = self.classify.as_ref().and_then(|stage| stage.choice.as_ref());
         let mut choices = classify.into_iter().chain(self.risks.iter().map(|risk| &risk.choice));
-        let chosen = choices.any(|choice| match choice {
-            Choice::Fixed(selection) => selects(selection),
-            Choice::Flag(position) => self.flags.get(*position).is_some_and(|flag| {
-                let values = flags.variant_reach(flag).into_iter();
-                let mut reachable = values.filter(|variant| variant.reachable);
-                reachable.any(|variant| {
-                    Selection::from_flag_value(variant.value).is_ok_and(|found| selects(&found))
-                })
-            }),
-        });
+        let chosen = choices.any(|choice| self.selections(choice, flags).iter().any(selects));
         chosen || self.fallback.as_ref().is_some_and(|fallback| is_wanted(&fallback.name))
+    }
+
+    /// Returns a fault for each score whose model has another of its labels as the positive one than
+    /// in the flow `before`. Such a version would give points to the good requests.
+    #[must_use]
+    pub fn flipped_risks(&self, before: &Self, flags: &FlagSet) -> Faults {
+        let describe_flip = |name: &str| {
+            let old = before.models.get(name)?.interface.positive_label.as_deref()?;
+            let model = self.models.get(name)?;
+            let new = model.interface.positive_label.as_deref()?;
+            (model.risk_position(Some(old))? != model.risk_position(None)?).then(|| {
+                format!(
+                    "the positive label of model {name} changes from {old:?} to {new:?}, which \
+                     reverses the risk: write the risk's `label` in the flow first"
+                )
+            })
+        };
+        let mut faults = Faults::new();
+        let risks = self.definition.models.keys().zip(&self.risks);
+        for (key, risk) in risks.filter(|(_, risk)| risk.label.is_none()) {
+            let selections = self.selections(&risk.choice, flags);
+            let members = selections.iter().flat_map(|selection| &selection.members);
+            let fallback = self.fallback.iter().map(|fallback| &fallback.name);
+            let mut names = members.map(|member| &member.model).chain(fallback);
+            if let Some(message) = names.find_map(|name| describe_flip(name)) {
+                faults.push(Fault::new(Code::InvalidValue, format!("models.{key}.label"), message));
+            }
+        }
+        faults
+    }
+
+    /// Returns the selections that a choice can result in.
+    fn selections(&self, choice: &Choice, flags: &FlagSet) -> Vec<Selection> {
+        match choice {
+            Choice::Fixed(selection) => vec![selection.clone()],
+            Choice::Flag(position) => self
+                .flags
+                .get(*position)
+                .into_iter()
+                .flat_map(|flag| flags.variant_reach(flag))
+                .filter(|variant| variant.reachable)
+                .filter_map(|variant| Selection::from_flag_value(variant.value).ok())
+                .collect(),
+        }
     }
 }

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use verdict_config::definition::EnsembleDefinition;
 use verdict_config::flags::{FlagSet, VariantReach};
 
 use super::{Choice, CompiledFlow, FlowModel, Selection};
@@ -107,6 +108,10 @@ impl CompiledFlow {
                 return messages.iter().for_each(|message| add(None, message, reachable));
             }
         };
+        for message in selection.ensemble.iter().flat_map(|found| self.check_ensemble(found, stage))
+        {
+            add(None, &message, reachable);
+        }
         let members = selection.members.iter().map(|member| (&member.model, true));
         let shadows = selection.shadow.iter().map(|model| (model, false));
         for (model, counts) in members.chain(shadows) {
@@ -115,6 +120,20 @@ impl CompiledFlow {
                 add(Some(model), &format!("{problem}{role}"), counts && reachable);
             }
         }
+    }
+
+    /// Returns the faults of an ensemble that a flag selects.
+    fn check_ensemble(&self, ensemble: &EnsembleDefinition, stage: Stage) -> Vec<String> {
+        let scope = self.ensemble_scope();
+        let mut faults = scope.check(ensemble);
+        if let Stage::Risk(risk) = stage {
+            faults.extend(scope.check_risk(ensemble, self.risk_label(risk)));
+        }
+        let sets = ensemble.members.iter().filter_map(|member| member.rules.as_deref());
+        faults.extend(sets.filter(|name| scope.find_set(name).is_none()).map(|name| {
+            format!("the flow has no rule set {name}: name it under `rules` or `classify.rules`")
+        }));
+        faults
     }
 
     /// Returns the reasons why a model cannot be used in a stage, by own name or alias.
@@ -129,7 +148,8 @@ impl CompiledFlow {
     /// Returns the reason why a model with suitable columns cannot be used in a stage.
     pub(crate) fn incompatibility(&self, model: &FlowModel, stage: Stage) -> Option<String> {
         match stage {
-            Stage::Classify => class_incompatibility(model),
+            Stage::Classify => class_incompatibility(model)
+                .or_else(|| self.classify.as_ref()?.hierarchy.misfit(model)),
             Stage::Risk(risk) => risk_incompatibility(model, self.risk_label(risk)),
         }
     }

@@ -138,7 +138,24 @@ impl<'a> Compiler<'a> {
                     ));
                 }
                 Some((_, set_use, _)) => set_use.classify = true,
-                None => uses.push((name, SetUse { hard, classify: !hard }, path)),
+                None => {
+                    uses.push((name, SetUse { hard, classify: !hard, member_only: false }, path))
+                }
+            }
+        }
+        let classify = self.definition.classify.iter().filter_map(|stage| stage.model.as_ref());
+        let classify = classify.map(|choice| ("classify.model".to_owned(), choice));
+        let risks = self.definition.models.iter();
+        let risks = risks.map(|(key, risk)| (format!("models.{key}.model"), &risk.model));
+        for (path, choice) in classify.chain(risks) {
+            for name in choice.member_rule_sets() {
+                if !uses.iter().any(|(known, ..)| known == name) {
+                    uses.push((
+                        name,
+                        SetUse { member_only: true, ..SetUse::default() },
+                        path.clone(),
+                    ));
+                }
             }
         }
         for (name, set_use, path) in uses {
@@ -180,6 +197,15 @@ impl<'a> Compiler<'a> {
                     "a rule that classifies runs before models: it may not read what they answer",
                 );
             }
+            if late && set_use.member_only {
+                refuse("a member of an ensemble runs before models: it may not read their outputs");
+            }
+            if set_use.member_only && (rule.then.outcome.is_some() || rule.then.allow) {
+                let path = format!("rule_set/{name}.rules[{position}].then");
+                let message =
+                    "the set is only a member of an ensemble: outcomes and allows have no effect";
+                self.findings.push(FlowFinding::new(path, message));
+            }
             if set_use.classify && !set_use.hard && has_risk_effect(&rule.then) {
                 let path = format!("rule_set/{name}.rules[{position}].then");
                 let message = "the set is named under classify.rules only: points, floors, caps, \
@@ -191,6 +217,11 @@ impl<'a> Compiler<'a> {
             return self.object_faults(ObjectKind::RuleSet, name, faults);
         }
         let mut set = FlowSet::new(compiled, set_use, part.revision, &self.schema, &self.derived);
+        set.descriptions = definition
+            .rules
+            .iter()
+            .map(|rule| rule.description.as_deref().map(Arc::from))
+            .collect();
         self.map_inputs_to_flow(&mut set);
         self.sets.push(set);
     }
@@ -375,6 +406,11 @@ impl<'a> Compiler<'a> {
         let codes = self.definition.classify.as_ref().and_then(|classify| classify.codes.as_ref());
         if let Some(table) = codes.and_then(|codes| self.dependencies.tables.get(&codes.table)) {
             member("codes", &json(serde_json::to_value(table.as_ref())));
+        }
+        let levels = self.definition.classify.iter().flat_map(|classify| &classify.levels);
+        for table in levels.filter_map(|level| self.dependencies.tables.get(level.table.as_ref()?))
+        {
+            member("level", &json(serde_json::to_value(table.as_ref())));
         }
         if let Some(list) = self.dependencies.lists.get(&format!("snooze.{}", self.definition.flow))
         {

@@ -30,11 +30,19 @@ impl FlowModel {
     /// Maps a model's columns to fields with the same names.
     ///
     /// # Errors
-    /// A message for each column without a field, or with a field of an unsuitable type.
+    /// A message for each column without a field, or with a field of an unsuitable type. An
+    /// embedding model fits no flow.
     pub(crate) fn resolve(
         interface: &Arc<ModelInterface>,
         schema: &Schema,
     ) -> Result<Self, Vec<String>> {
+        if interface.task == ModelTask::Embedding {
+            let name = &interface.name;
+            return Err(vec![format!(
+                "model {name} gives embeddings, and a flow needs scores: train a head on it with \
+                 `verdict train --encoder DIR`, or get its vectors from POST /v1/models/{name}:infer"
+            )]);
+        }
         let mut columns = Vec::with_capacity(interface.columns.len());
         let mut faults = Vec::new();
         for column in &interface.columns {
@@ -110,7 +118,8 @@ const fn kind_name(kind: ColumnKind) -> &'static str {
     }
 }
 
-fn cell(kind: ColumnKind, value: Option<&Value>) -> ModelValue {
+/// Converts the value of a field to a cell.
+pub(crate) fn cell(kind: ColumnKind, value: Option<&Value>) -> ModelValue {
     let Some(value) = value else { return ModelValue::Missing };
     match (kind, value) {
         (ColumnKind::Number, Value::Bool(value)) => ModelValue::Number(f64::from(u8::from(*value))),

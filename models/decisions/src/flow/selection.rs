@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use serde_json::Value as Json;
-use verdict_config::definition::{EnsembleMethod, ModelChoice, ModelSelection};
+use verdict_config::definition::{EnsembleDefinition, ModelChoice, ModelSelection};
+
+use super::ensembles;
 
 /// Maximum number of members in an ensemble, and of shadow models in a stage.
 pub const MEMBERS_MAX: usize = 8;
@@ -22,26 +24,27 @@ pub(crate) enum Choice {
 /// The models of a stage, and the method that combines them.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(crate) struct Selection {
-    /// The single model, or the members of the ensemble. If empty, only rules run.
+    /// The single model, or the models of the ensemble. If empty, only rules run.
     pub members: Vec<Member>,
-    /// Method of combination; `None` for a single model.
-    pub method: Option<EnsembleMethod>,
+    /// The ensemble; `None` for a single model.
+    pub ensemble: Option<Arc<EnsembleDefinition>>,
     /// Shadow models.
     pub shadow: Vec<Arc<str>>,
 }
 
-/// A model with its weight.
+/// A model of a selection.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Member {
     pub model: Arc<str>,
-    pub weight: f64,
+    /// Position among the members of the ensemble.
+    pub position: usize,
 }
 
 impl Selection {
     fn single_model(name: &str) -> Self {
         let members = match name {
             NONE => Vec::new(),
-            _ => vec![Member { model: name.into(), weight: 1.0 }],
+            _ => vec![Member { model: name.into(), position: 0 }],
         };
         Self { members, ..Self::default() }
     }
@@ -66,24 +69,18 @@ impl Selection {
                 if !(1..=MEMBERS_MAX).contains(&ensemble.members.len()) {
                     faults.push(format!("an ensemble has 1 to {MEMBERS_MAX} members"));
                 }
-                let member = |member: &verdict_config::definition::EnsembleMember| Member {
-                    model: member.model.as_deref().unwrap_or_default().into(),
-                    weight: member.weight.unwrap_or(1.0),
-                };
+                faults.extend(ensembles::check(ensemble));
+                let members =
+                    ensemble.members.iter().enumerate().filter_map(|(position, member)| {
+                        Some(Member { model: member.model.as_deref()?.into(), position })
+                    });
                 Self {
-                    members: ensemble.members.iter().map(member).collect(),
-                    method: Some(ensemble.method),
+                    members: members.collect(),
+                    ensemble: Some(Arc::new(ensemble.clone())),
                     shadow: Vec::new(),
                 }
             }
         };
-        let stacking = selection.method == Some(EnsembleMethod::Stacking);
-        for member in &selection.members {
-            // A stacking coefficient may be negative, because it is fitted.
-            if !member.weight.is_finite() || (member.weight < 0.0 && !stacking) {
-                faults.push(format!("the weight of {} is a number of at least 0", member.model));
-            }
-        }
         selection.shadow = written.shadow.iter().map(|name| name.as_str().into()).collect();
         if faults.is_empty() { Ok(selection) } else { Err(faults) }
     }
@@ -127,6 +124,7 @@ impl Choice {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+    use verdict_config::definition::EnsembleMethod;
 
     use super::*;
 
@@ -137,7 +135,11 @@ mod tests {
                 let names: Vec<&str> =
                     selection.members.iter().map(|member| member.model.as_ref()).collect();
                 assert_eq!(names, members, "{value}");
-                assert_eq!(selection.method, method, "{value}");
+                assert_eq!(
+                    selection.ensemble.as_ref().map(|found| found.method),
+                    method,
+                    "{value}"
+                );
                 let names: Vec<&str> = selection.shadow.iter().map(AsRef::as_ref).collect();
                 assert_eq!(names, shadow, "{value}");
             }

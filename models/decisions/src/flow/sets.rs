@@ -15,6 +15,10 @@ pub(crate) struct FlowSet {
     pub hard: bool,
     /// Whether its labels affect the classification.
     pub classify: bool,
+    /// Whether only an ensemble names the set.
+    pub member_only: bool,
+    /// Descriptions of its rules.
+    pub descriptions: Vec<Option<Arc<str>>>,
     /// `NAME@REVISION`.
     pub label: Arc<str>,
     /// One entry per rule.
@@ -47,6 +51,7 @@ pub(crate) struct FlowRule {
 pub(super) struct SetUse {
     pub hard: bool,
     pub classify: bool,
+    pub member_only: bool,
 }
 
 impl FlowSet {
@@ -73,6 +78,8 @@ impl FlowSet {
             hard: set_use.hard,
             classify: set_use.classify,
             label: format!("{}@{revision}", compiled.name()).into(),
+            member_only: set_use.member_only,
+            descriptions: Vec::new(),
             rules: Vec::new(),
             windows: Vec::new(),
             flags: Vec::new(),

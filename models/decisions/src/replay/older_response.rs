@@ -1,7 +1,7 @@
 //! Responses of older programs, converted to today's form so that a replay can be compared.
 //!
 //! Older responses list every unknown rule, have no exposures, and their evidence has the members
-//! of all kinds, mostly `null`.
+//! of all kinds, mostly `null`. Programs before cluster version 6 gave no principal reasons.
 
 use serde_json::{Value as Json, json};
 
@@ -16,9 +16,22 @@ const KINDS: [(&str, &str); 6] = [
     ("score", "model"),
 ];
 
+/// Returns whether a response is that of a program before cluster version 6.
+pub(super) fn lacks_principal_reasons(response: &[u8]) -> bool {
+    #[derive(serde::Deserialize)]
+    struct Response {
+        principal_reasons: Option<serde::de::IgnoredAny>,
+    }
+    serde_json::from_slice::<Response>(response)
+        .is_ok_and(|found| found.principal_reasons.is_none())
+}
+
 /// Converts a recorded response. Members that older responses do not have are taken from the
 /// replayed one.
 pub(super) fn convert(recorded: &mut Json, replayed: &Json) {
+    if let Some(members) = recorded.as_object_mut() {
+        members.entry("principal_reasons").or_insert_with(|| replayed["principal_reasons"].clone());
+    }
     if recorded.get("exposures").is_some() {
         return;
     }

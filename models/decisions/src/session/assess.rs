@@ -11,38 +11,20 @@ use verdict_config::Value;
 use verdict_config::definition::{Level, ModelFailurePolicy, Outcome};
 use verdict_rules::{Phase, Scratch};
 
+use super::classify::ClassificationResult;
 use super::hits::{EffectiveHit, has_allow};
 use super::outputs::{ClassOutput, RiskOutput};
 use super::rules::{self, RulesResult};
-use super::{CONFLICT_CONFIDENCE_MIN, MODEL_CALL_COST_UNITS, Session};
+use super::{MODEL_CALL_COST_UNITS, Session};
 use crate::decision::Abstention;
-use crate::flow::ClassifyStage;
 use crate::score::{self, Tally};
 use crate::stage::Stage;
-
-/// A label with its confidence and source.
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Candidate {
-    pub label: Arc<str>,
-    pub confidence: f64,
-    pub source: Arc<str>,
-}
 
 /// Outputs of models, by stage.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(crate) struct StageOutputs {
     pub class: Option<ClassOutput>,
     pub risks: SmallVec<[Option<RiskOutput>; 4]>,
-}
-
-/// Result of the classification.
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) struct ClassificationResult {
-    pub best: Candidate,
-    /// Further labels, best first.
-    pub others: Vec<(Arc<str>, f64)>,
-    /// Whether rules and model give different labels, each with enough confidence.
-    pub conflict: bool,
 }
 
 /// Result of an assessment.
@@ -125,62 +107,6 @@ impl Session {
         let early = self.early_result().map_or(&[][..], |early| &early.sets);
         EffectiveHit::effective(&self.inputs, early)
             .chain(EffectiveHit::effective(&self.inputs, &late.sets))
-    }
-
-    fn classify(&self, stage_output: Option<&ClassOutput>) -> Option<ClassificationResult> {
-        let stage = self.inputs.flow.classify.as_ref()?;
-        let candidates = self.rule_candidates();
-        let stage_output = stage_output.filter(|_| !self.is_accepted(&candidates));
-        let mut merged: Vec<Candidate> = candidates.to_vec();
-        for (label, confidence) in
-            stage_output.iter().flat_map(|stage_output| stage_output.distribution.ranked())
-        {
-            let source = || {
-                stage_output
-                    .map_or_else(|| Arc::from(""), |stage_output| Arc::clone(&stage_output.source))
-            };
-            let full = merged.len() > stage.alternatives + candidates.len() + 1;
-            match merged.iter_mut().find(|known| known.label == *label) {
-                // If the confidences are equal, the source stays the rule, because a person can
-                // read it.
-                Some(known) if confidence > known.confidence => {
-                    known.confidence = confidence;
-                    known.source = source();
-                }
-                Some(_) => {}
-                None if full => break,
-                None => merged.push(Candidate {
-                    label: Arc::clone(label),
-                    confidence,
-                    source: source(),
-                }),
-            }
-        }
-        merged.sort_by(|a, b| {
-            b.confidence.total_cmp(&a.confidence).then_with(|| a.label.cmp(&b.label))
-        });
-        let mut merged = merged.into_iter();
-        let best = merged.next()?;
-        let others = merged.map(|other| (other.label, other.confidence)).collect();
-        let conflict = self.has_label_conflict(stage, &candidates, stage_output);
-        Some(ClassificationResult { conflict, best, others })
-    }
-
-    /// Returns whether rules and model name different labels, each with enough confidence.
-    fn has_label_conflict(
-        &self,
-        stage: &ClassifyStage,
-        candidates: &[Candidate],
-        stage_output: Option<&ClassOutput>,
-    ) -> bool {
-        let enough = stage.min_confidence.max(CONFLICT_CONFIDENCE_MIN);
-        let is_enough =
-            |confidence: f64| self.inputs.flow.round_for_comparison(confidence) >= enough;
-        let (Some(rule), Some(stage_output)) = (candidates.first(), stage_output) else {
-            return false;
-        };
-        let Some((label, confidence)) = stage_output.distribution.best() else { return false };
-        rule.label != *label && is_enough(rule.confidence) && is_enough(confidence)
     }
 
     fn derived(
@@ -309,16 +235,8 @@ impl Session {
         let classifies = inputs.stages.classify_rules || inputs.stages.classify_model;
         if let Some(stage) = inputs.flow.classify.as_ref().filter(|_| classifies) {
             let class = assessment.class.as_ref();
-            let flow = &inputs.flow;
-            let confidence =
-                class.map_or(0.0, |class| flow.round_for_comparison(class.best.confidence));
-            let margin = |class: &super::assess::ClassificationResult| {
-                let (_, second) = class.others.first()?;
-                Some(flow.round_for_comparison(class.best.confidence - second))
-            };
-            let near = class.and_then(margin).is_some_and(|margin| margin < stage.delta);
-            when(near, Abstention::Ambiguous);
-            when(confidence < stage.min_confidence, Abstention::LowConfidence);
+            when(class.is_some_and(|class| self.is_ambiguous(stage, class)), Abstention::Ambiguous);
+            when(self.lacks_confidence(stage, class), Abstention::LowConfidence);
         }
         let class_ood =
             outputs.class.as_ref().is_some_and(|stage_output| stage_output.out_of_distribution);

@@ -335,6 +335,7 @@ impl Session {
             uses: Vec::new(),
             calls: Vec::new(),
             budget_spent: false,
+            replays_older_program: false,
         }
     }
 }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 use verdict_config::EvaluationVersion;
-use verdict_config::definition::{EnsembleMethod, ModelFailurePolicy};
-use verdict_config::model::ModelScores;
+use verdict_config::definition::{EnsembleDefinition, ModelFailurePolicy};
+use verdict_config::model::{ModelScores, ModelTask};
 
 use super::{FlagValue, MODEL_CALL_COST_UNITS, ModelCall, ModelFailure, ModelRole, Session};
 use crate::flow::{Choice, FlowModel, Selection};
@@ -34,10 +34,10 @@ pub(crate) struct CallState {
 pub(crate) struct ModelUse {
     pub stage: Stage,
     pub role: ModelRole,
-    pub weight: f64,
     /// Name of the model in the selection.
     pub name: Arc<str>,
-    pub method: Option<EnsembleMethod>,
+    /// The ensemble, with the position of the model among its members.
+    pub member_of: Option<(Arc<EnsembleDefinition>, usize)>,
     /// The call, or the reason why there is none.
     pub call: Result<usize, ModelFailure>,
     /// If the model does not fit, the reason.
@@ -113,9 +113,8 @@ impl Session {
                     self.uses.push(ModelUse {
                         stage,
                         role: ModelRole::Primary,
-                        weight: 1.0,
                         name,
-                        method: None,
+                        member_of: None,
                         call: Err(ModelFailure::Absent),
                         detail: None,
                     });
@@ -134,17 +133,20 @@ impl Session {
 
     fn plan_members(&mut self, stage: Stage, selected: &StageSelection<'_>) {
         let Some(selection) = selected.selection() else { return };
-        let role = match selection.method {
+        let role = match selection.ensemble {
             Some(_) => ModelRole::Ensemble,
             None => ModelRole::Primary,
         };
         for member in &selection.members {
+            let ensemble = selection.ensemble.as_ref();
+            if ensemble.is_some_and(|ensemble| !self.is_in_segment(ensemble, member.position)) {
+                continue;
+            }
             self.add_use(ModelUse {
                 stage,
                 role,
-                weight: member.weight,
                 name: Arc::clone(&member.model),
-                method: selection.method,
+                member_of: ensemble.map(|ensemble| (Arc::clone(ensemble), member.position)),
                 call: Err(ModelFailure::Absent),
                 detail: None,
             });
@@ -166,9 +168,8 @@ impl Session {
                 self.add_use(ModelUse {
                     stage,
                     role: ModelRole::Shadow,
-                    weight: 1.0,
                     name: Arc::clone(name),
-                    method: None,
+                    member_of: None,
                     call: Err(ModelFailure::Absent),
                     detail: None,
                 });
@@ -195,12 +196,21 @@ impl Session {
             if !was_called || skipped || uses().any(|used| self.output(used).is_ok()) {
                 continue;
             }
+            // Rules read an anomaly score on its own scale, so a probability cannot replace it.
+            let is_anomaly = |name: &str| {
+                let model = inputs.flow.models.get(name);
+                model.is_some_and(|model| model.interface.task == ModelTask::Anomaly)
+            };
+            let needs_anomaly =
+                stage != Stage::Classify && uses().all(|used| is_anomaly(&used.name));
+            if needs_anomaly && !is_anomaly(&fallback.name) && !self.replays_older_program {
+                continue;
+            }
             self.add_use(ModelUse {
                 stage,
                 role: ModelRole::Fallback,
-                weight: 1.0,
                 name: Arc::clone(&name),
-                method: None,
+                member_of: None,
                 call: Err(ModelFailure::Absent),
                 detail: None,
             });

@@ -4,13 +4,16 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 use verdict_config::definition::Outcome;
+use verdict_config::model::FALLBACK_KERNEL_SUFFIX;
 use verdict_config::schema::{Decimals, read_value_as};
 use verdict_config::{EvaluationVersion, Facts, Field, TimestampMs, Value};
 use verdict_rules::Scratch;
 
 use super::assess::StageOutputs;
 use super::outputs::{class_of, risk_of};
-use super::{Assessment, CompletedDecision, FlagValue, ModelRole, Session, WindowEvent};
+use super::{
+    Assessment, CompletedDecision, FlagValue, ModelRole, PendingReasons, Session, WindowEvent,
+};
 use crate::decision::{
     Alternative, Classification, Decision, ModelReport, Risk, RiskSource, RulesReport,
     ShadowReport, WindowsReport, first_experiment, shown_probability,
@@ -26,19 +29,31 @@ impl Session {
     /// reports them.
     #[must_use]
     pub fn conclude(self, scratch: &mut Scratch) -> CompletedDecision {
-        let decision = self.decide(scratch);
+        let (mut decision, mut pending_reasons) = self.decide_with_pending(scratch);
+        if let Some(pending) = pending_reasons.take_if(|pending| !pending.needs_explanations()) {
+            pending.complete(Some(&[]), &mut decision);
+        }
         let record = self.record(&decision);
         CompletedDecision {
             window_events: self.window_events(),
             unit: self.inputs.unit.clone(),
             decision,
             record,
+            pending_reasons,
         }
     }
 
+    /// Returns the decision with only rules among its principal reasons.
     pub(crate) fn decide(&self, scratch: &mut Scratch) -> Decision {
+        self.decide_with_pending(scratch).0
+    }
+
+    pub(crate) fn decide_with_pending(
+        &self,
+        scratch: &mut Scratch,
+    ) -> (Decision, Option<PendingReasons>) {
         if !self.inputs.stages.flow {
-            return self.switched_off_decision();
+            return (self.switched_off_decision(), None);
         }
         let outputs = self.stage_outputs();
         let assessment = self.assess(&outputs, None, scratch);
@@ -53,7 +68,8 @@ impl Session {
         decision.windows = self.windows_report();
         decision.cost_units = assessment.cost_units;
         self.report_rules(&outputs, &assessment, &mut decision);
-        decision
+        let pending = self.rank_reasons(&outputs, &assessment, &mut decision);
+        (decision, pending)
     }
 
     /// Returns a decision without any results.
@@ -67,6 +83,7 @@ impl Session {
             classification: None,
             risk: None,
             reasons: Vec::new(),
+            principal_reasons: Vec::new(),
             abstained: Vec::new(),
             experiment: first_experiment(&inputs.exposures),
             exposures: Arc::clone(&inputs.exposures),
@@ -111,6 +128,8 @@ impl Session {
             source: Arc::clone(&class.best.source),
             alternatives,
             codes: codes.cloned(),
+            level: class.path.last().map(|code| Arc::clone(&code.level)),
+            levels: class.level.map(|_| class.path.clone()),
         })
     }
 
@@ -272,6 +291,11 @@ impl Session {
                 degraded.push(format!("model_{}:{model}", failure.as_str()).into());
             } else if used.role == ModelRole::Fallback {
                 degraded.push(format!("fallback_model:{}", self.model_label(used)).into());
+            }
+            if let Ok((model, output)) = self.output(used)
+                && output.kernel.ends_with(FALLBACK_KERNEL_SUFFIX)
+            {
+                degraded.push(format!("device_lost:{}", model.interface.name).into());
             }
         }
         for stage in self.failed_stages() {

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use smallvec::SmallVec;
-use verdict_config::definition::EnsembleMethod;
+use smallvec::{SmallVec, smallvec};
 use verdict_config::model::ModelScores;
 
 use super::{ModelUse, Session};
-use crate::ensemble::{self, Distribution, MemberOutput};
+use crate::ensemble::Distribution;
 use crate::flow::FlowModel;
 use crate::stage::{ModelFailure, ModelRole, Stage};
 
@@ -15,6 +14,8 @@ use crate::stage::{ModelFailure, ModelRole, Stage};
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct ClassOutput {
     pub distribution: Distribution,
+    /// Positions of the rule sets whose labels are part of the distribution.
+    pub rule_sets: Vec<usize>,
     pub source: Arc<str>,
     pub out_of_distribution: bool,
 }
@@ -23,8 +24,19 @@ pub(crate) struct ClassOutput {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct RiskOutput {
     pub probability: f64,
+    /// The origins of the probability, each with its share of the stage's points, 0 to 1.
+    pub shares: SmallVec<[(Voter, f64); 1]>,
     pub source: Arc<str>,
     pub out_of_distribution: bool,
+}
+
+/// A model or a rule set that takes part in the output of a stage.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Voter {
+    /// A model, by the number of its call.
+    Model(usize),
+    /// A rule set, by the source of its strongest rule.
+    Rules(Arc<str>),
 }
 
 /// Checks the output of a model: it must have one score per label, and all scores must be
@@ -70,66 +82,24 @@ impl Session {
     /// Returns the output of the classification models, or `None` if none was called or all failed.
     pub(crate) fn class_output(&self) -> Option<ClassOutput> {
         let uses = self.effective_uses(Stage::Classify);
-        let responded: SmallVec<[_; 4]> =
-            uses.iter().filter_map(|used| Some((*used, self.output(used).ok()?))).collect();
-        let (first, _) = responded.first()?;
-        let method = first.method;
-        if let (None, [(_, (model, output))]) = (method, responded.as_slice()) {
-            return Some(class_of(model, output));
+        let first = uses.first()?;
+        if let Some((ensemble, _)) = &first.member_of {
+            return self.combine_classes(ensemble, &uses);
         }
-        let members: Vec<MemberOutput> = responded
-            .iter()
-            .map(|(used, (model, output))| MemberOutput {
-                weight: used.weight,
-                distribution: class_of(model, output).distribution,
-            })
-            .collect();
-        let method = method.unwrap_or(EnsembleMethod::BestSingle);
-        let models = responded.iter().map(|(_, (model, _))| *model);
-        Some(ClassOutput {
-            distribution: ensemble::combine(method, &members)?,
-            source: ensemble_source(method, models),
-            out_of_distribution: responded.iter().any(|(_, (model, output))| is_ood(model, output)),
-        })
+        self.output(first).ok().map(|(model, output)| class_of(model, output))
     }
 
     /// Returns the output of the models of a score, or `None` if none was called or all failed.
     pub(crate) fn risk_output(&self, risk: usize) -> Option<RiskOutput> {
-        let label = self.inputs.flow.risks.get(risk)?.label.as_deref();
+        let stage = self.inputs.flow.risks.get(risk)?;
         let uses = self.effective_uses(Stage::Risk(risk));
-        let responded: SmallVec<[_; 4]> = uses
-            .iter()
-            .filter_map(|used| {
-                let (model, output) = self.output(used).ok()?;
-                Some((*used, model, risk_of(model, output, label)?))
-            })
-            .collect();
-        let (first, _, alone) = responded.first()?;
-        let method = first.method;
-        if let (None, 1) = (method, responded.len()) {
-            return Some(alone.clone());
+        let first = uses.first()?;
+        if let Some((ensemble, _)) = &first.member_of {
+            return self.combine_risks(stage, ensemble, &uses);
         }
-        let method = method.unwrap_or(EnsembleMethod::BestSingle);
-        let (positive, negative): (Arc<str>, Arc<str>) = ("positive".into(), "negative".into());
-        let members: Vec<MemberOutput> = responded
-            .iter()
-            .map(|(used, _, stage_output)| MemberOutput {
-                weight: used.weight,
-                distribution: Distribution {
-                    entries: vec![
-                        (Arc::clone(&positive), stage_output.probability),
-                        (Arc::clone(&negative), 1.0 - stage_output.probability),
-                    ],
-                },
-            })
-            .collect();
-        Some(RiskOutput {
-            probability: ensemble::combine(method, &members)?.probability(&positive),
-            source: ensemble_source(method, responded.iter().map(|(_, model, _)| *model)),
-            out_of_distribution: responded
-                .iter()
-                .any(|(_, _, stage_output)| stage_output.out_of_distribution),
-        })
+        let (model, output) = self.output(first).ok()?;
+        let shares = smallvec![(Voter::Model(first.call.ok()?), 1.0)];
+        Some(RiskOutput { shares, ..risk_of(model, output, stage.label.as_deref())? })
     }
 
     /// Returns whether the models of a stage were called and all failed.
@@ -146,6 +116,7 @@ pub(crate) fn class_of(model: &FlowModel, output: &ModelScores) -> ClassOutput {
     let scores = output.scores.iter().map(|score| f64::from(*score).clamp(0.0, 1.0));
     ClassOutput {
         distribution: Distribution { entries: labels.zip(scores).collect() },
+        rule_sets: Vec::new(),
         source: Arc::clone(&model.source),
         out_of_distribution: is_ood(model, output),
     }
@@ -160,23 +131,15 @@ pub(crate) fn risk_of(
     let score = output.scores.get(model.risk_position(label)?)?;
     Some(RiskOutput {
         probability: f64::from(*score).clamp(0.0, 1.0),
+        shares: SmallVec::new(),
         source: Arc::clone(&model.source),
         out_of_distribution: is_ood(model, output),
     })
 }
 
-fn is_ood(model: &FlowModel, output: &ModelScores) -> bool {
+pub(super) fn is_ood(model: &FlowModel, output: &ModelScores) -> bool {
     match (model.interface.ood_threshold, output.ood_distance) {
         (Some(threshold), Some(distance)) => f64::from(distance) > threshold,
         _ => false,
     }
-}
-
-fn ensemble_source<'a>(
-    method: EnsembleMethod,
-    models: impl Iterator<Item = &'a FlowModel>,
-) -> Arc<str> {
-    let method = method.as_str();
-    let members: Vec<&str> = models.map(|model| model.label.as_ref()).collect();
-    format!("ensemble:{method}({})", members.join(",")).into()
 }

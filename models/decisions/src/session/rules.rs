@@ -74,7 +74,9 @@ pub(crate) fn evaluate(
 
 /// Returns whether a set runs.
 pub(crate) fn runs(inputs: &DecisionInputs, set: &FlowSet) -> bool {
-    (set.hard && inputs.stages.rules) || (set.classify && inputs.stages.classify_rules)
+    (set.hard && inputs.stages.rules)
+        || (set.classify && inputs.stages.classify_rules)
+        || (set.member_only && (inputs.stages.rules || inputs.stages.classify_rules))
 }
 
 /// Selects the windows of a set from those of the flow.
@@ -166,13 +168,23 @@ impl Session {
 
     /// Returns the labels of rules, best first, with one entry per label.
     pub(crate) fn rule_candidates(&self) -> SmallVec<[Candidate; 4]> {
+        self.candidates_of(|_, set| set.classify && self.inputs.stages.classify_rules)
+    }
+
+    /// Returns the labels of some rule sets, which `is_wanted` gets with their positions.
+    pub(crate) fn candidates_of(
+        &self,
+        is_wanted: impl Fn(usize, &FlowSet) -> bool,
+    ) -> SmallVec<[Candidate; 4]> {
         let mut candidates: SmallVec<[Candidate; 4]> = SmallVec::new();
-        let Some(early) = self.early_result().filter(|_| self.inputs.stages.classify_rules) else {
+        let Some(early) = self.early_result() else {
             return candidates;
         };
         let mut labelled: SmallVec<[(u32, Candidate); 4]> = SmallVec::new();
-        for (set, evaluation) in self.inputs.flow.sets.iter().zip(&early.sets) {
-            if !set.classify {
+        for (position, (set, evaluation)) in
+            self.inputs.flow.sets.iter().zip(&early.sets).enumerate()
+        {
+            if !is_wanted(position, set) {
                 continue;
             }
             for hit in evaluation.hits.iter().filter(|hit| !hit.snoozed) {

@@ -14,9 +14,9 @@ use verdict_decisions::canonical::hex;
 use verdict_decisions::decision::Detail;
 use verdict_decisions::request::DecideRequest;
 use verdict_decisions::{
-    BeginOptions, CompiledFlow, CompletedDecision, FlowDependencies, FlowError, ModelCall,
-    ModelFailure, ModelInterface, OpenRecord, RecordTemplate, RuleSetDependency, RulesFailure,
-    Session, Snooze,
+    BeginOptions, CompiledFlow, CompletedDecision, DecisionRecord, FlowDependencies, FlowError,
+    ModelCall, ModelFailure, ModelInterface, OpenRecord, RecordTemplate, ReplayOptions,
+    RuleSetDependency, RulesFailure, Session, Snooze, replay,
 };
 use verdict_rules::{RuleLimits, Scratch};
 
@@ -193,6 +193,21 @@ impl World {
         }
     }
 
+    /// Asserts that the flow does not compile, with a fault that contains a text.
+    #[track_caller]
+    pub fn assert_fault(&self, text: &str) {
+        let faults = self.try_compile().err().map(FlowError::into_faults).unwrap_or_default();
+        assert!(faults.iter().any(|fault| fault.message.contains(text)), "{text}: {faults:?}");
+    }
+
+    /// Asserts that a record replays without differences.
+    #[track_caller]
+    pub fn assert_replays(&self, record: &DecisionRecord) {
+        let replayed =
+            replay(record, &self.compile(), ReplayOptions::default(), &mut Scratch::default());
+        assert_eq!(replayed.unwrap().differences, []);
+    }
+
     /// Makes a decision for an input.
     pub fn decide(&self, input: Json) -> CompletedDecision {
         self.decide_request(request(input))
@@ -201,6 +216,7 @@ impl World {
     /// Returns the JSON of the sealed response to an input.
     pub fn answer_to(&self, input: Json) -> Json {
         let sealed = self.decide(input).seal(38, false).unwrap();
+        self.assert_replays(&sealed.record);
         // The decisions of all tests also show that a compact record loses nothing.
         let template =
             RecordTemplate { flow: [1; 32], bytes: self.compile().record_template().into() };

@@ -2,6 +2,7 @@
 
 mod folder;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -246,14 +247,18 @@ impl Engine for Classifier {
         for (index, (column, name)) in
             self.space.columns().iter().zip(&manifest.columns).enumerate()
         {
+            let spans = match (column, &row[index]) {
+                (ColumnFeatures::Text(_), ModelValue::Text(text)) => first_spans(text),
+                _ => BTreeMap::new(),
+            };
             for (feature, cell) in alternatives(column, &row[index]) {
                 other[index] = cell;
                 let value = whole - odds(&other);
                 contributions.push(Contribution {
                     column: name.name.clone(),
+                    span: spans.get(&feature).copied(),
                     feature,
                     value,
-                    span: None,
                 });
             }
             other[index] = row[index].clone();
@@ -301,6 +306,18 @@ fn alternatives(column: &ColumnFeatures, cell: &ModelValue) -> Vec<(String, Mode
             vec![(cell_text, typical)]
         }
     }
+}
+
+/// Returns the span of each word's first occurrence in Unicode characters, by the word in lower case.
+fn first_spans(text: &str) -> BTreeMap<String, [u32; 2]> {
+    let mut spans = BTreeMap::new();
+    let mut start = 0;
+    for word in text.split(|character| !is_word_character(character)) {
+        let end = start + word.chars().count() as u32;
+        spans.entry(word.to_lowercase()).or_insert([start, end]);
+        start = end + 1;
+    }
+    spans
 }
 
 /// Returns every distinct word of a text, with the text without that word.

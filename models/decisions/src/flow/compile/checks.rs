@@ -13,6 +13,10 @@ use crate::score::SCORE_MAX;
 const FIELDS_MAX: usize = 512;
 /// Maximum number of rule sets, of models, and of segments in a flow.
 const PARTS_MAX: usize = 64;
+/// Maximum number of principal reasons.
+const REASONS_MAX: usize = 32;
+/// Maximum time for the explanations behind principal reasons, in milliseconds.
+const REASONS_BUDGET_MS_MAX: usize = 10_000;
 
 /// Collects every fault and finding of a definition.
 pub(super) fn check(
@@ -221,7 +225,10 @@ impl Check<'_> {
     fn sizes(&mut self, definition: &FlowDefinition) {
         let classify_rules =
             definition.classify.as_ref().map_or(0, |classify| classify.rules.len());
+        let reasons = definition.principal_reasons.unwrap_or_default();
         for (path, count, limit) in [
+            ("principal_reasons.count", usize::from(reasons.count), REASONS_MAX),
+            ("principal_reasons.budget_ms", reasons.budget_ms as usize, REASONS_BUDGET_MS_MAX),
             ("fields", definition.fields.len(), FIELDS_MAX),
             ("rules", definition.rules.len(), PARTS_MAX),
             ("classify.rules", classify_rules, PARTS_MAX),

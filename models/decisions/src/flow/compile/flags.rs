@@ -27,7 +27,7 @@ pub(super) fn flag_keys(
         }
     }
     let sets = definition.rules.iter().chain(classify.into_iter().flat_map(|c| &c.rules));
-    for set in sets.filter_map(|name| rule_sets.get(name)) {
+    for set in sets.chain(definition.member_rule_sets()).filter_map(|name| rule_sets.get(name)) {
         keys.extend(set.definition.rules.iter().filter_map(|rule| rule.flag.as_deref()));
     }
     keys.into_iter().map(Arc::from).collect()

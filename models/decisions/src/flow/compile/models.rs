@@ -8,8 +8,9 @@ use verdict_config::definition::{
 use verdict_config::{Code, EvaluationVersion};
 
 use super::Compiler;
+use crate::flow::ensembles::EnsembleScope;
 use crate::flow::{
-    Choice, ClassifyStage, Fallback, FlowModel, Incompatibility, RiskStage, Selection,
+    Choice, ClassifyStage, Fallback, FlowModel, Hierarchy, Incompatibility, RiskStage, Selection,
     class_incompatibility, crosswalk, risk_incompatibility,
 };
 
@@ -26,8 +27,8 @@ struct Problem {
     message: String,
 }
 
-fn classes_problem(model: &FlowModel) -> Option<Problem> {
-    let message = class_incompatibility(model)?;
+fn classes_problem(model: &FlowModel, hierarchy: &Hierarchy) -> Option<Problem> {
+    let message = class_incompatibility(model).or_else(|| hierarchy.misfit(model))?;
     Some(Problem { code: Code::InvalidValue, path: "classify.model".to_owned(), message })
 }
 
@@ -99,6 +100,15 @@ impl Compiler<'_> {
         for shadow in &selection.shadow {
             self.check_model(shadow, false, path, &problem);
         }
+        if let Some(ensemble) = &selection.ensemble {
+            for message in self.ensemble_scope().check(ensemble) {
+                self.fault(Code::InvalidValue, path, message);
+            }
+        }
+    }
+
+    fn ensemble_scope(&self) -> EnsembleScope<'_> {
+        EnsembleScope { schema: &self.schema, sets: &self.sets, models: &self.models }
     }
 
     fn choice(&mut self, written: &ModelChoice, path: &str) -> Option<Choice> {
@@ -117,10 +127,14 @@ impl Compiler<'_> {
 
     pub(super) fn classify(&mut self) -> Option<ClassifyStage> {
         let definition: &ClassifyDefinition = self.definition.classify.as_ref()?;
+        let hierarchy = Hierarchy::read(definition, self.dependencies.tables, &self.models);
+        let hierarchy = hierarchy.map_err(|faults| self.faults.extend(faults)).unwrap_or_default();
         let choice =
             definition.model.as_ref().and_then(|written| self.choice(written, "classify.model"));
         if let Some(Choice::Fixed(selection)) = &choice {
-            self.check_selection(selection, "classify.model", classes_problem);
+            self.check_selection(selection, "classify.model", |model| {
+                classes_problem(model, &hierarchy)
+            });
         }
         if definition.model.is_none() && definition.rules.is_empty() {
             self.fault(Code::MissingKey, "classify", "classify needs rules, a model or both");
@@ -141,6 +155,7 @@ impl Compiler<'_> {
             min_confidence: definition.min_confidence,
             alternatives: usize::from(definition.alternatives),
             codes,
+            hierarchy,
         })
     }
 
@@ -155,6 +170,11 @@ impl Compiler<'_> {
                 self.check_selection(selection, &path, |model| {
                     risk_problem(model, label, &label_path)
                 });
+                if let Some(ensemble) = &selection.ensemble
+                    && let Some(message) = self.ensemble_scope().check_risk(ensemble, label)
+                {
+                    self.fault(Code::InvalidValue, path.as_str(), message);
+                }
             }
             let Some(choice) = choice else { continue };
             let reason = definition.reason.clone();
@@ -196,7 +216,8 @@ impl Compiler<'_> {
             let of_risk =
                 |risk: &RiskModelDefinition| risk_problem(model, risk.label.as_deref(), path);
             let classify = definition.classify.as_ref().filter(|stage| stage.model.is_some());
-            let problems = classify.and_then(|_| classes_problem(model)).into_iter();
+            let problems =
+                classify.and_then(|_| classes_problem(model, &Hierarchy::default())).into_iter();
             found.extend(problems.chain(definition.models.values().filter_map(of_risk)));
         }
         self.check_model(name, false, path, |_| None);

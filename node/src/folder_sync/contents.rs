@@ -1,0 +1,99 @@
+//! Contents of the watched folder, with large model files as hashes.
+//!
+//! The folder is read after every change of the catalogue. The weights of an encoder have hundreds of
+//! megabytes, so they are read only when their metadata has changed.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::fs::Metadata;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use verdict_config::Faults;
+use verdict_config::catalogue::{CatalogueText, read_hashed_files};
+use verdict_config::model::{ModelFile, content_hash, sha256_hex};
+
+use crate::catalogue_dir::{FolderError, list_dir, read_file};
+
+/// Size in bytes from which only the hash of a model's file is kept.
+const LARGE_BYTES_MIN: u64 = 1 << 20;
+/// Minimum age of a change, in seconds, for reuse of a hash. File times are coarse, so a younger file
+/// can change again and keep its time.
+const AGE_MIN_S: i64 = 2;
+
+/// Metadata that changes with a file's bytes. A copy can preserve the time of modification, but not
+/// the time of the inode's change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct FileStamp {
+    inode: u64,
+    size: u64,
+    changed_s: i64,
+    changed_ns: i64,
+}
+
+impl From<Metadata> for FileStamp {
+    fn from(file: Metadata) -> Self {
+        Self {
+            inode: file.ino(),
+            size: file.len(),
+            changed_s: file.ctime(),
+            changed_ns: file.ctime_nsec(),
+        }
+    }
+}
+
+/// Hashes of large files, by path and stamp.
+pub(super) type KnownHashes = BTreeMap<(String, FileStamp), ModelFile>;
+
+/// The files of a folder at one time.
+#[derive(Default)]
+pub(super) struct FolderContents {
+    /// All files except the large ones of models.
+    pub files: BTreeMap<String, Vec<u8>>,
+    large: Vec<ModelFile>,
+}
+
+impl FolderContents {
+    /// Reads a folder. Also returns the hashes that the next call may reuse. Blocking.
+    pub fn read(folder: &Path, mut known: KnownHashes) -> Result<(Self, KnownHashes), FolderError> {
+        let (mut contents, mut reusable) = (Self::default(), KnownHashes::new());
+        let now_s = verdict_actors::clock::now().0 / 1_000;
+        for (relative, path) in list_dir(folder)? {
+            let Some(stamp) = stamp_large_file(&relative, &path) else {
+                contents.files.extend(read_file(&path)?.map(|bytes| (relative, bytes)));
+                continue;
+            };
+            let key = (relative, stamp);
+            let file = match known.remove(&key) {
+                Some(file) => Some(file),
+                None => read_file(&path)?.map(|bytes| ModelFile::describe(&key.0, &bytes)),
+            };
+            let Some(file) = file else { continue };
+            if now_s.saturating_sub(stamp.changed_s) >= AGE_MIN_S {
+                reusable.insert(key, file.clone());
+            }
+            contents.large.push(file);
+        }
+        Ok((contents, reusable))
+    }
+
+    /// Parses the files.
+    pub fn parse(&self) -> Result<CatalogueText, Faults> {
+        read_hashed_files(&self.files, &self.large)
+    }
+
+    /// Returns a hash of all files.
+    pub fn fingerprint(&self) -> String {
+        let mut text = content_hash(&self.large);
+        for (path, bytes) in &self.files {
+            let _ = writeln!(text, "{} {path}", sha256_hex(bytes));
+        }
+        sha256_hex(text.as_bytes())
+    }
+}
+
+/// Returns the stamp of a large file in a model's folder. The manifest is always read.
+fn stamp_large_file(relative: &str, path: &Path) -> Option<FileStamp> {
+    relative.strip_prefix("models/")?.split_once('/').filter(|(_, file)| *file != "model.json")?;
+    path.metadata().ok().filter(|file| file.len() >= LARGE_BYTES_MIN).map(FileStamp::from)
+}

@@ -1,0 +1,124 @@
+//! Tests of models in a real node: principal reasons, spans and memory.
+
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::{Value as Json, json};
+
+use crate::process::{KEY, Node, VERDICT, eventually, write_files};
+
+const FLOW: &str = "flow: loan
+fields:
+  note: { type: string }
+  late: { type: int, description: Months in arrears }
+models: { risk: { model: risk, label: bad, points_per_logit: 200 } }
+score: { base: 500 }
+abstain: { out_of_distribution: false }
+principal_reasons: { budget_ms: 5000 }
+";
+
+/// Runs a command in a folder and returns its output.
+fn verdict(folder: &Path, arguments: &str) -> String {
+    let mut command = Command::new(VERDICT);
+    command.args(arguments.split(' ')).env("VERDICT_API_KEY", KEY).current_dir(folder);
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{arguments}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Starts a node with a model for which the word "casino" and many late months are each bad.
+fn start_loans(folder: &Path) -> Node {
+    let mut data = String::from("note,late,label\n");
+    for row in 0..600 {
+        let (word, late) = (["casino", "garden", "school", "roof", "car"][row % 5], row % 7);
+        let label = if word == "casino" || late > 4 { "bad" } else { "good" };
+        data.push_str(&format!("money for the {word} number {row},{late},{label}\n"));
+    }
+    write_files(folder, &[("data.csv", &data), ("catalogue/flows/loan.yaml", FLOW)]);
+    verdict(
+        folder,
+        "train --data data.csv --label label --text note --features late --out catalogue/models/risk",
+    );
+    write_files(folder, &[("catalogue/models/risk/README.md", "Not part of the content hash.")]);
+    Node::start_in(folder)
+}
+
+#[test]
+fn a_decision_names_the_column_that_caused_it_and_explains_words_by_spans() {
+    let folder = tempfile::tempdir().unwrap();
+    let node = start_loans(folder.path());
+    let decide = |note: &str, late: u8| {
+        node.post("/v1/decisions/loan", &json!({"input": {"note": note, "late": late}})).json()
+    };
+    assert_eq!(decide("money for the roof", 0)["principal_reasons"], json!([]));
+    let late = decide("money for the roof", 6);
+    assert_eq!(late["principal_reasons"][0]["text"], "Months in arrears", "{late}");
+    let casino = decide("€€ money for the Casino", 0);
+    assert_eq!(casino["principal_reasons"][0]["code"], "note", "{casino}");
+
+    let id = casino["decision_id"].as_str().unwrap();
+    let replayed =
+        node.post(&format!("/v1/decisions/{id}:replay?recompute=true"), &json!({})).json();
+    assert_eq!(replayed["equal"], true, "{replayed}");
+    assert_eq!(replayed["engine_changed"], false);
+    let explained = node.get(&format!("/v1/decisions/{id}")).json();
+    assert_eq!(explained["models"][0]["contributions"][0]["span"], json!([17, 23]), "{explained}");
+    let shown = verdict(folder.path(), &format!("explain {id} --url http://{}", node.address));
+    assert!(shown.contains("17..23") && shown.contains("principal reason"), "{shown}");
+
+    // The watcher notices a large file in a subfolder that changes and keeps its size.
+    for letter in ["a", "b"] {
+        let text = letter.repeat(2 << 20);
+        write_files(folder.path(), &[("catalogue/models/risk/extra/large.bin", &text)]);
+        let hash = verdict_config::model::sha256_hex(text.as_bytes());
+        eventually(|| node.get("/v1/objects/model/risk").text, |object| object.contains(&hash));
+    }
+}
+
+/// Returns the number after a prefix at the start of a line.
+fn number_after(text: &str, prefix: &str) -> u64 {
+    let rest = text.lines().find_map(|line| line.strip_prefix(prefix)).unwrap();
+    rest.split_whitespace().next().unwrap().parse().unwrap()
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn equal_models_are_shared_and_200_swaps_leave_the_resident_set_flat() {
+    let node = Node::start(&[]);
+    let demo = Path::new(env!("CARGO_MANIFEST_DIR")).join("../node/demo/models/payment-risk");
+    let files = verdict_node::catalogue_dir::read_dir(&demo).unwrap();
+    let folder = node.folder.join("pushed");
+    std::fs::create_dir(&folder).unwrap();
+    files.iter().for_each(|(path, bytes)| std::fs::write(folder.join(path), bytes).unwrap());
+    let mut manifest: Json = serde_json::from_slice(&files["model.json"]).unwrap();
+    manifest.as_object_mut().unwrap().remove("reference_profile");
+    let mut push = |name: &str, seed: u64| {
+        // Another seed makes it another model, which the node cannot share.
+        (manifest["version"], manifest["seed"]) = (json!(name), json!(seed));
+        std::fs::write(folder.join("model.json"), manifest.to_string()).unwrap();
+        verdict(
+            &node.folder,
+            &format!("model push pushed --name {name} --url http://{}", node.address),
+        );
+        let inferred = node.post(&format!("/v1/models/{name}:infer"), &json!({"rows": [{}]}));
+        assert_eq!(inferred.json()["version"], name, "{inferred:?}");
+    };
+    let loaded_bytes = || number_after(&node.get("/metrics").text, "verdict_model_resident_bytes ");
+    push("first", 0);
+    let model_bytes = loaded_bytes();
+    push("second", 0);
+    assert_eq!(loaded_bytes(), model_bytes);
+
+    let mut resident = Vec::new();
+    for seed in 1..=200 {
+        push("second", seed);
+        let status = std::fs::read_to_string(format!("/proc/{}/status", node.pid())).unwrap();
+        resident.push(number_after(&status, "RssAnon:") << 10);
+    }
+    eventually(loaded_bytes, |bytes| *bytes <= 3 * model_bytes);
+    // The allocator returns memory in waves, so the test compares the lowest values.
+    let [early, late] =
+        [&resident[30..60], &resident[170..]].map(|part| *part.iter().min().unwrap());
+    println!("a model has {model_bytes} bytes; the resident set went from {early} to {late}");
+    assert!(late < early + 140 * model_bytes / 3, "{resident:?}");
+}
