@@ -120,5 +120,5 @@ fn equal_models_are_shared_and_200_swaps_leave_the_resident_set_flat() {
     let [early, late] =
         [&resident[30..60], &resident[170..]].map(|part| *part.iter().min().unwrap());
     println!("a model has {model_bytes} bytes; the resident set went from {early} to {late}");
-    assert!(late < early + 140 * model_bytes / 3, "{resident:?}");
+    assert!(late < early + 20 * model_bytes, "{resident:?}");
 }
