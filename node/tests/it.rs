@@ -20,6 +20,8 @@ mod gateway;
 mod heads;
 #[path = "it/keys.rs"]
 mod keys;
+#[path = "it/model_import.rs"]
+mod model_import;
 #[path = "it/models.rs"]
 mod models;
 #[path = "it/networks.rs"]

@@ -7,6 +7,7 @@ mod list_entries;
 mod overdue_reviews;
 mod unfit_models;
 mod unused_rule_sets;
+mod unverified_models;
 mod unwritable_cells;
 
 use std::collections::BTreeMap;
@@ -83,6 +84,7 @@ pub fn compile(
         compiler.report_invisible();
         compiler.report_entries();
         compiler.report_overdue_reviews();
+        compiler.report_unverified_models();
     }
     compiler.finish()
 }

@@ -17,6 +17,7 @@ mod constant;
 pub(crate) mod encoder;
 pub(crate) mod head;
 mod layers;
+pub(crate) mod onnx;
 pub(crate) mod scorecard;
 pub(crate) mod trees;
 
@@ -45,6 +46,7 @@ pub(crate) const ENGINES: &[EngineEntry] = &[
     trees::ENTRY,
     scorecard::ENTRY,
     head::ENTRY,
+    onnx::ENTRY,
     anomaly::ENTRY,
     encoder::ENTRY,
     #[cfg(test)]

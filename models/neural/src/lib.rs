@@ -51,6 +51,7 @@ mod levels;
 mod model;
 pub mod network;
 mod occlusion;
+mod onnx;
 mod split;
 mod training;
 

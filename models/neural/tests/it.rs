@@ -21,6 +21,8 @@ mod folders;
 mod heads;
 #[path = "it/hosts.rs"]
 mod hosts;
+#[path = "it/imports.rs"]
+mod imports;
 #[path = "it/layer_folders.rs"]
 mod layer_folders;
 #[path = "it/layer_training.rs"]

@@ -1,15 +1,24 @@
 //! The commands below `verdict model`, which work on model folders.
 
+mod import;
+mod source;
+mod target;
+
 use clap::Subcommand;
 
 use super::connect::OverHttp;
 use super::{CommandResult, admin};
 use crate::output::Output;
 
+pub use import::{ConversionArgs, import_for_push};
+
 /// Commands for model folders.
 #[derive(Debug, Subcommand)]
 pub enum ModelCommand {
-    /// Upload a model folder to a node.
+    /// Convert a model of Hugging Face, XGBoost, LightGBM, CatBoost, MLflow or ONNX.
+    #[command(after_help = import::HELP)]
+    Import(import::ImportArgs),
+    /// Upload a model to a node. A model of another program is imported first.
     #[command(after_help = "Example: verdict model push ./model --name industry")]
     Push(OverHttp<admin::models::PushArgs>),
     /// Write a model card: one HTML page that opens without a network.
@@ -19,6 +28,7 @@ pub enum ModelCommand {
 /// Runs a command for model folders.
 pub fn run(command: &ModelCommand, output: &Output) -> CommandResult {
     match command {
+        ModelCommand::Import(arguments) => import::import(arguments, output),
         ModelCommand::Push(OverHttp { arguments, target }) => {
             admin::models::push(arguments, &mut target.connect()?, output)
         }

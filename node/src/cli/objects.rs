@@ -118,7 +118,10 @@ pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
     let mut revision = 0;
     for response in &responses {
         revision = match changes::read_change(response)? {
-            ChangeResponse::Applied(done) => done.revision,
+            ChangeResponse::Applied(done) => {
+                changes::show_findings(&done.findings, output);
+                done.revision
+            }
             ChangeResponse::DryRun(effect) => {
                 changes::show_findings(&effect.findings, output);
                 effect.revision

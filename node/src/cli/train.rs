@@ -35,7 +35,7 @@ use serve::ServingFlow;
 
 pub use arguments::{TRAIN_HELP, TrainArgs};
 pub use card::{CardArgs, card};
-pub use score::{EvalArgs, PredictArgs, eval, list_folder, predict};
+pub use score::{EvalArgs, PredictArgs, eval, list_folder, predict, read_folder};
 
 fn refused(error: NeuralError) -> Failure {
     match error {
@@ -134,7 +134,7 @@ struct Written {
 }
 
 /// Converts a text to a valid name; invalid characters become `-`.
-fn plain_name(text: &str) -> String {
+pub fn plain_name(text: &str) -> String {
     let fits = |character: char| {
         let character = character.to_ascii_lowercase();
         let plain = character.is_ascii_alphanumeric() || "._-".contains(character);
@@ -219,7 +219,7 @@ fn print_trained(arguments: &TrainArgs, trained: &Trained, written: &Written, ou
     }
 }
 
-const fn kind_name(kind: ColumnKind) -> &'static str {
+pub const fn kind_name(kind: ColumnKind) -> &'static str {
     match kind {
         ColumnKind::Text => "text",
         ColumnKind::Number => "number",

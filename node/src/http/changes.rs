@@ -123,8 +123,8 @@ pub(super) async fn propose_or_dry_run(
         return json(&dry_run_response(&run, &check));
     }
     let proposed = services.runtime.propose(proposal).await.map_err(|error| problem_of(&error))?;
-    let Proposed { applied, .. } = proposed;
-    json_with_revision(&applied_response(&applied), applied.revision)
+    let Proposed { applied, check, .. } = proposed;
+    json_with_revision(&applied_response(&applied, &check), applied.revision)
 }
 
 /// Rejects changes of objects that only the cluster may change. Certificate authorities change by a
@@ -205,9 +205,11 @@ fn applied_change(object: &ObjectId, op: Op) -> api::AppliedChange {
 }
 
 /// Returns a change set for its author.
-fn applied_response(applied: &Applied) -> api::Applied {
+fn applied_response(applied: &Applied, check: &CheckReport) -> api::Applied {
     let changes = applied.applied.iter().map(|change| applied_change(&change.object, change.op));
-    api::Applied { revision: applied.revision, applied: changes.collect() }
+    let findings = check.findings.iter().filter(|finding| finding.kind == "model_unverified");
+    let findings = findings.take(FINDINGS_MAX).map(finding_response).collect();
+    api::Applied { revision: applied.revision, applied: changes.collect(), findings }
 }
 
 /// Returns a change set for a watcher.

@@ -134,7 +134,7 @@ impl Settings {
 }
 
 /// Reads the pooling of sentence-transformers: one name, or one flag for each method.
-fn read_pooling(modes: &Json) -> Option<Pooling> {
+pub fn read_pooling(modes: &Json) -> Option<Pooling> {
     if let Some(name) = modes["pooling_mode"].as_str() {
         return name.parse().ok();
     }

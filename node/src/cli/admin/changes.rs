@@ -183,13 +183,14 @@ pub fn show_applied(response: &Response, output: &Output) -> CommandResult {
                 };
                 output.print(format!("{sign} {} {}", change.kind, change.name));
             }
+            show_findings(&done.findings, output);
             output.print(format!("Revision {}.", done.revision));
         }
     }
     Ok(EXIT_OK)
 }
 
-/// Shows the findings of a dry run.
+/// Shows the findings of a change.
 pub fn show_findings(findings: &[ObjectFinding], output: &Output) {
     for ObjectFinding { kind, name, finding, message, .. } in findings {
         output.print(format!("{kind}/{name} {} {message}", output.styled(WARN, finding)));

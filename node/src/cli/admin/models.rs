@@ -12,6 +12,7 @@ use verdict_config::kinds::Ownership;
 
 use super::changes::{self, WriteArgs};
 use crate::cli::client::{Client, Sent};
+use crate::cli::model::{ConversionArgs, import_for_push};
 use crate::cli::{CommandResult, EXIT_OK, Failure, completion, train};
 use crate::output::{GOOD, Output};
 
@@ -58,14 +59,16 @@ pub enum ModelCommand {
 /// Arguments of `model push`.
 #[derive(Debug, Args)]
 pub struct PushArgs {
-    /// Folder of the model, from `verdict train` or Hugging Face.
-    #[arg(value_name = "DIR")]
+    /// Model folder, or any folder or file that `verdict model import` reads.
+    #[arg(value_name = "DIR|FILE")]
     dir: PathBuf,
     /// Name of the model in the catalogue.
     #[arg(long, value_name = "NAME")]
     name: String,
     #[command(flatten)]
     write: WriteArgs,
+    #[command(flatten)]
+    conversion: ConversionArgs,
 }
 
 /// The value of an alias.
@@ -121,7 +124,9 @@ pub fn push(arguments: &PushArgs, client: &mut dyn Client, output: &Output) -> C
         name: &'a str,
         content_hash: &'a str,
     }
-    let PushArgs { dir, name, write } = arguments;
+    let PushArgs { dir, name, write, conversion } = arguments;
+    let imported = import_for_push(dir, name, conversion, output)?;
+    let dir = imported.as_ref().map_or(dir.as_path(), tempfile::TempDir::path);
     let model = client.upload_model(train::list_folder(dir)?, output)?;
     let ModelFolder { content_hash } = model.read()?;
     wait_until_loaded(client, std::slice::from_ref(&content_hash), output)?;
@@ -134,6 +139,7 @@ pub fn push(arguments: &PushArgs, client: &mut dyn Client, output: &Output) -> C
     match changes::read_change(&response)? {
         ChangeResponse::DryRun(_) => changes::show_applied(&response, output),
         ChangeResponse::Applied(done) => {
+            changes::show_findings(&done.findings, output);
             let (verb, revision) = (output.styled(GOOD, "Pushed"), done.revision);
             output.print(format!("{verb} model {name} ({content_hash}) at revision {revision}."));
             Ok(EXIT_OK)
@@ -209,6 +215,7 @@ mod tests {
     #[test]
     fn a_pushed_model_is_proposed_once_every_reachable_node_has_loaded_it() {
         let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("model.json"), r#"{"network":"trees"}"#).unwrap();
         let node = |ready: bool, reachable: bool| json!({ "node_id": 1, "voter": true, "reachable": reachable, "ready": ready, "reason": null });
         let readiness = |ready: bool| json!({ "content_hash": "ab", "nodes": [node(ready, true), node(false, false)] });
         let model = json!({ "content_hash": "ab", "new": 1 });
@@ -221,7 +228,12 @@ mod tests {
             requests: &mut requests,
         };
         let write = WriteArgs { why: None, dry_run: false };
-        let arguments = PushArgs { dir: folder.path().to_owned(), name: "risk".to_owned(), write };
+        let arguments = PushArgs {
+            dir: folder.path().to_owned(),
+            name: "risk".to_owned(),
+            write,
+            conversion: ConversionArgs::default(),
+        };
         assert_eq!(push(&arguments, &mut client, &Output::silent()).ok(), Some(EXIT_OK));
         let [
             Request::Readiness { .. },

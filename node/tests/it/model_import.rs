@@ -1,0 +1,97 @@
+//! Tests of `verdict model import`, and of the finding about models without verification.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::{Value as Json, json};
+use verdict_config::model::ModelObject;
+use verdict_neural::ModelFiles;
+use verdict_neural::import::{ImportOptions, import};
+
+use crate::gateway::World;
+
+const FIXTURES: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../models/neural/tests/fixtures/imports");
+
+fn fixture(name: &str) -> Vec<u8> {
+    fs::read(Path::new(FIXTURES).join(name)).unwrap()
+}
+
+#[track_caller]
+fn run(folder: &Path, arguments: &str, status: i32) -> Json {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_verdict"));
+    let output =
+        command.current_dir(folder).args(arguments.split(' ')).arg("--json").output().unwrap();
+    assert_eq!(output.status.code(), Some(status), "{output:?}");
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+/// Creates a folder of links, with a circle and a file that is too large to read.
+fn write_snapshot(folder: &Path) {
+    fs::create_dir(folder).unwrap();
+    for name in ["MLmodel", "model.onnx"] {
+        let original = Path::new(FIXTURES).join("mlflow_onnx").join(name);
+        std::os::unix::fs::symlink(original, folder.join(name)).unwrap();
+    }
+    std::os::unix::fs::symlink(".", folder.join("circle")).unwrap();
+    fs::File::create(folder.join("pytorch_model.bin")).unwrap().set_len(5 << 30).unwrap();
+}
+
+/// Writes the first row of the fixtures, with the score of ONNX Runtime plus an error.
+fn write_golden(path: &Path, error: f64) {
+    let [rows, scores] =
+        ["rows.csv", "scores.csv"].map(|it| String::from_utf8(fixture(it)).unwrap());
+    let [rows, scores] = [&rows, &scores].map(|text| text.lines().collect::<Vec<_>>());
+    let column = scores[0].split(',').position(|name| name == "mlflow_onnx").unwrap();
+    let score: f64 = scores[1].split(',').nth(column).unwrap().parse().unwrap();
+    fs::write(path, format!("{},score\n{},{}\n", rows[0], rows[1], score + error)).unwrap();
+}
+
+#[test]
+fn only_golden_rows_that_match_end_the_finding() {
+    let folder = tempfile::tempdir().unwrap();
+    let here = folder.path();
+    write_snapshot(&here.join("snapshot"));
+    let plain = "model import snapshot --out catalogue/models/risk --labels good,bad";
+    let verified = format!("{plain} --golden golden.csv --reference golden.csv");
+
+    write_golden(&here.join("golden.csv"), 2e-5);
+    assert!(run(here, &verified, 1)["error"].to_string().contains("1 of 1 golden rows differ"));
+    assert!(!here.join("catalogue").exists());
+
+    let imported = run(here, plain, 0);
+    assert_eq!(
+        (&imported["verified"], &imported["positive_label"]),
+        (&json!(false), &json!("bad"))
+    );
+    assert!(imported["notes"].to_string().contains("not read: circle/"), "{imported}");
+    assert_eq!(run(here, "check catalogue", 0)["findings"][0]["kind"], "model_unverified");
+
+    write_golden(&here.join("golden.csv"), 0.0);
+    assert_eq!(run(here, &verified, 0)["verified"], true);
+    assert_eq!(run(here, "check catalogue", 0)["findings"], json!([]));
+    assert_eq!(fs::read_dir(here.join("catalogue/models")).unwrap().count(), 1);
+
+    // An import replaces a model, but deletes nothing else.
+    fs::write(here.join("catalogue/models/risk/approval.txt"), "signed").unwrap();
+    assert!(run(here, plain, 1)["error"].to_string().contains("approval.txt"));
+    run(here, "model import snapshot --out snapshot", 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_activation_of_an_unverified_model_has_a_finding() {
+    let graph = ModelFiles::from([("model.onnx".to_owned(), fixture("mlp_2.onnx"))]);
+    let files = import(&graph, &ImportOptions::default()).unwrap().model.to_files();
+    let model = json!(ModelObject::describe(&files).unwrap());
+    let world = World::start(|_| {}).await;
+    world.handle.stage_model(files).await.unwrap();
+    for (kind, name, body) in
+        [("model", "risk", model), ("alias", "live", json!({ "model": "risk" }))]
+    {
+        let change = json!({ "kind": kind, "name": name, "op": "put", "body": body });
+        let set = json!({ "request_id": name, "why": "a test", "changes": [change] });
+        let reply = world.post("/v1/changes", set).await;
+        assert_eq!(reply.json()["findings"][0]["finding"], "model_unverified", "{reply:?}");
+    }
+}
