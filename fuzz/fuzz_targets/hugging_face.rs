@@ -1,0 +1,23 @@
+//! A Hugging Face folder with a part of one file replaced.
+#![no_main]
+
+use verdict_neural::ModelFiles;
+use verdict_neural::import::{ImportOptions, import};
+
+macro_rules! fixture {
+    ($($name:literal),+) => {
+        [$(($name.to_owned(), include_bytes!(
+            concat!("../../models/neural/tests/fixtures/encoders/distilbert/", $name)
+        ).to_vec())),+]
+    };
+}
+
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
+    let [file, low, high, length, new @ ..] = bytes else { return };
+    let mut files = fixture!("config.json", "tokenizer.json", "model.safetensors");
+    let old = &mut files[usize::from(*file) % 3].1;
+    let start = usize::from(u16::from_le_bytes([*low, *high])) % old.len();
+    let end = old.len().min(start + usize::from(*length));
+    old.splice(start..end, new.iter().copied());
+    let _ = import(&ModelFiles::from(files), &ImportOptions::default());
+});
