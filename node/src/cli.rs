@@ -22,6 +22,7 @@ mod completion;
 mod connect;
 mod data;
 mod decide;
+mod device;
 mod explanation;
 mod export_decisions;
 mod import;

@@ -69,6 +69,13 @@ pub fn run(
     start: NodeStart,
     on_event: impl Fn(NodeEvent) + Send + Sync + 'static,
 ) -> Result<(), NodeError> {
+    verdict_neural::Backend::select(start.settings.inference.device).map_err(|reason| {
+        NodeError::Settings(vec![verdict_config::Fault::new(
+            verdict_config::Code::SettingsInvalid,
+            "inference.device",
+            reason,
+        )])
+    })?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("verdict-http")

@@ -10,6 +10,8 @@
 
 #[path = "it/access.rs"]
 mod access;
+#[path = "it/encoders.rs"]
+mod encoders;
 #[path = "it/flag_events.rs"]
 mod flag_events;
 #[path = "it/folder.rs"]

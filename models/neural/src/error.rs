@@ -69,7 +69,8 @@ impl NeuralError {
     }
 
     /// Moves the position of the row, for a row that is part of a larger batch.
-    pub(crate) fn moved_by(self, rows: usize) -> Self {
+    #[must_use]
+    pub fn moved_by(self, rows: usize) -> Self {
         match self {
             Self::Input { row, detail } => Self::Input { row: row + rows, detail },
             error => error,

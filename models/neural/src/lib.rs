@@ -37,6 +37,7 @@
 
 mod backend;
 mod card;
+pub mod compression;
 mod dataset;
 mod dropout;
 mod encoder;

@@ -128,6 +128,14 @@ impl Model {
         Ok(self.calibrate(self.engine.run(&self.manifest, rows)?))
     }
 
+    /// Prepares rows and computes their scores or vectors.
+    ///
+    /// # Errors
+    /// [`NeuralError::Input`] for the first row that does not fit.
+    pub fn outputs(&self, rows: &[ModelRow]) -> Result<Vec<ModelOutput>, NeuralError> {
+        Ok(self.calibrate(self.engine.predict(&self.manifest, rows)?))
+    }
+
     /// Computes the scores of rows. The scores of a row do not depend on the other rows.
     ///
     /// # Errors
@@ -140,7 +148,7 @@ impl Model {
                 Err(NeuralError::input("the model gives vectors and not scores"))
             }
         };
-        self.calibrate(self.engine.predict(&self.manifest, rows)?).into_iter().map(scores).collect()
+        self.outputs(rows)?.into_iter().map(scores).collect()
     }
 
     /// Returns the parts of a row that contribute most to a label (positive) or against it

@@ -10,6 +10,7 @@ mod auto;
 mod data_checks;
 mod distillation;
 pub(crate) mod ensemble;
+mod fine_tuning;
 mod finish;
 mod fitting;
 mod forest;
@@ -75,6 +76,9 @@ pub fn train_with(
     let network = chosen_network(dataset, options);
     check(dataset, network, options)?;
     let trained = match network {
+        Network::EncoderHead if options.head.fine_tune => {
+            fine_tuning::train(dataset, options, host)
+        }
         Network::EncoderHead => head::train(dataset, options, host),
         Network::Ensemble => ensemble::train(dataset, options, host),
         Network::IsolationForest => train_forest(dataset, options),

@@ -7,6 +7,8 @@
 mod answers;
 #[path = "it/cards.rs"]
 mod cards;
+#[path = "it/compression.rs"]
+mod compression;
 #[path = "it/data_checks.rs"]
 mod data_checks;
 #[path = "it/encoder_faults.rs"]

@@ -16,6 +16,7 @@ use super::client::{ApiResponse, HttpClient, Response, Sent, require_success, un
 use super::connect::Target;
 use super::data::{self, Records};
 use super::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure};
+use crate::cli::device::DeviceArgs;
 use crate::output::{HEAD, Output, as_text};
 
 mod columns;
@@ -67,6 +68,8 @@ pub struct DecideArgs {
     catalogue: Option<PathBuf>,
     #[command(flatten)]
     target: Target,
+    #[command(flatten)]
+    device: DeviceArgs,
 }
 
 /// A decision, or the problem that prevented it.
@@ -135,6 +138,13 @@ pub(super) struct DecidedFile {
 
 /// Decides every record of a file.
 pub fn decide(arguments: &DecideArgs, output: &Output) -> CommandResult {
+    if arguments.catalogue.is_some() {
+        arguments.device.select()?;
+    } else if arguments.device.is_given() {
+        return Err(Failure::new(
+            "a node decides on its own device: add --catalogue, or remove --device",
+        ));
+    }
     if let Some(out) = &arguments.out {
         data::check_out_file(out, output.is_json())?;
     }

@@ -1,6 +1,8 @@
 //! The commands below `verdict model`, which work on model folders.
 
+mod embed;
 mod import;
+mod quantize;
 mod source;
 mod target;
 
@@ -21,6 +23,10 @@ pub enum ModelCommand {
     /// Upload a model to a node. A model of another program is imported first.
     #[command(after_help = "Example: verdict model push ./model --name industry")]
     Push(OverHttp<admin::models::PushArgs>),
+    /// Write the vector of each text of a file.
+    Embed(embed::EmbedArgs),
+    /// Make the encoder of a model smaller and faster, if its results stay the same.
+    Quantize(quantize::QuantizeArgs),
     /// Write a model card: one HTML page that opens without a network.
     Card(super::train::CardArgs),
 }
@@ -32,6 +38,8 @@ pub fn run(command: &ModelCommand, output: &Output) -> CommandResult {
         ModelCommand::Push(OverHttp { arguments, target }) => {
             admin::models::push(arguments, &mut target.connect()?, output)
         }
+        ModelCommand::Embed(arguments) => embed::embed(arguments, output),
+        ModelCommand::Quantize(arguments) => quantize::quantize(arguments, output),
         ModelCommand::Card(arguments) => super::train::card(arguments, output),
     }
 }

@@ -9,6 +9,7 @@ use serde_json::{Value as Json, json};
 use verdict_config::settings::{Role, Settings};
 
 use super::{CommandResult, EXIT_OK, Failure, data};
+use crate::cli::device::DeviceArgs;
 use crate::folder_sync::Synced;
 use crate::output::{FAINT, GOOD, HEAD, Output, WARN};
 use crate::process::{self, NodeError, NodeEvent, NodeStart};
@@ -37,6 +38,8 @@ pub struct DevArgs {
     /// Setting to override, for example http.address=127.0.0.1:8800.
     #[arg(long = "set", value_name = "PATH=VALUE")]
     assignments: Vec<String>,
+    #[command(flatten)]
+    device: DeviceArgs,
 }
 
 /// Arguments of `node` and `check-config`.
@@ -48,6 +51,8 @@ pub struct NodeArgs {
     /// Setting to override, for example http.address=127.0.0.1:8800.
     #[arg(long = "set", value_name = "PATH=VALUE")]
     assignments: Vec<String>,
+    #[command(flatten)]
+    device: DeviceArgs,
 }
 
 fn environment() -> BTreeMap<String, String> {
@@ -57,7 +62,7 @@ fn environment() -> BTreeMap<String, String> {
 }
 
 fn load(arguments: &NodeArgs) -> Result<Settings, Failure> {
-    load_file(&arguments.config, &arguments.assignments)
+    load_file(&arguments.config, &arguments.device.added_to(&arguments.assignments))
 }
 
 /// Loads the settings from a file and the environment.
@@ -175,7 +180,7 @@ pub fn dev(arguments: &DevArgs, output: &Output) -> CommandResult {
     let settings = settings::load(settings::Sources {
         base,
         environment: environment(),
-        assignments: &arguments.assignments,
+        assignments: &arguments.device.added_to(&arguments.assignments),
         file: None,
     })
     .map_err(Failure::Faults)?;

@@ -35,9 +35,13 @@ use serve::ServingFlow;
 
 pub use arguments::{TRAIN_HELP, TrainArgs};
 pub use card::{CardArgs, card};
-pub use score::{EvalArgs, PredictArgs, eval, list_folder, predict, read_folder};
+pub use meter::Meter;
+pub use score::{
+    EvalArgs, PredictArgs, eval, list_folder, note_cut, note_unread, open, predict, read_folder,
+    read_rows, unread,
+};
 
-fn refused(error: NeuralError) -> Failure {
+pub(super) fn refused(error: NeuralError) -> Failure {
     match error {
         NeuralError::Data(faults) => Failure::Faults(faults),
         NeuralError::Interrupted => Failure::new(
@@ -63,6 +67,7 @@ fn selection(features: Option<&str>) -> FeatureSelection {
 
 /// Trains a model and writes its folder. All checks run before the training.
 pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
+    arguments.device.select()?;
     if let Some(flow) = &arguments.flow
         && !verdict_config::name::is_plain_name(flow)
     {

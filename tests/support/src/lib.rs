@@ -80,12 +80,12 @@ pub fn test_data(name: &str) -> Option<PathBuf> {
     None
 }
 
-/// Returns the folder of all-MiniLM-L6-v2: `VERDICT_ENCODER`, else `minilm` in this repository. Returns
+/// Returns the folder of all-MiniLM-L6-v2: `TEST_ENCODER`, else `minilm` in this repository. Returns
 /// `None` if it is absent, and says on the terminal that a test is left out.
 #[must_use]
 pub fn pretrained_encoder() -> Option<PathBuf> {
     let inside = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../minilm");
-    let path = std::env::var_os("VERDICT_ENCODER").map_or_else(inside, PathBuf::from);
+    let path = std::env::var_os("TEST_ENCODER").map_or_else(inside, PathBuf::from);
     if !path.exists() {
         report_left_out("the pretrained encoder is absent: run scripts/fetch-encoder");
     }

@@ -73,6 +73,7 @@ impl ReadmeRun {
             .env("VERDICT_HTTP_ADDRESS", port(1))
             .env("VERDICT_CLUSTER_PEER_ADDRESS", port(2))
             .env("VERDICT_ADMIN_ADDRESS", port(3))
+            .env("XDG_CACHE_HOME", self.path("cache"))
             .env_remove("VERDICT_URL")
             .env_remove("VERDICT_API_KEY")
             .stdin(Stdio::null());
@@ -195,6 +196,34 @@ fn the_first_request_is_answered_as_it_is_printed() {
     let request = block(ask, "sh").replace("7700", &(readme_run.ports.first() + 1).to_string());
     let output = readme_run.command(&request).output().expect("curl");
     assert_contains(&one_document(&request, &output), &printed, "");
+}
+
+#[test]
+fn two_printed_lines_put_an_encoder_into_the_running_demo() {
+    let Some(encoder) = verdict_test_support::pretrained_encoder() else { return };
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the repository");
+    let text = std::fs::read_to_string(root.join("README.md")).expect("README.md");
+    let [fetch, train] = &commands(&text, "## Give it an encoder")[..] else { panic!("two lines") };
+    let readme_run = ReadmeRun::new(root);
+    // The script finds its folder complete, so the test needs no network.
+    for (name, target) in [("scripts", root.join("scripts")), ("minilm", encoder)] {
+        std::os::unix::fs::symlink(target, readme_run.path(name)).expect("a link");
+    }
+    // Other tests use the same cores, and this one is not about time.
+    let _node = readme_run.serve("verdict dev --set inference.timeout_ms=5000");
+    assert!(readme_run.command(fetch).output().expect("a shell").status.success());
+    readme_run.run(train);
+    let request = block(section(&text, "## Ask it"), "sh")
+        .replace("7700", &(readme_run.ports.first() + 1).to_string())
+        .replace("online sports betting and casino", "pediatricians and cardiologists");
+    let decide = || one_document(&request, &readme_run.command(&request).output().expect("curl"));
+    let is_new = |found: &Json| found["classification"]["source"] == "model:industry@2";
+    let decision = verdict_test_support::eventually(decide, is_new);
+    assert_eq!(decision["degraded"], serde_json::json!([]), "{decision}");
+    // Sector 62 is health care. Only the encoder knows these words.
+    assert_eq!(decision["classification"]["label"], "62", "{decision}");
+    readme_run.run("verdict admin rollback --last");
+    assert_eq!(decide()["classification"]["source"], "model:industry@1");
 }
 
 #[test]

@@ -5,7 +5,7 @@ use burn::module::{Module, Param};
 use burn::tensor::{Device, Int, Tensor, TensorData, activation, module};
 use verdict_kernels::{Activation, PROJECTIONS};
 
-use super::config::{Config, Family};
+use super::config::Config;
 use super::tokens::TokenRows;
 use super::weights::Weights;
 use crate::network::tensor_values;
@@ -29,11 +29,10 @@ struct Norm {
     shift: Param<Tensor<1>>,
 }
 
-/// All weights of an encoder on one device.
+/// The weights of an encoder on one device. Pooling and heads are small, and run on the CPU.
 #[derive(Module, Debug)]
 pub struct Graph {
     tables: Vec<Param<Tensor<2>>>,
-    /// The projections, and then the two layers of the head if there is one.
     dense: Vec<Dense>,
     norms: Vec<Norm>,
 }
@@ -60,10 +59,6 @@ impl Batch {
     }
 }
 
-fn dense_names(config: &Config) -> impl Iterator<Item = String> {
-    config.projections().map(|(name, _)| name).chain(config.family.head().map(str::to_owned))
-}
-
 impl Graph {
     /// Copies checked weights that are not quantized to a device.
     pub fn new(config: &Config, weights: &Weights, device: &Device) -> Self {
@@ -75,7 +70,7 @@ impl Graph {
             let array = from.0.get(name)?;
             Some(Param::from_data(TensorData::new(array.floats(), array.shape.clone()), to))
         }
-        let dense = dense_names(config).filter_map(|name| {
+        let dense = config.projections().filter_map(|(name, _)| {
             let weight = load(weights, &format!("{name}.weight"), device)?;
             Some(Dense { weight, bias: load(weights, &format!("{name}.bias"), device)? })
         });
@@ -84,12 +79,14 @@ impl Graph {
             Some(Norm { scale, shift: load(weights, &format!("{name}.bias"), device)? })
         });
         let tables = config.tables().filter_map(|(name, _)| load(weights, name, device));
+        // The tables are not trained: a word that the training rows lack stays near its synonyms.
+        let tables = tables.map(|table| table.set_require_grad(false));
         Self { tables: tables.collect(), dense: dense.collect(), norms: norms.collect() }
     }
 
-    /// Copies the weights of the layers and of the head back from the device.
+    /// Copies the weights of the layers back from the device.
     pub fn store(&self, config: &Config, weights: &mut Weights) {
-        for (name, Dense { weight, bias }) in dense_names(config).zip(&self.dense) {
+        for ((name, _), Dense { weight, bias }) in config.projections().zip(&self.dense) {
             weights.put(&name, "weight", &weight.dims(), &tensor_values(weight.val()));
             weights.put(&name, "bias", &bias.dims(), &tensor_values(bias.val()));
         }
@@ -113,11 +110,7 @@ impl Graph {
             let Norm { scale, shift } = &self.norms[number];
             module::layer_norm(states, scale.val(), Some(shift.val()), config.epsilon.into())
         };
-        // The tables are not trained: a word that the training rows lack stays near its synonyms.
-        let look_up = |at: usize| {
-            let table = self.tables[at].val().set_require_grad(false);
-            module::embedding(table, batch.rows[at].clone())
-        };
+        let look_up = |at: usize| module::embedding(self.tables[at].val(), batch.rows[at].clone());
         let embedded = (1..self.tables.len()).fold(look_up(0), |sum, at| sum + look_up(at));
         let mut states = normalise(0, embedded.reshape([count * length, width]));
         let mask =
@@ -144,15 +137,5 @@ impl Graph {
             outputs.push(states.clone());
         }
         outputs
-    }
-
-    /// Returns the logits of pooled vectors `[windows, width]`. The graph must have a head.
-    pub fn classify(&self, config: &Config, pooled: Tensor<2>) -> Tensor<2> {
-        let head = &self.dense[config.layers * PROJECTIONS..];
-        let hidden = head[0].forward(pooled);
-        head[1].forward(match config.family {
-            Family::DistilBert => activation::relu(hidden),
-            Family::Bert | Family::Roberta => hidden.tanh(),
-        })
     }
 }

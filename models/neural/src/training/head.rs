@@ -38,6 +38,8 @@ const ROW_BYTES_MAX: f64 = 8e9;
 pub struct HeadOptions {
     /// The encoder. The other options need it.
     pub encoder: Option<TextEncoder>,
+    /// Whether the encoder is trained too.
+    pub fine_tune: bool,
     /// Whether the nearest training rows vote. The model then contains their texts.
     pub neighbours: bool,
     /// Levels above the labels, in any order.
@@ -53,6 +55,7 @@ impl HeadOptions {
     /// Returns the first option beside the encoder that is set.
     pub(super) fn first_given(&self) -> Option<&'static str> {
         let given = [
+            ("--fine-tune", self.fine_tune),
             ("--neighbours", self.neighbours),
             ("--level", !self.levels.is_empty()),
             ("--outlier-label", self.outlier_label.is_some()),
@@ -66,7 +69,7 @@ impl HeadOptions {
 pub(super) struct Plan<'a> {
     dataset: &'a Dataset,
     options: &'a TrainOptions,
-    encoder: &'a TextEncoder,
+    pub encoder: &'a TextEncoder,
     pub manifest: ModelManifest,
     outputs: Outputs,
     /// Position of each row's label in the manifest; `None` for rows that are out of scope.

@@ -14,7 +14,7 @@ impl TrainOptions {
         let mut own =
             Self { network: Some(network), ensemble: EnsembleOptions::default(), ..self.clone() };
         if network == Network::EncoderHead {
-            own.patience = None;
+            own.patience.take_if(|_| !self.head.fine_tune);
         } else {
             own.head = HeadOptions::default();
         }

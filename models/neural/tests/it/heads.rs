@@ -83,6 +83,7 @@ pub fn encoder() -> TextEncoder {
 
 fn options() -> TrainOptions {
     let head = HeadOptions {
+        fine_tune: false,
         encoder: Some(encoder()),
         neighbours: true,
         levels: vec![Level { name: "sector".into(), grouping: Grouping::Prefix(1) }],

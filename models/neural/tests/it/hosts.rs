@@ -68,6 +68,26 @@ fn a_resumed_bag_network_has_the_same_bits_and_repeats_no_step() {
 }
 
 #[test]
+fn fine_tuning_changes_the_encoder_and_resumes_with_the_same_bits() {
+    let files = crate::encoders::folder("bert_embedding");
+    let encoder = verdict_neural::TextEncoder::from_files(&files).unwrap();
+    let mut options = TrainOptions { learning_rate: Some(1e-3), ..TrainOptions::default() };
+    (options.head.encoder, options.head.fine_tune) = (Some(encoder.clone()), true);
+    let (whole, _) = train_in_pieces(&JOINED.dataset, &options, 1 << 40);
+    let tokens = encoder.tokenize("win cash", None).unwrap();
+    assert_ne!(whole.model.encoder().unwrap().embed(&[&tokens]), encoder.embed(&[&tokens]));
+    let mut host = SteppedHost { stop_at: Some(5), ..SteppedHost::default() };
+    assert_eq!(
+        train_with(&JOINED.dataset, &options, &mut host).unwrap_err(),
+        NeuralError::Interrupted
+    );
+    host.stop_at = None;
+    let resumed = train_with(&JOINED.dataset, &options, &mut host).unwrap();
+    assert!(host.notes.concat().contains("continued after step 5"), "{:?}", host.notes);
+    assert!(resumed.model.to_files() == whole.model.to_files());
+}
+
+#[test]
 fn a_truncated_checkpoint_is_reported_and_changes_nothing() {
     let options = quick(Network::JoinedMlp);
     let mut host = SteppedHost { stop_at: Some(30), ..SteppedHost::default() };

@@ -9,6 +9,7 @@ use verdict_stats::calibration::CalibrationMethod;
 
 use super::host::HostArgs;
 use super::{abstention, heads, networks, plain_name, trees};
+use crate::cli::device::DeviceArgs;
 
 pub const TRAIN_HELP: &str = "Networks:
   bag          Words, character n-grams and columns. Quick, and a strong start for text.
@@ -129,6 +130,8 @@ pub struct TrainArgs {
     pub(super) heads: heads::HeadArgs,
     #[command(flatten)]
     pub(super) host: HostArgs,
+    #[command(flatten)]
+    pub(super) device: DeviceArgs,
 }
 
 fn minutes(text: &str) -> Result<Duration, String> {

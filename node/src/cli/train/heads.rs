@@ -21,6 +21,9 @@ pub(super) struct HeadArgs {
     /// Train a head over this encoder (a Hugging Face or an imported folder), n-grams and columns.
     #[arg(long, value_name = "DIR")]
     encoder: Option<PathBuf>,
+    /// Train the encoder too. --epochs, --batch-size and --learning-rate then apply to it.
+    #[arg(long, requires = "encoder")]
+    fine_tune: bool,
     /// Let the nearest training rows vote and explain. The model then contains their texts.
     #[arg(long, requires = "encoder")]
     neighbours: bool,
@@ -132,6 +135,7 @@ impl HeadArgs {
         let encoder = self.encoder.as_deref().map(|path| open(path, out, TextEncoder::from_files));
         Ok(HeadOptions {
             encoder: encoder.transpose()?,
+            fine_tune: self.fine_tune,
             neighbours: self.neighbours,
             levels,
             outlier_label: self.outlier_label.clone(),

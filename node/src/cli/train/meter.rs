@@ -12,7 +12,7 @@ const FIRST_LINE: Duration = Duration::from_secs(2);
 const LINE_INTERVAL_MAX: Duration = Duration::from_secs(30);
 
 /// Display of progress on standard error.
-pub(super) struct Meter {
+pub struct Meter {
     output: Output,
     bar: ProgressBar,
     stage: String,

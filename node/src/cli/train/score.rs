@@ -5,13 +5,14 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde_json::{Value as Json, json};
 use verdict_config::model::{ModelManifest, ModelScores};
-use verdict_neural::{Dataset, Lane, Model, ModelFiles, NeuralError};
+use verdict_neural::{Dataset, Lane, Model, ModelFiles, Tokens};
 
 use super::abstention::{self, AbstentionReport};
 use super::meter::Meter;
 use super::scope::{DetailArgs, DetailColumns, ScopeMeasures, check_outlier_label};
 use super::{print_measures, refused};
 use crate::cli::data::Records;
+use crate::cli::device::DeviceArgs;
 use crate::cli::{CommandResult, EXIT_OK, Failure, data};
 use crate::output::Output;
 
@@ -42,6 +43,8 @@ pub struct EvalArgs {
     /// the model does not know.
     #[arg(long, value_name = "LABEL")]
     outlier_label: Option<String>,
+    #[command(flatten)]
+    device: DeviceArgs,
 }
 
 /// Arguments of `predict`.
@@ -59,6 +62,8 @@ pub struct PredictArgs {
     out: PathBuf,
     #[command(flatten)]
     details: DetailArgs,
+    #[command(flatten)]
+    device: DeviceArgs,
 }
 
 /// Lists the files of a model folder and its sub-folders, with their paths on disk.
@@ -101,12 +106,12 @@ pub fn read_folder(folder: &Path) -> Result<ModelFiles, Failure> {
     list_folder(folder)?.into_iter().map(read).collect()
 }
 
-pub(super) fn open(folder: &Path) -> Result<Model, Failure> {
+pub fn open(folder: &Path) -> Result<Model, Failure> {
     Model::from_files(&read_folder(folder)?).map_err(refused)
 }
 
 /// Reads the rows of a data file, both as input of the model and unchanged.
-pub(super) fn read_rows(
+pub fn read_rows(
     path: &Path,
     manifest: &ModelManifest,
     label: Option<&str>,
@@ -124,22 +129,35 @@ pub(super) fn read_rows(
 }
 
 /// Returns the data's columns that the model does not read.
-pub(super) fn unread(
-    manifest: &ModelManifest,
-    columns: &[String],
-    label: Option<&str>,
-) -> Vec<String> {
+pub fn unread(manifest: &ModelManifest, columns: &[String], label: Option<&str>) -> Vec<String> {
     let is_read = |name: &str| {
         Some(name) == label || manifest.columns.iter().any(|column| column.name == name)
     };
     columns.iter().filter(|name| !is_read(name)).cloned().collect()
 }
 
-pub(super) fn note_unread(columns: &[String], output: &Output) {
+pub fn note_unread(columns: &[String], output: &Output) {
     if !columns.is_empty() {
         let names = columns.join(", ");
         output.note(format!("The model does not read the columns: {names}."));
     }
+}
+
+/// Warns of the rows with a text that is too long for the model's encoder, and returns their number.
+pub fn note_cut(model: &Model, dataset: &Dataset, output: &Output) -> usize {
+    if model.lane() == Lane::Small {
+        return 0;
+    }
+    let prepared = dataset.rows.iter().filter_map(|row| model.prepare(row).ok());
+    let cut = prepared.filter(|row| model.tokens(row).into_iter().any(Tokens::is_cut)).count();
+    if cut > 0 {
+        output.warn(format!(
+            "The encoder cut the text in {cut} of {} rows. It reads more if it is imported with \
+             --max-tokens or --windows.",
+            dataset.rows.len()
+        ));
+    }
+    cut
 }
 
 /// Passes the scores of each row to `take`, and shows the progress.
@@ -153,17 +171,17 @@ pub(super) fn score_rows(
     let mut meter = Meter::new(output, "scoring");
     for (first, rows) in (0..).step_by(size).zip(dataset.rows.chunks(size)) {
         meter.update(first as u64, dataset.rows.len() as u64, "");
-        let outputs = model.predict(rows).map_err(|error| match error {
-            NeuralError::Input { row, detail } => NeuralError::Input { row: first + row, detail },
-            other => other,
-        });
-        outputs.map_err(refused)?.into_iter().for_each(&mut take);
+        let outputs = model.predict(rows).map_err(|error| refused(error.moved_by(first)))?;
+        outputs.into_iter().for_each(&mut take);
     }
+    drop(meter);
+    note_cut(model, dataset, output);
     Ok(())
 }
 
 /// Measures a model on labelled rows.
 pub fn eval(arguments: &EvalArgs, output: &Output) -> CommandResult {
+    arguments.device.select()?;
     let model = open(&arguments.model)?;
     let manifest = model.manifest();
     let label = arguments.label.as_str();
@@ -228,6 +246,7 @@ fn shortened(names: &[String]) -> String {
 
 /// Adds predictions to the rows of a file.
 pub fn predict(arguments: &PredictArgs, output: &Output) -> CommandResult {
+    arguments.device.select()?;
     data::check_out_file(&arguments.out, output.is_json())?;
     let model = open(&arguments.model)?;
     let (dataset, mut records) = read_rows(&arguments.data, model.manifest(), None)?;
