@@ -8,7 +8,7 @@ use serde_json::Value as Json;
 
 use super::config::Config;
 use super::tokenizer::TOKENIZER;
-use crate::folder::{read_file, read_json};
+use crate::folder::read_json;
 use crate::{ModelFiles, NeuralError};
 
 pub const SETTINGS: &str = "encoder.json";
@@ -158,8 +158,11 @@ fn read_length(
     struct Outline {
         truncation: Json,
     }
+    let advice = "is missing: create it in Python with \
+                  `AutoTokenizer.from_pretrained(DIR).save_pretrained(DIR)`";
+    let bytes = files.get(TOKENIZER).ok_or_else(|| NeuralError::folder(TOKENIZER, advice))?;
     // The reader of the tokenizer reports a corrupted file.
-    let outline: Outline = serde_json::from_slice(read_file(files, TOKENIZER)?).unwrap_or_default();
+    let outline: Outline = serde_json::from_slice(bytes).unwrap_or_default();
     let sentence = origin.read(files, SENTENCE_CONFIG)?;
     let of_tokenizer = origin.read(files, TOKENIZER_CONFIG)?["model_max_length"].as_u64();
     let of_sentences = sentence["max_seq_length"].as_u64();
