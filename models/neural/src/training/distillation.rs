@@ -57,7 +57,7 @@ pub struct DistillationReport {
     pub teacher_accuracy: f64,
     /// Accuracy of the student.
     pub student_accuracy: f64,
-    /// Size of the teacher's files in bytes.
+    /// Size of the teacher's files in bytes, without its card.
     pub teacher_bytes: usize,
     /// Size of the student's files in bytes, without its card.
     pub student_bytes: usize,
@@ -69,13 +69,19 @@ impl Teacher {
     /// # Errors
     /// [`NeuralError::Folder`] if the folder is corrupted or its model does not classify.
     pub fn from_files(files: &ModelFiles) -> Result<Self, NeuralError> {
+        if !files.contains_key("model.json") {
+            let detail = "is missing; `verdict model import` converts the model of another library";
+            return Err(NeuralError::folder("model.json", detail));
+        }
         let model = Model::from_files(files)?;
         if model.manifest().task != ModelTask::Classification {
             let detail = "a teacher must classify, and this model has no labels; to use an \
                           embedding model, first train a teacher on it with --encoder";
             return Err(NeuralError::folder("model.json", detail));
         }
-        let (content_hash, bytes) = (content_hash(files), files.values().map(Vec::len).sum());
+        let without_card = files.iter().filter(|(name, _)| !name.starts_with("card."));
+        let bytes = without_card.map(|(_, content)| content.len()).sum();
+        let content_hash = content_hash(files);
         Ok(Self { model, content_hash, bytes, weight: 0.7, temperature: 2.0, copies: 2 })
     }
 

@@ -91,6 +91,21 @@ fn equal_seeds_give_equal_folders_with_every_vocabulary() {
     }
 }
 
+#[test]
+fn a_batch_that_takes_several_passes_gives_the_same_model() {
+    // Repetitions of a word do not change a maximum, so only the number of passes differs.
+    let curves = [2, 400].map(|tokens| {
+        let dataset = generate(|random| {
+            let label = random.below(2);
+            format!("{}{},{label}", ["a ", "b "][label].repeat(400), random.bits())
+        });
+        let mut options = layers("embedding width=4\npooling kind=max", 2);
+        options.layers.tokens_max = Some(tokens);
+        fit(&dataset, &options).report.curve
+    });
+    assert!((curves[0][1].train_loss - curves[1][1].train_loss).abs() < 1e-4, "{curves:?}");
+}
+
 /// Host that stops a training after a number of steps.
 #[derive(Default)]
 struct StoppingHost {

@@ -14,12 +14,11 @@ pub fn network_text(network: Network, has_other_columns: bool, dropout: Option<f
             network.as_str()
         ),
         Network::Transformer => {
-            "embedding width=64 positions=true dropout=0.1\n\
-             dropout rate=0.2\n\
-             attention heads=4 feedforward=128 dropout=0.1\n\
-             attention heads=4 feedforward=128 dropout=0.1\n\
+            "embedding width=96 positions=true dropout=0.1\n\
+             dropout rate=0.4\n\
+             attention heads=4 feedforward=192 dropout=0.1\n\
              norm\n\
-             pooling kind=mean\n"
+             pooling kind=max\n"
         }
         _ => {
             "embedding width=96 dropout=0.1\n\
@@ -30,5 +29,6 @@ pub fn network_text(network: Network, has_other_columns: bool, dropout: Option<f
     };
     // Without a hidden layer, the other columns could not interact with each other or the text.
     let joint = if has_other_columns { "dense width=128\n" } else { "" };
-    format!("{layers}{joint}dropout rate={}\n", dropout.unwrap_or(0.3))
+    let rate = dropout.unwrap_or(if network == Network::Transformer { 0.1 } else { 0.3 });
+    format!("{layers}{joint}dropout rate={rate}\n")
 }
