@@ -2,13 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 use verdict_config::Fault;
-use verdict_config::model::{ColumnKind, ModelManifest, ModelTask};
+use verdict_config::model::{ModelManifest, ModelTask};
 
 use super::LayerModel;
 use crate::engine::Distance;
-use crate::features::category::CategoryValues;
-use crate::features::number::NumberBins;
-use crate::features::{ColumnFeatures, FeatureSpace};
+use crate::features::stored::{self, ColumnFile};
 use crate::folder::tensors::{TensorReader, TensorWriter};
 use crate::folder::{
     FEATURES, FORMAT, WEIGHTS, check_features, native_files, read_file, read_json,
@@ -34,13 +32,6 @@ struct FeaturesFile {
     vocabulary: Option<VocabularyFile>,
 }
 
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "snake_case", deny_unknown_fields)]
-enum ColumnFile {
-    Number(NumberBins),
-    Category(CategoryValues),
-}
-
 /// Writes the files beside the manifest.
 pub fn write(model: &LayerModel) -> ModelFiles {
     let mut tensors = TensorWriter::default();
@@ -51,16 +42,11 @@ pub fn write(model: &LayerModel) -> ModelFiles {
             tensors.floats(&format!("{name}.bias"), vec![part.outputs], &weights.bias);
         }
     }
-    let columns = model.space.features.columns().iter().filter_map(|column| match column {
-        ColumnFeatures::Text(_) => None,
-        ColumnFeatures::Number(bins) => Some(ColumnFile::Number(bins.clone())),
-        ColumnFeatures::Category(values) => Some(ColumnFile::Category(values.clone())),
-    });
     let features = FeaturesFile {
         format: FORMAT,
         tokens_max: model.space.tokens_max,
         distance: model.distance,
-        columns: columns.collect(),
+        columns: stored::write_space(&model.space.features, &mut tensors),
         vocabulary: model.space.vocabulary.as_ref().map(|known| known.file.clone()),
     };
     let mut files = native_files(&features, &tensors);
@@ -72,12 +58,13 @@ pub fn write(model: &LayerModel) -> ModelFiles {
 pub fn read(manifest: &ModelManifest, files: &ModelFiles) -> Result<LayerModel, NeuralError> {
     let features: FeaturesFile = read_json(files, FEATURES)?;
     let distance = features.distance;
-    let space = read_space(manifest, features)?;
+    let tensors = &TensorReader::open(files)?;
+    let space = read_space(manifest, features, tensors)?;
     let file = NetworkFile::parse(NETWORK, read_file(files, NETWORK)?)
         .map_err(|faults| refuse_network(&faults))?;
     let plan = Plan::new(&file, space.sizes(manifest.labels.len()))
         .map_err(|fault| refuse_network(&[fault]))?;
-    let weights = read_weights(&plan, &TensorReader::open(files)?)?;
+    let weights = read_weights(&plan, tensors)?;
     let kernel = LayerKernel::new(plan, weights)
         .map_err(|error| NeuralError::folder(WEIGHTS, error.to_string()))?;
     Ok(LayerModel { file, space, kernel, distance })
@@ -88,7 +75,11 @@ fn refuse_network(faults: &[Fault]) -> NeuralError {
     NeuralError::folder(NETWORK, faults.first().map(describe).unwrap_or_default())
 }
 
-fn read_space(manifest: &ModelManifest, file: FeaturesFile) -> Result<InputSpace, NeuralError> {
+fn read_space(
+    manifest: &ModelManifest,
+    file: FeaturesFile,
+    tensors: &TensorReader<'_>,
+) -> Result<InputSpace, NeuralError> {
     let refuse = |detail: &str| NeuralError::folder(FEATURES, detail);
     let texts = count_texts(&manifest.columns);
     check_features(file.format, file.columns.len() + texts, manifest)?;
@@ -104,19 +95,9 @@ fn read_space(manifest: &ModelManifest, file: FeaturesFile) -> Result<InputSpace
     let vocabulary = file.vocabulary.map(TokenVocabulary::new).transpose();
     let vocabulary =
         vocabulary.map_err(|error| refuse(&format!("`vocabulary` is corrupted: {error}")))?;
-    let stated = without_texts(&manifest.columns, &manifest.columns);
-    let columns = file.columns.into_iter().zip(stated).map(|(column, stated)| match column {
-        ColumnFile::Number(bins) if stated.kind == ColumnKind::Number && bins.is_sound() => {
-            Ok(ColumnFeatures::Number(bins))
-        }
-        ColumnFile::Category(values)
-            if stated.kind == ColumnKind::Category && values.is_sound() =>
-        {
-            Ok(ColumnFeatures::Category(values))
-        }
-        _ => Err(refuse(&format!("column `{}` is corrupted", stated.name))),
-    });
-    let features = FeatureSpace::assemble(columns.collect::<Result<_, _>>()?);
+    let others = without_texts(&manifest.columns, &manifest.columns);
+    let others = ModelManifest::new(manifest.task, &manifest.network, others);
+    let features = stored::read_space(file.columns, &others, tensors)?;
     Ok(InputSpace::new(&manifest.columns, vocabulary, file.tokens_max, features))
 }
 
