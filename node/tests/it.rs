@@ -34,3 +34,5 @@ mod routes;
 mod settings;
 #[path = "it/training.rs"]
 mod training;
+#[path = "it/trees.rs"]
+mod trees;

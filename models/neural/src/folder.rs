@@ -119,9 +119,18 @@ pub fn read_json<T: serde::de::DeserializeOwned>(
     files: &ModelFiles,
     name: &str,
 ) -> Result<T, NeuralError> {
+    read_large_json(files, name, JSON_BYTES_MAX)
+}
+
+/// Parses a JSON file with its own limit.
+pub fn read_large_json<T: serde::de::DeserializeOwned>(
+    files: &ModelFiles,
+    name: &str,
+    bytes_max: usize,
+) -> Result<T, NeuralError> {
     let bytes = read_file(files, name)?;
-    if bytes.len() > JSON_BYTES_MAX {
-        return Err(NeuralError::folder(name, format!("more than {JSON_BYTES_MAX} bytes")));
+    if bytes.len() > bytes_max {
+        return Err(NeuralError::folder(name, format!("more than {bytes_max} bytes")));
     }
     serde_json::from_slice(bytes).map_err(|error| {
         let place = format!("line {}, column {}", error.line(), error.column());

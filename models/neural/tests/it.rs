@@ -35,3 +35,5 @@ mod real_data;
 mod samples;
 #[path = "it/training.rs"]
 mod training;
+#[path = "it/trees.rs"]
+mod trees;

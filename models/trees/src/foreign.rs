@@ -16,6 +16,8 @@ use crate::inputs::{Encoding, Inputs};
 
 /// Maximum size of a model file in bytes.
 pub const FILE_BYTES_MAX: usize = 256 << 20;
+/// Maximum number of JSON values or category codes in a file. They take more memory than bytes.
+const VALUES_MAX: usize = 1 << 25;
 
 /// Format of a model file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -43,7 +43,7 @@ impl TrainHost for SteppedHost {
 }
 
 /// Interrupts and resumes a training at an interval of steps. Returns the steps of all runs.
-fn train_in_pieces(dataset: &Dataset, options: &TrainOptions, interval: u64) -> (Trained, u64) {
+pub fn train_in_pieces(dataset: &Dataset, options: &TrainOptions, interval: u64) -> (Trained, u64) {
     let mut host = SteppedHost::default();
     for _ in 0..100 {
         host.stop_at = Some(host.steps + interval);

@@ -23,6 +23,9 @@ const PAIRED_MAX: usize = 20;
 const PAIRS_MAX: usize = 12;
 /// Number of bins that rate a candidate. Columns with fewer values are no amounts, and form no pairs.
 const RATING_BINS: usize = 16;
+/// Maximum factor between the spreads of the columns in a difference. `amount - age` would only copy
+/// the amount, and explanations would blame the age for half of it.
+const SPREAD_FACTOR_MAX: f64 = 3.0;
 /// Maximum of rows times margins in the search.
 const SEARCHED_CELLS_MAX: usize = 30_000;
 /// Number of rounds of the first model.
@@ -108,16 +111,27 @@ fn choose_pairs(table: &Table, seed: u64) -> Result<Vec<Derived>, TreeError> {
         (bins.map(|sums| sums.gradient.powi(2) / (sums.hessian + 1.0)).sum::<f64>(), derived)
     };
     let amounts = most_used_amounts(&booster);
+    let spreads: Vec<f64> = amounts.iter().map(|index| spread(&table.columns[*index])).collect();
     let mut rated = Vec::new();
     for (index, first) in amounts.iter().enumerate() {
-        for second in &amounts[..index] {
-            for operation in [Operation::Ratio, Operation::Difference] {
+        for (second, spread) in amounts[..index].iter().zip(&spreads) {
+            let are_alike = (spread / spreads[index]).ln().abs() <= SPREAD_FACTOR_MAX.ln();
+            let difference = are_alike.then_some(Operation::Difference);
+            for operation in [Operation::Ratio].into_iter().chain(difference) {
                 rated.push(rate(Derived { operation, inputs: vec![*first, *second] }));
             }
         }
     }
     rated.sort_by(|left, right| right.0.total_cmp(&left.0));
     Ok(rated.into_iter().take(PAIRS_MAX).map(|(_, derived)| derived).collect())
+}
+
+/// Returns the mean absolute deviation from the mean.
+fn spread(column: &Column) -> f64 {
+    let values = || column.values.iter().filter(|value| !value.is_nan());
+    let count = values().count() as f64;
+    let mean = values().sum::<f64>() / count;
+    values().map(|value| (value - mean).abs()).sum::<f64>() / count
 }
 
 fn most_used_amounts(booster: &Booster<'_>) -> Vec<usize> {

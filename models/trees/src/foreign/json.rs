@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use super::VALUES_MAX;
 use crate::error::{TreeError, ensure};
 
 /// Maximum nesting of a UBJSON file. XGBoost needs 9 levels.
@@ -11,6 +12,8 @@ const LARGEST: &str = "3.4028235e38";
 
 /// Parses JSON into the types of a reader.
 pub fn parse<'a, T: serde::Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, TreeError> {
+    let values = bytes.iter().filter(|byte| matches!(byte, b',' | b'[' | b'{')).count();
+    ensure!(values <= VALUES_MAX, "it has more than {VALUES_MAX} values: train a smaller model");
     serde_json::from_slice(bytes)
         .map_err(|error| TreeError::invalid(format!("corrupted: {:.200}", error.to_string())))
 }

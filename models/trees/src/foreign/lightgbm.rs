@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
-use super::{ForeignModel, Name, encode_categories, json, unsupported_objective};
+use super::{ForeignModel, Name, VALUES_MAX, encode_categories, json, unsupported_objective};
 use crate::error::{TreeError, ensure};
 use crate::forest::{Forest, ForestParts, Link, Node, Precision, Test, Tree};
 
@@ -67,11 +67,14 @@ pub fn read(bytes: &[u8]) -> Result<ForeignModel, TreeError> {
     if header.0.contains_key("average_output") {
         factor /= (count / outputs) as f64;
     }
-    let (mut trees, mut node_count) = (Vec::new(), 0);
+    let (mut trees, mut node_count, mut codes) = (Vec::new(), 0, 0);
     for (index, section) in sections.map(Section::new).enumerate() {
         let in_tree = |error: TreeError| error.at(format!("tree {index}"));
         node_count += 2 * section.count("num_leaves").map_err(in_tree)?;
         Forest::check_size(features, outputs, node_count)?;
+        let bit_sets = section.words("cat_threshold").filter_map(|word| word.parse::<u32>().ok());
+        codes += bit_sets.map(|bits| bits.count_ones() as usize).sum::<usize>();
+        ensure!(codes <= VALUES_MAX, "its splits list more than {VALUES_MAX} categories");
         let nodes = read_nodes(&section, factor).map_err(in_tree)?;
         trees.push(Tree { output: (index % outputs) as u32, nodes });
     }

@@ -16,6 +16,8 @@ const CATEGORY_ROWS_MIN: usize = 20;
 const MERGE_LOSS_MIN: f64 = 1.92;
 /// Number of rows of average risk that smooth a weight of evidence.
 const PRIOR_ROWS: f64 = 4.0;
+/// Number of rows from which `other` and `missing` have their own evidence in a large table.
+const EVIDENCE_ROWS_MIN: f64 = 50.0;
 
 /// Numbers of rows.
 #[derive(Debug, Clone, Copy, Default)]
@@ -44,7 +46,7 @@ impl Counts {
 
     /// Returns the weight of evidence, `ln(share of all good rows / share of all risky rows)`. It is 0
     /// for an empty bin.
-    pub fn evidence(self, total: Self) -> f64 {
+    fn evidence(self, total: Self) -> f64 {
         let prior = PRIOR_ROWS / total.rows as f64;
         let share = |count: usize, all: usize| count as f64 / all as f64 + prior;
         (share(self.good(), total.good()) / share(self.risky, total.risky)).ln()
@@ -181,6 +183,13 @@ impl Sample<'_> {
 }
 
 impl Group {
+    /// Returns the weight of evidence, or 0 for very few rows. They could become the best bin by
+    /// chance, and every applicant would lose points against it.
+    pub fn evidence(&self, total: Counts) -> f64 {
+        let rows_min = EVIDENCE_ROWS_MIN.min(GROUP_SHARE_MIN * total.rows as f64);
+        if (self.counts.rows as f64) < rows_min { 0.0 } else { self.counts.evidence(total) }
+    }
+
     fn absorb(&mut self, other: Self) {
         self.members.extend(other.members);
         self.lines.extend(other.lines);

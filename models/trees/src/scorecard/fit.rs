@@ -1,6 +1,6 @@
 //! Training of a scorecard: bins, a logistic regression on their weights of evidence, and rounding.
 
-use super::bins::{Counts, Sample};
+use super::bins::{Counts, Group, Sample};
 use super::{Bin, Scale};
 use crate::error::{TreeError, ensure};
 use crate::table::Table;
@@ -111,9 +111,9 @@ pub fn fit(
     for column in &table.columns {
         let trend = column.trend.map(|trend| if risky == 1 { trend } else { trend.reversed() });
         let (groups, row_groups) = sample.group(column, trend, options.bins_max);
-        let information: f64 = groups.iter().map(|group| information(group.counts, total)).sum();
+        let information: f64 = groups.iter().map(|group| information(group, total)).sum();
         let useful = groups.iter().filter(|_| information >= INFORMATION_MIN);
-        let values = useful.map(|group| group.counts.evidence(total)).collect();
+        let values = useful.map(|group| group.evidence(total)).collect();
         terms.push(Term { values, groups: row_groups, coefficient: 0.0 });
         binned.push((groups, information));
     }
@@ -145,9 +145,10 @@ pub fn fit(
     Ok(FittedCard { base: base.round() as i32, columns })
 }
 
-fn information(bin: Counts, total: Counts) -> f64 {
+fn information(group: &Group, total: Counts) -> f64 {
+    let bin = group.counts;
     let good = bin.good() as f64 / total.good() as f64;
-    (good - bin.risky as f64 / total.risky as f64) * bin.evidence(total)
+    (good - bin.risky as f64 / total.risky as f64) * group.evidence(total)
 }
 
 /// Fits the log-odds of the good label by projected coordinate descent. The first term is the

@@ -105,6 +105,13 @@ fn a_ratio_is_derived_and_explained_by_its_columns() {
     assert_close(&[columns.iter().sum()], &[values.iter().sum()], "the sum");
     assert!(columns[0] < -2.0 && columns[1].abs() < 1.0 && columns[2] < -2.0, "{columns:?}");
 
+    let mut table = plain.clone();
+    table.columns[1].values.iter_mut().for_each(|age| *age *= 100.0);
+    for derived in derive_columns(&mut table, &names, &all_rows(), 1).unwrap() {
+        let formula = derived.formula(&names.map(str::to_owned));
+        assert!(!(formula.contains("age") && formula.contains('-')), "{formula}");
+    }
+
     let mut table = plain;
     table.columns[0].trend = Some(Trend::Rising);
     let names = ["bill1", "bill10", "bill2"];

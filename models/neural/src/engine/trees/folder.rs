@@ -9,11 +9,13 @@ use super::{TextScorer, TreeModel, column_kind};
 use crate::features::stored::{ColumnFile, read_space, write_space};
 use crate::folder::tensors::{TensorReader, TensorWriter};
 use crate::folder::{
-    FEATURES, FORMAT, WEIGHTS, check_features, native_files, read_file, read_json,
+    FEATURES, FORMAT, WEIGHTS, check_features, native_files, read_file, read_large_json,
 };
 use crate::{ModelFiles, NeuralError};
 
 const TREES: &str = "trees.bin";
+/// Maximum size of `features.json` in bytes. CatBoost's statistics of categories can be large.
+const FEATURES_BYTES_MAX: usize = 128 << 20;
 
 /// `features.json`.
 #[derive(Serialize, Deserialize)]
@@ -49,7 +51,8 @@ pub fn read(manifest: &ModelManifest, files: &ModelFiles) -> Result<TreeModel, N
         let detail = "trees have the `task` classification and the `temperature` 1";
         return Err(NeuralError::folder("model.json", detail));
     }
-    let FeaturesFile { format, trees_sha256, inputs, texts } = read_json(files, FEATURES)?;
+    let FeaturesFile { format, trees_sha256, inputs, texts } =
+        read_large_json(files, FEATURES, FEATURES_BYTES_MAX)?;
     check_features(format, inputs.columns.len(), manifest)?;
     inputs.check().map_err(|error| NeuralError::folder(FEATURES, error.to_string()))?;
     let (columns, text_columns) = TextScorer::find_columns(&manifest.columns);

@@ -1,7 +1,7 @@
 //! Scores of text columns, out of fold (Wolpert 1992).
 //!
 //! A linear classifier of n-grams is nearly perfect on its own training rows, and trees would trust it
-//! too much. So each training row gets its score from a classifier that has not seen its text. New rows
+//! too much. So each training row gets its score from a classifier that has not seen the row. New rows
 //! get the mean of these classifiers.
 
 use verdict_config::model::ModelRow;
@@ -52,8 +52,10 @@ pub fn add_scores(
         if host.should_stop() {
             return Err(NeuralError::Interrupted);
         }
-        let (held, fitted): (Vec<usize>, Vec<usize>) =
-            split.train.iter().partition(|row| row_hash(&texts[**row], !seed) % FOLDS == fold);
+        let (held, fitted): (Vec<usize>, Vec<usize>) = split
+            .train
+            .iter()
+            .partition(|row| row_hash(&dataset.rows[**row], !seed) % FOLDS == fold);
         let (rows, truth): (Vec<_>, Vec<_>) =
             fitted.iter().map(|row| (encoded[*row].clone(), dataset.labels[*row])).unzip();
         let scorer = fit(&mean, &rows, &truth, labels, seed);
