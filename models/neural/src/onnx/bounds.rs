@@ -17,6 +17,9 @@ const NOT_GROWING: &str = "Abs Acos Asin Atan BatchNormalization CastLike Ceil C
 const BROADCASTING: &str = "Add And Div Equal Greater GreaterOrEqual Less LessOrEqual Max Mean Min \
     Mod Mul Or Pow PRelu Sub Sum Where Xor";
 
+/// Maximum length of the common axis of a matrix product.
+const DEPTH_MAX: usize = 1 << 20;
+
 /// Function that asks the budget for all that an operator can need.
 pub type Bound = Box<dyn Fn(&mut Call<'_>) -> Result<()> + Send + Sync>;
 
@@ -99,6 +102,8 @@ fn product(call: &mut Call<'_>, transposed: [bool; 2]) -> Result<()> {
         _ => (&[][..], 1),
     };
     let values = size(&[size(&broadcast([left_batch, right_batch])?), rows, columns]);
+    // `rten` pads a narrow matrix to whole vectors, which multiplies its size.
+    ensure!(depth <= DEPTH_MAX, "it sums more than {DEPTH_MAX} products for one value");
     call.reserve(values)?;
     call.spend(values.saturating_mul(depth))
 }

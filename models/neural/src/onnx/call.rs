@@ -73,6 +73,14 @@ impl<'a> Call<'a> {
         self.spend(0)
     }
 
+    /// Asks for the bytes of new strings. Tensors share strings, so these count until the row ends.
+    pub fn reserve_strings(&mut self, bytes: usize) -> Result<()> {
+        self.reserve(bytes)?;
+        self.held -= bytes;
+        self.budget.values_max -= bytes;
+        Ok(())
+    }
+
     /// Asks for the time of so many multiply-adds.
     pub fn spend(&mut self, work: usize) -> Result<()> {
         self.budget.work = self.budget.work.saturating_add(work as u64);

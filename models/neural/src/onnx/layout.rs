@@ -21,7 +21,7 @@ pub fn cast(node: &Node<'_>) -> Result<Operator> {
             | (Data::Integer(_), ElementType::Integer)
             | (Data::Text(_), ElementType::Text) => return Ok(vec![input.clone()]),
             // The digits of a number can fill 330 bytes.
-            (_, ElementType::Text) => call.reserve(input.size() * 100)?,
+            (_, ElementType::Text) => call.reserve_strings(input.size() * 330)?,
             _ => {}
         }
         let numbers = call.numbers(0)?;

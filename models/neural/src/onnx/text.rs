@@ -28,7 +28,7 @@ pub fn normalizer(node: &Node<'_>) -> Operator {
         node.texts("stopwords").iter().map(|word| convert(word, fold)).collect();
     Box::new(move |call| {
         let input = call.input(0)?;
-        call.reserve(input.bytes())?;
+        call.reserve_strings(input.bytes())?;
         let kept = input.texts()?.iter().filter(|text| !stop_words.contains(&convert(text, fold)));
         let mut kept: Vec<Arc<str>> = kept.map(|text| convert(text, change).into()).collect();
         kept.resize(kept.len().max(1), "".into());
@@ -66,7 +66,7 @@ pub fn tokenizer(node: &Node<'_>) -> Result<Operator> {
     Ok(Box::new(move |call| {
         let input = call.input(0)?;
         let [text] = input.texts()? else { return Err("its input is not one text".to_owned()) };
-        call.reserve(8 * text.len())?;
+        call.reserve_strings(8 * text.len())?;
         let mut tokens = Vec::new();
         for found in pattern.find_iter(text) {
             // With an arbitrary pattern, each search can read the whole rest of the text.
