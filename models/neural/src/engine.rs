@@ -190,6 +190,11 @@ pub trait Engine: Debug + Send + Sync + 'static {
         None
     }
 
+    /// Returns whether a text of an input was too long, and lost a part.
+    fn is_cut(&self, input: &Self::Input) -> bool {
+        Engine::tokens(self, input).into_iter().any(Tokens::is_cut)
+    }
+
     /// Returns the tokens that this encoder gets for an input.
     fn tokens<'a>(&self, _: &'a Self::Input) -> Vec<&'a Tokens> {
         Vec::new()
@@ -199,10 +204,17 @@ pub trait Engine: Debug + Send + Sync + 'static {
 /// A row that is ready for a batch.
 pub struct PreparedRow {
     cost: RowCost,
+    is_cut: bool,
     input: Box<dyn Any + Send + Sync>,
 }
 
 impl PreparedRow {
+    /// Returns whether a text of the row was too long, and lost a part.
+    #[must_use]
+    pub const fn is_cut(&self) -> bool {
+        self.is_cut
+    }
+
     /// Returns the row's cost.
     #[must_use]
     pub const fn cost(&self) -> RowCost {
@@ -287,7 +299,7 @@ impl<E: Engine> AnyEngine for E {
         let input = Engine::prepare(self, manifest, row)?;
         let cost = self.cost(&input);
         let cost = RowCost { units: cost.units.max(1), ..cost };
-        Ok(PreparedRow { cost, input: Box::new(input) })
+        Ok(PreparedRow { cost, is_cut: self.is_cut(&input), input: Box::new(input) })
     }
 
     fn run(

@@ -82,6 +82,7 @@ pub struct GraphRow {
     tensors: Vec<Tensor>,
     /// Number of tokens without padding; 1 for a table.
     tokens: usize,
+    is_cut: bool,
     /// First column without a value. It is the likely cause if the row fails.
     missing: Option<usize>,
 }
@@ -268,12 +269,17 @@ impl Engine for OnnxModel {
     fn prepare(&self, manifest: &ModelManifest, row: &ModelRow) -> Result<GraphRow, NeuralError> {
         table::check_row(&manifest.columns, row).map_err(NeuralError::input)?;
         let converted = match &self.bound.feed {
-            Feed::Table(feed) => feed.convert(&manifest.columns, row).map(|tensors| (tensors, 1)),
+            Feed::Table(feed) => feed.convert(&manifest.columns, row).map(|tensors| {
+                let missing = row.iter().position(|cell| *cell == ModelValue::Missing);
+                GraphRow { tensors, tokens: 1, is_cut: false, missing }
+            }),
             Feed::Text(feed) => feed.convert(row),
         };
-        let (tensors, tokens) = converted.map_err(NeuralError::input)?;
-        let missing = row.iter().position(|cell| *cell == ModelValue::Missing);
-        Ok(GraphRow { tensors, tokens, missing })
+        converted.map_err(NeuralError::input)
+    }
+
+    fn is_cut(&self, row: &GraphRow) -> bool {
+        row.is_cut
     }
 
     fn cost(&self, row: &GraphRow) -> RowCost {

@@ -99,6 +99,11 @@ fn graphs_of_encoders_equal_pytorch() {
         let golden = text("encoders/golden.csv");
         assert_eq!(verify(&mut imported, &golden), Ok(6));
         assert_eq!(imported.model.lane(), Lane::Encoder);
+        for (words, is_cut) in [(2, false), (10_000, true)] {
+            let columns = imported.model.manifest().columns.len();
+            let row = vec![ModelValue::Text("win ".repeat(words)); columns];
+            assert_eq!(imported.model.prepare(&row).unwrap().is_cut(), is_cut);
+        }
         let short = golden.replace("e7", "x").replace("score", "y");
         assert_refused(verify(&mut imported, &short), "it has 7 values");
     }

@@ -112,7 +112,12 @@ impl ConversionArgs {
 fn read_mapping(path: &Path) -> Result<ColumnMapping, Failure> {
     let bytes = source::read_bounded(path, ROWS_BYTES_MAX)?;
     let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&bytes);
-    verdict_config::error_messages::parse_typed(bytes).map_err(|fault| {
+    // serde would take a list as the fields in their order.
+    let mapping = match bytes.trim_ascii_start().first() {
+        Some(b'[') => Err("the file is a list".to_owned()),
+        _ => verdict_config::error_messages::parse_typed(bytes).map_err(|fault| fault.to_string()),
+    };
+    mapping.map_err(|fault| {
         let example = r#"{"columns": ["age", "job"]}"#;
         Failure::new(format!("{}: {fault}; write it like {example}", path.display()))
     })

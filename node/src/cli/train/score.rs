@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde_json::{Value as Json, json};
 use verdict_config::model::{ModelManifest, ModelScores};
-use verdict_neural::{Dataset, Lane, Model, ModelFiles, Tokens};
+use verdict_neural::{Dataset, Lane, Model, ModelFiles, PreparedRow};
 
 use super::abstention::{self, AbstentionReport};
 use super::meter::Meter;
@@ -149,7 +149,7 @@ pub fn note_cut(model: &Model, dataset: &Dataset, output: &Output) -> usize {
         return 0;
     }
     let prepared = dataset.rows.iter().filter_map(|row| model.prepare(row).ok());
-    let cut = prepared.filter(|row| model.tokens(row).into_iter().any(Tokens::is_cut)).count();
+    let cut = prepared.filter(PreparedRow::is_cut).count();
     if cut > 0 {
         output.warn(format!(
             "The encoder cut the text in {cut} of {} rows. It reads more if it is imported with \

@@ -1,10 +1,11 @@
 //! Conversion of texts to the inputs of an encoder's graph.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-
-use tokenizers::{Encoding, PostProcessor, Tokenizer, TruncationParams};
+use tokenizers::utils::truncation::truncate_encodings;
+use tokenizers::{Encoding, PostProcessor, Tokenizer, TruncationDirection, TruncationParams};
 use verdict_config::model::{ModelRow, ModelValue};
 
+use super::GraphRow;
+use crate::encoder::tokenizer::guarded;
 use crate::features::text;
 use crate::onnx::{Data, ElementType, GraphInput, Result, Tensor, ensure};
 
@@ -15,7 +16,7 @@ pub const TOKEN_IDS: &str = "input_ids";
 /// Maximum number of tokens of a row.
 const TOKENS_MAX: usize = 8_192;
 /// Bytes of a text that the tokenizer reads for each token that the model can take.
-const BYTES_PER_TOKEN: usize = 32;
+const BYTES_PER_TOKEN: usize = 128;
 
 /// Function that selects an input's values from the tokens.
 type Selector = fn(&Encoding) -> &[u32];
@@ -26,7 +27,7 @@ pub struct TextFeed {
     tokenizer: Tokenizer,
     /// For each input, its values, their type and the value of padding.
     inputs: Vec<(Selector, ElementType, u32)>,
-    length_max: usize,
+    truncation: TruncationParams,
     /// Number of tokens, if the graph takes only one.
     fixed_length: Option<usize>,
 }
@@ -53,37 +54,59 @@ impl TextFeed {
         let inputs = inputs.iter().map(bind).collect::<Result<_>>()?;
         let own = tokenizer.get_truncation().cloned().unwrap_or_default();
         let truncation = TruncationParams { max_length: length_max, stride: 0, ..own };
-        tokenizer
-            .with_padding(None)
-            .with_truncation(Some(truncation))
-            .map_err(|it| it.to_string())?;
-        Ok(Self { tokenizer, inputs, length_max, fixed_length })
+        tokenizer.with_padding(None).with_truncation(None).map_err(|it| it.to_string())?;
+        Ok(Self { tokenizer, inputs, truncation, fixed_length })
     }
 
-    /// Returns the inputs of one text or a pair, and the number of tokens without padding.
-    pub fn convert(&self, row: &ModelRow) -> Result<(Vec<Tensor>, usize)> {
-        let texts = row.iter().map(|cell| text(cell).unwrap_or(""));
-        let bytes_max = self.length_max * BYTES_PER_TOKEN;
-        let texts: Vec<&str> = texts.map(|it| &it[..it.floor_char_boundary(bytes_max)]).collect();
-        let tokens = catch_unwind(AssertUnwindSafe(|| match texts[..] {
-            [single] => self.tokenizer.encode_fast(single, true),
-            [first, second] => self.tokenizer.encode_fast((first, second), true),
-            _ => Err("an encoder reads one text or two".into()),
-        }));
-        let tokens =
-            tokens.map_err(|_| "the tokenizer is invalid")?.map_err(|it| it.to_string())?;
-        let length = self.fixed_length.unwrap_or(tokens.len().min(self.length_max));
+    /// Returns the tokens of one text or a pair, and whether a text was cut.
+    fn tokenize(&self, row: &ModelRow) -> tokenizers::Result<(Encoding, bool)> {
+        let mut is_cut = false;
+        let mut parts = row.iter().map(|cell| {
+            let whole = text(cell).unwrap_or("");
+            let most = self.truncation.max_length * BYTES_PER_TOKEN;
+            is_cut |= whole.len() > most;
+            let part = match self.truncation.direction {
+                TruncationDirection::Right => &whole[..whole.floor_char_boundary(most)],
+                TruncationDirection::Left => {
+                    &whole[whole.ceil_char_boundary(whole.len().saturating_sub(most))..]
+                }
+            };
+            self.tokenizer.encode_fast(part, false)
+        });
+        let (Some(first), second, None) = (parts.next(), parts.next(), parts.next()) else {
+            return Err("an encoder reads one text or two".into());
+        };
+        let mut second = second.transpose()?;
+        if let Some(second) = &mut second {
+            second.set_type_ids(vec![1; second.len()]);
+        }
+        let processor = self.tokenizer.get_post_processor();
+        let mut room = self.truncation.clone();
+        room.max_length -= processor.map_or(0, |found| found.added_tokens(second.is_some()));
+        let (mut first, mut second) = truncate_encodings(first?, second, &room)?;
+        // The tokenizer would join each cut piece of one text with each of the other.
+        for part in second.iter_mut().chain([&mut first]) {
+            is_cut |= !part.take_overflowing().is_empty();
+        }
+        Ok((self.tokenizer.post_process(first, second, true)?, is_cut))
+    }
+
+    /// Returns the inputs of one text or a pair.
+    pub fn convert(&self, row: &ModelRow) -> Result<GraphRow> {
+        let (tokens, is_cut) = guarded(|| self.tokenize(row))?;
+        let length = self.fixed_length.unwrap_or(tokens.len().min(self.truncation.max_length));
         let tensors = self.inputs.iter().map(|(select, kind, padding)| {
             let values = select(&tokens).iter().chain(std::iter::repeat(padding)).take(length);
             let values = values.copied().map(f64::from).collect();
             Tensor::new(vec![1, length], Data::from_numbers(values, *kind))
         });
-        Ok((tensors.collect::<Result<_>>()?, tokens.len().min(length)))
+        let tensors = tensors.collect::<Result<_>>()?;
+        Ok(GraphRow { tensors, tokens: tokens.len().min(length), is_cut, missing: None })
     }
 
     /// Returns the inputs of a trial text with so many words, cut as every text is.
     pub fn invent(&self, words: usize) -> Result<Vec<Tensor>> {
-        let text = "a ".repeat(words.clamp(1, self.length_max));
-        Ok(self.convert(&vec![ModelValue::Text(text)])?.0)
+        let text = "a ".repeat(words.clamp(1, self.truncation.max_length));
+        Ok(self.convert(&vec![ModelValue::Text(text)])?.tensors)
     }
 }
