@@ -42,6 +42,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
+use verdict_config::Code;
 use verdict_config::model::{ModelOutput, ModelRow, ModelScores, ModelValue};
 use verdict_neural::{Lane, Model, PreparedRow};
 
@@ -338,7 +339,11 @@ impl Inference {
     pub fn warm(&self, content_hash: &Arc<str>) -> Result<(), InferenceError> {
         let model = self.shared.load(&self.shared.model_state(content_hash))?;
         let empty = vec![ModelValue::Missing; model.manifest().columns.len()];
-        run_now(&model, &empty).map(|_| ())
+        match run_now(&model, &empty) {
+            // A graph may need all its values. Its engine has run a trial row while it was loaded.
+            Err(error) if error.code() == Code::ModelInput && model.engine() == "onnx" => Ok(()),
+            result => result.map(|_| ()),
+        }
     }
 
     /// Scores one row immediately, outside the queues, for flow tests. Blocking.
