@@ -1,8 +1,8 @@
 //! Head over a frozen encoder: several small members, and a pool of their scores.
 //!
 //! ```text
-//! texts ── encoder, one pass ──> mean pools ──> network, joined SVM, neighbours ──┐
-//! texts, columns ──> n-grams and bins ──> n-gram SVM, joined SVM, neighbours ─────┴─> pool
+//! texts ── encoder, one pass ──> mean pools ──> network, centroids, joined SVM, neighbours ──┐
+//! texts, columns ──> n-grams and bins ──> n-gram SVM, joined SVM, neighbours ────────────────┴─> pool
 //! ```
 //!
 //! No member is the best on all data, and together they cost less than a larger encoder.

@@ -18,9 +18,9 @@ pub struct LevelReport {
     /// Number of its groups.
     pub groups: usize,
     /// Share of rows whose true group has the highest sum of probabilities.
-    pub accuracy: f64,
+    pub accuracy_of_best_sum: f64,
     /// Share of rows whose predicted label is in the true group.
-    pub accuracy_of_predicted: f64,
+    pub accuracy: f64,
     /// Number of rows whose true label has no group. They count as wrong.
     pub without_group: usize,
 }
@@ -124,8 +124,8 @@ impl Model {
             LevelReport {
                 name: level.level.name.clone(),
                 groups: level.names.len(),
-                accuracy: share(by_sum).unwrap_or(0.0),
-                accuracy_of_predicted: share(by_label).unwrap_or(0.0),
+                accuracy_of_best_sum: share(by_sum).unwrap_or(0.0),
+                accuracy: share(by_label).unwrap_or(0.0),
                 without_group: groups.filter(Option::is_none).count(),
             }
         };

@@ -4,6 +4,7 @@
 //! part gives the weights of their pool and the out-of-distribution threshold. Then the members
 //! learn again from all rows.
 
+mod centroids;
 mod embeddings;
 mod network;
 mod pooling;
@@ -198,6 +199,8 @@ impl<'a> Plan<'a> {
         host.stage("joined SVM");
         let (joined_ngrams, weights) = svm::fit(&examples, space.embedding_width(), host)?;
         let joined_embedding = DenseLayer::new(weights, vec![0.0; self.outputs.count()])?;
+        host.stage("centroids");
+        let (centre, centroids) = centroids::fit(&examples, host)?;
         host.stage("network");
         let validation = validation.map(|rows| self.examples(rows, &space, embeddings));
         let ([hidden, output], curve) = network::fit(&examples, validation.as_ref(), host)?;
@@ -211,6 +214,8 @@ impl<'a> Plan<'a> {
             joined_embedding,
             hidden,
             output,
+            centre,
+            centroids,
             references,
             neighbours,
         };

@@ -43,6 +43,8 @@ pub fn write(head: &Head) -> ModelFiles {
     members.joined_embedding.write("joined_embedding", &mut tensors);
     members.hidden.write("hidden", &mut tensors);
     members.output.write("output", &mut tensors);
+    members.centroids.write("centroids", &mut tensors);
+    tensors.floats("centre", vec![members.centre.len()], &members.centre);
     members.references.write("references", &mut tensors);
     if let Some(Neighbours { ngrams, labels, texts }) = &members.neighbours {
         ngrams.write("neighbours", &mut tensors);
@@ -95,6 +97,8 @@ pub fn read(manifest: &ModelManifest, files: &ModelFiles) -> Result<Head, Neural
         joined_embedding: DenseLayer::read("joined_embedding", [count, embedding], tensors)?,
         hidden: DenseLayer::read("hidden", [file.hidden, space.dense_width()], tensors)?,
         output: DenseLayer::read("output", [count, file.hidden], tensors)?,
+        centre: tensors.floats("centre", &[space.pools_width()])?,
+        centroids: DenseLayer::read("centroids", [count, space.pools_width()], tensors)?,
         references: DenseLayer::read("references", [file.references, embedding], tensors)?,
         neighbours: file.neighbours.then(read_stored_rows).transpose()?,
         space,

@@ -9,10 +9,16 @@ use crate::kernel::add_scaled;
 use crate::levels::LevelGroups;
 
 /// Names of the members in the order of their scores. The last two need stored neighbours.
-pub const MEMBER_NAMES: [&str; 5] =
-    ["n-gram SVM", "joined SVM", "network", "neighbours by embedding", "neighbours by n-grams"];
+pub const MEMBER_NAMES: [&str; 6] = [
+    "n-gram SVM",
+    "joined SVM",
+    "network",
+    "centroids",
+    "neighbours by embedding",
+    "neighbours by n-grams",
+];
 /// Number of members without the neighbours.
-const TRAINED_MEMBERS: usize = 3;
+const TRAINED_MEMBERS: usize = 4;
 /// Loss of similarity that divides the vote of a neighbour by e.
 const BANDWIDTH: f32 = 0.05;
 
@@ -70,6 +76,9 @@ pub struct Members {
     /// The two layers of the network.
     pub hidden: DenseLayer,
     pub output: DenseLayer,
+    /// The mean of the training rows, and the centroids as directions from it.
+    pub centre: Vec<f32>,
+    pub centroids: DenseLayer,
     /// One output per stored training row: the cosine with its embedding.
     pub references: DenseLayer,
     pub neighbours: Option<Neighbours>,
@@ -102,6 +111,8 @@ impl Members {
         let mut hidden = self.hidden.apply(&join(|sample| &sample.dense))?;
         hidden.iter_mut().for_each(|unit| *unit = unit.max(0.0));
         let logits = self.output.apply(&hidden)?;
+        let directions = samples.iter().flat_map(|sample| sample.direction(&self.centre));
+        let closeness = self.centroids.apply(&directions.collect::<Vec<_>>())?;
         let embeddings = join(|sample| &sample.embedding);
         let margins = self.joined_embedding.apply(&embeddings)?;
         let cosines = self.references.apply(&embeddings)?;
@@ -110,8 +121,9 @@ impl Members {
             let mut joined = self.joined_ngrams.apply(&sample.sparse);
             add_scaled(&mut joined, 1.0, &margins[row * outputs..]);
             let outlier_margin = if self.outputs.has_outliers { joined[outputs - 1] } else { 0.0 };
-            let network = logits[row * outputs..][..outputs].to_vec();
-            let mut scores = vec![self.ngram_svm.apply(&sample.sparse), joined, network];
+            let [network, centroids] =
+                [&logits, &closeness].map(|all| all[row * outputs..][..outputs].to_vec());
+            let mut scores = vec![self.ngram_svm.apply(&sample.sparse), joined, network, centroids];
             let cosines = &cosines[row * references..][..references];
             if let Some(Neighbours { ngrams, labels, .. }) = &self.neighbours {
                 scores.push(self.vote(cosines, labels, left_out));
@@ -139,13 +151,14 @@ impl Members {
     /// Returns the number of trained weights.
     pub fn count_weights(&self) -> usize {
         let sparse = [&self.ngram_svm, &self.joined_ngrams].map(SparseLayer::count_weights);
-        let dense = [&self.joined_embedding, &self.hidden, &self.output];
+        let dense = [&self.joined_embedding, &self.hidden, &self.output, &self.centroids];
         sparse.into_iter().chain(dense.map(DenseLayer::count_weights)).sum()
     }
 
     pub fn bytes(&self) -> usize {
         let sparse = [&self.ngram_svm, &self.joined_ngrams].map(SparseLayer::bytes);
-        let dense = [&self.joined_embedding, &self.hidden, &self.output, &self.references];
+        let dense =
+            [&self.joined_embedding, &self.hidden, &self.output, &self.centroids, &self.references];
         let neighbours = self.neighbours.iter().map(|Neighbours { ngrams, texts, .. }| {
             ngrams.bytes() + texts.iter().map(|text| text.len() + 28).sum::<usize>()
         });

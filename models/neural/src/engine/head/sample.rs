@@ -30,6 +30,15 @@ pub struct Sample {
     pub sparse: EncodedRow,
 }
 
+impl Sample {
+    /// Returns the direction from a centre to the mean pools, with length 1.
+    pub fn direction(&self, centre: &[f32]) -> Vec<f32> {
+        let offsets = self.dense.iter().zip(centre).map(|(value, centre)| value - centre);
+        let length = offsets.clone().map(|offset| offset * offset).sum::<f32>().sqrt().max(1e-6);
+        offsets.map(|offset| offset / length).collect()
+    }
+}
+
 /// Conversion of rows to samples.
 #[derive(Debug)]
 pub struct SampleSpace {

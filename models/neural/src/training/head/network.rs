@@ -22,8 +22,7 @@ const BATCH_SIZE: usize = 128;
 const RATE: f64 = 2e-3;
 const WEIGHT_DECAY: f32 = 0.05;
 /// Share of the inputs and of the hidden units that a step drops.
-const DROPOUT: f32 = 0.2;
-const LABEL_SMOOTHING: f32 = 0.1;
+const DROPOUT: f32 = 0.3;
 /// Weight of the loss of each level beside that of the labels.
 const LEVEL_WEIGHT: f32 = 0.5;
 /// Purpose number of the random sequence.
@@ -60,11 +59,11 @@ impl Parameters {
     }
 }
 
-fn view(values: &[f32], columns: usize) -> MatrixView<'_> {
+pub fn view(values: &[f32], columns: usize) -> MatrixView<'_> {
     MatrixView::new(values, values.len() / columns, columns)
 }
 
-fn product(
+pub fn product(
     out: &mut [f32],
     left: MatrixView<'_>,
     right: MatrixView<'_>,
@@ -183,7 +182,7 @@ impl Network<'_> {
     fn differentiate(&self, row: usize, logits: &mut [f32], errors: &mut [f32], scale: f32) -> f64 {
         let Examples { outputs, targets, weights, labels, options, .. } = self.examples;
         let smoothing = match labels[row] {
-            Some(_) => options.label_smoothing.unwrap_or(LABEL_SMOOTHING),
+            Some(_) => options.label_smoothing.unwrap_or(0.0),
             None => 1.0,
         };
         for (level, range) in outputs.ranges().enumerate() {

@@ -7,9 +7,9 @@ use crate::model::highest;
 use crate::training::ReportTable;
 
 /// Usual weight of each member. The fit stays near them if there are few validation rows.
-const EXPECTED_WEIGHTS: [f64; 5] = [0.7, 1.0, 0.5, 4.0, 2.0];
+const EXPECTED_WEIGHTS: [f64; 6] = [0.8, 1.0, 0.25, 4.0, 4.0, 0.5];
 /// Usual share of the sums over labels in the pool of a level.
-const EXPECTED_SHARE_OF_SUMS: f64 = 0.7;
+const EXPECTED_SHARE_OF_SUMS: f64 = 0.4;
 /// Weights of the novelty signals, each in its standard deviations.
 const SIGNAL_WEIGHTS: [f32; 3] = [0.3, 0.7, 0.25];
 /// With fewer labels, a low logit means a row between two labels and not one outside all of them.
