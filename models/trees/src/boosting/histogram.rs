@@ -94,7 +94,12 @@ impl BinnedColumn {
     pub fn test(&self, left: &[usize]) -> Test {
         match &self.thresholds {
             Some(thresholds) => Test::AtMost(thresholds[left.len() - 1]),
-            None => Test::OneOf(left.iter().map(|bin| *bin as u32).collect()),
+            None => {
+                let mut codes: Vec<u32> = left.iter().map(|bin| *bin as u32).collect();
+                // The booster searches the codes before a forest has sorted them.
+                codes.sort_unstable();
+                Test::OneOf(codes)
+            }
         }
     }
 }

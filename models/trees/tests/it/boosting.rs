@@ -30,7 +30,15 @@ fn train(table: &Table) -> Forest {
     let (rows, options) = (all_rows(), BoostOptions { learning_rate: 0.2, ..Default::default() });
     let mut booster = Booster::new(table, &rows, &[], options).unwrap();
     (0..60).for_each(|_| booster.add_round());
-    booster.forest(60).unwrap()
+    let forest = booster.forest(60).unwrap();
+    let (mut loss, mut weights) = (0.0, 0.0);
+    for (row, label) in table.labels.iter().map(|label| *label as usize).enumerate() {
+        let row: Vec<f64> = table.columns.iter().map(|column| column.values[row]).collect();
+        loss -= table.label_weights[label] * forest.probabilities(&row).unwrap()[label].ln();
+        weights += table.label_weights[label];
+    }
+    assert_close(&[loss / weights], &[booster.rounds()[59].train_loss], "the loss of the forest");
+    forest
 }
 
 #[test]
