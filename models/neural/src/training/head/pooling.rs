@@ -12,6 +12,8 @@ const EXPECTED_WEIGHTS: [f64; 6] = [0.8, 1.0, 0.25, 4.0, 4.0, 0.5];
 const EXPECTED_SHARE_OF_SUMS: f64 = 0.4;
 /// Weights of the novelty signals, each in its standard deviations.
 const SIGNAL_WEIGHTS: [f32; 3] = [0.3, 0.7, 0.25];
+/// Minimum threshold. If all validation texts are known, a quantized encoder must still pass it.
+const THRESHOLD_MIN: f32 = 0.5;
 /// With fewer labels, a low logit means a row between two labels and not one outside all of them.
 const LOGIT_SIGNAL_LABELS_MIN: usize = 5;
 
@@ -83,6 +85,7 @@ impl Validation {
             novelty.weights[at] = weight / variance.sqrt().max(0.01);
         }
         if outputs.labels < LOGIT_SIGNAL_LABELS_MIN {
+            novelty.weights[0] /= SIGNAL_WEIGHTS[0];
             novelty.weights[1] = 0.0;
         }
         novelty
@@ -99,7 +102,7 @@ impl Validation {
         distances.sort_by(f32::total_cmp);
         let rank = ((distances.len() + 1) as f64 * kept).ceil() as usize;
         // The margin keeps copies of the row at that rank in scope despite rounding.
-        let threshold = distances.iter().take(rank).next_back().unwrap_or(&0.0) + 1e-3;
+        let threshold = distances.into_iter().take(rank).fold(THRESHOLD_MIN, f32::max) + 1e-3;
         let describe = |(name, rows): (&str, &Vec<MemberScores>)| {
             let above = rows.iter().filter(|row| distance(row) > threshold).count();
             let cells = [rows.len().to_string(), above.to_string(), format!("{threshold:.3}")];
