@@ -134,3 +134,32 @@ fn options_that_the_network_does_not_use_are_refused() {
     }
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
 }
+
+#[test]
+fn the_cache_stays_within_its_size_and_survives_corruption() {
+    let folder = folder();
+    let (here, cache) = (folder.path(), folder.path().join("cache"));
+    let encoder = "../models/neural/tests/fixtures/encoders/bert_embedding";
+    std::os::unix::fs::symlink(Path::new(env!("CARGO_MANIFEST_DIR")).join(encoder), here.join("e"))
+        .unwrap();
+    let rows: String = (0..80).map(|row| format!("shop {row},{}\n", row % 2)).collect();
+    fs::write(here.join("loans.csv"), format!("text,result\n{rows}")).unwrap();
+    fs::create_dir(&cache).unwrap();
+    for name in ["old.verdict-entry", "foreign"] {
+        let file = fs::File::create(cache.join(name)).unwrap();
+        file.set_len(999_999).unwrap();
+        let long_ago = std::time::UNIX_EPOCH;
+        file.set_times(fs::FileTimes::new().set_accessed(long_ago).set_modified(long_ago)).unwrap();
+    }
+    let line = format!(
+        "{TRAIN} --text text --encoder e --epochs 1 --out m --cache-dir cache --cache-mb 1"
+    );
+    let first = run(here, &line);
+    assert!(!cache.join("old.verdict-entry").exists() && cache.join("foreign").exists());
+    for entry in fs::read_dir(&cache).unwrap() {
+        fs::write(entry.unwrap().path(), [7; 99]).unwrap();
+    }
+    let second = run(here, &line);
+    assert!(second["notes"].to_string().contains("corrupted"));
+    assert_eq!(second["content_hash"], first["content_hash"]);
+}

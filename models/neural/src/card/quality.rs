@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use serde::{Deserialize, Serialize};
 use verdict_config::model::{ModelScores, ModelValue};
 use verdict_stats::abstention::{AbstentionCurve, AbstentionPoint};
-use verdict_stats::calibration::reliability;
+use verdict_stats::calibration::{ReliabilityBin, reliability};
 
 use super::chart::Series;
 use super::summary;
@@ -21,6 +21,8 @@ const CURVE_LABELS_MAX: usize = 3;
 const POINTS_MAX: usize = 100;
 /// Number of bins of the reliability diagram.
 const BINS: usize = 10;
+/// Minimum number of rows behind a point of that diagram, except the last.
+const BIN_ROWS_MIN: f64 = 15.0;
 /// Maximum number of listed errors.
 const ERRORS_MAX: usize = 10;
 /// Maximum number of reasons of an error.
@@ -92,7 +94,6 @@ impl Quality {
             }
             None => ("predicted label", reliability(&confidence, &right, BINS)),
         };
-        let bins = bins.iter().filter(|bin| bin.rows > 0).map(|bin| [bin.confidence, bin.accuracy]);
         let ranked = if positive.is_some() { positive.as_slice() } else { &frequent };
         let (roc, lift) = ranked
             .iter()
@@ -102,7 +103,7 @@ impl Quality {
         let abstention = AbstentionCurve::new(&confidence, &right);
         Self {
             confusion: rows.confusion(&frequent[..frequent.len().min(MATRIX_LABELS_MAX)]),
-            reliability: Series::new(name, bins),
+            reliability: Series::new(name, merge_sparse(&bins)),
             roc,
             lift,
             abstention: abstention.sample(POINTS_MAX),
@@ -118,6 +119,18 @@ impl Quality {
 
 fn count(labels: &[usize], label: usize) -> usize {
     labels.iter().filter(|other| **other == label).count()
+}
+
+/// Returns the points of a reliability diagram. A bin of a few rows joins the next, because its
+/// share would jump between 0 and 1.
+fn merge_sparse(bins: &[ReliabilityBin]) -> impl Iterator<Item = [f64; 2]> {
+    let mut sums: Vec<[f64; 3]> = Vec::new();
+    for bin in bins.iter().filter(|bin| bin.rows > 0) {
+        let [rows, confidence, hits] = sums.pop_if(|sum| sum[0] < BIN_ROWS_MIN).unwrap_or_default();
+        let added = bin.rows as f64;
+        sums.push([rows + added, confidence + added * bin.confidence, hits + added * bin.accuracy]);
+    }
+    sums.into_iter().map(|[rows, confidence, hits]| [confidence / rows, hits / rows])
 }
 
 fn thresholds(curve: &AbstentionCurve) -> ReportTable {

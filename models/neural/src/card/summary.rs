@@ -4,7 +4,6 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use verdict_config::model::{ColumnKind, ModelValue};
-use verdict_stats::metrics::accuracy_standard_error;
 
 use crate::Dataset;
 use crate::training::ReportTable;
@@ -60,13 +59,8 @@ pub(super) fn weakest_slices(dataset: &Dataset, right: &[bool]) -> ReportTable {
             }
             let accuracy =
                 rows.iter().filter(|row| right[**row]).count() as f64 / rows.len() as f64;
-            let error = accuracy_standard_error(accuracy, rows.len());
-            let cells = vec![
-                column.name.clone(),
-                name,
-                rows.len().to_string(),
-                format!("{accuracy:.3} ± {error:.3}"),
-            ];
+            let cells =
+                vec![column.name.clone(), name, rows.len().to_string(), format!("{accuracy:.3}")];
             slices.push(((accuracy - overall) * (rows.len() as f64).sqrt(), cells));
         }
     }

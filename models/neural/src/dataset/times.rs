@@ -14,6 +14,10 @@ pub(super) fn read(cells: &Cells, column: usize) -> Result<Vec<f64>, Faults> {
         match if are_numbers { parse_number(text) } else { parse_date(text) } {
             Some(time) => times.push(time),
             None if faults.len() == FAULTS_MAX => break,
+            None if text.is_empty() => {
+                let detail = "the time is empty: fill it in, or remove the row";
+                faults.push(fault_at(cells, row, column, detail));
+            }
             None => {
                 let detail = format!(
                     "{} is no time of this column: write all cells like 2026-01-31 or \

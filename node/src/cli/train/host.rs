@@ -112,6 +112,7 @@ impl CommandHost {
         }
         let interval = (began.elapsed() * CHECKPOINT_COST_FACTOR).max(CHECKPOINT_INTERVAL_MIN);
         self.next_checkpoint = Instant::now() + interval;
+        self.meter.skip_pause();
     }
 
     fn save_in_cache(&mut self, key: &str, bytes: &[u8]) {

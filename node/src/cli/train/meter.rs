@@ -18,6 +18,7 @@ pub struct Meter {
     stage: String,
     /// The first update with the current number of steps. A resumed run does not start at step 0.
     origin: Option<(Instant, u64)>,
+    last_update: Instant,
     last_line: Instant,
     line_interval: Duration,
 }
@@ -33,6 +34,7 @@ impl Meter {
             bar,
             stage: stage.to_owned(),
             origin: None,
+            last_update: Instant::now(),
             last_line: Instant::now(),
             line_interval: FIRST_LINE,
         }
@@ -52,6 +54,7 @@ impl Meter {
             self.origin = None;
             self.bar.set_length(steps);
         }
+        self.last_update = Instant::now();
         self.bar.set_position(step);
         let (began, first) = *self.origin.get_or_insert((Instant::now(), step));
         if step <= first {
@@ -68,6 +71,15 @@ impl Meter {
             self.last_line = Instant::now();
             self.line_interval = (2 * self.line_interval).min(LINE_INTERVAL_MAX);
         }
+    }
+
+    /// Leaves the time since the last update out of the pace. An early checkpoint can take as long
+    /// as a hundred steps.
+    pub fn skip_pause(&mut self) {
+        if let Some((began, _)) = &mut self.origin {
+            *began += self.last_update.elapsed();
+        }
+        self.last_update = Instant::now();
     }
 
     /// Prints a warning above the bar.

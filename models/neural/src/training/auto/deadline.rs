@@ -31,6 +31,8 @@ pub(super) struct DeadlineHost<'a> {
     limit: Limit,
     /// The first progress of the current stage, with its time in seconds.
     origin: Option<(f64, Progress)>,
+    /// Time of the last progress in seconds.
+    last_progress: f64,
     is_too_slow: bool,
     fitting_epochs: u32,
 }
@@ -43,6 +45,7 @@ impl<'a> DeadlineHost<'a> {
             allowed,
             limit,
             origin: None,
+            last_progress: 0.0,
             is_too_slow: false,
             fitting_epochs: 1,
         }
@@ -67,6 +70,7 @@ impl TrainHost for DeadlineHost<'_> {
     fn progress(&mut self, progress: Progress) {
         self.host.progress(progress);
         let (now, allowed) = (self.spent().as_secs_f64(), self.allowed.as_secs_f64());
+        self.last_progress = now;
         self.origin.take_if(|(_, first)| {
             first.steps_max != progress.steps_max || first.step > progress.step
         });
@@ -116,6 +120,11 @@ impl TrainHost for DeadlineHost<'_> {
     fn save(&mut self, store: Store, key: &str, bytes: &[u8]) {
         if store == Store::Cache || !self.is_abandoned() {
             self.host.save(store, key, bytes);
+        }
+        // An early checkpoint can take as long as a hundred steps, and must not count as their pace.
+        let now = self.spent().as_secs_f64();
+        if let (Store::Checkpoint, Some((began, _))) = (store, &mut self.origin) {
+            *began += now - std::mem::replace(&mut self.last_progress, now);
         }
     }
 }
