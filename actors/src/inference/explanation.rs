@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use verdict_config::model::{ColumnKind, Contribution, ModelRow, ModelValue};
 use verdict_decisions::ReasonCall;
-use verdict_neural::Lane;
+use verdict_neural::{Lane, log_odds};
 
 use super::compute::catch_panic;
 use super::{Inference, InferenceError, ModelError, ResultCache, ResultKey};
@@ -81,7 +81,7 @@ impl Inference {
         let ReasonCall { model, row, label } = call;
         let log_odds_of = |row: ModelRow| async move {
             let output = self.predict(&model.content_hash, row, deadline).await;
-            output.map(|output| log_odds(&output.scores, *label))
+            output.map(|output| f64::from(log_odds(&output.scores, *label)))
         };
         let mut values = vec![0.0; row.len()];
         let mut without_texts = row.clone();
@@ -109,15 +109,4 @@ impl Inference {
         }
         Ok(values)
     }
-}
-
-/// Returns the log-odds of a label. It divides by the sum of the other labels, because `1 - p` has no
-/// digits left when `p` is near 1.
-fn log_odds(scores: &[f32], label: usize) -> f64 {
-    let log_sum = |is_label: bool| {
-        let chosen =
-            scores.iter().enumerate().filter(|(position, _)| (*position == label) == is_label);
-        f64::from(chosen.map(|(_, score)| score).sum::<f32>().max(f32::MIN_POSITIVE)).ln()
-    };
-    log_sum(true) - log_sum(false)
 }

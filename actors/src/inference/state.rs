@@ -1,11 +1,11 @@
 //! State shared by callers and compute threads: the known models, the loaded ones, and the lanes.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::{Mutex, RwLock};
-use verdict_neural::{Lane, Model};
+use verdict_neural::{Lane, Model, TextEncoder};
 
 use super::explanation::{self, ExplanationCache};
 use super::lane::LaneState;
@@ -110,12 +110,18 @@ impl InferenceState {
         }
     }
 
-    /// Changes the list of loaded models, and counts the memory of each shared model once.
+    /// Changes the list of loaded models, and counts the memory of each shared model and encoder once.
     fn change_resident(&self, change: impl FnOnce(&mut Vec<Arc<Model>>)) {
         let mut resident = self.resident.lock();
         change(&mut resident);
         resident.sort_unstable_by_key(Arc::as_ptr);
-        let bytes = resident.chunk_by(Arc::ptr_eq).map(|shared| shared[0].bytes() as u64).sum();
+        let (mut bytes, mut encoders) = (0, HashSet::new());
+        for model in resident.chunk_by(Arc::ptr_eq).map(|shared| &shared[0]) {
+            let weights = model.encoder().map(TextEncoder::shared_weights);
+            let counted =
+                weights.filter(|(hash, _)| !encoders.insert(*hash)).map_or(0, |(_, bytes)| bytes);
+            bytes += model.bytes().saturating_sub(counted) as u64;
+        }
         self.resident_bytes.store(bytes, Ordering::Relaxed);
     }
 

@@ -117,6 +117,13 @@ impl TextEncoder {
         &self.fingerprint
     }
 
+    /// Returns the hash of the weights, and the part of [`Self::bytes`] that all encoders with this hash
+    /// share.
+    #[must_use]
+    pub fn shared_weights(&self) -> (&[u8], usize) {
+        (&self.packed.hash, self.packed.bytes())
+    }
+
     /// Returns the length of an embedding.
     #[must_use]
     pub fn width(&self) -> usize {

@@ -72,6 +72,7 @@ pub use layers::vocabulary::VocabularyKind;
 pub use levels::{Grouping, Level, LevelGroups};
 pub use model::scope::{LevelReport, ScopeReport};
 pub use model::{CALIBRATION_FILE, EvaluationReport, Model, reference_profile};
+pub use occlusion::log_odds;
 pub use split::{is_in_part, row_hash};
 pub use training::TreeOptions;
 pub use training::ensemble::{EnsembleMember, EnsembleMethod, EnsembleOptions};
