@@ -154,13 +154,22 @@ fn every_dependency_is_used() {
 }
 
 #[test]
-fn unsafe_code_is_forbidden_everywhere() {
+fn unsafe_code_is_forbidden_in_all_files_but_one() {
     let root = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
     let workspace = std::fs::read_to_string(format!("{root}/Cargo.toml")).expect("Cargo.toml");
     assert!(workspace.contains("unsafe_code = \"forbid\""));
     for package in packages() {
         let manifest =
             std::fs::read_to_string(package.folder.join("Cargo.toml")).expect("manifest");
+        if package.name == "verdict-kernels" {
+            assert!(manifest.contains("unsafe_code = \"deny\""));
+            let mut files = rust_files(&package.folder);
+            files.retain(|file| {
+                std::fs::read_to_string(file).expect("a source").contains("unsafe_code")
+            });
+            assert_eq!(files, [package.folder.join("src/simd/x86.rs")]);
+            continue;
+        }
         assert!(
             manifest.contains("[lints]\nworkspace = true"),
             "{} must inherit the lints",
