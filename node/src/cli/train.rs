@@ -37,8 +37,8 @@ pub use arguments::{TRAIN_HELP, TrainArgs};
 pub use card::{CardArgs, card};
 pub use meter::Meter;
 pub use score::{
-    EvalArgs, PredictArgs, eval, list_folder, note_cut, note_unread, open, predict, read_folder,
-    read_rows, unread,
+    EvalArgs, PredictArgs, eval, list_folder, load, note_cut, note_unread, open, parse_rows,
+    predict, read_folder, read_rows, unread,
 };
 
 pub(super) fn refused(error: NeuralError) -> Failure {

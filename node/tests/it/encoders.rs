@@ -45,6 +45,8 @@ fn embed_writes_the_vectors_of_pytorch_and_counts_long_texts() {
             assert!((value - reference["max"][at].as_f64().unwrap()).abs() < 1e-5);
         }
     }
+    std::fs::write(folder.join("in.csv"), "note\n\"a\n\nb\"\n\nc\n\n").unwrap();
+    assert_eq!(run(folder, &format!("{embed} out.csv"), 0)["n"], 3, "an empty line is a text");
     run(folder, &format!("{embed} in.csv"), 1);
     let refusal = run(folder, &format!("{embed} out.csv --device gpu:99"), 1);
     assert!(refusal["error"].as_str().unwrap().contains("choose `cpu`"), "{refusal}");

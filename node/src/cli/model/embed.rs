@@ -7,7 +7,7 @@ use serde_json::{Value as Json, json};
 use verdict_config::model::{ColumnKind, ModelManifest, ModelOutput, ModelTask};
 
 use crate::cli::device::DeviceArgs;
-use crate::cli::train::{Meter, note_cut, note_unread, open, read_rows, refused, unread};
+use crate::cli::train::{Meter, note_cut, note_unread, open, parse_rows, refused, unread};
 use crate::cli::{CommandResult, EXIT_OK, Failure, data};
 use crate::output::Output;
 
@@ -72,7 +72,11 @@ pub fn embed(arguments: &EmbedArgs, output: &Output) -> CommandResult {
         ));
     }
     let manifest = rename_texts(model.manifest(), &arguments.text)?;
-    let (dataset, records) = read_rows(&arguments.data, &manifest, None)?;
+    let mut bytes = data::read_bytes(&arguments.data)?;
+    if !data::is_json_lines(&arguments.data) {
+        bytes = quote_empty_lines(bytes);
+    }
+    let (dataset, records) = parse_rows(&arguments.data, bytes, &manifest, None)?;
     if let Some(name) = keep.iter().find(|name| !records.columns.contains(name)) {
         let known = records.columns.join(", ");
         return Err(Failure::new(format!("no column `{name}` for --keep; there are {known}")));
@@ -111,6 +115,26 @@ pub fn embed(arguments: &EmbedArgs, output: &Output) -> CommandResult {
         output.print(format!("Wrote {done} vectors of {width} numbers to {}.", out.display()));
     }
     Ok(EXIT_OK)
+}
+
+/// Writes `""` on the empty lines between the rows of a file with one column. The reader would skip
+/// them, and all later vectors would be on the wrong line.
+fn quote_empty_lines(bytes: Vec<u8>) -> Vec<u8> {
+    let lines: Vec<&[u8]> = bytes.split_inclusive(|byte| *byte == b'\n').collect();
+    let has_text = |line: &&[u8]| !line.trim_ascii().is_empty();
+    let ends = lines.iter().position(has_text).zip(lines.iter().rposition(has_text));
+    let Some((header, last)) = ends.filter(|(header, _)| !lines[*header].contains(&b',')) else {
+        return bytes;
+    };
+    let (mut quoted, mut is_in_cell) = (Vec::with_capacity(bytes.len()), false);
+    for (number, line) in lines.iter().enumerate() {
+        let is_empty_row = !is_in_cell && !has_text(line) && (header..last).contains(&number);
+        quoted.extend_from_slice(if is_empty_row { b"\"\"\n" } else { line });
+        if is_in_cell || line.starts_with(b"\"") {
+            is_in_cell ^= line.iter().filter(|byte| **byte == b'"').count() % 2 == 1;
+        }
+    }
+    quoted
 }
 
 fn cell_text(value: &Json) -> String {

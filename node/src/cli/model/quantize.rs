@@ -14,7 +14,7 @@ use verdict_neural::{Dataset, Model};
 
 use super::embed::rename_texts;
 use super::target;
-use crate::cli::train::{Meter, note_unread, read_folder, read_rows, refused, unread};
+use crate::cli::train::{Meter, load, note_unread, read_folder, read_rows, refused, unread};
 use crate::cli::{CommandResult, EXIT_OK, Failure, data};
 use crate::output::{GOOD, Output};
 
@@ -78,7 +78,7 @@ pub fn quantize(arguments: &QuantizeArgs, output: &Output) -> CommandResult {
         return Err(Failure::new("--out would overwrite the original: name another folder"));
     }
     target::check(out)?;
-    let model = Model::from_files(&files).map_err(refused)?;
+    let model = load(&files)?;
     compressible_encoder(&model).map_err(refused)?;
     let manifest = rename_texts(model.manifest(), &arguments.text)?;
     let dataset = read_calibration(arguments, &manifest, output)?;

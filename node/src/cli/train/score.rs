@@ -107,7 +107,20 @@ pub fn read_folder(folder: &Path) -> Result<ModelFiles, Failure> {
 }
 
 pub fn open(folder: &Path) -> Result<Model, Failure> {
-    Model::from_files(&read_folder(folder)?).map_err(refused)
+    load(&read_folder(folder)?)
+}
+
+/// Loads a model from the files of its folder.
+pub fn load(files: &ModelFiles) -> Result<Model, Failure> {
+    let is_foreign = !files.contains_key("model.json")
+        && ["config.json", "MLmodel"].iter().any(|name| files.contains_key(*name));
+    Model::from_files(files).map_err(|error| match is_foreign {
+        true => Failure::new(format!(
+            "{} {error}: convert the folder with `verdict model import` first",
+            error.code()
+        )),
+        false => refused(error),
+    })
 }
 
 /// Reads the rows of a data file, both as input of the model and unchanged.
@@ -116,7 +129,16 @@ pub fn read_rows(
     manifest: &ModelManifest,
     label: Option<&str>,
 ) -> Result<(Dataset, Records), Failure> {
-    let bytes = data::read_bytes(path)?;
+    parse_rows(path, data::read_bytes(path)?, manifest, label)
+}
+
+/// Does what [`read_rows`] does, with the bytes of the file.
+pub fn parse_rows(
+    path: &Path,
+    bytes: Vec<u8>,
+    manifest: &ModelManifest,
+    label: Option<&str>,
+) -> Result<(Dataset, Records), Failure> {
     let records = data::parse_records(path, &bytes)?;
     // Without quotes, a record without values would become a blank row, which is skipped.
     let csv = match data::is_json_lines(path) {
