@@ -48,6 +48,9 @@ async fn jobs_run_in_the_callers_task_while_a_scratch_is_free() {
         tokio::join!(pool.run(soon(), on_worker), async { release.send(()).unwrap() });
     assert_eq!(waited, Ok(true));
     assert_eq!(holding.await.unwrap(), Some(Ok(true)));
+    // A worker responds before it returns its scratch.
+    let is_free = || !pool.shared.jobs.lock().scratches.is_empty();
+    verdict_test_support::until("a free scratch", is_free).await;
     assert_eq!(pool.run(soon(), on_worker).await, Ok(false));
 }
 
