@@ -115,7 +115,7 @@ tests:
   - description: A person classifies while the model fails.
     input: { name: Haus am See, description: "Various small things" }
     models: { industry: overloaded }
-    expect: { outcome: review, abstained: [low_confidence], degraded: ["model_overloaded:industry@1", "without_model:classify"] }
+    expect: { outcome: review, abstained: [low_confidence], degraded: ["model_overloaded:industry", "without_model:classify"] }
 
   - description: A model that is switched off is named in the answer.
     input: { name: Leaf & Page, description: "A bookshop with a children's corner", mcc: "5942" }

@@ -68,7 +68,7 @@ tests:
   - description: Rules go on alone when the model fails.
     input: { text: "Dinner at eight?", sender: anna }
     models: { message-fraud: failed }
-    expect: { outcome: approve, degraded: ["model_failed:message-fraud@1", "without_model:scores.fraud"] }
+    expect: { outcome: approve, degraded: ["model_failed:message-fraud", "without_model:scores.fraud"] }
 
   - description: A flow that is switched off sends everything to a person.
     input: { text: "Dinner at eight?" }

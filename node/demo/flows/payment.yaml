@@ -133,7 +133,7 @@ tests:
   - description: Rules go on alone when the fraud model does not answer.
     input: { amount: 60, currency: EUR, channel: online, card_id: tok_10, account_id: acc-10 }
     models: { payment-risk: timed_out, payment-anomaly: 0.4 }
-    expect: { outcome: approve, degraded: ["model_timed_out:payment-risk@1", "without_model:scores.risk"] }
+    expect: { outcome: approve, degraded: ["model_timed_out:payment-risk", "without_model:scores.risk"] }
 
   - description: Models that are switched off are named in the answer.
     input: { amount: 60, currency: EUR, channel: online, card_id: tok_11, account_id: acc-11 }

@@ -125,23 +125,34 @@ pub fn check_out_dir(folder: &Path) -> Result<(), Failure> {
 /// # Errors
 /// A description with the file's name.
 pub fn write_bytes(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
-    let failed = |error: std::io::Error| Failure::new(unwritable(path, &error));
-    if let Some(folder) = path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
-        std::fs::create_dir_all(folder).map_err(failed)?;
-    }
     // Devices and pipes (`--out /dev/stdout`) cannot be replaced, so they are written directly.
     if path.exists() && !path.is_file() {
-        return std::fs::write(path, bytes).map_err(failed);
+        return std::fs::write(path, bytes).map_err(|error| Failure::new(unwritable(path, &error)));
     }
-    let mut name = path.file_name().unwrap_or_default().to_owned();
-    name.push(".partial");
-    let partial = path.with_file_name(name);
-    let written = std::fs::write(&partial, bytes).and_then(|()| std::fs::rename(&partial, path));
-    written.map_err(|error| {
-        // Otherwise a full disk would keep the partial file.
-        drop(std::fs::remove_file(&partial));
-        failed(error)
-    })
+    write_together(&[(path.to_owned(), bytes)])
+}
+
+/// Writes temporary files, and renames them when all are complete. A full disk thus leaves the old
+/// files, and a node that watches the folder gets all new ones within its quiet period.
+///
+/// # Errors
+/// A description with the name of the first file that failed.
+pub fn write_together(files: &[(std::path::PathBuf, &[u8])]) -> Result<(), Failure> {
+    let partial = |path: &Path| path.with_added_extension("partial");
+    let failed = |path: &Path, error: std::io::Error| {
+        // Otherwise a full disk would keep the partial files.
+        files.iter().for_each(|(path, _)| drop(std::fs::remove_file(partial(path))));
+        Failure::new(unwritable(path, &error))
+    };
+    for (path, bytes) in files {
+        let created = path.parent().map_or(Ok(()), std::fs::create_dir_all);
+        let written = created.and_then(|()| std::fs::write(partial(path), bytes));
+        written.map_err(|error| failed(path, error))?;
+    }
+    for (path, _) in files {
+        std::fs::rename(partial(path), path).map_err(|error| failed(path, error))?;
+    }
+    Ok(())
 }
 
 /// Returns whether a path has an extension for JSON lines (`.jsonl`, `.ndjson`, `.json`).

@@ -158,9 +158,8 @@ pub(super) fn write_model(folder: &Path, files: &ModelFiles) -> Result<(), Failu
         earlier.extend(ModelCard::FILES.into_iter().chain([CALIBRATION_FILE]).map(str::to_owned));
         earlier.extend(score::open(folder).iter().flat_map(|model| model.to_files().into_keys()));
     }
-    for (path, bytes) in files {
-        data::write_bytes(&folder.join(path), bytes)?;
-    }
+    let placed = files.iter().map(|(path, bytes)| (folder.join(path), bytes.as_slice()));
+    data::write_together(&placed.collect::<Vec<_>>())?;
     earlier.retain(|name| !files.contains_key(name));
     if earlier.is_empty() {
         return Ok(());

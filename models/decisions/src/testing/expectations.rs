@@ -41,8 +41,13 @@ pub(super) fn differences(expected: &FlowExpectation, decision: &Decision) -> Ve
     // If the test does not mention degradation, it expects none. A failed part must not pass
     // unnoticed.
     let wanted = expected.degraded.clone().unwrap_or_default();
-    let degraded = decision.degraded.iter().map(ToString::to_string);
-    compare("degraded", Some(set(wanted.into_iter())), set(degraded));
+    // A model's name without a version stands for any version, so that the test allows the next one.
+    let as_wanted = |entry: String| match entry.split_once('@') {
+        Some((name, _)) if wanted.iter().any(|wanted| wanted == name) => name.to_owned(),
+        _ => entry,
+    };
+    let degraded = decision.degraded.iter().map(ToString::to_string).map(as_wanted);
+    compare("degraded", Some(set(wanted.iter().cloned())), set(degraded));
     found
 }
 
