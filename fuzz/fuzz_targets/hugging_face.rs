@@ -12,7 +12,8 @@ macro_rules! fixture {
     };
 }
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
+// The importer catches panics of `tokenizers`. The fuzzer's hook would abort before that.
+libfuzzer_sys::fuzz_target!(init: drop(std::panic::take_hook()), |bytes: &[u8]| {
     let [file, low, high, length, new @ ..] = bytes else { return };
     let mut files = fixture!("config.json", "tokenizer.json", "model.safetensors");
     let old = &mut files[usize::from(*file) % 3].1;

@@ -268,7 +268,8 @@ impl Upgrade {
             }
             assert_eq!(explained["windows"][0]["value"], earlier, "{explained}");
             let replayed = self.post(other, &format!("{}:replay", path_of(decision)), &json!({}));
-            if replayed["decision"]["exposures"].is_null() && decision["exposures"].is_array() {
+            let newest = "principal_reasons";
+            if replayed["decision"][newest].is_null() && decision[newest].is_array() {
                 let differences = replayed["differences"].as_array().unwrap();
                 assert!(differences.iter().all(is_about_the_form), "{replayed}");
             } else {
