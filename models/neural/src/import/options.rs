@@ -49,8 +49,22 @@ impl ImportOptions {
     /// if it has one for each class, else `0`, `1` and so on.
     ///
     /// # Errors
-    /// [`NeuralError::Folder`] if the number of given labels is not `count`.
+    /// [`NeuralError::Folder`] if the number of given labels is not `count`, or if one of them is
+    /// the model's name of another class. Golden rows compare by position, and would miss that.
     pub fn labels_for(&self, count: usize, own: Vec<String>) -> Result<Vec<String>, NeuralError> {
+        for (class, name) in own.iter().enumerate() {
+            // A class that only has its number has no name to contradict.
+            let is_named = *name != class.to_string();
+            let given = self.labels.iter().position(|label| label == name);
+            if is_named && own.len() == self.labels.len() && given.is_some_and(|at| at != class) {
+                let detail = format!(
+                    "--labels gives `{name}` to another class than the model does: keep the order \
+                     {}, and name the risk with --positive-label",
+                    own.join(",")
+                );
+                return Err(NeuralError::folder("", detail));
+            }
+        }
         match self.labels.len() {
             0 if own.len() == count => Ok(own),
             0 => Ok((0..count).map(|class| class.to_string()).collect()),

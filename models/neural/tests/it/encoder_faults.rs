@@ -72,6 +72,17 @@ fn hostile_tokenizers_are_refused() {
 }
 
 #[test]
+fn labels_may_rename_classes_but_not_swap_them() {
+    let import = |labels: [&str; 2]| {
+        let labels = labels.map(str::to_owned).into();
+        hugging_face::import(&folder("distilbert"), &ImportOptions { labels, ..Default::default() })
+    };
+    assert_eq!(import(["good", "fraud"]).unwrap().model.manifest().labels, ["good", "fraud"]);
+    let error = import(["bad", "good"]).unwrap_err().to_string();
+    assert!(error.contains("keep the order good,bad"), "{error}");
+}
+
+#[test]
 fn unused_weights_and_files_are_named() {
     let mut files = folder("bert");
     files.insert("vocab.txt".to_owned(), Vec::new());
