@@ -1,0 +1,1 @@
+//! The durable table of unit rows on one node.

@@ -1,0 +1,1 @@
+//! Experiments: events, rows of units, mergeable summaries, results and reports.
