@@ -1,7 +1,8 @@
 //! Table of the stable error codes.
 //!
 //! A code never changes its meaning and is never reused. Ranges: `VD01` catalogue text and names,
-//! `VD02` rules, `VD03` flags, `VD04` decision input, `VD05` models, `VD06` changes and the log,
+//! `VD02` rules, `VD03` flags and experiments,
+//! `VD04` decision input, `VD05` models, `VD06` changes and the log,
 //! `VD07` journal and state folders, `VD08` HTTP, keys and limits, `VD09` internal errors.
 
 use std::fmt;
@@ -62,6 +63,12 @@ codes! {
     FlowTestFailed = "VD0207", "a flow's own test fails", "Compare what the test expects with what came out, and correct the flow, what it reads, or the test.";
     FlagInvalid = "VD0301", "a flag definition is not valid", "Correct the definition at the path named.";
     FlagNotFound = "VD0302", "no such flag", "Create the flag or correct its key.";
+    ExperimentInvalid = "VD0303", "an experiment, a metric or a label is not valid", "Correct the definition at the path named.";
+    ExperimentState = "VD0304", "the state of the experiment does not allow this", "Do what the detail names, or create a new experiment.";
+    ExperimentCollision = "VD0305", "experiments collide", "Put them into separate ranges of one layer, or stop one of them.";
+    ExperimentUnderpowered = "VD0306", "the experiment's plan has too little power", "Raise the planned units or the effect.";
+    ExperimentLimit = "VD0307", "a limit of experiments is reached", "Stop or archive experiments, or raise the limit that is named.";
+    StatisticsInput = "VD0308", "the input of a statistical method cannot be used", "Correct the value that is named.";
     InputNotJson = "VD0401", "the body is not JSON", "Send one JSON object in UTF-8.";
     InputInvalid = "VD0402", "the input does not fit the flow's schema", "Correct the fields that are named.";
     FlowNotFound = "VD0403", "no such flow", "Correct the flow's name: GET /v1/objects/flow lists the flows.";
@@ -70,6 +77,8 @@ codes! {
     UnitErased = "VD0406", "the unit was erased", "Leave out what needs the unit's sensitive fields: their key was destroyed for good.";
     ReplayUnavailable = "VD0407", "the decision cannot be replayed", "Read the record instead (GET /v1/decisions/{id}): the revision it was decided under is no longer retained.";
     OutcomeInvalid = "VD0408", "an outcome is not valid", "Correct the field that is named.";
+    UnitFull = "VD0409", "the unit has too many outcomes", "Send sums in place of single values, or raise experiments.unit_events_max.";
+    RowsFull = "VD0410", "a node has too many rows of units", "Add nodes, archive experiments, or raise experiments.rows_max.";
     ModelNotFound = "VD0501", "no such model", "Push the model or correct its name.";
     ModelInvalid = "VD0502", "a model folder is not valid", "Train or export the model again.";
     ModelInput = "VD0503", "the input does not fit the model", "Send the columns that the model's schema names.";

@@ -21,8 +21,10 @@ use crate::name::is_plain_name;
 use crate::{Code, Fault, Faults};
 
 mod admin;
+mod experiments;
 
 pub use admin::AdminSettings;
+pub use experiments::ExperimentsSettings;
 
 /// Roles of API keys, from weakest to strongest. Each role includes the previous ones.
 #[derive(
@@ -94,6 +96,8 @@ pub struct Settings {
     pub inference: InferenceSettings,
     /// Records, outcomes and windows.
     pub journal: JournalSettings,
+    /// Rows of units and checkpoints of experiments.
+    pub experiments: ExperimentsSettings,
     /// Connections to other nodes.
     pub cluster: ClusterSettings,
     /// Admin endpoint for operators.

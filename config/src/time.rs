@@ -1,8 +1,12 @@
 //! Timestamps: milliseconds since the Unix epoch, UTC.
 
+mod duration;
+
 use std::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+pub use duration::DurationMs;
 
 /// Milliseconds since 1970-01-01T00:00:00Z, written as RFC 3339 in text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]

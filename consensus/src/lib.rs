@@ -46,8 +46,8 @@ pub use catalogue::{
 };
 pub use command::{
     AppliedChange, Author, BODY_BYTES_MAX, BlobRef, CHANGES_MAX, COMMAND_VERSION, Change,
-    ChangeSet, Command, EVALUATION_V2_SINCE, EnvelopeError, Evidence, INLINE_BYTES_MAX, Op,
-    Propose, Requirement, Restores, STORED_BYTES_MAX,
+    ChangeSet, Command, EVALUATION_V2_SINCE, EXPERIMENTS_SINCE, EnvelopeError, Evidence,
+    INLINE_BYTES_MAX, Op, Propose, Requirement, Restores, STORED_BYTES_MAX,
 };
 pub use digest::ContentHash;
 pub use durable::{EngineBatch, EngineOpener, LogEngine, open_sled};

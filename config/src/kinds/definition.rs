@@ -6,6 +6,7 @@
 //! them.
 
 mod alias;
+mod analysis_plan;
 mod certificate_authority;
 mod code_level;
 #[cfg(test)]
@@ -15,11 +16,14 @@ mod flag;
 mod flow;
 mod flow_test;
 mod key;
+mod label;
 mod list;
 mod member;
 mod membership_audit;
+mod metric;
 mod model;
 mod model_choice;
+mod rollout;
 mod rotation;
 mod rule_set;
 mod score;
@@ -31,6 +35,7 @@ mod version_hold;
 mod vocabulary;
 
 pub use alias::*;
+pub use analysis_plan::*;
 pub use certificate_authority::*;
 pub use code_level::*;
 #[cfg(test)]
@@ -40,10 +45,13 @@ pub use flag::*;
 pub use flow::*;
 pub use flow_test::*;
 pub use key::*;
+pub use label::*;
 pub use list::*;
 pub use member::*;
 pub use membership_audit::*;
+pub use metric::*;
 pub use model_choice::*;
+pub use rollout::*;
 pub use rotation::*;
 pub use rule_set::*;
 pub use score::*;

@@ -20,7 +20,10 @@ pub const COMMAND_MAGIC: [u8; 4] = *b"VDCM";
 /// author and evaluates rules by [`verdict_config::EvaluationVersion::V2`]. Version 4 allows the keys
 /// of [`verdict_config::kinds::Ownership`] in values. Version 5 has messages by topic between nodes.
 /// Version 6 allows encoders, trees and imported models, and the keys of flows that came with them.
-pub const COMMAND_VERSION: u16 = 6;
+pub const COMMAND_VERSION: u16 = 7;
+
+/// The first version of the cluster that runs experiments: their kinds, records and checkpoints.
+pub const EXPERIMENTS_SINCE: u16 = 7;
 /// The first cluster version that evaluates rules by [`verdict_config::EvaluationVersion::V2`].
 pub const EVALUATION_V2_SINCE: u16 = 3;
 /// The newest binary format of a command. A command is written in the oldest format that can hold
