@@ -46,6 +46,8 @@ mod commands;
 mod dependencies;
 #[path = "it/durability.rs"]
 mod durability;
+#[path = "it/experiments.rs"]
+mod experiments;
 #[path = "it/fixture.rs"]
 mod fixture;
 #[path = "it/flows.rs"]
