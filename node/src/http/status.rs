@@ -37,6 +37,7 @@ pub const fn status(code: Code) -> StatusCode {
         Code::RequestIdConflict
         | Code::ChangeConflict
         | Code::ChangeTooOld
+        | Code::ExperimentState
         | Code::MembershipRefused
         | Code::AuthorityRefused => StatusCode::CONFLICT,
         Code::UnitErased
@@ -63,6 +64,12 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::RuleTooCostly
         | Code::TableInvalid
         | Code::FlagInvalid
+        | Code::ExperimentInvalid
+        | Code::ExperimentCollision
+        | Code::ExperimentUnderpowered
+        | Code::ExperimentLimit
+        | Code::StatisticsInput
+        | Code::UnitFull
         | Code::ModelInvalid
         | Code::TrainingData
         | Code::ChangeInvalid => StatusCode::UNPROCESSABLE_ENTITY,
@@ -77,6 +84,7 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::OutcomeUnknown
         | Code::PeerUnreachable
         | Code::OutboxFull
+        | Code::RowsFull
         | Code::NotReady
         | Code::NotAVoter
         | Code::NodeRemoved
