@@ -70,6 +70,9 @@ impl From<DeviceChoice> for String {
 
 /// End of the name of a kernel that ran on the CPU because its GPU was lost.
 pub const FALLBACK_KERNEL_SUFFIX: &str = "+fallback";
+/// Start of the name of a kernel that read only a part of a text. Records of every format store the
+/// name, so a replay reports the cut, too.
+pub const CUT_KERNEL_PREFIX: &str = "cut+";
 
 /// Data type of a column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -197,6 +200,13 @@ impl ModelOutput {
             Self::Scores(scores) => &scores.kernel,
             Self::Embedding(embedding) => &embedding.kernel,
         }
+    }
+
+    /// Marks the output of a row whose text the model did not read to its end.
+    pub fn mark_cut(&mut self) {
+        let (Self::Scores(ModelScores { kernel, .. }) | Self::Embedding(Embedding { kernel, .. })) =
+            self;
+        kernel.insert_str(0, CUT_KERNEL_PREFIX);
     }
 }
 

@@ -145,8 +145,11 @@ impl BatchRun<'_> {
         }
     }
 
-    fn send(&self, row: QueuedRow, result: Result<TimedOutput, InferenceError>) {
-        if let Ok(computed) = &result {
+    fn send(&self, row: QueuedRow, mut result: Result<TimedOutput, InferenceError>) {
+        if let Ok(computed) = &mut result {
+            if row.row.is_cut() {
+                computed.output.mark_cut();
+            }
             if computed.output.kernel().ends_with(FALLBACK_KERNEL_SUFFIX) {
                 metrics::counter!("verdict_device_fallback_rows_total").increment(1);
             }

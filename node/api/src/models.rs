@@ -186,6 +186,9 @@ pub struct InferenceResponse {
     pub engine: String,
     /// One output per row, in order.
     pub outputs: Vec<RowOutput>,
+    /// Positions of the rows, from 0, with a text that has more tokens than the model reads.
+    #[serde(default)]
+    pub cut_rows: Vec<usize>,
     /// Longest time that a row waited for a compute thread, in microseconds.
     pub queue_us: u64,
     /// Compute time of all rows, in microseconds; 0 if all outputs were cached.

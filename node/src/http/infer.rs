@@ -9,7 +9,7 @@ use verdict_actors::serving::ServingState;
 use verdict_actors::{DecideOptions, Inferred, RowError};
 use verdict_api as api;
 use verdict_config::Code;
-use verdict_config::model::{ModelOutput, ModelScores, ModelTask};
+use verdict_config::model::{CUT_KERNEL_PREFIX, ModelOutput, ModelScores, ModelTask};
 use verdict_decisions::ModelInterface;
 
 use super::decisions::problem_of;
@@ -85,7 +85,11 @@ fn response(inferred: Inferred) -> api::InferenceResponse {
         }
         Err(error) => api::RowOutput::Error { error: row_problem(&error) },
     };
+    let is_cut = |output: &ModelOutput| output.kernel().starts_with(CUT_KERNEL_PREFIX);
     api::InferenceResponse {
+        cut_rows: (0..outputs.len())
+            .filter(|row| outputs[*row].as_ref().is_ok_and(is_cut))
+            .collect(),
         outputs: outputs.into_iter().map(output).collect(),
         model: model.name.clone(),
         version: model.version.clone(),

@@ -75,6 +75,31 @@ fn a_decision_names_the_column_that_caused_it_and_explains_words_by_spans() {
     }
 }
 
+#[test]
+fn a_text_beyond_the_tokens_of_a_model_is_reported() {
+    let folder = tempfile::tempdir().unwrap();
+    let flow =
+        "flow: f\nfields: { text: { type: string } }\nmodels: { m: { model: m, label: high } }\n";
+    write_files(folder.path(), &[("catalogue/flows/f.yaml", flow)]);
+    let encoder =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../models/neural/tests/fixtures/encoders/bert");
+    let mut import = Command::new(VERDICT);
+    import.args(["model", "import", encoder, "--out", "catalogue/models/m"]);
+    assert!(import.current_dir(folder.path()).output().unwrap().status.success());
+    let node = Node::start_in(folder.path());
+    let rows = [json!({"text": "win cash"}), json!({"text": ".".repeat(100) + "win cash"})];
+    let [short, padded] =
+        rows.each_ref().map(|row| node.post("/v1/decisions/f", &json!({"input": row})).json());
+    assert_eq!(json!([short["degraded"], padded["degraded"]]), json!([[], ["text_cut:m"]]));
+    let replay =
+        format!("/v1/decisions/{}:replay?recompute=true", padded["decision_id"].as_str().unwrap());
+    assert_eq!(node.post(&replay, &json!({})).json()["equal"], true);
+    assert_eq!(
+        node.post("/v1/models/m:infer", &json!({"rows": rows})).json()["cut_rows"],
+        json!([1])
+    );
+}
+
 /// Returns the number after a prefix at the start of a line.
 fn number_after(text: &str, prefix: &str) -> u64 {
     let rest = text.lines().find_map(|line| line.strip_prefix(prefix)).unwrap();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 use verdict_config::definition::Outcome;
-use verdict_config::model::FALLBACK_KERNEL_SUFFIX;
+use verdict_config::model::{CUT_KERNEL_PREFIX, FALLBACK_KERNEL_SUFFIX};
 use verdict_config::schema::{Decimals, read_value_as};
 use verdict_config::{EvaluationVersion, Facts, Field, TimestampMs, Value};
 use verdict_rules::Scratch;
@@ -292,9 +292,11 @@ impl Session {
             } else if used.role == ModelRole::Fallback {
                 degraded.push(format!("fallback_model:{}", self.model_label(used)).into());
             }
-            if let Ok((model, output)) = self.output(used)
-                && output.kernel.ends_with(FALLBACK_KERNEL_SUFFIX)
-            {
+            let Ok((model, output)) = self.output(used) else { continue };
+            if output.kernel.starts_with(CUT_KERNEL_PREFIX) {
+                degraded.push(format!("text_cut:{}", model.interface.name).into());
+            }
+            if output.kernel.ends_with(FALLBACK_KERNEL_SUFFIX) {
                 degraded.push(format!("device_lost:{}", model.interface.name).into());
             }
         }

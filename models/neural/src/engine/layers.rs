@@ -70,6 +70,10 @@ impl Engine for LayerModel {
         RowCost { units: input.tokens.len().max(1) as u32, ..RowCost::ROW }
     }
 
+    fn is_cut(&self, input: &LayerInput) -> bool {
+        input.is_truncated
+    }
+
     fn lane(&self) -> Lane {
         let is_small =
             self.space.vocabulary.is_none() && self.kernel.plan.work(0) <= SMALL_WORK_MAX;

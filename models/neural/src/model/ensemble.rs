@@ -207,6 +207,10 @@ impl Engine for Ensemble {
         Ok(EnsembleInput { rows: rows.collect::<Result<_, _>>()?, selected })
     }
 
+    fn is_cut(&self, input: &EnsembleInput) -> bool {
+        input.rows.iter().flatten().any(PreparedRow::is_cut)
+    }
+
     fn cost(&self, input: &EnsembleInput) -> RowCost {
         let costs = input.rows.iter().flatten().map(PreparedRow::cost);
         RowCost {

@@ -18,7 +18,8 @@ pub fn flow_and_metric() -> Vec<Json> {
         "card": { "type": "symbol", "need": "required" },
         "amount": { "type": "decimal", "need": "required" },
     }});
-    let metric = json!({ "metric": "converted", "type": "binary", "source": { "outcome": "converted" } });
+    let metric =
+        json!({ "metric": "converted", "type": "binary", "source": { "outcome": "converted" } });
     vec![put("flow", "pay", &flow), put("metric", "converted", &metric)]
 }
 
@@ -75,7 +76,12 @@ pub fn report(cluster: &Cluster, node: usize, outcomes: &[Json]) -> JsonResponse
 }
 
 /// Waits until the result of an experiment meets a condition, and returns it.
-pub fn result_when(cluster: &Cluster, node: usize, key: &str, holds: impl Fn(&Json) -> bool) -> Json {
+pub fn result_when(
+    cluster: &Cluster,
+    node: usize,
+    key: &str,
+    holds: impl Fn(&Json) -> bool,
+) -> Json {
     let path = format!("/v1/experiments/{key}/results");
     eventually(|| cluster.get(node, &path, 0).map_or(Json::Null, |response| response.body), holds)
 }
