@@ -19,6 +19,7 @@
 
 pub mod apply;
 pub mod catalogue;
+mod checkpoints;
 pub mod command;
 mod digest;
 mod durable;
@@ -37,6 +38,7 @@ mod rollback;
 mod state_folder;
 mod status;
 mod transport;
+mod unit_key;
 mod validate;
 
 pub use apply::{Applied, Difference, DryRun, LogPosition, Transition, apply, apply_at, dry_run};
@@ -44,6 +46,7 @@ pub use catalogue::{
     Catalogue, ChangeHead, ChangeSummary, HistoryEntry, HistoryError, HistoryPage, HistoryQuery,
     Limits, Object, REVISION_STEP, RevisionGap, Version,
 };
+pub use checkpoints::{CHECKPOINT_BYTES_MAX, CHECKPOINTS_BYTES_MAX, Checkpoints};
 pub use command::{
     AppliedChange, Author, BODY_BYTES_MAX, BlobRef, CHANGES_MAX, COMMAND_VERSION, Change,
     ChangeSet, Command, EVALUATION_V2_SINCE, EXPERIMENTS_SINCE, EnvelopeError, Evidence,
@@ -62,7 +65,7 @@ pub use raft::{
     BackupInfo, BlobLoader, CLUSTER_VERSION, FolderIdentity, FolderStart, InProcessNetwork,
     MemberPlan, MemberResponse, MembersWatch, MembershipError, PEER_FRAME_BYTES_MAX, PeerHandler,
     PlannedMember, Probe, RaftLog, RaftLogOptions, RaftLogRecovery, Seed, Step, SurvivorReport,
-    TRUST_VERSION, check_backup, create_raft_folder, recover_survivor, restore_backup,
+    TRUST_VERSION, check_backup, create_raft_folder, read_backup, recover_survivor, restore_backup,
     trust_leader, write_last_time,
 };
 pub use references::interface_hash;
@@ -70,5 +73,6 @@ pub use rollback::plan_rollback;
 pub use state_folder::{check_state_folder, write_whole};
 pub use status::{ClockDoubt, ClusterStatus, LogStatus, PeerStatus};
 pub use transport::{NoPeers, Peer, PeerChannel, PeerError, PeerFuture, PeerTransport};
+pub use unit_key::UnitKey;
 pub use validate::{DefinitionValidator, NoValidation, Validator};
 pub use verdict_config::OrderedMap;

@@ -91,6 +91,10 @@ pub trait Log: Send + Sync {
         1
     }
 
+    /// Returns the cluster's secret key for hashes of units, without a lock. It never changes, and
+    /// is present before any catalogue of version [`EXPERIMENTS_SINCE`](crate::EXPERIMENTS_SINCE).
+    fn unit_key(&self) -> Option<[u8; 16]>;
+
     /// Returns whether values may be stored as blobs outside the log.
     fn supports_blobs(&self) -> bool {
         false

@@ -94,6 +94,11 @@ impl Log for MemoryLog {
         self.state.lock().status.clone()
     }
 
+    /// A log that stores nothing cannot keep a secret over a restart, so its key is fixed.
+    fn unit_key(&self) -> Option<[u8; 16]> {
+        Some([0; 16])
+    }
+
     fn drain(&self) -> LogFuture<'_, ()> {
         self.state.lock().draining = true;
         Box::pin(std::future::ready(()))

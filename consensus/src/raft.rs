@@ -47,7 +47,9 @@ mod wire;
 mod suite;
 
 pub use admission::{TRUST_VERSION, trust_leader};
-pub use backup::{BackupInfo, SurvivorReport, check_backup, recover_survivor, restore_backup};
+pub use backup::{
+    BackupInfo, SurvivorReport, check_backup, read_backup, recover_survivor, restore_backup,
+};
 pub use blobs::BlobLoader;
 pub use clock::write_last_time;
 pub use folder::{FolderIdentity, FolderStart, Seed, create_raft_folder};

@@ -183,7 +183,7 @@ pub fn restore(backup: &Path, settings: &Settings) -> Result<BackupInfo, String>
             ..NodeAttributes::default()
         };
         let raft = data_dir.join("raft");
-        restore_backup(&state, &raft, &identity, attributes).map_err(error_message)?;
+        restore_backup(&state, &raft, &identity, attributes, |_, _| {}).map_err(error_message)?;
         record_restore_time(&raft, info.revision)?;
         stored_identity.save(&identity_dir).map_err(error_message)?;
         Ok(info)
@@ -376,8 +376,8 @@ pub fn recover(settings: &Settings) -> Result<(SurvivorReport, PathBuf), String>
     let mut options = RaftLogOptions::new(verdict_actors::clock::now);
     let bodies = BlobStore::open(data_dir.join("blobs")).map_err(error_message)?;
     options.blobs = Some(std::sync::Arc::new(bodies));
-    let report =
-        recover_survivor(&raft, &recovered, &next.cluster_id, &options).map_err(error_message)?;
+    let report = recover_survivor(&raft, &recovered, &next.cluster_id, &options, |_, _| {})
+        .map_err(error_message)?;
     record_restore_time(&recovered, report.revision)?;
     let before = data_dir.join(format!("raft.before-{}", next.cluster_id));
     std::fs::rename(&raft, &before).map_err(error_message)?;

@@ -20,6 +20,7 @@ pub const COMMAND_MAGIC: [u8; 4] = *b"VDCM";
 /// author and evaluates rules by [`verdict_config::EvaluationVersion::V2`]. Version 4 allows the keys
 /// of [`verdict_config::kinds::Ownership`] in values. Version 5 has messages by topic between nodes.
 /// Version 6 allows encoders, trees and imported models, and the keys of flows that came with them.
+/// Version 7 runs experiments, and replicates checkpoints and the key for hashes of units.
 pub const COMMAND_VERSION: u16 = 7;
 
 /// The first version of the cluster that runs experiments: their kinds, records and checkpoints.

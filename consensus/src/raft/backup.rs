@@ -5,6 +5,7 @@
 //! the old cluster are rejected.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use openraft::EntryPayload as Content;
 use serde::Serialize;
@@ -18,6 +19,7 @@ use super::snapshot_file;
 use super::state_machine;
 use super::types::{NodeAttributes, NodeId};
 use crate::catalogue::Catalogue;
+use crate::checkpoints::Checkpoints;
 use crate::digest::ContentHash;
 use crate::error::{LogError, Unreadable};
 use crate::state_folder::{corruption, io_error, write_whole};
@@ -94,9 +96,17 @@ pub fn check_backup(path: &Path) -> Result<BackupInfo, LogError> {
     read_backup_file(path).map(|(_, info)| info)
 }
 
+/// Returns the catalogue and the checkpoints of a backup.
+///
+/// # Errors
+/// Those of [`check_backup`].
+pub fn read_backup(path: &Path) -> Result<(Arc<Catalogue>, Checkpoints), LogError> {
+    read_backup_file(path).map(|(state, _)| (state.catalogue, state.cluster.checkpoints))
+}
+
 /// Creates the folder of a new cluster's first node from a backup. It keeps the catalogue, the
 /// history and the request ids, but not the members. The revision continues at the next multiple of
-/// [`REVISION_STEP`](crate::REVISION_STEP).
+/// [`REVISION_STEP`](crate::REVISION_STEP). `amend` adapts the checkpoints to the new cluster.
 ///
 /// # Errors
 /// The disk failed, the backup is corrupted, or the new cluster has the id of the old one.
@@ -105,8 +115,10 @@ pub fn restore_backup(
     folder: &Path,
     identity: &FolderIdentity,
     attributes: NodeAttributes,
+    amend: impl FnOnce(&Catalogue, &mut Checkpoints),
 ) -> Result<BackupInfo, LogError> {
-    let (state, info) = read_backup_file(backup)?;
+    let (mut state, info) = read_backup_file(backup)?;
+    amend(&state.catalogue, &mut state.cluster.checkpoints);
     create_new_cluster(state, folder, identity, attributes)?;
     Ok(info)
 }
@@ -129,6 +141,8 @@ fn create_new_cluster(
         attributes,
         log_index: state.last_applied.map_or(0, |id| id.index),
         next_node_id: state.cluster.next_node_id,
+        unit_key: state.cluster.unit_key,
+        checkpoints: state.cluster.checkpoints,
         catalogue,
     };
     create_raft_folder(folder, identity, FolderStart::Bootstrap(Box::new(seed)))
@@ -151,7 +165,7 @@ pub struct SurvivorReport {
 /// Begins a new cluster with the state of the only surviving node, when the majority of the old
 /// cluster is permanently lost. The node must be stopped. Changes that the others had acknowledged
 /// and this node never received are lost. Therefore an operator must decide, and the old folder
-/// stays unchanged.
+/// stays unchanged. `amend` adapts the checkpoints to the new cluster.
 ///
 /// # Errors
 /// The errors of opening the log and of creating the new folder.
@@ -160,6 +174,7 @@ pub fn recover_survivor(
     to: &Path,
     cluster_id: &str,
     options: &RaftLogOptions,
+    amend: impl FnOnce(&Catalogue, &mut Checkpoints),
 ) -> Result<SurvivorReport, LogError> {
     let (_locked, identity) = open_folder(from)?;
     let store_path = from.join("store");
@@ -210,6 +225,7 @@ pub fn recover_survivor(
         left_behind: members.nodes().map(|(id, _)| *id).filter(|id| *id != node_id).collect(),
     };
     let identity = FolderIdentity { cluster_id: cluster_id.to_owned(), node_id };
+    amend(&state.catalogue, &mut state.cluster.checkpoints);
     create_new_cluster(state, to, &identity, attributes)?;
     let SurvivorReport { revision, log_index, uncertain_entries, .. } = &report;
     tracing::warn!(

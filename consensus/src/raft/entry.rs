@@ -5,15 +5,20 @@
 //! therefore accepts what the leader accepted, even if its program has other checks. A batch that
 //! lost a race with another leader's batch is rejected as a whole on every node.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use super::types::EntryPayload;
 use super::wire::ENTRY_BYTES_MAX;
 use crate::catalogue::Bytes;
 use crate::command::{EnvelopeError, decode, open, seal};
+use crate::digest::ContentHash;
+use crate::unit_key::UnitKey;
 
 const MAGIC: [u8; 4] = *b"VDEC";
-const VERSION: u16 = 1;
+/// Version 2 adds variants. Only these have it, so that older programs read all others.
+const VERSION: u16 = 2;
 
 /// A command in a log entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,6 +40,11 @@ pub enum EntryCommand {
         /// The version.
         version: u16,
     },
+    /// Raises the cluster version, and sets the key for hashes of units unless there is one.
+    RaiseVersionWithKey { version: u16, unit_key: UnitKey },
+    /// Sets or deletes a checkpoint, if the entry was appended in `term` and the current value has
+    /// the hash `before`.
+    Checkpoint { term: u64, name: String, before: Option<ContentHash>, value: Option<Arc<[u8]>> },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -42,10 +52,16 @@ enum CommandV1 {
     Changes { base_revision: u64, commands: Vec<Bytes> },
     AllocateNode { request_id: String },
     RaiseVersion { version: u16 },
+    RaiseVersionWithKey { version: u16, unit_key: [u8; 16] },
+    Checkpoint { term: u64, name: String, before: Option<[u8; 32]>, value: Option<Bytes> },
 }
 
 impl EntryCommand {
     pub fn encode(self) -> Result<EntryPayload, EnvelopeError> {
+        let envelope = match self {
+            Self::Changes { .. } | Self::AllocateNode { .. } | Self::RaiseVersion { .. } => 1,
+            Self::RaiseVersionWithKey { .. } | Self::Checkpoint { .. } => 2,
+        };
         let wire = match self {
             Self::Changes { base_revision, commands } => {
                 let commands = commands.into_iter().map(|bytes| Bytes(bytes.into())).collect();
@@ -53,8 +69,17 @@ impl EntryCommand {
             }
             Self::AllocateNode { request_id } => CommandV1::AllocateNode { request_id },
             Self::RaiseVersion { version } => CommandV1::RaiseVersion { version },
+            Self::RaiseVersionWithKey { version, unit_key } => {
+                CommandV1::RaiseVersionWithKey { version, unit_key: unit_key.0 }
+            }
+            Self::Checkpoint { term, name, before, value } => CommandV1::Checkpoint {
+                term,
+                name,
+                before: before.map(|hash| hash.0),
+                value: value.map(Bytes),
+            },
         };
-        seal(MAGIC, VERSION, &wire).map(|bytes| EntryPayload(bytes.into()))
+        seal(MAGIC, envelope, &wire).map(|bytes| EntryPayload(bytes.into()))
     }
 
     pub fn decode(payload: &EntryPayload) -> Result<Self, EnvelopeError> {
@@ -66,6 +91,15 @@ impl EntryCommand {
             }
             CommandV1::AllocateNode { request_id } => Self::AllocateNode { request_id },
             CommandV1::RaiseVersion { version } => Self::RaiseVersion { version },
+            CommandV1::RaiseVersionWithKey { version, unit_key } => {
+                Self::RaiseVersionWithKey { version, unit_key: UnitKey(unit_key) }
+            }
+            CommandV1::Checkpoint { term, name, before, value } => Self::Checkpoint {
+                term,
+                name,
+                before: before.map(ContentHash),
+                value: value.map(|bytes| bytes.0),
+            },
         })
     }
 }
@@ -82,10 +116,19 @@ mod tests {
         };
         let allocate = EntryCommand::AllocateNode { request_id: "r".to_owned() };
         let raise = EntryCommand::RaiseVersion { version: 2 };
+        let keyed = EntryCommand::RaiseVersionWithKey { version: 7, unit_key: UnitKey([0xab; 16]) };
+        let checkpoint = EntryCommand::Checkpoint {
+            term: 3,
+            name: "a".to_owned(),
+            before: None,
+            value: Some([9].into()),
+        };
         let golden = [
             (changes, "5644454301 0000 fb2c01 02 02 6162 01 63"),
             (allocate, "5644454301 00 01 01 72"),
             (raise, "5644454301 00 02 02"),
+            (keyed, "5644454302 00 03 07 abababababababababababababababab"),
+            (checkpoint, "5644454302 00 04 03 01 61 00 01 01 09"),
         ];
         for (command, text) in golden {
             let bytes: String = text.split_whitespace().collect();

@@ -29,8 +29,11 @@ use super::snapshot_file;
 use super::types::{LogId, NodeAttributes, NodeId, StoredMembership};
 use super::wire::LogIdV1;
 use crate::catalogue::Catalogue;
+use crate::checkpoints::Checkpoints;
+use crate::command::EXPERIMENTS_SINCE;
 use crate::error::LogError;
 use crate::state_folder::{Folder, Layout, corruption, io_error, sync_folder, write_whole};
+use crate::unit_key::UnitKey;
 
 /// The layout of the folder.
 const RAFT: Layout = Layout { label: "verdict raft", format: 1 };
@@ -78,13 +81,25 @@ pub struct Seed {
     pub next_node_id: NodeId,
     /// The version of the new cluster.
     pub version: u16,
+    /// The key of an earlier cluster. Without it, the new cluster draws its own.
+    pub unit_key: Option<UnitKey>,
+    /// The checkpoints of an earlier cluster.
+    pub checkpoints: Checkpoints,
 }
 
 impl Seed {
     /// Creates a seed whose log begins at index 0.
     #[must_use]
     pub fn new(attributes: NodeAttributes, catalogue: Catalogue) -> Self {
-        Self { attributes, catalogue, log_index: 0, next_node_id: 0, version: CLUSTER_VERSION }
+        Self {
+            attributes,
+            catalogue,
+            log_index: 0,
+            next_node_id: 0,
+            version: CLUSTER_VERSION,
+            unit_key: None,
+            checkpoints: Checkpoints::default(),
+        }
     }
 }
 
@@ -129,7 +144,10 @@ pub fn create_raft_folder(
     if let FolderStart::JoinTrusting(voters) = &start {
         TrustRoot { voters: voters.clone(), named: None }.save(&unfinished)?;
     }
-    if let FolderStart::Bootstrap(seed) = start {
+    if let FolderStart::Bootstrap(mut seed) = start {
+        if seed.version >= EXPERIMENTS_SINCE && seed.unit_key.is_none() {
+            seed.unit_key = Some(UnitKey::generate().map_err(|source| io_error(folder, source))?);
+        }
         let state = initial_state(identity, *seed);
         let index = state.last_applied.map_or(0, |id| id.index);
         let bytes = snapshot_file::encode(&state)
@@ -162,6 +180,8 @@ fn initial_state(identity: &FolderIdentity, seed: Seed) -> ReplicatedState {
             cluster_id: identity.cluster_id.clone(),
             version: seed.version,
             next_node_id: seed.next_node_id.max(node_id.saturating_add(1)),
+            unit_key: seed.unit_key,
+            checkpoints: seed.checkpoints,
             ..ClusterState::default()
         },
     }

@@ -13,9 +13,10 @@ use super::entry::EntryCommand;
 use super::messages::MemberCommandV1;
 use super::types::{EntryReply, NodeAttributes, NodeId, plain_fatal};
 use super::wire::NodeV1;
-use crate::command::REQUEST_ID_BYTES_MAX;
+use crate::command::{EXPERIMENTS_SINCE, REQUEST_ID_BYTES_MAX};
 pub use crate::members::{Member, MemberCommand, Members};
 use crate::proof::Denied;
+use crate::unit_key::UnitKey;
 
 mod maintenance;
 mod plan;
@@ -203,9 +204,18 @@ pub(super) async fn execute(
         }
         MemberCommand::RaiseVersion { version } => {
             check_version_support(core, version).await?;
-            write(core, EntryCommand::RaiseVersion { version }).await.map(|_| MemberResponse::Done)
+            write(core, raise_command(version)?).await.map(|_| MemberResponse::Done)
         }
     }
+}
+
+/// Returns the entry that raises the version. Version and key arrive together on every node.
+fn raise_command(version: u16) -> Result<EntryCommand, MembershipError> {
+    if version < EXPERIMENTS_SINCE {
+        return Ok(EntryCommand::RaiseVersion { version });
+    }
+    let unit_key = UnitKey::generate().or_else(|error| reject(error.to_string()))?;
+    Ok(EntryCommand::RaiseVersionWithKey { version, unit_key })
 }
 
 /// Computes the members after a change, as the leader sees them, without changing them.

@@ -11,6 +11,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+mod checkpoints;
 mod tasks;
 mod trust_cleanup;
 
@@ -529,6 +530,10 @@ impl Log for RaftLog {
 
     fn command_version(&self) -> u16 {
         self.core.shared.version()
+    }
+
+    fn unit_key(&self) -> Option<[u8; 16]> {
+        self.core.shared.unit_key().map(|key| key.0)
     }
 
     fn supports_blobs(&self) -> bool {

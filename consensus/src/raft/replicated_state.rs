@@ -11,8 +11,11 @@ use super::entry::EntryCommand;
 use super::types::{Entry, EntryReply, LogId, NodeId, StoredMembership};
 use crate::apply::{LogPosition, apply_in_place};
 use crate::catalogue::Catalogue;
+use crate::checkpoints::Checkpoints;
 use crate::command::Command;
+use crate::digest::ContentHash;
 use crate::permissions::can_still_join;
+use crate::unit_key::UnitKey;
 use crate::validate::NoValidation;
 
 /// The most allocated node ids that have not joined yet. Further requests are rejected, which
@@ -23,7 +26,7 @@ const PENDING_NODES_MAX: usize = 1_000;
 const PENDING_NODES_END_SINCE: u16 = 3;
 
 /// The replicated state outside the catalogue and the membership.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct ClusterState {
     /// The id of the cluster. Peers of other clusters are rejected.
     pub cluster_id: String,
@@ -33,6 +36,9 @@ pub struct ClusterState {
     pub next_node_id: NodeId,
     /// Allocated ids of nodes that have not joined yet, with the request id of each.
     pub pending: BTreeMap<NodeId, String>,
+    /// The key for hashes of units. It is set once.
+    pub unit_key: Option<UnitKey>,
+    pub checkpoints: Checkpoints,
 }
 
 /// The complete replicated state.
@@ -87,10 +93,38 @@ impl ReplicatedState {
                     self.raise_version(version);
                     EntryReply::Nothing
                 }
+                EntryCommand::RaiseVersionWithKey { version, unit_key } => {
+                    self.cluster.unit_key.get_or_insert(unit_key);
+                    self.raise_version(version);
+                    EntryReply::Nothing
+                }
+                EntryCommand::Checkpoint { term, .. } if term != entry.log_id.leader_id.term => {
+                    EntryReply::Stale { revision: self.catalogue.revision() }
+                }
+                EntryCommand::Checkpoint { name, before, value, .. } => {
+                    self.replace_checkpoint(&name, before, value)
+                }
             },
         };
         self.last_applied = Some(entry.log_id);
         Ok(reply)
+    }
+
+    fn replace_checkpoint(
+        &mut self,
+        name: &str,
+        before: Option<ContentHash>,
+        value: Option<Arc<[u8]>>,
+    ) -> EntryReply {
+        let checkpoints = &mut self.cluster.checkpoints;
+        // A write that timed out may have been committed since the leader read the checkpoint.
+        if checkpoints.get(name).map(|found| ContentHash::of(found)) != before {
+            return EntryReply::Stale { revision: self.catalogue.revision() };
+        }
+        match checkpoints.set(name, value) {
+            Ok(()) => EntryReply::Nothing,
+            Err(detail) => EntryReply::Refused { detail },
+        }
     }
 
     fn raise_version(&mut self, version: u16) {

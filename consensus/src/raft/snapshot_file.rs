@@ -15,16 +15,18 @@ use serde::{Deserialize, Serialize};
 use super::replicated_state::{ClusterState, ReplicatedState};
 use super::types::{LogId, StoredMembership};
 use super::wire::{LogIdV1, MembersV1};
-use crate::catalogue::{SNAPSHOT_BYTES_MAX, decode_snapshot, encode_snapshot};
+use crate::catalogue::{Bytes, SNAPSHOT_BYTES_MAX, decode_snapshot, encode_snapshot};
+use crate::checkpoints::{CHECKPOINTS_BYTES_MAX, Checkpoints};
 use crate::command::{EnvelopeError, decode, open, seal};
 use crate::digest::ContentHash;
 use crate::error::{LogError, Unreadable};
 use crate::state_folder::{io_error, write_whole};
+use crate::unit_key::UnitKey;
 
 const MAGIC: [u8; 8] = *b"VERDICTX";
 const META_MAGIC: [u8; 4] = *b"VDRS";
-const META_VERSION: u16 = 1;
-const META_BYTES_MAX: usize = 16 << 20;
+const META_VERSION: u16 = 2;
+const META_BYTES_MAX: usize = (16 << 20) + CHECKPOINTS_BYTES_MAX;
 /// The longest snapshot file in bytes.
 pub const FILE_BYTES_MAX: u64 = (SNAPSHOT_BYTES_MAX + META_BYTES_MAX + 64) as u64;
 
@@ -87,6 +89,14 @@ struct MetaV1 {
     pending: Vec<(u64, String)>,
 }
 
+/// Version 2 adds the key for hashes of units, and the checkpoints.
+#[derive(Serialize, Deserialize)]
+struct MetaV2 {
+    meta: MetaV1,
+    unit_key: Option<[u8; 16]>,
+    checkpoints: Vec<(String, Bytes)>,
+}
+
 pub fn name(index: u64) -> String {
     format!("{SNAPSHOT}-{index:020}.vraft")
 }
@@ -102,7 +112,18 @@ pub fn encode(state: &ReplicatedState) -> Result<Vec<u8>, EnvelopeError> {
         next_node_id: cluster.next_node_id,
         pending: cluster.pending.iter().map(|(id, request)| (*id, request.clone())).collect(),
     };
-    let meta = seal(META_MAGIC, META_VERSION, &meta)?;
+    let unit_key = cluster.unit_key.map(|key| key.0);
+    let checkpoints: Vec<_> = cluster
+        .checkpoints
+        .iter()
+        .map(|(name, value)| (name.to_owned(), Bytes(Arc::clone(value))))
+        .collect();
+    // A cluster without either may have members with older programs.
+    let meta = if unit_key.is_none() && checkpoints.is_empty() {
+        seal(META_MAGIC, 1, &meta)?
+    } else {
+        seal(META_MAGIC, 2, &MetaV2 { meta, unit_key, checkpoints })?
+    };
     let length = u32::try_from(meta.len()).unwrap_or(u32::MAX);
     let catalogue = encode_snapshot(&state.catalogue)?;
     let mut body = Vec::with_capacity(4 + meta.len() + catalogue.len());
@@ -132,14 +153,23 @@ pub fn decode_state(bytes: &[u8]) -> Result<ReplicatedState, Unreadable> {
     let (length, rest) = body.split_first_chunk::<4>().ok_or_else(truncated)?;
     let length = u32::from_le_bytes(*length) as usize;
     let (meta, catalogue) = rest.split_at_checked(length).ok_or_else(truncated)?;
-    let (_, meta) = open(META_MAGIC, META_VERSION, META_BYTES_MAX, meta)?;
-    let meta: MetaV1 = decode(meta)?;
+    let (format, meta) = open(META_MAGIC, META_VERSION, META_BYTES_MAX, meta)?;
+    let MetaV2 { meta, unit_key, checkpoints: stored } = match format {
+        1 => MetaV2 { meta: decode(meta)?, unit_key: None, checkpoints: Vec::new() },
+        _ => decode(meta)?,
+    };
+    let mut checkpoints = Checkpoints::default();
+    for (name, value) in stored {
+        checkpoints.set(&name, Some(value.0)).map_err(EnvelopeError::Payload)?;
+    }
     let meta_version = meta.version;
     let cluster = ClusterState {
         cluster_id: meta.cluster_id,
         version: meta.version,
         next_node_id: meta.next_node_id,
         pending: meta.pending.into_iter().collect(),
+        unit_key: unit_key.map(UnitKey),
+        checkpoints,
     };
     Ok(ReplicatedState {
         last_applied: meta.last.map(LogId::from),

@@ -34,9 +34,11 @@ use super::types::{
     Entry, EntryReply, LogId, NodeAttributes, NodeId, StorageError, StoredMembership, TypeConfig,
 };
 use crate::catalogue::Catalogue;
+use crate::checkpoints::Checkpoints;
 use crate::command::BlobRef;
 use crate::error::LogError;
 use crate::state_folder::{corruption, io_error, numbered};
+use crate::unit_key::UnitKey;
 
 /// The first delay between attempts to fetch a missing blob. It doubles.
 const FETCH_PAUSE_MIN: Duration = Duration::from_millis(100);
@@ -75,6 +77,8 @@ pub struct SharedState {
     unsupported_version: AtomicU16,
     /// The probe, and the newest command version that this program supports.
     program: OnceLock<(Probe, u16)>,
+    /// A copy of the state's key, which decisions read without a lock.
+    unit_key: OnceLock<UnitKey>,
 }
 
 /// The state machine, owned by openraft.
@@ -245,6 +249,16 @@ impl SharedState {
         self.state.lock().cluster.version
     }
 
+    /// Returns the applied checkpoints.
+    pub fn checkpoints(&self) -> Checkpoints {
+        self.state.lock().cluster.checkpoints.clone()
+    }
+
+    /// Returns the key for hashes of units.
+    pub fn unit_key(&self) -> Option<UnitKey> {
+        self.unit_key.get().copied()
+    }
+
     /// Returns the log id of the last applied entry.
     pub fn last_applied(&self) -> Option<LogId> {
         self.state.lock().last_applied
@@ -262,6 +276,10 @@ impl SharedState {
     }
 
     fn publish(&self, state: &ReplicatedState) {
+        // The key comes first, because the catalogue may have experiments.
+        if let Some(key) = state.cluster.unit_key {
+            self.unit_key.get_or_init(|| key);
+        }
         self.catalogues.send_if_modified(|shown| {
             let newer = !Arc::ptr_eq(shown, &state.catalogue);
             if newer {
@@ -374,6 +392,7 @@ pub fn open(
         catalogues: watch::channel(Arc::clone(&state.catalogue)).0,
         applied: watch::channel(index.unwrap_or(0)).0,
         memberships: watch::channel(state.members.log_id().map_or(0, |id| id.index)).0,
+        unit_key: state.cluster.unit_key.map(OnceLock::from).unwrap_or_default(),
         state: Mutex::new(state),
         speculative: Mutex::new(None),
         current: Mutex::new(current),

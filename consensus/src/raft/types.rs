@@ -41,7 +41,7 @@ pub enum EntryReply {
         revision: u64,
     },
     /// The change sets were evaluated on another revision and none was applied. The proposer
-    /// evaluates them again.
+    /// evaluates them again. For a checkpoint: its term has ended, or its value has changed.
     Stale {
         /// The current revision.
         revision: u64,

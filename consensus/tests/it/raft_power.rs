@@ -166,9 +166,9 @@ async fn a_backup_is_restored_as_another_cluster() {
     // end.
     let folder = cluster.dir.path().join("restored");
     let same = FolderIdentity { cluster_id: info.cluster_id.clone(), node_id: 1 };
-    let refused = restore_backup(&backup, &folder, &same, attributes(1)).unwrap_err();
+    let refused = restore_backup(&backup, &folder, &same, attributes(1), |_, _| {}).unwrap_err();
     assert_eq!(refused.code(), Code::StateForeign);
-    restore_backup(&backup, &folder, &renamed(1), attributes(1)).unwrap();
+    restore_backup(&backup, &folder, &renamed(1), attributes(1), |_, _| {}).unwrap();
     let log = open_alone(&folder, options()).unwrap();
     assert_eq!(log.catalogue().state_hash(), hash);
     assert_eq!(propose(&log, 20).await.unwrap().revision, 20);
@@ -213,9 +213,9 @@ async fn the_only_survivor_begins_a_new_cluster() {
     assert_eq!(survivor.catalogue().revision(), 20);
     survivor.drain().await;
     let (from, to) = (cluster.folder(2), cluster.dir.path().join("again"));
-    let same = recover_survivor(&from, &to, "test", &options()).unwrap_err();
+    let same = recover_survivor(&from, &to, "test", &options(), |_, _| {}).unwrap_err();
     assert_eq!(same.code(), Code::StateForeign);
-    let report = recover_survivor(&from, &to, "again", &options()).unwrap();
+    let report = recover_survivor(&from, &to, "again", &options(), |_, _| {}).unwrap();
     assert_eq!((report.revision, report.left_behind), (20, vec![1, 3]));
     let log = open_alone(&to, options()).unwrap();
     assert_eq!(log.catalogue().state_hash(), hash);

@@ -21,13 +21,14 @@ fn backup_of(folder: &Path, version: u16) -> std::path::PathBuf {
 
 fn restore(backup: &Path, to: &Path) -> Result<BackupInfo, LogError> {
     let identity = FolderIdentity { cluster_id: "new".to_owned(), node_id: 1 };
-    restore_backup(backup, to, &identity, NodeAttributes::default())
+    restore_backup(backup, to, &identity, NodeAttributes::default(), |_, _| {})
 }
 
 fn restored(folder: &Path) -> Arc<Catalogue> {
     let (_, shared) =
         state_machine::open(&folder.join("snapshots"), Catalogue::default(), None).unwrap();
     assert_eq!(shared.version(), CLUSTER_VERSION);
+    assert!(shared.unit_key().is_some());
     shared.state().catalogue
 }
 

@@ -273,3 +273,37 @@ fn the_cluster_version_bounds_how_much_history_a_change_drops() {
         assert_eq!(state.catalogue.history_len(), kept, "version {version}");
     }
 }
+
+#[test]
+fn a_checkpoint_applies_in_its_own_term_and_leaves_the_catalogue_alone() {
+    let mut state = ReplicatedState::empty(Catalogue::default());
+    let catalogue = Arc::clone(&state.catalogue);
+    let write = |term, before: Option<&[u8]>, value: Option<&[u8]>| EntryCommand::Checkpoint {
+        term,
+        name: "a".to_owned(),
+        before: before.map(ContentHash::of),
+        value: value.map(Arc::from),
+    };
+    assert_eq!(apply(&mut state, write(1, None, Some(b"own"))), EntryReply::Nothing);
+    for late in [write(0, Some(b"own"), None), write(1, None, Some(b"late"))] {
+        assert_eq!(apply(&mut state, late), EntryReply::Stale { revision: 0 });
+    }
+    assert_eq!(&state.cluster.checkpoints.get("a").unwrap()[..], b"own");
+    assert!(Arc::ptr_eq(&catalogue, &state.catalogue));
+    let bytes = snapshot_file::encode(&state).unwrap();
+    assert_eq!(snapshot_file::decode_state(&bytes).unwrap(), state);
+    apply(&mut state, write(1, Some(b"own"), None));
+    assert_eq!(state.cluster.checkpoints, Checkpoints::default());
+}
+
+#[test]
+fn the_first_unit_key_stays_and_is_never_printed() {
+    let mut state = ReplicatedState::empty(Catalogue::default());
+    for byte in [171, 172] {
+        let unit_key = UnitKey([byte; 16]);
+        apply(&mut state, EntryCommand::RaiseVersionWithKey { version: 7, unit_key });
+    }
+    let state = snapshot_file::decode_state(&snapshot_file::encode(&state).unwrap()).unwrap();
+    assert_eq!((state.cluster.version, state.cluster.unit_key), (7, Some(UnitKey([171; 16]))));
+    assert!(!format!("{state:?}").contains("171"));
+}
