@@ -1,4 +1,5 @@
 //! Experiments: events, rows of units, mergeable summaries, results and reports.
 
+pub mod coverage;
 pub mod design;
 pub mod event;
