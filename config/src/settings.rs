@@ -310,7 +310,8 @@ impl Settings {
         self.validate_http(&mut fault);
         self.validate_keys(&mut fault);
         self.validate_cluster(&mut fault);
-        for (path, value, least, most) in self.ranges() {
+        for (path, value, least, most) in self.ranges().into_iter().chain(self.experiments.ranges())
+        {
             if !(least..=most).contains(&value) {
                 fault(path, format!("{value} is not between {least} and {most}"));
             }

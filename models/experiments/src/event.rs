@@ -2,10 +2,16 @@
 //!
 //! A row is a set of events. So an event that arrives twice, late or out of order changes no result.
 
+mod codec;
+
 use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
 use siphasher::sip::SipHasher13;
 use siphasher::sip128;
 use verdict_config::definition::Outcome;
+
+pub use codec::{DecodeError, decode, encode};
+pub(crate) use codec::{Reader, Writer};
 
 /// The number of shards. Homes hold, move and report whole shards.
 pub const SHARDS: u16 = 64;
@@ -118,4 +124,17 @@ pub enum OutcomeValue {
     Number(f64),
     /// A text.
     Text(TextHash),
+}
+
+impl OutcomeValue {
+    /// Converts a reported value. Returns `None` unless it is a number, a boolean or a text.
+    #[must_use]
+    pub fn from_json(value: &Json) -> Option<Self> {
+        match value {
+            Json::Bool(truth) => Some(Self::Number(f64::from(*truth))),
+            Json::Number(number) => number.as_f64().map(Self::Number),
+            Json::String(text) => Some(Self::Text(TextHash::new(text))),
+            _ => None,
+        }
+    }
 }

@@ -3,3 +3,4 @@
 pub mod coverage;
 pub mod design;
 pub mod event;
+pub mod summary;
