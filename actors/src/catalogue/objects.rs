@@ -126,6 +126,8 @@ impl TypedObject {
             // An invalid snooze has no effect and does not block publication. It can only be older
             // than snoozes are, because later ones were validated.
             Err(_) if id.object_type() == ObjectType::Snooze => TypedValue::Other,
+            // Older programs stored any JSON as an experiment. It is a draft.
+            Err(_) if id.kind == ObjectKind::Experiment => TypedValue::Other,
             Err(faults) => return Err(faults),
         };
         let reads = Arc::new(value.reads());

@@ -1,5 +1,6 @@
 //! Reader and writer of the catalogue as a folder of files.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
@@ -8,6 +9,7 @@ use serde_json::Value as Json;
 
 use super::flag_files as flags;
 use super::{csv_text, ignored_files, yaml_text};
+use crate::definition::ExperimentDefinition;
 use crate::encoding::decode_utf8;
 use crate::fault::BoundedFaults;
 use crate::flags::parse_strict;
@@ -378,7 +380,7 @@ pub fn write_files(
         if let Some((file, text)) = ownership_path(id).zip(ownership_text(body)) {
             files.insert(file, text);
         }
-        match file_text(id, body) {
+        match file_text(id, &current_form(id, body)) {
             Ok(Some(text)) => {
                 files.insert(file, text);
             }
@@ -388,6 +390,15 @@ pub fn write_files(
         }
     }
     if faults.is_empty() { Ok(files) } else { Err(faults) }
+}
+
+/// Returns a stored value in the form that a file can hold.
+pub(super) fn current_form<'a>(id: &ObjectId, body: &'a Json) -> Cow<'a, Json> {
+    if id.kind == ObjectKind::Experiment {
+        Cow::Owned(ExperimentDefinition::from_stored(id.name.as_str(), body).0.to_json())
+    } else {
+        Cow::Borrowed(body)
+    }
 }
 
 fn ownership_text(body: &Json) -> Option<Vec<u8>> {

@@ -4,8 +4,20 @@ use crate::name_suggestions::suggest_name;
 use crate::{Code, Fault};
 
 /// Folders of a catalogue.
-const FOLDERS: [&str; 9] =
-    ["flags", "segments", "settings", "lists", "tables", "rules", "flows", "aliases", "models"];
+const FOLDERS: [&str; 12] = [
+    "flags",
+    "segments",
+    "settings",
+    "lists",
+    "tables",
+    "rules",
+    "flows",
+    "aliases",
+    "models",
+    "experiments",
+    "metrics",
+    "labels",
+];
 
 /// Other files that are common next to a catalogue.
 const OTHER_FILES: [&str; 6] =
@@ -57,7 +69,7 @@ fn suggest_folder(file: &str) -> String {
     } else if file.ends_with(".csv") {
         "lists/ or tables/"
     } else if file.ends_with(".yaml") || file.ends_with(".yml") {
-        "rules/, flows/ or aliases/"
+        "rules/, flows/, aliases/, experiments/, metrics/ or labels/"
     } else {
         return "move it out of the catalogue folder".to_owned();
     };

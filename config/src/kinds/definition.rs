@@ -23,6 +23,7 @@ mod membership_audit;
 mod metric;
 mod model;
 mod model_choice;
+mod requirements;
 mod rollout;
 mod rotation;
 mod rule_set;

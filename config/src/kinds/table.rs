@@ -9,9 +9,10 @@ use serde_json::Value as Json;
 
 use super::definition::{
     AUTHORITY_NAME, AliasDefinition, ClusterAuthority, ClusterPolicy, DRAFT_PREFIX, DraftValue,
-    ExperimentValue, FLAG_FILE_PREFIX, FlagFileValue, FlagValue, FlowDefinition, JOIN_TOKEN_PREFIX,
-    JoinTokenValue, KeyDefinition, ListDefinition, MEMBERSHIP_AUDIT_PREFIX, MemberLocation,
-    MemberValue, MembershipAudit, NODE_PREFIX, POLICY_NAME, PendingRotation, ROTATION_NAME,
+    EXPERIMENT_POLICY_NAME, ExperimentDefinition, ExperimentPolicy, FLAG_FILE_PREFIX,
+    FlagFileValue, FlagValue, FlowDefinition, JOIN_TOKEN_PREFIX, JoinTokenValue, KeyDefinition,
+    LabelDefinition, ListDefinition, MEMBERSHIP_AUDIT_PREFIX, MemberLocation, MemberValue,
+    MembershipAudit, MetricDefinition, NODE_PREFIX, POLICY_NAME, PendingRotation, ROTATION_NAME,
     RolloutValue, RuleSetDefinition, SNOOZE_LIST_PREFIX, SNOOZE_PREFIX, SegmentValue, SettingValue,
     SnoozeDefinition, TIME_RESET_NAME, TableDefinition, TimeReset, VERSION_HOLD_NAME, VersionHold,
 };
@@ -40,7 +41,7 @@ kinds! {
     /// A name that points to a model version.
     Alias = "alias": AliasDefinition {},
     /// An experiment.
-    Experiment = "experiment": ExperimentValue {},
+    Experiment = "experiment": ExperimentDefinition {},
     /// A rollout.
     Rollout = "rollout": RolloutValue {},
     /// An API or operator key.
@@ -72,7 +73,13 @@ kinds! {
         Draft(NamePattern::Prefix(DRAFT_PREFIX)): DraftValue,
         /// What a flag file holds beside its flags: `flag-file.NAME`.
         FlagFile(NamePattern::Prefix(FLAG_FILE_PREFIX)): FlagFileValue,
+        /// Limits and global holdouts of experiments: `experiments`.
+        ExperimentPolicy(NamePattern::Exact(EXPERIMENT_POLICY_NAME)): ExperimentPolicy,
     },
+    /// One number for each unit, from its outcomes or its decisions.
+    Metric = "metric": MetricDefinition {},
+    /// A definition of what became of a decision.
+    Label = "label": LabelDefinition {},
     /// A kind for tests, to show what a new one takes: this row and one file.
     #[cfg(test)]
     Dummy = "dummy": super::definition::DummyDefinition {},

@@ -86,7 +86,9 @@ fn every_row_takes_the_ownership_where_the_table_says() {
 fn objects_are_created_after_the_objects_they_refer_to() {
     for object_type in ObjectType::ALL {
         let properties = object_type.properties();
-        for target in properties.refers_to {
+        // Flags, experiments and flows refer to each other in a circle. The order of an experiment
+        // therefore depends on its value.
+        for target in properties.refers_to.iter().filter(|kind| **kind != ObjectKind::Experiment) {
             let before = target.object_type().properties().creation_order;
             assert!(before <= properties.creation_order, "{object_type:?} refers to {target}");
         }
@@ -148,6 +150,8 @@ fn kinds_keep_their_positions() {
         (10, "key"),
         (11, "member"),
         (12, "setting"),
+        (13, "metric"),
+        (14, "label"),
     ];
     assert_eq!(positions[..expected.len()], expected);
     for kind in ObjectKind::ALL {

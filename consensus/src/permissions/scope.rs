@@ -116,12 +116,15 @@ mod tests {
     const fn covered_by(kind: ObjectKind) -> (bool, bool) {
         match kind {
             ObjectKind::Flow | ObjectKind::RuleSet => (true, false),
-            ObjectKind::Flag | ObjectKind::Experiment | ObjectKind::Rollout => (false, true),
+            ObjectKind::Flag | ObjectKind::Rollout => (false, true),
+            ObjectKind::Experiment => (true, true),
             ObjectKind::Segment
             | ObjectKind::List
             | ObjectKind::Table
             | ObjectKind::Model
             | ObjectKind::Alias
+            | ObjectKind::Metric
+            | ObjectKind::Label
             | ObjectKind::Key
             | ObjectKind::Member
             | ObjectKind::Setting => (false, false),

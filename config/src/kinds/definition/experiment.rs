@@ -1,5 +1,10 @@
 //! Experiments: the single source of arms, allocation, metrics and analysis plan.
 
+mod check;
+mod conversion;
+mod life_cycle;
+mod policy;
+
 use indexmap::IndexMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
@@ -8,6 +13,18 @@ use sha2::{Digest, Sha256};
 use super::{AnalysisPlan, AutomaticAllocation, Guardrail, LevelThresholds};
 use crate::flags::Percent;
 use crate::{Date, TimestampMs};
+
+pub use conversion::inline_experiment;
+pub use policy::{EXPERIMENT_POLICY_NAME, ExperimentPolicy};
+
+/// The most arms of an experiment.
+pub const ARMS_MAX: usize = 32;
+/// The most slices of an allocation.
+pub const SLICES_MAX: usize = 128;
+/// The most metrics of an experiment that [`ExperimentPolicy`] can permit.
+pub const METRICS_MAX: usize = 64;
+/// The most segments that [`ExperimentPolicy`] can permit. An exposure has one bit for each.
+pub const SEGMENTS_MAX: usize = 64;
 
 /// An experiment; the file is `experiments/KEY.yaml`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -27,7 +44,7 @@ pub struct ExperimentDefinition {
     /// The last day on which the object may be in use without a new review.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub review_by: Option<Date>,
-    /// The state in the life cycle.
+    /// The state in the life cycle. A put without it keeps the stored state.
     #[serde(default)]
     pub state: ExperimentState,
     /// The flow whose models, rule sets or thresholds the arms set.
@@ -197,6 +214,9 @@ pub struct Holdout {
     pub name: String,
     /// The share of all units.
     pub share: Percent,
+    /// Whether the start added the holdout from `setting/experiments`. The cluster writes it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub global: bool,
 }
 
 /// The arm of one tester.

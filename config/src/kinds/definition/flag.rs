@@ -19,7 +19,7 @@ impl Kind for FlagValue {
     const PROPERTIES: Properties = Properties {
         has_regions: true,
         compiled_into: CompiledInto::Flags,
-        refers_to: &[ObjectKind::Segment, ObjectKind::Flag],
+        refers_to: &[ObjectKind::Segment, ObjectKind::Flag, ObjectKind::Experiment],
         creation_order: 3,
         file: Some(FileSpelling { folder: "flags", format: FileFormat::Flagd }),
         has_free_names: true,
@@ -37,7 +37,7 @@ impl Kind for FlagValue {
     }
 
     fn references(&self, _: &PartsOf<'_>) -> Vec<Reference> {
-        references_of_flag(&self.0["segments"], &self.0["prerequisites"])
+        references_of_flag(&self.0["segments"], &self.0["prerequisites"], &self.0["experiment"])
     }
 
     fn references_in_text(text: &[u8], _: &PartsOf<'_>) -> Vec<Reference> {
@@ -48,18 +48,22 @@ impl Kind for FlagValue {
             segments: Json,
             #[serde(default)]
             prerequisites: Json,
+            #[serde(default)]
+            experiment: Json,
         }
-        parse_stored::<References>(text)
-            .map_or_else(Vec::new, |References { segments, prerequisites }| {
-                references_of_flag(&segments, &prerequisites)
-            })
+        parse_stored::<References>(text).map_or_else(Vec::new, |flag| {
+            references_of_flag(&flag.segments, &flag.prerequisites, &flag.experiment)
+        })
     }
 }
 
-/// Returns the segments and prerequisites of a flag. `$ref` may also mean an evaluator in the
-/// flag's own file, which the flag compiler resolves.
-fn references_of_flag(segments: &Json, prerequisites: &Json) -> Vec<Reference> {
+/// Returns the segments, prerequisites and experiment of a flag. `$ref` may also mean an evaluator
+/// in the flag's own file, which the flag compiler resolves.
+fn references_of_flag(segments: &Json, prerequisites: &Json, experiment: &Json) -> Vec<Reference> {
     let mut references = Vec::new();
+    if let Some(key) = experiment.as_str() {
+        references.push(Reference::new(&[ObjectKind::Experiment], key, "experiment"));
+    }
     for group in ["any", "all", "none"] {
         let names = segments.get(group).and_then(Json::as_array);
         for (position, name) in names.into_iter().flatten().enumerate() {

@@ -42,6 +42,9 @@ pub struct FlowDefinition {
     /// takes precedence. Without either, the flow's flags have no targeting key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unit: Option<String>,
+    /// The label object that says what became of the flow's decisions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
     /// Input fields.
     pub fields: IndexMap<String, Field>,
     /// Rule sets of the hard and scoring stages.
@@ -266,6 +269,7 @@ impl Kind for FlowDefinition {
             ObjectKind::Model,
             ObjectKind::Alias,
             ObjectKind::Flag,
+            ObjectKind::Label,
         ],
         part_name: "field",
         creation_order: 4,
@@ -346,6 +350,9 @@ impl Kind for FlowDefinition {
         }
         if let Some(model) = &self.on_failure.fallback_model {
             references.push(Reference::to_model(model, "on_failure.fallback_model"));
+        }
+        if let Some(label) = &self.label {
+            references.push(Reference::new(&[ObjectKind::Label], label, "label"));
         }
         for (position, segment) in self.score.segments.iter().enumerate() {
             let path = format!("score.segments[{position}].when");

@@ -3,8 +3,13 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use crate::Date;
+use super::requirements::Requirements;
+use crate::kinds::{CompiledInto, FileFormat, FileSpelling, Kind, Properties};
 use crate::time::DurationMs;
+use crate::{Date, Faults};
+
+/// The most outcomes that decide one label.
+const RULES_MAX: usize = 32;
 
 /// A label; the file is `labels/NAME.yaml`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -33,6 +38,39 @@ pub struct LabelDefinition {
     pub silence: Silence,
 }
 
+impl Kind for LabelDefinition {
+    const PROPERTIES: Properties = Properties {
+        compiled_into: CompiledInto::UntestedFlows,
+        file: Some(FileSpelling { folder: "labels", format: FileFormat::Yaml }),
+        has_compared_texts: true,
+        example: (
+            "fraud",
+            r#"{"label":"fraud","outcomes":[{"outcome":"chargeback","means":"positive"}],"mature_after":"60d"}"#,
+        ),
+        ..Properties::PLAIN
+    };
+
+    fn validate(&self, name: &str) -> Faults {
+        let mut check = Requirements::of_object(name, &self.label, "label");
+        check.limit("outcomes", self.outcomes.len(), RULES_MAX);
+        let can_be = |value| self.outcomes.iter().any(|rule| rule.means == value);
+        let message = "no decision can be positive: add an outcome that means `positive`";
+        check.require(can_be(LabelValue::Positive), "outcomes", message);
+        let has_negatives = self.silence == Silence::Negative || can_be(LabelValue::Negative);
+        let message = "no decision can be negative: add an outcome that means `negative`";
+        check.require(has_negatives, "silence", message);
+        for (position, rule) in self.outcomes.iter().enumerate().take(RULES_MAX) {
+            let path = format!("outcomes[{position}]");
+            check.require_name(&format!("{path}.outcome"), Some(&rule.outcome));
+            check.require_outcome_values(&format!("{path}.values"), &rule.values);
+            let mut earlier = self.outcomes.iter().take(position);
+            let is_hidden = earlier.any(|earlier| earlier.hides(rule));
+            check.require(!is_hidden, &path, "an earlier entry matches first: remove or move one");
+        }
+        check.finish()
+    }
+}
+
 /// An outcome that decides a label.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -44,6 +82,19 @@ pub struct LabelRule {
     pub values: Vec<Json>,
     /// The label.
     pub means: LabelValue,
+}
+
+impl LabelRule {
+    /// Returns whether this entry matches every outcome that another one matches.
+    fn hides(&self, other: &Self) -> bool {
+        let is_true = |value: &Json| *value != false && value.as_f64() != Some(0.0);
+        let covers = if self.values.is_empty() {
+            other.values.iter().all(is_true)
+        } else {
+            self.values == other.values
+        };
+        self.outcome == other.outcome && covers
+    }
 }
 
 /// The value of a label.

@@ -1,5 +1,7 @@
 //! Metrics: one number for each unit, from its outcomes or its decisions.
 
+mod kind;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 

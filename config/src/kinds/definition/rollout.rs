@@ -1,25 +1,10 @@
-//! Experiments and rollouts. The program stores them, and nothing interprets them yet.
+//! Rollouts. The program stores them, and nothing interprets them yet.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
 use crate::kinds::{Kind, OwnershipPlace, Properties};
 use crate::settings::Role;
-
-/// An experiment: any JSON object.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
-#[serde(transparent)]
-pub struct ExperimentValue(pub Map<String, Json>);
-
-impl Kind for ExperimentValue {
-    const PROPERTIES: Properties = Properties {
-        has_regions: true,
-        creation_order: 5,
-        ownership: OwnershipPlace::FreeKeys,
-        example: ("new-checkout", r#"{"flag":"checkout"}"#),
-        ..Properties::PLAIN
-    };
-}
 
 /// A rollout: any JSON object.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -362,6 +362,7 @@ fn empty_flow() -> FlowDefinition {
         purpose: None,
         review_by: None,
         unit: None,
+        label: None,
         fields: indexmap::IndexMap::new(),
         rules: Vec::new(),
         classify: None,
