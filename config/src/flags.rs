@@ -17,7 +17,7 @@
 //! 4. `schedule`: the first window that contains the time gives its variant, TARGETING_MATCH, or
 //!    its targeting replaces the flag's.
 //! 5. `targeting`: its result, TARGETING_MATCH; null continues with the next step.
-//! 6. `experiment`: the unit's arm, SPLIT.
+//! 6. `experiment`: the unit's arm in the experiment that the flag names or contains, SPLIT.
 //! 7. `rollout`: its variant for units that are included, SPLIT.
 //! 8. The default variant: STATIC if the flag has none of 3 to 7, else DEFAULT. Without a default
 //!    variant there is no value, DEFAULT.
@@ -52,6 +52,7 @@
 //! assert_eq!((resolution.as_bool(), resolution.reason), (Some(true), Reason::TargetingMatch));
 //! ```
 
+mod assignment;
 mod canonical;
 mod cbor;
 mod compile;
@@ -59,6 +60,7 @@ mod compiled;
 mod context;
 mod definition;
 mod evaluate;
+mod experiments;
 mod extension;
 pub mod file;
 mod fractional;
@@ -75,12 +77,14 @@ mod targeting_check;
 mod value_path;
 mod version;
 
+pub use assignment::AssignmentPlan;
+pub(crate) use assignment::{Activity, PlannedArm, draw_arm};
 pub use canonical::write_canonical;
 pub use compile::check_standalone_flag;
 pub use context::{CONTEXT_DEPTH_MAX, ContextError, EvaluationContext, TARGETING_KEY};
 pub use definition::{
-    CheckedFlag, FlagDefinition, FlagParts, FlagState, FlagType, VARIANTS_MAX, check_flag,
-    validate_flag, validate_segment,
+    CheckedFlag, FlagDefinition, FlagExperiment, FlagParts, FlagState, FlagType, VARIANTS_MAX,
+    check_flag, validate_flag, validate_segment,
 };
 pub use extension::{
     ArmRule, EXTENSION_ITEMS_MAX, ExperimentRule, Extensions, POSITIONS, Percent, Prerequisite,
@@ -91,11 +95,11 @@ pub use file::{
     relax_flag, split_file,
 };
 pub use fractional::HashVersion;
-pub use hash::{Murmur3, murmur3, position};
+pub use hash::{Murmur3, hash_unit, murmur3, position};
 pub use json::{JSON_DEPTH_MAX, JsonFault, parse_strict};
 pub use logic::{LOGIC_DEPTH_MAX, LOGIC_NODES_MAX, Logic, LogicError, STEPS_MAX};
 pub use reachable::VariantReach;
-pub use resolution::{Assignment, ErrorCode, Reason, Resolution, ResolutionError};
+pub use resolution::{Assignment, Enrolment, ErrorCode, Reason, Resolution, ResolutionError};
 pub use set::{
     FlagSet, FlagSource, FlagSources, FlagUpdate, PREREQUISITE_COST_MAX, PREREQUISITE_DEPTH_MAX,
 };

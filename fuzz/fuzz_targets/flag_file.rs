@@ -12,6 +12,7 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let sources = FlagSources {
         flags: file.flags.iter().map(|(key, body)| (key.as_str(), body)).collect(),
         segments: BTreeMap::new(),
+        experiments: Vec::new(),
         files: BTreeMap::from([("fuzz", &file.setting)]),
     };
     let Ok(set) = FlagSet::compile(&sources) else { return };

@@ -1,14 +1,15 @@
 //! Compiler of the catalogue's flag objects into a flag set. It reports every fault.
 //!
 //! ```text
-//! changes ─> segments ─> files ─> flags ─> prerequisites ─> the next set
-//!               └──────────┴─ flags compiled against them ─┘
+//! changes ─> segments ─> experiments ─> files ─> flags ─> prerequisites ─> the next set
+//!               └─────────────┴───────────┴─ flags compiled against them ─┘
 //! ```
 //!
 //! The compiler builds a set from the previous one. It reuses every flag that has not changed and
 //! whose dependencies have not changed. The first set is built from the empty one, so there is a
 //! single code path.
 
+mod experiment;
 mod file;
 mod flag;
 mod prerequisites;
@@ -81,6 +82,7 @@ impl<'b, 'u> SetCompiler<'b, 'u> {
         let mut touched: BTreeSet<Arc<str>> =
             self.update.flags.iter().map(|key| Arc::from(*key)).collect();
         touched.extend(self.compile_segments());
+        touched.extend(self.compile_experiments());
         touched.extend(self.compile_files());
         for key in touched {
             self.compile_flag(&key);
@@ -111,6 +113,7 @@ impl<'b, 'u> SetCompiler<'b, 'u> {
             key,
             parts: &parts,
             references: &[evaluators, &self.next.segments],
+            experiments: &self.next.experiments,
             named: BTreeSet::new(),
             faults: Vec::new(),
             warnings: Vec::new(),
@@ -130,7 +133,7 @@ impl<'b, 'u> SetCompiler<'b, 'u> {
         let mut touched = BTreeSet::new();
         for name in &self.update.segments {
             let name: Arc<str> = Arc::from(*name);
-            touched.extend(self.dependents_of(&Dependency::Segment(Arc::clone(&name))));
+            touched.extend(self.before.dependents_of(&Dependency::Segment(Arc::clone(&name))));
             for version in HashVersion::ALL {
                 self.next.segments.remove(&(Arc::clone(&name), version));
             }
@@ -152,16 +155,9 @@ impl<'b, 'u> SetCompiler<'b, 'u> {
             }
         }
         if self.before.segments.is_empty() && !self.next.segments.is_empty() {
-            touched.extend(self.dependents_of(&Dependency::NoSegments));
+            touched.extend(self.before.dependents_of(&Dependency::NoSegments));
         }
         touched
-    }
-
-    /// Returns the flags that depend on something.
-    fn dependents_of(&self, need: &Dependency) -> Vec<Arc<str>> {
-        let from = self.before.dependents.range_by(|(other, _)| other < need);
-        let needing = from.take_while(|((other, _), ())| other == need);
-        needing.map(|((_, flag), ())| Arc::clone(flag)).collect()
     }
 
     /// Compiles changed file settings and returns the affected flags.
@@ -264,6 +260,9 @@ fn dependencies_of(
     let mut needs: BTreeSet<Dependency> =
         prerequisites.iter().map(|other| Dependency::Flag(Arc::clone(&other.flag))).collect();
     needs.extend(named.into_iter().map(|name| Dependency::Segment(name.into())));
+    if let Some(experiment) = flag.gates.as_ref().and_then(|gates| gates.experiment.as_ref()) {
+        needs.insert(Dependency::Experiment(Arc::clone(&experiment.assigner.plan.key)));
+    }
     if no_segments {
         needs.insert(Dependency::NoSegments);
     }

@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
 
-use super::extension::{ArmRule, ExperimentRule, RolloutRule};
-use super::hash::{Murmur3, position};
+use super::assignment::Assigner;
+use super::extension::RolloutRule;
+use super::hash::UnitHasher;
 use super::logic::{Logic, SharedCondition};
-use super::resolution::Assignment;
 use crate::TimestampMs;
 
 /// A compiled flag.
 #[derive(Debug)]
 pub struct CompiledFlag {
     pub key: Arc<str>,
-    /// SHA-256 of its value in canonical form.
+    /// SHA-256 of its value in canonical form, with the plan of its running experiment.
     pub hash: [u8; 32],
     pub enabled: bool,
     pub variants: Box<[Variant]>,
@@ -49,6 +49,8 @@ pub enum Dependency {
     Flag(Arc<str>),
     /// A segment, or a segment name that a `$ref` may refer to.
     Segment(Arc<str>),
+    /// An experiment.
+    Experiment(Arc<str>),
     /// The absence of all segments. Without segments, a `$ref` to an unknown name is not a fault.
     NoSegments,
 }
@@ -141,18 +143,15 @@ pub enum ScheduledResult {
 pub struct CompiledRollout {
     pub variant: usize,
     pub rule: RolloutRule,
-    pub salt: Box<str>,
+    pub(super) hasher: UnitHasher,
 }
 
-/// An experiment's allocation.
+/// The experiment of a flag.
 #[derive(Debug)]
 pub struct CompiledExperiment {
-    pub rule: ExperimentRule,
-    pub salt: Box<str>,
-    /// The variants of the arms.
-    pub variants: Box<[usize]>,
-    /// The sum of the arms' weights.
-    pub total: u32,
+    pub(super) assigner: Arc<Assigner>,
+    /// The variant of each arm; `None` if the arm leaves the flag as it is.
+    pub variants: Box<[Option<usize>]>,
 }
 
 impl CompiledWindow {
@@ -169,30 +168,4 @@ pub fn is_in_period(
     at: TimestampMs,
 ) -> bool {
     from.is_none_or(|from| from <= at) && until.is_none_or(|until| at < until)
-}
-
-/// Returns the hash of a unit for one purpose: murmur3 of `salt/purpose/unit`.
-pub fn unit_hash(salt: &str, purpose: &str, unit: &str) -> u32 {
-    let mut hash = Murmur3::new();
-    for part in [salt, "/", purpose, "/", unit] {
-        hash.write(part.as_bytes());
-    }
-    hash.finish()
-}
-
-impl CompiledExperiment {
-    /// Returns the arm for a hash, and its variant.
-    pub fn arm(&self, hash: u32) -> Option<(usize, Assignment<'_>)> {
-        let position = position(hash, self.total);
-        let mut end = 0;
-        let at = self.rule.arms.iter().position(|arm| {
-            end += arm.weight;
-            position < end
-        })?;
-        let arm = ArmRule::name(&self.rule.arms[at]);
-        Some((
-            *self.variants.get(at)?,
-            Assignment { experiment: &self.rule.key, arm, by: self.rule.by.as_deref() },
-        ))
-    }
 }

@@ -4,6 +4,8 @@ use std::borrow::Cow;
 
 use serde_json::{Map, Value as Json};
 
+use crate::TimestampMs;
+
 /// The name of the targeting key in flagd's and OFREP's contexts.
 pub const TARGETING_KEY: &str = "targetingKey";
 
@@ -18,6 +20,8 @@ pub struct EvaluationContext<'c> {
     targeting_key: Option<Cow<'c, str>>,
     attributes: Cow<'c, Map<String, Json>>,
     region: Option<Cow<'c, str>>,
+    received_at: Option<TimestampMs>,
+    skips_experiments: bool,
 }
 
 /// Reason why a JSON value is not a valid context.
@@ -48,7 +52,7 @@ impl<'c> EvaluationContext<'c> {
         Self {
             targeting_key: targeting_key.map(Cow::Borrowed),
             attributes: Cow::Borrowed(attributes),
-            region: None,
+            ..Self::default()
         }
     }
 
@@ -76,7 +80,11 @@ impl<'c> EvaluationContext<'c> {
         if attributes.values().any(|value| is_deeper_than(value, CONTEXT_DEPTH_MAX - 1)) {
             return Err(ContextError::TooDeep);
         }
-        Ok(EvaluationContext { targeting_key, attributes: Cow::Owned(attributes), region: None })
+        Ok(EvaluationContext {
+            targeting_key,
+            attributes: Cow::Owned(attributes),
+            ..EvaluationContext::default()
+        })
     }
 
     /// Sets the region of the evaluating node.
@@ -84,6 +92,31 @@ impl<'c> EvaluationContext<'c> {
     pub fn in_region(mut self, region: Option<impl Into<Cow<'c, str>>>) -> Self {
         self.region = region.map(Into::into);
         self
+    }
+
+    /// Sets the time at which the request arrived. Experiment objects read it in place of the
+    /// evaluation's time, which a client may choose.
+    #[must_use]
+    pub const fn received_at(mut self, time: TimestampMs) -> Self {
+        self.received_at = Some(time);
+        self
+    }
+
+    /// Keeps the unit out of all experiment objects.
+    #[must_use]
+    pub const fn without_experiments(mut self) -> Self {
+        self.skips_experiments = true;
+        self
+    }
+
+    /// Returns the time that experiment objects read, or `None` if they do not apply.
+    pub(super) fn experiment_time(&self, at: TimestampMs) -> Option<TimestampMs> {
+        (!self.skips_experiments).then(|| self.received_at.unwrap_or(at))
+    }
+
+    /// Returns whether the node is in one of the regions. The empty list means all.
+    pub(super) fn is_in_regions<R: AsRef<str>>(&self, regions: &[R]) -> bool {
+        regions.is_empty() || regions.iter().any(|region| Some(region.as_ref()) == self.region())
     }
 
     /// Returns the unit that splits are sticky to. It is never empty.

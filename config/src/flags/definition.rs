@@ -53,9 +53,9 @@ pub struct FlagDefinition {
     /// Time windows with another variant or other targeting.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub schedule: Vec<ScheduleWindow>,
-    /// An experiment's allocation.
+    /// The experiment that divides units among variants.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub experiment: Option<ExperimentRule>,
+    pub experiment: Option<FlagExperiment>,
     /// A gradual rollout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutRule>,
@@ -75,6 +75,16 @@ pub struct FlagDefinition {
     /// Planned removal date. After it the flag still works and is reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<TimestampMs>,
+}
+
+/// The experiment of a flag.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(untagged)]
+pub enum FlagExperiment {
+    /// The key of an experiment object.
+    Key(String),
+    /// An allocation, from which a node makes the object.
+    Inline(ExperimentRule),
 }
 
 /// Whether a flag is evaluated.

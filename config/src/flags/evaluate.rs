@@ -2,10 +2,8 @@
 
 use serde_json::Value as Json;
 
-use super::compiled::{CompiledFlag, Gates, ScheduledResult, is_in_period, unit_hash};
+use super::compiled::{CompiledFlag, Gates, ScheduledResult};
 use super::context::EvaluationContext;
-use super::extension::POSITIONS;
-use super::hash::position;
 use super::logic::coerce::{to_text, truthy};
 use super::logic::{Datum, Evaluator, Logic, LogicError, Root, SharedCondition};
 use super::resolution::{Assignment, ErrorCode, Reason, Resolution, ResolutionError};
@@ -15,7 +13,8 @@ use crate::TimestampMs;
 /// Result of the steps, with the step that selected it.
 enum Choice<'s> {
     Variant(usize, Reason),
-    Arm(usize, Assignment<'s>),
+    /// An arm with its variant; `None` is the default.
+    Arm(Option<usize>, Assignment<'s>),
     /// The default variant, or no value.
     Default,
     Failed(ResolutionError),
@@ -142,7 +141,7 @@ impl FlagSet {
         targeting
             .and_then(|targeting| run(flag, targeting, context, at))
             .or_else(|| experiment(gates, context, at))
-            .or_else(|| rollout(gates, context))
+            .or_else(|| Some(Choice::Variant(rollout(gates, context)?, Reason::Split)))
             .unwrap_or(Choice::Default)
     }
 
@@ -154,7 +153,7 @@ impl FlagSet {
         context: &EvaluationContext<'_>,
         at: TimestampMs,
     ) -> Result<bool, LogicError> {
-        if !in_region(&gates.regions, context) {
+        if !context.is_in_regions(&gates.regions) {
             return Ok(false);
         }
         // The compilation of the set limits their depth and number.
@@ -197,7 +196,9 @@ fn resolution_of<'s>(flag: &'s CompiledFlag, choice: Choice<'s>) -> Resolution<'
     let metadata = metadata_of(flag);
     let (chosen, reason, assignment) = match choice {
         Choice::Variant(variant, reason) => (Some(variant), reason, None),
-        Choice::Arm(variant, assignment) => (Some(variant), Reason::Split, Some(assignment)),
+        Choice::Arm(variant, assignment) => {
+            (variant.or(flag.default), Reason::Split, Some(assignment))
+        }
         Choice::Default => (flag.default, Reason::Default, None),
         Choice::Failed(error) => {
             let mut failed = Resolution::failed(error.code, error.detail);
@@ -214,11 +215,6 @@ fn resolution_of<'s>(flag: &'s CompiledFlag, choice: Choice<'s>) -> Resolution<'
         error: None,
         assignment,
     }
-}
-
-fn in_region<R: AsRef<str>>(regions: &[R], context: &EvaluationContext<'_>) -> bool {
-    regions.is_empty()
-        || context.region().is_some_and(|here| regions.iter().any(|region| region.as_ref() == here))
 }
 
 fn condition_holds(
@@ -274,27 +270,17 @@ fn experiment<'s>(
     at: TimestampMs,
 ) -> Option<Choice<'s>> {
     let experiment = gates.experiment.as_ref()?;
-    let rule = &experiment.rule;
-    if !is_in_period(rule.from, rule.until, at) || !in_region(&rule.regions, context) {
-        return None;
-    }
-    let unit = context.unit(rule.by.as_deref())?;
-    // Separate hashes for share and arm: a larger share adds units and moves none between arms.
-    let share = position(unit_hash(&experiment.salt, "share", &unit), POSITIONS);
-    if share >= rule.share.positions() {
-        return None;
-    }
-    let (variant, assignment) = experiment.arm(unit_hash(&experiment.salt, "arm", &unit))?;
+    let (arm, assignment) = experiment.assigner.assign(context, at)?;
+    let variant = experiment.variants.get(arm)?.or_else(|| rollout(gates, context));
     Some(Choice::Arm(variant, assignment))
 }
 
-fn rollout(gates: &Gates, context: &EvaluationContext<'_>) -> Option<Choice<'static>> {
+/// Returns the variant of the rollout, if it includes the unit.
+fn rollout(gates: &Gates, context: &EvaluationContext<'_>) -> Option<usize> {
     let rollout = gates.rollout.as_ref()?;
-    if !in_region(&rollout.rule.regions, context) {
+    if !context.is_in_regions(&rollout.rule.regions) {
         return None;
     }
     let unit = context.unit(rollout.rule.by.as_deref())?;
-    let position = position(unit_hash(&rollout.salt, "rollout", &unit), POSITIONS);
-    (position < rollout.rule.percent.positions())
-        .then_some(Choice::Variant(rollout.variant, Reason::Split))
+    (rollout.hasher.position(&unit) < rollout.rule.percent.positions()).then_some(rollout.variant)
 }

@@ -196,7 +196,9 @@ pub struct Extensions {
     pub prerequisites: Vec<Prerequisite>,
     /// `schedule`
     pub schedule: Vec<ScheduleWindow>,
-    /// `experiment`
+    /// `experiment`, if it is the key of an object.
+    pub experiment_key: Option<String>,
+    /// `experiment`, if it is inline.
     pub experiment: Option<ExperimentRule>,
     /// `rollout`
     pub rollout: Option<RolloutRule>,
@@ -229,12 +231,18 @@ impl Extensions {
     /// Reads the extensions from a flag's value, with every structural fault.
     pub fn read(body: &Map<String, Json>) -> (Self, Faults) {
         let mut reader = Reader { body, faults: Vec::new() };
+        let experiment_key = body.get("experiment").and_then(Json::as_str).map(str::to_owned);
         let mut extensions = Self {
             hash_version: reader.read_value("hashVersion").unwrap_or_default(),
             segments: reader.segments(),
             prerequisites: reader.read_list("prerequisites"),
             schedule: reader.read_list("schedule"),
-            experiment: reader.read_value("experiment"),
+            experiment: if experiment_key.is_some() {
+                None
+            } else {
+                reader.read_value("experiment")
+            },
+            experiment_key,
             rollout: reader.read_value("rollout"),
             regions: reader.read_list("regions"),
             off: reader.read_value("off"),

@@ -68,6 +68,7 @@ pub fn parse_file(bytes: &[u8]) -> Result<FlagFile, Faults> {
         segments: BTreeSet::new(),
         // The only file needs no name.
         files: BTreeSet::from([""]),
+        experiments: BTreeMap::new(),
         body: &body,
     };
     let faults = SetCompiler::new(&FlagSet::default(), &update).check_objects();

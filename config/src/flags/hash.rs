@@ -1,8 +1,14 @@
-//! MurmurHash3 (x86, 32 bits, seed 0). It takes input in pieces, so that a key made of parts needs
-//! no copy.
+//! Hashes of units.
+//!
+//! Splits use MurmurHash3 (x86, 32 bits, seed 0). It takes input in pieces, so that a key made of
+//! parts needs no copy.
 //!
 //! The algorithm is Austin Appleby's and in the public domain. Every flagd client assigns users
 //! with it.
+
+use sha2::{Digest, Sha256};
+
+use super::extension::POSITIONS;
 
 const C1: u32 = 0xcc9e_2d51;
 const C2: u32 = 0x1b87_3593;
@@ -92,4 +98,41 @@ pub fn murmur3(bytes: &[u8]) -> u32 {
 pub fn position(hash: u32, positions: u32) -> u32 {
     let product = u64::from(hash) * u64::from(positions);
     u32::try_from(product >> 32).unwrap_or(u32::MAX)
+}
+
+/// The hash of units for one purpose: murmur3 of `salt/purpose/unit`. It reads the salt only once.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct UnitHasher(Murmur3);
+
+impl UnitHasher {
+    pub fn new(salt: &str, purpose: &str) -> Self {
+        let mut hash = Murmur3::new();
+        for part in [salt, "/", purpose, "/"] {
+            hash.write(part.as_bytes());
+        }
+        Self(hash)
+    }
+
+    pub fn hash(mut self, unit: &str) -> u32 {
+        self.0.write(unit.as_bytes());
+        self.0.finish()
+    }
+
+    /// Returns the unit's position, below [`POSITIONS`].
+    pub fn position(self, unit: &str) -> u32 {
+        position(self.hash(unit), POSITIONS)
+    }
+}
+
+/// Returns the hash of a unit: SHA-256 of the text `verdict-snooze-1:SALT:SCOPE:UNIT`. The scope
+/// is the flow of a snooze, or the experiment of a forced arm.
+#[must_use]
+pub fn hash_unit(salt: &str, scope: &str, unit: &str) -> [u8; 32] {
+    let mut hasher = Sha256::new();
+    for part in ["verdict-snooze-1", salt, scope] {
+        hasher.update(part.as_bytes());
+        hasher.update(b":");
+    }
+    hasher.update(unit.as_bytes());
+    hasher.finalize().into()
 }

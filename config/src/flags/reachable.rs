@@ -29,6 +29,26 @@ pub struct VariantReach<'s> {
 }
 
 impl FlagSet {
+    /// Returns whether a flag's targeting gives a variant to every unit, so that none reaches its
+    /// experiment.
+    #[must_use]
+    pub fn targeting_always_wins(&self, key: &str) -> bool {
+        let Some(flag) = self.find(key) else { return false };
+        let always_wins = |targeting: &Option<Logic>| {
+            targeting.as_ref().is_some_and(|targeting| {
+                let mut results = Results { has_unit: true, ..Results::default() };
+                results.add(targeting.root());
+                !results.null && !results.any
+            })
+        };
+        let mut windows = flag.gates.iter().flat_map(|gates| &gates.schedule);
+        always_wins(&flag.targeting)
+            && windows.all(|window| match &window.then {
+                ScheduledResult::Variant(_) => true,
+                ScheduledResult::Targeting(targeting) => always_wins(targeting),
+            })
+    }
+
     /// Returns the variants of a flag, each with its reachability. The list is empty if the flag
     /// does not exist.
     #[must_use]
@@ -83,11 +103,9 @@ fn add_gates(
         }
     }
     if falls_through {
-        if let Some(experiment) = &gates.experiment
-            && experiment.rule.share.positions() > 0
-        {
-            let arms = experiment.variants.iter().zip(&experiment.rule.arms);
-            reached.extend(arms.filter(|(_, arm)| arm.weight > 0).map(|(variant, _)| *variant));
+        if let Some(experiment) = &gates.experiment {
+            let (plan, arms) = (&experiment.assigner.plan, experiment.variants.iter().enumerate());
+            reached.extend(arms.filter_map(|(arm, variant)| variant.filter(|_| plan.reaches(arm))));
         }
         if let Some(rollout) = &gates.rollout
             && rollout.rule.percent.positions() > 0
@@ -123,6 +141,8 @@ fn add_targeting(
 /// Possible results of a rule.
 #[derive(Default)]
 struct Results {
+    /// Whether to assume that every split has its unit and gives a result.
+    has_unit: bool,
     names: BTreeSet<String>,
     null: bool,
     /// Any name or null is possible, because the result comes from the context or is computed.
@@ -204,7 +224,7 @@ impl Results {
 
     fn add_split(&mut self, split: &Split) {
         // The result is null without a unit, with weights that sum to 0, and on errors.
-        self.null = true;
+        self.null |= !self.has_unit;
         for bucket in split.buckets.iter().flatten() {
             if !matches!(bucket.weight, Weight::Literal(..=0)) {
                 self.add(&bucket.variant);

@@ -2,9 +2,12 @@
 
 use std::borrow::Cow;
 use std::fmt;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
+
+use super::context::EvaluationContext;
 
 /// Reason for the result of a flag, in OpenFeature's terms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -96,11 +99,38 @@ impl ResolutionError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Assignment<'s> {
     /// The experiment's key.
-    pub experiment: &'s str,
+    pub experiment: &'s Arc<str>,
     /// The arm's name.
-    pub arm: &'s str,
+    pub arm: &'s Arc<str>,
     /// The attribute whose value is the unit; `None` for the context's own unit.
-    pub by: Option<&'s str>,
+    pub by: Option<&'s Arc<str>>,
+    /// The numbers for the analysis; `None` for an inline experiment.
+    pub enrolment: Option<Enrolment>,
+}
+
+impl Assignment<'_> {
+    /// Returns the assigned unit from the context of the evaluation.
+    #[must_use]
+    pub fn unit<'c>(&self, context: &'c EvaluationContext<'_>) -> Option<Cow<'c, str>> {
+        context.unit(self.by.map(|by| &**by))
+    }
+}
+
+/// The place of a unit in a run of an experiment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Enrolment {
+    /// The id of the run.
+    pub run: u64,
+    /// Position of the arm among the experiment's arms.
+    pub arm: u8,
+    /// The unit's position in the allocation, below 100,000. It selects the slice.
+    pub position: u32,
+    /// The hash that selects the arm in the slice.
+    pub draw: u32,
+    /// Whether the unit is a tester with a prescribed arm.
+    pub forced: bool,
+    /// Bit `n` is set if the context meets the experiment's segment `n`.
+    pub segments: u64,
 }
 
 /// The result of one evaluation; it borrows from the flag set.

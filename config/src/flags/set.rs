@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use serde_json::{Map, Value as Json};
 
+use super::assignment::{Assigner, AssignmentPlan};
 use super::compile::{CompiledFile, SetCompiler};
 use super::compiled::{CompiledFlag, Dependency};
 use super::index::FlagIndex;
@@ -28,6 +29,8 @@ pub struct FlagSources<'c> {
     /// The settings `flag-file.STEM` by stem, as [`super::file::split_file`] creates them. They
     /// contain a file's `$evaluators` and `metadata`, which apply to the flags of that file.
     pub files: BTreeMap<&'c str, &'c Json>,
+    /// The plans of the experiment objects.
+    pub experiments: Vec<AssignmentPlan>,
 }
 
 impl<'c> FlagSources<'c> {
@@ -41,7 +44,12 @@ impl<'c> FlagSources<'c> {
         let borrow = |map: &'c BTreeMap<String, Json>| {
             map.iter().map(|(name, body)| (name.as_str(), body)).collect()
         };
-        Self { flags: borrow(flags), segments: borrow(segments), files: borrow(files) }
+        Self {
+            flags: borrow(flags),
+            segments: borrow(segments),
+            files: borrow(files),
+            experiments: Vec::new(),
+        }
     }
 }
 
@@ -64,6 +72,8 @@ pub struct FlagUpdate<'u> {
     pub segments: BTreeSet<&'u str>,
     /// Stems of flag files whose settings were created, changed or deleted.
     pub files: BTreeSet<&'u str>,
+    /// Plans of created or changed experiments by key; `None` for deleted ones.
+    pub experiments: BTreeMap<&'u str, Option<AssignmentPlan>>,
     /// Returns the current value of any object, or `None` if it does not exist. It is called only
     /// if the value is needed.
     pub body: &'u dyn Fn(FlagSource, &str) -> Option<Cow<'u, Json>>,
@@ -81,6 +91,7 @@ pub struct FlagSet {
     pub(super) segments: References,
     pub(super) segment_hashes: OrderedMap<Arc<str>, [u8; 32]>,
     pub(super) files: BTreeMap<Arc<str>, Arc<CompiledFile>>,
+    pub(super) experiments: Arc<BTreeMap<Arc<str>, Arc<Assigner>>>,
     /// Pairs of a dependency and the flag that depends on it.
     pub(super) dependents: OrderedMap<(Dependency, Arc<str>), ()>,
     pub(super) warnings: OrderedMap<Arc<str>, Arc<[Fault]>>,
@@ -111,6 +122,11 @@ impl FlagSet {
             flags: sources.flags.keys().copied().collect(),
             segments: sources.segments.keys().copied().collect(),
             files: sources.files.keys().copied().collect(),
+            experiments: sources
+                .experiments
+                .iter()
+                .map(|plan| (&*plan.key, Some(plan.clone())))
+                .collect(),
             body: &body,
         };
         Self::default().update(&update)
@@ -187,6 +203,13 @@ impl FlagSet {
             .map(|(key, ())| key)
             .take_while(move |(expires, _)| *expires <= at)
             .map(|(_, key)| &**key)
+    }
+
+    /// Returns the flags that depend on something.
+    pub(super) fn dependents_of(&self, need: &Dependency) -> Vec<Arc<str>> {
+        let from = self.dependents.range_by(|(other, _)| other < need);
+        let needing = from.take_while(|((other, _), ())| other == need);
+        needing.map(|((_, flag), ())| Arc::clone(flag)).collect()
     }
 
     pub(super) fn find(&self, key: &str) -> Option<&Arc<CompiledFlag>> {

@@ -81,6 +81,7 @@ fn flow() -> (Arc<CompiledFlow>, FlagSet) {
     ]);
     let flags = flags();
     let parts = FlowDependencies {
+        experiments: &[],
         rule_sets: &BTreeMap::from([("payment_risk".to_owned(), part)]),
         lists: &lists,
         snoozes: &BTreeMap::new(),

@@ -6,6 +6,7 @@
 
 mod evidence;
 mod members;
+mod optional_name;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -46,7 +47,7 @@ pub struct Decision {
     pub abstained: Vec<Abstention>,
     /// The experiment and arm of the first exposure of kind `experiment`.
     pub experiment: Option<ExperimentArm>,
-    /// The arms that the unit was assigned to, in the order in which their flags were evaluated.
+    /// The arms that the unit was assigned to: first by flags, then by the flow's own experiments.
     pub exposures: Arc<[Exposure]>,
     /// The flags that were read, each with its variant.
     pub flags: Members<Option<Arc<str>>>,
@@ -230,8 +231,10 @@ pub struct Exposure {
     pub kind: ExposureKind,
     /// Key of the experiment or rollout.
     pub key: Arc<str>,
-    /// The flag that was evaluated.
-    pub flag: Arc<str>,
+    /// The flag that was evaluated; `null` if the experiment names the flow and needs no flag.
+    #[serde(with = "optional_name")]
+    #[schemars(with = "Option<String>")]
+    pub flag: Option<Arc<str>>,
     /// The arm. A rollout has the arms `canary`, `control` and `rest`.
     pub arm: Arc<str>,
     /// Name of the field whose value is the unit, never the value.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use verdict_config::definition::{
-    ListDefinition, RuleSetDefinition, SnoozeDefinition, TableDefinition,
+    ExperimentDefinition, ListDefinition, RuleSetDefinition, SnoozeDefinition, TableDefinition,
 };
 use verdict_config::flags::FlagSet;
 use verdict_config::model::{ModelColumn, ModelManifest, ModelTask};
@@ -26,6 +26,8 @@ pub struct FlowDependencies<'a> {
     /// The flags. The compiler only checks whether the flags that the flow names exist, and does
     /// not store them.
     pub flags: &'a FlagSet,
+    /// The running and paused experiments that name the flow, sorted by key.
+    pub experiments: &'a [Arc<ExperimentDefinition>],
     /// Limits of rule sets.
     pub limits: RuleLimits,
 }

@@ -81,6 +81,7 @@ impl Explainer<'_> {
             input: self.input(input),
             windows: self.windows(),
             flags: flags(record),
+            exposures: Arc::clone(&inputs.exposures),
             derived: if on { self.derived() } else { Vec::new() },
             stages: self.stages(),
             hits: Vec::new(),
@@ -254,7 +255,6 @@ impl Explainer<'_> {
         }
         parts.sort_by_key(|(rank, _)| *rank);
         let segment = assessment.segment;
-        let levels = segment.and_then(|segment| flow.segment_levels.get(segment));
         PointsTrace {
             base: flow.definition.score.base,
             parts: parts.into_iter().map(|(_, part)| part).collect(),
@@ -265,7 +265,7 @@ impl Explainer<'_> {
             segment: segment
                 .and_then(|segment| flow.definition.score.segments.get(segment))
                 .map(|segment| segment.name.clone()),
-            thresholds: *levels.unwrap_or(&flow.definition.score.levels),
+            thresholds: self.session.inputs.levels(segment),
             level: assessment.level,
         }
     }

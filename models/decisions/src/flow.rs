@@ -3,6 +3,7 @@
 //! A compiled flow is immutable and shared. Compilation resolves everything that a request would
 //! otherwise look up (slots, flag positions, text of the response).
 
+mod arms;
 mod called_models;
 mod compatibility;
 mod compile;
@@ -25,6 +26,7 @@ use verdict_rules::{CompiledRuleSet, WindowRead};
 use crate::decision::{CodePairs, shown_probability};
 use crate::stage::Stage;
 
+pub(crate) use arms::{FlowArm, FlowExperiment, Replacements};
 pub use compatibility::IncompatibleModel;
 pub(crate) use compatibility::{Incompatibility, class_incompatibility, risk_incompatibility};
 pub(crate) use hierarchy::Hierarchy;
@@ -49,6 +51,9 @@ pub struct CompiledFlow {
     /// Slots of fields with the need `expected`.
     pub(crate) expected: Vec<u32>,
     pub(crate) unit_slot: Option<u32>,
+    /// Name of the unit's field; `unit`, the member of requests, if the flow has none.
+    pub(crate) unit_name: Arc<str>,
+    /// The flow's own sets, then those of arms.
     pub(crate) sets: Vec<FlowSet>,
     /// The conditions of `score.segments`, compiled as a separate rule set.
     pub(crate) segments: Option<FlowSet>,
@@ -61,6 +66,9 @@ pub struct CompiledFlow {
     pub(crate) classify: Option<ClassifyStage>,
     pub(crate) risks: Vec<RiskStage>,
     pub(crate) fallback: Option<Fallback>,
+    pub(crate) experiments: Vec<FlowExperiment>,
+    /// The models that arms set.
+    pub(crate) arm_models: Vec<(Stage, Choice)>,
     /// Keys of every flag that the flow reads, sorted.
     pub(crate) flags: Vec<Arc<str>>,
     pub(crate) switches: SwitchFlags,
@@ -218,7 +226,7 @@ impl CompiledFlow {
         self.evaluation
     }
 
-    /// Returns the compiled rule sets, in the order of the definition.
+    /// Returns the compiled rule sets, in the order of the definition, then those of arms.
     pub fn rule_sets(&self) -> impl Iterator<Item = &Arc<CompiledRuleSet>> {
         self.sets.iter().map(|set| &set.compiled)
     }

@@ -311,7 +311,7 @@ impl OpenRecord {
         let of_experiment = |(key, arm): &(Arc<str>, Arc<str>)| Exposure {
             kind: ExposureKind::Experiment,
             key: Arc::clone(key),
-            flag: "".into(),
+            flag: None,
             arm: Arc::clone(arm),
             unit: "".into(),
             forced: false,

@@ -18,6 +18,7 @@ mod classify;
 mod conclude;
 mod ensembles;
 pub(crate) mod evidence;
+mod exposures;
 mod features;
 mod hits;
 mod outputs;
@@ -271,9 +272,10 @@ impl Session {
         });
     }
 
-    /// Returns the positions of the queried windows among those of the flow.
+    /// Returns the positions of the queried windows among those of the flow, without the windows
+    /// that only other arms read.
     pub fn window_positions(&self) -> impl Iterator<Item = usize> {
-        self.queries.iter().map(|query| query.position)
+        self.queries.iter().map(|query| query.position).filter(|at| self.inputs.reads_window(*at))
     }
 
     /// Marks that a window was read that does not count all its requests: a change added it to a flow

@@ -1,8 +1,12 @@
 //! The design of an experiment: its object, with the metrics and labels that it names.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use verdict_config::definition::{ExperimentDefinition, LabelDefinition, MetricDefinition};
+use verdict_config::definition::{
+    ExperimentDefinition, LabelDefinition, MetricDefinition, MetricSource,
+};
+use verdict_config::{Code, Fault, Faults};
 
 /// An experiment with everything that its result depends on.
 #[derive(Debug, Clone, PartialEq)]
@@ -13,4 +17,61 @@ pub struct Design {
     pub metrics: Vec<MetricDefinition>,
     /// The labels that the metrics read, by name.
     pub labels: BTreeMap<String, LabelDefinition>,
+}
+
+impl Design {
+    /// Joins an experiment with its metrics and labels. It omits those that do not exist, and
+    /// [`Design::unresolved`] reports them.
+    #[must_use]
+    pub fn resolve(
+        experiment: ExperimentDefinition,
+        all_metrics: &BTreeMap<String, Arc<MetricDefinition>>,
+        all_labels: &BTreeMap<String, Arc<LabelDefinition>>,
+    ) -> Self {
+        let mut metrics: Vec<MetricDefinition> = Vec::new();
+        for (_, name) in named_metrics(&experiment) {
+            if metrics.iter().all(|known| known.metric != *name) {
+                metrics.extend(all_metrics.get(name).map(|metric| (**metric).clone()));
+            }
+        }
+        let labels = metrics.iter().flat_map(sources_of).filter_map(|source| {
+            let (name, label) = all_labels.get_key_value(source.label.as_ref()?)?;
+            Some((name.clone(), (**label).clone()))
+        });
+        Self { experiment, labels: labels.collect(), metrics }
+    }
+
+    /// Returns a fault for each metric and label that the design lacks, with its path in the
+    /// experiment.
+    #[must_use]
+    pub fn unresolved(&self) -> Faults {
+        let check = |(path, name): (String, &String)| {
+            let message = match self.metrics.iter().find(|metric| metric.metric == *name) {
+                None => format!("there is no metric {name}: create it, or correct the name"),
+                Some(metric) => {
+                    let mut labels = sources_of(metric).filter_map(|source| source.label.as_ref());
+                    let label = labels.find(|label| !self.labels.contains_key(*label))?;
+                    format!(
+                        "metric {name} reads the label {label}, which does not exist: create it"
+                    )
+                }
+            };
+            Some(Fault::new(Code::UnknownReference, path, message))
+        };
+        named_metrics(&self.experiment).filter_map(check).collect()
+    }
+}
+
+/// Returns the source of a metric, and that of its denominator.
+pub fn sources_of(metric: &MetricDefinition) -> impl Iterator<Item = &MetricSource> {
+    std::iter::once(&metric.source).chain(&metric.denominator)
+}
+
+/// Returns the path and the name of each metric and guardrail.
+fn named_metrics(experiment: &ExperimentDefinition) -> impl Iterator<Item = (String, &String)> {
+    let metrics = experiment.metrics.iter().enumerate();
+    let guardrails = experiment.guardrails.iter().map(|guardrail| &guardrail.metric).enumerate();
+    metrics
+        .map(|(position, name)| (format!("metrics[{position}]"), name))
+        .chain(guardrails.map(|(position, name)| (format!("guardrails[{position}].metric"), name)))
 }

@@ -72,7 +72,13 @@ impl Compiler<'_> {
             }
         };
         let [flags, segments, files] = changed;
-        let updated = before.update(&FlagUpdate { flags, segments, files, body: &body });
+        let updated = before.update(&FlagUpdate {
+            flags,
+            segments,
+            files,
+            experiments: Default::default(),
+            body: &body,
+        });
         for (id, fault) in unread.into_inner() {
             self.fault(&id, fault);
         }

@@ -103,6 +103,7 @@ impl Compiler<'_> {
                 snoozes: &inputs.snoozes,
                 models: &self.models,
                 flags: &flags,
+                experiments: &[],
                 limits: self.options.limits,
             };
             match CompiledFlow::compile(definition, &parts) {
@@ -190,7 +191,7 @@ impl Compiler<'_> {
     ) -> [u8; 32] {
         let mut hasher = Sha256::new();
         hasher.update(flow.hash);
-        for key in CompiledFlow::flags_read(definition, &inputs.rule_sets) {
+        for key in CompiledFlow::flags_read(definition, &inputs.rule_sets, &[]) {
             hash_named(&mut hasher, "flag", &key, &[u8::from(flags.contains(&key)); 32]);
         }
         hasher.update(format!("{:?}", self.options.limits).as_bytes());

@@ -1,16 +1,18 @@
 //! Compiler of one flag, with its references and the metadata of its file.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde_json::Value as Json;
 
+use crate::flags::assignment::{Activity, Assigner};
 use crate::flags::compiled::{
-    CompiledExperiment, CompiledFlag, CompiledRollout, CompiledSegments, CompiledWindow, Gates,
-    Metadata, PrerequisiteTotals, ScheduledResult, Variant,
+    CompiledFlag, CompiledRollout, CompiledSegments, CompiledWindow, Gates, Metadata,
+    PrerequisiteTotals, ScheduledResult, Variant,
 };
 use crate::flags::definition::{FlagParts, FlagState, FlagType};
 use crate::flags::extension::Extensions;
+use crate::flags::hash::UnitHasher;
 use crate::flags::logic::{CompileOptions, Logic, References, SharedCondition};
 use crate::{Code, Fault, Faults};
 
@@ -20,6 +22,7 @@ pub(super) struct FlagCompiler<'f> {
     pub(super) parts: &'f FlagParts<'f>,
     /// The evaluators of the flag's file, then the segments.
     pub(super) references: &'f [&'f References; 2],
+    pub(super) experiments: &'f BTreeMap<Arc<str>, Arc<Assigner>>,
     /// The names in its conditions and segments.
     pub(super) named: BTreeSet<Box<str>>,
     pub(super) faults: Faults,
@@ -41,7 +44,7 @@ impl FlagCompiler<'_> {
         let gates = self.gates();
         let mut flag = CompiledFlag {
             key: Arc::clone(self.key),
-            hash,
+            hash: hash_with_experiment(hash, gates.as_deref()),
             enabled: parts.state == FlagState::Enabled,
             default: parts.default_variant.and_then(|name| self.variant(name)),
             off: parts.extensions.off.as_deref().and_then(|name| self.variant(name)),
@@ -71,7 +74,7 @@ impl FlagCompiler<'_> {
 
     /// Returns the position of a variant. The check of the flag's structure guarantees that it
     /// exists.
-    fn variant(&self, name: &str) -> Option<usize> {
+    pub(super) fn variant(&self, name: &str) -> Option<usize> {
         self.parts.variants.iter().position(|(other, _)| *other == name)
     }
 
@@ -125,6 +128,7 @@ impl FlagCompiler<'_> {
             || extensions.segments.is_some()
             || !extensions.schedule.is_empty()
             || extensions.experiment.is_some()
+            || extensions.experiment_key.is_some()
             || extensions.rollout.is_some();
         if !needed {
             return None;
@@ -185,20 +189,20 @@ impl FlagCompiler<'_> {
         windows.into_boxed_slice()
     }
 
-    fn experiment(&self, extensions: &Extensions) -> Option<CompiledExperiment> {
-        let rule = extensions.experiment.clone()?;
-        let variants =
-            rule.arms.iter().map(|arm| self.variant(&arm.variant)).collect::<Option<_>>()?;
-        let total = rule.arms.iter().try_fold(0_u32, |sum, arm| sum.checked_add(arm.weight))?;
-        let salt = rule.salt.as_deref().unwrap_or(&rule.key).into();
-        Some(CompiledExperiment { rule, salt, variants, total })
-    }
-
     fn rollout(&self, extensions: &Extensions) -> Option<CompiledRollout> {
         let rule = extensions.rollout.clone()?;
         let variant = self.variant(&rule.variant)?;
-        let salt = rule.salt.as_deref().unwrap_or(&**self.key).into();
-        Some(CompiledRollout { variant, rule, salt })
+        let hasher = UnitHasher::new(rule.salt.as_deref().unwrap_or(self.key), "rollout");
+        Some(CompiledRollout { variant, rule, hasher })
+    }
+}
+
+/// Adds the plan of a running experiment object to a flag's hash, so that ETags follow the object.
+fn hash_with_experiment(hash: [u8; 32], gates: Option<&Gates>) -> [u8; 32] {
+    let plan = gates.and_then(|gates| Some(&gates.experiment.as_ref()?.assigner.plan));
+    match plan.filter(|plan| plan.run.is_some() && plan.activity == Activity::Running) {
+        Some(plan) => super::hash_of(&serde_json::to_value((hash, plan)).unwrap_or_default()),
+        None => hash,
     }
 }
 
@@ -225,8 +229,6 @@ impl Gates {
         let segments = [&self.segments.any, &self.segments.all, &self.segments.none];
         self.schedule.iter().any(logic)
             || segments.iter().any(|group| group.iter().any(SharedCondition::reads_time))
-            || self.experiment.as_ref().is_some_and(|experiment| {
-                experiment.rule.from.is_some() || experiment.rule.until.is_some()
-            })
+            || self.experiment.as_ref().is_some_and(|experiment| experiment.assigner.reads_time())
     }
 }

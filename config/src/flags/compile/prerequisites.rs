@@ -40,7 +40,7 @@ impl SetCompiler<'_, '_> {
             }
             let needing = touched
                 .iter()
-                .flat_map(|key| self.dependents_of(&Dependency::Flag(Arc::clone(key))));
+                .flat_map(|key| self.before.dependents_of(&Dependency::Flag(Arc::clone(key))));
             let more: BTreeSet<_> = needing.filter(|key| !self.built.contains_key(key)).collect();
             if more.is_empty() {
                 for (key, result) in walked {

@@ -1,6 +1,6 @@
 //! Check of a flag that neither refers to other objects nor is referred to.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde_json::Value as Json;
@@ -22,19 +22,20 @@ pub fn check_standalone_flag(key: &str, body: &Json) -> Option<Faults> {
         key: &key,
         parts: &parts,
         references: &[&nothing, &nothing],
+        experiments: &BTreeMap::new(),
         named: BTreeSet::new(),
         faults,
         warnings: Vec::new(),
     };
     compiler.compile(None, [0; 32]);
-    let alone = compiler.named.is_empty() && parts.extensions.prerequisites.is_empty();
+    let alone = compiler.named.is_empty()
+        && parts.extensions.prerequisites.is_empty()
+        && parts.extensions.experiment_key.is_none();
     alone.then_some(compiler.faults)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use serde_json::json;
 
     use super::*;
@@ -61,6 +62,7 @@ mod tests {
             (flag(json!({ "regions": [] })), false),
             (flag(json!({ "regions": ["eu"], "off": "off" })), false),
             (json!(3), false),
+            (flag(json!({ "experiment": "e" })), true),
             (flag(json!({ "targeting": { "$ref": "staff" } })), true),
             (flag(json!({ "segments": { "any": ["staff"] } })), true),
             (flag(json!({ "prerequisites": [{ "flag": "g", "variant": "on" }] })), true),

@@ -4,8 +4,8 @@
 //! contains the unit, only a salted hash of it: see [`hash_unit`].
 
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 
+pub use crate::flags::hash_unit;
 use crate::kinds::{
     CompiledInto, FileFormat, FileSpelling, FlowScope, Kind, OwnershipPlace, Properties,
 };
@@ -42,18 +42,6 @@ pub struct SnoozeDefinition {
     pub until: TimestampMs,
     /// Reason for the snooze.
     pub comment: String,
-}
-
-/// Returns the hash of a unit: SHA-256 of the text `verdict-snooze-1:SALT:FLOW:UNIT`.
-#[must_use]
-pub fn hash_unit(salt: &str, flow: &str, unit: &str) -> [u8; 32] {
-    let mut hasher = Sha256::new();
-    for part in ["verdict-snooze-1", salt, flow] {
-        hasher.update(part.as_bytes());
-        hasher.update(b":");
-    }
-    hasher.update(unit.as_bytes());
-    hasher.finalize().into()
 }
 
 impl SnoozeDefinition {
@@ -116,6 +104,7 @@ impl Kind for SnoozeDefinition {
 #[cfg(test)]
 mod tests {
     use serde_json::{Value as Json, json};
+    use sha2::{Digest, Sha256};
 
     use super::*;
 

@@ -46,7 +46,13 @@ impl Objects {
         };
         let (flags, segments) = (of(FlagSource::Flag), of(FlagSource::Segment));
         let files = of(FlagSource::File);
-        before.update(&FlagUpdate { flags, segments, files, body: &body })
+        before.update(&FlagUpdate {
+            flags,
+            segments,
+            files,
+            experiments: BTreeMap::new(),
+            body: &body,
+        })
     }
 }
 

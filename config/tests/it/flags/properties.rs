@@ -63,8 +63,8 @@ fn a_larger_experiment_share_moves_no_user_between_arms() {
             let context = context(json!({"targetingKey": format!("user-{user}")}));
             let resolution = set.evaluate("f", &context, AT);
             let arm = resolution.assignment.map(|assignment| {
-                assert_eq!((assignment.experiment, resolution.reason), ("exp", Reason::Split));
-                assignment.arm.to_owned()
+                assert_eq!((&**assignment.experiment, resolution.reason), ("exp", Reason::Split));
+                assignment.arm.to_string()
             });
             assert!(was.is_none() || *was == arm, "user {user} moved at {share}");
             if let Some(arm) = &arm {

@@ -7,7 +7,7 @@ use super::{Choice, CompiledFlow, Selection};
 
 impl CompiledFlow {
     /// Returns whether a request can call the model with this content hash: as the choice of a
-    /// stage, by the value of a flag, in shadow or as the fallback.
+    /// stage or an arm, by the value of a flag, in shadow or as the fallback.
     #[must_use]
     pub fn calls_model(&self, content_hash: &str, flags: &FlagSet) -> bool {
         let is_wanted = |name: &str| {
@@ -18,8 +18,7 @@ impl CompiledFlow {
             let members = selection.members.iter().map(|member| &member.model);
             members.chain(&selection.shadow).any(|name| is_wanted(name))
         };
-        let classify = self.classify.as_ref().and_then(|stage| stage.choice.as_ref());
-        let mut choices = classify.into_iter().chain(self.risks.iter().map(|risk| &risk.choice));
+        let mut choices = self.stages().flat_map(|stage| self.choices_of(stage));
         let chosen = choices.any(|choice| self.selections(choice, flags).iter().any(selects));
         chosen || self.fallback.as_ref().is_some_and(|fallback| is_wanted(&fallback.name))
     }
@@ -40,9 +39,10 @@ impl CompiledFlow {
             })
         };
         let mut faults = Faults::new();
-        let risks = self.definition.models.keys().zip(&self.risks);
-        for (key, risk) in risks.filter(|(_, risk)| risk.label.is_none()) {
-            let selections = self.selections(&risk.choice, flags);
+        let risks = self.definition.models.iter().zip(self.risk_stages());
+        for ((key, _), stage) in risks.filter(|((_, risk), _)| risk.label.is_none()) {
+            let selections: Vec<Selection> =
+                self.choices_of(stage).flat_map(|choice| self.selections(choice, flags)).collect();
             let members = selections.iter().flat_map(|selection| &selection.members);
             let fallback = self.fallback.iter().map(|fallback| &fallback.name);
             let mut names = members.map(|member| &member.model).chain(fallback);
@@ -51,6 +51,21 @@ impl CompiledFlow {
             }
         }
         faults
+    }
+
+    /// Returns whether a model, in place of those of the score with this key, would take the label
+    /// of good requests as the risk.
+    #[must_use]
+    pub fn reverses_risk(&self, key: &str, model: &str, flags: &FlagSet) -> bool {
+        let risk = self.definition.models.get_index_of(key).and_then(|at| self.risks.get(at));
+        let (Some(risk), Some(model)) = (risk, self.models.get(model)) else { return false };
+        let own = self.selections(&risk.choice, flags);
+        let members = own.iter().flat_map(|selection| &selection.members);
+        let mut positions = members.filter_map(|member| {
+            let label = self.models.get(&*member.model)?.interface.positive_label.as_deref()?;
+            model.risk_position(Some(label))
+        });
+        risk.label.is_none() && positions.any(|at| Some(at) != model.risk_position(None))
     }
 
     /// Returns the selections that a choice can result in.

@@ -1,5 +1,6 @@
 //! Compiler of flows. It collects every fault before it returns.
 
+mod arms;
 mod checks;
 mod flags;
 mod models;
@@ -8,17 +9,20 @@ mod snoozes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use verdict_config::definition::{Effect, FlowDefinition, RuleDefinition, RuleSetDefinition};
+use verdict_config::definition::{
+    Effect, ExperimentDefinition, FlowDefinition, RuleDefinition, RuleSetDefinition,
+};
 use verdict_config::{Code, EvaluationVersion, Fault, Faults, ObjectKind, Schema};
 use verdict_rules::{DerivedFacts, Environment, Phase, WindowRead};
 
 use super::sets::{FlowSet, SetUse};
 use super::{
-    ClassifyStage, CompiledFlow, Fallback, FlowError, FlowFinding, FlowModel, Incompatibility,
-    ObjectFaults, RiskStage, Snoozes, sets,
+    Choice, ClassifyStage, CompiledFlow, Fallback, FlowError, FlowExperiment, FlowFinding,
+    FlowModel, Incompatibility, ObjectFaults, RiskStage, Snoozes, sets,
 };
 use crate::canonical;
 use crate::dependencies::{FlowDependencies, RuleSetDependency};
+use crate::stage::Stage;
 use flags::{flag_keys, switch_flags};
 
 impl CompiledFlow {
@@ -40,6 +44,8 @@ impl CompiledFlow {
         let classify = compiler.classify();
         let risks = compiler.risks();
         let fallback = compiler.fallback();
+        compiler.experiments(classify.as_ref());
+        sets::name_rules(&mut compiler.sets);
         let snoozes = compiler.snoozes();
         compiler.finish(classify, risks, fallback, snoozes)
     }
@@ -50,8 +56,9 @@ impl CompiledFlow {
     pub fn flags_read(
         definition: &FlowDefinition,
         rule_sets: &BTreeMap<String, RuleSetDependency>,
+        experiments: &[Arc<ExperimentDefinition>],
     ) -> Vec<Arc<str>> {
-        flag_keys(definition, rule_sets)
+        flag_keys(definition, rule_sets, experiments)
     }
 }
 
@@ -68,6 +75,8 @@ struct Compiler<'a> {
     segments: Option<FlowSet>,
     windows: Vec<Arc<WindowRead>>,
     models: BTreeMap<String, Arc<FlowModel>>,
+    experiments: Vec<FlowExperiment>,
+    arm_models: Vec<(Stage, Choice)>,
     /// Reasons why models cannot be used here, by name.
     incompatibilities: BTreeMap<String, Incompatibility>,
 }
@@ -80,7 +89,7 @@ impl<'a> Compiler<'a> {
             dependencies,
             schema: Schema::new(&definition.fields).evaluated_by(dependencies.limits.evaluation),
             derived: DerivedFacts::of_flow(keys, definition.classify.is_some()),
-            flags: flag_keys(definition, dependencies.rule_sets),
+            flags: flag_keys(definition, dependencies.rule_sets, dependencies.experiments),
             faults: Faults::new(),
             objects: Vec::new(),
             findings: Vec::new(),
@@ -88,6 +97,8 @@ impl<'a> Compiler<'a> {
             segments: None,
             windows: Vec::new(),
             models: BTreeMap::new(),
+            experiments: Vec::new(),
+            arm_models: Vec::new(),
             incompatibilities: BTreeMap::new(),
         }
     }
@@ -161,7 +172,6 @@ impl<'a> Compiler<'a> {
         for (name, set_use, path) in uses {
             self.set(name, set_use, &path);
         }
-        sets::name_rules(&mut self.sets);
     }
 
     fn set(&mut self, name: &str, set_use: SetUse, path: &str) {
@@ -217,6 +227,7 @@ impl<'a> Compiler<'a> {
             return self.object_faults(ObjectKind::RuleSet, name, faults);
         }
         let mut set = FlowSet::new(compiled, set_use, part.revision, &self.schema, &self.derived);
+        (set.position, set.place) = (self.sets.len(), self.sets.len());
         set.descriptions = definition
             .rules
             .iter()
@@ -342,6 +353,7 @@ impl<'a> Compiler<'a> {
                 .map(|(slot, _)| slot)
                 .collect(),
             unit_slot: self.definition.unit.as_deref().and_then(|name| self.schema.slot(name)),
+            unit_name: self.definition.unit.as_deref().unwrap_or("unit").into(),
             segment_levels: self.definition.score.segments.iter().map(|s| s.levels).collect(),
             switches: switch_flags(self.definition, &self.flags),
             definition: self.definition.clone(),
@@ -354,6 +366,8 @@ impl<'a> Compiler<'a> {
             classify,
             risks,
             fallback,
+            experiments: self.experiments,
+            arm_models: self.arm_models,
             flags: self.flags,
             snoozes,
             findings: self.findings,
@@ -361,11 +375,10 @@ impl<'a> Compiler<'a> {
     }
 
     fn check_cost(&mut self) {
-        let worst = self
-            .sets
-            .iter()
-            .chain(&self.segments)
-            .fold(0u64, |sum, set| sum.saturating_add(set.compiled.cost_units_max()));
+        let cost = |set: &FlowSet| set.compiled.cost_units_max();
+        let places = (0..self.sets.len())
+            .filter_map(|place| self.sets.iter().filter(|set| set.place == place).map(cost).max());
+        let worst = places.chain(self.segments.iter().map(cost)).fold(0, u64::saturating_add);
         if let Some(limit) = self.definition.cost_units_max
             && worst > limit
         {
@@ -418,6 +431,9 @@ impl<'a> Compiler<'a> {
         }
         for (name, snooze) in self.dependencies.snoozes {
             member(name, &json(serde_json::to_value(snooze.as_ref())));
+        }
+        for experiment in self.dependencies.experiments {
+            member(&experiment.experiment, &CompiledFlow::hash_arms(experiment));
         }
         canonical::sha256(&text)
     }

@@ -87,7 +87,7 @@ impl CompiledFlow {
 impl<'a> EnsembleScope<'a> {
     /// Returns the position of a rule set among those of the flow.
     pub fn find_set(self, name: &str) -> Option<usize> {
-        self.sets.iter().position(|set| set.compiled.name().as_ref() == name)
+        self.sets.iter().position(|set| set.is_own() && set.compiled.name().as_ref() == name)
     }
 
     fn find_model(self, member: &EnsembleMember) -> Option<&'a FlowModel> {

@@ -41,7 +41,7 @@ pub(crate) struct Member {
 }
 
 impl Selection {
-    fn single_model(name: &str) -> Self {
+    pub fn single_model(name: &str) -> Self {
         let members = match name {
             NONE => Vec::new(),
             _ => vec![Member { model: name.into(), position: 0 }],

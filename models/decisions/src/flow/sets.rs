@@ -11,6 +11,10 @@ use verdict_config::Schema;
 #[derive(Debug)]
 pub(crate) struct FlowSet {
     pub compiled: Arc<CompiledRuleSet>,
+    /// Position among the flow's sets.
+    pub position: usize,
+    /// Position of the set that it replaces for an arm, else its own. One set runs in each place.
+    pub place: usize,
     /// Whether its points, outcomes and allow rules affect the decision.
     pub hard: bool,
     /// Whether its labels affect the classification.
@@ -75,6 +79,8 @@ impl FlowSet {
             .collect();
         let has = |phase| compiled.rules().iter().any(|rule| rule.phase == phase);
         Self {
+            position: 0,
+            place: 0,
             hard: set_use.hard,
             classify: set_use.classify,
             label: format!("{}@{revision}", compiled.name()).into(),
@@ -91,6 +97,11 @@ impl FlowSet {
         }
     }
 
+    /// Returns whether the flow itself names the set.
+    pub const fn is_own(&self) -> bool {
+        self.place == self.position
+    }
+
     pub fn rule(&self, rule: u32) -> Option<&FlowRule> {
         self.rules.get(rule as usize)
     }
@@ -105,15 +116,22 @@ fn window_is_sensitive(window: &WindowRead, schema: &Schema) -> bool {
 }
 
 /// Assigns names and ranks to the rules of all sets. The order of the sets has no effect.
+///
+/// Sets in one place never run together and may share names. An arm renames none of the flow's own
+/// rules.
 pub(super) fn name_rules(sets: &mut [FlowSet]) {
-    let mut uses: BTreeMap<Arc<str>, u32> = BTreeMap::new();
-    for rule in sets.iter().flat_map(|set| set.compiled.rules()) {
-        *uses.entry(Arc::clone(&rule.id)).or_default() += 1;
+    let mut uses: BTreeMap<Arc<str>, Vec<(usize, bool)>> = BTreeMap::new();
+    for set in sets.iter() {
+        for rule in set.compiled.rules() {
+            uses.entry(Arc::clone(&rule.id)).or_default().push((set.place, set.is_own()));
+        }
     }
     let name_of = |set: &FlowSet, id: &Arc<str>| -> Arc<str> {
-        match uses.get(id) {
-            Some(2..) => format!("{}/{id}", set.compiled.name()).into(),
-            _ => Arc::clone(id),
+        let mut others = uses.get(id).into_iter().flatten();
+        if others.any(|(place, is_own)| *place != set.place && (*is_own || !set.is_own())) {
+            format!("{}/{id}", set.compiled.name()).into()
+        } else {
+            Arc::clone(id)
         }
     };
     let sorted: BTreeSet<Arc<str>> = sets

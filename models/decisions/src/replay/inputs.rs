@@ -49,6 +49,7 @@ impl DecisionInputs {
         let flags = flow.flags.iter().map(|key| ResolvedFlag::from_record(record, key));
         let flags = flags.collect::<Result<Vec<ResolvedFlag>, ReplayError>>()?;
         let (input_open, input_sensitive) = flow.split_input(&input);
+        let exposures = open.exposures();
         Ok(Self {
             flow: Arc::clone(flow),
             id: Arc::clone(&open.decision_id),
@@ -66,7 +67,9 @@ impl DecisionInputs {
             disabled: flow.disabled(&flags),
             snoozed: flow.sets.iter().map(|_| RuleMask::none()).collect(),
             flags,
-            exposures: open.exposures(),
+            replacements: flow.replacements(&exposures),
+            exposures,
+            enrolments: Vec::new(),
             detail: Detail::Full,
         })
     }

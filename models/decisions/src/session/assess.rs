@@ -156,15 +156,11 @@ impl Session {
         if !self.inputs.stages.score {
             return;
         }
-        let definition = &self.inputs.flow.definition.score;
         assessment.segment = self.segment(assessment, scratch);
-        let levels = assessment
-            .segment
-            .and_then(|segment| self.inputs.flow.segment_levels.get(segment))
-            .unwrap_or(&definition.levels);
+        let levels = self.inputs.levels(assessment.segment);
         let score = assessment.tally.score();
         assessment.score = Some(score);
-        assessment.level = Some(score::level(levels, score));
+        assessment.level = Some(score::level(&levels, score));
     }
 
     /// Returns the first segment whose condition is true.

@@ -5,15 +5,17 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
 use smallvec::SmallVec;
-use verdict_config::flags::{Assignment, ErrorCode, EvaluationContext, FlagSet, Resolution};
+use verdict_config::definition::LevelThresholds;
+use verdict_config::flags::{ErrorCode, EvaluationContext, Resolution};
 use verdict_config::schema::{Decimals, read_value_as};
 use verdict_config::{Code, Facts, FieldType, TimestampMs, Value};
 use verdict_rules::{RuleMask, WindowRead};
 
+use super::exposures::{Assignments, UnitEnrolment};
 use super::{BeginOptions, Planned, Session, Snooze, WindowQuery, Windows};
 use crate::canonical;
-use crate::decision::{Detail, Exposure, ExposureKind};
-use crate::flow::{CompiledFlow, SwitchFlags};
+use crate::decision::{Detail, Exposure};
+use crate::flow::{CompiledFlow, FlowSet, Replacements, SwitchFlags};
 use crate::record::RequestMark;
 use crate::request::{DecideRequest, RequestRejected};
 
@@ -35,8 +37,11 @@ pub(crate) struct DecisionInputs {
     pub input_sensitive: Vec<u8>,
     pub facts: Facts,
     pub flags: Vec<ResolvedFlag>,
-    /// In the order in which the flags were evaluated.
+    /// In the order of evaluation.
     pub exposures: Arc<[Exposure]>,
+    /// Empty for a test and for a replay.
+    pub enrolments: Vec<UnitEnrolment>,
+    pub replacements: Replacements,
     pub detail: Detail,
     pub stages: Stages,
     /// Rules that a flag switched off, by rule set.
@@ -44,6 +49,28 @@ pub(crate) struct DecisionInputs {
     /// Snoozed rules, by rule set.
     pub snoozed: SmallVec<[RuleMask; 2]>,
 }
+
+impl DecisionInputs {
+    /// Returns whether a set holds its place in this decision.
+    pub fn uses_set(&self, set: &FlowSet) -> bool {
+        self.replacements.set_for(set.place) == set.position
+    }
+
+    /// Returns whether a set of this decision reads the window at a position.
+    pub fn reads_window(&self, window: usize) -> bool {
+        let sets = self.flow.sets.iter().filter(|set| self.uses_set(set));
+        sets.chain(&self.flow.segments).any(|set| set.windows.contains(&window))
+    }
+
+    /// Returns the thresholds of a segment of the score, else those of an arm, else the flow's.
+    pub fn levels(&self, segment: Option<usize>) -> LevelThresholds {
+        let of_segment = segment.and_then(|at| self.flow.segment_levels.get(at)).copied();
+        of_segment.or(self.replacements.levels).unwrap_or(self.flow.definition.score.levels)
+    }
+}
+
+/// The variants that the test of a flow prescribes, by the key of the flag.
+type PinnedVariants<'a, 't> = &'a dyn Fn(&str) -> Option<&'t str>;
 
 /// A flag with its result.
 #[derive(Debug, Clone, PartialEq)]
@@ -115,31 +142,23 @@ impl CompiledFlow {
     /// # Errors
     /// Every fault of the input.
     pub fn begin(self: &Arc<Self>, options: BeginOptions<'_>) -> Result<Session, RequestRejected> {
-        self.begin_with(options, |flags, key, context, as_of| flags.evaluate(key, context, as_of))
+        self.begin_with(options, None)
     }
 
-    /// Begins the decision of a test. Flags that the test lists have the given variants, and kill
-    /// switches have no effect.
+    /// Begins the decision of a test. Flags that the test lists have the given variants. Kill
+    /// switches and experiment objects have no effect.
     pub(crate) fn begin_test<'t>(
         self: &Arc<Self>,
         options: BeginOptions<'_>,
         pinned: impl Fn(&str) -> Option<&'t str>,
     ) -> Result<Session, RequestRejected> {
-        self.begin_with(options, |flags, key, context, as_of| match pinned(key) {
-            Some(variant) => flags.resolve_variant(key, variant),
-            None => flags.evaluate_without_kill_switch(key, context, as_of),
-        })
+        self.begin_with(options, Some(&pinned))
     }
 
     fn begin_with(
         self: &Arc<Self>,
         options: BeginOptions<'_>,
-        evaluate: impl for<'s> Fn(
-            &'s FlagSet,
-            &str,
-            &EvaluationContext<'_>,
-            TimestampMs,
-        ) -> Resolution<'s>,
+        pinned: Option<PinnedVariants<'_, '_>>,
     ) -> Result<Session, RequestRejected> {
         let request = options.request;
         let input = self.exact_input(&request);
@@ -155,18 +174,31 @@ impl CompiledFlow {
         });
         let unit = request.unit.as_deref().map(Arc::from).or_else(|| self.unit_of(&facts));
         let as_of = request.as_of.unwrap_or(options.received_at);
-        let mut context = EvaluationContext::new(unit.as_deref(), &request.input);
-        if let Some(region) = options.region {
-            context = context.in_region(Some(region));
+        let mut context = EvaluationContext::new(unit.as_deref(), &request.input)
+            .in_region(options.region)
+            .received_at(options.received_at);
+        if pinned.is_some() {
+            context = context.without_experiments();
         }
-        let mut exposures = Vec::new();
+        let mut assignments = Assignments::default();
         let mut flags = Vec::with_capacity(self.flags.len());
         for key in &self.flags {
-            let resolution = evaluate(options.flags, key, &context, as_of);
-            exposures
-                .extend(resolution.assignment.map(|assignment| self.exposure(key, &assignment)));
+            let resolution = match pinned.map(|pinned| pinned(key)) {
+                None => options.flags.evaluate(key, &context, as_of),
+                Some(None) => options.flags.evaluate_without_kill_switch(key, &context, as_of),
+                Some(Some(variant)) => options.flags.resolve_variant(key, variant),
+            };
+            if let Some(assignment) = resolution.assignment {
+                assignments.add_flag(key, assignment);
+            }
             flags.push(ResolvedFlag::new(&resolution));
         }
+        let stages = Stages::new(&self.switches, &flags);
+        if stages.flow {
+            assignments.add_flow(self, options.flags, &context, as_of);
+        }
+        let exposures = assignments.exposures(self);
+        let enrolments = if request.test { Vec::new() } else { assignments.enrolments(&context) };
         let snoozed = self.snoozed(unit.as_deref(), as_of, options.snoozes);
         let (input_open, input_sensitive) = self.split_input(&input);
         let inputs = DecisionInputs {
@@ -182,27 +214,16 @@ impl CompiledFlow {
             input_open,
             input_sensitive,
             facts,
-            stages: Stages::new(&self.switches, &flags),
+            stages,
             disabled: self.disabled(&flags),
             snoozed,
             flags,
-            exposures: exposures.into(),
+            replacements: self.replacements(&exposures),
+            exposures,
+            enrolments,
             detail: request.detail,
         };
         Ok(Session::new(inputs))
-    }
-
-    fn exposure(&self, flag: &Arc<str>, assignment: &Assignment<'_>) -> Exposure {
-        // Without a field of its own, the flow has the unit of the request's member `unit`.
-        let unit = assignment.by.or(self.definition.unit.as_deref()).unwrap_or("unit");
-        Exposure {
-            kind: ExposureKind::Experiment,
-            key: assignment.experiment.into(),
-            flag: Arc::clone(flag),
-            arm: assignment.arm.into(),
-            unit: unit.into(),
-            forced: false,
-        }
     }
 
     /// Returns the input. Numbers of decimal fields are text if a float would lose digits.
@@ -275,7 +296,7 @@ impl CompiledFlow {
 
     /// Returns the rules that flags switch off, by rule set.
     pub(crate) fn disabled(&self, flags: &[ResolvedFlag]) -> SmallVec<[RuleMask; 2]> {
-        let mask = |set: &crate::flow::FlowSet| {
+        let mask = |set: &FlowSet| {
             let off = |flag: usize| {
                 flags.get(flag).is_some_and(|flag| flag.value == FlagValue::Bool(false))
             };

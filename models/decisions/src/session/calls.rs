@@ -291,19 +291,13 @@ impl StageSelection<'_> {
 }
 
 impl super::DecisionInputs {
-    /// Returns the selection of a stage, after switches and flags.
+    /// Returns the selection of a stage, after switches, arms and flags.
     fn selected(&self, stage: Stage) -> StageSelection<'_> {
-        let choice = match stage {
-            Stage::Classify => {
-                let stage = self.flow.classify.as_ref().filter(|_| self.stages.classify_model);
-                stage.and_then(|stage| stage.choice.as_ref())
-            }
-            Stage::Risk(risk) => {
-                let risk = self.flow.risks.get(risk).filter(|_| self.stages.models);
-                risk.map(|risk| &risk.choice)
-            }
+        let is_on = match stage {
+            Stage::Classify => self.stages.classify_model,
+            Stage::Risk(_) => self.stages.models,
         };
-        match choice {
+        match self.flow.choice_of(stage, &self.replacements).filter(|_| is_on) {
             None => StageSelection::Off,
             Some(Choice::Fixed(selection)) => StageSelection::Fixed(selection),
             Some(Choice::Flag(position)) => {

@@ -133,6 +133,7 @@ impl Session {
         for (position, member) in ensemble.members.iter().enumerate() {
             if let Some(name) = &member.rules
                 && let Some(set) = flow.ensemble_scope().find_set(name)
+                && let set = self.inputs.replacements.set_for(set)
                 && self.is_in_segment(ensemble, position)
                 && let Some((distribution, source)) = vote(set, &votes.outputs[..models])
             {

@@ -4,11 +4,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use verdict_config::Value;
+use verdict_config::flags::Enrolment;
 
 use super::{DecisionInputs, Session};
 
 /// The typed input of a decision. It gives no access to sensitive fields, because an erasure cannot
-/// reach what an observer has copied. Clones share the values.
+/// reach what an observer has copied; only the unit of an enrolment may be one. Clones share the values.
 #[derive(Clone)]
 pub struct Features(Arc<DecisionInputs>);
 
@@ -19,6 +20,20 @@ impl Features {
         fields
             .filter(|((_, field), _)| !field.sensitive)
             .map(|((name, _), value)| (name, value.as_ref()))
+    }
+
+    /// Returns the value of a numeric field that is not sensitive, by its slot.
+    #[must_use]
+    pub fn number(&self, slot: u32) -> Option<f64> {
+        self.0.facts.get(slot).filter(|_| !self.0.flow.is_sensitive(slot))?.as_f64()
+    }
+
+    /// Returns the unit and its enrolment for each run that the decision is in; nothing for a test.
+    /// The unit may be sensitive, so the caller keeps only its keyed hash.
+    pub fn enrolments(&self) -> impl Iterator<Item = (&str, Enrolment)> {
+        self.0.enrolments.iter().filter_map(|found| {
+            Some((found.unit.as_deref().or(self.0.unit.as_deref())?, found.enrolment))
+        })
     }
 }
 

@@ -57,7 +57,10 @@ impl Session {
         }
         self.report_unknown(assessment, &mut decision.rules, &mut truncated);
         if self.early_result().is_some() {
-            let ran = inputs.flow.sets.iter().filter(|set| rules::runs(inputs, set));
+            let sets = &inputs.flow.sets;
+            let own = sets.iter().filter(|set| set.is_own());
+            let used = own.filter_map(|set| sets.get(inputs.replacements.set_for(set.place)));
+            let ran = used.filter(|set| rules::runs(inputs, set));
             decision.rules.sets = ran.map(|set| Arc::clone(&set.label)).collect();
             decision.rules.set = decision.rules.sets.first().cloned();
         }

@@ -74,9 +74,10 @@ pub(crate) fn evaluate(
 
 /// Returns whether a set runs.
 pub(crate) fn runs(inputs: &DecisionInputs, set: &FlowSet) -> bool {
-    (set.hard && inputs.stages.rules)
+    let is_on = (set.hard && inputs.stages.rules)
         || (set.classify && inputs.stages.classify_rules)
-        || (set.member_only && (inputs.stages.rules || inputs.stages.classify_rules))
+        || (set.member_only && (inputs.stages.rules || inputs.stages.classify_rules));
+    is_on && inputs.uses_set(set)
 }
 
 /// Selects the windows of a set from those of the flow.

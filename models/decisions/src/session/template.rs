@@ -54,6 +54,8 @@ impl CompiledFlow {
             input_sensitive: Vec::new(),
             facts: Facts { slots: self.field_names.iter().map(|_| None).collect() },
             exposures: Arc::default(),
+            enrolments: Vec::new(),
+            replacements: self.replacements(&[]),
             detail: Detail::Brief,
             stages: Stages::new(&self.switches, &flags),
             disabled: self.disabled(&flags),

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value as Json, json};
 use verdict_config::definition::{
-    FlowDefinition, ListDefinition, SnoozeDefinition, TableDefinition, hash_unit,
+    ExperimentDefinition, FlowDefinition, ListDefinition, SnoozeDefinition, TableDefinition,
+    hash_unit,
 };
 use verdict_config::flags::{FlagSet, FlagSources};
 use verdict_config::model::{ColumnKind, ModelColumn, ModelScores, ModelTask};
@@ -33,6 +34,7 @@ pub struct World {
     pub models: BTreeMap<String, Arc<ModelInterface>>,
     pub flags: FlagSet,
     pub flag_bodies: BTreeMap<String, Json>,
+    pub experiments: Vec<Arc<ExperimentDefinition>>,
     pub answers: BTreeMap<String, Result<ModelScores, ModelFailure>>,
     pub windows: BTreeMap<String, Value>,
     pub rules_failure: Option<RulesFailure>,
@@ -102,9 +104,17 @@ impl World {
         self.compile_flags()
     }
 
+    /// Adds an experiment that names the flow. Add them in the order of their keys.
+    pub fn experiment(mut self, definition: Json) -> Self {
+        self.experiments.push(from_json(definition));
+        self.compile_flags()
+    }
+
     fn compile_flags(mut self) -> Self {
         let (segments, files) = (BTreeMap::new(), BTreeMap::new());
-        let sources = FlagSources::new(&self.flag_bodies, &segments, &files);
+        let mut sources = FlagSources::new(&self.flag_bodies, &segments, &files);
+        sources.experiments =
+            self.experiments.iter().map(|found| found.assignment_plan()).collect();
         self.flags = FlagSet::compile(&sources).unwrap();
         self
     }
@@ -181,6 +191,7 @@ impl World {
             tables: &self.tables,
             models: &self.models,
             flags: &self.flags,
+            experiments: &self.experiments,
             limits: RuleLimits { evaluation: self.evaluation, ..RuleLimits::default() },
         };
         CompiledFlow::compile(&definition, &parts)

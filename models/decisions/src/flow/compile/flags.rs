@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use verdict_config::definition::{FlowDefinition, ModelChoice};
+use verdict_config::definition::{ExperimentDefinition, FlowDefinition, ModelChoice};
 
 use crate::dependencies::RuleSetDependency;
 use crate::flow::SwitchFlags;
@@ -13,6 +13,7 @@ use crate::flow::SwitchFlags;
 pub(super) fn flag_keys(
     definition: &FlowDefinition,
     rule_sets: &BTreeMap<String, RuleSetDependency>,
+    experiments: &[Arc<ExperimentDefinition>],
 ) -> Vec<Arc<str>> {
     let mut keys: BTreeSet<&str> = BTreeSet::new();
     keys.extend(switch_keys(definition).into_iter().flatten());
@@ -27,6 +28,8 @@ pub(super) fn flag_keys(
         }
     }
     let sets = definition.rules.iter().chain(classify.into_iter().flat_map(|c| &c.rules));
+    let arms = experiments.iter().flat_map(|experiment| &experiment.arms);
+    let sets = sets.chain(arms.flat_map(|arm| arm.rules.values()));
     for set in sets.chain(definition.member_rule_sets()).filter_map(|name| rule_sets.get(name)) {
         keys.extend(set.definition.rules.iter().filter_map(|rule| rule.flag.as_deref()));
     }

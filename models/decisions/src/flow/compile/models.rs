@@ -21,18 +21,22 @@ fn default_reason(key: &str) -> String {
 }
 
 /// Reason why a model cannot be used.
-struct Problem {
+pub(super) struct Problem {
     code: Code,
     path: String,
     message: String,
 }
 
-fn classes_problem(model: &FlowModel, hierarchy: &Hierarchy) -> Option<Problem> {
+pub(super) fn classes_problem(
+    model: &FlowModel,
+    hierarchy: &Hierarchy,
+    path: &str,
+) -> Option<Problem> {
     let message = class_incompatibility(model).or_else(|| hierarchy.misfit(model))?;
-    Some(Problem { code: Code::InvalidValue, path: "classify.model".to_owned(), message })
+    Some(Problem { code: Code::InvalidValue, path: path.to_owned(), message })
 }
 
-fn risk_problem(model: &FlowModel, label: Option<&str>, path: &str) -> Option<Problem> {
+pub(super) fn risk_problem(model: &FlowModel, label: Option<&str>, path: &str) -> Option<Problem> {
     let message = risk_incompatibility(model, label)?;
     Some(Problem { code: Code::InvalidValue, path: path.to_owned(), message })
 }
@@ -88,7 +92,7 @@ impl Compiler<'_> {
     }
 
     /// Checks the models of a selection that is written in the flow.
-    fn check_selection(
+    pub(super) fn check_selection(
         &mut self,
         selection: &Selection,
         path: &str,
@@ -133,7 +137,7 @@ impl Compiler<'_> {
             definition.model.as_ref().and_then(|written| self.choice(written, "classify.model"));
         if let Some(Choice::Fixed(selection)) = &choice {
             self.check_selection(selection, "classify.model", |model| {
-                classes_problem(model, &hierarchy)
+                classes_problem(model, &hierarchy, "classify.model")
             });
         }
         if definition.model.is_none() && definition.rules.is_empty() {
@@ -216,8 +220,9 @@ impl Compiler<'_> {
             let of_risk =
                 |risk: &RiskModelDefinition| risk_problem(model, risk.label.as_deref(), path);
             let classify = definition.classify.as_ref().filter(|stage| stage.model.is_some());
-            let problems =
-                classify.and_then(|_| classes_problem(model, &Hierarchy::default())).into_iter();
+            let problems = classify
+                .and_then(|_| classes_problem(model, &Hierarchy::default(), path))
+                .into_iter();
             found.extend(problems.chain(definition.models.values().filter_map(of_risk)));
         }
         self.check_model(name, false, path, |_| None);

@@ -21,7 +21,11 @@ impl Compiler<'_> {
             };
             let found = self.snoozed_rule(&snooze.rule, in_set, snooze.until, name);
             match (found, snooze.hash_bytes()) {
-                (Ok(rule), Some(hash)) => snoozes.add_hashed(&snooze.salt, hash, rule),
+                (Ok(rule), Some(hash)) => {
+                    for rule in self.in_all_arms(&rule) {
+                        snoozes.add_hashed(&snooze.salt, hash, rule);
+                    }
+                }
                 (Ok(_), None) => {
                     let message = "unit_hash is no hash: the snooze has no effect";
                     self.finding(format!("setting/{name}.unit_hash"), message);
@@ -52,13 +56,32 @@ impl Compiler<'_> {
             };
             let in_set = |set: &FlowSet| set.rules.iter().position(|rule| *rule.name == **name);
             match self.snoozed_rule(name, in_set, expires, &list_name) {
-                Ok(rule) => snoozes.add_plain(&entry.value, rule),
+                Ok(rule) => {
+                    for rule in self.in_all_arms(&rule) {
+                        snoozes.add_plain(&entry.value, rule);
+                    }
+                }
                 Err(message) => self.finding(format!("list/{list_name}.{}", path("rule")), message),
             }
         }
         if !faults.is_empty() {
             self.object_faults(ObjectKind::List, &list_name, faults);
         }
+    }
+
+    /// Returns a snoozed rule, and the rules with its id in the other sets of its place. A snooze
+    /// must not end because its unit enters an experiment.
+    fn in_all_arms(&self, snoozed: &SnoozedRule) -> Vec<SnoozedRule> {
+        let Some(named) = self.sets.get(snoozed.set as usize) else { return Vec::new() };
+        let id = named.compiled.rules().get(snoozed.rule as usize).map(|rule| &rule.id);
+        let in_place = (0u32..).zip(&self.sets).filter(|(_, other)| other.place == named.place);
+        let rules = in_place.filter_map(|(set, other)| {
+            let mut rules = (0u32..).zip(other.compiled.rules());
+            let (rule, info) = rules.find(|(_, info)| Some(&info.id) == id)?;
+            let may_snooze = info.category != Some(Category::Sanctions);
+            may_snooze.then(|| SnoozedRule { set, rule, ..snoozed.clone() })
+        });
+        rules.collect()
     }
 
     /// Returns the snoozed rule from the first set in which `find` locates it.
