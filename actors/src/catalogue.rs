@@ -13,6 +13,7 @@
 //! compilation reads. Flows with the same key are shared and not compiled again.
 
 mod compile;
+mod experiments;
 mod flow_tests;
 mod last_compiled;
 mod objects;
@@ -21,6 +22,7 @@ mod state;
 mod validator;
 
 pub use compile::{Compilation, CompileOptions, check_catalogue, compile};
+pub use experiments::{MetricField, ServedExperiments};
 pub(crate) use flow_tests::run_flow_tests;
 pub use flow_tests::{FlowTests, check_catalogue_with_models};
 pub use last_compiled::LastCompiled;

@@ -1,7 +1,9 @@
 //! Compilation of a catalogue, object by object. Unchanged parts are shared.
 
+mod experiments;
 mod flags;
 pub(crate) mod flows;
+mod ineffective_experiments;
 mod invisible_characters;
 mod list_entries;
 mod overdue_reviews;
@@ -25,7 +27,7 @@ use verdict_rules::RuleLimits;
 
 use super::objects::{TypedObject, TypedValue, objects_of_kind};
 use super::{CatalogueObjects, CheckReport, ObjectFault, ObjectFinding};
-use crate::catalogue::{ServedFlow, ServingState};
+use crate::catalogue::{ServedExperiments, ServedFlow, ServingState};
 
 /// Maximum faults in a report.
 const FAULTS_MAX: usize = 1_000;
@@ -79,6 +81,8 @@ pub fn compile(
     compiler.compile_flags();
     compiler.compile_flows();
     compiler.find_unfit_models();
+    compiler.compile_experiments();
+    compiler.find_ineffective_experiments();
     if options.check {
         compiler.compile_unused_rule_sets();
         compiler.report_invisible();
@@ -102,6 +106,8 @@ struct Compiler<'a> {
     flags: Option<Arc<FlagSet>>,
     models: Arc<BTreeMap<String, Arc<ModelInterface>>>,
     flows: Arc<BTreeMap<String, Arc<ServedFlow>>>,
+    experiments: Arc<ServedExperiments>,
+    refused_experiments: Arc<[ObjectFinding]>,
     unfit_models: Arc<[ObjectFinding]>,
     refused_texts: Arc<[ObjectFinding]>,
 }
@@ -131,6 +137,8 @@ impl<'a> Compiler<'a> {
             flags: None,
             models: previous.map(|state| Arc::clone(&state.models)).unwrap_or_default(),
             flows: previous.map(|state| Arc::clone(&state.flows)).unwrap_or_default(),
+            experiments: previous.map(|state| Arc::clone(&state.experiments)).unwrap_or_default(),
+            refused_experiments: Arc::default(),
             unfit_models: Arc::default(),
             refused_texts: Arc::default(),
         }
@@ -226,6 +234,8 @@ impl<'a> Compiler<'a> {
                 at: TimestampMs(self.objects.at_ms),
                 flags,
                 flows: self.flows,
+                experiments: self.experiments,
+                refused_experiments: self.refused_experiments,
                 unfit_models: self.unfit_models,
                 refused_texts: self.refused_texts,
                 models: self.models,

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use verdict_config::catalogue::CatalogueText;
 use verdict_config::definition::{
-    FlowDefinition, ListDefinition, RuleSetDefinition, SnoozeDefinition, TableDefinition,
+    ExperimentDefinition, FlowDefinition, LabelDefinition, ListDefinition, MetricDefinition,
+    RuleSetDefinition, SnoozeDefinition, TableDefinition,
 };
 use verdict_config::kinds::{Kind, ObjectValue, Reference};
 use verdict_config::model::ModelObject;
@@ -88,6 +89,9 @@ pub(crate) enum TypedValue {
     /// The name of the model that an alias points to.
     Alias(Arc<str>),
     Snooze(Arc<SnoozeDefinition>),
+    Experiment(Arc<ExperimentDefinition>),
+    Metric(Arc<MetricDefinition>),
+    Label(Arc<LabelDefinition>),
     /// A value from which no flow is compiled.
     Other,
 }
@@ -113,6 +117,13 @@ impl TypedObject {
             )]
         })?;
         let value = match id.parse(&json) {
+            // Older programs stored any JSON as an experiment. It is a draft.
+            _ if id.kind == ObjectKind::Experiment => {
+                let (experiment, _) = ExperimentDefinition::from_stored(id.name.as_str(), &json);
+                TypedValue::Experiment(Arc::new(experiment))
+            }
+            Ok(ObjectValue::Metric(metric)) => TypedValue::Metric(Arc::from(metric)),
+            Ok(ObjectValue::Label(label)) => TypedValue::Label(Arc::from(label)),
             Ok(ObjectValue::List(list) | ObjectValue::SnoozeList(list)) => {
                 TypedValue::List(Arc::from(list))
             }
@@ -126,8 +137,6 @@ impl TypedObject {
             // An invalid snooze has no effect and does not block publication. It can only be older
             // than snoozes are, because later ones were validated.
             Err(_) if id.object_type() == ObjectType::Snooze => TypedValue::Other,
-            // Older programs stored any JSON as an experiment. It is a draft.
-            Err(_) if id.kind == ObjectKind::Experiment => TypedValue::Other,
             Err(faults) => return Err(faults),
         };
         let reads = Arc::new(value.reads());

@@ -13,7 +13,7 @@ use verdict_rules::RuleLimits;
 
 use super::compile::flows::{findings_of_flow, findings_of_set};
 use super::objects::TypedObject;
-use super::{ObjectFinding, RuleSetTests};
+use super::{ObjectFinding, RuleSetTests, ServedExperiments};
 use crate::journal::flows::FlowLease;
 
 /// Everything that decisions use, all of one revision.
@@ -28,6 +28,10 @@ pub struct ServingState {
     pub flows: Arc<BTreeMap<String, Arc<ServedFlow>>>,
     /// The models by each of their names, including aliases.
     pub models: Arc<BTreeMap<String, Arc<ModelInterface>>>,
+    /// The experiments, metrics and labels.
+    pub experiments: Arc<ServedExperiments>,
+    /// Findings for running experiments that cannot work as they are.
+    pub(crate) refused_experiments: Arc<[ObjectFinding]>,
     /// Findings for models that a flag can select but that do not fit its flow.
     pub(crate) unfit_models: Arc<[ObjectFinding]>,
     /// Findings for lists and tables whose next change is rejected because of their text.
@@ -57,7 +61,7 @@ impl ServingState {
             findings_of_flow(name, &served.flow).into_iter().chain(sets).collect::<Vec<_>>()
         });
         let of_objects = self.unfit_models.iter().chain(self.refused_texts.iter());
-        let findings = findings.chain(of_objects.cloned());
+        let findings = findings.chain(of_objects.chain(self.refused_experiments.iter()).cloned());
         findings.filter(|finding| finding.refusal.is_some()).collect()
     }
 }

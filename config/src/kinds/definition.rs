@@ -12,7 +12,6 @@ mod code_level;
 #[cfg(test)]
 mod dummy;
 mod experiment;
-mod experiment_assignment;
 mod flag;
 mod flow;
 mod flow_test;

@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use verdict_config::definition::{
-    ExperimentDefinition, LabelDefinition, MetricDefinition, MetricSource,
-};
+use verdict_config::definition::{ExperimentDefinition, LabelDefinition, MetricDefinition};
 use verdict_config::{Code, Fault, Faults};
 
 /// An experiment with everything that its result depends on.
@@ -34,10 +32,11 @@ impl Design {
                 metrics.extend(all_metrics.get(name).map(|metric| (**metric).clone()));
             }
         }
-        let labels = metrics.iter().flat_map(sources_of).filter_map(|source| {
-            let (name, label) = all_labels.get_key_value(source.label.as_ref()?)?;
-            Some((name.clone(), (**label).clone()))
-        });
+        let labels =
+            metrics.iter().flat_map(MetricDefinition::sources).filter_map(|(_, source)| {
+                let (name, label) = all_labels.get_key_value(source.label.as_ref()?)?;
+                Some((name.clone(), (**label).clone()))
+            });
         Self { experiment, labels: labels.collect(), metrics }
     }
 
@@ -49,7 +48,8 @@ impl Design {
             let message = match self.metrics.iter().find(|metric| metric.metric == *name) {
                 None => format!("there is no metric {name}: create it, or correct the name"),
                 Some(metric) => {
-                    let mut labels = sources_of(metric).filter_map(|source| source.label.as_ref());
+                    let mut labels =
+                        metric.sources().filter_map(|(_, source)| source.label.as_ref());
                     let label = labels.find(|label| !self.labels.contains_key(*label))?;
                     format!(
                         "metric {name} reads the label {label}, which does not exist: create it"
@@ -60,11 +60,6 @@ impl Design {
         };
         named_metrics(&self.experiment).filter_map(check).collect()
     }
-}
-
-/// Returns the source of a metric, and that of its denominator.
-pub fn sources_of(metric: &MetricDefinition) -> impl Iterator<Item = &MetricSource> {
-    std::iter::once(&metric.source).chain(&metric.denominator)
 }
 
 /// Returns the path and the name of each metric and guardrail.

@@ -25,7 +25,7 @@ fn source_of(id: &ObjectId) -> Option<(FlagSource, &str)> {
 
 /// Returns whether flags are compiled from an object.
 pub(super) fn is_for_flags(id: &ObjectId) -> bool {
-    source_of(id).is_some()
+    source_of(id).is_some() || id.kind == ObjectKind::Experiment
 }
 
 /// Returns the object for faults that name none.
@@ -47,7 +47,11 @@ impl Compiler<'_> {
                 changed[source as usize].insert(name);
             }
         }
-        if changed.iter().all(BTreeSet::is_empty) && self.previous.is_some() {
+        let experiments = self.changed_plans();
+        if changed.iter().all(BTreeSet::is_empty)
+            && experiments.is_empty()
+            && self.previous.is_some()
+        {
             self.report_flags(&before);
             self.flags = Some(before);
             return;
@@ -72,13 +76,8 @@ impl Compiler<'_> {
             }
         };
         let [flags, segments, files] = changed;
-        let updated = before.update(&FlagUpdate {
-            flags,
-            segments,
-            files,
-            experiments: Default::default(),
-            body: &body,
-        });
+        let updated =
+            before.update(&FlagUpdate { flags, segments, files, experiments, body: &body });
         for (id, fault) in unread.into_inner() {
             self.fault(&id, fault);
         }

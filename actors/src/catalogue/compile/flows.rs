@@ -5,12 +5,15 @@ use std::sync::Arc;
 
 use sha2::{Digest, Sha256};
 use verdict_config::definition::{
-    FlowDefinition, ListDefinition, SNOOZE_LIST_PREFIX, SnoozeDefinition, TableDefinition,
+    ExperimentDefinition, FlowDefinition, ListDefinition, SNOOZE_LIST_PREFIX, SnoozeDefinition,
+    TableDefinition,
 };
 use verdict_config::flags::FlagSet;
 use verdict_config::{ObjectId, ObjectKind};
 use verdict_consensus::Object;
-use verdict_decisions::{CompiledFlow, FlowDependencies, FlowFinding, RuleSetDependency};
+use verdict_decisions::{
+    CompiledFlow, FlowDependencies, FlowError, FlowFinding, RuleSetDependency,
+};
 use verdict_rules::CompiledRuleSet;
 
 use super::{ChangedObject, Compiler, id_of, is_for_flows};
@@ -25,6 +28,7 @@ pub(super) struct FlowInputs {
     pub(super) lists: BTreeMap<String, Arc<ListDefinition>>,
     pub(super) tables: BTreeMap<String, Arc<TableDefinition>>,
     pub(super) snoozes: BTreeMap<String, Arc<SnoozeDefinition>>,
+    pub(super) experiments: Vec<Arc<ExperimentDefinition>>,
 }
 
 pub(super) fn hash_named(hasher: &mut Sha256, kind: &str, name: &str, hash: &[u8; 32]) {
@@ -83,7 +87,8 @@ impl Compiler<'_> {
             .collect();
         for (name, object) in flows {
             let TypedValue::Flow(definition) = &object.value else { continue };
-            let mut inputs = self.collect_inputs(&name, &object, definition);
+            let experiments = self.experiments_of_flow(&name);
+            let mut inputs = self.collect_inputs(&name, &object, definition, experiments);
             let key = self.flow_key(&object, definition, &inputs, &flags);
             let before = self.previous.and_then(|state| state.flows.get(&name));
             if let Some(before) = before.filter(|before| before.key == key) {
@@ -96,17 +101,7 @@ impl Compiler<'_> {
             if let Some(before) = before {
                 reuse_unchanged_inputs(&mut inputs, &rule_set_keys, before);
             }
-            let parts = FlowDependencies {
-                rule_sets: &inputs.rule_sets,
-                lists: &inputs.lists,
-                tables: &inputs.tables,
-                snoozes: &inputs.snoozes,
-                models: &self.models,
-                flags: &flags,
-                experiments: &[],
-                limits: self.options.limits,
-            };
-            match CompiledFlow::compile(definition, &parts) {
+            match CompiledFlow::compile(definition, &self.dependencies(&inputs, &flags)) {
                 Ok(flow) => {
                     let sources = self.sources_of(&name, &inputs);
                     let served = Arc::new(ServedFlow::new(flow, key, rule_set_keys, sources));
@@ -125,16 +120,50 @@ impl Compiler<'_> {
         self.flows = Arc::new(served_flows);
     }
 
+    fn dependencies<'d>(
+        &'d self,
+        inputs: &'d FlowInputs,
+        flags: &'d FlagSet,
+    ) -> FlowDependencies<'d> {
+        FlowDependencies {
+            rule_sets: &inputs.rule_sets,
+            lists: &inputs.lists,
+            tables: &inputs.tables,
+            snoozes: &inputs.snoozes,
+            models: &self.models,
+            flags,
+            experiments: &inputs.experiments,
+            limits: self.options.limits,
+        }
+    }
+
+    /// Compiles the flow of a draft with its arms, only to find their faults.
+    pub(super) fn compile_draft(
+        &self,
+        draft: &Arc<ExperimentDefinition>,
+        flags: &FlagSet,
+    ) -> Option<FlowError> {
+        let name = draft.flow.as_ref()?;
+        let (object, served) = (self.object(ObjectKind::Flow, name)?, self.flows.get(name)?);
+        let definition = served.flow.definition();
+        let mut inputs = self.collect_inputs(name, object, definition, vec![Arc::clone(draft)]);
+        reuse_unchanged_inputs(&mut inputs, &served.rule_set_keys, served);
+        CompiledFlow::compile(definition, &self.dependencies(&inputs, flags)).err()
+    }
+
     /// Collects what a flow's compilation may read: exactly what its key hashes.
     fn collect_inputs(
         &self,
         name: &str,
         flow: &TypedObject,
         definition: &FlowDefinition,
+        experiments: Vec<Arc<ExperimentDefinition>>,
     ) -> FlowInputs {
         let classify = definition.classify.iter().flat_map(|classify| &classify.rules);
-        let names: BTreeSet<&String> =
+        let mut names: BTreeSet<&String> =
             definition.rules.iter().chain(classify).chain(definition.member_rule_sets()).collect();
+        let arms = experiments.iter().flat_map(|experiment| &experiment.arms);
+        names.extend(arms.flat_map(|arm| arm.rules.values()));
         let mut readers = vec![flow.clone()];
         let mut inputs = FlowInputs::default();
         for set in names {
@@ -165,7 +194,7 @@ impl Compiler<'_> {
                 inputs.snoozes.insert(name.to_owned(), Arc::clone(snooze));
             }
         }
-        inputs
+        FlowInputs { experiments, ..inputs }
     }
 
     /// Returns the objects that a flow is compiled from. A flag may select any model, so all models
@@ -176,6 +205,8 @@ impl Compiler<'_> {
         ids.extend(inputs.lists.keys().map(|name| id_of(ObjectKind::List, name)));
         ids.extend(inputs.tables.keys().map(|name| id_of(ObjectKind::Table, name)));
         ids.extend(inputs.snoozes.keys().map(|name| id_of(ObjectKind::Setting, name)));
+        let keys = inputs.experiments.iter().map(|experiment| &experiment.experiment);
+        ids.extend(keys.map(|key| id_of(ObjectKind::Experiment, key)));
         for kind in [ObjectKind::Model, ObjectKind::Alias] {
             ids.extend(objects_of_kind(&self.typed, kind).map(|(name, _)| id_of(kind, name)));
         }
@@ -191,7 +222,7 @@ impl Compiler<'_> {
     ) -> [u8; 32] {
         let mut hasher = Sha256::new();
         hasher.update(flow.hash);
-        for key in CompiledFlow::flags_read(definition, &inputs.rule_sets, &[]) {
+        for key in CompiledFlow::flags_read(definition, &inputs.rule_sets, &inputs.experiments) {
             hash_named(&mut hasher, "flag", &key, &[u8::from(flags.contains(&key)); 32]);
         }
         hasher.update(format!("{:?}", self.options.limits).as_bytes());
@@ -199,6 +230,10 @@ impl Compiler<'_> {
             let hash = self.object(ObjectKind::RuleSet, name).map_or([0; 32], |set| set.hash);
             hash_named(&mut hasher, "rule_set", name, &hash);
             hasher.update(part.revision.to_le_bytes());
+        }
+        for experiment in &inputs.experiments {
+            let hash = CompiledFlow::hash_arms(experiment);
+            hash_named(&mut hasher, "experiment", &experiment.experiment, &hash);
         }
         let named = [
             (ObjectKind::List, inputs.lists.keys().collect::<Vec<_>>()),

@@ -24,7 +24,7 @@ impl Compiler<'_> {
                 let key = object.key.name.as_str();
                 self.flows.values().any(|served| served.flow.selects_model_by(key))
             }
-            // Any flag's targeting can use a segment or a file's shared evaluators.
+            // Any flag can use a segment, an experiment or a file's shared evaluators.
             _ => flags::is_for_flags(object.key),
         })
     }

@@ -1,5 +1,6 @@
 //! Experiments: the single source of arms, allocation, metrics and analysis plan.
 
+mod assignment;
 mod check;
 mod conversion;
 mod life_cycle;
