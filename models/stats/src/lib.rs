@@ -1,5 +1,5 @@
 //! Statistics of models and their inputs: anomaly scores, metrics, calibration, and small mergeable
-//! summaries of distributions.
+//! summaries of distributions. [`testing`] has the statistics of experiments.
 //!
 //! The crate is pure and bounded: it has no IO and no clock. Random choices use a
 //! [`random::SeededRandom`] whose seed is an argument, so equal arguments give equal results on
@@ -20,3 +20,4 @@ pub mod forest;
 pub mod metrics;
 pub mod random;
 pub mod sketch;
+pub mod testing;
