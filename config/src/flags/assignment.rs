@@ -231,6 +231,11 @@ impl Assigner {
     }
 }
 
+/// Returns the faults of an experiment's condition under its path. It resolves no `$ref`.
+pub(crate) fn validate_condition(rule: &Json, path: &str) -> Faults {
+    compile_condition(rule, path, &References::default()).err().unwrap_or_default()
+}
+
 /// Compiles a condition as strictly as the targeting of a flag. The empty one gives `None`.
 fn compile_condition(
     rule: &Json,

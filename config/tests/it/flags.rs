@@ -1,6 +1,8 @@
 //! Tests of flags against the test vectors of flagd and JsonLogic, and against results of flagd's
 //! clients.
 
+#[path = "flags/assignment.rs"]
+mod assignment;
 #[path = "flags/files.rs"]
 mod files;
 #[path = "flags/golden.rs"]

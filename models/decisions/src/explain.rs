@@ -81,7 +81,6 @@ impl Explainer<'_> {
             input: self.input(input),
             windows: self.windows(),
             flags: flags(record),
-            exposures: Arc::clone(&inputs.exposures),
             derived: if on { self.derived() } else { Vec::new() },
             stages: self.stages(),
             hits: Vec::new(),

@@ -14,6 +14,7 @@ mod it {
     pub mod backtest;
     pub mod compile;
     pub mod ensembles;
+    pub mod experiments;
     pub mod explain;
     pub mod failures;
     pub mod first_version;

@@ -3,7 +3,7 @@
 //! A finding refuses changes only while the experiment runs. So it blocks a start, and never a
 //! pause, a stop or a kill switch.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde_json::Value as Json;
@@ -27,6 +27,7 @@ impl Compiler<'_> {
             return;
         };
         let mut findings = Vec::new();
+        let mut salts = BTreeMap::new();
         for (key, design) in &self.experiments.designs {
             let experiment = &design.experiment;
             // Only a report needs findings that refuse nothing.
@@ -42,6 +43,13 @@ impl Compiler<'_> {
             {
                 let message = format!("there is no flow {flow}: correct the name");
                 check.refuse(Code::UnknownReference, None, "flow", &message);
+            }
+            if let Some(other) = salts.insert(experiment.salt(), key) {
+                let message = format!(
+                    "experiment {other} has the same salt, so the arms of both are not independent: \
+                     write another `salt`"
+                );
+                check.report("salt", &message);
             }
             let naming = flags.flags_of_experiment(key);
             check.flags(&naming);

@@ -9,7 +9,7 @@ use serde_json::{Map, Value as Json};
 use verdict_config::TimestampMs;
 use verdict_config::definition::{Category, Level, LevelThresholds, Outcome, Severity};
 
-use crate::decision::{Evidence, Exposure, ShownValue};
+use crate::decision::{Evidence, ShownValue};
 
 /// Explanation of a decision.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -32,9 +32,6 @@ pub struct Explanation {
     pub windows: Vec<NamedValue>,
     /// Flags with their results.
     pub flags: Vec<FlagTrace>,
-    /// The arms that the unit was assigned to.
-    #[serde(default)]
-    pub exposures: Arc<[Exposure]>,
     /// Facts that the stages derived for rules.
     pub derived: Vec<NamedValue>,
     /// Stages in order.

@@ -6,7 +6,7 @@ use super::{
     ARMS_MAX, ArmDefinition, ExperimentDefinition, ExperimentState, Holdout, METRICS_MAX,
     SEGMENTS_MAX, SLICES_MAX,
 };
-use crate::flags::{EXTENSION_ITEMS_MAX, POSITIONS, Percent, validate_segment};
+use crate::flags::{EXTENSION_ITEMS_MAX, POSITIONS, Percent, validate_condition};
 use crate::kinds::definition::requirements::Requirements;
 use crate::kinds::definition::{AnalysisMethod, AutomaticAllocation, ModelChoice};
 use crate::kinds::{
@@ -191,8 +191,7 @@ fn check_eligibility(experiment: &ExperimentDefinition, check: &mut Requirements
         check.require_name("segments", Some(name));
     }
     for (path, condition) in conditions(experiment) {
-        let faults = validate_segment("condition", condition);
-        check.0.extend(faults.into_iter().map(|fault| fault.under(&path)));
+        check.0.extend(validate_condition(condition, &path));
     }
 }
 

@@ -6,8 +6,8 @@ use serde_json::json;
 use verdict_config::definition::{ArmDefinition, ExperimentDefinition, ModelChoice};
 use verdict_config::{Code, ObjectKind};
 
+use super::Compiler;
 use super::models::{classes_problem, risk_problem};
-use super::{Compiler, checks};
 use crate::canonical;
 use crate::flow::sets::SetUse;
 use crate::flow::{
@@ -72,9 +72,6 @@ impl Compiler<'_> {
         for (key, name) in &arm.models {
             let path = format!("{path}.models.{key}");
             replacements.models.extend(self.arm_model(key, name, &path, classify));
-        }
-        if let Some(levels) = &arm.levels {
-            checks::check_levels(&format!("{path}.levels"), levels, &mut self.faults);
         }
         FlowArm { name: arm.name.as_str().into(), replacements }
     }

@@ -35,11 +35,6 @@ pub(super) fn check(
     check.faults.extend(check_test_sizes(&definition.tests));
 }
 
-/// Checks thresholds that replace those of a flow.
-pub(super) fn check_levels(path: &str, levels: &LevelThresholds, faults: &mut Faults) {
-    Check { faults, findings: &mut Vec::new() }.levels(path, levels);
-}
-
 /// Checks the number and the size of a flow's tests.
 fn check_test_sizes(tests: &[FlowTest]) -> Option<Fault> {
     if tests.len() > FLOW_TESTS_MAX {
