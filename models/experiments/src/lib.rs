@@ -1,6 +1,12 @@
 //! Experiments: events, rows of units, mergeable summaries, results and reports.
 
+pub mod analysis;
 pub mod coverage;
 pub mod design;
 pub mod event;
+pub mod history;
+pub mod plan;
+pub mod report;
+pub mod result;
 pub mod summary;
+pub mod thompson;

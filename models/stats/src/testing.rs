@@ -42,7 +42,7 @@ pub use counts::{
     SAMPLE_RATIO_ALARM, chi_square, fisher_exact, mcnemar, newcombe_interval, sample_ratio,
     two_proportion_z, wilson_interval,
 };
-pub use distribution::{normal_critical, normal_tail};
+pub use distribution::{ln_chi_square_tail, normal_critical, normal_tail};
 pub use dunnett::Dunnett;
 pub use estimate::{
     Estimate, GUARD_UNITS_MIN, difference, guarded_difference, pooled_variance, relative_lift,

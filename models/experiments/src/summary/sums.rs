@@ -82,6 +82,12 @@ impl Sums {
         self.x.to_f64() / SCALE
     }
 
+    /// Returns the sums of `y²`, `x²` and `x y`.
+    #[must_use]
+    pub fn second_order(&self) -> [f64; 3] {
+        [self.yy, self.xx, self.xy].map(|sum| sum.to_f64() / SCALE / SCALE)
+    }
+
     /// Returns the mean of `y`.
     #[must_use]
     pub fn mean_y(&self) -> f64 {

@@ -1,0 +1,120 @@
+//! The planned tests of all metrics, guardrails and arms, corrected as one family.
+//!
+//! Each test is two-sided, against zero or against the margin. So one p-value can prove either
+//! non-inferiority or harm, and each direction has half of alpha.
+
+use verdict_config::definition::AnalysisMethod;
+use verdict_stats::testing::{Estimate, Undefined};
+
+use super::estimates::{MetricEstimates, Pair};
+use super::{Analysis, correction, finite};
+use crate::history::Evidence;
+use crate::plan::{self, MetricTest, UNITS_MIN};
+use crate::result::{MetricResult, MetricRole, PlannedTest, TestFinding};
+
+impl Analysis<'_> {
+    pub(super) fn add_planned_tests(
+        &self,
+        estimates: &[MetricEstimates<'_>],
+        metrics: &mut [MetricResult],
+    ) {
+        let mut family = Vec::new();
+        for (MetricEstimates { test, pairs, .. }, metric) in estimates.iter().zip(&mut *metrics) {
+            let looks = self.history.looks.get(&test.key());
+            metric.looks = looks.map(|looks| looks.taken.clone()).unwrap_or_default();
+            for (index, pair) in pairs.iter().enumerate() {
+                let stored = looks.and_then(|looks| *looks.evidence.get(index)?);
+                family.push((test, stored.map_or_else(|| self.evidence(test, pair), Ok)));
+            }
+        }
+        let p_values: Vec<_> = (family.iter())
+            .map(|(_, each)| each.as_ref().ok().map(|each| (each.p_value, each.p_dunnett)))
+            .collect();
+        let plan = &self.design.experiment.analysis;
+        let adjusted = correction::adjust(plan.correction, metrics.len(), &p_values);
+        let comparisons = metrics.iter_mut().flat_map(|metric| &mut metric.comparisons);
+        for ((comparison, (test, evidence)), adjusted) in comparisons.zip(family).zip(adjusted) {
+            let known = evidence.as_ref().ok().copied();
+            let interval = |Evidence { estimate, half_width, .. }| {
+                Some([estimate - half_width?, estimate + half_width?])
+            };
+            comparison.test = Some(PlannedTest {
+                finding: match known {
+                    None => TestFinding::Pending,
+                    Some(_) if adjusted > plan.alpha => TestFinding::Undecided,
+                    Some(known) if test.distance(known.estimate) < 0.0 => TestFinding::Worse,
+                    Some(_) if test.margin.is_some() => TestFinding::NonInferior,
+                    Some(_) => TestFinding::Better,
+                },
+                look: known.and_then(|known| known.look),
+                estimate: known.map(|known| known.estimate),
+                ci: known.and_then(interval),
+                p_value: known.map(|known| known.p_value),
+                p_adjusted: known.map(|_| adjusted),
+                reason: evidence.err(),
+            });
+        }
+    }
+
+    /// Runs an always-valid test, or returns the reason why a test is pending.
+    fn evidence(&self, test: &MetricTest<'_>, pair: &Pair) -> Result<Evidence, String> {
+        let difference = pair.guarded();
+        if let Err(Undefined::EmptyArm | Undefined::TooFewUnits) = difference {
+            let (arm, control) = (pair.arm.units, pair.control.units);
+            let rule = if arm.min(control) < UNITS_MIN {
+                format!("a test needs {UNITS_MIN} in each")
+            } else {
+                "that is too few for these weights or values".to_owned()
+            };
+            return Err(format!("the arms have {control} and {arm} mature units, and {rule}"));
+        }
+        // Without this, a guardrail with a misspelled outcome would pass.
+        if !self.has_arrived(test.position) {
+            return Err("no value of the metric has arrived".to_owned());
+        }
+        // One value in all units shows no harm, though it cannot prove a margin.
+        let is_constant = difference == Err(Undefined::ZeroVariance)
+            && pair.difference().is_ok_and(|difference| difference.value == 0.0);
+        if is_constant && test.role == MetricRole::Guardrail && test.margin.is_none() {
+            let (estimate, p_value) = (0.0, 1.0);
+            return Ok(Evidence {
+                look: None,
+                estimate,
+                half_width: None,
+                p_value,
+                p_dunnett: None,
+            });
+        }
+        let difference = difference.map_err(|reason| reason.to_string())?;
+        if test.method == AnalysisMethod::AlwaysValid {
+            return self.always_valid(test, &difference).map_err(|reason| reason.to_string());
+        }
+        Err(match self.next_look(test) {
+            Some(units) if units > self.mature_units(test.position) => {
+                format!("the test waits for {units} mature units")
+            }
+            Some(_) => "the next checkpoint with healthy data takes a look".to_owned(),
+            None => "the arm had too few units at the last look".to_owned(),
+        })
+    }
+
+    /// Tests the present data. A running minimum would be valid for data that only grow, but late
+    /// outcomes revise them.
+    fn always_valid(
+        &self,
+        test: &MetricTest<'_>,
+        difference: &Estimate,
+    ) -> Result<Evidence, Undefined> {
+        let sequence = plan::always_valid(self.design)?;
+        let shifted = Estimate { value: test.distance(difference.value), ..*difference };
+        let corrected = sequence.at_level(plan::comparison_alpha(self.design))?;
+        let critical = corrected.critical_value(difference.units as f64);
+        Ok(Evidence {
+            look: None,
+            estimate: difference.value,
+            half_width: finite(critical * difference.standard_error()),
+            p_value: sequence.test(&shifted)?.p_value,
+            p_dunnett: None,
+        })
+    }
+}
