@@ -29,6 +29,7 @@ use verdict_decisions::{
     BeginOptions, CompletedDecision, DecideRequest, Features, ModelCall, RulesError, RulesFailure,
     SerializedDecision, Session,
 };
+use verdict_experiments::event::DecisionEvent;
 use verdict_rules::Scratch;
 
 use crate::core::RuntimeCore;
@@ -38,6 +39,7 @@ use crate::observation::{Durations, Observation};
 use crate::pool::{JobResult, PoolError};
 use crate::recording::{
     DecisionResponse, ReadSeries, ReadWindows, RecordOptions, RecordOrigin, RequestTurn,
+    UnitEvents, exposure_events,
 };
 use crate::serving::{ServedFlow, ServingState};
 use crate::spawn::panic_text;
@@ -172,7 +174,8 @@ impl Decision<'_> {
                 decided
             }
         };
-        let recorded = self.record(id, *decided, RecordOrigin { request: guard, series }).await?;
+        let origin = RecordOrigin { request: guard, series };
+        let recorded = self.record(id, *decided, &features, origin).await?;
         Ok(self.finish(recorded, features))
     }
 
@@ -248,11 +251,14 @@ impl Decision<'_> {
         &mut self,
         id: DecisionId,
         decided: CompletedDecision,
+        features: &Features,
         origin: RecordOrigin,
     ) -> Result<SerializedDecision, RuntimeError> {
         let started = Instant::now();
+        let took_us = self.timing.microseconds_until(started);
         let options = RecordOptions {
-            took_us: self.timing.microseconds_until(started),
+            took_us,
+            unit_events: &self.unit_events(id, &decided, features, took_us),
             stale: self.core.is_stale(),
             mode: self.served.flow.record_mode(),
             lease: self.served.lease.get().map(Arc::as_ref),
@@ -263,6 +269,33 @@ impl Decision<'_> {
         self.durations.journal = ended - started;
         self.durations.total = ended - self.timing.received;
         Ok(recorded)
+    }
+
+    /// Returns the events of the exposed units. Their time is that of receipt, because a client
+    /// chooses `as_of`.
+    fn unit_events(
+        &self,
+        id: DecisionId,
+        decided: &CompletedDecision,
+        features: &Features,
+        took_us: u64,
+    ) -> UnitEvents {
+        let Some(key) = features.enrolments().next().and_then(|_| self.core.log.unit_key()) else {
+            return UnitEvents::new();
+        };
+        let fields = self.state.experiments.fields_of(self.served.flow.name());
+        let describe = |exposures| DecisionEvent {
+            id: id.0,
+            outcome: Some(decided.decision.outcome),
+            latency_us: u32::try_from(took_us).unwrap_or(u32::MAX),
+            degraded: !decided.decision.degraded.is_empty(),
+            fields: fields
+                .iter()
+                .filter_map(|field| Some((field.name, features.number(field.slot)?)))
+                .collect(),
+            exposures,
+        };
+        exposure_events(&key, self.timing.received_at, features.enrolments(), describe)
     }
 
     /// Publishes the observation of a recorded decision, and returns its response.

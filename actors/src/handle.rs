@@ -4,7 +4,10 @@
 
 mod batch;
 mod changes;
+mod events;
+mod experiment_export;
 mod export;
+mod exposures;
 mod infer;
 mod inventory;
 mod outcomes;
@@ -33,10 +36,12 @@ use crate::supervisor::{ChildSpec, SupervisorMessage, TreeNode};
 
 use batch::BatchOrder;
 pub use changes::{Proposal, Proposed, Rollback};
+pub use experiment_export::{EventPage, EventQuery};
 pub use export::{ExportPage, ExportedRecord};
+pub use exposures::ExposurePage;
 pub use infer::{Inferred, RowError};
 pub use inventory::NodeBlobs;
-pub use outcomes::NewOutcomeInput;
+pub use outcomes::{NewOutcomeInput, PreparedOutcome};
 pub use replay::{Explained, ModelContributions, ReplayReport, Snapshot};
 pub use staging::NodeReadiness;
 pub use status::{Readiness, RuntimeStatus};

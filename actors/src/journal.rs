@@ -12,6 +12,9 @@
 //! flows and reported outcomes it precedes the response. After a failed write or sync the content
 //! of the file is unknown, so the journal accepts no more writes.
 //!
+//! The journal is also the outbox of experiments: a frame carries the events of its units, and
+//! [`Journal::read_events`] reads them in order.
+//!
 //! Sensitive parts are encrypted with a random key per unit. Erasing a unit overwrites its key,
 //! after which its data cannot be decrypted. Everything is bounded: segments by bytes and age,
 //! window series by number, searches by the rows they scan.
@@ -19,7 +22,9 @@
 mod bloom;
 mod columns;
 mod core;
+mod erasure;
 mod error;
+mod event_part;
 mod events;
 pub(crate) mod files;
 pub(crate) mod flows;
@@ -35,6 +40,7 @@ mod outcomes;
 mod query;
 mod record;
 mod recovery;
+mod release;
 mod requests;
 mod retention_estimate;
 mod segment;
@@ -42,6 +48,8 @@ mod series_names;
 mod sidecar;
 mod sync;
 mod synced_length;
+mod tail;
+mod tombstones;
 mod windows;
 
 use std::path::Path;
@@ -52,6 +60,7 @@ use parking_lot::{Mutex, RwLock};
 use rand::Rng;
 use sha2::{Digest, Sha256};
 use verdict_config::{TimestampMs, Value};
+use verdict_experiments::event::Event;
 use verdict_rules::WindowRead;
 use verdict_rules::window::WindowReading;
 
@@ -60,12 +69,15 @@ pub use id::DecisionId;
 pub use options::{
     Clock, CorruptedRange, JournalOptions, JournalRecovery, JournalStatus, MayExpire,
 };
-pub use query::{Hit, Page, SearchQuery};
+pub(crate) use outcomes::KnownOutcome;
+pub use query::{FLAG_PREFIX, Hit, Page, SearchQuery};
 pub use record::{
     Appended, NewOutcome, NewRecord, NewWindowEvent, OutcomeState, OutcomeTarget, RequestGuard,
     Reservation, Sensitive, SeriesId, StoredOutcome, StoredRecord,
 };
 pub use series_names::KeyWindows;
+pub(crate) use tail::EventFrame;
+pub use tail::{EventBatch, EventCursor};
 
 use self::core::{Counts, JournalCore, Writer};
 
@@ -133,12 +145,26 @@ impl Journal {
         let segment =
             newest.ok_or_else(|| JournalError::corrupted(folder, 0, "it has no segment file"))?;
         let flows = flows::FlowStore::open(folder, segment.number, &mut recovered.report.damage)?;
-        let writer = Writer { segment, offset: recovered.offset, sequence: recovered.sequence };
+        let mut ends = recovered
+            .segments
+            .iter()
+            .map(|segment| EventCursor { segment: segment.number, offset: segment.events_end() });
+        let writer = Writer {
+            segment,
+            offset: recovered.offset,
+            sequence: recovered.sequence,
+            events_end: ends.rfind(|end| end.offset > 0).unwrap_or_default(),
+            events_position: 0,
+            recorded_min_ms: i64::MIN,
+        };
         let core = Arc::new(JournalCore {
             folder: folder.to_owned(),
             node,
             flows,
             keys: recovered.keys,
+            tombstones: tombstones::Tombstones::open(folder, &mut recovered.report.damage)?,
+            release: release::Release::open(folder, &mut recovered.report.damage)?,
+            events_written: tokio::sync::Notify::new(),
             windows: recovered.windows,
             series_names: series_names::SeriesNames::new(options.window_series_max),
             segments: RwLock::new(recovered.segments),
@@ -215,7 +241,19 @@ impl Journal {
     /// [`JournalError::Overloaded`] while the disk is too slow; [`JournalError::Failed`]
     /// permanently after a disk error.
     pub fn append(&self, record: NewRecord<'_>) -> Result<Appended, JournalError> {
-        self.core().append(record)
+        self.append_with_events(record, &[])
+    }
+
+    /// Writes a record as [`Self::append`] does, with the events of its units in the same frame.
+    ///
+    /// # Errors
+    /// The errors of [`Self::append`].
+    pub fn append_with_events(
+        &self,
+        record: NewRecord<'_>,
+        events: &[Event],
+    ) -> Result<Appended, JournalError> {
+        self.core().append(record, events)
     }
 
     /// Waits until a record survives a machine crash, for `durable` flows.
@@ -268,10 +306,17 @@ impl Journal {
         &self,
         outcomes: Vec<NewOutcome>,
     ) -> Result<Vec<OutcomeState>, JournalError> {
-        let states = self.core().append_outcomes(&outcomes)?;
+        let core = Arc::clone(self.core());
+        let states = tokio::task::spawn_blocking(move || core.append_outcomes(&outcomes)).await;
+        let states = states.map_err(|error| JournalError::Failed(error.to_string()))??;
         // A repeated outcome may not be synced yet, so wait for everything that was written.
         self.sync_all_written().await?;
         Ok(states)
+    }
+
+    /// Returns the stored outcome with the same id. Blocking.
+    pub(crate) fn known_outcome(&self, outcome: &NewOutcome) -> Result<KnownOutcome, JournalError> {
+        self.core().known_outcome(outcome)
     }
 
     /// Returns the reported outcomes of a decision or unit, oldest first; at most 1,000.
@@ -287,42 +332,6 @@ impl Journal {
             OutcomeTarget::Unit(unit) => self.core().keys.unit_hash(unit),
         };
         self.core().outcomes_of(target)
-    }
-
-    /// Destroys the key of a unit. Returns, once it is gone from the disk, whether there was one.
-    ///
-    /// # Errors
-    /// [`JournalError::Failed`].
-    pub async fn erase_unit(&self, unit: &str) -> Result<bool, JournalError> {
-        self.erase_unit_before(unit, None).await
-    }
-
-    /// Destroys the key of a unit as [`Self::erase_unit`] does, but keeps a key made after
-    /// `ordered`, because its data is newer than the erasure. Small differences between nodes'
-    /// clocks are tolerated.
-    ///
-    /// # Errors
-    /// [`JournalError::Failed`].
-    pub async fn erase_unit_before(
-        &self,
-        unit: &str,
-        ordered: Option<TimestampMs>,
-    ) -> Result<bool, JournalError> {
-        let (core, owned) = (Arc::clone(self.core()), unit.to_owned());
-        let erased = tokio::task::spawn_blocking(move || core.keys.erase(&owned, ordered)).await;
-        let erased = erased.map_err(|error| JournalError::Failed(error.to_string()))??;
-        if erased {
-            let appended = self.core().append_erasure(self.core().keys.unit_hash(unit))?;
-            self.synced(appended).await?;
-        }
-        Ok(erased)
-    }
-
-    /// Returns the time for a new order to erase a unit. It is later than that of every earlier
-    /// order.
-    #[must_use]
-    pub fn next_erasure_time(&self, unit: &str) -> TimestampMs {
-        self.core().keys.next_erasure_time(unit)
     }
 
     /// Returns the value of a flow's window for a key at a time; `None` if the window's length is

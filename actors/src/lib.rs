@@ -42,9 +42,10 @@ pub use decide::Timing;
 pub use descriptions::describe_metrics;
 pub use error::{RuntimeError, StartError};
 pub use handle::{
-    DecideOptions, Explained, ExportPage, ExportedRecord, Handle, Inferred, ModelContributions,
-    NewOutcomeInput, NodeBlobs, NodeReadiness, Proposal, Proposed, Readiness, ReplayReport,
-    Rollback, RowError, RuntimeStatus, Snapshot,
+    DecideOptions, EventPage, EventQuery, Explained, ExportPage, ExportedRecord, ExposurePage,
+    Handle, Inferred, ModelContributions, NewOutcomeInput, NodeBlobs, NodeReadiness,
+    PreparedOutcome, Proposal, Proposed, Readiness, ReplayReport, Rollback, RowError,
+    RuntimeStatus, Snapshot,
 };
 pub use recording::DecisionResponse;
 pub use runtime::{Runtime, RuntimeOptions, StartReport};

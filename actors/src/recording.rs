@@ -1,5 +1,6 @@
 //! Conversion between decisions and journal records.
 
+mod events;
 mod response;
 
 use std::sync::Arc;
@@ -12,8 +13,10 @@ use verdict_decisions::{
     CompiledFlow, CompletedDecision, DecisionRecord, OpenRecord, SerializedDecision, Session,
     WindowEvent, WindowQuery,
 };
+use verdict_experiments::event::Event;
 use verdict_rules::WindowRead;
 
+pub(crate) use events::{UnitEvents, exposure_events};
 pub use response::DecisionResponse;
 
 use crate::catalogue::ServingState;
@@ -60,6 +63,8 @@ pub(crate) struct RecordOptions<'a> {
     pub lease: Option<&'a FlowLease>,
     /// The cluster's version, which limits the format of the record.
     pub cluster_version: u16,
+    /// The events of the units that the decision exposes.
+    pub unit_events: &'a [Event],
 }
 
 /// Origin of a record.
@@ -198,7 +203,7 @@ impl Recording {
         origin: RecordOrigin,
         options: RecordOptions<'_>,
     ) -> Result<SerializedDecision, RuntimeError> {
-        let RecordOptions { took_us, stale, mode, lease, cluster_version } = options;
+        let RecordOptions { took_us, stale, mode, lease, cluster_version, unit_events } = options;
         let RecordOrigin { request, series } = origin;
         let unit = decided.unit.take();
         let window_events = std::mem::take(&mut decided.window_events);
@@ -220,7 +225,7 @@ impl Recording {
             })
             .collect();
         let record = &sealed.record.open;
-        let appended = self.journal.append(NewRecord {
+        let record = NewRecord {
             id,
             at: record.received_at,
             flow: &record.flow,
@@ -232,7 +237,8 @@ impl Recording {
             open: &open,
             sensitive: sensitive.as_deref(),
             window_events: &events,
-        })?;
+        };
+        let appended = self.journal.append_with_events(record, unit_events)?;
         if let Some(lease) = lease {
             self.journal.retain_flow(lease);
         }
@@ -247,13 +253,32 @@ impl Recording {
         let missing = || RuntimeError::DecisionNotFound(text.chars().take(64).collect());
         let id: DecisionId = text.parse().map_err(|_| missing())?;
         let stored = self.journal.get(id)?.ok_or_else(missing)?;
+        let record = self.decode(&stored)?;
+        Ok((stored, record))
+    }
+
+    /// Returns the unit of a decision or of an exposure record, unless its key is destroyed.
+    pub(crate) fn unit_of(&self, stored: &StoredRecord) -> Result<Option<String>, RuntimeError> {
+        Ok(match &stored.sensitive {
+            Sensitive::Erased => None,
+            Sensitive::Plain(unit) if stored.is_exposure() => String::from_utf8(unit.clone()).ok(),
+            Sensitive::Plain(_) | Sensitive::None => {
+                self.decode(stored)?.unit().map(ToString::to_string)
+            }
+        })
+    }
+
+    /// Decodes the record of a decision. Blocking.
+    pub(crate) fn decode(&self, stored: &StoredRecord) -> Result<DecisionRecord, RuntimeError> {
+        if stored.is_exposure() {
+            return Err(RuntimeError::DecisionNotFound(stored.id.to_string()));
+        }
         let sensitive = match &stored.sensitive {
             Sensitive::Plain(bytes) => Some(bytes.as_slice()),
             Sensitive::None | Sensitive::Erased => None,
         };
         let open = self.decode_open(&stored.open)?;
-        let record = DecisionRecord::with_sensitive(open, sensitive).map_err(record_error)?;
-        Ok((stored, record))
+        DecisionRecord::with_sensitive(open, sensitive).map_err(record_error)
     }
 
     fn decode_open(&self, bytes: &[u8]) -> Result<OpenRecord, RuntimeError> {

@@ -1,7 +1,14 @@
 //! Reported outcomes of decisions and units, and the erasure of units.
 
+mod meaning;
+mod preparation;
+
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use verdict_config::{Code, Fault, Faults, TimestampMs};
+
+pub use preparation::PreparedOutcome;
 
 use super::Handle;
 use crate::error::RuntimeError;
@@ -34,8 +41,17 @@ pub struct NewOutcomeInput {
     pub at: Option<TimestampMs>,
 }
 
+impl NewOutcomeInput {
+    /// Returns the decision, if the outcome names a valid id.
+    #[must_use]
+    pub fn decision(&self) -> Option<DecisionId> {
+        self.decision_id.as_deref()?.parse().ok()
+    }
+}
+
 impl Handle {
-    /// Checks the format of outcomes without recording them.
+    /// Checks outcomes from a client without recording them: their format, their times, and their
+    /// values for the metrics and labels that read them.
     ///
     /// # Errors
     /// `OutcomeInvalid` with every fault.
@@ -44,11 +60,13 @@ impl Handle {
             return Err(too_many_outcomes());
         }
         let mut faults = Faults::new();
+        let (state, now) = (self.serving(), crate::clock::now());
+        let readers = meaning::Readers::new(&state);
         for (position, outcome) in outcomes.iter().enumerate() {
-            if let Err(found) = check_outcome(outcome.clone()) {
-                let place = format!("outcomes[{position}]");
-                faults.extend(found.into_iter().map(|fault| fault.under(&place)));
-            }
+            let found = (check_outcome(outcome.clone()).err().into_iter().flatten())
+                .chain(readers.check_value(outcome))
+                .chain(meaning::check_time(outcome, now));
+            faults.extend(found.map(|fault| fault.under(&format!("outcomes[{position}]"))));
         }
         if faults.is_empty() { Ok(()) } else { Err(RuntimeError::OutcomeInvalid(faults)) }
     }
@@ -63,9 +81,7 @@ impl Handle {
         outcomes: &[NewOutcomeInput],
         flows: &[String],
     ) -> Result<(), RuntimeError> {
-        let decision =
-            |outcome: &NewOutcomeInput| outcome.decision_id.as_deref()?.parse::<DecisionId>().ok();
-        let ids: Vec<Option<DecisionId>> = outcomes.iter().map(decision).collect();
+        let ids: Vec<Option<DecisionId>> = outcomes.iter().map(NewOutcomeInput::decision).collect();
         let flows = flows.to_vec();
         self.blocking("outcomes", move |core| {
             let mut faults = Faults::new();
@@ -92,37 +108,11 @@ impl Handle {
         &self,
         outcomes: Vec<NewOutcomeInput>,
     ) -> Result<Vec<OutcomeState>, RuntimeError> {
-        let _admitted = self.admit()?;
-        let journal = self.core.recording.journal.clone();
-        let checked = self
-            .blocking("outcomes", move |core| {
-                let mut faults = Faults::new();
-                if outcomes.len() > OUTCOMES_MAX {
-                    return Err(too_many_outcomes());
-                }
-                let mut new = Vec::with_capacity(outcomes.len());
-                for (position, outcome) in outcomes.into_iter().enumerate() {
-                    let place = format!("outcomes[{position}]");
-                    match check_outcome(outcome) {
-                        Ok(outcome) => {
-                            if let Some(fault) = find_unknown_decision(core, &outcome)? {
-                                faults.push(fault.under(&place));
-                            }
-                            new.push(outcome);
-                        }
-                        Err(found) => {
-                            faults.extend(found.into_iter().map(|fault| fault.under(&place)));
-                        }
-                    }
-                }
-                if faults.is_empty() { Ok(new) } else { Err(RuntimeError::OutcomeInvalid(faults)) }
-            })
-            .await?;
-        Ok(journal.record_outcomes(checked).await?)
+        self.record_prepared(self.prepare_outcomes(outcomes, BTreeMap::new()).await?).await
     }
 
-    /// Destroys the key of a unit, which makes its sensitive fields unreadable. Returns, once the
-    /// key is gone from the disk, whether there was one.
+    /// Destroys the key of a unit, which makes its sensitive fields unreadable, and erases its
+    /// events. Returns, once the key is gone from the disk, whether there was one.
     ///
     /// # Errors
     /// An error of the journal.
@@ -148,12 +138,27 @@ impl Handle {
         ordered: Option<TimestampMs>,
     ) -> Result<bool, RuntimeError> {
         let _admitted = self.admit()?;
-        if unit.is_empty() || unit.chars().count() > UNIT_CHARS_MAX {
-            let text = format!("a unit has 1 to {UNIT_CHARS_MAX} characters");
-            return Err(RuntimeError::Invalid(text));
+        check_unit(unit)?;
+        let journal = &self.core.recording.journal;
+        // The key goes first, because its erasure needs no free space on the disk.
+        let found = journal.erase_unit_before(unit, ordered).await?;
+        if let Some(id) = self.unit_id(unit) {
+            let unit = unit.to_owned();
+            let erasing = self.blocking("erasure", move |core| {
+                Ok(core.recording.journal.erase_events(&unit, id, ordered)?)
+            });
+            journal.synced(erasing.await?).await?;
         }
-        Ok(self.core.recording.journal.erase_unit_before(unit, ordered).await?)
+        Ok(found)
     }
+}
+
+/// Checks that a unit has a length that an erasure accepts.
+pub(super) fn check_unit(unit: &str) -> Result<(), RuntimeError> {
+    if unit.is_empty() || unit.chars().count() > UNIT_CHARS_MAX {
+        return Err(RuntimeError::Invalid(format!("a unit has 1 to {UNIT_CHARS_MAX} characters")));
+    }
+    Ok(())
 }
 
 fn too_many_outcomes() -> RuntimeError {
@@ -207,20 +212,5 @@ fn check_outcome(outcome: NewOutcomeInput) -> Result<NewOutcome, Faults> {
     if !faults.is_empty() {
         return Err(faults);
     }
-    Ok(NewOutcome { id: outcome.id, decision, unit: outcome.unit, body })
-}
-
-/// Reports a decision of this node that does not exist. This node cannot check the decisions of
-/// others.
-fn find_unknown_decision(
-    core: &crate::core::RuntimeCore,
-    outcome: &NewOutcome,
-) -> Result<Option<Fault>, RuntimeError> {
-    let Some(id) = outcome.decision else { return Ok(None) };
-    let journal = &core.recording.journal;
-    if id.node() != core.options.node_id || journal.contains(id)? {
-        return Ok(None);
-    }
-    let message = format!("there is no decision {id}");
-    Ok(Some(Fault::new(Code::DecisionNotFound, "decision_id", message)))
+    Ok(NewOutcome { id: outcome.id, decision, unit: outcome.unit, body, ..NewOutcome::default() })
 }

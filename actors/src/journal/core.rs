@@ -10,21 +10,25 @@ use parking_lot::{Mutex, RwLock};
 use serde::Serialize;
 use verdict_config::TimestampMs;
 use verdict_consensus::disk_failure;
+use verdict_experiments::event::Event;
 
 use super::columns::Columns;
+use super::event_part::{self, NewEvents};
 use super::events::{self, SeriesEvent};
 use super::flows::FlowStore;
-use super::frame::{self, FILE_HEAD_BYTES, KIND_ERASURE, KIND_RECORD, PAYLOAD_BYTES_MAX};
-use super::head::{ErasureHead, RecordHead, push_head, push_part};
+use super::frame::{self, FILE_HEAD_BYTES, KIND_RECORD, PAYLOAD_BYTES_MAX, WITH_EVENTS};
+use super::head::{RecordHead, push_head, push_part};
 use super::index::Index;
 use super::keys::Keys;
 use super::maintenance::MaintenanceQueue;
+use super::release::Release;
 use super::requests::InFlight;
 use super::segment::{Segment, SegmentIndex};
 use super::series_names::SeriesNames;
 use super::sync::GroupCommit;
+use super::tombstones::Tombstones;
 use super::windows::Windows;
-use super::{Appended, Clock, JournalError, JournalOptions, MayExpire, NewRecord};
+use super::{Appended, Clock, EventCursor, JournalError, JournalOptions, MayExpire, NewRecord};
 
 /// Shared state of the journal.
 pub struct JournalCore {
@@ -36,6 +40,10 @@ pub struct JournalCore {
     pub node: u16,
     pub flows: FlowStore,
     pub keys: Keys,
+    pub tombstones: Tombstones,
+    pub release: Release,
+    /// Signal after each frame with events.
+    pub events_written: tokio::sync::Notify,
     pub windows: Windows,
     pub series_names: SeriesNames,
     /// Segments, oldest first. The last one is active.
@@ -69,6 +77,11 @@ pub struct Writer {
     pub segment: Arc<Segment>,
     pub offset: u64,
     pub sequence: u32,
+    /// End of the last frame with events, in its segment and in bytes written since the start.
+    pub events_end: EventCursor,
+    pub events_position: u64,
+    /// Earliest time of further frames with events. Exports have read the times before it.
+    pub recorded_min_ms: i64,
 }
 
 pub const DAY_MS: i64 = 86_400_000;
@@ -86,7 +99,11 @@ impl JournalCore {
         (self.clock)()
     }
 
-    pub fn append(&self, record: NewRecord<'_>) -> Result<Appended, JournalError> {
+    pub fn append(
+        &self,
+        record: NewRecord<'_>,
+        unit_events: &[Event],
+    ) -> Result<Appended, JournalError> {
         let NewRecord { open, sensitive, request, .. } = &record;
         let bytes = open.len() + sensitive.map_or(0, <[u8]>::len);
         if bytes > PAYLOAD_BYTES_MAX / 2 {
@@ -118,6 +135,7 @@ impl JournalCore {
         };
         let position = self.write(
             KIND_RECORD,
+            NewEvents { received_ms: record.at.0, events: unit_events },
             &head,
             |buffer| {
                 push_part(buffer, open);
@@ -143,26 +161,30 @@ impl JournalCore {
         events
     }
 
-    pub fn append_erasure(&self, unit: u128) -> Result<Appended, JournalError> {
-        let head = ErasureHead { unit, at_ms: self.now().0 };
-        let position = self.write(KIND_ERASURE, &head, |_| {}, |_, _| {})?;
-        Ok(Appended { position })
-    }
-
     /// Writes one frame with one system call, and lets `index` add it before another frame is
     /// written. Returns the position after it.
     pub fn write<T: Serialize>(
         &self,
         kind: u8,
+        events: NewEvents<'_>,
         head: &T,
         rest: impl FnOnce(&mut Vec<u8>),
         index: impl FnOnce(&mut Index, u32),
     ) -> Result<u64, JournalError> {
         BUFFER.with_borrow_mut(|buffer| {
             frame::begin(buffer);
+            let (kind, received_ms) = if events.events.is_empty() {
+                (kind, None)
+            } else {
+                events.push(buffer);
+                (kind | WITH_EVENTS, Some(events.received_ms))
+            };
             push_head(buffer, head).map_err(JournalError::Failed)?;
             rest(buffer);
-            let position = self.write_frame(kind, buffer, index);
+            let position = self.write_frame(kind, received_ms, buffer, index);
+            if received_ms.is_some() {
+                self.events_written.notify_waiters();
+            }
             if buffer.capacity() > BUFFER_KEPT_BYTES {
                 *buffer = Vec::new();
             }
@@ -170,20 +192,26 @@ impl JournalCore {
         })
     }
 
+    /// Writes a prepared frame. `received_ms` is the time of its events, if it has any.
     fn write_frame(
         &self,
         kind: u8,
+        received_ms: Option<i64>,
         buffer: &mut [u8],
         index: impl FnOnce(&mut Index, u32),
     ) -> Result<u64, JournalError> {
         use std::os::unix::fs::FileExt;
-        let checksum = frame::checksum(buffer);
+        let mut checksum = frame::checksum(buffer);
         let bytes = buffer.len() as u64;
         let mut writer = self.writer.lock();
         self.sync.admit()?;
         let begun = writer.offset > FILE_HEAD_BYTES as u64;
         if begun && writer.offset + bytes > self.options.segment_bytes {
             self.start_next_segment(&mut writer)?;
+        }
+        let recorded_ms = received_ms.map(|time| time.max(writer.recorded_min_ms));
+        if recorded_ms != received_ms {
+            checksum = event_part::set_time(buffer, writer.recorded_min_ms);
         }
         frame::finish(buffer, kind, writer.sequence, checksum);
         let (segment, offset) = (Arc::clone(&writer.segment), writer.offset);
@@ -197,8 +225,16 @@ impl JournalCore {
         segment.bytes.store(writer.offset, Ordering::Release);
         if let SegmentIndex::Live(live) = &mut *segment.index.write() {
             index(live, u32::try_from(offset).unwrap_or(u32::MAX));
+            if let Some(recorded_ms) = recorded_ms {
+                live.push_events(recorded_ms, writer.offset);
+            }
         }
-        Ok(self.sync.record_write(&segment, bytes))
+        let position = self.sync.record_write(&segment, bytes);
+        if recorded_ms.is_some() {
+            writer.events_end = EventCursor { segment: segment.number, offset: writer.offset };
+            writer.events_position = position;
+        }
+        Ok(position)
     }
 
     /// Starts the next segment, and passes the full one to the maintenance thread.
@@ -253,6 +289,8 @@ impl JournalCore {
                  all records"
             );
         }
+        // Without the file, the next start only keeps records for longer.
+        let _ = self.release.store(&self.folder);
         *self.lock.lock() = None;
     }
 }

@@ -113,6 +113,15 @@ fn write_file(folder: &Path, name: &str, bytes: &[u8]) -> Result<(), JournalErro
     write().map_err(io(&path))
 }
 
+/// Reads a file, or returns `None` if it does not exist.
+pub fn read_if_present(folder: &Path, name: &str) -> Result<Option<Vec<u8>>, JournalError> {
+    let path = folder.join(name);
+    match fs::read(&path) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        read => read.map(Some).map_err(io(&path)),
+    }
+}
+
 /// Returns the names in a folder.
 pub fn names(folder: &Path) -> Result<Vec<String>, JournalError> {
     let entries = fs::read_dir(folder).map_err(io(folder))?;

@@ -15,6 +15,10 @@ pub const KIND_RECORD: u8 = 1;
 pub const KIND_OUTCOME: u8 = 2;
 /// Frame kind of a unit's erasure.
 pub const KIND_ERASURE: u8 = 3;
+/// Frame kind of a reported outcome that is encrypted with the key of its unit.
+pub const KIND_ENCRYPTED_OUTCOME: u8 = 4;
+/// The bit of a kind whose payload begins with events of units.
+pub const WITH_EVENTS: u8 = 0x40;
 
 const MAGIC: [u8; 2] = *b"VJ";
 /// Start of every segment file. The version and the segment's number follow.

@@ -70,6 +70,17 @@ pub struct OutcomeHead {
     pub received_ms: i64,
 }
 
+/// The head of an encrypted outcome (kind 4). `[id length u32][id][body]` follows, encrypted.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EncryptedOutcomeHead {
+    /// Hash of the client's id.
+    pub id: u128,
+    /// Keyed hash of the body.
+    pub body: u128,
+    pub key: KeyRef,
+    pub received_ms: i64,
+}
+
 /// An erased unit (kind 3).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErasureHead {
@@ -147,5 +158,10 @@ mod tests {
         buffer.clear();
         push_head(&mut buffer, &ErasureHead { unit: 6, at_ms: 7 }).unwrap();
         assert_eq!(hex::encode(&buffer), "02000000060e");
+        buffer.clear();
+        let key = KeyRef { slot: 3, id: 4, unit: 5 };
+        let encrypted = EncryptedOutcomeHead { id: 1, body: 2, key, received_ms: 6 };
+        push_head(&mut buffer, &encrypted).unwrap();
+        assert_eq!(hex::encode(&buffer), "0600000001020304050c");
     }
 }

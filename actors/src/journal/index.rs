@@ -3,8 +3,9 @@
 use std::collections::HashMap;
 
 use super::columns::{Columns, Numbers};
-use super::frame::{KIND_OUTCOME, KIND_RECORD};
-use super::head::{OutcomeHead, RecordHead, read_head};
+use super::event_part::Parts;
+use super::frame::{HEADER_BYTES, KIND_ENCRYPTED_OUTCOME, KIND_OUTCOME, KIND_RECORD};
+use super::head::{EncryptedOutcomeHead, OutcomeHead, RecordHead, read_head};
 use super::series_names::HashedMap;
 
 /// Index entry of one reported outcome.
@@ -52,6 +53,8 @@ pub struct Index {
     pub columns: Columns,
     pub outcomes: Vec<OutcomeRow>,
     pub span: Span,
+    /// End of the last frame with events; 0 without one.
+    pub events_end: u32,
     numbers: Numbers,
     /// By decision id, whose low half is random.
     ids: HashedMap<u32>,
@@ -77,10 +80,21 @@ impl Index {
 
     pub fn push_outcome(&mut self, row: OutcomeRow, at_ms: i64) {
         let number = row_number(self.outcomes.len());
-        self.outcome_ids.entry(row.id).or_insert(number);
+        self.outcome_ids.insert(row.id, number);
         self.targets.entry(row.target).or_default().push(number);
         self.span.widen(at_ms, None);
         self.outcomes.push(row);
+    }
+
+    pub fn push_encrypted_outcome(&mut self, head: &EncryptedOutcomeHead, offset: u32) {
+        let row = OutcomeRow { id: head.id, body: head.body, target: head.key.unit, offset };
+        self.push_outcome(row, head.received_ms);
+    }
+
+    /// Adds the events of the frame that ends at `end`.
+    pub fn push_events(&mut self, recorded_ms: i64, end: u64) {
+        self.span.widen(recorded_ms, None);
+        self.events_end = u32::try_from(end).unwrap_or(u32::MAX);
     }
 
     /// Adds a frame that was read. Returns a record's head, or why the frame is unreadable.
@@ -90,6 +104,11 @@ impl Index {
         payload: &[u8],
         offset: u32,
     ) -> Result<Option<RecordHead<'static>>, String> {
+        let end = u64::from(offset) + (HEADER_BYTES + payload.len()) as u64;
+        let Parts { kind, recorded_ms, plain: payload, .. } = Parts::split(kind, payload)?;
+        if let Some(recorded_ms) = recorded_ms {
+            self.push_events(recorded_ms, end);
+        }
         match kind {
             KIND_RECORD => {
                 let (head, _) = read_head::<RecordHead>(payload)?;
@@ -102,6 +121,10 @@ impl Index {
                     (super::content_hash(head.id.as_bytes()), super::content_hash(body));
                 let row = OutcomeRow { id, body, target: head.target, offset };
                 self.push_outcome(row, head.received_ms);
+                Ok(None)
+            }
+            KIND_ENCRYPTED_OUTCOME => {
+                self.push_encrypted_outcome(&read_head(payload)?.0, offset);
                 Ok(None)
             }
             // Frames of unknown kinds are from newer programs.

@@ -35,7 +35,7 @@ const NODE_SLOT: u32 = u32::MAX;
 const CACHED_MAX: usize = 4_096;
 /// Allowed difference between the clocks of two nodes in milliseconds, since each is within an hour
 /// of the newest change. A key that seems slightly newer than an erasure may be older.
-const CLOCK_DIFFERENCE_MAX_MS: i64 = 7_200_000;
+pub const CLOCK_DIFFERENCE_MAX_MS: i64 = 7_200_000;
 /// Maximum recent erasures in memory.
 const ERASED_MAX: usize = 65_536;
 

@@ -1,4 +1,4 @@
-//! Journal reads: by id, by request, by search, and reported outcomes.
+//! Journal reads: by id, by request and by search.
 
 use std::sync::Arc;
 
@@ -6,21 +6,18 @@ use verdict_config::TimestampMs;
 
 use super::columns::Columns;
 use super::core::JournalCore;
-use super::frame::{KIND_OUTCOME, KIND_RECORD};
-use super::head::{OutcomeHead, RecordHead, read_head, split_part};
+use super::event_part::Parts;
+use super::frame::KIND_RECORD;
+use super::head::{RecordHead, read_head, split_part};
 use super::keys::KeyLookup;
 use super::query::{Page, SearchQuery};
 use super::requests::RequestGuard;
 use super::segment::{Segment, SegmentIndex};
 use super::sidecar::Sidecar;
-use super::{
-    DecisionId, JournalError, Reservation, Sensitive, StoredOutcome, StoredRecord, content_hash,
-};
+use super::{DecisionId, JournalError, Reservation, Sensitive, StoredRecord, content_hash};
 
 const PAGE_DEFAULT: usize = 50;
 const PAGE_MAX: usize = 1_000;
-/// Maximum reported outcomes that are read per target.
-const OUTCOMES_MAX: usize = 1_000;
 /// Maximum segments whose columns stay in memory.
 const COLUMNS_CACHED_MAX: usize = 4;
 const HOUR_MS: i64 = 3_600_000;
@@ -29,8 +26,7 @@ impl JournalCore {
     pub fn get(&self, id: DecisionId) -> Result<Option<StoredRecord>, JournalError> {
         for segment in self.newest_first() {
             if let Some(row) = segment.find_id(id)? {
-                let payload = segment.payload(row.offset, KIND_RECORD)?;
-                return self.stored(&segment, id, u64::from(row.offset), &payload).map(Some);
+                return self.stored(&segment, id, row.offset).map(Some);
             }
         }
         Ok(None)
@@ -40,12 +36,15 @@ impl JournalCore {
         &self,
         segment: &Segment,
         id: DecisionId,
-        offset: u64,
-        payload: &[u8],
+        offset: u32,
     ) -> Result<StoredRecord, JournalError> {
-        let damaged = |detail: &str| JournalError::corrupted(&segment.path, offset, detail);
-        let (head, rest) = read_head::<RecordHead>(payload).map_err(|detail| damaged(&detail))?;
-        if head.id != id.0 {
+        let damaged = |detail: &str| JournalError::corrupted(&segment.path, offset.into(), detail);
+        let (kind, payload) = segment.frame(offset)?;
+        let parts = Parts::split(kind, &payload).map_err(|detail| damaged(&detail))?;
+        let events = parts.decode_events().map_err(|detail| damaged(&detail))?;
+        let (head, rest) =
+            read_head::<RecordHead>(parts.plain).map_err(|detail| damaged(&detail))?;
+        if parts.kind != KIND_RECORD || head.id != id.0 {
             return Err(damaged("another record stands there"));
         }
         let (open, sealed) = split_part(rest).ok_or_else(|| damaged("the open part is cut off"))?;
@@ -68,6 +67,7 @@ impl JournalCore {
             test: head.test,
             open: open.to_vec(),
             sensitive,
+            events: self.tombstones.filter(events),
         })
     }
 
@@ -174,37 +174,6 @@ impl JournalCore {
         }
         cached.push((segment.number, Arc::clone(&columns)));
         Ok(columns)
-    }
-
-    /// Returns the reported outcomes of a target, oldest first.
-    pub fn outcomes_of(&self, target: u128) -> Result<Vec<StoredOutcome>, JournalError> {
-        let mut outcomes = Vec::new();
-        for segment in self.newest_first().into_iter().rev() {
-            let left = OUTCOMES_MAX.saturating_sub(outcomes.len());
-            for offset in segment.outcomes_of(target, left)?.into_iter().take(left) {
-                let payload = segment.payload(offset, KIND_OUTCOME)?;
-                let (head, body) = read_head::<OutcomeHead>(&payload).map_err(|detail| {
-                    JournalError::corrupted(&segment.path, offset.into(), detail)
-                })?;
-                outcomes.push(StoredOutcome {
-                    id: head.id,
-                    body: body.to_vec(),
-                    received_at: TimestampMs(head.received_ms),
-                });
-            }
-        }
-        Ok(outcomes)
-    }
-
-    /// Returns the hash of a reported outcome's body, by the client's id.
-    pub fn find_outcome(&self, id: &str) -> Result<Option<u128>, JournalError> {
-        let id = content_hash(id.as_bytes());
-        for segment in self.newest_first() {
-            if let Some(row) = segment.find_outcome(id)? {
-                return Ok(Some(row.body));
-            }
-        }
-        Ok(None)
     }
 }
 

@@ -12,6 +12,7 @@ use parking_lot::{Condvar, Mutex};
 use super::core::{DAY_MS, JournalCore};
 use super::segment::{Segment, SegmentIndex};
 use super::sidecar::{self, Sidecar};
+use super::tail::unread_range;
 use super::{JournalError, files};
 
 /// Interval between retention checks when no segment is full.
@@ -104,21 +105,31 @@ impl JournalCore {
     }
 
     /// Drops the oldest segments while the journal is too large or all their records are too old.
-    /// The active segment always stays. A stored flow is dropped with its last record.
+    /// The active segment always stays. A stored flow is dropped with its last record. Events that
+    /// are not released keep their segment beyond its age, but not beyond the size limit.
     pub fn apply_retention(&self) -> Result<(), JournalError> {
         let first = self.oldest();
         self.flows.collect(first)?;
         while let Some(segment) = self.take_expired_segment() {
             self.columns.lock().retain(|(number, _)| *number != segment.number);
+            let undelivered = self.count_events(&segment, self.release.cursor());
+            if undelivered > 0 {
+                self.release.count_dropped(undelivered);
+            }
             std::fs::remove_file(&segment.path)
                 .map_err(|error| JournalError::io(&segment.path, &error))?;
             let _ = std::fs::remove_file(self.folder.join(sidecar::name(segment.number)));
             self.counts.segments_dropped.fetch_add(1, Ordering::Relaxed);
+            self.release.store(&self.folder)?;
             // After a crash, the records must not return without their flows.
             files::sync_folder(&self.folder)?;
             self.flows.collect(self.oldest())?;
         }
-        if self.oldest() == first { Ok(()) } else { self.keys.collect(self.oldest()) }
+        if self.oldest() != first {
+            self.keys.collect(self.oldest())?;
+            self.tombstones.collect(self.oldest())?;
+        }
+        self.release.store(&self.folder)
     }
 
     /// Removes the oldest segment from the list if it is beyond a retention limit.
@@ -130,7 +141,9 @@ impl JournalCore {
         let [oldest, _, ..] = &segments[..] else { return None };
         let bytes: u64 = segments.iter().map(|segment| segment.length()).sum();
         let too_large = bytes + self.flows.bytes() > self.options.bytes_max;
-        let too_old = may_expire && oldest.span().at_max < retained_since;
+        let too_old = may_expire
+            && oldest.span().at_max < retained_since
+            && unread_range(oldest, self.release.cursor()).is_none();
         (too_large || too_old).then(|| segments.remove(0))
     }
 

@@ -5,6 +5,9 @@ use verdict_config::definition::Outcome;
 
 use super::DecisionId;
 
+/// The start of the `flow` of an exposure record; the flag's key follows. No flow has such a name.
+pub const FLAG_PREFIX: &str = "flag:";
+
 /// A search query. Absent parts match everything.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SearchQuery {
@@ -24,6 +27,8 @@ pub struct SearchQuery {
     pub limit: usize,
     /// Whether to include test decisions.
     pub include_test: bool,
+    /// Whether to find the exposure records of flags in place of decisions.
+    pub exposures: bool,
 }
 
 /// A decision that a search found.

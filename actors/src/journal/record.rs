@@ -2,11 +2,12 @@
 
 use verdict_config::definition::Outcome;
 use verdict_config::{TimestampMs, Value};
+use verdict_experiments::event::Event;
 use verdict_rules::WindowRead;
 
-use super::DecisionId;
 pub use super::events::SeriesId;
 pub use super::requests::RequestGuard;
+use super::{DecisionId, FLAG_PREFIX};
 
 /// A record to write.
 #[derive(Debug)]
@@ -69,7 +70,7 @@ pub enum Sensitive {
 }
 
 /// A record that was read.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct StoredRecord {
     /// Its id.
     pub id: DecisionId,
@@ -85,6 +86,16 @@ pub struct StoredRecord {
     pub open: Vec<u8>,
     /// The sensitive part.
     pub sensitive: Sensitive,
+    /// The events of its units that are not erased.
+    pub events: Vec<Event>,
+}
+
+impl StoredRecord {
+    /// Returns whether this is the record of a flag evaluation.
+    #[must_use]
+    pub fn is_exposure(&self) -> bool {
+        self.flow.starts_with(FLAG_PREFIX)
+    }
 }
 
 /// Result of reserving a `request_id`.
@@ -118,7 +129,7 @@ pub enum OutcomeTarget<'a> {
 }
 
 /// A reported outcome to write.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct NewOutcome {
     /// The client's id. A repeated id counts once.
     pub id: String,
@@ -128,6 +139,10 @@ pub struct NewOutcome {
     pub unit: Option<String>,
     /// The reported outcome, in any format; at most 64 KiB.
     pub body: Vec<u8>,
+    /// Whether the key of `unit` encrypts the id and the body.
+    pub encrypt: bool,
+    /// The events of its units.
+    pub events: Vec<Event>,
 }
 
 /// Result of writing a reported outcome.

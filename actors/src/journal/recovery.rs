@@ -117,9 +117,12 @@ impl Recovery<'_> {
             if is_newest {
                 let (segment, end) = self.open_newest(number)?;
                 segments.push(Arc::new(segment));
-                match end {
+                // A cursor may point into durable bytes that are gone, so no new frame goes there.
+                let synced = synced_length::read(self.folder).unwrap_or_default();
+                let next = number.max(synced.0).saturating_add(1);
+                match end.filter(|(offset, _)| (number, *offset) >= synced) {
                     Some(end) => (offset, sequence) = end,
-                    None => segments.push(Arc::new(self.create_segment(number + 1)?)),
+                    None => segments.push(Arc::new(self.create_segment(next)?)),
                 }
             } else {
                 segments.push(Arc::new(self.open_sealed(number)?));

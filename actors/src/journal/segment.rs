@@ -84,6 +84,14 @@ impl Segment {
         }
     }
 
+    /// Returns the end of the last frame with events; 0 without one.
+    pub fn events_end(&self) -> u64 {
+        match &*self.index.read() {
+            SegmentIndex::Live(index) => index.events_end.into(),
+            SegmentIndex::Sealed(sidecar) => sidecar.events_end.into(),
+        }
+    }
+
     pub fn find_id(&self, id: DecisionId) -> Result<Option<Row>, JournalError> {
         match &*self.index.read() {
             SegmentIndex::Live(index) => {
@@ -124,8 +132,8 @@ impl Segment {
         }
     }
 
-    /// Returns the payload of the frame at an offset.
-    pub fn payload(&self, offset: u32, kind: u8) -> Result<Vec<u8>, JournalError> {
+    /// Returns the kind and the payload of the frame at an offset.
+    pub fn frame(&self, offset: u32) -> Result<(u8, Vec<u8>), JournalError> {
         let at = u64::from(offset);
         let io = |error: std::io::Error| match error.kind() {
             std::io::ErrorKind::UnexpectedEof => {
@@ -136,12 +144,11 @@ impl Segment {
         let mut header = [0; HEADER_BYTES];
         self.file.read_exact_at(&mut header, at).map_err(io)?;
         let header = Header::read(&header)
-            .filter(|header| header.kind == kind)
             .ok_or_else(|| JournalError::corrupted(&self.path, at, "no record stands there"))?;
         let mut payload = vec![0; header.length];
         self.file.read_exact_at(&mut payload, at + HEADER_BYTES as u64).map_err(io)?;
         if header.fits(&payload) {
-            Ok(payload)
+            Ok((header.kind, payload))
         } else {
             Err(JournalError::corrupted(&self.path, at, "the checksum does not fit"))
         }

@@ -18,7 +18,9 @@ const MAGIC: [u8; 8] = *b"VERDICTX";
 const VERSION: u32 = 1;
 const SECTIONS: usize = 11;
 const HEAD_BYTES: usize = 8 + 4 + 4 + 8 + 4 * 8 + SECTIONS * 16 + 4;
-/// Offset of the segment's length in the head: after magic, version and padding.
+/// Offset of the end of events in the head. Older programs wrote 0 there, and no events.
+const EVENTS_END_OFFSET: usize = 12;
+/// Offset of the segment's length in the head.
 const SEGMENT_BYTES_OFFSET: usize = 16;
 const ENTRY_BYTES: usize = 20;
 const ROW_BYTES: usize = 72;
@@ -50,6 +52,8 @@ pub struct Sidecar {
     sections: [Section; SECTIONS],
     filters: [Bloom; 4],
     pub span: Span,
+    /// End of the last frame with events; 0 without one.
+    pub events_end: u32,
 }
 
 /// Returns the name of a segment's sidecar.
@@ -87,7 +91,7 @@ pub fn write(
     ];
     let mut head = MAGIC.to_vec();
     head.extend_from_slice(&VERSION.to_le_bytes());
-    head.extend_from_slice(&[0; 4]);
+    head.extend_from_slice(&index.events_end.to_le_bytes());
     head.extend_from_slice(&segment_bytes.to_le_bytes());
     for time in [index.span.at_min, index.span.at_max, index.span.id_min, index.span.id_max] {
         head.extend_from_slice(&time.to_le_bytes());
@@ -228,7 +232,8 @@ impl Sidecar {
         let path = folder.join(name(number));
         let file = File::open(&path).ok()?;
         let head = read_head(&file)?;
-        let mut fields = Fields(&head[SEGMENT_BYTES_OFFSET..]);
+        let mut fields = Fields(&head[EVENTS_END_OFFSET..]);
+        let events_end = u32::from_le_bytes(fields.take());
         if u64::from_le_bytes(fields.take()) != segment_bytes {
             return None;
         }
@@ -243,7 +248,8 @@ impl Sidecar {
             length: u32::from_le_bytes(fields.take()),
             checksum: u32::from_le_bytes(fields.take()),
         });
-        let mut sidecar = Self { file, path, sections, filters: Default::default(), span };
+        let mut sidecar =
+            Self { file, path, sections, filters: Default::default(), span, events_end };
         for filter in [ID_FILTER, REQUEST_FILTER, OUTCOME_FILTER, TARGET_FILTER] {
             sidecar.filters[filter] = Bloom::from_bytes(&sidecar.section(filter).ok()?);
         }
@@ -336,7 +342,8 @@ impl Sidecar {
 
     /// Returns a reported outcome by the hash of its id.
     pub fn find_outcome(&self, id: u128) -> Result<Option<OutcomeRow>, JournalError> {
-        let row = self.lookup(OUTCOME_FILTER, OUTCOME_IDS, id, 1)?.first().copied();
+        // An outcome has a second row if it got its events when it was sent again.
+        let row = self.lookup(OUTCOME_FILTER, OUTCOME_IDS, id, 2)?.last().copied();
         row.map(|row| self.outcome(row)).transpose()
     }
 

@@ -4,6 +4,7 @@ pub mod analysis;
 pub mod coverage;
 pub mod design;
 pub mod event;
+pub mod export;
 pub mod history;
 pub mod plan;
 pub mod report;

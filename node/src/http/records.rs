@@ -152,6 +152,7 @@ fn read_filter(request: &Request) -> HandlerResult<SearchQuery> {
         cursor: query.text("cursor"),
         limit: query.number("limit", 1, 1_000).unwrap_or(50) as usize,
         include_test: query.flag("test").unwrap_or(false),
+        exposures: false,
     };
     query.finish()?;
     Ok(search)

@@ -62,7 +62,8 @@ fn write_until_killed(bench: &Bench, folder: &std::path::Path, round: &str) {
         if number % 3 == 0 {
             let name = format!("o-{round}-{number}");
             let body = name.clone().into_bytes();
-            let outcome = NewOutcome { id: name.clone(), decision: Some(id), unit: None, body };
+            let outcome =
+                NewOutcome { id: name.clone(), decision: Some(id), body, ..NewOutcome::default() };
             runtime.block_on(journal.record_outcomes(vec![outcome])).unwrap();
             writeln!(out, "outcome {id} {name}").unwrap();
         }

@@ -5,7 +5,7 @@ use verdict_actors::journal::{JournalError, NewOutcome, OutcomeState, OutcomeTar
 use super::support::{Bench, RecordValues};
 
 fn outcome(id: &str, body: &str) -> NewOutcome {
-    NewOutcome { id: id.to_owned(), decision: None, unit: None, body: body.as_bytes().to_vec() }
+    NewOutcome { id: id.to_owned(), body: body.as_bytes().to_vec(), ..NewOutcome::default() }
 }
 
 #[tokio::test]

@@ -1,0 +1,130 @@
+//! Tombstones of erased units. Events are not encrypted, so readers drop those of these units.
+//!
+//! The file is a sequence of `[unit 16][ordered i64][until i64][segment u64][crc32]`, and a later
+//! entry replaces an earlier one. A tombstone ends with the last segment that it can apply to.
+
+use std::collections::HashMap;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use parking_lot::{Mutex, RwLock};
+use verdict_experiments::event::{Event, EventKind, UnitId};
+
+use super::{CorruptedRange, JournalError, files};
+
+const FILE_NAME: &str = "tombstones";
+const ENTRY_BYTES: usize = 44;
+/// Maximum tombstones of a node.
+const TOMBSTONES_MAX: usize = 16_000_000;
+
+/// The last erasure of a unit. Times are milliseconds since the epoch.
+#[derive(Debug, Clone, Copy)]
+pub struct Tombstone {
+    /// Time of the order. It identifies an order that arrives again.
+    pub ordered_ms: i64,
+    /// The last time of receipt that is erased.
+    pub until_ms: i64,
+    /// The newest segment that can have erased events.
+    pub segment: u64,
+}
+
+pub struct Tombstones {
+    folder: PathBuf,
+    units: RwLock<HashMap<UnitId, Tombstone>>,
+    /// Lock of the file, so that readers of `units` never wait for the disk.
+    writing: Mutex<()>,
+}
+
+impl Tombstones {
+    pub fn open(folder: &Path, damage: &mut Vec<CorruptedRange>) -> Result<Self, JournalError> {
+        let bytes = files::read_if_present(folder, FILE_NAME)?.unwrap_or_default();
+        // An incomplete last entry was never acknowledged.
+        let entries = bytes.as_chunks().0;
+        let intact: Vec<_> = entries.iter().filter_map(decode).collect();
+        let lost = entries.len() - intact.len();
+        if lost > 0 {
+            damage.push(CorruptedRange {
+                file: FILE_NAME.to_owned(),
+                offset: 0,
+                bytes: (lost * ENTRY_BYTES) as u64,
+                records: Some(0),
+                detail: format!("{lost} erasures no longer apply to exports: repeat the erasures"),
+            });
+        }
+        let units = RwLock::new(intact.into_iter().collect());
+        Ok(Self { folder: folder.to_owned(), units, writing: Mutex::new(()) })
+    }
+
+    /// Returns whether an erasure covers what this node received of a unit at a time.
+    pub fn covers(&self, unit: UnitId, received_ms: i64) -> bool {
+        self.units.read().get(&unit).is_some_and(|tombstone| received_ms <= tombstone.until_ms)
+    }
+
+    /// Returns the events that no erasure covers.
+    pub fn filter(&self, mut events: Vec<Event>) -> Vec<Event> {
+        events.retain(|event| match &event.kind {
+            EventKind::Decision(_) => !self.covers(event.unit, event.at_ms),
+            EventKind::Outcome(outcome) => !self.covers(event.unit, outcome.received_ms),
+            EventKind::Erasure => true,
+        });
+        events
+    }
+
+    /// Stores a tombstone durably, unless the unit has one of this order. Blocking.
+    pub fn add(&self, unit: UnitId, mut tombstone: Tombstone) -> Result<(), JournalError> {
+        let _writing = self.writing.lock();
+        let known = self.units.read().get(&unit).copied();
+        match known {
+            Some(known) if known.ordered_ms == tombstone.ordered_ms => return Ok(()),
+            Some(known) => tombstone.until_ms = tombstone.until_ms.max(known.until_ms),
+            None if self.units.read().len() >= TOMBSTONES_MAX => {
+                return Err(JournalError::Overloaded);
+            }
+            None => {}
+        }
+        let path = self.folder.join(FILE_NAME);
+        let file = files::open_private(&path)?;
+        let append = || {
+            let length = file.metadata()?.len();
+            file.write_all_at(&encode(unit, tombstone), length - length % ENTRY_BYTES as u64)?;
+            file.sync_data()
+        };
+        append().map_err(|error| JournalError::io(&path, &error))?;
+        files::sync_folder(&self.folder)?;
+        self.units.write().insert(unit, tombstone);
+        Ok(())
+    }
+
+    /// Deletes the tombstones that apply to no segment from `oldest` on. Blocking.
+    pub fn collect(&self, oldest: u64) -> Result<(), JournalError> {
+        let _writing = self.writing.lock();
+        if self.units.read().values().all(|tombstone| tombstone.segment >= oldest) {
+            return Ok(());
+        }
+        self.units.write().retain(|_, tombstone| tombstone.segment >= oldest);
+        let bytes: Vec<u8> =
+            self.units.read().iter().flat_map(|(unit, one)| encode(*unit, *one)).collect();
+        files::replace_file(&self.folder, FILE_NAME, &bytes)
+    }
+}
+
+fn encode(unit: UnitId, tombstone: Tombstone) -> Vec<u8> {
+    let mut bytes = unit.0.to_vec();
+    bytes.extend(tombstone.ordered_ms.to_le_bytes());
+    bytes.extend(tombstone.until_ms.to_le_bytes());
+    bytes.extend(tombstone.segment.to_le_bytes());
+    bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
+    bytes
+}
+
+fn decode(entry: &[u8; ENTRY_BYTES]) -> Option<(UnitId, Tombstone)> {
+    let (body, checksum) = entry.split_last_chunk()?;
+    let (unit, numbers) = body.split_first_chunk()?;
+    let [ordered, until, segment] = *numbers.as_chunks().0 else { return None };
+    let tombstone = Tombstone {
+        ordered_ms: i64::from_le_bytes(ordered),
+        until_ms: i64::from_le_bytes(until),
+        segment: u64::from_le_bytes(segment),
+    };
+    (crc32fast::hash(body) == u32::from_le_bytes(*checksum)).then_some((UnitId(*unit), tombstone))
+}
