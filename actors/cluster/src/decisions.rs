@@ -7,7 +7,7 @@ use verdict_actors::placement::Placement;
 use verdict_actors::{Explained, Handle, ReplayReport};
 use verdict_api::{self as api, ExplainedDecision, ReplayedDecision};
 use verdict_config::Code;
-use verdict_consensus::Proof;
+use verdict_consensus::{EXPERIMENTS_SINCE, Log, Proof};
 use verdict_decisions::ExplainOptions;
 
 use crate::order_format::{DecisionRead, Order};
@@ -32,6 +32,9 @@ pub async fn read_here(
         DecisionRead::Replay { recompute } => {
             let ReplayReport { revision, replayed } = runtime.replay(id, recompute).await?;
             serde_json::to_vec(&ReplayedDecision { revision, replayed })
+        }
+        DecisionRead::Exposure { sees_sensitive } => {
+            serde_json::to_vec(&runtime.exposure(id, sees_sensitive).await?)
         }
     };
     body.map_err(|_| ClusterError::new(Code::Internal, Code::Internal.advice(), false))
@@ -77,7 +80,11 @@ impl Cluster {
         id: &str,
         read: DecisionRead,
     ) -> Result<Vec<u8>, ClusterError> {
-        let Some(node_id) = self.deciding_member(&self.placement(), id) else {
+        // Older programs have no exposure records, and cannot decode a request for one.
+        let may_forward = !matches!(read, DecisionRead::Exposure { .. })
+            || self.log().command_version() >= EXPERIMENTS_SINCE;
+        let Some(node_id) = self.deciding_member(&self.placement(), id).filter(|_| may_forward)
+        else {
             return read_here(runtime, id, read).await;
         };
         let request = self.request_to_read(runtime, proof, id, read).await?;
@@ -172,7 +179,7 @@ impl Topic for DecisionRequest {
         let (id, read) = match self {
             Self::Read { sealed } => match cluster.read_order(from, &sealed)? {
                 Order::ReadDecision { id, read, .. } => (id, read),
-                Order::EraseUnit { .. } => {
+                Order::EraseUnit { .. } | Order::ExportExperiment { .. } => {
                     return Err(invalid_proof("the order is not one to read"));
                 }
             },

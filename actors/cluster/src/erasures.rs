@@ -197,7 +197,9 @@ impl Topic for ErasureRequest {
         let Incoming { from, cluster, .. } = incoming;
         let read_erasure = |sealed: &[u8]| match cluster.read_order(from, sealed)? {
             Order::EraseUnit { unit, issued_ms } => Ok((unit, issued_ms)),
-            Order::ReadDecision { .. } => Err(invalid_proof("the order is not one to erase")),
+            Order::ReadDecision { .. } | Order::ExportExperiment { .. } => {
+                Err(invalid_proof("the order is not one to erase"))
+            }
         };
         match self {
             Self::Erase { sealed } => {

@@ -21,6 +21,7 @@ mod duty;
 pub mod enrolment;
 pub mod erasures;
 mod error;
+pub mod exports;
 pub mod join;
 pub mod keys;
 pub mod legacy;

@@ -27,12 +27,26 @@ pub enum Order {
         /// The expiry of the order in milliseconds since the epoch.
         expires_ms: i64,
     },
+    /// Reads the exposures and outcomes of an experiment.
+    ExportExperiment {
+        /// The experiment's key.
+        key: String,
+        /// Whether the lines include their units.
+        sees_units: bool,
+        /// The node that may read them on behalf of the person.
+        reader: u64,
+        /// The expiry of the order in milliseconds since the epoch.
+        expires_ms: i64,
+    },
 }
 
 impl std::fmt::Debug for Order {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::EraseUnit { .. } => formatter.write_str("EraseUnit"),
+            Self::ExportExperiment { key, reader, .. } => {
+                write!(formatter, "ExportExperiment({key}, by {reader})")
+            }
             Self::ReadDecision { id, read, reader, .. } => {
                 write!(formatter, "ReadDecision({id}, {read:?}, by {reader})")
             }
@@ -70,5 +84,10 @@ pub enum DecisionRead {
     Replay {
         /// Whether the models' scores are computed again too.
         recompute: bool,
+    },
+    /// Reads the record of a flag evaluation.
+    Exposure {
+        /// Whether the response includes the unit.
+        sees_sensitive: bool,
     },
 }

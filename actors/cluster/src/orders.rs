@@ -24,6 +24,8 @@ use crate::{Cluster, ClusterError};
 /// Validity of an order to read a decision, in milliseconds. The clocks of two nodes may differ by
 /// almost as much. The order shows one decision to a node that has already read it.
 const READ_ORDER_VALIDITY_MS: i64 = 7_200_000;
+/// Validity of an order to export, in milliseconds. It is short, because it covers new records too.
+const EXPORT_ORDER_VALIDITY_MS: i64 = 300_000;
 
 pub(crate) fn invalid_proof(error: impl std::fmt::Display) -> ClusterError {
     ClusterError {
@@ -41,6 +43,9 @@ pub(crate) fn with_local_times(runtime: &Handle, mut order: Order) -> Order {
         Order::EraseUnit { unit, issued_ms } => *issued_ms = runtime.next_erasure_time(unit).0,
         Order::ReadDecision { expires_ms, .. } => {
             *expires_ms = verdict_actors::clock::now().0.saturating_add(READ_ORDER_VALIDITY_MS);
+        }
+        Order::ExportExperiment { expires_ms, .. } => {
+            *expires_ms = verdict_actors::clock::now().0.saturating_add(EXPORT_ORDER_VALIDITY_MS);
         }
     }
     order
@@ -145,7 +150,9 @@ impl Cluster {
     pub(crate) fn erasure_time_ms(&self, sealed: &[u8]) -> i64 {
         match self.read_order(self.node_id(), sealed) {
             Ok(Order::EraseUnit { issued_ms, .. }) => issued_ms,
-            Ok(Order::ReadDecision { .. }) | Err(_) => verdict_actors::clock::now().0,
+            Ok(Order::ReadDecision { .. } | Order::ExportExperiment { .. }) | Err(_) => {
+                verdict_actors::clock::now().0
+            }
         }
     }
 
@@ -204,7 +211,8 @@ impl Cluster {
         }
         let order = Order::decode(&statement.body)
             .map_err(|error| Denied::new(Code::ProofInvalid, error.to_string()))?;
-        if let Order::ReadDecision { reader, expires_ms, .. } = &order
+        if let Order::ReadDecision { reader, expires_ms, .. }
+        | Order::ExportExperiment { reader, expires_ms, .. } = &order
             && (*reader != from || now.0 >= *expires_ms)
         {
             let detail = "the order to read has expired, or is for another node";

@@ -318,7 +318,9 @@ async fn request_erasures(
         Order::EraseUnit { unit, issued_ms } => {
             Ok((sequence, Erasure { unit, issued_ms: Some(issued_ms) }))
         }
-        Order::ReadDecision { .. } => Err(ClusterError::unexpected_response()),
+        Order::ReadDecision { .. } | Order::ExportExperiment { .. } => {
+            Err(ClusterError::unexpected_response())
+        }
     };
     orders.into_iter().map(unit).collect()
 }

@@ -13,6 +13,7 @@
 use std::net::IpAddr;
 
 use verdict_admin::{ForwardContext, Request, verify_forwarded};
+use verdict_api::{EXPORT_EXPERIMENT, GET_EXPOSURE, Route};
 use verdict_config::Code;
 use verdict_config::settings::Role;
 use verdict_consensus::permissions::{
@@ -137,6 +138,10 @@ impl ForwardedRequestAuthoriser {
                 if *reader != sender.from {
                     return Err(invalid("the order is for another node than the one that asks"));
                 }
+                if matches!(read, DecisionRead::Exposure { .. }) {
+                    caller.require_whole_scope()?;
+                    return check_signed_read(signed, &GET_EXPOSURE, id);
+                }
                 match signed {
                     None => Ok(()),
                     Some(SignedRequest { request: Request::Explain { id: signed }, .. })
@@ -146,6 +151,15 @@ impl ForwardedRequestAuthoriser {
                     }
                     Some(_) => Err(invalid("the signed request does not read this decision")),
                 }
+            }
+            Order::ExportExperiment { key, sees_units, reader, .. } => {
+                let needs = if *sees_units { Role::Operator } else { Role::Viewer };
+                require_role(&caller, needs, "this export")?;
+                caller.require_whole_scope()?;
+                if *reader != sender.from {
+                    return Err(invalid("the order is for another node than the one that asks"));
+                }
+                check_signed_read(signed, &EXPORT_EXPERIMENT, key)
             }
         }
     }
@@ -187,10 +201,11 @@ impl ForwardedRequestAuthoriser {
 /// Returns the role needed for reading a decision.
 pub(crate) const fn role_for_reading(read: DecisionRead) -> Role {
     match read {
-        DecisionRead::Explain { sees_sensitive: true } => Role::Operator,
-        DecisionRead::Explain { sees_sensitive: false } | DecisionRead::Replay { .. } => {
-            Role::Viewer
-        }
+        DecisionRead::Explain { sees_sensitive: true }
+        | DecisionRead::Exposure { sees_sensitive: true } => Role::Operator,
+        DecisionRead::Explain { sees_sensitive: false }
+        | DecisionRead::Exposure { sees_sensitive: false }
+        | DecisionRead::Replay { .. } => Role::Viewer,
     }
 }
 
@@ -207,6 +222,24 @@ fn require_role(caller: &Caller, needs: Role, what: &str) -> Result<(), Denied> 
 fn require_operator(caller: &Caller) -> Result<(), Denied> {
     require_role(caller, Role::Operator, "this")?;
     caller.require_whole_scope()
+}
+
+/// Checks that a signed request, if there is one, reads a route with this key.
+fn check_signed_read(
+    signed: Option<SignedRequest>,
+    route: &Route,
+    key: &str,
+) -> Result<(), Denied> {
+    let path = route.call(&serde_json::json!({ "key": key })).path;
+    match signed.map(|signed| signed.request) {
+        None => Ok(()),
+        Some(Request::Call(call))
+            if call.is_read() && call.path.split('?').next() == Some(&path) =>
+        {
+            Ok(())
+        }
+        Some(_) => Err(invalid("the signed request does not read these records")),
+    }
 }
 
 impl ForwardedRequestAuthoriser {

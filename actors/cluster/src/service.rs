@@ -20,6 +20,7 @@ use crate::certificate_authority::CertificateRequest;
 use crate::decisions::DecisionRequest;
 use crate::enrolment::OperatorRequest;
 use crate::erasures::ErasureRequest;
+use crate::exports::ExportRequest;
 use crate::members::MemberRequest;
 use crate::orders::OrderRequest;
 use crate::outcomes::OutcomeRequest;
@@ -34,6 +35,7 @@ const TOPICS: &[TopicRow] = &[
     row::<DecisionRequest>(),
     row::<OperatorRequest>(),
     row::<ErasureRequest>(),
+    row::<ExportRequest>(),
     row::<MemberRequest>(),
     row::<OrderRequest>(),
     row::<OutcomeRequest>(),

@@ -115,6 +115,15 @@ pub struct FlagParameters {
     pub key: String,
 }
 
+/// Headers of [`EVALUATE_FLAG`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct EvaluationHeaders {
+    /// `true` records the evaluation as an exposure to the flag's experiment.
+    #[serde(rename = "X-Verdict-Exposure")]
+    pub exposure: Option<bool>,
+}
+
 /// Options of [`EVALUATE_FLAGS`]. Clients may add parameters of their own.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
@@ -160,7 +169,14 @@ pub const EVALUATE_FLAG: Route =
         .fails_as_evaluation()
         .parameters::<FlagParameters>()
         .body::<EvaluationRequest>()
-        .returns::<FlagEvaluation>("The flag's value.")
+        .headers::<EvaluationHeaders>()
+        .responds(
+            Response {
+                headers: &[("X-Verdict-Exposure-Id", "Id of the exposure, if one was recorded.")],
+                ..Response::new(200, "The flag's value.", &[Content::json::<FlagEvaluation>()])
+            },
+            &[],
+        )
         .refuses(&[404]);
 
 /// Evaluation of all flags.

@@ -38,7 +38,7 @@ pub struct ReportedOutcome {
     /// The observed value: a number, a boolean or a short text.
     #[schemars(with = "ObservedValue")]
     pub value: Json,
-    /// Time of the observation; the time of receipt if absent.
+    /// Time of the observation, at most a day ahead; the time of receipt if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "TimestampMs")]
     pub at: Option<TimestampMs>,
@@ -59,6 +59,10 @@ enum ObservedValue {
 pub struct OutcomesResponse {
     /// One entry per reported outcome, in the order of the request.
     pub outcomes: Vec<OutcomeResult>,
+    /// The values of `metric` that no metric or label reads. Such outcomes are stored, but count in
+    /// no experiment. Send them again once their metric exists.
+    #[serde(default)]
+    pub unread: Vec<String>,
 }
 
 /// Result for one reported outcome.

@@ -40,7 +40,7 @@ pub struct ExportDecisionsArgs {
     out: Option<PathBuf>,
 }
 
-fn parse_time(text: &str) -> Result<TimestampMs, &'static str> {
+pub(super) fn parse_time(text: &str) -> Result<TimestampMs, &'static str> {
     serde_json::from_value(text.into())
         .map_err(|_| "expected a date like 2026-12-01, or a time like 2026-12-01T08:00:00Z")
 }

@@ -11,6 +11,7 @@ use verdict_api as api;
 use verdict_config::Code;
 use verdict_config::flags::{ErrorCode, EvaluationContext, ResolutionError, ofrep};
 
+use super::decisions::problem_of;
 use super::problem::{HandlerResult, Problem};
 use super::query::{Query, decode_segment};
 use super::status::status;
@@ -23,16 +24,41 @@ pub(super) async fn post_flag(
 ) -> HandlerResult<Response<Body>> {
     let key = key_of(request.uri())
         .ok_or_else(|| Problem::parameter("key", "it is not percent-encoded UTF-8"))?;
+    let is_exposure = wants_exposure(&request)?;
     let bytes = read(&services, request).await?;
-    let state = services.runtime.serving();
-    Ok(match context_of(&services, &state, &bytes) {
-        Ok(context) => {
-            let stale = services.runtime.is_stale();
-            let evaluated = ofrep::evaluate_one(&state.flags, &key, &context, now(), stale);
-            under(state.revision, answer(evaluated))
+    let (state, at) = (services.runtime.serving(), now());
+    let context = match context_of(&services, &state, &bytes) {
+        Ok(context) => context,
+        Err(error) => return Ok(answer(ofrep::error_response(&key, &error))),
+    };
+    let stale = services.runtime.is_stale();
+    let mut response = answer(ofrep::evaluate_one(&state.flags, &key, &context, at, stale));
+    if is_exposure && response.status() == StatusCode::OK {
+        // The same state, context and time give the arm of the response.
+        let recorded = services.runtime.record_exposure(&state, &key, &context, at);
+        let id = recorded.map_err(|error| problem_of(&error))?;
+        if let Some(id) = id.and_then(|id| HeaderValue::try_from(id.to_string()).ok()) {
+            response.headers_mut().insert("x-verdict-exposure-id", id);
         }
-        Err(error) => answer(ofrep::error_response(&key, &error)),
-    })
+    }
+    Ok(under(state.revision, response))
+}
+
+/// Reads the header that makes an evaluation an exposure, and checks that the caller may send it.
+fn wants_exposure(request: &Request) -> HandlerResult<bool> {
+    match request.headers().get("x-verdict-exposure").map(HeaderValue::as_bytes) {
+        None => Ok(false),
+        Some(value) if value.eq_ignore_ascii_case(b"false") => Ok(false),
+        Some(value) if !value.eq_ignore_ascii_case(b"true") => {
+            Err(Problem::new(Code::RequestInvalid, "Send X-Verdict-Exposure as true or false."))
+        }
+        // A flag belongs to no flow, so such a key could add units to the experiments of others.
+        Some(_) if caller(request)?.scope().flows.is_some() => Err(Problem::new(
+            Code::Forbidden,
+            "An exposure of a flag needs a key that is not limited to flows.",
+        )),
+        Some(_) => Ok(true),
+    }
 }
 
 /// Evaluates every flag.

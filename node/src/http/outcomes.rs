@@ -42,14 +42,24 @@ pub(super) async fn post_outcomes(
     let bytes = body::read(&parts.headers, content, services.http.body_bytes_max).await?;
     let body: api::OutcomesRequest = body::parse(&bytes, services.http.json_depth_max)
         .map_err(|problem| problem.recoded(Code::RequestInvalid, Code::OutcomeInvalid))?;
-    let outcomes = body.outcomes.into_iter().map(outcome_input).collect();
+    let outcomes: Vec<_> = body.outcomes.into_iter().map(outcome_input).collect();
     let (runtime, flows) = (&services.runtime, caller.scope().flows);
+    let names = outcomes.iter().map(|outcome| &outcome.metric);
+    let mut unread: Vec<String> =
+        names.filter(|name| !runtime.reads_outcome(name)).cloned().collect();
     let receipts = match &services.cluster {
         Some(cluster) => cluster.record_outcomes(runtime, flows, outcomes).await?,
-        None => verdict_cluster::outcomes::record_here(runtime, flows, outcomes).await?,
+        None => {
+            runtime.check_outcomes(&outcomes).map_err(|error| problem_of(&error))?;
+            verdict_cluster::outcomes::record_here(runtime, flows, outcomes).await?
+        }
     };
     let outcomes = receipts.into_iter().map(outcome_result).collect();
-    json(&api::OutcomesResponse { outcomes })
+    metrics::counter!("verdict_outcomes_uncounted_total", "reason" => "unread")
+        .increment(unread.len() as u64);
+    unread.sort_unstable();
+    unread.dedup();
+    json(&api::OutcomesResponse { outcomes, unread })
 }
 
 /// Erases a unit by destroying its key, which makes its encrypted data unreadable.

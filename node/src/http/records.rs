@@ -21,7 +21,7 @@ use super::query::Query;
 use super::{Services, SharedServices, caller, json, last_segment};
 
 /// The lowest role that sees sensitive fields.
-const SENSITIVE_FIELDS_ROLE: Role = Role::Operator;
+pub(super) const SENSITIVE_FIELDS_ROLE: Role = Role::Operator;
 
 /// Returns a stored decision with its explanation and reported outcomes.
 pub(super) async fn get(
@@ -57,7 +57,7 @@ fn check_decision_flow(caller: &Caller, body: &[u8]) -> HandlerResult<()> {
 }
 
 /// Reads a decision on this node, or from the node that made it.
-async fn read_decision(
+pub(super) async fn read_decision(
     services: &Services,
     caller: &Caller,
     id: &str,

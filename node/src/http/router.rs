@@ -7,8 +7,8 @@ use verdict_api as api;
 
 use super::route_table::RouteTable;
 use super::{
-    admin, changes, decisions, flag_events, infer, models, objects, ofrep, operations, outcomes,
-    records, watch,
+    admin, changes, decisions, exposures, flag_events, infer, models, objects, ofrep, operations,
+    outcomes, records, watch,
 };
 
 /// Returns the table of routes, in the order of the OpenAPI document.
@@ -17,6 +17,9 @@ pub(super) fn table() -> RouteTable {
         .add(&api::SEARCH_DECISIONS, records::search)
         .add(&api::EXPORT_DECISIONS, records::export)
         .add(&api::GET_DECISION, records::get)
+        .add(&api::SEARCH_EXPOSURES, exposures::search)
+        .add(&api::GET_EXPOSURE, exposures::get)
+        .add(&api::EXPORT_EXPERIMENT, exposures::export)
         .add(&api::DECIDE, decisions::post)
         .add(&api::INFER, infer::post_model)
         .add(&api::REPORT_OUTCOMES, outcomes::post_outcomes)

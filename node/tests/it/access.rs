@@ -24,6 +24,9 @@ const fn role(role: Role) -> Access {
 const MATRIX: &[(&str, &str, Access)] = &[
     ("get", "/v1/decisions", role(Viewer)),
     ("get", "/v1/records", role(Viewer)),
+    ("get", "/v1/exposures", WholeScope(Viewer)),
+    ("get", "/v1/exposures/{key}", WholeScope(Viewer)),
+    ("get", "/v1/experiments/{key}/export", WholeScope(Viewer)),
     ("get", "/v1/decisions/{key}", role(Viewer)),
     ("post", "/v1/decisions/{key}", role(Decider)),
     ("post", "/v1/outcomes", role(Decider)),

@@ -1,4 +1,6 @@
 //! Experiments on real processes, from the draft to the shipped arm.
 
+#[path = "experiments/intake.rs"]
+mod intake;
 #[path = "experiments/support.rs"]
 mod support;

@@ -130,7 +130,7 @@ async fn execute_order(
         Order::EraseUnit { .. } => {
             Ok(incoming.serve(ErasureRequest::Erase { sealed }).await?.into())
         }
-        Order::ReadDecision { .. } => {
+        Order::ReadDecision { .. } | Order::ExportExperiment { .. } => {
             http_response(incoming.serve(DecisionRequest::Read { sealed }).await)
         }
     }

@@ -1,0 +1,1 @@
+//! Tests of outcomes, exposure records and exports.
