@@ -11,6 +11,7 @@ mod exposures;
 mod infer;
 mod inventory;
 mod outcomes;
+mod plan;
 mod recorded_flow;
 mod repair;
 mod replay;

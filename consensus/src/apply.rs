@@ -15,6 +15,7 @@ use crate::catalogue::{
 use crate::command::{AppliedChange, Author, Change, ChangeSet, Command, Op, Propose};
 use crate::digest::ContentHash;
 use crate::error::{ChangeRejected, Conflict, ShortHash, short_hash};
+use crate::experiments::Replaced;
 use crate::json::compact_json;
 use crate::references;
 use crate::validate::Validator;
@@ -108,8 +109,13 @@ pub(crate) fn apply_in_place(
     next.revision = next.next_revision();
     next.at = at;
     put_objects(next, set, &objects);
+    let replaced = Replaced {
+        touched: &objects,
+        before: &before.objects,
+        is_rollback: set.restores.is_some(),
+    };
     let checked =
-        check_result(next, set, &objects, validator).and_then(|()| drop_expired_requests(next));
+        check_result(next, set, replaced, validator).and_then(|()| drop_expired_requests(next));
     if let Err(refused) = checked {
         before.restore(next, &objects);
         return Err(refused);
@@ -299,9 +305,10 @@ fn put_objects(next: &mut Catalogue, set: &ChangeSet, objects: &[ObjectId]) {
 fn check_result(
     next: &Catalogue,
     set: &ChangeSet,
-    objects: &[ObjectId],
+    replaced: Replaced<'_>,
     validator: &dyn Validator,
 ) -> Result<(), ChangeRejected> {
+    let objects = replaced.touched;
     let mut conflicts = Vec::new();
     for requirement in &set.requires {
         let found = next.get(&requirement.object);
@@ -330,6 +337,9 @@ fn check_result(
     }
     if validator.checks_references() {
         faults.extend(references::check_references(next, objects));
+    }
+    if faults.is_empty() {
+        faults = validator.check_steps(next, replaced);
     }
     if faults.is_empty() {
         faults = validator.check_catalogue(next, objects);

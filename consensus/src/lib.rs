@@ -24,6 +24,7 @@ pub mod command;
 mod digest;
 mod durable;
 mod error;
+pub mod experiments;
 mod json;
 mod log;
 mod members;

@@ -16,7 +16,9 @@ pub use scope::{OutOfScope, Scope};
 use verdict_config::ObjectType;
 use verdict_config::settings::Role;
 
+use crate::catalogue::Catalogue;
 use crate::command::{Change, ChangeSet};
+use crate::experiments::find_release;
 
 /// The weakest role that may change any object.
 pub const CHANGE_ROLE_MIN: Role = Role::Editor;
@@ -70,6 +72,23 @@ pub fn check_role(role: Role, action: Action<'_>) -> Result<(), MissingRole> {
         }
     }
     Ok(())
+}
+
+/// Checks whether a role permits what a change set does to experiments. Editors change drafts only.
+///
+/// # Errors
+/// The change that needs a releaser.
+pub fn check_release(
+    role: Role,
+    set: &ChangeSet,
+    catalogue: &Catalogue,
+) -> Result<(), MissingRole> {
+    let needs = Role::Releaser;
+    let release = (role < needs).then(|| find_release(set, catalogue)).flatten();
+    // A retry changes nothing, and the catalogue no longer shows what the first attempt needed.
+    release
+        .filter(|_| !catalogue.is_repeat(set))
+        .map_or(Ok(()), |what| Err(MissingRole { needs, what }))
 }
 
 #[cfg(test)]

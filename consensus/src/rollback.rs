@@ -8,6 +8,7 @@ use verdict_config::{Code, Fault, ObjectId};
 use crate::catalogue::Catalogue;
 use crate::command::{CHANGES_MAX, Change, ChangeSet, Op, Restores};
 use crate::error::ChangeRejected;
+use crate::experiments::restored_value;
 
 /// Plans the change set that restores the given objects, or all of them, to their state at
 /// `to_revision`.
@@ -44,6 +45,7 @@ pub fn plan_rollback(
     }
     let mut changes = Vec::new();
     let mut faults = Vec::new();
+    let mut irreversible = None;
     for id in candidates {
         if let Restoration::Never(reason) = restoration(id) {
             let message = format!("{id} {reason}");
@@ -58,7 +60,13 @@ pub fn plan_rollback(
                 continue;
             }
             (Some(now), Some(then)) if now.hash == then.hash => continue,
-            (_, Some(then)) => (Op::Put, Some(then.body.to_vec())),
+            (_, Some(then)) => match restored_value(catalogue, then, to_revision) {
+                Some(value) if now.is_some_and(|now| *now.body == *value) => {
+                    irreversible = Some(id);
+                    continue;
+                }
+                value => (Op::Put, Some(value.unwrap_or_else(|| then.body.to_vec()))),
+            },
             (Some(_), None) => (Op::Delete, None),
         };
         changes.push(Change {
@@ -69,6 +77,13 @@ pub fn plan_rollback(
             body,
             blob: None,
         });
+    }
+    if let Some(id) = irreversible.filter(|_| changes.is_empty()) {
+        let message = format!(
+            "{id} differs only in what no rollback undoes (a stop, the archive, an open slice): \
+             create a new experiment"
+        );
+        faults.push(Fault::new(Code::ExperimentState, "to_revision", message));
     }
     if faults.is_empty() && changes.is_empty() {
         let message = format!(

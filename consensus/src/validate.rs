@@ -15,6 +15,7 @@ use verdict_config::kinds::{Ownership, OwnershipPlace};
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind, ObjectName, ObjectType};
 
 use crate::catalogue::{Catalogue, Object};
+use crate::experiments::{self, Replaced};
 
 /// Checks values, and the catalogue that a change set would make.
 pub trait Validator: Send + Sync {
@@ -28,6 +29,13 @@ pub trait Validator: Send + Sync {
     /// may break.
     fn compiles(&self) -> bool {
         false
+    }
+
+    /// Returns faults of the steps from old values to new ones, with paths `changes[N]...`. Called
+    /// only if values and references are valid.
+    fn check_steps(&self, next: &Catalogue, replaced: Replaced<'_>) -> Faults {
+        let _ = (next, replaced);
+        Faults::new()
     }
 
     /// Returns the faults of the resulting catalogue, with paths `changes[N]...`. Called only if
@@ -77,6 +85,10 @@ impl Validator for DefinitionValidator {
 
     fn checks_references(&self) -> bool {
         true
+    }
+
+    fn check_steps(&self, next: &Catalogue, replaced: Replaced<'_>) -> Faults {
+        experiments::check_rules(next, replaced)
     }
 
     fn check_catalogue(&self, next: &Catalogue, touched: &[ObjectId]) -> Faults {

@@ -1,6 +1,7 @@
 //! Catalogue folders on disk: reading their files, and comparing them with a catalogue.
 
 mod batches;
+mod experiments;
 mod write;
 
 use std::collections::BTreeMap;
@@ -8,12 +9,13 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize as _;
 use serde_json::Value as Json;
-use verdict_config::catalogue::{CatalogueText, are_equivalent, editor_schemas};
+use verdict_config::catalogue::{CatalogueText, editor_schemas};
 use verdict_config::definition::SnoozeDefinition;
 use verdict_config::{ObjectId, ObjectKind, ObjectType};
 use verdict_consensus::Change;
 
 pub use batches::batches;
+pub(crate) use experiments::is_applied;
 pub(crate) use write::write;
 
 /// Maximum number of files in a catalogue folder.
@@ -179,7 +181,7 @@ pub fn changes(
         let found = present.get(id);
         let needs_no_change = found.map_or_else(
             || is_expired_snooze(id, &object.body),
-            |found| are_equivalent(id, &found.body, &object.body),
+            |_| is_applied(id, &object.body, |id| Some(present.get(id)?.body.clone())),
         );
         if needs_no_change {
             continue;
@@ -189,9 +191,11 @@ pub fn changes(
         changes.push(Change::put(id.kind, id.name.as_str(), body).expecting(expected));
     }
     if prune {
+        let inline = experiments::inline_ids(desired);
         let gone = present
             .iter()
-            .filter(|(id, _)| has_files(id.kind) && !desired.objects.contains_key(*id));
+            .filter(|(id, _)| has_files(id.kind) && !desired.objects.contains_key(*id))
+            .filter(|(id, _)| !inline.contains(*id));
         changes.extend(gone.map(|(id, found)| {
             Change::delete(id.kind, id.name.as_str()).expecting(found.revision)
         }));

@@ -23,10 +23,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
-use verdict_actors::{Handle, Proposal};
-use verdict_config::catalogue::{CatalogueText, are_equivalent, plan_files, relax_flag_files};
+use verdict_actors::{Handle, Proposal, RuntimeError};
+use verdict_config::catalogue::{CatalogueText, plan_files, relax_flag_files};
 use verdict_config::model::{ModelObject, sha256_hex};
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
+use verdict_consensus::experiments::Intent;
 use verdict_consensus::{Catalogue, Change, ChangeSet, Op};
 
 use crate::catalogue_dir;
@@ -258,17 +259,15 @@ impl FolderSync {
         let touched: Vec<Change> = changes.clone();
         let id = ulid::Ulid::generate().to_string();
         let set = ChangeSet::new(id, "saved in the catalogue folder", changes);
-        let catalogue = self.runtime.log().catalogue();
+        let locate = |error: RuntimeError| ApplyError {
+            faults: located_faults(text, &touched, &error),
+            retryable: error.is_retryable(),
+        };
+        let (set, catalogue) = self.runtime.plan(Intent::Changes(set)).await.map_err(locate)?;
         let author = self.key.author(&**self.runtime.log(), &set, &catalogue);
         let author = author.map_err(|fault| ApplyError::from(vec![fault]))?;
         let proposal = Proposal { change_set: set, author };
-        match self.runtime.propose(proposal).await {
-            Ok(proposed) => Ok(proposed.applied.revision),
-            Err(error) => Err(ApplyError {
-                faults: located_faults(text, &touched, &error),
-                retryable: error.is_retryable(),
-            }),
-        }
+        Ok(self.runtime.propose(proposal).await.map_err(locate)?.applied.revision)
     }
 
     /// Returns changes for files that differ from the last agreed state and from the catalogue.
@@ -281,9 +280,8 @@ impl FolderSync {
                 continue;
             }
             let found = catalogue.get(id);
-            let same = found
-                .and_then(|found| found.json().ok())
-                .is_some_and(|found| are_equivalent(id, &found, &object.body));
+            let same =
+                catalogue_dir::is_applied(id, &object.body, |id| catalogue.get(id)?.json().ok());
             // A folder that is older than the end of a snooze must remain usable.
             let is_over = found.is_none() && catalogue_dir::is_expired_snooze(id, &object.body);
             if !same && !is_over {

@@ -48,6 +48,7 @@ mod access;
 mod admin;
 mod changes;
 mod decisions;
+mod experiments;
 mod exposures;
 mod flag_events;
 mod infer;

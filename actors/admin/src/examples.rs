@@ -1,10 +1,11 @@
 //! One example request of every command, for the table of roles in the docs and for tests.
 
+use verdict_api::{ExperimentVerb, ExperimentVerbRequest};
 use verdict_config::ObjectKind;
 
 use crate::request::{
-    CallMethod, ChangeRequest, GeneralCall, MemberRequest, ObjectName, Request, ResetTimeRequest,
-    RollbackRequest, RotateRequest, RotationStep,
+    CallMethod, ChangeRequest, ExperimentRequest, GeneralCall, MemberRequest, ObjectName, Request,
+    ResetTimeRequest, RollbackRequest, RotateRequest, RotationStep,
 };
 use crate::transfer::{Transfer, TransferPurpose};
 
@@ -40,6 +41,16 @@ pub fn every_request() -> Vec<Request> {
             // A rollback of all objects would touch keys, which needs more than the role of the
             // command.
             objects: vec![ObjectName { kind, name: name.clone() }],
+        }),
+        Request::Experiment(ExperimentRequest {
+            key: text("no-such-experiment"),
+            verb: ExperimentVerb::Start,
+            body: ExperimentVerbRequest {
+                request_id: text("example"),
+                why: text("an example"),
+                dry_run: true,
+                ..ExperimentVerbRequest::default()
+            },
         }),
         Request::Refusals {},
         Request::LogLevel { directives: None, for_s: None, dry_run: false },

@@ -15,8 +15,8 @@ use crate::transfer::Transfer;
 mod payloads;
 
 pub use payloads::{
-    CallMethod, ChangeRequest, GeneralCall, MemberRequest, ObjectChange, ObjectName,
-    ResetTimeRequest, RollbackRequest, RotateRequest, RotationStep,
+    CallMethod, ChangeRequest, ExperimentRequest, GeneralCall, MemberRequest, ObjectChange,
+    ObjectName, ResetTimeRequest, RollbackRequest, RotateRequest, RotationStep,
 };
 
 /// A request of an operator.
@@ -72,6 +72,8 @@ pub enum Request {
     Change(ChangeRequest),
     /// Restores an older state, or reports the effect.
     Rollback(RollbackRequest),
+    /// Takes a step in the life cycle of an experiment, or reports its effect.
+    Experiment(ExperimentRequest),
     /// Explains a decision.
     Explain {
         /// Id of the decision.
@@ -167,6 +169,7 @@ impl Request {
             Self::Object { .. } => "object",
             Self::Change(_) => "change",
             Self::Rollback(_) => "rollback",
+            Self::Experiment(_) => "experiment",
             Self::Explain { .. } => "explain",
             Self::Actors {} => "actors",
             Self::Blobs {} => "blobs",
@@ -208,6 +211,7 @@ impl Request {
             Self::Readiness { .. } => &api::GET_MODEL,
             Self::Change(_) => &api::CHANGE,
             Self::Rollback(_) => &api::ROLLBACK,
+            Self::Experiment(_) => &api::CHANGE_EXPERIMENT,
             Self::LogLevel { .. } => &api::SET_LOG_LEVEL,
             Self::ConfirmClock { .. } => &api::CONFIRM_CLOCK,
             Self::ResetTime(_) => &api::RESET_TIME,
@@ -246,6 +250,7 @@ impl Request {
             self,
             Self::Change(_)
                 | Self::Rollback(_)
+                | Self::Experiment(_)
                 | Self::LogLevel { .. }
                 | Self::ConfirmClock { .. }
                 | Self::ResetTime(_)
@@ -309,6 +314,7 @@ impl Request {
             }
             Self::Change(change) => api::CHANGE.call(&()).body(change),
             Self::Rollback(rollback) => api::ROLLBACK.call(&()).body(rollback),
+            Self::Experiment(request) => request.route(),
             Self::Explain { id } => {
                 api::GET_DECISION.call(&api::DecisionParameters { key: id.clone(), detail: None })
             }

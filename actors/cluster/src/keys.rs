@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 use verdict_admin::OperatorKey;
 use verdict_config::settings::Role;
 use verdict_config::{Code, TimestampMs};
-use verdict_consensus::permissions::{Action, Scope, check_role};
+use verdict_consensus::permissions::{Action, MissingRole, Scope, check_release, check_role};
 use verdict_consensus::{Author, Catalogue, ChangeSet, Denied, Proof};
 
 mod catalogue;
@@ -141,17 +141,20 @@ impl Caller {
     /// # Errors
     /// [`Code::Forbidden`] with the required role and the action.
     pub fn require_permission(&self, action: Action<'_>) -> Result<(), Denied> {
-        check_role(self.role, action).map_err(|denied| {
-            let detail = format!("{denied}; the key {} has the role {}.", self.name, self.role);
-            Denied::new(Code::Forbidden, detail)
-        })
+        check_role(self.role, action).map_err(|missing| self.forbid(&missing))
     }
 
-    /// Checks that all changed objects are within the key's scope.
+    fn forbid(&self, missing: &MissingRole) -> Denied {
+        let detail = format!("{missing}; the key {} has the role {}.", self.name, self.role);
+        Denied::new(Code::Forbidden, detail)
+    }
+
+    /// Checks the permissions that depend on values: the key's scope, and the states of experiments.
     ///
     /// # Errors
-    /// [`Code::OutOfScope`] with the first object outside the scope.
-    pub fn require_scope(&self, set: &ChangeSet, catalogue: &Catalogue) -> Result<(), Denied> {
+    /// [`Code::Forbidden`], or [`Code::OutOfScope`] with the first object outside the scope.
+    pub fn require_objects(&self, set: &ChangeSet, catalogue: &Catalogue) -> Result<(), Denied> {
+        check_release(self.role, set, catalogue).map_err(|missing| self.forbid(&missing))?;
         let covered = self.scope().covers(set, catalogue);
         covered.map_err(|outside| Denied::new(Code::OutOfScope, format!("{outside}.")))
     }

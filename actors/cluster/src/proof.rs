@@ -20,7 +20,7 @@ use verdict_consensus::permissions::{
     Action, check_node_change, check_node_member_change, check_role, check_token_unused,
 };
 use verdict_consensus::{
-    Author, Catalogue, ChangeSet, Denied, Forwarded, MemberCommand, Proof, ProofCheck,
+    Author, Catalogue, ChangeSet, ContentHash, Denied, Forwarded, MemberCommand, Proof, ProofCheck,
 };
 
 use crate::keys::operator_key;
@@ -259,7 +259,7 @@ impl ForwardedRequestAuthoriser {
             let detail = format!("{denied}; the key {} has the role {}", caller.name, caller.role);
             Denied::new(Code::Forbidden, detail)
         })?;
-        caller.require_scope(set, catalogue)?;
+        caller.require_objects(set, catalogue)?;
         match &person.signed {
             Some(signed) => signed.check_change_set(&self.own, forwarded, set)?,
             None => self.own.check_cluster_objects(forwarded, set)?,
@@ -273,8 +273,15 @@ impl ProofCheck for ForwardedRequestAuthoriser {
         let Some(proof) = forwarded.proof else { return check_node_change(forwarded, set) };
         let Person { caller, signed } = self.check_persons_change(forwarded, proof, set)?;
         if let Some(signed) = &signed {
-            // One signed request permits one change set.
-            self.nonces.bind(&caller.name, signed.nonce, set.digest())?;
+            // One signed request permits one change set. A node may plan it again after a conflict,
+            // and the log applies the signed request id once.
+            let content = match signed.request {
+                Request::Change(_) | Request::Experiment(_) => {
+                    ContentHash::of(set.request_id.as_bytes())
+                }
+                _ => set.digest(),
+            };
+            self.nonces.bind(&caller.name, signed.nonce, content)?;
         }
         let address = forwarded.claimed.address.clone();
         let address = address.filter(|address| address.parse::<IpAddr>().is_ok());

@@ -1,5 +1,6 @@
 //! Compilation of a catalogue, object by object. Unchanged parts are shared.
 
+mod experiment_findings;
 mod experiments;
 mod flags;
 pub(crate) mod flows;
@@ -87,6 +88,7 @@ pub fn compile(
         compiler.compile_unused_rule_sets();
         compiler.report_invisible();
         compiler.report_entries();
+        compiler.report_experiments();
         compiler.report_overdue_reviews();
         compiler.report_unverified_models();
     }

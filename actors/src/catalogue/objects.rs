@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use verdict_config::catalogue::CatalogueText;
+use verdict_config::catalogue::{CatalogueText, SourceObject};
 use verdict_config::definition::{
     ExperimentDefinition, FlowDefinition, LabelDefinition, ListDefinition, MetricDefinition,
     RuleSetDefinition, SnoozeDefinition, TableDefinition,
@@ -44,10 +44,24 @@ impl From<&CatalogueText> for CatalogueObjects {
     fn from(text: &CatalogueText) -> Self {
         let mut all = Self::default();
         for object in text.objects.values() {
-            all.put(object.id.clone(), object.body.to_string().into_bytes());
+            let started = start_offline(object);
+            all.put(
+                object.id.clone(),
+                started.as_ref().unwrap_or(&object.body).to_string().into_bytes(),
+            );
         }
         all
     }
+}
+
+/// Returns an experiment whose file says that it runs, with the members that a cluster would write.
+fn start_offline(object: &SourceObject) -> Option<serde_json::Value> {
+    let body = (object.id.kind == ObjectKind::Experiment).then_some(&object.body)?;
+    let experiment = ExperimentDefinition::parse(object.id.name.as_str(), body).ok();
+    let mut experiment = experiment.filter(|it| it.state.is_active() || it.state.has_ended())?;
+    experiment.started_at.get_or_insert_default();
+    experiment.open_allocation();
+    Some(experiment.to_json())
 }
 
 impl CatalogueObjects {

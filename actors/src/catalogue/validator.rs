@@ -10,6 +10,7 @@ use std::sync::Arc;
 use verdict_config::flags::check_standalone_flag;
 use verdict_config::kinds::CompiledInto;
 use verdict_config::{Fault, Faults, ObjectId, ObjectKind};
+use verdict_consensus::experiments::Replaced;
 use verdict_consensus::{Catalogue, DefinitionValidator, Validator};
 use verdict_rules::RuleLimits;
 
@@ -67,6 +68,10 @@ impl Validator for CompilingValidator {
 
     fn compiles(&self) -> bool {
         true
+    }
+
+    fn check_steps(&self, next: &Catalogue, replaced: Replaced<'_>) -> Faults {
+        DefinitionValidator.check_steps(next, replaced)
     }
 
     fn check_refusals(&self, next: &Catalogue, touched: &[ObjectId]) -> Faults {

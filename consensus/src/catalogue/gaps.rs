@@ -46,6 +46,12 @@ impl Catalogue {
         }
     }
 
+    /// Returns the revision that a revision followed.
+    pub(crate) fn revision_before(&self, revision: u64) -> u64 {
+        let gap = self.gaps.iter().find(|gap| gap.from == revision);
+        gap.map_or(revision.saturating_sub(1), |gap| gap.after)
+    }
+
     /// Returns whether a revision was made before this cluster was restored.
     #[must_use]
     pub fn is_before_restore(&self, revision: u64) -> bool {

@@ -210,7 +210,7 @@ impl History {
     }
 
     /// Iterates over the entries of one object after a revision, oldest first.
-    fn of_object_after<'own>(
+    pub(crate) fn of_object_after<'own>(
         &'own self,
         id: &'own ObjectId,
         revision: u64,
@@ -398,6 +398,11 @@ impl Catalogue {
             revision: version.revision,
             references: Vec::new(),
         })))
+    }
+
+    /// Returns the revision that a request id made.
+    pub(crate) fn revision_of_request(&self, request_id: &str) -> Option<u64> {
+        self.requests.get(&short_hash(request_id)).map(|request| request.revision)
     }
 
     /// Returns the changes of a request id, as far as history retains them. Each change expects the

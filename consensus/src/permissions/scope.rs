@@ -3,7 +3,8 @@
 //! Flows, rule sets of a flow and snoozes of a flow's rules belong to that flow. (A separate check
 //! verifies that the rule set of a snooze belongs to the named flow.) Flags, experiments and
 //! rollouts belong to the regions that they are limited to. Objects without a flow are outside a
-//! scope that names flows; objects for all regions are outside a scope that names regions.
+//! scope that names flows; objects for all regions are outside a scope that names regions. An
+//! experiment also belongs to its flow, unless its arms set variants of flags.
 
 use serde::Deserialize;
 use verdict_config::kinds::FlowScope;
@@ -11,6 +12,7 @@ use verdict_config::{ObjectId, ObjectKind, ObjectName, ObjectType};
 
 use crate::catalogue::Catalogue;
 use crate::command::ChangeSet;
+use crate::experiments::{is_conversion, sets_variants};
 
 /// The limits of a key.
 #[derive(Debug, Clone, Copy, Default)]
@@ -55,7 +57,13 @@ impl Scope<'_> {
         if self.is_everything() {
             return Ok(());
         }
+        let is_repeat = catalogue.is_repeat(set);
         for change in &set.changes {
+            if change.kind == ObjectKind::Experiment
+                && (is_repeat || is_conversion(change, set, catalogue))
+            {
+                continue;
+            }
             let before = ObjectName::new(change.kind, change.name.as_str()).ok();
             let before =
                 before.and_then(|name| catalogue.get(&ObjectId { kind: change.kind, name }));
@@ -76,6 +84,7 @@ impl Scope<'_> {
         let flow = match properties.flow {
             FlowScope::None => None,
             FlowScope::Name => Some(name),
+            FlowScope::Key if kind == ObjectKind::Experiment && sets_variants(body) => None,
             FlowScope::Key => belongs.flow.as_deref(),
         };
         let in_flows = self

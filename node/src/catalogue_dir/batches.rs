@@ -81,7 +81,7 @@ fn groups(changes: Vec<Change>) -> Vec<Vec<Change>> {
     let by_rank = |changes: Vec<Change>| {
         let mut ranks: BTreeMap<u8, Vec<Change>> = BTreeMap::new();
         for change in changes {
-            ranks.entry(change.object_type().properties().creation_order).or_default().push(change);
+            ranks.entry(rank_of(&change)).or_default().push(change);
         }
         ranks
     };
@@ -99,6 +99,15 @@ fn groups(changes: Vec<Change>) -> Vec<Vec<Change>> {
         groups.extend(changes.chunks(CHANGES_MAX).map(<[Change]>::to_vec));
     }
     groups
+}
+
+/// Returns the place of a change in the order. An experiment follows its flow. Without a flow it
+/// precedes the flags that name it.
+fn rank_of(change: &Change) -> u8 {
+    if change.kind == ObjectKind::Experiment && body_of(change)["flow"].is_null() {
+        return FlagValue::PROPERTIES.creation_order - 1;
+    }
+    change.object_type().properties().creation_order
 }
 
 fn body_of(change: &Change) -> Json {

@@ -13,6 +13,7 @@ use crate::output::Output;
 
 mod authority;
 pub mod changes;
+mod experiments;
 mod flags;
 mod history;
 mod inventory;
@@ -55,6 +56,9 @@ enum AdminCommand {
     /// Manage feature flags.
     #[command(subcommand)]
     Flag(flags::FlagCommand),
+    /// Manage experiments.
+    #[command(subcommand)]
+    Experiment(experiments::ExperimentCommand),
     /// Manage rule sets.
     #[command(subcommand)]
     Rules(rules::RulesCommand),
@@ -162,6 +166,7 @@ pub fn run(arguments: &AdminArgs, output: &Output) -> CommandResult {
         C::Inventory(arguments) => inventory::run(arguments, client, output),
         C::Diff(diff) => history::diff(diff, client, output),
         C::Flag(command) => flags::run(command, client, output),
+        C::Experiment(command) => experiments::run(command, client, output),
         C::Rules(command) => rules::run(command, client, output),
         C::List(command) => lists::run(command, client, output),
         C::Flow(command) => rules::run_flow(command, client, output),

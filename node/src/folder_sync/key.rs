@@ -60,7 +60,7 @@ impl FolderKey {
         })?;
         let refused = |denied: Denied| fault(denied.code, denied.detail);
         caller.require_permission(Action::Change(set)).map_err(refused)?;
-        caller.require_scope(set, catalogue).map_err(refused)?;
+        caller.require_objects(set, catalogue).map_err(refused)?;
         Ok(caller.author())
     }
 }

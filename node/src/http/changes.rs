@@ -14,6 +14,7 @@ use verdict_api::{
 use verdict_config::flags::relax_flag;
 use verdict_config::number::first_rounded_in_json;
 use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectName, ObjectType, is_invisible};
+use verdict_consensus::experiments::Intent;
 use verdict_consensus::permissions::{Action, cluster_objects};
 use verdict_consensus::{
     Applied, Change, ChangeRejected, ChangeSet, ChangeSummary, Difference, DryRun, HistoryEntry,
@@ -67,8 +68,38 @@ pub(super) async fn post_changes(
     let set = ChangeSet::new(body.request_id, body.why, changes);
     caller.require_permission(Action::Change(&set))?;
     reject_cluster_objects(&set)?;
-    caller.require_scope(&set, &services.runtime.log().catalogue())?;
-    propose_or_dry_run(&services, &caller, set, body.dry_run).await
+    plan_and_propose(&services, &caller, Intent::Changes(set), body.dry_run).await
+}
+
+/// The most plans for one request.
+const PLANS_MAX: usize = 4;
+
+/// Plans a request, checks the permission for the plan, and proposes it. A plan expects the objects
+/// that it has read, so the node plans again if another change came first.
+pub(super) async fn plan_and_propose(
+    services: &Arc<Services>,
+    caller: &Caller,
+    intent: Intent,
+    dry_run: bool,
+) -> HandlerResult<Response<Body>> {
+    let attempt = |intent| async move {
+        let planned = services.runtime.plan(intent).await;
+        let (set, catalogue) = planned.map_err(|error| problem_of(&error))?;
+        caller.require_permission(Action::Change(&set))?;
+        caller.require_objects(&set, &catalogue)?;
+        propose_or_dry_run(services, caller, set, dry_run).await
+    };
+    if intent.needs_plan(&services.runtime.log().catalogue()) {
+        for _ in 1..PLANS_MAX {
+            match attempt(intent.clone()).await {
+                Err(problem)
+                    if matches!(problem.code(), Code::ChangeConflict | Code::RequestIdConflict) => {
+                }
+                result => return result,
+            }
+        }
+    }
+    attempt(intent).await
 }
 
 /// Restores an older state with a new revision.
@@ -96,11 +127,11 @@ pub(super) async fn post_rollback(
     let planned = plan_rollback(&catalogue, body.request_id, body.why, body.to_revision, &objects);
     let set = planned.map_err(|refused| rejection_problem(&refused))?;
     caller.require_permission(Action::Rollback(&set))?;
-    caller.require_scope(&set, &catalogue)?;
+    caller.require_objects(&set, &catalogue)?;
     propose_or_dry_run(&services, &caller, set, body.dry_run).await
 }
 
-async fn parse_value<T: serde::de::DeserializeOwned>(
+pub(super) async fn parse_value<T: serde::de::DeserializeOwned>(
     services: &Services,
     request: Request,
 ) -> HandlerResult<T> {
@@ -207,7 +238,13 @@ fn applied_change(object: &ObjectId, op: Op) -> api::AppliedChange {
 /// Returns a change set for its author.
 fn applied_response(applied: &Applied, check: &CheckReport) -> api::Applied {
     let changes = applied.applied.iter().map(|change| applied_change(&change.object, change.op));
-    let findings = check.findings.iter().filter(|finding| finding.kind == "model_unverified");
+    let is_changed_experiment = |id: &ObjectId| {
+        id.kind == ObjectKind::Experiment
+            && applied.applied.iter().any(|change| change.object == *id)
+    };
+    let findings = check.findings.iter().filter(|finding| {
+        finding.kind == "model_unverified" || is_changed_experiment(&finding.object)
+    });
     let findings = findings.take(FINDINGS_MAX).map(finding_response).collect();
     api::Applied { revision: applied.revision, applied: changes.collect(), findings }
 }

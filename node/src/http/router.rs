@@ -7,8 +7,8 @@ use verdict_api as api;
 
 use super::route_table::RouteTable;
 use super::{
-    admin, changes, decisions, exposures, flag_events, infer, models, objects, ofrep, operations,
-    outcomes, records, watch,
+    admin, changes, decisions, experiments, exposures, flag_events, infer, models, objects, ofrep,
+    operations, outcomes, records, watch,
 };
 
 /// Returns the table of routes, in the order of the OpenAPI document.
@@ -26,6 +26,7 @@ pub(super) fn table() -> RouteTable {
         .add(&api::ERASE_UNIT, outcomes::delete_unit)
         .add(&api::CHANGE, changes::post_changes)
         .add(&api::ROLLBACK, changes::post_rollback)
+        .add(&api::CHANGE_EXPERIMENT, experiments::post_verb)
         .add(&api::HISTORY, changes::get_history)
         .add(&api::LIST_OBJECTS, objects::list)
         .add(&api::GET_OBJECT, objects::get)

@@ -33,6 +33,7 @@ const MATRIX: &[(&str, &str, Access)] = &[
     ("delete", "/v1/units/{key}", WholeScope(Operator)),
     ("post", "/v1/changes", role(Editor)),
     ("post", "/v1/rollback", role(Releaser)),
+    ("post", "/v1/experiments/{key}", role(Releaser)),
     ("get", "/v1/history", role(Viewer)),
     ("get", "/v1/objects/{kind}", role(Viewer)),
     ("get", "/v1/objects/{kind}/{name}", role(Viewer)),
@@ -92,6 +93,7 @@ fn path_of(route: &str) -> String {
     };
     match route {
         "/v1/admin/members/{key}" => "/v1/admin/members/3:promote".to_owned(),
+        "/v1/experiments/{key}" => "/v1/experiments/e:start".to_owned(),
         "/v1/decisions/{key}" => "/v1/decisions/payment".to_owned(),
         _ => route.split('/').map(segment).collect::<Vec<_>>().join("/"),
     }

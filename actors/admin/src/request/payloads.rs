@@ -8,6 +8,7 @@ pub use verdict_api::{
 };
 use verdict_config::ObjectKind;
 use verdict_consensus::Op;
+use verdict_consensus::experiments::{Intent, StateChange};
 
 /// A change of a member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +39,33 @@ impl MemberRequest {
         let parameters = api::MemberParameters { key: node_id.to_string(), dry_run: None };
         let call = api::CHANGE_MEMBER.call(&parameters).verb(action.as_str());
         call.body(&api::MemberRequest { request_id, why, dry_run })
+    }
+}
+
+/// A step in the life cycle of an experiment.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ExperimentRequest {
+    /// Key of the experiment.
+    pub key: String,
+    /// The step.
+    pub verb: api::ExperimentVerb,
+    /// The arguments, as over HTTP.
+    pub body: api::ExperimentVerbRequest,
+}
+
+impl ExperimentRequest {
+    /// Returns the request in the form from which nodes plan its change set.
+    #[must_use]
+    pub fn intent(&self) -> Intent {
+        let api::ExperimentVerbRequest { request_id, why, arm, everyone, .. } = self.body.clone();
+        let (key, state) = (self.key.clone(), self.verb.state());
+        Intent::State(StateChange { request_id, why, key, state, arm, everyone })
+    }
+
+    pub(super) fn route(&self) -> RouteCall {
+        let parameters = api::ExperimentVerbParameters { key: self.key.clone() };
+        api::CHANGE_EXPERIMENT.call(&parameters).verb(self.verb.as_str()).body(&self.body)
     }
 }
 

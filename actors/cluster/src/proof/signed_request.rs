@@ -4,6 +4,7 @@ use verdict_admin::{
     ChangeRequest, MemberRequest, Request, ResetTimeRequest, RollbackRequest, RotateRequest,
 };
 use verdict_config::{Code, ObjectId, ObjectKind, ObjectName};
+use verdict_consensus::experiments::{Intent, PlanTime};
 use verdict_consensus::permissions::cluster_objects;
 use verdict_consensus::{
     BlobRef, Change, ChangeSet, Denied, Forwarded, MemberCommand, Op, plan_rollback,
@@ -54,7 +55,12 @@ impl SignedRequest {
         set: &ChangeSet,
     ) -> Result<(), Denied> {
         match &self.request {
-            Request::Change(change) => check_requested_changes(change, set),
+            Request::Change(change) if !change.dry_run => {
+                check_plan(&Intent::Changes(requested_changes(change)), forwarded, set)
+            }
+            Request::Experiment(step) if !step.body.dry_run => {
+                check_plan(&step.intent(), forwarded, set)
+            }
             Request::Rollback(rollback) => check_rollback(rollback, forwarded, set),
             Request::Token { valid_s, voter, why, dry_run: false } => {
                 self.check_name_and_reason(set, None, why.as_deref().unwrap_or(TOKEN_REASON))?;
@@ -197,18 +203,33 @@ impl SignedRequest {
     }
 }
 
-fn check_requested_changes(change: &ChangeRequest, set: &ChangeSet) -> Result<(), Denied> {
+/// Checks that a change set is the plan of a signed request, by planning that request here.
+fn check_plan(intent: &Intent, forwarded: &Forwarded<'_>, set: &ChangeSet) -> Result<(), Denied> {
     if cluster_objects(set).next().is_some() {
         return Err(invalid("the change touches an object that only follows the cluster"));
     }
-    let requested = requested_changes(change).normalised();
-    let requested = requested.map_err(|_| invalid("the signed change set is not valid"))?;
-    let same = !change.dry_run
-        && set.restores.is_none()
-        && set.request_id == requested.request_id
-        && set.why == requested.why
-        && same_changes(set, &requested);
-    if same { Ok(()) } else { Err(invalid("the change set is not the one that was signed")) }
+    let another = || invalid("the change set is not the one that was signed");
+    let planned = intent.plan(forwarded.catalogue, PlanTime::Of(&set.changes));
+    // The forwarding node may have planned on an older catalogue. It then plans again.
+    let mismatch = || {
+        let detail = "the objects changed while the change was planned, or it is another one";
+        if intent.needs_plan(forwarded.catalogue) {
+            Denied::new(Code::ChangeConflict, detail)
+        } else {
+            another()
+        }
+    };
+    let mut planned = planned.map_err(|_| mismatch())?;
+    if set.restores.is_some() || set.request_id != planned.request_id || set.why != planned.why {
+        return Err(another());
+    }
+    // The times in a large experiment are unknown until it is fetched. The check then runs again.
+    for (planned, sent) in planned.changes.iter_mut().zip(&set.changes) {
+        if sent.kind == ObjectKind::Experiment && sent.body.is_none() && sent.blob.is_some() {
+            (planned.body, planned.blob) = (None, sent.blob);
+        }
+    }
+    if same_changes(set, &planned) { Ok(()) } else { Err(mismatch()) }
 }
 
 fn check_rollback(

@@ -173,7 +173,8 @@ fn a_client_enters_no_experiment_by_its_own_time_or_by_a_test() {
 
 #[test]
 fn the_tests_of_a_flow_run_outside_its_experiments() {
-    let tests = json!([{"input": input(1), "models": {"champion": 0.5}, "expect": {"level": "low"}}]);
+    let tests =
+        json!([{"input": input(1), "models": {"champion": 0.5}, "expect": {"level": "low"}}]);
     let world = world().with("tests", tests).experiment(experiment("e", 100, strict_levels()));
     assert_eq!(world.compile().run_tests(&world.flags, &NoModels).faults(), []);
 }
