@@ -14,7 +14,6 @@ use serde::{Deserialize, Serialize};
 
 pub use histogram::{Cap, Histogram, SumsByValue};
 pub use sums::{Sums, VALUE_MAX};
-pub(crate) use sums::{from_fixed, to_fixed};
 
 /// The statistics of one run over some shards.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

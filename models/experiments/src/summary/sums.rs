@@ -13,12 +13,8 @@ pub const VALUE_MAX: f64 = 1e15;
 const SCALE: f64 = (1_u64 << 56) as f64;
 
 /// Returns a value as a multiple of 2^-56. That is exact for magnitudes from 1/16.
-pub(crate) fn to_fixed(value: f64) -> i128 {
+fn to_fixed(value: f64) -> i128 {
     (value.clamp(-VALUE_MAX, VALUE_MAX) * SCALE).round() as i128
-}
-
-pub(crate) fn from_fixed(value: i128) -> f64 {
-    value as f64 / SCALE
 }
 
 /// The sufficient statistics of pairs `(y, x)`, one pair for each unit.

@@ -1,0 +1,97 @@
+//! The label of a decision, from the outcomes that were reported for it.
+//!
+//! This is the only place that interprets a label object. It needs no experiment and no row, so
+//! every user of labels gets the same label at the same time.
+
+use serde::Serialize;
+use verdict_config::definition::{LabelDefinition, LabelRule, LabelValue, Silence};
+
+use crate::event::{OutcomeValue, TextHash};
+
+/// A compiled label object.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct Label {
+    rules: Vec<Rule>,
+    mature_after_ms: i64,
+    silence: Silence,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize)]
+struct Rule {
+    name: TextHash,
+    values: Vec<OutcomeValue>,
+    means: LabelValue,
+}
+
+/// The label of one decision at one time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LabelState {
+    /// The decision is too young, even if it has an outcome. Positives arrive earlier than silence
+    /// does, so counting them at once would overstate their share.
+    Immature,
+    /// The decision is mature, no outcome matches, and silence means nothing.
+    Unknown,
+    /// The decision counts with this label. A later outcome of a higher rank still changes it.
+    Known(LabelValue),
+}
+
+impl Label {
+    /// Compiles a label object.
+    #[must_use]
+    pub fn new(definition: &LabelDefinition) -> Self {
+        let compile = |rule: &LabelRule| Rule {
+            name: TextHash::new(&rule.outcome),
+            values: rule.values.iter().filter_map(OutcomeValue::from_json).collect(),
+            means: rule.means,
+        };
+        Self {
+            rules: definition.outcomes.iter().map(compile).collect(),
+            mature_after_ms: definition.mature_after.0,
+            silence: definition.silence,
+        }
+    }
+
+    /// Returns the label at `now_ms` of a decision that was made at `decided_ms`.
+    ///
+    /// `outcomes` are names and values in any order: those that name the decision, and those that
+    /// name its unit and are not older than the decision. Times are milliseconds since the epoch.
+    #[must_use]
+    pub fn state(
+        &self,
+        decided_ms: i64,
+        outcomes: impl IntoIterator<Item = (TextHash, OutcomeValue)>,
+        now_ms: i64,
+    ) -> LabelState {
+        if now_ms < decided_ms.saturating_add(self.mature_after_ms) {
+            return LabelState::Immature;
+        }
+        let rank = outcomes.into_iter().filter_map(|(name, value)| self.rank(name, value)).min();
+        self.value_of(rank).map_or(LabelState::Unknown, LabelState::Known)
+    }
+
+    /// Returns the time after a decision from which its label counts.
+    #[must_use]
+    pub const fn mature_after_ms(&self) -> i64 {
+        self.mature_after_ms
+    }
+
+    /// Returns whether a rule reads outcomes of this name.
+    #[must_use]
+    pub fn reads(&self, name: TextHash) -> bool {
+        self.rules.iter().any(|rule| rule.name == name)
+    }
+
+    /// Returns the position of the first rule that an outcome matches.
+    pub(crate) fn rank(&self, name: TextHash, value: OutcomeValue) -> Option<usize> {
+        self.rules.iter().position(|rule| {
+            let matches_any = rule.values.is_empty() && value != OutcomeValue::Number(0.0);
+            rule.name == name && (matches_any || rule.values.contains(&value))
+        })
+    }
+
+    /// Returns the label of a mature decision whose outcomes have this lowest [`Self::rank`].
+    pub(crate) fn value_of(&self, rank: Option<usize>) -> Option<LabelValue> {
+        let silence = (self.silence == Silence::Negative).then_some(LabelValue::Negative);
+        rank.and_then(|rank| self.rules.get(rank)).map(|rule| rule.means).or(silence)
+    }
+}
