@@ -14,6 +14,8 @@ use crate::summary::Summary;
 const COMPARISONS_MAX: usize = 32;
 /// Maximum pairs of metric and arm in the final checkpoint, up to which it takes segments.
 const FINAL_VALUES_MAX: usize = 1_000;
+/// Maximum lag of a node at a look. Under traffic, some events are always on their way.
+const LOOK_LAG_MS_MAX: i64 = 5_000;
 
 impl History {
     /// Returns the next checkpoint, or `None` if nothing changed or the coverage is incomplete.
@@ -77,7 +79,8 @@ impl Analysis<'_> {
 
     fn take_looks(&mut self) {
         let health = self.health(&self.slices.sample_ratio());
-        if health.iter().all(|check| check.status != HealthCheckStatus::Failed) {
+        let is_fresh = self.coverage.nodes.iter().all(|node| self.lag_ms(node) <= LOOK_LAG_MS_MAX);
+        if is_fresh && health.iter().all(|check| check.status != HealthCheckStatus::Failed) {
             let looks =
                 self.tests.iter().filter_map(|test| Some((test.key(), self.take_look(test)?)));
             let looks: Vec<_> = looks.collect();

@@ -1,4 +1,4 @@
-//! The numbers that describe a metric and never decide. They equal those of `verdict stats compare`.
+//! The numbers that describe a metric and never decide.
 
 use verdict_config::definition::Direction;
 use verdict_stats::testing::{

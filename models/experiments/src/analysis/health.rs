@@ -24,7 +24,7 @@ const FAULTY_SHARE_MAX: f64 = 0.001;
 const SILENCE_MS: [i64; 2] = [15 * 60_000, 8 * 86_400_000];
 /// The number of values that must be missing in that silence.
 const MISSING_VALUES_MIN: f64 = 30.0;
-/// The lag of a node that is normal under traffic.
+/// The lag of a node from which its check fails.
 const LAG_MS_MAX: i64 = 60_000;
 
 type Finding = (HealthCheckStatus, String);
@@ -51,12 +51,15 @@ impl Analysis<'_> {
         findings.map(|(check, (status, detail))| HealthCheck { check, status, detail }).into()
     }
 
+    /// Returns the time for which the summary may lack the events of a node.
+    pub(super) fn lag_ms(&self, node: &NodeCoverage) -> i64 {
+        let as_of = node.as_of.max(self.design.experiment.started_at).unwrap_or_default();
+        if node.behind { self.coverage.at.0.saturating_sub(as_of.0) } else { 0 }
+    }
+
     fn check_nodes(&self) -> Finding {
         let coverage = self.coverage;
-        let lags = |node: &NodeCoverage| {
-            let as_of = node.as_of.max(self.design.experiment.started_at).unwrap_or_default();
-            node.behind && coverage.at.0.saturating_sub(as_of.0) > LAG_MS_MAX
-        };
+        let lags = |node| self.lag_ms(node) > LAG_MS_MAX;
         let mut findings = Vec::new();
         for node in coverage.nodes.iter().filter(|node| !node.reported || lags(node)) {
             let fault = if node.reported { "is over a minute behind" } else { "did not report" };

@@ -93,7 +93,7 @@ impl Analysis<'_> {
             Some(units) if units > self.mature_units(test.position) => {
                 format!("the test waits for {units} mature units")
             }
-            Some(_) => "the next checkpoint with healthy data takes a look".to_owned(),
+            Some(_) => "the next checkpoint with current and healthy data takes a look".to_owned(),
             None => "the arm had too few units at the last look".to_owned(),
         })
     }

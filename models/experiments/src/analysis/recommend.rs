@@ -170,7 +170,11 @@ impl Analysis<'_> {
         if !experiment.guardrails.is_empty() {
             sentence += " and passes every guardrail";
         }
-        if let Some(secondary) = claims.iter().find(|claim| claim.test.finding == Worse) {
+        let present = primary.benefit * plan::sign(primary.plan.metric.direction);
+        if present.is_finite() && primary.plan.distance(present) <= 0.0 {
+            let present = difference(primary.plan.metric.r#type, present);
+            sentence += &format!(", though the present estimate is {present}");
+        } else if let Some(secondary) = claims.iter().find(|claim| claim.test.finding == Worse) {
             sentence += &format!(", though it {}", secondary.predicate());
         }
         let arm = Some(primary.arm.to_owned());

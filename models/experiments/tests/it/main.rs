@@ -1,0 +1,4 @@
+//! Tests of experiments.
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
+
+mod results;

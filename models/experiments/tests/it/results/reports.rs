@@ -1,0 +1,46 @@
+//! The chart and the page.
+
+use verdict_experiments::report::{html, svg};
+use verdict_stats::random::SeededRandom;
+
+use super::simulation::binomial;
+use super::*;
+
+fn example() -> ExperimentResult {
+    let members = json!({
+        "description": "A checkout with fewer steps.",
+        "guardrails": [{ "metric": "fraud", "margin": 0.005 }],
+        "segments": { "new": true },
+        "analysis": { "units": 60_000, "effect": 0.01 },
+    });
+    let (mut run, mut random) = (Run::new(merged(arms(3), &members)), SeededRandom::new(1, 0));
+    for hour in 0..80 {
+        for (arm, rate) in [(0, 0.1), (1, 0.12), (2, 0.098)] {
+            let ones = [rate, 0.01].map(|rate| binomial(&mut random, 200, rate));
+            run.add(cell(0, arm), 200, &ones);
+            if hour % 4 == 0 {
+                run.add(CellKey { segment: Some(0), ..cell(0, arm) }, 200, &ones);
+            }
+        }
+        run.checkpoint();
+    }
+    run.result()
+}
+
+#[test]
+fn the_page_has_the_chart_loads_nothing_and_escapes_all_names() {
+    let result = example();
+    let (page, chart) = (html(&result), svg(&result));
+    assert!(page.contains(&chart) && page.contains("Ship arm1"));
+    assert_eq!(chart.matches("<polygon").count(), 2);
+    for outside in ["<script", "src=", "href=", "url(", "@import"] {
+        assert!(!page.contains(outside), "{outside}");
+    }
+    let mut hostile = json!(result).to_string();
+    for name in ["checkout", "arm1", "paid", "fraud", "new"] {
+        hostile = hostile.replace(name, r#"\"><script>\u202e\u0000"#);
+    }
+    let hostile = html(&serde_json::from_str(&hostile).unwrap());
+    assert_eq!(hostile.matches(['<', '>', '"']).count(), page.matches(['<', '>', '"']).count());
+    assert!(!hostile.contains(['\u{202e}', '\0']));
+}
