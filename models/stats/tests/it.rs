@@ -9,3 +9,13 @@ mod calibration;
 mod drift_parity;
 #[path = "it/ensemble.rs"]
 mod ensemble;
+#[path = "it/extremes.rs"]
+mod extremes;
+#[path = "it/peeking.rs"]
+mod peeking;
+#[path = "it/published_values.rs"]
+mod published_values;
+#[path = "../benches/peeking/simulation.rs"]
+mod simulation;
+#[path = "it/testing_parity.rs"]
+mod testing_parity;

@@ -12,6 +12,9 @@ const GUARD_EVENTS_MIN: f64 = 5.0;
 /// similar size or spread get exactly the textbook result.
 const GUARD_POOLED_SHARE: f64 = 0.9;
 
+/// The effective events of an arm from which [`Estimate::guarded_at_margin`] trusts its variance.
+const GUARD_EFFECTIVE_EVENTS: f64 = 30.0;
+
 /// An approximately normal estimate: the value of an arm, or the difference of two arms.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Estimate {
@@ -124,6 +127,27 @@ impl Estimate {
         let total: f64 = strata.iter().map(|(weight, _)| weight).sum();
         check_positive(total)?;
         combine(strata.iter().map(|(weight, stratum)| (weight / total, stratum))).checked()
+    }
+
+    /// Guards the variance of an arm for a test of non-inferiority on amounts. Rates do not need it.
+    ///
+    /// `limit` is the difference at the margin, positive where lower is better. An arm that has not
+    /// met its rare losses yet looks safe. So while it expects fewer than 30 effective events
+    /// `e = n m^2 / s^2`, its variance is at least `(m + limit)^2 / e`: that of the control's amounts,
+    /// scaled up to the margin. Evidence of harm stays as it is.
+    #[must_use]
+    pub fn guarded_at_margin(&self, control: &Self, limit: f64) -> Self {
+        let model = if control.variance > 0.0 { control } else { self };
+        let model_events = model.value.powi(2) / model.variance;
+        let events = model_events * self.units as f64 / model.units as f64;
+        let at_margin = control.value + limit;
+        // Values of one sign have at least one effective event, up to rounding.
+        let are_losses = model_events > 0.99 && model.value * limit > 0.0;
+        let looks_safe = (0.0..1.0).contains(&(self.value / at_margin));
+        if are_losses && looks_safe && events < GUARD_EFFECTIVE_EVENTS {
+            return Self { variance: self.variance.max(at_margin.powi(2) / events), ..*self };
+        }
+        *self
     }
 
     /// Returns the square root of the variance.
