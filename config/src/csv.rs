@@ -315,7 +315,8 @@ pub fn read_csv(bytes: &[u8], options: &CsvOptions) -> Result<CsvText, Vec<CsvFa
 }
 
 /// Formats a text for a message: short, on one line, in backticks.
-pub(crate) fn quote_excerpt(text: &str) -> String {
+#[must_use]
+pub fn quote_excerpt(text: &str) -> String {
     let mut short: String = text.chars().take(40).flat_map(visible).collect();
     if text.chars().nth(40).is_some() {
         short.push('…');

@@ -30,6 +30,7 @@ mod model;
 mod node;
 mod objects;
 mod recovery;
+mod stats;
 mod status;
 mod train;
 
@@ -96,6 +97,9 @@ enum Command {
     /// Import, inspect and upload models.
     #[command(subcommand)]
     Model(model::ModelCommand),
+    /// Plan and analyse experiments without a node.
+    #[command(subcommand)]
+    Stats(stats::StatsCommand),
     /// Apply a catalogue folder to a node in one change set.
     #[command(after_help = "Example: verdict apply ./catalogue --why \"stricter gambling rules\"")]
     Apply(objects::ApplyArgs),
@@ -282,6 +286,7 @@ fn dispatch(command: Command, output: &Output) -> CommandResult {
         Command::Predict(arguments) => train::predict(&arguments, output),
         Command::Decide(arguments) => decide::decide(&arguments, output),
         Command::Model(command) => model::run(&command, output),
+        Command::Stats(command) => stats::run(&command, output),
         Command::Apply(arguments) => objects::apply(&arguments, output),
         Command::Export(arguments) => objects::export(&arguments, output),
         Command::ExportDecisions(OverHttp { arguments, target }) => {

@@ -2,5 +2,7 @@
 
 #[path = "experiments/intake.rs"]
 mod intake;
+#[path = "experiments/stats.rs"]
+mod stats;
 #[path = "experiments/support.rs"]
 mod support;
