@@ -176,7 +176,7 @@ impl JournalCore {
             let (kind, received_ms) = if events.events.is_empty() {
                 (kind, None)
             } else {
-                events.push(buffer);
+                events.push(&self.keys, buffer);
                 (kind | WITH_EVENTS, Some(events.received_ms))
             };
             push_head(buffer, head).map_err(JournalError::Failed)?;

@@ -1,12 +1,19 @@
 //! The events of units in a frame: `[time i64][length u32][events][payload of the plain kind]`.
 //!
-//! One checksum covers a record and its events, so no crash leaves one without the other. Events
-//! hold only hashes and numbers, and a reader needs no key for them.
+//! One checksum covers a record and its events, so no crash leaves one without the other.
+//!
+//! The events are `[nonce u64]`, and then `[0; 4][encoded events]` under a mask of the node. The
+//! hashes of an assignment have no secret, so without the mask a segment would reveal its units.
 
+use rand::Rng;
 use verdict_experiments::event::{self, Event};
 
 use super::frame::{self, HEADER_BYTES, WITH_EVENTS};
 use super::head::split_part;
+use super::keys::Keys;
+
+/// The start of the masked bytes. It reveals a wrong key.
+const KEY_CHECK: [u8; 4] = [0; 4];
 
 /// Events to write with a frame.
 #[derive(Debug, Clone, Copy)]
@@ -18,13 +25,17 @@ pub struct NewEvents<'a> {
 
 impl NewEvents<'_> {
     /// Appends the time and the events to a frame that has only its header.
-    pub fn push(self, buffer: &mut Vec<u8>) {
+    pub fn push(self, keys: &Keys, buffer: &mut Vec<u8>) {
         buffer.extend_from_slice(&self.received_ms.to_le_bytes());
         buffer.extend_from_slice(&[0; 4]);
         let start = buffer.len();
+        let nonce = rand::rng().next_u64().to_le_bytes();
+        buffer.extend_from_slice(&nonce);
+        buffer.extend_from_slice(&KEY_CHECK);
         for event in self.events {
             event::encode(event, buffer);
         }
+        keys.mask(nonce, &mut buffer[start + nonce.len()..]);
         let length = u32::try_from(buffer.len() - start).unwrap_or(u32::MAX);
         buffer[start - 4..start].copy_from_slice(&length.to_le_bytes());
     }
@@ -61,7 +72,11 @@ impl<'a> Parts<'a> {
         Ok(Self { kind: kind & !WITH_EVENTS, recorded_ms, events, plain })
     }
 
-    pub fn decode_events(&self) -> Result<Vec<Event>, String> {
-        event::decode(self.events).map_err(|error| error.to_string())
+    /// Returns the events; `None` if there are none, or if the node's key does not fit them.
+    pub fn decode_events(&self, keys: &Keys) -> Option<Vec<Event>> {
+        let (nonce, masked) = self.events.split_first_chunk()?;
+        let mut bytes = masked.to_vec();
+        keys.mask(*nonce, &mut bytes);
+        event::decode(bytes.strip_prefix(&KEY_CHECK)?).ok()
     }
 }

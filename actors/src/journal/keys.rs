@@ -21,6 +21,7 @@ use parking_lot::Mutex;
 use rand::Rng;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use siphasher::sip128::SipHasher13;
 use smallvec::SmallVec;
 use verdict_config::TimestampMs;
 
@@ -70,6 +71,7 @@ pub struct Keys {
     node: XChaCha20Poly1305,
     /// Secret for hashes of units and window keys. Without it, the hashes reveal nothing.
     hash_secret: [u8; 32],
+    mask: SipHasher13,
     slots: Mutex<Slots>,
     cached: Mutex<HashMap<u32, UnitKey>>,
     /// Recently erased units, each with the latest creation time of keys that the erasure covers.
@@ -95,6 +97,7 @@ impl Keys {
         let keys = Self {
             node: cipher(derived("node")),
             hash_secret: derived("hashes"),
+            mask: SipHasher13::new_with_key(&first_half(derived("events")).to_le_bytes()),
             slots: Mutex::new(slots),
             cached: Mutex::new(HashMap::new()),
             erased: Mutex::new(HashMap::new()),
@@ -112,6 +115,14 @@ impl Keys {
             bytes.extend_from_slice(part);
         }
         first_half(Sha256::digest(&bytes).into())
+    }
+
+    /// Masks or unmasks bytes with keyed hashes of a nonce and a counter. It authenticates nothing.
+    pub fn mask(&self, nonce: [u8; 8], bytes: &mut [u8]) {
+        for (counter, block) in (0u64..).zip(bytes.chunks_mut(16)) {
+            let mask = self.mask.hash([nonce, counter.to_le_bytes()].as_flattened()).as_bytes();
+            block.iter_mut().zip(mask).for_each(|(byte, mask)| *byte ^= mask);
+        }
     }
 
     pub fn unit_hash(&self, unit: &str) -> u128 {

@@ -41,7 +41,7 @@ impl JournalCore {
         let damaged = |detail: &str| JournalError::corrupted(&segment.path, offset.into(), detail);
         let (kind, payload) = segment.frame(offset)?;
         let parts = Parts::split(kind, &payload).map_err(|detail| damaged(&detail))?;
-        let events = parts.decode_events().map_err(|detail| damaged(&detail))?;
+        let events = parts.decode_events(&self.keys).unwrap_or_default();
         let (head, rest) =
             read_head::<RecordHead>(parts.plain).map_err(|detail| damaged(&detail))?;
         if parts.kind != KIND_RECORD || head.id != id.0 {

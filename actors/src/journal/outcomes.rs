@@ -154,7 +154,7 @@ impl JournalCore {
     fn read_known(&self, kind: u8, payload: &[u8]) -> Option<KnownOutcome> {
         let parts = Parts::split(kind, payload).ok()?;
         Some(match parts.recorded_ms {
-            Some(_) => KnownOutcome::Same(self.tombstones.filter(parts.decode_events().ok()?)),
+            Some(_) => KnownOutcome::Same(self.tombstones.filter(parts.decode_events(&self.keys)?)),
             None => KnownOutcome::WithoutEvents(self.read_outcome(&parts).ok()??.received_at),
         })
     }

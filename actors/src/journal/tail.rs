@@ -256,7 +256,7 @@ impl JournalCore {
 
     fn event_frame<'a>(&'a self, header: Header, payload: &'a [u8]) -> Option<EventFrame<'a>> {
         let parts = Parts::split(header.kind, payload).ok().filter(|_| header.fits(payload))?;
-        let events = self.tombstones.filter(parts.decode_events().ok()?);
+        let events = self.tombstones.filter(parts.decode_events(&self.keys)?);
         Some(EventFrame { recorded_at: TimestampMs(parts.recorded_ms?), events, parts, core: self })
     }
 }

@@ -1,4 +1,4 @@
-//! Tombstones of erased units. Events are not encrypted, so readers drop those of these units.
+//! Tombstones of erased units. No key of a unit protects its events, so readers drop them.
 //!
 //! The file is a sequence of `[unit 16][ordered i64][until i64][segment u64][crc32]`, and a later
 //! entry replaces an earlier one. A tombstone ends with the last segment that it can apply to.

@@ -4,6 +4,8 @@
 mod damage;
 #[path = "journal/erasure.rs"]
 mod erasure;
+#[path = "journal/events.rs"]
+mod events;
 #[path = "journal/kill.rs"]
 mod kill;
 #[path = "journal/outcomes.rs"]

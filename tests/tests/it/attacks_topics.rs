@@ -1,11 +1,13 @@
 //! Attacks by a learner on every topic, each in the form by topic and in the older form.
 
-use verdict_admin::NodeSigner;
+use verdict_actors::EventQuery;
+use verdict_admin::{CallMethod, GeneralCall, NodeSigner, Request};
 use verdict_cluster::blobs::BlobRequest;
 use verdict_cluster::certificate_authority::CertificateRequest;
 use verdict_cluster::decisions::DecisionRequest;
 use verdict_cluster::enrolment::OperatorRequest;
 use verdict_cluster::erasures::ErasureRequest;
+use verdict_cluster::exports::ExportRequest;
 use verdict_cluster::members::MemberRequest;
 use verdict_cluster::order_format::{DecisionRead, Order};
 use verdict_cluster::orders::OrderRequest;
@@ -13,9 +15,9 @@ use verdict_cluster::topic::{OlderForm, Topic};
 use verdict_cluster::wire;
 use verdict_config::Code;
 use verdict_consensus::peers::{NodeKey, Secret, StoredIdentity};
-use verdict_consensus::{PeerChannel, ProofV1};
+use verdict_consensus::{PeerChannel, Proof, ProofV1};
 
-use crate::attacks_proof::{Hostile, LOCAL_KEY};
+use crate::attacks_proof::{Hostile, LOCAL_KEY, signed};
 
 const DECISION: &str = "01J00000000000000000000000";
 const READ: DecisionRead = DecisionRead::Explain { sees_sensitive: true };
@@ -61,6 +63,7 @@ fn a_learner_gains_nothing_by_the_form_of_a_request() {
     attack_without_proof(&hostile);
     attack_the_keys_of_the_ca(&hostile);
     attack_with_orders(&hostile);
+    attack_exports(&hostile);
     send_unknown_messages(&hostile);
     hostile.assert_no_effect();
 }
@@ -131,6 +134,40 @@ fn attack_with_orders(hostile: &Hostile) {
     let sealed = hostile.sign_as(voter, &erasure());
     assert_eq!(hostile.error_by_topic(&ErasureRequest::Erase { sealed: sealed.clone() }), None);
     assert_eq!(hostile.error_by_topic(&DecisionRequest::Read { sealed }), Some(code));
+}
+
+fn attack_exports(hostile: &Hostile) {
+    let (learner, voter, invalid) = (hostile.learner, hostile.leader, Code::ProofInvalid);
+    let own = hostile.cluster.nodes[learner].id;
+    let order = |reader, expires_ms| Order::ExportExperiment {
+        key: "absent".into(),
+        sees_units: true,
+        reader,
+        expires_ms,
+    };
+    let query = EventQuery { since_ms: 0, until_ms: 1, cursor: Default::default(), limit: 1 };
+    for (signer, order, code) in [
+        (learner, order(own, i64::MAX), invalid),
+        (voter, order(own + 1, i64::MAX), invalid),
+        (voter, order(own, 1), invalid),
+        (voter, erasure(), invalid),
+        (voter, order(own, i64::MAX), Code::ObjectNotFound),
+    ] {
+        let request =
+            ExportRequest::Read { sealed: hostile.sign_as(signer, &order), revision: 0, query };
+        assert_eq!(hostile.error_by_topic(&request), Some(code), "{order:?}");
+    }
+    // A voter signs only what the operator's request asks for.
+    for (key, code) in [("absent", None), ("other", Some(invalid))] {
+        let path = format!("/v1/experiments/{key}/export?limit=1");
+        let call = Request::Call(GeneralCall { method: CallMethod::Get, path, body: None });
+        let envelope = signed(hostile.cluster.folder.path(), own, &serde_json::json!(call));
+        let proof = (&Proof::Envelope(envelope.into())).into();
+        assert_eq!(
+            hostile.error_by_topic(&OrderRequest::Sign { order: order(own, 0), proof }),
+            code
+        );
+    }
 }
 
 fn send_unknown_messages(hostile: &Hostile) {

@@ -1,6 +1,7 @@
 //! The commands `verdict admin experiment ...`.
 
 mod edits;
+mod export;
 mod listing;
 
 use std::path::PathBuf;
@@ -63,6 +64,9 @@ pub enum ExperimentCommand {
         #[arg(long)]
         everyone: bool,
     },
+    /// Write the exposures and outcomes of all nodes as lines of JSON or as Parquet.
+    #[command(after_help = export::HELP)]
+    Export(export::ExportArgs),
     /// Delete the rows of units for good. The last result stays.
     #[command(after_help = "Example: verdict admin experiment archive stricter")]
     Archive(VerbArgs),
@@ -112,6 +116,7 @@ pub fn run(command: &ExperimentCommand, client: &mut dyn Client, output: &Output
         C::Create { files, replace, write } => {
             edits::create(files, *replace, write, client, output)
         }
+        C::Export(arguments) => export::run(arguments, client, output),
         C::Start(verb) => send(verb.to_request(ExperimentVerb::Start), client, output),
         C::Pause(verb) => send(verb.to_request(ExperimentVerb::Pause), client, output),
         C::Stop(verb) => send(verb.to_request(ExperimentVerb::Stop), client, output),

@@ -25,13 +25,14 @@ pub const HELP: &str = "Each line is an exposure or an outcome. Only a key with 
 sees units; every line has a keyed hash of its unit. The exit status is 3 if records of a node are \
 missing.
 
-Example: verdict admin experiment export stricter-levels --out events.parquet";
+Example: verdict admin experiment export stricter --out events.parquet";
 
 /// Arguments of `admin experiment export`.
 #[derive(Debug, Args)]
 pub struct ExportArgs {
     /// Key of the experiment.
-    key: String,
+    #[arg(value_name = "KEY")]
+    experiment: String,
     /// Only lines that were recorded then or later. Each export prints the time for the next one.
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     since: Option<TimestampMs>,
@@ -90,7 +91,12 @@ pub fn run(arguments: &ExportArgs, client: &mut dyn Client, output: &Output) -> 
     Ok(if summary.gaps.is_empty() { EXIT_OK } else { EXIT_FAULTS })
 }
 
-fn write_file(arguments: &ExportArgs, path: &Path, client: &mut dyn Client, output: &Output) -> Result<Summary, Failure> {
+fn write_file(
+    arguments: &ExportArgs,
+    path: &Path,
+    client: &mut dyn Client,
+    output: &Output,
+) -> Result<Summary, Failure> {
     let failed = |error: std::io::Error| Failure::new(unwritable(path, &error));
     // The file gets its name only after the last page.
     let folder = path.parent().unwrap_or(Path::new("."));
@@ -117,7 +123,7 @@ fn fetch(
     mut write: impl FnMut(Vec<ExportedEvent>) -> std::io::Result<()>,
 ) -> Result<Summary, Failure> {
     let mut parameters = ExportParameters {
-        key: arguments.key.clone(),
+        key: arguments.experiment.clone(),
         since: arguments.since,
         until: arguments.until,
         cursor: None,

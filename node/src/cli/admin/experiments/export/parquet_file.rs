@@ -132,6 +132,8 @@ impl<'a> RowGroup<'a, '_> {
         &mut self,
         texts_of: impl Fn(&'a ExportedEvent) -> I,
     ) -> io::Result<()> {
-        self.write::<ByteArrayType, _>(|line| texts_of(line).into_iter().map(|text| ByteArray::from(text.as_ref())))
+        self.write::<ByteArrayType, _>(|line| {
+            texts_of(line).into_iter().map(|text| ByteArray::from(text.as_ref()))
+        })
     }
 }
