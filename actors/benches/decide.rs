@@ -1,9 +1,13 @@
 //! Benchmark of one decision inside the node: a payment flow of 30 rules with windows and lists, no
 //! model, journal mode `async`. The target is p50 25 us, p99 100 us.
+//!
+//! A copy of the flow is in five experiments, and its decisions write their events to the journal.
+//! The target is 1.1 times the cost without experiments.
 
 #![allow(clippy::print_stdout, reason = "a test or a benchmark fails by panicking, and prints")]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::print_stderr, reason = "a benchmark")]
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -20,7 +24,10 @@ fn now() -> TimestampMs {
     TimestampMs(i64::try_from(since.as_millis()).unwrap_or(0))
 }
 
-fn flow() -> Json {
+/// The flow without experiments, and its copy with five.
+const FLOWS: [&str; 2] = ["payment", "exposed"];
+
+fn flow(name: &str) -> Json {
     let mut fields = serde_json::Map::new();
     for (name, kind) in [
         ("card", "symbol"),
@@ -34,10 +41,10 @@ fn flow() -> Json {
     ] {
         fields.insert(name.into(), json!({"type": kind}));
     }
-    json!({"flow": "payment", "unit": "card", "fields": fields, "rules": ["risk"]})
+    json!({"flow": name, "unit": "card", "fields": fields, "rules": [name]})
 }
 
-fn rules() -> Json {
+fn rules(name: &str, flow: &str) -> Json {
     let mut rules = vec![
         json!({"id": "fast", "when": "window_count(\"1h\", card) > 100000", "then": {"outcome": "review"}}),
         json!({"id": "spent", "when": "window_sum(\"24h\", card, amount) > 100000000", "then": {"points": 300}}),
@@ -53,7 +60,21 @@ fn rules() -> Json {
         };
         rules.push(json!({"id": format!("r{number}"), "when": when, "then": {"points": 5}}));
     }
-    json!({"rule_set": "risk", "flow": "payment", "rules": rules})
+    json!({"rule_set": name, "flow": flow, "rules": rules})
+}
+
+/// Returns five experiments that all units are in. No arm changes the work of the rules.
+fn experiments() -> [Json; 5] {
+    let mut all = ["levels", "rules", "layered", "segmented", "plain"].map(|key| {
+        json!({"experiment": key, "flow": "exposed", "state": "running", "metrics": ["spent"],
+            "started_at": now(), "slices": [{"until": 100, "weights": [50, 50]}],
+            "arms": [{"name": "control", "weight": 50}, {"name": "treatment", "weight": 50}]})
+    });
+    all[0]["arms"][1]["levels"] = json!({"medium": 310, "high": 610, "critical": 860});
+    all[1]["arms"][1]["rules"] = json!({"exposed": "copy"});
+    all[2]["layer"] = json!({"name": "checkout", "from": 0, "until": 100});
+    all[3]["segments"] = json!({"dutch": {"==": [{"var": "country"}, "NL"]}});
+    all
 }
 
 fn list(values: impl Iterator<Item = String>) -> Json {
@@ -65,12 +86,20 @@ async fn start(folder: &std::path::Path) -> Handle {
     let options = RuntimeOptions::new(folder, Arc::new(log));
     let (handle, _) = Runtime::start(options).await.expect("a runtime");
     let put = |kind, name: &str, body: &Json| Change::put(kind, name, body.to_string());
-    let changes = vec![
-        put(ObjectKind::Flow, "payment", &flow()),
-        put(ObjectKind::RuleSet, "risk", &rules()),
+    let metric = json!({"metric": "spent", "type": "sum", "source": {"decision": "amount"}});
+    let mut changes = vec![
+        put(ObjectKind::Metric, "spent", &metric),
+        put(ObjectKind::RuleSet, "copy", &rules("copy", "exposed")),
         put(ObjectKind::List, "words", &list((0..500).map(|n| format!("word{n}")))),
         put(ObjectKind::List, "countries", &list((0..50).map(|n| format!("C{n}")))),
     ];
+    for name in FLOWS {
+        changes.push(put(ObjectKind::Flow, name, &flow(name)));
+        changes.push(put(ObjectKind::RuleSet, name, &rules(name, name)));
+    }
+    for body in experiments() {
+        changes.push(put(ObjectKind::Experiment, body["experiment"].as_str().unwrap(), &body));
+    }
     let change_set = ChangeSet::new("bench", "a bench", changes);
     let proposal = Proposal { change_set, author: Author::named("bench") };
     handle.propose(proposal).await.expect("a catalogue");
@@ -93,25 +122,53 @@ fn request(number: u64) -> DecideRequest {
     DecideRequest { input, ..DecideRequest::default() }
 }
 
-async fn decide(handle: &Handle, number: u64) -> Duration {
+async fn decide(handle: &Handle, flow: &str, number: u64) -> Duration {
     let request = request(number);
     let options = DecideOptions::within(Duration::from_secs(10));
     let started = Instant::now();
-    handle.decide("payment", request, options).await.expect("a decision");
+    handle.decide(flow, request, options).await.expect("a decision");
     started.elapsed()
 }
 
-/// Measures `count` decisions in a row, in a task of the runtime, as a request handler runs.
-fn times(runtime: &tokio::runtime::Runtime, handle: &Handle, count: u64) -> Vec<Duration> {
+/// Measures decisions in a row, in a task of the runtime, as a request handler runs.
+fn times(
+    runtime: &tokio::runtime::Runtime,
+    handle: &Handle,
+    flow: &'static str,
+    numbers: Range<u64>,
+) -> Vec<Duration> {
     let handle = handle.clone();
     let task = runtime.spawn(async move {
         let mut times = Vec::new();
-        for number in 0..count {
-            times.push(decide(&handle, number).await);
+        for number in numbers {
+            times.push(decide(&handle, flow, number).await);
         }
         times
     });
     runtime.block_on(task).expect("no panic")
+}
+
+/// Measures both flows in alternating blocks, so that other load on the machine affects both alike.
+fn compare(runtime: &tokio::runtime::Runtime, handle: &Handle, blocks: u64) -> [Vec<Duration>; 2] {
+    const BLOCK: u64 = 250;
+    let mut all = [Vec::new(), Vec::new()];
+    for block in 0..blocks {
+        for (flow, all) in FLOWS.into_iter().zip(&mut all) {
+            let events = handle.events_end();
+            all.extend(times(runtime, handle, flow, block * BLOCK..(block + 1) * BLOCK));
+            assert_eq!(handle.events_end() > events, flow == "exposed", "events of {flow}");
+        }
+    }
+    all
+}
+
+/// Prints the quantiles of a flow, and returns its median and its sum.
+fn report(flow: &str, mut all: Vec<Duration>) -> (Duration, Duration) {
+    all.sort_unstable();
+    let [p50, p90, p99, p999] =
+        [500, 900, 990, 999].map(|part| all[(all.len() - 1) * part / 1_000]);
+    eprintln!("decide {flow}: p50 {p50:?} p90 {p90:?} p99 {p99:?} p99.9 {p999:?}");
+    (p50, all.iter().sum())
 }
 
 fn main() {
@@ -122,21 +179,19 @@ fn main() {
         .expect("a runtime");
     let folder = tempfile::tempdir().expect("a folder");
     let handle = runtime.block_on(start(folder.path()));
-    times(&runtime, &handle, 20_000);
-    let mut all = times(&runtime, &handle, 50_000);
-    all.sort_unstable();
-    let quantile = |thousandths: usize| all[(all.len() - 1) * thousandths / 1_000];
-    eprintln!(
-        "decide: p50 {:?} p90 {:?} p99 {:?} p99.9 {:?}",
-        quantile(500),
-        quantile(900),
-        quantile(990),
-        quantile(999)
-    );
+    // `cargo test` only checks that the benchmark runs.
+    let blocks = if std::env::args().any(|argument| argument == "--bench") { 200 } else { 6 };
+    compare(&runtime, &handle, blocks * 2 / 5);
+    let [none, five] = compare(&runtime, &handle, blocks);
+    let (none, five) = (report(FLOWS[0], none), report(FLOWS[1], five));
+    let (median, mean) = (five.0.div_duration_f64(none.0), five.1.div_duration_f64(none.1));
+    eprintln!("five experiments over none: p50 {median:.3} mean {mean:.3}");
     let mut criterion = Criterion::default().configure_from_args();
-    criterion.bench_function("decide/payment", |bench| {
-        bench.iter_custom(|count| times(&runtime, &handle, count).into_iter().sum());
-    });
+    for flow in FLOWS {
+        criterion.bench_function(&format!("decide/{flow}"), |bench| {
+            bench.iter_custom(|count| times(&runtime, &handle, flow, 0..count).into_iter().sum());
+        });
+    }
     criterion.final_summary();
     runtime.block_on(handle.drain(Duration::from_secs(10)));
 }

@@ -10,6 +10,7 @@ use serde_json::{Map, Value as Json};
 use verdict_api::{DECIDE, DecideParameters, Problem};
 use verdict_config::definition::FlowDefinition;
 use verdict_config::{Field, FieldType, ObjectKind};
+use verdict_decisions::decision::ExperimentArm;
 
 use super::admin::changes;
 use super::client::{ApiResponse, HttpClient, Response, Sent, require_success, unreadable};
@@ -89,6 +90,8 @@ pub(super) struct Decided {
     pub abstained: Vec<String>,
     #[serde(default)]
     pub degraded: Vec<String>,
+    #[serde(default)]
+    pub exposures: Vec<ExperimentArm>,
 }
 
 impl Decided {
@@ -429,6 +432,8 @@ struct Summary {
     outcomes: BTreeMap<String, u64>,
     levels: BTreeMap<String, u64>,
     reasons: BTreeMap<String, u64>,
+    /// Decisions by `EXPERIMENT/ARM`.
+    arms: BTreeMap<String, u64>,
     degraded: u64,
     flow: String,
     out: Option<PathBuf>,
@@ -455,6 +460,12 @@ fn summary(decided: &[DecisionResult], arguments: &DecideArgs, columns: ColumnRe
         for reason in &decision.reasons {
             count(&mut summary.reasons, &reason.code);
         }
+        for (position, found) in decision.exposures.iter().enumerate() {
+            // Several flags may name one experiment.
+            if !decision.exposures[..position].contains(found) {
+                count(&mut summary.arms, &format!("{}/{}", found.key, found.arm));
+            }
+        }
         summary.degraded += u64::from(!decision.degraded.is_empty());
     }
     summary.failed = summary.n - summary.decided;
@@ -479,6 +490,9 @@ fn print_summary(summary: &Summary, output: &Output) {
     output.table(&["outcome", "records", "share"], rows(&summary.outcomes, 10));
     if !summary.reasons.is_empty() {
         output.table(&["reason", "records", "share"], rows(&summary.reasons, 10));
+    }
+    if !summary.arms.is_empty() {
+        output.table(&["arm", "records", "share"], rows(&summary.arms, usize::MAX));
     }
     if summary.degraded > 0 {
         output.print(format!("{} decisions were degraded", summary.degraded));

@@ -5,7 +5,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value as Json};
 use verdict_admin::Request;
 use verdict_api::{ModelContributions, ReportedOutcome};
-use verdict_decisions::decision::{LevelCode, PrincipalReason};
+use verdict_decisions::decision::{ExperimentArm, LevelCode, PrincipalReason};
 
 use super::CommandResult;
 use super::client::Client;
@@ -60,6 +60,8 @@ struct Decision {
     reasons: Vec<Reason>,
     #[serde(default)]
     principal_reasons: Vec<PrincipalReason>,
+    #[serde(default)]
+    exposures: Vec<ExperimentArm>,
 }
 
 #[derive(Default, Deserialize)]
@@ -172,6 +174,9 @@ fn show(explained: &Explained, output: &Output) {
         for LevelCode { level, label, confidence } in levels.iter().flatten() {
             output.print(format!("  {level} {label} ({confidence})"));
         }
+    }
+    for ExperimentArm { key, arm } in &explained.decision.exposures {
+        output.print(format!("arm {arm} of {key}"));
     }
     let Decision { abstained, degraded, .. } = &explained.decision;
     for (title, names) in [("abstained", abstained), ("degraded", degraded)] {

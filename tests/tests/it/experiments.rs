@@ -1,5 +1,7 @@
 //! Experiments on real processes, from the draft to the shipped arm.
 
+#[path = "experiments/assignment.rs"]
+mod assignment;
 #[path = "experiments/intake.rs"]
 mod intake;
 #[path = "experiments/stats.rs"]

@@ -49,11 +49,6 @@ impl Replacements {
 }
 
 impl CompiledFlow {
-    /// Returns the keys of the experiments whose arms the flow has, sorted.
-    pub fn experiment_keys(&self) -> impl Iterator<Item = &str> {
-        self.experiments.iter().map(|experiment| &*experiment.key)
-    }
-
     /// Returns what the arms of a decision replace. A cluster refuses experiments that can replace
     /// one part for the same unit; otherwise the first key wins.
     pub(crate) fn replacements(&self, exposures: &[Exposure]) -> Replacements {
