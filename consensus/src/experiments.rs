@@ -6,7 +6,7 @@
 //!
 //! The node that takes a request *plans* it: it turns a verb into puts, converts inline experiments
 //! and fills in slices and times. The log holds the result, so the state machine has no code for
-//! experiments. The leader checks each step on the exact catalogue, whoever planned it.
+//! experiments. The leader checks each step on the exact catalogue, and trusts no plan.
 
 mod inline;
 mod plan;

@@ -93,6 +93,10 @@ fn check_step(
     }
     faults.extend(check_times(before, after, next.at()));
     let Some(before) = before else { return faults };
+    if before.salt() != after.salt() && after.forced.iter().any(|it| before.forced.contains(it)) {
+        let message = "these hashes have the old salt: remove them, and force the arms again";
+        faults.push(Fault::new(Code::ExperimentInvalid, "forced", message));
+    }
     let mut flags = flags_of(next, &after.experiment);
     if before.state != after.state {
         if let Err(fault) = check_successor(before, after.state) {

@@ -58,7 +58,10 @@ pub struct ExportArgs {
 /// Fetches all objects of the node that can be stored as files.
 pub(super) fn fetch(client: &mut dyn Client) -> Result<BTreeMap<ObjectId, PresentObject>, Failure> {
     let mut present = BTreeMap::new();
-    for kind in ObjectKind::ALL.into_iter().filter(|kind| catalogue_dir::has_files(*kind)) {
+    for kind in changes::kinds_of_cluster(client)?
+        .into_iter()
+        .filter(|kind| catalogue_dir::has_files(*kind))
+    {
         let response = client.call(&Request::Objects { kind, names_only: false })?;
         for object in response.read::<ObjectList>()?.objects {
             let name = ObjectName::new(kind, object.name.as_str()).map_err(|fault| vec![fault])?;

@@ -7,7 +7,7 @@ use serde_json::Value as Json;
 use verdict_admin::{ChangeRequest, ObjectChange, Request};
 use verdict_api::{ChangeResponse, Object, ObjectDifference, ObjectFinding, Operation};
 use verdict_config::ObjectKind;
-use verdict_consensus::Op;
+use verdict_consensus::{EXPERIMENTS_SINCE, Op};
 
 use crate::cli::client::{Client, Response, Sent, read_part, unreadable};
 use crate::cli::{CommandResult, EXIT_OK, Failure};
@@ -273,6 +273,16 @@ pub fn show_object(
         output.print(serde_json::to_string_pretty(&body).unwrap_or_default());
     }
     Ok(EXIT_OK)
+}
+
+/// Returns the kinds that the cluster can have. An older program rejects a request for a newer kind.
+pub fn kinds_of_cluster(client: &mut dyn Client) -> Result<Vec<ObjectKind>, Failure> {
+    let version = client.call(&Request::Status {})?.json["cluster"]["version"].as_u64();
+    let mut kinds = ObjectKind::ALL.to_vec();
+    if version.is_some_and(|version| version < u64::from(EXPERIMENTS_SINCE)) {
+        kinds.retain(|kind| !matches!(kind, ObjectKind::Metric | ObjectKind::Label));
+    }
+    Ok(kinds)
 }
 
 /// Returns the objects of a kind.

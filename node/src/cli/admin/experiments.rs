@@ -25,6 +25,7 @@ pub enum ExperimentCommand {
     #[command(after_help = "Example: verdict admin experiment show stricter")]
     Show {
         /// Key of the experiment.
+        #[arg(id = "experiment", value_name = "KEY")]
         key: String,
     },
     /// Create an experiment from a file, together with the metrics and labels in further files.
@@ -86,6 +87,7 @@ pub enum ExperimentCommand {
 #[derive(Debug, Args)]
 pub struct VerbArgs {
     /// Key of the experiment.
+    #[arg(id = "experiment", value_name = "KEY")]
     key: String,
     /// Id that makes a repeated command harmless; default: a new one.
     #[arg(long, value_name = "ID")]

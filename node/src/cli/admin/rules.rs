@@ -310,7 +310,9 @@ fn test(client: &mut dyn Client, name: &str, draft: bool, output: &Output) -> Co
 /// Fetches all objects that rules can refer to. Rules cannot refer to models.
 fn fetch(client: &mut dyn Client) -> Result<BTreeMap<ObjectId, Json>, Failure> {
     let mut objects = BTreeMap::new();
-    let kinds = ObjectKind::ALL.into_iter().filter(|kind| catalogue_dir::has_files(*kind));
+    let kinds = changes::kinds_of_cluster(client)?
+        .into_iter()
+        .filter(|kind| catalogue_dir::has_files(*kind));
     for kind in kinds.filter(|kind| *kind != ObjectKind::Model) {
         for object in changes::list(client, kind)? {
             let name = ObjectName::new(kind, object.name.as_str()).map_err(|fault| vec![fault])?;

@@ -19,6 +19,7 @@ use crate::output::Output;
 #[derive(Debug, Args)]
 pub struct AllocateArgs {
     /// Key of the experiment.
+    #[arg(id = "experiment", value_name = "KEY")]
     key: String,
     /// Share of eligible units, 0 to 100 in steps of 0.001.
     #[arg(value_parser = parse_percent)]
@@ -34,6 +35,7 @@ pub struct AllocateArgs {
 #[derive(Debug, Args)]
 pub struct ForceArgs {
     /// Key of the experiment.
+    #[arg(id = "experiment", value_name = "KEY")]
     key: String,
     /// The tester's unit, as requests send it.
     #[arg(long)]
