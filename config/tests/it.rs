@@ -9,6 +9,8 @@
 
 #[path = "it/catalogue.rs"]
 mod catalogue;
+#[path = "it/experiment_objects.rs"]
+mod experiment_objects;
 #[path = "it/flags.rs"]
 mod flags;
 #[path = "it/ownership.rs"]

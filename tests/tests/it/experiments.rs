@@ -4,7 +4,11 @@
 mod assignment;
 #[path = "experiments/intake.rs"]
 mod intake;
+#[path = "experiments/life_cycle.rs"]
+mod life_cycle;
 #[path = "experiments/stats.rs"]
 mod stats;
+#[path = "experiments/steps.rs"]
+mod steps;
 #[path = "experiments/support.rs"]
 mod support;

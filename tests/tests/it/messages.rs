@@ -173,6 +173,34 @@ fn by_commands(messages: &mut Messages) {
     note(messages, &command(here, &["check-config", "--config", "node.toml"]));
 }
 
+/// Puts experiments that a node rejects.
+fn by_experiments(messages: &mut Messages, node: &Node) {
+    let running = |key: &str, member: &str, value: Json| {
+        let arms = json!([{ "name": "a", "weight": 50 }, { "name": "b", "weight": 50 }]);
+        let mut body = json!({ "experiment": key, "state": "running", "arms": arms });
+        (body["metrics"], body[member]) = (json!(["paid"]), value);
+        json!({ "kind": "experiment", "name": key, "op": "put", "body": body })
+    };
+    let metric = json!({ "metric": "paid", "type": "binary", "source": { "outcome": "paid" } });
+    let layer = json!({ "name": "checkout", "from": 0, "until": 50 });
+    let segments = (0..51).map(|at| (format!("s{at}"), json!({ "==": [{ "var": "n" }, at] })));
+    for mut changes in [
+        vec![running("stricter", "weights_total", json!(90))],
+        vec![running("stricter", "state", json!("paused"))],
+        vec![running("stricter", "layer", layer.clone()), running("milder", "layer", layer)],
+        vec![running(
+            "stricter",
+            "analysis",
+            json!({ "units": 900, "baseline": 0.1, "effect": 0.01 }),
+        )],
+        vec![running("stricter", "segments", segments.collect())],
+    ] {
+        changes.push(json!({ "kind": "metric", "name": "paid", "op": "put", "body": metric }));
+        let body = json!({ "request_id": "e1", "why": "a test", "changes": changes });
+        note(messages, &node.post("/v1/changes", &body).json());
+    }
+}
+
 /// Sends requests that a node rejects.
 fn by_node(messages: &mut Messages) {
     let node = Node::start(FILES);
@@ -205,6 +233,7 @@ fn by_node(messages: &mut Messages) {
     post("/v1/admin/members/999:promote", &asked);
     post("/v1/admin/authority/use", &asked);
     post("/v1/rollback", &json!({ "request_id": "r1", "why": "too far", "to_revision": 99 }));
+    by_experiments(messages, &node);
     for path in
         ["/v1/decisions/01K0V3Z6J8Q2M5X4T7B9C1D3E5", "/v1/models/none", "/v1/objects/list/none"]
     {
