@@ -2,6 +2,10 @@
 
 #[path = "experiments/assignment.rs"]
 mod assignment;
+#[path = "experiments/demo.rs"]
+mod demo;
+#[path = "experiments/faults.rs"]
+mod faults;
 #[path = "experiments/intake.rs"]
 mod intake;
 #[path = "experiments/life_cycle.rs"]
