@@ -10,6 +10,9 @@ use verdict_consensus::{Catalogue, Member, NodeId};
 
 use crate::journal::DecisionId;
 
+/// The number of members that keep the rows of a shard.
+pub const SHARD_HOLDERS: usize = 2;
+
 /// A member with its region.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlacedMember {
@@ -95,6 +98,13 @@ impl Placement {
         self.members.iter().map(|member| member.node_id).collect()
     }
 
+    /// Returns the members that keep the rows of a shard: its home, and a second if there is one.
+    #[must_use]
+    pub fn holders_of_shard(&self, shard: u16) -> Vec<NodeId> {
+        let members: Vec<NodeId> = self.members.iter().map(|member| member.node_id).collect();
+        rank_for_shard(&members, shard).into_iter().take(SHARD_HOLDERS).collect()
+    }
+
     /// Returns the members from which a node fetches a blob, in the order in which it asks them.
     /// Each node begins at its successor, so that requests are spread.
     #[must_use]
@@ -127,6 +137,22 @@ impl Placement {
         };
         enough && ready_voters > voters / 2
     }
+}
+
+/// Orders nodes for a shard by rendezvous hashing (Thaler and Ravishankar, 1998). The first ones
+/// hold the shard. A node that comes or goes never changes the order of the others.
+#[must_use]
+pub fn rank_for_shard(nodes: &[NodeId], shard: u16) -> Vec<NodeId> {
+    // The output function of SplitMix64. Programs of all versions must agree on it.
+    let weight = |node_id: &NodeId| {
+        let mixed = (node_id << 16 | u64::from(shard)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        mixed ^ (mixed >> 31)
+    };
+    let mut ranked = nodes.to_vec();
+    ranked.sort_by_key(weight);
+    ranked
 }
 
 /// Returns the location that the catalogue gives to a member.
