@@ -143,9 +143,12 @@ impl Placement {
 /// hold the shard. A node that comes or goes never changes the order of the others.
 #[must_use]
 pub fn rank_for_shard(nodes: &[NodeId], shard: u16) -> Vec<NodeId> {
+    // With this salt, the nodes 1 to N get nearly equal shares of 64 shards, for N up to 7.
+    const SALT: u64 = 64;
     // The output function of SplitMix64. Programs of all versions must agree on it.
     let weight = |node_id: &NodeId| {
-        let mixed = (node_id << 16 | u64::from(shard)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let mixed =
+            (node_id << 32 | SALT << 16 | u64::from(shard)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         mixed ^ (mixed >> 31)

@@ -156,6 +156,7 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
     if let Some(operators) = operators {
         operators.stop().await;
     }
+    cluster.deliver_last_events(runtime).await;
     cluster.step_down().await;
     leave.cancel();
     tasks.close();

@@ -17,6 +17,7 @@ use verdict_consensus::{
 };
 
 use crate::ClusterError;
+use crate::home::Home;
 use crate::proof::ForwardedRequestAuthoriser;
 use crate::provided_certificates::ProvidedCertificatePaths;
 
@@ -45,6 +46,8 @@ pub(crate) struct Inner {
     pub(crate) folder: PathBuf,
     pub(crate) attributes: NodeAttributes,
     pub(crate) outbox: Arc<Outbox>,
+    /// The rows of units.
+    pub(crate) home: Home,
     /// Authorisation of forwarded requests.
     pub(crate) authoriser: Arc<ForwardedRequestAuthoriser>,
     /// Whether this node has fetched its pending erasures.
@@ -84,6 +87,7 @@ pub(crate) struct ClusterParts {
     pub(crate) identity: StoredIdentity,
     pub(crate) attributes: NodeAttributes,
     pub(crate) outbox: Outbox,
+    pub(crate) home: Home,
     pub(crate) authoriser: Arc<ForwardedRequestAuthoriser>,
 }
 
@@ -100,6 +104,7 @@ impl Cluster {
             folder,
             attributes: parts.attributes,
             outbox: Arc::new(parts.outbox),
+            home: parts.home,
             authoriser: parts.authoriser,
             may_read: AtomicBool::new(false),
         };

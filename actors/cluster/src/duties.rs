@@ -20,6 +20,7 @@ mod trusted_authorities;
 use verdict_actors::supervisor::{ChildSpec, RestartPolicy, TreeEntry};
 
 use crate::duty::{Agent, DutyRow, always, leading};
+use crate::homes;
 
 /// Every duty, with when it runs.
 pub(crate) const DUTIES: &[DutyRow] = &[
@@ -27,6 +28,10 @@ pub(crate) const DUTIES: &[DutyRow] = &[
     always::<certificate_files::ReloadCertificates>(),
     always::<addresses::PublishAddresses>(),
     always::<outbox::DeliverOutbox>(),
+    always::<homes::DeliverEvents>(),
+    always::<homes::SaveLedger>(),
+    always::<homes::MoveShards>(),
+    always::<homes::MaintainRows>(),
     always::<connections::CloseConnections>(),
     always::<status_metrics::RecordMetrics>(),
     always::<blob_check::CheckBlobs>(),

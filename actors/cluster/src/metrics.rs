@@ -42,6 +42,13 @@ const GAUGES: &[(&str, Unit, &str)] = &[
     ("verdict_outbox_entries", Unit::Count, "What waits for nodes that are away."),
     ("verdict_outbox_bytes", Unit::Bytes, "Bytes of what waits for nodes that are away."),
     ("verdict_outbox_oldest_seconds", Unit::Seconds, "Age of the oldest of what waits."),
+    ("verdict_rows", Unit::Count, "Rows of units on this node."),
+    ("verdict_rows_memory_bytes", Unit::Bytes, "Memory of the rows."),
+    ("verdict_rows_disk_bytes", Unit::Bytes, "Size of the files of the rows."),
+    ("verdict_rows_failed", Unit::Count, "1 after a write of rows failed, until a restart."),
+    ("verdict_rows_shards_held", Unit::Count, "Shards of which this node is a holder."),
+    ("verdict_rows_shards_moving", Unit::Count, "Shards that this node has to merge or drop."),
+    ("verdict_rows_backlog_bytes", Unit::Bytes, "Bytes of the journal that a holder still needs."),
     ("verdict_peer_connections_opened", Unit::Count, "Connections to peers made since the start."),
     (
         "verdict_peer_connections_refused",
@@ -56,6 +63,14 @@ const GAUGES: &[(&str, Unit, &str)] = &[
 pub fn describe() {
     for (name, unit, help) in GAUGES {
         describe_gauge!(*name, *unit, *help);
+    }
+    for (name, help) in [
+        ("verdict_rows_events_total", "Events that arrived at the rows, by result."),
+        ("verdict_rows_shard_steps_total", "Copies of shards that were merged, dropped or lost."),
+        ("verdict_rows_gathers_total", "Summaries that this node gathered, by completeness."),
+        ("verdict_rows_single_copies_total", "Batches of outcomes that reached no second node."),
+    ] {
+        describe_counter!(name, Unit::Count, help);
     }
     let delivered = "What waited and was delivered, since the start.";
     describe_counter!("verdict_outbox_delivered_total", Unit::Count, delivered);

@@ -16,7 +16,7 @@ use verdict_consensus::Log;
 use crate::erasures::{ErasureRequest, ErasureResponse};
 use crate::order_format::Order;
 use crate::orders::Erasure;
-use crate::outcomes::{OutcomeReceipt, ReceiptState, record_here};
+use crate::outcomes::{Arrival, OutcomeReceipt, ReceiptState, is_refusal};
 use crate::{Cluster, ClusterError};
 
 /// Maximum number of entries, and of their bytes, in one batch.
@@ -213,11 +213,11 @@ async fn deliver_outcomes(
     let recorded = if member {
         cluster.send_outcomes(node_id, None, outcomes).await
     } else {
-        record_here(runtime, None, outcomes.to_vec()).await
+        cluster.record_with_rows(runtime, Arrival::Outbox, outcomes.to_vec()).await
     };
     let receipts = match recorded {
         Ok(receipts) => receipts,
-        Err(error) if error.code == Code::OutcomeInvalid => return Ok(false),
+        Err(error) if is_refusal(&error) => return Ok(false),
         Err(error) => return Err(error),
     };
     let is_conflict = |receipt: &&OutcomeReceipt| receipt.state == ReceiptState::Conflict;

@@ -1,15 +1,19 @@
 //! Recording of outcomes on the node that holds their decision.
 //!
 //! An acknowledged outcome is durable, either at its destination or in this node's outbox until the
-//! destination is back. Outcomes count once by their id.
+//! destination is back. Outcomes count once by their id. If a metric reads an outcome, the rows of
+//! two nodes have it too.
+
+mod rows;
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use verdict_actors::journal::OutcomeState;
-use verdict_actors::outbox::OutboxEntry;
 use verdict_actors::{Handle, NewOutcomeInput};
 use verdict_config::{Code, Faults};
+
+pub(crate) use rows::Arrival;
 
 use crate::topic::{Incoming, Senders, TOPICS_VERSION, Topic};
 use crate::{Cluster, ClusterError};
@@ -82,6 +86,7 @@ impl Cluster {
         outcomes: Vec<NewOutcomeInput>,
     ) -> Result<Vec<OutcomeReceipt>, ClusterError> {
         runtime.check_outcomes(&outcomes)?;
+        self.check_deciding_nodes(&outcomes)?;
         let placement = self.placement();
         let mut groups: BTreeMap<Option<u64>, NodeOutcomes> = BTreeMap::new();
         for (position, outcome) in outcomes.into_iter().enumerate() {
@@ -93,8 +98,8 @@ impl Cluster {
         for (owner, group) in groups {
             let (positions, outcomes): (Vec<usize>, Vec<_>) = group.into_iter().unzip();
             let recorded = match owner {
-                Some(node_id) => self.record_on_node(node_id, flows, outcomes).await,
-                None => record_here(runtime, flows, outcomes).await,
+                Some(node_id) => self.record_on_node(runtime, node_id, flows, outcomes).await,
+                None => self.record_with_rows(runtime, Arrival::Request(flows), outcomes).await,
             };
             let recorded = recorded.map_err(|error| with_request_positions(error, &positions))?;
             receipts.extend(positions.into_iter().zip(recorded));
@@ -107,6 +112,7 @@ impl Cluster {
     /// flows are rejected then, because only that node can check them.
     async fn record_on_node(
         &self,
+        runtime: &Handle,
         node_id: u64,
         flows: Option<&[String]>,
         outcomes: Vec<NewOutcomeInput>,
@@ -117,7 +123,7 @@ impl Cluster {
             match self.send_outcomes(node_id, flows, &outcomes).await {
                 // The node may be stopping or its disk may be full, so delivery is tried again
                 // later.
-                Err(error) if !matches!(error.code, Code::OutcomeInvalid | Code::Overloaded) => {
+                Err(error) if !is_refusal(&error) && error.code != Code::Overloaded => {
                     tracing::debug!(node_id, %error, "outcomes wait for their node");
                 }
                 recorded => return recorded,
@@ -128,20 +134,13 @@ impl Cluster {
                 format!("Node {node_id} made the decision and is away. Send the outcome again.");
             return Err(ClusterError::new(Code::PeerUnreachable, detail, true));
         }
-        let pending = |outcome: &NewOutcomeInput| OutcomeReceipt {
-            id: outcome.id.clone(),
-            state: ReceiptState::Pending,
-        };
-        let receipts = outcomes.iter().map(pending).collect();
-        let entries = outcomes.into_iter().map(OutboxEntry::Outcome).collect();
-        self.store_for(vec![node_id], entries).await?;
-        Ok(receipts)
+        self.store_pending(runtime, node_id, outcomes).await
     }
 
     /// Sends outcomes to the node of their decisions.
     ///
     /// # Errors
-    /// [`Code::OutcomeInvalid`] if the node rejects them. After any other error, it may take them
+    /// A refusal ([`is_refusal`]) if the node rejects them. After any other error, it may take them
     /// later.
     pub(crate) async fn send_outcomes(
         &self,
@@ -152,6 +151,11 @@ impl Cluster {
         let (flows, outcomes) = (flows.map(<[String]>::to_vec), outcomes.to_vec());
         self.request(node_id, &OutcomeRequest::Record { flows, outcomes }).await
     }
+}
+
+/// Returns whether a node rejected outcomes, so that waiting would not help.
+pub(crate) const fn is_refusal(error: &ClusterError) -> bool {
+    matches!(error.code, Code::OutcomeInvalid | Code::UnitFull | Code::RowsFull)
 }
 
 /// Converts fault positions from a part of the request to the whole request.
@@ -197,7 +201,8 @@ impl Topic for OutcomeRequest {
 
     async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
         let Self::Record { flows, outcomes } = self;
-        record_here(incoming.runtime, flows.as_deref(), outcomes).await
+        let arrival = Arrival::Request(flows.as_deref());
+        incoming.cluster.record_with_rows(incoming.runtime, arrival, outcomes).await
     }
 }
 

@@ -21,6 +21,7 @@ use crate::decisions::DecisionRequest;
 use crate::enrolment::OperatorRequest;
 use crate::erasures::ErasureRequest;
 use crate::exports::ExportRequest;
+use crate::homes::RowRequest;
 use crate::members::MemberRequest;
 use crate::orders::OrderRequest;
 use crate::outcomes::OutcomeRequest;
@@ -39,6 +40,7 @@ const TOPICS: &[TopicRow] = &[
     row::<MemberRequest>(),
     row::<OrderRequest>(),
     row::<OutcomeRequest>(),
+    row::<RowRequest>(),
     #[cfg(test)]
     row::<tests::DummyRequest>(),
 ];

@@ -27,6 +27,7 @@ use tokio_util::sync::CancellationToken;
 use verdict_rules::RuleLimits;
 
 use crate::cluster::ClusterParts;
+use crate::home::Home;
 use crate::keys::KeyRing;
 use crate::proof::ForwardedRequestAuthoriser;
 use crate::provided_certificates::{ProvidedCertificatePaths, ProvidedCertificates};
@@ -214,6 +215,7 @@ pub async fn open(
         Err(error) => return Err(error),
     };
     let outbox = open_outbox(data_dir.join("outbox")).await?;
+    let home = open_home(settings, stored_identity.node_id).await?;
     let cluster = Cluster::new(ClusterParts {
         log,
         clients,
@@ -223,9 +225,19 @@ pub async fn open(
         identity: stored_identity,
         attributes,
         outbox,
+        home,
         authoriser,
     });
     Ok(OpenedNode { cluster, listener, joined, compiled })
+}
+
+/// Opens the rows of units.
+async fn open_home(settings: &Settings, node_id: u64) -> Result<Home, StartError> {
+    let (data_dir, limits) = (PathBuf::from(&settings.node.data_dir), settings.experiments.clone());
+    let opened = tokio::task::spawn_blocking(move || Home::open(&data_dir, node_id, &limits)).await;
+    opened
+        .map_err(|error| StartError::Process(error.to_string()))?
+        .map_err(|error| cluster_error(&error))
 }
 
 /// Opens the outbox with the entries for nodes that are away.

@@ -149,3 +149,13 @@ fn a_value_waits_for_its_replicas_a_majority_and_the_leader() {
     check(replicas(3, 4), 5, 0, "rrrbb", false);
     check(replicas(3, 4), 5, 0, "rrbrb", true);
 }
+
+#[test]
+fn holders_of_shards_never_change_between_versions() {
+    let members = [member(1, true, ""), member(2, true, ""), member(3, false, "")];
+    let placement = Placement::new(&members, &Catalogue::default());
+    let holders: Vec<_> = (0..64).map(|shard| placement.holders_of_shard(shard)).collect();
+    assert_eq!(holders[..4], [[3, 1], [3, 2], [3, 1], [1, 3]]);
+    let share = |node_id| holders.iter().filter(|nodes| nodes.contains(&node_id)).count();
+    assert_eq!([1, 2, 3].map(share), [45, 45, 38]);
+}

@@ -15,8 +15,6 @@ pub const LOSSES_MAX: usize = 64;
 /// The events that a summary includes. The default is complete and names no node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Coverage {
-    /// The cluster that gathered the summary. A restored cluster has another id.
-    pub cluster_id: String,
     /// Time at which the gathering began.
     pub at: TimestampMs,
     /// Every member, by node id.
@@ -137,19 +135,11 @@ impl Coverage {
         self.is_complete() && self.nodes.iter().all(|node| !node.behind && node.backlog == 0)
     }
 
-    /// Adds what only the last checkpoint of the same run shows: its losses, the units of shards
-    /// that were lost since, and a restore from a backup.
+    /// Adds what only the last checkpoint of the same run shows: its losses, and the units of shards
+    /// that were lost since.
     pub fn carry_over(&mut self, previous: &Self) {
         let units_before =
             |shard: &u16| previous.shard_units.get(usize::from(*shard)).copied().unwrap_or(0);
-        // A recovered cluster has a new id too, but its survivor detects what is lost by itself.
-        let recovered = self.losses.iter().any(|loss| loss.at > previous.at);
-        let total = |units: &[u64]| units.iter().copied().fold(0, u64::saturating_add);
-        if self.cluster_id != previous.cluster_id && !recovered && total(&previous.shard_units) > 0
-        {
-            let shards = (0..SHARDS).collect();
-            self.losses.push(Loss { shards, ..Loss::new(LossKind::Restored, self.at) });
-        }
         let mut losses = previous.losses.clone();
         for mut loss in std::mem::take(&mut self.losses) {
             let same = |known: &Loss| {
@@ -181,11 +171,10 @@ impl Coverage {
 mod tests {
     use super::*;
 
-    fn coverage(cluster_id: &str, units: u64, lost: &[u16]) -> Coverage {
+    fn coverage(units: u64, lost: &[u16]) -> Coverage {
         let loss =
             Loss { shards: lost.to_vec(), ..Loss::new(LossKind::ShardsLost, TimestampMs(5)) };
         Coverage {
-            cluster_id: cluster_id.to_owned(),
             shard_units: vec![units; usize::from(SHARDS)],
             losses: if lost.is_empty() { Vec::new() } else { vec![loss] },
             ..Coverage::default()
@@ -194,12 +183,12 @@ mod tests {
 
     #[test]
     fn a_lost_shard_counts_once_with_its_last_full_count() {
-        let mut silent = Coverage { missing_shards: vec![1, 2], ..coverage("a", 0, &[]) };
-        silent.carry_over(&coverage("a", 10, &[]));
-        let mut lost = coverage("a", 3, &[1, 2]);
+        let mut silent = Coverage { missing_shards: vec![1, 2], ..coverage(0, &[]) };
+        silent.carry_over(&coverage(10, &[]));
+        let mut lost = coverage(3, &[1, 2]);
         lost.carry_over(&silent);
         assert_eq!(lost.losses[0].units, Some(20));
-        let mut more = coverage("a", 4, &[0, 1, 2]);
+        let mut more = coverage(4, &[0, 1, 2]);
         more.carry_over(&lost);
         let texts: Vec<String> = more.losses.iter().map(Loss::to_string).collect();
         assert_eq!(texts, ["3 of 64 shards lost rows (23 units at the last checkpoint)"]);
@@ -207,9 +196,9 @@ mod tests {
 
     #[test]
     fn a_restore_stays_in_later_coverages() {
-        let mut restored = coverage("b", 0, &[]);
-        restored.carry_over(&coverage("a", 10, &[]));
-        let mut later = coverage("b", 50, &[]);
+        let loss = Loss { units: Some(640), ..Loss::new(LossKind::Restored, TimestampMs(1)) };
+        let restored = Coverage { losses: vec![loss], ..Coverage::default() };
+        let mut later = coverage(50, &[]);
         later.carry_over(&restored);
         let found: Vec<_> = later.losses.iter().map(|loss| (loss.kind, loss.units)).collect();
         assert_eq!(found, [(LossKind::Restored, Some(640))]);

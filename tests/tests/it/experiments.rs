@@ -6,6 +6,8 @@ mod assignment;
 mod demo;
 #[path = "experiments/faults.rs"]
 mod faults;
+#[path = "experiments/homes.rs"]
+mod homes;
 #[path = "experiments/intake.rs"]
 mod intake;
 #[path = "experiments/life_cycle.rs"]

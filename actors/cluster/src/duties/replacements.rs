@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use verdict_actors::Handle;
 use verdict_consensus::{Catalogue, ClusterStatus};
 
 use crate::ClusterError;
@@ -11,21 +12,23 @@ use crate::observation::tokens;
 use crate::token::StoredToken;
 
 /// Removes each member that a new one replaces, once the new one has joined.
-pub(super) struct CompleteReplacements;
+pub(super) struct CompleteReplacements {
+    runtime: Handle,
+}
 
 impl LeaderDuty for CompleteReplacements {
     const NAME: &'static str = "replacements";
     const PERIOD: Duration = Duration::from_secs(1);
 
-    fn new(_: &Agent) -> Self {
-        Self
+    fn new(agent: &Agent) -> Self {
+        Self { runtime: agent.runtime.clone() }
     }
 
     async fn run(&mut self, leader: &Leader) -> DutyResult {
         let mut last = Ok(Next::Period);
         for replacement in replacements(&leader.catalogue, &leader.status) {
             // A member that cannot be replaced yet must not delay the others.
-            if let Err(error) = complete(leader, replacement).await {
+            if let Err(error) = complete(leader, &self.runtime, replacement).await {
                 last = Err(error);
             }
         }
@@ -49,13 +52,18 @@ fn replacements(catalogue: &Catalogue, status: &ClusterStatus) -> Vec<Replacemen
     tokens(catalogue).filter_map(replacement).collect()
 }
 
-async fn complete(leader: &Leader, replacement: Replacement) -> Result<(), ClusterError> {
+async fn complete(
+    leader: &Leader,
+    runtime: &Handle,
+    replacement: Replacement,
+) -> Result<(), ClusterError> {
     let Replacement { old, new } = replacement;
     let cluster = &leader.cluster;
     if old == cluster.node_id() {
         cluster.step_down().await;
         return Ok(());
     }
+    cluster.try_to_secure_rows_of(runtime, old).await;
     let what = format!("node {new} takes the place of node {old}");
     let origin = origin_from_token(&leader.catalogue, new, &what);
     let voted =

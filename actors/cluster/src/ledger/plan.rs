@@ -42,7 +42,8 @@ pub(crate) fn next_step(own: &Ledger, ledgers: &Ledgers, shard: u16) -> Option<S
     let holders = holders(&own.members, shard);
     if !own.held.contains(shard) {
         let has_it = |holder: &NodeId| {
-            held_copy(ledgers, *holder, shard).is_some_and(|held| held.has_merged(own.node_id, copy))
+            held_copy(ledgers, *holder, shard)
+                .is_some_and(|held| held.has_merged(own.node_id, copy))
         };
         let is_spare = !holders.is_empty() && holders.iter().all(has_it);
         return Some(if is_spare { Step::Drop(copy.stamp) } else { Step::Wait });
@@ -69,9 +70,9 @@ pub(crate) fn next_step(own: &Ledger, ledgers: &Ledgers, shard: u16) -> Option<S
 pub(crate) fn count_sole_copies(leaving: &Ledger, ledgers: &Ledgers) -> usize {
     let is_sole = |(shard, copy): &(&u16, &ShardCopy)| {
         let others = ledgers.keys().filter(|node_id| **node_id != leaving.node_id);
-        !others.filter_map(|node_id| held_copy(ledgers, *node_id, **shard)).any(|other| {
-            other.has_merged(leaving.node_id, copy) && leaving.gaps(other).is_empty()
-        })
+        !others
+            .filter_map(|node_id| held_copy(ledgers, *node_id, **shard))
+            .any(|other| other.has_merged(leaving.node_id, copy) && leaving.gaps(other).is_empty())
     };
     leaving.copies.iter().filter(is_sole).count()
 }

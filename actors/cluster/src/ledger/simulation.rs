@@ -61,7 +61,9 @@ impl World {
 
     fn connects(&self, from: NodeId, to: NodeId) -> bool {
         let accepts = |one, other| {
-            self.nodes.get(&one).is_some_and(|node| !node.away && node.ledger.members.contains(&other))
+            self.nodes
+                .get(&one)
+                .is_some_and(|node| !node.away && node.ledger.members.contains(&other))
         };
         accepts(from, to) && accepts(to, from)
     }
@@ -189,7 +191,10 @@ impl World {
         self.ids().repeat(2).into_iter().for_each(|to| self.deliver(id, to, 10_000, true));
         let (ledgers, node) = (self.ledgers(id), &self.nodes[&id]);
         let agree = ledgers.values().all(|ledger| ledger.members == self.ids());
-        if agree && ledgers.len() == self.nodes.len() && count_sole_copies(&node.ledger, &ledgers) == 0 {
+        if agree
+            && ledgers.len() == self.nodes.len()
+            && count_sole_copies(&node.ledger, &ledgers) == 0
+        {
             self.owed.extend(self.nodes.remove(&id).unwrap().journal);
         }
     }
@@ -234,10 +239,13 @@ impl World {
 
     /// A copy that reports no loss has every event up to its marks.
     fn check_marks(&self) {
-        for (origin, holder) in self.nodes.values().flat_map(|a| self.nodes.values().map(move |b| (a, b))) {
+        for (origin, holder) in
+            self.nodes.values().flat_map(|a| self.nodes.values().map(move |b| (a, b)))
+        {
             for (position, event) in origin.journal.iter().enumerate() {
                 let claims = holder.ledger.copies.get(&shard_of(*event)).is_some_and(|copy| {
-                    copy.lost_ms.is_none() && copy.cursor(origin.ledger.node_id) > Some(cursor(position))
+                    copy.lost_ms.is_none()
+                        && copy.cursor(origin.ledger.node_id) > Some(cursor(position))
                 });
                 assert!(!claims || holder.rows.contains(event), "a mark claims event {event}");
             }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::Response;
+use verdict_actors::Handle;
 use verdict_api::{self as api, MemberAction};
 use verdict_config::Code;
 use verdict_config::definition::MembershipState;
@@ -115,8 +116,9 @@ pub(in crate::http) async fn post_member(
         return json(&plan_change(&cluster, node_id, action).await.map_err(problem)?);
     }
     let origin = change_origin(&caller, wanted, &member_change_reason(verb, node_id));
+    let runtime = services.runtime.clone();
     // The change is completed even if the client disconnects.
-    let work = async move { change_member(&cluster, node_id, action, &origin).await };
+    let work = async move { change_member(&cluster, &runtime, node_id, action, &origin).await };
     let replacement = services
         .tasks
         .spawn(work)
@@ -154,14 +156,21 @@ fn change_origin(caller: &Caller, wanted: api::MemberRequest, default_why: &str)
 /// Makes the change. Returns the token for a replacement.
 async fn change_member(
     cluster: &Cluster,
+    runtime: &Handle,
     node_id: u64,
     action: MemberAction,
     origin: &ChangeOrigin,
 ) -> Result<Option<IssuedToken>, ClusterError> {
     match action {
         MemberAction::Promote => cluster.promote(node_id, origin).await?,
-        MemberAction::Remove => cluster.remove(node_id, origin).await?,
-        MemberAction::Drain => cluster.drain(node_id, origin).await?,
+        MemberAction::Remove => {
+            cluster.try_to_secure_rows_of(runtime, node_id).await;
+            cluster.remove(node_id, origin).await?;
+        }
+        MemberAction::Drain => {
+            cluster.secure_rows_of(runtime, node_id).await?;
+            cluster.drain(node_id, origin).await?;
+        }
         MemberAction::Replace => return cluster.replace(node_id, origin).await.map(Some),
     }
     Ok(None)

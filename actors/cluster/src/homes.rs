@@ -1,0 +1,90 @@
+//! The rows of units across the cluster.
+//!
+//! ```text
+//!  journal ── delivery ──> both holders of each shard ── gather ──> one summary
+//!  outcome ── replication ─┘ before the response    └── moves ──> new holders
+//! ```
+//!
+//! This module sends the messages. The pure module `ledger` makes the decisions.
+
+mod delivery;
+mod gather;
+mod leaving;
+mod moves;
+mod replication;
+mod requests;
+mod upkeep;
+
+use std::sync::Arc;
+
+use verdict_actors::Handle;
+use verdict_config::Code;
+use verdict_config::definition::ExperimentState;
+use verdict_consensus::{EXPERIMENTS_SINCE, Log, NodeId};
+use verdict_experiments::design::Design;
+
+pub(crate) use delivery::DeliverEvents;
+pub(crate) use moves::MoveShards;
+pub(crate) use replication::DecisionUnits;
+pub(crate) use requests::RowRequest;
+pub(crate) use upkeep::{MaintainRows, SaveLedger};
+
+use crate::home::Home;
+use crate::{Cluster, ClusterError};
+
+impl Cluster {
+    fn home(&self) -> &Home {
+        &self.inner.home
+    }
+
+    /// Returns the ids of the members, ascending.
+    fn member_ids(&self) -> Vec<NodeId> {
+        self.log().members().members.iter().map(|member| member.node_id).collect()
+    }
+
+    /// Returns whether this node takes erasures of rows from a member. A voter could sign the order
+    /// itself. A learner's erasure is never needed, because every voter performs the order too.
+    fn takes_erasures_from(&self, node_id: NodeId) -> bool {
+        node_id == self.node_id() || self.member(node_id).is_ok_and(|member| member.voter)
+    }
+
+    /// Works on this node's rows, with the current members and designs, on a blocking thread.
+    async fn with_home<T: Send + 'static>(
+        &self,
+        runtime: &Handle,
+        work: impl FnOnce(&Home) -> Result<T, ClusterError> + Send + 'static,
+    ) -> Result<T, ClusterError> {
+        let (cluster, runtime) = (self.clone(), runtime.clone());
+        let working = tokio::task::spawn_blocking(move || {
+            cluster.home().follow(|| cluster.member_ids())?;
+            cluster.update_designs(&runtime);
+            work(cluster.home())
+        });
+        working.await.map_err(|error| ClusterError::new(Code::Internal, error.to_string(), true))?
+    }
+
+    /// Passes the served designs to the store, unless it has those of this revision.
+    fn update_designs(&self, runtime: &Handle) {
+        let home = self.home();
+        let mut revision = home.revision.lock();
+        let state = runtime.serving();
+        if revision.replace(state.revision) == Some(state.revision) {
+            return;
+        }
+        let is_draft = |design: &Arc<Design>| design.experiment.state == ExperimentState::Draft;
+        let checkpoints = self.log().checkpoints();
+        let (kept, closed): (Vec<_>, Vec<_>) =
+            state.experiments.designs.values().cloned().partition(|design| {
+                is_draft(design)
+                    || crate::experiment_checkpoint::keeps_rows(&checkpoints, &design.experiment)
+            });
+        let closed: Vec<u64> = closed.iter().map(|design| design.experiment.run_id()).collect();
+        home.store.set_designs(&kept, &closed);
+        // Covariates need outcomes from before a start, and erasures must reach the last rows.
+        let is_needed = !kept.iter().all(is_draft)
+            || !state.experiments.outcome_names.is_empty()
+            || home.store.usage().rows > 0;
+        let active = is_needed && self.log().command_version() >= EXPERIMENTS_SINCE;
+        home.active.send_if_modified(|known| std::mem::replace(known, active) != active);
+    }
+}
