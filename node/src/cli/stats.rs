@@ -57,6 +57,7 @@ pub enum StatsCommand {
 pub struct SrmArgs {
     /// The units of each arm.
     #[arg(long, required = true, value_delimiter = ',', value_name = "N,N")]
+    #[arg(allow_hyphen_values = true)]
     counts: Vec<u64>,
     /// The planned weight of each arm, in any scale [default: equal].
     #[arg(long, value_delimiter = ',', value_name = "W,W", value_parser = parse_non_negative)]
@@ -71,6 +72,7 @@ pub struct AdjustArgs {
     method: CorrectionName,
     /// The p-values of the family.
     #[arg(long, required = true, value_delimiter = ',', value_name = "P,P", value_parser = parse_probability)]
+    #[arg(allow_hyphen_values = true)]
     p: Vec<f64>,
 }
 
