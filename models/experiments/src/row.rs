@@ -25,12 +25,17 @@ pub(crate) struct Row {
 
 impl Row {
     pub(crate) fn unpack(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let (mut reader, mut row) = (Reader(bytes), Self::default());
+        let mut row = Self::default();
+        row.insert_packed(bytes).map(|()| row)
+    }
+
+    pub(crate) fn insert_packed(&mut self, bytes: &[u8]) -> Result<(), DecodeError> {
+        let mut reader = Reader(bytes);
         while !reader.0.is_empty() {
             let (at_ms, kind) = reader.body()?;
-            row.insert(at_ms, kind);
+            self.insert(at_ms, kind);
         }
-        Ok(row)
+        Ok(())
     }
 
     pub(crate) fn pack(&self) -> Box<[u8]> {

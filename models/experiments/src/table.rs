@@ -5,6 +5,7 @@
 //! which a store writes and replays.
 
 mod admission;
+mod deferral;
 mod designs;
 mod expiry;
 mod remainder;
@@ -41,6 +42,8 @@ pub struct Table {
     packed_bytes: usize,
     /// Rows that are newer than their packed form. No tally has them until they are closed.
     open: BTreeMap<UnitId, OpenRow>,
+    /// Packed events that wait to enter large rows. No open row has any.
+    deferred: BTreeMap<UnitId, Vec<u8>>,
     runs: BTreeMap<u64, Run>,
     summary_bytes: usize,
     /// For each row that time will change, an entry at or before that time.
@@ -83,6 +86,7 @@ impl Table {
             packed: BTreeMap::new(),
             packed_bytes: 0,
             open: BTreeMap::new(),
+            deferred: BTreeMap::new(),
             runs: BTreeMap::new(),
             summary_bytes: 0,
             due: BinaryHeap::new(),
@@ -132,6 +136,7 @@ impl Table {
         if self.designs.get(run).is_none_or(|design| design.fingerprint != total.fingerprint) {
             return false;
         }
+        self.close_all();
         self.refresh(now_ms);
         if let Some(tally) = self.runs.get(&run).and_then(|run| run.tally.as_ref()) {
             total.add(&tally.summary);
@@ -140,9 +145,8 @@ impl Table {
         true
     }
 
-    /// Brings all summaries to `now_ms`.
+    /// Brings all summaries to `now_ms`. No row may be open.
     fn refresh(&mut self, now_ms: i64) {
-        self.close_all();
         if now_ms < self.now_ms.saturating_sub(STEP_BACK_MS_MAX) {
             self.runs.values_mut().for_each(|run| run.tally = None);
             self.due.clear();
@@ -223,7 +227,10 @@ impl Table {
         } else {
             let before = self.packed_row(unit);
             let mut row = before.clone();
-            if !change(&mut row) && row.len() < LARGE_ROW_EVENTS {
+            let deferred = self.deferred.remove(&unit).unwrap_or_default();
+            self.packed_bytes -= deferred.len();
+            let has_grown = !deferred.is_empty() && row.insert_packed(&deferred).is_ok();
+            if !change(&mut row) && !has_grown && row.len() < LARGE_ROW_EVENTS {
                 return;
             }
             OpenRow { row, due_ms: self.count(&before, self.now_ms, -1), events: before.len() }
@@ -262,14 +269,27 @@ impl Table {
     }
 
     fn close_unit(&mut self, unit: UnitId) {
+        if self.deferred.contains_key(&unit) {
+            self.edit(unit, |_| false);
+        }
         if let Some(open) = self.open.remove(&unit) {
             self.close(unit, open);
         }
     }
 
     fn close_all(&mut self) {
+        self.close_some(usize::MAX);
+    }
+
+    /// Closes the open rows, and then rows with deferred events until it has read `bytes_max`.
+    fn close_some(&mut self, bytes_max: usize) {
         while let Some((unit, open)) = self.open.pop_first() {
             self.close(unit, open);
+        }
+        let mut bytes = 0;
+        while let Some(&unit) = self.deferred.keys().next().filter(|_| bytes < bytes_max) {
+            bytes += self.packed.get(&unit).map_or(0, |row| row.len());
+            self.close_unit(unit);
         }
     }
 }

@@ -45,11 +45,7 @@ pub struct DecodeError;
 pub fn encode(event: &Event, bytes: &mut Vec<u8>) {
     let mut writer = Writer(bytes);
     writer.bytes(&event.unit.0);
-    match &event.kind {
-        EventKind::Decision(decision) => writer.decision(event.at_ms, decision),
-        EventKind::Outcome(outcome) => writer.outcome(event.at_ms, outcome),
-        EventKind::Erasure => writer.head(ERASURE, event.at_ms),
-    }
+    writer.body(event.at_ms, &event.kind);
 }
 
 /// Reads all events that [`encode`] has appended.
@@ -109,6 +105,15 @@ impl Writer<'_> {
     fn id(&mut self, id: u128, at_ms: i64) {
         self.signed(((id >> 80) as i64).wrapping_sub(at_ms));
         self.bytes(&id.to_le_bytes()[..10]);
+    }
+
+    /// Writes an event without its unit.
+    pub(crate) fn body(&mut self, at_ms: i64, kind: &EventKind) {
+        match kind {
+            EventKind::Decision(decision) => self.decision(at_ms, decision),
+            EventKind::Outcome(outcome) => self.outcome(at_ms, outcome),
+            EventKind::Erasure => self.head(ERASURE, at_ms),
+        }
     }
 
     pub(crate) fn decision(&mut self, at_ms: i64, decision: &DecisionEvent) {

@@ -27,7 +27,7 @@ pub enum Admission {
 /// Numbers of events, by their effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Applied {
-    /// Events that entered a row. The limit of their unit may still remove them.
+    /// Events that a row took. A large row detects repetitions and applies its limits later.
     pub stored: u64,
     /// Events whose id the row had already.
     pub repeated: u64,
@@ -162,13 +162,19 @@ impl Table {
         for group in order_by_unit(&events).chunk_by(|a, b| events[*a].unit == events[*b].unit) {
             let unit = events[group[0]].unit;
             let erased_ms = self.remainder.erased_ms(unit);
+            let live = group.iter().map(|position| events[*position]);
+            let live =
+                live.filter_map(|event| Some((event, live_part(event, erased_ms, &designs)?)));
+            let live: Vec<(&Event, EventKind)> = live.collect();
+            applied.obsolete += (group.len() - live.len()) as u64;
+            if live.is_empty() || (room.bytes > 0 && self.defer(unit, &live)) {
+                applied.stored += live.len() as u64;
+                live.iter().for_each(|(event, _)| encode(event, &mut stored));
+                continue;
+            }
             self.edit(unit, |row| {
                 let before = stored.len();
-                for event in group.iter().map(|position| events[*position]) {
-                    let Some(kind) = live_part(event, erased_ms, &designs) else {
-                        applied.obsolete += 1;
-                        continue;
-                    };
+                for (event, kind) in live {
                     let is_outcome = matches!(kind, EventKind::Outcome(_));
                     if !row.contains(&kind) && !room.take(row.len() == 0, is_outcome) {
                         applied.dropped += 1;

@@ -10,6 +10,8 @@ use crate::row::Row;
 
 /// A scan waits for this part of the grace after the first expiry, so that it finds many.
 const SCANS_IN_GRACE: i64 = 8;
+/// The bytes of rows with deferred events that one round reads. A summary reads the rest.
+const CLOSE_BYTES_MAX: usize = 128 << 10;
 
 impl Table {
     /// Brings the summaries to `now_ms`, and deletes what no result needs:
@@ -19,6 +21,7 @@ impl Table {
     ///
     /// The change has the start of each new grace, so that a restart does not extend it.
     pub fn maintain(&mut self, now_ms: i64, grace_ms: i64) -> Option<Change> {
+        self.close_some(CLOSE_BYTES_MAX);
         self.refresh(now_ms);
         let mut noted = Remainder::default();
         let ended = self.find_ended_runs(now_ms, grace_ms, &mut noted);
