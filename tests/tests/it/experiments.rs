@@ -12,6 +12,8 @@ mod homes;
 mod intake;
 #[path = "experiments/life_cycle.rs"]
 mod life_cycle;
+#[path = "experiments/metrics.rs"]
+mod metrics;
 #[path = "experiments/stats.rs"]
 mod stats;
 #[path = "experiments/steps.rs"]
