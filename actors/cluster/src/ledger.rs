@@ -73,6 +73,8 @@ pub(crate) struct ShardCopy {
     pub(crate) merged: BTreeMap<NodeId, u64>,
     /// The last time at which no copy could close a gap.
     pub(crate) lost_ms: Option<i64>,
+    /// Whether the copy was ever corrupted.
+    is_salvaged: bool,
 }
 
 impl ShardCopy {
@@ -246,6 +248,10 @@ impl Ledger {
         source.marks.iter().for_each(|(origin, mark)| copy.raise(*origin, *mark));
         copy.merged.extend(source.stamp.map(|stamp| (from, stamp)));
         copy.lost_ms = copy.lost_ms.max(source.lost_ms);
+        // An earlier merge may have brought rows that the other holder can now get only from here.
+        if source.is_salvaged && !holders(&self.members, shard).contains(&from) {
+            self.restamp(shard);
+        }
         self.wrote(ShardSet::from_iter([shard]));
     }
 
@@ -268,6 +274,7 @@ impl Ledger {
     /// Notes that a copy lost an unknown part of its rows.
     pub(crate) fn corrupt(&mut self, shard: u16) {
         self.copies.remove(&shard);
+        self.copy_mut(shard).is_salvaged = true;
         self.restamp(shard);
     }
 

@@ -95,7 +95,8 @@ impl Cluster {
             groups.entry(owner).or_default().push((position, outcome));
         }
         let mut receipts = BTreeMap::new();
-        for (owner, group) in groups {
+        // This node comes last, so that outcomes of units are not recorded if another node refuses.
+        for (owner, group) in groups.into_iter().rev() {
             let (positions, outcomes): (Vec<usize>, Vec<_>) = group.into_iter().unzip();
             let recorded = match owner {
                 Some(node_id) => self.record_on_node(runtime, node_id, flows, outcomes).await,

@@ -49,7 +49,12 @@ impl Cluster {
     pub(super) async fn prepare_removal(
         &self,
         runtime: &Handle,
+        members: &[NodeId],
     ) -> Result<Option<String>, ClusterError> {
+        // This node may be the only one with the last events of a node that was just removed.
+        if self.member_ids() != members {
+            return Ok(Some("another list of the members".to_owned()));
+        }
         if !self.deliver_last_events(runtime).await {
             return Ok(Some("events that no other holder has".to_owned()));
         }
@@ -86,7 +91,7 @@ impl Cluster {
         let mut at_risk = "events to deliver".to_owned();
         let waiting = async {
             while let Ok(RowResponse::AtRisk(Some(what))) =
-                self.ask(runtime, node_id, RowRequest::PrepareRemoval).await
+                self.ask(runtime, node_id, RowRequest::PrepareRemoval(self.member_ids())).await
             {
                 at_risk = what;
                 sleep(RETRY_INTERVAL).await;

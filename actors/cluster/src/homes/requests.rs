@@ -44,8 +44,8 @@ pub(crate) enum RowRequest {
     Flush,
     /// Returns the summary of some copies.
     Summarise(SummaryQuery),
-    /// Delivers what only the called node has, because it is about to be removed.
-    PrepareRemoval,
+    /// Delivers what only the called node has, because it is about to be removed from these members.
+    PrepareRemoval(Vec<NodeId>),
 }
 
 /// The responses of the topic `rows`.
@@ -84,7 +84,9 @@ impl Topic for RowRequest {
             Self::Find(ids) => cluster.search(runtime, ids).await.map(RowResponse::Found),
             Self::Flush => Ok(RowResponse::Flushed(cluster.flush(runtime).await)),
             Self::Summarise(query) => cluster.summarise(runtime, query).await,
-            Self::PrepareRemoval => cluster.prepare_removal(runtime).await.map(RowResponse::AtRisk),
+            Self::PrepareRemoval(members) => {
+                cluster.prepare_removal(runtime, &members).await.map(RowResponse::AtRisk)
+            }
             Self::Export { shard, .. }
                 if !cluster.placement().holders_of_shard(shard).contains(&from) =>
             {
@@ -127,7 +129,7 @@ impl RowRequest {
                 })?;
                 RowResponse::Piece { bytes: piece.bytes, next: piece.next }
             }
-            Self::Find(_) | Self::Flush | Self::Summarise(_) | Self::PrepareRemoval => {
+            Self::Find(_) | Self::Flush | Self::Summarise(_) | Self::PrepareRemoval(_) => {
                 return Err(ClusterError::unexpected_response());
             }
         })

@@ -36,7 +36,7 @@ fn running(nodes: usize, settings: &str) -> (Cluster, u64) {
 /// Decides about units, and returns a conversion for each decision.
 fn expose(cluster: &Cluster, node: usize, units: Range<u64>, revision: u64) -> Vec<Json> {
     let conversion = |unit| {
-        let id = decide(cluster, node, unit, revision)["id"].clone();
+        let id = decide(cluster, node, unit, revision)["decision_id"].clone();
         json!({ "id": format!("o-{unit}"), "decision_id": id, "metric": "converted", "value": true })
     };
     units.map(conversion).collect()
