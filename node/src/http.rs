@@ -48,6 +48,7 @@ mod access;
 mod admin;
 mod changes;
 mod decisions;
+mod experiment_results;
 mod experiments;
 mod exposures;
 mod flag_events;
@@ -137,6 +138,9 @@ pub(crate) struct Services {
     pub(crate) watchers: Arc<Semaphore>,
     pub(crate) flag_streams: Arc<Semaphore>,
     pub(crate) staging: Semaphore,
+    /// Permits to wait for the result of an experiment, and to compute one.
+    pub(crate) result_requests: Semaphore,
+    pub(crate) analyses: Arc<Semaphore>,
     pub(crate) draining: CancellationToken,
     pub(crate) ready: AtomicBool,
     /// Rejected admin requests.
@@ -189,6 +193,8 @@ impl Gateway {
             watchers: Arc::new(Semaphore::new(WATCHERS_MAX)),
             flag_streams: Arc::new(Semaphore::new(FLAG_STREAMS_MAX)),
             staging: Semaphore::new(1),
+            result_requests: Semaphore::new(experiment_results::REQUESTS_MAX),
+            analyses: Arc::new(Semaphore::new(experiment_results::CONCURRENT_MAX)),
             draining: CancellationToken::new(),
             ready: AtomicBool::new(false),
             rejections,

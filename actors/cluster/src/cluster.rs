@@ -44,6 +44,8 @@ pub(crate) struct Inner {
     /// Files that `tls` comes from, instead of the cluster's own certificate authority.
     pub(crate) provided_certificates: Option<ProvidedCertificatePaths>,
     pub(crate) folder: PathBuf,
+    /// Interval between regular checkpoints of experiments.
+    pub(crate) checkpoint_interval: Duration,
     pub(crate) attributes: NodeAttributes,
     pub(crate) outbox: Arc<Outbox>,
     /// The rows of units.
@@ -85,6 +87,7 @@ pub(crate) struct ClusterParts {
     /// Folder of the identity.
     pub(crate) folder: PathBuf,
     pub(crate) identity: StoredIdentity,
+    pub(crate) checkpoint_interval: Duration,
     pub(crate) attributes: NodeAttributes,
     pub(crate) outbox: Outbox,
     pub(crate) home: Home,
@@ -102,6 +105,7 @@ impl Cluster {
             tls,
             provided_certificates,
             folder,
+            checkpoint_interval: parts.checkpoint_interval,
             attributes: parts.attributes,
             outbox: Arc::new(parts.outbox),
             home: parts.home,

@@ -1,8 +1,10 @@
 //! The table of duties. A new duty is a module here and a row in [`DUTIES`].
 
 mod addresses;
+mod allocation;
 mod blob_check;
 mod certificate_files;
+mod checkpoints;
 mod connections;
 mod dead_members;
 mod membership_audit;
@@ -42,6 +44,8 @@ pub(crate) const DUTIES: &[DutyRow] = &[
     leading::<promotions::PromoteLearners>(),
     leading::<dead_members::RemoveDeadMembers>(),
     leading::<preferred_region::PreferRegion>(),
+    leading::<checkpoints::WriteCheckpoints>(),
+    leading::<allocation::OpenSlices>(),
 ];
 
 impl Agent {

@@ -22,6 +22,7 @@ pub mod enrolment;
 pub mod erasures;
 mod error;
 mod experiment_checkpoint;
+pub mod experiment_results;
 pub mod exports;
 pub mod home;
 mod homes;

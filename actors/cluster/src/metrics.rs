@@ -21,6 +21,7 @@ const GAUGES: &[(&str, Unit, &str)] = &[
         Unit::Seconds,
         "Time since a leader, or a majority on the leader, was last heard.",
     ),
+    ("verdict_checkpoints_bytes", Unit::Bytes, "Bytes of all checkpoints in the replicated state."),
     ("verdict_raft_voters", Unit::Count, "Members that vote."),
     ("verdict_raft_learners", Unit::Count, "Members that follow without voting."),
     (
@@ -97,6 +98,7 @@ pub fn record(cluster: &Cluster) {
     set("verdict_raft_commit_seconds", status.commit_us_last as f64 / 1e6);
     set("verdict_raft_sync_seconds_max", status.sync_us_max as f64 / 1e6);
     set("verdict_raft_out_of_touch_seconds", cluster.log().time_since_contact().as_secs_f64());
+    set("verdict_checkpoints_bytes", cluster.log().checkpoints().bytes() as f64);
     let voters = status.peers.iter().filter(|peer| peer.member.voter).count();
     set("verdict_raft_voters", voters as f64);
     set("verdict_raft_learners", (status.peers.len() - voters) as f64);

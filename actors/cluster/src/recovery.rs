@@ -1,28 +1,33 @@
 //! Backups, and new clusters from a backup or from the only surviving node.
 //!
 //! A backup is a tar stream: `backup.json` (a list of the contents, with hashes), `state`
-//! (catalogue, history and request ids, as a snapshot of the log), and `blobs/HASH/...` (the model
+//! (a snapshot of the log, with checkpoints and the key of units), and `blobs/HASH/...` (the model
 //! folders that the state refers to). It is sent while it is packed, and read back file by file.
-//! Journals stay on their nodes. Restore and recovery create a new cluster with its own certificate
-//! authority, so that it rejects returning nodes of the old cluster.
+//! Journals and rows stay on their nodes. Restore and recovery create a new cluster with its own
+//! certificate authority, so that it rejects returning nodes of the old cluster.
+
+mod rows;
 
 use std::fs::File;
 use std::io::{BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 
 use verdict_actors::blobs::{BlobStore, FolderWriter};
+use verdict_actors::clock::now;
 use verdict_config::ObjectKind;
 use verdict_config::error_messages::{plain_io_error, plain_json_error_at};
 use verdict_config::settings::Settings;
 use verdict_consensus::peers::{CertificateAuthority, NodeKey, StoredIdentity};
 use verdict_consensus::{
-    BackupInfo, FolderIdentity, Log, NodeAttributes, RaftLogOptions, SurvivorReport,
+    BackupInfo, FolderIdentity, Log, NodeAttributes, RaftLogOptions, SurvivorReport, read_backup,
     recover_survivor, restore_backup,
 };
 
 use crate::Cluster;
 use crate::archive;
 use crate::provided_certificates::ProvidedCertificatePaths;
+
+pub use rows::{ExperimentRows, RowsReport};
 
 /// Maximum size of `backup.json` in bytes.
 const INFO_BYTES_MAX: u64 = 1 << 20;
@@ -141,15 +146,20 @@ fn model_hashes(catalogue: &verdict_consensus::Catalogue) -> Vec<String> {
 ///
 /// # Errors
 /// Those of [`restore`].
-pub fn check_restore(backup: &Path, settings: &Settings) -> Result<BackupInfo, String> {
+pub fn check_restore(
+    backup: &Path,
+    settings: &Settings,
+) -> Result<(BackupInfo, RowsReport), String> {
     require_no_state(Path::new(&settings.node.data_dir))?;
     let scratch = std::env::temp_dir().join(format!("verdict-restore-{}", ulid::Ulid::generate()));
     std::fs::create_dir(&scratch).map_err(error_message)?;
     let unpacked = unpack(backup, &scratch.join("state"), &scratch.join("blobs"));
+    let state = read_backup(&scratch.join("state"));
     let removed = std::fs::remove_dir_all(&scratch).map_err(error_message);
     let info = unpacked?;
     new_cluster_identity(settings, u64::from(settings.node.id), &info.cluster_id)?;
-    removed.map(|()| info)
+    let (catalogue, mut checkpoints) = state.map_err(error_message)?;
+    removed.map(|()| (info, RowsReport::record_restore(&catalogue, &mut checkpoints, now())))
 }
 
 fn require_no_state(data_dir: &Path) -> Result<(), String> {
@@ -164,7 +174,7 @@ fn require_no_state(data_dir: &Path) -> Result<(), String> {
 ///
 /// # Errors
 /// A description of the error: a folder that already has state, an incomplete backup, or the disk.
-pub fn restore(backup: &Path, settings: &Settings) -> Result<BackupInfo, String> {
+pub fn restore(backup: &Path, settings: &Settings) -> Result<(BackupInfo, RowsReport), String> {
     let data_dir = PathBuf::from(&settings.node.data_dir);
     let identity_dir = data_dir.join("identity");
     require_no_state(&data_dir)?;
@@ -183,10 +193,14 @@ pub fn restore(backup: &Path, settings: &Settings) -> Result<BackupInfo, String>
             ..NodeAttributes::default()
         };
         let raft = data_dir.join("raft");
-        restore_backup(&state, &raft, &identity, attributes, |_, _| {}).map_err(error_message)?;
+        let mut rows = RowsReport::default();
+        restore_backup(&state, &raft, &identity, attributes, |catalogue, checkpoints| {
+            rows = RowsReport::record_restore(catalogue, checkpoints, now());
+        })
+        .map_err(error_message)?;
         record_restore_time(&raft, info.revision)?;
         stored_identity.save(&identity_dir).map_err(error_message)?;
-        Ok(info)
+        Ok((info, rows))
     });
     let _ = std::fs::remove_file(&state);
     restored
@@ -295,7 +309,7 @@ fn new_cluster_identity(
     node_id: u64,
     before: &str,
 ) -> Result<StoredIdentity, String> {
-    let now = verdict_actors::clock::now();
+    let now = now();
     let cluster_id = match ProvidedCertificatePaths::from_settings(&settings.cluster) {
         None => ulid::Ulid::generate().to_string().to_lowercase(),
         Some(files) => files
@@ -329,8 +343,7 @@ fn no_state_message(data_dir: &Path) -> String {
 /// Records the current time in the restored log. The restored state may be months old, and without
 /// the record the new node, as the only voter, would doubt its clock.
 fn record_restore_time(raft: &Path, revision: u64) -> Result<(), String> {
-    verdict_consensus::write_last_time(raft, verdict_actors::clock::now(), revision)
-        .map_err(error_message)
+    verdict_consensus::write_last_time(raft, now(), revision).map_err(error_message)
 }
 
 /// Sets the leader that this stopped node follows at its next start.
@@ -364,7 +377,7 @@ fn clean_up_interrupted_recovery(raft: &Path, recovered: &Path) -> std::io::Resu
 ///
 /// # Errors
 /// A description of the error: the node is running, the state is corrupted, or the disk.
-pub fn recover(settings: &Settings) -> Result<(SurvivorReport, PathBuf), String> {
+pub fn recover(settings: &Settings) -> Result<(SurvivorReport, RowsReport, PathBuf), String> {
     let data_dir = PathBuf::from(&settings.node.data_dir);
     let (identity_dir, raft) = (data_dir.join("identity"), data_dir.join("raft"));
     let stored_identity = StoredIdentity::load(&identity_dir).map_err(error_message)?;
@@ -373,17 +386,30 @@ pub fn recover(settings: &Settings) -> Result<(SurvivorReport, PathBuf), String>
         new_cluster_identity(settings, stored_identity.node_id, &stored_identity.cluster_id)?;
     let recovered = data_dir.join("raft.recovered");
     clean_up_interrupted_recovery(&raft, &recovered).map_err(error_message)?;
-    let mut options = RaftLogOptions::new(verdict_actors::clock::now);
+    let mut options = RaftLogOptions::new(now);
     let bodies = BlobStore::open(data_dir.join("blobs")).map_err(error_message)?;
     options.blobs = Some(std::sync::Arc::new(bodies));
-    let report = recover_survivor(&raft, &recovered, &next.cluster_id, &options, |_, _| {})
-        .map_err(error_message)?;
+    let mut rows = RowsReport::default();
+    let report = recover_survivor(
+        &raft,
+        &recovered,
+        &next.cluster_id,
+        &options,
+        |catalogue, checkpoints| {
+            rows = RowsReport::of_survivor(
+                catalogue,
+                checkpoints,
+                &crate::home::held_shards(&data_dir),
+            );
+        },
+    )
+    .map_err(error_message)?;
     record_restore_time(&recovered, report.revision)?;
     let before = data_dir.join(format!("raft.before-{}", next.cluster_id));
     std::fs::rename(&raft, &before).map_err(error_message)?;
     std::fs::rename(&recovered, &raft).map_err(error_message)?;
     next.save(&identity_dir).map_err(error_message)?;
-    Ok((report, before))
+    Ok((report, rows, before))
 }
 
 #[cfg(test)]

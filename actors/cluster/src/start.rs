@@ -223,6 +223,7 @@ pub async fn open(
         provided_certificates: files,
         folder,
         identity: stored_identity,
+        checkpoint_interval: Duration::from_millis(settings.experiments.checkpoint_interval_ms),
         attributes,
         outbox,
         home,

@@ -79,6 +79,8 @@ pub enum LossKind {
     Restored,
     /// A journal dropped records before every holder had their events.
     JournalDropped,
+    /// The experiment left the catalogue, and a rollback brought it back.
+    ExperimentRemoved,
 }
 
 impl Loss {
@@ -98,6 +100,9 @@ impl std::fmt::Display for Loss {
             }
             LossKind::ShardsLost => write!(formatter, "{shards} of {SHARDS} shards lost rows"),
             LossKind::Restored => write!(formatter, "the cluster was restored without its rows"),
+            LossKind::ExperimentRemoved => {
+                write!(formatter, "the experiment was removed for a time and may have lost rows")
+            }
             LossKind::JournalDropped => {
                 write!(formatter, "node {node} dropped records before it had forwarded them")
             }

@@ -1,6 +1,7 @@
 //! The commands `backup`, `restore` and `recover`.
 
 use std::fs::File;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -11,7 +12,7 @@ use verdict_consensus::{BackupInfo, SurvivorReport};
 use super::client::{Client, WrittenFile};
 use super::{CommandResult, EXIT_OK, Failure};
 use crate::output::{GOOD, Output, WARN};
-use verdict_cluster::recovery::{self, BackupSource};
+use verdict_cluster::recovery::{self, BackupSource, RowsReport};
 
 pub const RECOVER_HELP: &str =
     "The node must not run. What the others had acknowledged and this node \
@@ -98,7 +99,14 @@ pub fn backup(arguments: &BackupArgs, client: &mut dyn Client, output: &Output) 
     name.push(".partial");
     let partial = PathBuf::from(name);
     let failed = |error: std::io::Error| Failure::new(super::data::unwritable(path, &error));
-    let file = File::create(&partial).map_err(failed)?;
+    // A backup holds the secret key for hashes of units.
+    let file = File::options()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(&partial)
+        .map_err(failed)?;
     let written = client.download_backup(file, output).and_then(|written| {
         Ok((written, recovery::read_backup_source(&partial).map_err(Failure::new)?))
     });
@@ -121,11 +129,12 @@ pub fn backup(arguments: &BackupArgs, client: &mut dyn Client, output: &Output) 
     Ok(EXIT_OK)
 }
 
-/// The effect that a restoration would have.
+/// The effect that a restoration has, or would have.
 #[derive(Serialize)]
 struct RestorePlan<'a> {
     #[serde(flatten)]
     info: &'a BackupInfo,
+    rows: &'a RowsReport,
     dry_run: bool,
 }
 
@@ -133,20 +142,22 @@ struct RestorePlan<'a> {
 pub fn restore(arguments: &RestoreArgs, output: &Output) -> CommandResult {
     let settings = super::node::load_file(&arguments.config, &[])?;
     if arguments.dry_run {
-        let info = recovery::check_restore(&arguments.file, &settings).map_err(Failure::new)?;
+        let (info, rows) =
+            recovery::check_restore(&arguments.file, &settings).map_err(Failure::new)?;
         if output.is_json() {
-            output.json(&RestorePlan { info: &info, dry_run: true });
+            output.json(&RestorePlan { info: &info, rows: &rows, dry_run: true });
         } else {
             output.print(format!(
                 "Would restore revision {} of cluster {} into {}, as a new cluster.",
                 info.revision, info.cluster_id, settings.node.data_dir,
             ));
+            output.print(rows.to_string());
         }
         return Ok(EXIT_OK);
     }
-    let info = recovery::restore(&arguments.file, &settings).map_err(Failure::new)?;
+    let (info, rows) = recovery::restore(&arguments.file, &settings).map_err(Failure::new)?;
     if output.is_json() {
-        output.json(&info);
+        output.json(&RestorePlan { info: &info, rows: &rows, dry_run: false });
     } else {
         output.print(format!(
             "{} revision {} of cluster {} as a new cluster: start the node, then let others join",
@@ -154,6 +165,7 @@ pub fn restore(arguments: &RestoreArgs, output: &Output) -> CommandResult {
             info.revision,
             info.cluster_id,
         ));
+        output.print(rows.to_string());
     }
     Ok(EXIT_OK)
 }
@@ -169,6 +181,7 @@ pub fn recover(arguments: &RecoverArgs, output: &Output) -> CommandResult {
     #[derive(Serialize)]
     struct Recovered<'a> {
         report: &'a SurvivorReport,
+        rows: &'a RowsReport,
         before: &'a Path,
     }
     let settings = super::node::load_file(&arguments.config, &[])?;
@@ -189,9 +202,9 @@ pub fn recover(arguments: &RecoverArgs, output: &Output) -> CommandResult {
                     again: say --accept-loss if that is what you want";
         return Err(Failure::new(text));
     }
-    let (report, before) = recovery::recover(&settings).map_err(Failure::new)?;
+    let (report, rows, before) = recovery::recover(&settings).map_err(Failure::new)?;
     if output.is_json() {
-        output.json(&Recovered { report: &report, before: &before });
+        output.json(&Recovered { report: &report, rows: &rows, before: &before });
         return Ok(EXIT_OK);
     }
     output.print(format!(
@@ -203,6 +216,7 @@ pub fn recover(arguments: &RecoverArgs, output: &Output) -> CommandResult {
         report.uncertain_entries,
         before.display(),
     ));
+    output.print(rows.to_string());
     Ok(EXIT_OK)
 }
 

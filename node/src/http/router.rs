@@ -7,8 +7,8 @@ use verdict_api as api;
 
 use super::route_table::RouteTable;
 use super::{
-    admin, changes, decisions, experiments, exposures, flag_events, infer, models, objects, ofrep,
-    operations, outcomes, records, watch,
+    admin, changes, decisions, experiment_results, experiments, exposures, flag_events, infer,
+    models, objects, ofrep, operations, outcomes, records, watch,
 };
 
 /// Returns the table of routes, in the order of the OpenAPI document.
@@ -24,6 +24,9 @@ pub(super) fn table() -> RouteTable {
         .add(&api::INFER, infer::post_model)
         .add(&api::REPORT_OUTCOMES, outcomes::post_outcomes)
         .add(&api::ERASE_UNIT, outcomes::delete_unit)
+        .add(&api::EXPERIMENT_RESULTS, experiment_results::results)
+        .add(&api::EXPERIMENT_CHART, experiment_results::chart)
+        .add(&api::EXPERIMENT_REPORT, experiment_results::report)
         .add(&api::CHANGE, changes::post_changes)
         .add(&api::ROLLBACK, changes::post_rollback)
         .add(&api::CHANGE_EXPERIMENT, experiments::post_verb)

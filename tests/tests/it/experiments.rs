@@ -2,6 +2,8 @@
 
 #[path = "experiments/assignment.rs"]
 mod assignment;
+#[path = "experiments/checkpoints.rs"]
+mod checkpoints;
 #[path = "experiments/demo.rs"]
 mod demo;
 #[path = "experiments/faults.rs"]
@@ -19,4 +21,4 @@ mod stats;
 #[path = "experiments/steps.rs"]
 mod steps;
 #[path = "experiments/support.rs"]
-mod support;
+pub mod support;

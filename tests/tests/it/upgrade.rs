@@ -13,6 +13,7 @@ use verdict_consensus::CLUSTER_VERSION;
 use crate::attacks_proof::join_learner;
 use crate::cluster::harness::{Cluster, JsonResponse, Program, read_response};
 use crate::cluster_blobs::new_model;
+use crate::experiments::support;
 use crate::process::eventually;
 
 const NODES: usize = 4;
@@ -30,6 +31,8 @@ struct Upgrade {
     decisions: [Vec<Json>; NODES],
     /// The number of names that were used.
     names: usize,
+    /// The variants of some units in an inline experiment, by the older program.
+    variants: Vec<Json>,
 }
 
 #[test]
@@ -70,6 +73,7 @@ fn an_upgrade_is_held_taken_back_repeated_and_released() {
     upgrade.replace(&[0, 1, 2, LEARNER], &new);
     upgrade.admin(0, &["version", "release"]);
     upgrade.wait_for_version(CLUSTER_VERSION.into());
+    upgrade.check_experiments();
     upgrade.check_requests("released");
     upgrade.assert_all_topics_sent("topic");
     let transfers = upgrade.count_in_logs("another node was asked to lead");
@@ -103,6 +107,13 @@ fn is_about_the_form(difference: &Json) -> bool {
     changed && (difference["recorded"].is_null() || difference["replayed"].is_null())
 }
 
+fn inline_experiment() -> Json {
+    json!({ "state": "ENABLED", "variants": { "a": "a", "b": "b" }, "defaultVariant": "a",
+        "experiment": { "key": "inline", "arms": [
+            { "variant": "a", "weight": 50 },
+            { "variant": "b", "weight": 50 }] } })
+}
+
 fn path_of(decision: &Json) -> String {
     format!("/v1/decisions/{}", decision["decision_id"].as_str().unwrap())
 }
@@ -112,14 +123,24 @@ impl Upgrade {
         let mut cluster = Cluster::up_with(program.clone(), 3, &[]);
         join_learner(&mut cluster, 4);
         let programs = vec![program.clone(); NODES];
-        let mut upgrade =
-            Self { cluster, programs, revision: 0, decisions: Default::default(), names: 0 };
+        let mut upgrade = Self {
+            cluster,
+            programs,
+            revision: 0,
+            decisions: Default::default(),
+            names: 0,
+            variants: Vec::new(),
+        };
         let flow = json!({ "flow": "visit", "unit": "card", "rules": ["visit"], "fields": {
             "card": { "type": "symbol" }, "holder": { "type": "string", "sensitive": true } } });
         let rules = json!({ "rule_set": "visit", "flow": "visit", "rules": [
             { "id": "often", "when": "window_count(\"1h\", card) >= 2",
               "then": { "points": 400, "reason": "OFTEN" } }] });
         upgrade.put(0, &[("flow", flow), ("rule_set", rules)]);
+        let free_form = json!({ "flag": "visit", "state": "running", "arms": 2 });
+        upgrade.put(0, &[("flag", inline_experiment()), ("experiment", free_form)]);
+        upgrade.variants = upgrade.variants_at(0);
+        assert!(upgrade.variants.contains(&json!("a")) && upgrade.variants.contains(&json!("b")));
         upgrade
     }
 
@@ -237,6 +258,7 @@ impl Upgrade {
         for node in 0..NODES {
             let (other, name) = ((node + 1) % NODES, self.new_name());
             self.check_decisions(node, other);
+            assert_eq!(self.variants_at(node), self.variants);
             let decision = self.decide(node, &name);
             let outcomes = json!({ "outcomes": [{ "id": name, "metric": "label", "value": "good",
                 "decision_id": decision["decision_id"] }] });
@@ -276,6 +298,34 @@ impl Upgrade {
                 assert_eq!(replayed["equal"], true, "{replayed}");
             }
         }
+    }
+
+    fn variants_at(&self, node: usize) -> Vec<Json> {
+        let evaluate = |unit| {
+            let context = json!({ "context": { "targetingKey": format!("unit-{unit}") } });
+            self.post(node, "/ofrep/v1/evaluate/flags/visit", &context)["variant"].clone()
+        };
+        (0..20).map(evaluate).collect()
+    }
+
+    /// Checks the stored experiments of the older program, and that all nodes hash units alike.
+    fn check_experiments(&mut self) {
+        assert_eq!(self.get(LEARNER, "/v1/experiments/visit/results")["state"], "draft");
+        assert_eq!(self.variants_at(LEARNER), self.variants);
+        self.put(1, &[("flag", inline_experiment())]);
+        assert_eq!(self.get(0, "/v1/objects/experiment/inline")["body"]["state"], "running");
+        self.revision = support::start(&self.cluster, &support::draft("e"));
+        for (node, own_unit) in (0..NODES).zip(1..) {
+            support::decide(&self.cluster, node, 0, self.revision);
+            support::decide(&self.cluster, node, own_unit, self.revision);
+        }
+        let result = support::result_when(&self.cluster, LEARNER, "e", |result| {
+            let coverage = &result["coverage"];
+            coverage["moving_shards"] == json!([])
+                && coverage["missing_shards"] == json!([])
+                && (0..NODES).all(|node| coverage["nodes"][node]["behind"] == false)
+        });
+        assert_eq!(result["units"], NODES + 1);
     }
 
     /// Checks that a model and a large object reach every node.
