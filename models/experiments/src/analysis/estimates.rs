@@ -9,7 +9,7 @@ use verdict_stats::testing::{
 };
 
 use super::{Analysis, total};
-use crate::plan::{MetricTest, UNITS_MIN};
+use crate::plan::{MetricTest, UNITS_MIN, sign};
 use crate::result::UnitSums;
 use crate::summary::{Cap, Histogram, MetricCell, Selection, Sums};
 
@@ -64,6 +64,8 @@ pub(super) struct Pair {
     /// The time of the confidence sequence. It must grow as the variance of the weighted sum does,
     /// so a unit counts `1 / (share of control × share of arm)`, relative to the first slice.
     clock: u64,
+    /// The difference at the margin, if the test has one.
+    limit: Option<f64>,
 }
 
 impl Pair {
@@ -78,6 +80,8 @@ impl Pair {
         if control.units.min(arm.units) < UNITS_MIN {
             return Err(Undefined::TooFewUnits);
         }
+        let limit = self.limit.filter(|_| !self.arm.is_binary);
+        let arm = limit.map_or(arm, |limit| arm.guarded_at_margin(&control, limit));
         let guarded = Estimate { units: self.clock, ..guarded_difference(&control, &arm)? };
         (guarded.variance > 0.0).then_some(guarded).ok_or(Undefined::ZeroVariance)
     }
@@ -138,7 +142,9 @@ impl<'a> Estimator<'a> {
             let both = parts[0].iter().chain(&parts[arm]).filter(|part| included[part.slice]);
             let ticks = both.map(|part| part.sums.count() as f64 * (first / product(part.slice)));
             let clock = ticks.sum::<f64>().round() as u64;
-            Pair { control: within(0, &included), arm: within(arm, &included), clock }
+            let margin = self.test.margin.filter(|_| !self.is_covariate);
+            let limit = margin.map(|margin| -sign(self.test.metric.direction) * margin);
+            Pair { control: within(0, &included), arm: within(arm, &included), clock, limit }
         };
         let populated: Vec<usize> = arms.clone().filter(|arm| own[*arm].units > 0).collect();
         let shared = slices.common(&populated);

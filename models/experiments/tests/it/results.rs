@@ -57,6 +57,7 @@ impl Run {
         for name in design.experiment.metrics.iter().chain(guardrails) {
             let own = match name.as_str() {
                 "fraud" => json!({ "direction": "decrease" }),
+                "loss" => json!({ "type": "sum", "direction": "decrease" }),
                 "sum" | "ratio" => json!({ "type": name }),
                 "cuped" => json!({ "type": "sum", "covariate": { "field": "x" } }),
                 "capped" => json!({ "type": "sum", "winsorize": 0.99 }),

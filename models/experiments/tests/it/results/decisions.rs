@@ -70,6 +70,13 @@ fn a_guardrail_must_allow_the_winner() {
 }
 
 #[test]
+fn a_few_rare_losses_do_not_prove_a_margin() {
+    let mut run = Run::new(json!({ "guardrails": [{ "metric": "loss", "margin": 0.005 }] }));
+    run.both(5_000, &[500, 3], &[750, 0]).advises(Action::Continue, "may lose more than");
+    run.both(50_000, &[5_000, 30], &[7_500, 30]).advises(Action::Ship, "passes every guardrail");
+}
+
+#[test]
 fn a_fixed_test_looks_once() {
     let mut run = Run::new(json!({ "analysis": { "method": "fixed", "units": 4_000 } }));
     run.both(1_000, &[100], &[300]).checkpoint();
