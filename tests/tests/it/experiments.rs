@@ -16,6 +16,8 @@ mod intake;
 mod life_cycle;
 #[path = "experiments/metrics.rs"]
 mod metrics;
+#[path = "experiments/results.rs"]
+mod results;
 #[path = "experiments/stats.rs"]
 mod stats;
 #[path = "experiments/steps.rs"]

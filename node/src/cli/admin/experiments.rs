@@ -3,6 +3,7 @@
 mod edits;
 mod export;
 mod listing;
+mod results;
 
 use std::path::PathBuf;
 
@@ -28,6 +29,9 @@ pub enum ExperimentCommand {
         #[arg(id = "experiment", value_name = "KEY")]
         key: String,
     },
+    /// Show the result: estimates, intervals, health checks and a recommendation.
+    #[command(after_help = "Example: verdict admin experiment results stricter --html report.html")]
+    Results(results::ResultsArgs),
     /// Create an experiment from a file, together with the metrics and labels in further files.
     #[command(
         after_help = "Example: verdict admin experiment create stricter.yaml chargebacks.yaml"
@@ -115,6 +119,7 @@ pub fn run(command: &ExperimentCommand, client: &mut dyn Client, output: &Output
     match command {
         C::List => listing::list(client, output),
         C::Show { key } => listing::show(key, client, output),
+        C::Results(arguments) => results::run(arguments, client, output),
         C::Create { files, replace, write } => {
             edits::create(files, *replace, write, client, output)
         }
