@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -241,8 +242,7 @@ impl Transfers {
 fn create_unnamed_file(folder: &Path, id: &str) -> io::Result<File> {
     std::fs::create_dir_all(folder)?;
     let path = folder.join(format!("{id}.part"));
-    let file =
-        File::options().read(true).write(true).create_new(true).truncate(false).open(&path)?;
+    let file = File::options().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
     std::fs::remove_file(&path)?;
     Ok(file)
 }

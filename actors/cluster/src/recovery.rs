@@ -10,6 +10,7 @@ mod rows;
 
 use std::fs::File;
 use std::io::{BufReader, Read, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use verdict_actors::blobs::{BlobStore, FolderWriter};
@@ -251,7 +252,13 @@ impl Unpacking<'_> {
             content.take(INFO_BYTES_MAX).read_to_end(&mut json).map_err(error_message)?;
             self.listing = Some(json);
         } else if path == "state" {
-            let mut file = File::create(self.state).map_err(error_message)?;
+            let mut file = File::options()
+                .write(true)
+                .create(true)
+                .truncate(true)
+                .mode(0o600)
+                .open(self.state)
+                .map_err(error_message)?;
             std::io::copy(content, &mut file)
                 .and_then(|_| file.sync_all())
                 .map_err(error_message)?;

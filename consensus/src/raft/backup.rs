@@ -22,7 +22,7 @@ use crate::catalogue::Catalogue;
 use crate::checkpoints::Checkpoints;
 use crate::digest::ContentHash;
 use crate::error::{LogError, Unreadable};
-use crate::state_folder::{corruption, io_error, write_whole};
+use crate::state_folder::{corruption, io_error, write_private};
 
 /// The number of entries read at once.
 const READ_ENTRIES: u64 = 256;
@@ -64,7 +64,7 @@ pub fn write_backup(state: &ReplicatedState, path: &Path) -> Result<BackupInfo, 
         return Err(io_error(path, std::io::Error::from(std::io::ErrorKind::InvalidInput)));
     };
     let here = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
-    write_whole(here, name, &bytes)?;
+    write_private(here, name, &bytes)?;
     Ok(info(state, &bytes))
 }
 

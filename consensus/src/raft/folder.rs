@@ -16,6 +16,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use openraft::Membership;
@@ -136,6 +137,7 @@ pub fn create_raft_folder(
     }
     let snapshots = unfinished.join("snapshots");
     fs::create_dir_all(&snapshots).map_err(|source| io_error(&snapshots, source))?;
+    restrict_to_owner(&unfinished)?;
     let made = Folder::open(&unfinished, RAFT)?;
     let text = serde_json::to_vec(identity)
         .map_err(|error| io_error(&unfinished, std::io::Error::other(error.to_string())))?;
@@ -198,5 +200,15 @@ pub fn open_folder(path: &Path) -> Result<(Folder, FolderIdentity), LogError> {
     }
     let identity = FolderIdentity::read(path)?;
     let identity = identity.ok_or_else(|| corruption(path, 0, "it was taken away"))?;
+    // Older programs left the folder readable. A volume of another owner must still open.
+    if let Err(error) = restrict_to_owner(path) {
+        tracing::warn!(%error, "other users may read the log: give its folder the mode 0700");
+    }
     Ok((folder, identity))
+}
+
+/// Hides a folder from other users, because log and snapshots hold the key for hashes of units.
+fn restrict_to_owner(path: &Path) -> Result<(), LogError> {
+    fs::set_permissions(path, fs::Permissions::from_mode(0o700))
+        .map_err(|source| io_error(path, source))
 }

@@ -163,7 +163,7 @@ fn unusable_node_ids_are_dropped_at_the_limit() {
 fn an_entry_of_a_newer_program_is_an_error() {
     let mut state = ReplicatedState::empty(Catalogue::default());
     let log_id = openraft::testing::log_id(1, 1, 0);
-    let payload = Content::Normal(EntryPayload(b"VDEC\x02\x00".as_slice().into()));
+    let payload = Content::Normal(EntryPayload(b"VDEC\x63\x00".as_slice().into()));
     assert!(state.apply(&Entry { log_id, payload }, &Blobs::new()).is_err());
     assert_eq!(state, ReplicatedState::empty(Catalogue::default()));
 }

@@ -1,9 +1,11 @@
 //! The leader's work: checkpoints, automatic slices, archives, and new clusters from old state.
 
 use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use serde_json::{Value as Json, json};
+use verdict_config::TimestampMs;
 
 use super::support::{
     change, decide, draft, put, report, result_when, revision_of, send, start, verb,
@@ -29,11 +31,16 @@ fn with_units(cluster: &Cluster, node: usize, key: &str, units: u64) -> Json {
     result_when(cluster, node, key, |result| result["units"] == units)
 }
 
+fn has_checkpoint_after(result: &Json, earlier: &Json) -> bool {
+    let time = |text: &Json| serde_json::from_value::<TimestampMs>(text.clone()).ok();
+    time(&result["checkpoint_at"]) > time(&earlier["computed_at"])
+}
+
 /// Applies a verb, and waits until a node has the checkpoint that follows it.
 fn checkpoint_by(cluster: &Cluster, node: usize, key: &str, action: &str) -> Json {
-    let before = result_when(cluster, node, key, Json::is_object)["checkpoint_at"].clone();
+    let before = result_when(cluster, node, key, Json::is_object);
     verb(cluster, key, action);
-    result_when(cluster, node, key, |result| result["checkpoint_at"] != before)
+    result_when(cluster, node, key, |result| has_checkpoint_after(result, &before))
 }
 
 fn text(cluster: &Cluster, path: &str) -> String {
@@ -68,7 +75,7 @@ fn a_look_makes_no_revision_and_survives_the_leader_and_a_recovery() {
         let status = cluster.get(node, "/v1/status?state_hash=true", revision).unwrap().body;
         (
             status["revision"].clone(),
-            status["state_hash"].as_str().unwrap().to_owned(),
+            status["state"]["hash"].as_str().unwrap().to_owned(),
             cluster.history(node, revision),
         )
     };
@@ -192,6 +199,10 @@ fn a_restore_keeps_ended_results_and_lists_the_loss_of_the_others() {
         &format!("backup b.tar --url {} --api-key {}", cluster.nodes[0].http, cluster.key),
     );
     cluster.signal(0, "-KILL");
+    for secret in ["b.tar", "data/raft"] {
+        let mode = cluster.nodes[0].dir.join(secret).metadata().unwrap().mode();
+        assert_eq!(mode & 0o077, 0, "{secret} holds the key of units");
+    }
     std::fs::remove_dir_all(cluster.nodes[0].dir.join("data")).unwrap();
     let plan = run(&cluster, 0, "restore b.tar --config node.toml --dry-run");
     assert!(plan.contains("open: 0 kept, 40 lost"), "{plan}");
@@ -214,7 +225,7 @@ fn a_restore_keeps_ended_results_and_lists_the_loss_of_the_others() {
 
     // The interval writes new units, and then nothing.
     traffic(&cluster, 110..120, 0);
-    result_when(&cluster, 0, "open", |result| result["checkpoint_at"] != open["checkpoint_at"]);
+    result_when(&cluster, 0, "open", |result| has_checkpoint_after(result, &open));
     let index =
         || cluster.get(0, "/v1/status", 0).unwrap().body["cluster"]["last_index"].as_u64().unwrap();
     let runs = || {
