@@ -44,11 +44,13 @@ impl OpenRecord {
     /// # Errors
     /// [`RecordError::TooLarge`].
     pub fn encode_compact(&self, template: &RecordTemplate) -> Result<Vec<u8>, RecordError> {
+        // The response has the exposures, and `experiment` shows a reader that it must look there.
+        let is_in_response = self.experiment.is_some() && !self.answer.is_empty();
         let payload = CompactPayload {
             record: self,
             evaluation: self.evaluation,
             windows_partial: self.windows_partial,
-            exposures: Arc::clone(&self.exposures),
+            exposures: if is_in_response { Arc::default() } else { Arc::clone(&self.exposures) },
         };
         let envelope = Envelope { magic: OPEN_MAGIC, version: COMPACT_VERSION };
         let mut bytes = encode(envelope, &payload, self.bytes_expected())?;
@@ -90,6 +92,10 @@ impl OpenRecord {
         let payload = lz4_flex::block::decompress_with_dict(block, length, &template.bytes)
             .map_err(|error| RecordError::CorruptedPayload(error.to_string()))?;
         let CompactPayload { record, evaluation, windows_partial, exposures } = decode(&payload)?;
-        Ok(Self { evaluation, windows_partial, exposures, ..record })
+        let mut record = Self { evaluation, windows_partial, exposures, ..record };
+        if record.experiment.is_some() {
+            record.exposures = record.exposures();
+        }
+        Ok(record)
     }
 }

@@ -9,11 +9,13 @@ use verdict_config::{Facts, TimestampMs};
 use verdict_rules::{RuleMask, Scratch};
 
 use super::{DecisionInputs, FlagValue, ResolvedFlag, Session, Stages};
-use crate::decision::Detail;
+use crate::decision::{Detail, Exposure, ExposureKind};
 use crate::flow::CompiledFlow;
 
 /// Maximum size of a template in bytes. The encoder reads the whole template for each record.
 const TEMPLATE_BYTES_MAX: usize = 4 << 10;
+/// Maximum number of exposures in a template, so that the rest of the response still fits.
+const EXPOSURES_MAX: usize = 8;
 /// Text that the reasons of most responses have, and that a request without input does not cause.
 const REASON_TEXT: &[u8] = br#"{"code":"","source":"rule:","points":null,"outcome":null,"unknown":false,"evidence":{"kind":"values","values":{""#;
 
@@ -37,6 +39,20 @@ impl CompiledFlow {
         template
     }
 
+    fn control_exposures(&self) -> Arc<[Exposure]> {
+        let exposures = self.experiments.iter().filter_map(|experiment| {
+            Some(Exposure {
+                kind: ExposureKind::Experiment,
+                key: Arc::clone(&experiment.key),
+                flag: None,
+                arm: Arc::clone(&experiment.arms.first()?.name),
+                unit: Arc::clone(&self.unit_name),
+                forced: false,
+            })
+        });
+        exposures.take(EXPOSURES_MAX).collect()
+    }
+
     fn empty_inputs(self: &Arc<Self>) -> DecisionInputs {
         let flag = ResolvedFlag { found: true, variant: None, value: FlagValue::Bool(true) };
         let flags = vec![flag; self.flags.len()];
@@ -53,7 +69,7 @@ impl CompiledFlow {
             input_open: Vec::new(),
             input_sensitive: Vec::new(),
             facts: Facts { slots: self.field_names.iter().map(|_| None).collect() },
-            exposures: Arc::default(),
+            exposures: self.control_exposures(),
             enrolments: Vec::new(),
             replacements: self.replacements(&[]),
             detail: Detail::Brief,
