@@ -8,6 +8,7 @@ mod ineffective_experiments;
 mod invisible_characters;
 mod list_entries;
 mod overdue_reviews;
+mod overlapping_experiments;
 mod unfit_models;
 mod unused_rule_sets;
 mod unverified_models;
@@ -90,6 +91,7 @@ pub fn compile(
         compiler.report_entries();
         compiler.report_experiments();
         compiler.report_overdue_reviews();
+        compiler.report_overlapping_experiments();
         compiler.report_unverified_models();
     }
     compiler.finish()

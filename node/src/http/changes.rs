@@ -209,7 +209,7 @@ const fn operation(op: Op) -> Operation {
 const FINDINGS_MAX: usize = 200;
 
 /// Kinds of findings that a change can cause in objects it does not touch.
-const INDIRECT_FINDINGS: [&str; 2] = ["windows_partial", "model_misfit"];
+const INDIRECT_FINDINGS: [&str; 3] = ["windows_partial", "model_misfit", "ineffective"];
 
 fn dry_run_response(run: &DryRun, check: &CheckReport) -> api::DryRun {
     let is_relevant = |finding: &&ObjectFinding| {

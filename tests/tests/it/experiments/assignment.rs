@@ -108,6 +108,10 @@ fn an_experiment_that_may_have_no_effect_is_reported() {
     let draft = json!({ "experiment": "d", "flow": "pay", "arms": [{ "name": "a", "weight": 50 },
         { "name": "b", "weight": 50, "models": { "fraud": "none" } }] });
     for (edits, text) in [
+        (
+            json!({ "experiment/d": catalogue()["experiment/e"], "experiment/d.experiment": "d" }),
+            "collides with d",
+        ),
         (json!({ "flag/banner": null }), "no flag names it"),
         (json!({ "flag/banner.off": "off" }), "is switched off"),
         (json!({ "flag/banner.targeting.if": [{ "var": "x" }, "on", "off"] }), "always gives"),
