@@ -1,6 +1,6 @@
 """The export of an experiment, read with pyarrow and compared with its JSON and with the result.
 
-Usage: export.py PATH-OF-VERDICT FIRST_PORT FOLDER (it starts and stops a node of its own)
+Usage: export.py PATH-OF-VERDICT BASE_PORT FOLDER (it starts and stops a node of its own)
 """
 
 import atexit

@@ -142,8 +142,7 @@ pub async fn export_page(
 fn design_of(state: &ServingState, key: &str) -> Result<Arc<Design>, ClusterError> {
     state.experiments.designs.get(key).cloned().ok_or_else(|| {
         let key: String = key.chars().take(80).collect();
-        let detail =
-            format!("There is no experiment {key:?}. GET /v1/objects/experiment lists them.");
+        let detail = format!("There is no experiment {key:?}.");
         ClusterError::new(Code::ObjectNotFound, detail, false)
     })
 }
