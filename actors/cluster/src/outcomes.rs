@@ -86,7 +86,7 @@ impl Cluster {
         outcomes: Vec<NewOutcomeInput>,
     ) -> Result<Vec<OutcomeReceipt>, ClusterError> {
         runtime.check_outcomes(&outcomes)?;
-        self.check_deciding_nodes(&outcomes)?;
+        self.check_deciding_nodes(runtime, &outcomes)?;
         let placement = self.placement();
         let mut groups: BTreeMap<Option<u64>, NodeOutcomes> = BTreeMap::new();
         for (position, outcome) in outcomes.into_iter().enumerate() {

@@ -22,6 +22,8 @@ use crate::{Cluster, ClusterError};
 
 /// Size of a piece of a shard. Other requests share the connection.
 const PIECE_BYTES: usize = 1 << 20;
+/// Maximum nodes that another ledger may name before this node has seen them join.
+const UNSEEN_NODES_MAX: u64 = 256;
 /// Timeout for a member whose last delivery failed.
 const SUSPECT_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -210,10 +212,14 @@ impl Cluster {
     pub(super) async fn fetch_ledgers(&self, runtime: &Handle, nodes: &[NodeId]) -> Ledgers {
         let responses = self.ask_each(runtime, nodes, &RowRequest::Ledger).await;
         let members = self.member_ids();
+        let id_max = members.last().map_or(0, |id| id.saturating_add(UNSEEN_NODES_MAX));
         let ledger = |(node_id, response)| {
             let RowResponse::Ledger(mut ledger) = response else { return None };
             // Invented nodes must not fill this node's ledger.
             ledger.origins.retain(|id, _| members.contains(id) || self.log().is_removed(*id));
+            for copy in ledger.copies.values_mut() {
+                copy.marks.retain(|id, _| *id <= id_max || self.log().is_removed(*id));
+            }
             Some((node_id, ledger))
         };
         responses.into_iter().filter_map(ledger).collect()

@@ -99,6 +99,7 @@ impl Cluster {
     /// Refuses outcomes whose decisions name a node that never was a member.
     pub(super) fn check_deciding_nodes(
         &self,
+        runtime: &Handle,
         outcomes: &[NewOutcomeInput],
     ) -> Result<(), ClusterError> {
         let (log, members) = (self.log(), self.log().members());
@@ -108,11 +109,11 @@ impl Cluster {
         let is_unknown = |id: DecisionId| {
             members.get(id.node().into()).is_none() && !log.is_removed(id.node().into())
         };
-        let reason = "never was a member";
-        refuse(
-            Code::OutcomeInvalid,
-            decision_faults(outcomes, Code::DecisionNotFound, reason, is_unknown),
-        )
+        let (code, reason) = match runtime.is_stale() {
+            true => (Code::PeerUnreachable, "may have joined while this node had no leader"),
+            false => (Code::OutcomeInvalid, "never was a member"),
+        };
+        refuse(code, decision_faults(outcomes, Code::DecisionNotFound, reason, is_unknown))
     }
 
     /// Records outcomes in this node's journal, and their events on two nodes.

@@ -72,12 +72,15 @@ fn current(cluster: &Cluster, members: usize) -> Json {
     })
 }
 
+fn read_metrics(cluster: &Cluster, node: usize) -> Option<String> {
+    let request = cluster.agent.get(format!("{}/metrics", cluster.nodes[node].http));
+    request.header("X-API-Key", &cluster.key).call().ok()?.body_mut().read_to_string().ok()
+}
+
 /// Waits until a gauge has this sum over some nodes.
 fn wait_for_gauge(cluster: &Cluster, nodes: Range<usize>, name: &str, total: u64) {
     let read = |node: usize| {
-        let request = cluster.agent.get(format!("{}/metrics", cluster.nodes[node].http));
-        let response = request.header("X-API-Key", &cluster.key).call();
-        let text = response.ok()?.body_mut().read_to_string().ok()?;
+        let text = read_metrics(cluster, node)?;
         text.lines()
             .find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse::<u64>().ok())
     };
@@ -87,6 +90,19 @@ fn wait_for_gauge(cluster: &Cluster, nodes: Range<usize>, name: &str, total: u64
 fn change_member(cluster: &Cluster, node: usize, action: &str) {
     let path = format!("/v1/admin/members/{}:{action}", cluster.nodes[node].id);
     eventually(|| send(cluster, 0, &path, json!({})).body, |body| body["done"] == action);
+}
+
+#[test]
+fn nodes_without_experiments_send_no_message_about_rows() {
+    let mut cluster = Cluster::bare();
+    (0..2).for_each(|_| grow(&mut cluster, ""));
+    assert_receipts(&cluster, 0, &[of_unit(0, 0)], "recorded");
+    wait_for_gauge(&cluster, 0..2, "verdict_rows_shards_held", 128);
+    let has_sent = || read_metrics(&cluster, 0).unwrap().contains("topic=\"rows\"");
+    assert!(!has_sent() && !cluster.nodes[0].dir.join("data/rows/ledger").exists());
+    start(&cluster, &draft(KEY));
+    current(&cluster, 2);
+    assert!(has_sent());
 }
 
 #[test]
@@ -126,7 +142,8 @@ fn outcomes_count_while_their_node_is_silent_and_after_it_is_gone() {
     let (cluster, revision) = running(3, "");
     let outcomes = expose(&cluster, 2, 0..60, revision);
     assert_eq!(counts(&current(&cluster, 3)), (60, 0));
-    cluster.signal(2, "-KILL");
+    // A node that hangs is harder than one that refuses connections.
+    cluster.signal(2, "-STOP");
     assert_receipts(&cluster, 0, &outcomes[..20], "pending");
     assert_receipts(&cluster, 1, &outcomes[..5], "repeated");
     let result =
@@ -135,7 +152,16 @@ fn outcomes_count_while_their_node_is_silent_and_after_it_is_gone() {
     assert!(silent["reported"] == false && silent["as_of"].is_string(), "{silent}");
     assert_eq!(counts(&result), (60, 20));
 
+    // The first characters of an id are its time, so no holder can have this decision yet.
+    let mut unforwarded = outcomes[59].clone();
+    unforwarded["decision_id"] =
+        format!("1{}", &unforwarded["decision_id"].as_str().unwrap()[1..]).into();
+    assert_eq!(report(&cluster, 0, std::slice::from_ref(&unforwarded)).status, 503);
+
+    cluster.signal(2, "-KILL");
     change_member(&cluster, 2, "remove");
+    let refusal = report(&cluster, 0, &[unforwarded]).body;
+    assert_eq!(refusal["faults"][0]["code"], verdict_config::Code::DecisionNotFound.as_str());
     assert_receipts(&cluster, 0, &outcomes[20..30], "recorded");
     let result = current(&cluster, 2);
     assert_eq!(counts(&result), (60, 30));
