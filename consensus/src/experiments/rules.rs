@@ -44,6 +44,10 @@ pub fn check_rules(next: &Catalogue, replaced: Replaced<'_>) -> Faults {
             }
             (ObjectKind::Flag, Some(after)) if !replaced.is_rollback => {
                 found.extend(check_flag(next, before, after));
+                if let Some(key) = attached_experiment(before, after) {
+                    let starts = starts.get_or_insert_with(|| StartCheck::new(next, replaced));
+                    found.extend(starts.check_attached(&key));
+                }
             }
             (ObjectKind::Metric | ObjectKind::Label, Some(after))
                 if before.is_some_and(|before| !means_the_same(before, after)) =>
@@ -244,6 +248,12 @@ fn check_flag(next: &Catalogue, before: Option<&Object>, after: &Object) -> Opti
     let stored = before.and_then(|before| inline_experiment(&read_flag(&before.body)));
     let message = "the node did not convert the inline experiment: send the change again";
     (stored != Some(rule)).then(|| state_fault("experiment", message))
+}
+
+/// Returns the experiment that a flag names from this change on.
+fn attached_experiment(before: Option<&Object>, after: &Object) -> Option<String> {
+    let named = |flag: &Object| read_flag(&flag.body)["experiment"].as_str().map(str::to_owned);
+    named(after).filter(|key| before.and_then(named).as_ref() != Some(key))
 }
 
 fn means_the_same(before: &Object, after: &Object) -> bool {

@@ -44,9 +44,7 @@ impl<'a> StartCheck<'a> {
                 && (before.from, before.until) == (after.from, after.until)
         });
         if after.state.is_active() && !has_same_reach {
-            let mut others =
-                self.active.iter().filter(|other| other.experiment != after.experiment);
-            faults.extend(others.find_map(|other| self.find_collision(after, other)));
+            faults.extend(self.check_collisions(after));
         }
         if self.replaced.is_rollback || self.ran_inline(after) {
             return faults;
@@ -63,6 +61,23 @@ impl<'a> StartCheck<'a> {
             faults.extend(self.check_running(after));
         }
         faults
+    }
+
+    /// Returns the fault of a flag that begins to name a started experiment. The experiment then
+    /// reaches the flows of this flag.
+    pub fn check_attached(&self, key: &str) -> Option<Fault> {
+        let experiment = self.active.iter().find(|active| active.experiment == key)?;
+        if self.ran_inline(experiment) {
+            return None;
+        }
+        let fault = self.check_collisions(experiment).or_else(|| self.check_running(experiment))?;
+        Some(Fault::new(fault.code, "experiment", fault.message))
+    }
+
+    fn check_collisions(&self, experiment: &ExperimentDefinition) -> Option<Fault> {
+        let mut others =
+            self.active.iter().filter(|other| other.experiment != experiment.experiment);
+        others.find_map(|other| self.find_collision(experiment, other))
     }
 
     /// Returns whether the experiment ran as an inline one until this change set.

@@ -203,6 +203,24 @@ fn the_setting_has_the_limits_and_the_global_holdouts() {
 }
 
 #[test]
+fn a_flag_that_joins_a_running_experiment_meets_the_limit_of_its_flow() {
+    let flow = json!({ "flow": "switched", "fields": {}, "switches": { "flow": "f" } });
+    let mut leader = Leader::with(vec![
+        experiment(&flag_draft("e")),
+        put("flag/f", &flag(json!({}))),
+        put("flow/switched", &flow),
+        put("setting/experiments", &json!({ "running_per_flow_max": 0 })),
+    ]);
+    leader.verb("e", Running).unwrap();
+    let named = flag(json!({ "experiment": "e" }));
+    leader.send(vec![put("flag/other", &named)]).unwrap();
+    assert_eq!(
+        leader.send(vec![put("flag/f", &named)]),
+        refused(Code::ExperimentLimit, "experiment")
+    );
+}
+
+#[test]
 fn an_editor_changes_drafts_and_no_assignment() {
     let named = flag(json!({ "experiment": "e" }));
     let mut leader = Leader::with(vec![experiment(&flag_draft("e")), put("flag/f", &named)]);
