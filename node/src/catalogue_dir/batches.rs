@@ -85,9 +85,13 @@ fn groups(changes: Vec<Change>) -> Vec<Vec<Change>> {
         }
         ranks
     };
+    let (mut circle, puts) = split_off_circle(puts);
+    let mut ranks = by_rank(puts);
+    ranks.entry(FlowDefinition::PROPERTIES.creation_order).or_default();
     let mut groups = Vec::new();
-    for (at, changes) in by_rank(puts) {
+    for (at, changes) in ranks {
         if at == FlowDefinition::PROPERTIES.creation_order {
+            groups.extend((!circle.is_empty()).then(|| std::mem::take(&mut circle)));
             groups.extend(by_flow(changes));
         } else if at == FlagValue::PROPERTIES.creation_order {
             groups.extend(by_prerequisites(changes).into_iter().map(|change| vec![change]));
@@ -99,6 +103,29 @@ fn groups(changes: Vec<Change>) -> Vec<Vec<Change>> {
         groups.extend(changes.chunks(CHANGES_MAX).map(<[Change]>::to_vec));
     }
     groups
+}
+
+/// Separates the puts that may refer to each other in a circle from the rest: a flag names an
+/// experiment, the experiment names a flow, and the flow reads the flag.
+fn split_off_circle(puts: Vec<Change>) -> (Vec<Change>, Vec<Change>) {
+    let member = |change: &Change, key: &str| body_of(change)[key].as_str().map(str::to_owned);
+    let of_kind = |kind| puts.iter().filter(move |change| change.kind == kind);
+    let named: BTreeSet<String> =
+        of_kind(ObjectKind::Flag).filter_map(|flag| member(flag, "experiment")).collect();
+    let (experiments, flows): (BTreeSet<String>, BTreeSet<String>) =
+        of_kind(ObjectKind::Experiment)
+            .filter(|experiment| named.contains(&experiment.name))
+            .filter_map(|experiment| Some((experiment.name.clone(), member(experiment, "flow")?)))
+            .unzip();
+    puts.into_iter().partition(|change| match change.kind {
+        ObjectKind::Experiment => experiments.contains(&change.name),
+        ObjectKind::Flag => {
+            member(change, "experiment").is_some_and(|key| experiments.contains(&key))
+        }
+        ObjectKind::Flow => flows.contains(&change.name),
+        ObjectKind::RuleSet => member(change, "flow").is_some_and(|flow| flows.contains(&flow)),
+        _ => false,
+    })
 }
 
 /// Returns the place of a change in the order. An experiment follows its flow. Without a flow it
@@ -206,6 +233,19 @@ mod tests {
             sets.iter().position(|set| set.iter().any(|change| change.name == name)).unwrap()
         };
         assert_eq!(set_of("pay"), set_of("risk"));
+    }
+
+    #[test]
+    fn an_experiment_stays_with_its_flag_and_its_flow() {
+        let circle = [
+            put(ObjectKind::Flag, "a", r#"{"experiment": "e"}"#),
+            put(ObjectKind::Experiment, "e", r#"{"flow": "pay"}"#),
+            put(ObjectKind::Flow, "pay", "{}"),
+            put(ObjectKind::RuleSet, "risk", r#"{"flow": "pay"}"#),
+        ];
+        let flags =
+            (1..CHANGES_MAX).map(|number| put(ObjectKind::Flag, &format!("f{number}"), "{}"));
+        assert_eq!(batches(circle.iter().cloned().chain(flags).collect())[1], circle);
     }
 
     #[test]
