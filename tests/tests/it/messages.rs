@@ -154,6 +154,7 @@ fn by_commands(messages: &mut Messages) {
         note(messages, &command(folder.path(), &["check", name]));
     }
     let here = folder.path();
+    note(messages, &command(here, &["stats", "adjust", "--method", "holm", "--p", "0.1,2"]));
     write_files(
         here,
         &[
@@ -313,6 +314,8 @@ fn by_errors(messages: &mut Messages) {
 const ELSEWHERE: &[(Code, &str)] = &[
     (Code::FileUnread, "a finding: it has no fault, see folder.rs of node"),
     (Code::FlagNotFound, "OFREP has names of its own for errors"),
+    (Code::UnitFull, "needs a full row: see experiments/homes.rs"),
+    (Code::RowsFull, "needs a full node: see experiments/homes.rs"),
     (Code::ModelInput, "needs a trained model"),
     (Code::PeerUnreachable, "needs a node that is away: see cluster.rs"),
     (Code::NotAVoter, "needs a learner: see admin_members.rs"),
