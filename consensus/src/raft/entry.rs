@@ -35,7 +35,8 @@ pub enum EntryCommand {
         /// Identifies the request, so that a retry gets the same id.
         request_id: String,
     },
-    /// Raises the cluster version. Later entries may use commands of that version.
+    /// Raises the cluster version. Later entries may use commands of that version. A version that
+    /// needs the key of units waits for [`Self::RaiseVersionWithKey`].
     RaiseVersion {
         /// The version.
         version: u16,

@@ -204,18 +204,20 @@ pub(super) async fn execute(
         }
         MemberCommand::RaiseVersion { version } => {
             check_version_support(core, version).await?;
-            write(core, raise_command(version)?).await.map(|_| MemberResponse::Done)
+            raise_version(core, version).await
         }
     }
 }
 
-/// Returns the entry that raises the version. Version and key arrive together on every node.
-fn raise_command(version: u16) -> Result<EntryCommand, MembershipError> {
-    if version < EXPERIMENTS_SINCE {
-        return Ok(EntryCommand::RaiseVersion { version });
+/// Raises the version. A cluster that needs its key of units gets both in a second entry. Older
+/// programs cannot read that one, so they stop at the first, and report the version that they lack.
+async fn raise_version(core: &RaftCore, version: u16) -> Result<MemberResponse, MembershipError> {
+    write(core, EntryCommand::RaiseVersion { version }).await?;
+    if version >= EXPERIMENTS_SINCE && core.shared.unit_key().is_none() {
+        let unit_key = UnitKey::generate().or_else(|error| reject(error.to_string()))?;
+        write(core, EntryCommand::RaiseVersionWithKey { version, unit_key }).await?;
     }
-    let unit_key = UnitKey::generate().or_else(|error| reject(error.to_string()))?;
-    Ok(EntryCommand::RaiseVersionWithKey { version, unit_key })
+    Ok(MemberResponse::Done)
 }
 
 /// Computes the members after a change, as the leader sees them, without changing them.

@@ -12,7 +12,7 @@ use super::types::{Entry, EntryReply, LogId, NodeId, StoredMembership};
 use crate::apply::{LogPosition, apply_in_place};
 use crate::catalogue::Catalogue;
 use crate::checkpoints::Checkpoints;
-use crate::command::Command;
+use crate::command::{Command, EXPERIMENTS_SINCE};
 use crate::digest::ContentHash;
 use crate::permissions::can_still_join;
 use crate::unit_key::UnitKey;
@@ -128,7 +128,8 @@ impl ReplicatedState {
     }
 
     fn raise_version(&mut self, version: u16) {
-        if version <= self.cluster.version {
+        let lacks_key = version >= EXPERIMENTS_SINCE && self.cluster.unit_key.is_none();
+        if version <= self.cluster.version || lacks_key {
             return;
         }
         self.cluster.version = version;

@@ -299,6 +299,8 @@ fn a_checkpoint_applies_in_its_own_term_and_leaves_the_catalogue_alone() {
 #[test]
 fn the_first_unit_key_stays_and_is_never_printed() {
     let mut state = ReplicatedState::empty(Catalogue::default());
+    apply(&mut state, EntryCommand::RaiseVersion { version: 7 });
+    assert_eq!(state.catalogue.version(), 0, "the version waits for the key");
     for byte in [171, 172] {
         let unit_key = UnitKey([byte; 16]);
         apply(&mut state, EntryCommand::RaiseVersionWithKey { version: 7, unit_key });
