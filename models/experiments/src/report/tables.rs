@@ -107,7 +107,10 @@ pub fn figures(result: &ExperimentResult) -> Vec<(&'static str, String)> {
 /// Returns all tables that have rows, the most important first.
 #[must_use]
 pub fn tables(result: &ExperimentResult) -> Vec<Table> {
-    let builders = [planned, values, comparisons, segments, health, arms, nodes, looks, excluded];
+    let builders: &[fn(&ExperimentResult) -> Table] = match result.units {
+        0 => &[health, nodes, excluded],
+        _ => &[planned, values, comparisons, segments, health, arms, nodes, looks, excluded],
+    };
     builders.iter().map(|build| build(result)).filter(|table| !table.rows.is_empty()).collect()
 }
 
