@@ -204,7 +204,7 @@ fn the_setting_has_the_limits_and_the_global_holdouts() {
 
 #[test]
 fn a_flag_that_joins_a_running_experiment_meets_the_limit_of_its_flow() {
-    let flow = json!({ "flow": "switched", "fields": {}, "switches": { "flow": "f" } });
+    let flow = json!({ "flow": "switched", "fields": { "n": { "type": "int" } }, "switches": { "flow": "f" } });
     let mut leader = Leader::with(vec![
         experiment(&flag_draft("e")),
         put("flag/f", &flag(json!({}))),
