@@ -34,7 +34,7 @@ pub(crate) enum Stage {
     Archived,
     /// The experiment had ended before a restore. The checkpoint is its final result.
     Restored,
-    /// The catalogue lacked the run at this revision. Only the number of its units is left.
+    /// The catalogue lacked the run at this revision. A rollback may still bring it back.
     Removed(u64),
 }
 

@@ -231,7 +231,7 @@ fn includes_all_until(coverage: &Coverage, time: TimestampMs) -> bool {
         })
 }
 
-/// Deletes the statistics of a run that the catalogue lacks at `revision`. A record of the loss
+/// Deletes the checkpoint of a run that the catalogue lacks at `revision`. A record of the loss
 /// stays for as long as a rollback can bring the run back.
 async fn remove(
     leader: &Leader,
@@ -243,12 +243,17 @@ async fn remove(
         Some(Stage::Removed(at)) if at > leader.catalogue.restorable_from() => return Ok(()),
         Some(Stage::Removed(_)) => None,
         _ => {
-            let coverage = RunCheckpoint::read(checkpoints, name).unwrap_or_default().coverage;
+            let RunCheckpoint { stage, coverage, history, .. } =
+                RunCheckpoint::read(checkpoints, name).unwrap_or_default();
             let mut rest = RunCheckpoint {
                 stage: Stage::Removed(revision),
                 coverage,
                 ..RunCheckpoint::default()
             };
+            // Rows may outlive a short absence, and a test must not take its looks at them twice.
+            if stage == Stage::Open {
+                rest.history = history;
+            }
             rest.lose_rows(LossKind::ExperimentRemoved, clock::now());
             Some(rest.encode()?)
         }

@@ -61,6 +61,10 @@ fn run(cluster: &Cluster, node: usize, arguments: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
+fn applied_index(cluster: &Cluster) -> u64 {
+    cluster.get(0, "/v1/status", 0).unwrap().body["cluster"]["applied_index"].as_u64().unwrap()
+}
+
 fn roll_back(cluster: &Cluster, revision: u64) -> u64 {
     revision_of(&send(cluster, 0, "/v1/rollback", json!({ "to_revision": revision })))
 }
@@ -89,6 +93,14 @@ fn a_look_makes_no_revision_and_survives_the_leader_and_a_recovery() {
         assert_eq!(state(node), before);
     }
 
+    // Undoing the start and restoring it gives no new looks.
+    let index = applied_index(&cluster);
+    roll_back(&cluster, revision - 1);
+    eventually(|| applied_index(&cluster), |found| *found >= index + 2);
+    roll_back(&cluster, revision);
+    assert_eq!(looks(&with_units(&cluster, 0, "e", 250)), taken);
+    eventually(|| applied_index(&cluster), |found| *found >= index + 4);
+
     let leader = cluster.leader(0);
     let survivor = (leader + 1) % 3;
     cluster.signal(leader, "-KILL");
@@ -109,7 +121,11 @@ fn a_look_makes_no_revision_and_survives_the_leader_and_a_recovery() {
     cluster.restart(survivor);
     let recovered = result_when(&cluster, survivor, "e", |result| {
         let losses = result["coverage"]["losses"].as_array().into_iter().flatten();
-        losses.filter_map(|loss| loss["units"].as_u64()).sum::<u64>() == lost
+        losses
+            .filter(|loss| loss["kind"] == "shards_lost")
+            .filter_map(|loss| loss["units"].as_u64())
+            .sum::<u64>()
+            == lost
     });
     assert_eq!((looks(&recovered), &recovered["units"]), (taken, &json!(kept)));
 }
@@ -172,9 +188,7 @@ fn an_archive_keeps_the_final_result_and_no_rollback_hides_deleted_rows() {
     send(&cluster, 0, "/v1/rollback", json!({ "to_revision": stopped }));
     assert_eq!(with_units(&cluster, 0, "e", 250), archived);
 
-    let index = || {
-        cluster.get(0, "/v1/status", 0).unwrap().body["cluster"]["applied_index"].as_u64().unwrap()
-    };
+    let index = || applied_index(&cluster);
     let before = index();
     change(&cluster, &[json!({ "kind": "experiment", "name": "e", "op": "delete" })]);
     assert_eq!(cluster.get(0, "/v1/experiments/e/results", 0).unwrap().status, 404);
@@ -226,8 +240,7 @@ fn a_restore_keeps_ended_results_and_lists_the_loss_of_the_others() {
     // The interval writes new units, and then nothing.
     traffic(&cluster, 110..120, 0);
     result_when(&cluster, 0, "open", |result| has_checkpoint_after(result, &open));
-    let index =
-        || cluster.get(0, "/v1/status", 0).unwrap().body["cluster"]["last_index"].as_u64().unwrap();
+    let index = || applied_index(&cluster);
     let runs = || {
         gauge(&cluster, "verdict_duty_runs_total{duty=\"checkpoints\",result=\"done\"}")
             .unwrap_or(0)
