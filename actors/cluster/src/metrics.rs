@@ -44,6 +44,7 @@ const GAUGES: &[(&str, Unit, &str)] = &[
     ("verdict_outbox_bytes", Unit::Bytes, "Bytes of what waits for nodes that are away."),
     ("verdict_outbox_oldest_seconds", Unit::Seconds, "Age of the oldest of what waits."),
     ("verdict_rows", Unit::Count, "Rows of units on this node."),
+    ("verdict_rows_unexposed", Unit::Count, "Rows that have only outcomes."),
     ("verdict_rows_memory_bytes", Unit::Bytes, "Memory of the rows."),
     ("verdict_rows_disk_bytes", Unit::Bytes, "Size of the files of the rows."),
     ("verdict_rows_failed", Unit::Count, "1 after a write of rows failed, until a restart."),

@@ -26,10 +26,11 @@ use crate::folder::{Folder, Manifest};
 use crate::log::Log;
 use crate::record::Record;
 
-/// Acknowledged outcomes may exceed the node's limits by one part in this many, and by a request.
+/// Acknowledged outcomes may exceed the limit of memory by one part in this many, and by a request.
 const SPARE_PARTS: i64 = 10;
-const SPARE_ROWS_MIN: i64 = 10_000;
 const SPARE_BYTES_MIN: i64 = 4 << 20;
+/// Rows without an exposure get one part in this many of the memory.
+const UNEXPOSED_PARTS: i64 = 4;
 
 /// The rows of this node. Threads can share it, and its methods block unless they say otherwise.
 ///
@@ -57,6 +58,8 @@ struct Slot {
     shard: Mutex<Shard>,
     rows: AtomicU64,
     memory_bytes: AtomicU64,
+    unexposed_rows: AtomicU64,
+    unexposed_bytes: AtomicU64,
 }
 
 #[derive(Debug)]
@@ -92,6 +95,10 @@ pub struct Usage {
     pub rows: u64,
     /// The estimated memory of rows and summaries, which `experiments.rows_bytes_max` limits.
     pub memory_bytes: u64,
+    /// The rows without an exposure.
+    pub unexposed_rows: u64,
+    /// Their part of `memory_bytes`.
+    pub unexposed_bytes: u64,
     /// The bytes of records on the disk.
     pub disk_bytes: u64,
     /// The rows of each shard.
@@ -229,6 +236,8 @@ impl RowStore {
         Usage {
             rows: shard_rows.iter().sum(),
             memory_bytes: self.slots.iter().map(|slot| read(&slot.memory_bytes)).sum(),
+            unexposed_rows: self.slots.iter().map(|slot| read(&slot.unexposed_rows)).sum(),
+            unexposed_bytes: self.slots.iter().map(|slot| read(&slot.unexposed_bytes)).sum(),
             disk_bytes: read(&self.file_bytes) + read(&self.log.unflushed_bytes),
             shard_rows,
         }
@@ -245,8 +254,9 @@ impl RowStore {
         let (rows, bytes) = (signed(self.settings.rows_max), signed(self.settings.rows_bytes_max));
         Room {
             rows: rows - signed(usage.rows),
+            exposed_rows: rows - signed(usage.rows.saturating_sub(usage.unexposed_rows)),
             bytes: bytes - signed(usage.memory_bytes),
-            spare_rows: rows / SPARE_PARTS + SPARE_ROWS_MIN,
+            unexposed_bytes: bytes / UNEXPOSED_PARTS - signed(usage.unexposed_bytes),
             spare_bytes: bytes / SPARE_PARTS + SPARE_BYTES_MIN,
         }
     }
@@ -269,6 +279,9 @@ impl RowStore {
             shard.needs_snapshot = true;
             self.needs_purge.store(true, Ordering::SeqCst);
         }
+        let (rows, bytes) = shard.table.unexposed();
+        slot.unexposed_rows.store(rows, Ordering::Relaxed);
+        slot.unexposed_bytes.store(bytes, Ordering::Relaxed);
         slot.rows.store(shard.table.rows(), Ordering::Relaxed);
         slot.memory_bytes.store(shard.table.memory_bytes(), Ordering::Relaxed);
         Ok(result)

@@ -11,7 +11,7 @@ use siphasher::sip128;
 use verdict_config::definition::Outcome;
 
 pub use codec::{DecodeError, decode, encode};
-pub(crate) use codec::{Reader, Writer};
+pub(crate) use codec::{Reader, Writer, starts_with_outcome};
 
 /// The number of shards. Homes hold, move and report whole shards.
 pub const SHARDS: u16 = 64;

@@ -20,10 +20,10 @@ pub use designs::Designs;
 pub use remainder::Remainder;
 pub use transfer::{Change, ExportCursor};
 
-use crate::event::UnitId;
+use crate::event::{UnitId, starts_with_outcome};
 use crate::metric::NEVER;
 use crate::row::Row;
-use crate::summary::Summary;
+use crate::summary::{Summary, add_weighted};
 use crate::tally::Tally;
 
 /// A row with this many events stays unpacked between reads of summaries. Otherwise each event of a
@@ -40,6 +40,9 @@ const STEP_BACK_MS_MAX: i64 = 60_000;
 pub struct Table {
     packed: BTreeMap<UnitId, Box<[u8]>>,
     packed_bytes: usize,
+    /// The packed rows without an exposure, and their memory.
+    unexposed_rows: u64,
+    unexposed_bytes: u64,
     /// Rows that are newer than their packed form. No tally has them until they are closed.
     open: BTreeMap<UnitId, OpenRow>,
     /// Packed events that wait to enter large rows. No open row has any.
@@ -85,6 +88,8 @@ impl Table {
         Self {
             packed: BTreeMap::new(),
             packed_bytes: 0,
+            unexposed_rows: 0,
+            unexposed_bytes: 0,
             open: BTreeMap::new(),
             deferred: BTreeMap::new(),
             runs: BTreeMap::new(),
@@ -103,6 +108,12 @@ impl Table {
     #[must_use]
     pub fn rows(&self) -> u64 {
         self.packed.len() as u64
+    }
+
+    /// Returns the number of rows without an exposure, and their memory in bytes.
+    #[must_use]
+    pub const fn unexposed(&self) -> (u64, u64) {
+        (self.unexposed_rows, self.unexposed_bytes)
     }
 
     /// Estimates the memory of rows and summaries in bytes.
@@ -260,12 +271,27 @@ impl Table {
 
     fn put(&mut self, unit: UnitId, bytes: Box<[u8]>) {
         self.packed_bytes += bytes.len();
+        self.count_unexposed(&bytes, 1);
         let before = if bytes.is_empty() {
             self.packed.remove(&unit)
         } else {
             self.packed.insert(unit, bytes)
         };
-        self.packed_bytes -= before.map_or(0, |bytes| bytes.len());
+        let before = before.unwrap_or_default();
+        self.packed_bytes -= before.len();
+        self.count_unexposed(&before, -1);
+    }
+
+    fn count_unexposed(&mut self, row: &[u8], weight: i64) {
+        // The decisions are the first events of a row.
+        if starts_with_outcome(row) {
+            add_weighted(&mut self.unexposed_rows, 1, weight);
+            add_weighted(
+                &mut self.unexposed_bytes,
+                (row.len() + ROW_OVERHEAD_BYTES) as u64,
+                weight,
+            );
+        }
     }
 
     fn close_unit(&mut self, unit: UnitId) {

@@ -45,6 +45,7 @@ impl Duty for SaveLedger {
         runtime.release_events(released);
         let usage = cluster.home().store.usage();
         gauge!("verdict_rows").set(usage.rows as f64);
+        gauge!("verdict_rows_unexposed").set(usage.unexposed_rows as f64);
         gauge!("verdict_rows_memory_bytes").set(usage.memory_bytes as f64);
         gauge!("verdict_rows_disk_bytes").set(usage.disk_bytes as f64);
         gauge!("verdict_rows_failed").set(f64::from(cluster.home().store.failure().is_some()));

@@ -152,13 +152,13 @@ impl Cluster {
         let ids = outcomes.iter().map(|outcome| outcome.id.clone()).collect();
         let prepared = runtime.prepare_outcomes(outcomes, found.units).await?;
         let mut groups: Vec<Vec<Event>> = prepared.iter().map(|one| one.events.clone()).collect();
-        let admissions = self.check_events(runtime, &groups).await?;
+        // The exposures may not be delivered yet, and they give their units priority.
+        groups.insert(0, prepared.iter().flat_map(|one| &one.decision_events).cloned().collect());
+        let admissions = self.check_events(runtime, &groups).await?.split_off(1);
         if may_refuse {
             refuse_over_limit(&admissions)?;
         }
         let mut receipts = receipts_of(ids, &admissions, ReceiptState::Recorded);
-        let exposures: Vec<Event> =
-            prepared.iter().flat_map(|one| &one.decision_events).cloned().collect();
         let is_recorded = |(position, _): &(usize, _)| match admissions[*position] {
             Admission::Conflict => false,
             Admission::Repeated => belongs_here[*position],
@@ -172,8 +172,7 @@ impl Cluster {
                 receipts[position].state = state.into();
             }
         }
-        clear_conflicts(&mut groups, &receipts);
-        groups.insert(0, exposures);
+        clear_conflicts(&mut groups[1..], &receipts);
         let stored = self.replicate_events(runtime, &groups).await?;
         if may_refuse {
             refuse_over_limit(&stored[1..])?;

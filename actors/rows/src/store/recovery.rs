@@ -142,8 +142,13 @@ impl RowStore {
                 shard.needs_snapshot = true;
             }
         }
-        let slot =
-            |shard| Slot { shard: Mutex::new(shard), rows: 0.into(), memory_bytes: 0.into() };
+        let slot = |shard| Slot {
+            shard: Mutex::new(shard),
+            rows: 0.into(),
+            memory_bytes: 0.into(),
+            unexposed_rows: 0.into(),
+            unexposed_bytes: 0.into(),
+        };
         let store = Self {
             folder,
             settings: settings.clone(),

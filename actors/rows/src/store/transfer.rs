@@ -73,7 +73,8 @@ impl RowStore {
             parse_piece(shard, bytes).ok_or(RowsError::InvalidPiece(shard))?;
         let remainder = remainder.filter(|_| with_erasures);
         let (usage, settings) = (self.usage(), &self.settings);
-        let is_full = usage.rows / IMPORT_FACTOR > settings.rows_max
+        let is_full = usage.rows.saturating_sub(usage.unexposed_rows) / IMPORT_FACTOR
+            > settings.rows_max
             || usage.memory_bytes / IMPORT_FACTOR > settings.rows_bytes_max;
         if is_full && !events.is_empty() {
             return Err(RowsError::Full(shard));

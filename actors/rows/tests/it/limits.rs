@@ -85,3 +85,23 @@ fn wrong_shards_runs_and_pieces_are_refused() {
     assert_eq!(small.totals(), (5, 5.0));
     assert_eq!(small.store.import(0, &piece, true), Err(RowsError::Full(0)));
 }
+
+#[test]
+fn outcomes_of_unexposed_units_leave_room_for_exposures() {
+    let by_bytes = ExperimentsSettings { rows_bytes_max: 8_000, ..Default::default() };
+    for mut home in [limited(20, 10), Home::with(revenue("e"), by_bytes)] {
+        let flood = (100..1_000).map(|unit| [paid(unit, 0, 1.0, 20)]);
+        for events in flood.take_while(|events| home.store.check(events).unwrap() == [New]) {
+            home.store.apply(&events).unwrap();
+        }
+        home.restart();
+        let flooded = home.store.usage().unexposed_rows;
+        assert!((20..30).contains(&flooded), "{flooded}");
+        let events = [exposure(&home.design, 0, 10), paid(0, 0, 1.0, 20)];
+        assert_eq!(home.store.check(&events[1..]).unwrap(), [RowsFull]);
+        assert_eq!(home.store.check(&events).unwrap(), [New, New]);
+        home.fill((0..19).chain([100]));
+        assert_eq!((home.totals(), home.summary(100).health.events_dropped), ((20, 20.0), 0));
+        assert_eq!(home.store.usage().unexposed_rows, flooded - 1);
+    }
+}

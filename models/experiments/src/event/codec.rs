@@ -63,6 +63,11 @@ pub fn decode(bytes: &[u8]) -> Result<Vec<Event>, DecodeError> {
     Ok(events)
 }
 
+/// Returns whether the first event of a packed row is an outcome.
+pub(crate) fn starts_with_outcome(row: &[u8]) -> bool {
+    row.first().is_some_and(|tag| tag & KIND_MASK == OUTCOME)
+}
+
 /// The end of a buffer.
 pub(crate) struct Writer<'a>(pub &'a mut Vec<u8>);
 

@@ -40,31 +40,51 @@ pub struct Applied {
 }
 
 /// The room that a node has left. It is negative beyond a limit.
+///
+/// Exposures have priority, because a client can repeat a refused outcome but no dropped exposure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Room {
-    /// Further rows.
+    /// Further rows for outcomes. All rows count against it.
     pub rows: i64,
+    /// Further rows for exposures. Only rows with an exposure count against it.
+    pub exposed_rows: i64,
     /// Further memory.
     pub bytes: i64,
-    /// Rows beyond the limit, for outcomes that are acknowledged already.
-    pub spare_rows: i64,
-    /// Memory beyond the limit, for the same outcomes.
+    /// Further memory for rows without an exposure.
+    pub unexposed_bytes: i64,
+    /// Memory beyond both limits, for outcomes that are acknowledged already.
     pub spare_bytes: i64,
 }
 
 impl Room {
     /// The room of a table without a limit.
-    pub const UNLIMITED: Self =
-        Self { rows: i64::MAX, bytes: i64::MAX, spare_rows: 0, spare_bytes: 0 };
+    pub const UNLIMITED: Self = Self {
+        rows: i64::MAX,
+        exposed_rows: i64::MAX,
+        bytes: i64::MAX,
+        unexposed_bytes: i64::MAX,
+        spare_bytes: 0,
+    };
 
-    /// Takes the room for one event, if there is any.
-    fn take(&mut self, is_new_row: bool, may_use_spare: bool) -> bool {
-        let (rows, bytes) =
-            if may_use_spare { (self.spare_rows, self.spare_bytes) } else { (0, 0) };
-        let has_row = !is_new_row || self.rows.saturating_add(rows) > 0;
-        let fits = has_row && self.bytes.saturating_add(bytes) > 0;
+    fn bytes_for(&self, is_exposed: bool) -> i64 {
+        if is_exposed { self.bytes } else { self.bytes.min(self.unexposed_bytes) }
+    }
+
+    /// Takes the room for an outcome that is not acknowledged yet, if there is any.
+    fn admit(&mut self, is_new_row: bool, is_exposed: bool) -> bool {
+        let rows = if is_exposed { self.exposed_rows } else { self.rows };
+        let fits = (!is_new_row || rows > 0) && self.bytes_for(is_exposed) > 0;
         self.rows -= i64::from(fits && is_new_row);
+        self.exposed_rows -= i64::from(fits && is_new_row && is_exposed);
         fits
+    }
+
+    /// Takes the room for a delivered event, if there is any.
+    fn take(&mut self, kind: &EventKind, row: &Row) -> bool {
+        match kind {
+            EventKind::Decision(_) => self.admit(row.len() == 0, true),
+            _ => self.bytes_for(!row.decisions.is_empty()).saturating_add(self.spare_bytes) > 0,
+        }
     }
 }
 
@@ -118,9 +138,11 @@ impl Table {
         for group in order_by_unit(events).chunk_by(|a, b| events[*a].unit == events[*b].unit) {
             self.edit(events[group[0]].unit, |row| {
                 let mut admitted = BTreeMap::new();
+                let mut is_exposed = !row.decisions.is_empty();
                 for &position in group {
                     let event = events[position];
                     let EventKind::Outcome(outcome) = event.kind else {
+                        is_exposed |= matches!(event.kind, EventKind::Decision(_));
                         if row.contains(&event.kind) {
                             admissions[position] = Admission::Repeated;
                         }
@@ -134,7 +156,7 @@ impl Table {
                         Some(known) if is_same_report(known, &new) => Admission::Repeated,
                         Some(_) => Admission::Conflict,
                         None if is_full => Admission::UnitFull,
-                        None if !room.take(is_new_row, false) => Admission::RowsFull,
+                        None if !room.admit(is_new_row, is_exposed) => Admission::RowsFull,
                         None => {
                             admitted.insert(outcome.id, new);
                             Admission::New
@@ -175,8 +197,7 @@ impl Table {
             self.edit(unit, |row| {
                 let before = stored.len();
                 for (event, kind) in live {
-                    let is_outcome = matches!(kind, EventKind::Outcome(_));
-                    if !row.contains(&kind) && !room.take(row.len() == 0, is_outcome) {
+                    if !row.contains(&kind) && !room.take(&kind, row) {
                         applied.dropped += 1;
                         removed.count_dropped(&affected_runs(&kind, row, &designs));
                     } else if row.insert(event.at_ms, kind) {
