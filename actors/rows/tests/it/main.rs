@@ -5,6 +5,7 @@ mod deletion;
 mod disk;
 mod limits;
 mod metrics;
+mod mutations;
 mod numbers;
 mod properties;
 mod support;
