@@ -125,6 +125,18 @@ pub(crate) struct Receipt {
     pub(crate) saved: Option<EventCursor>,
 }
 
+impl Receipt {
+    /// Returns the part that the sender believes of the receipt for a delivery up to `sent`.
+    ///
+    /// A holder merges the marks of any member, so they can be forged. Only its first receipt may
+    /// skip events, and only up to `end`, the end of the journal.
+    pub(crate) fn bounded(self, is_first: bool, sent: EventCursor, end: EventCursor) -> Self {
+        let resume =
+            if is_first && self.resume <= end { self.resume } else { self.resume.min(sent) };
+        Self { resume, saved: self.saved.min(Some(resume)) }
+    }
+}
+
 /// The part of its journal that a node no longer delivers.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Released {

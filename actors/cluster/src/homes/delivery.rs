@@ -138,6 +138,8 @@ impl Delivery {
         let RowResponse::Receipt(receipt) = sent else {
             return Err(ClusterError::unexpected_response());
         };
+        let receipt =
+            receipt.bounded(self.progress.receipt.is_none(), batch.next, runtime.events_end());
         (self.progress.receipt, self.progress.flushed) = (Some(receipt), flushed);
         Ok((batch.is_end || receipt.resume <= start).then_some(receipt.resume))
     }

@@ -129,6 +129,7 @@ impl World {
         let resume = receipts.get(&to).copied().unwrap_or_default().resume;
         let (start, after) = ledger.released.start(resume);
         let end = journal.len().min(start.offset as usize + count);
+        let (is_first, journal_end) = (!receipts.contains_key(&to), cursor(journal.len()));
         let mut events = journal[start.offset as usize..end].to_vec();
         events.retain(|event| shards.contains(shard_of(*event)));
         let origin = Origin { floor: ledger.released.floor(), ..Origin::default() };
@@ -136,6 +137,7 @@ impl World {
         self.write(to, &events);
         let holder = self.node(to);
         let receipt = holder.ledger.receive(from, &span, &holder.saved);
+        let receipt = receipt.bounded(is_first, cursor(end), journal_end);
         self.node(from).receipts.extend(responds.then_some((to, receipt)));
     }
 
@@ -302,4 +304,18 @@ fn one_lost_disk_loses_no_acknowledged_outcome() {
 #[test]
 fn copies_converge_after_any_loss_and_report_it() {
     assert!((0..20).chain([50, 604]).map(|seed| simulate(seed, Faults::Any)).sum::<usize>() > 0);
+}
+
+#[test]
+fn a_forged_mark_ends_no_delivery() {
+    let (mut holder, mut forged) = (Ledger::default(), ShardCopy::default());
+    forged.raise(1, Mark { cursor: cursor(1_000), at_ms: 1 });
+    holder.merge(0, 3, &forged);
+    let (shards, through) = (ShardSet::from_iter([0]), Mark { cursor: cursor(5), at_ms: 1 });
+    let span = Span { shards, after: None, through, origin: Origin::default() };
+    let receipt = holder.receive(1, &span, &holder.clone());
+    for (is_first, end, believed) in [(true, 9, 5), (false, 2_000, 5), (true, 2_000, 1_000)] {
+        let Receipt { resume, saved } = receipt.bounded(is_first, cursor(5), cursor(end));
+        assert_eq!((resume, saved), (cursor(believed), Some(cursor(believed))));
+    }
 }
