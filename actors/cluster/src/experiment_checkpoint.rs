@@ -125,7 +125,12 @@ impl RunCheckpoint {
         let mut bytes = self.stage.head();
         serde_json::to_writer(&mut bytes, &stored)
             .map_err(|error| ClusterError::new(Code::Internal, error.to_string(), false))?;
-        Ok(bytes)
+        // No leader replaces a checkpoint that it cannot read, so it would end the run's results.
+        Self::decode(&bytes).map(|_| bytes).ok_or_else(|| {
+            let detail =
+                "A member reported a value that no checkpoint can store: check the result.";
+            ClusterError::new(Code::Internal, detail, false)
+        })
     }
 
     /// Returns the units that the shards had.
@@ -151,4 +156,25 @@ pub(crate) fn name_of(experiment: &ExperimentDefinition) -> String {
 pub(crate) fn keeps_rows(checkpoints: &Checkpoints, experiment: &ExperimentDefinition) -> bool {
     let stage = checkpoints.get(&name_of(experiment)).and_then(|bytes| Stage::of(bytes));
     !stage.is_some_and(Stage::is_final)
+}
+
+#[cfg(test)]
+mod tests {
+    use verdict_experiments::coverage::NodeCoverage;
+
+    use super::*;
+
+    #[test]
+    fn no_reported_time_makes_a_checkpoint_unreadable() {
+        for time in [i64::MIN, i64::MAX].map(TimestampMs) {
+            let mut checkpoint = RunCheckpoint::default();
+            let Coverage { nodes, losses, .. } = &mut checkpoint.coverage;
+            nodes.push(NodeCoverage { as_of: Some(time), ..NodeCoverage::default() });
+            losses.push(Loss { since: Some(time), ..Loss::new(LossKind::NodeRemoved, time) });
+            assert!(checkpoint.clone().encode().is_err());
+            checkpoint.coverage.clamp_times();
+            let bytes = checkpoint.clone().encode().unwrap();
+            assert_eq!(RunCheckpoint::decode(&bytes), Some(checkpoint));
+        }
+    }
 }

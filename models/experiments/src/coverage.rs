@@ -140,6 +140,16 @@ impl Coverage {
         self.is_complete() && self.nodes.iter().all(|node| !node.behind && node.backlog == 0)
     }
 
+    /// Limits the times that members reported to the years 1970 to 9999, which JSON can store.
+    pub fn clamp_times(&mut self) {
+        let of_nodes = self.nodes.iter_mut().flat_map(|node| &mut node.as_of);
+        let of_losses =
+            self.losses.iter_mut().flat_map(|loss| loss.since.iter_mut().chain([&mut loss.at]));
+        for time in of_nodes.chain(of_losses) {
+            *time = (*time).clamp(TimestampMs(0), TimestampMs::FOR_EVER);
+        }
+    }
+
     /// Adds what only the last checkpoint of the same run shows: its losses, and the units of shards
     /// that were lost since.
     pub fn carry_over(&mut self, previous: &Self) {

@@ -73,7 +73,7 @@ impl Cluster {
         losses.retain(|loss| Some(loss.at) >= experiment.started_at);
         losses.extend(find_lost_shards(&sources, experiment.started_at));
         losses.sort_by_key(|loss| loss.at);
-        let coverage = Coverage {
+        let mut coverage = Coverage {
             at,
             nodes: members.iter().map(node).collect(),
             missing_shards: (0..SHARDS).filter(|shard| !sources.contains_key(shard)).collect(),
@@ -83,6 +83,7 @@ impl Cluster {
                 .collect(),
             losses: losses.split_off(losses.len().saturating_sub(LOSSES_MAX)),
         };
+        coverage.clamp_times();
         let result = if coverage.is_complete() { "complete" } else { "incomplete" };
         metrics::counter!("verdict_rows_gathers_total", "result" => result).increment(1);
         (summary, coverage)
