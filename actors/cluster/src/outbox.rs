@@ -16,7 +16,7 @@ use verdict_consensus::Log;
 use crate::erasures::{ErasureRequest, ErasureResponse};
 use crate::order_format::Order;
 use crate::orders::Erasure;
-use crate::outcomes::{Arrival, OutcomeReceipt, ReceiptState, is_refusal};
+use crate::outcomes::{Arrival, OutcomeReceipt, OutcomeRequest, ReceiptState, is_refusal};
 use crate::{Cluster, ClusterError};
 
 /// Maximum number of entries, and of their bytes, in one batch.
@@ -211,7 +211,14 @@ async fn deliver_outcomes(
     outcomes: &[NewOutcomeInput],
 ) -> Result<bool, ClusterError> {
     let recorded = if member {
-        cluster.send_outcomes(node_id, None, outcomes).await
+        match cluster.send_outcomes(node_id, None, outcomes).await {
+            Err(error) if matches!(error.code, Code::UnitFull | Code::RowsFull) => {
+                cluster
+                    .request(node_id, &OutcomeRequest::RecordAcknowledged(outcomes.to_vec()))
+                    .await
+            }
+            recorded => recorded,
+        }
     } else {
         cluster.record_with_rows(runtime, Arrival::Outbox, outcomes.to_vec()).await
     };

@@ -186,6 +186,9 @@ pub enum OutcomeRequest {
         #[serde(with = "crate::wire::as_json")]
         outcomes: Vec<NewOutcomeInput>,
     },
+    /// Records acknowledged outcomes in spite of the limits of rows. It follows a refusal for such
+    /// a limit, so no program from before experiments receives it.
+    RecordAcknowledged(#[serde(with = "crate::wire::as_json")] Vec<NewOutcomeInput>),
 }
 
 impl Topic for OutcomeRequest {
@@ -196,13 +199,15 @@ impl Topic for OutcomeRequest {
 
     fn senders(&self) -> Senders {
         match self {
-            Self::Record { .. } => Senders::Members,
+            Self::Record { .. } | Self::RecordAcknowledged(_) => Senders::Members,
         }
     }
 
     async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
-        let Self::Record { flows, outcomes } = self;
-        let arrival = Arrival::Request(flows.as_deref());
+        let (arrival, outcomes) = match self {
+            Self::Record { ref flows, outcomes } => (Arrival::Request(flows.as_deref()), outcomes),
+            Self::RecordAcknowledged(outcomes) => (Arrival::Outbox, outcomes),
+        };
         incoming.cluster.record_with_rows(incoming.runtime, arrival, outcomes).await
     }
 }

@@ -183,7 +183,9 @@ impl OlderForm for MemberRequest {
 
 impl OlderForm for OutcomeRequest {
     fn encode_older(&self) -> Result<Vec<u8>, ClusterError> {
-        let Self::Record { flows, outcomes } = self.clone();
+        let Self::Record { flows, outcomes } = self.clone() else {
+            return Err(ClusterError::unexpected_response());
+        };
         let json = match flows {
             Some(flows) => serde_json::to_vec(&LimitedOutcomes { flows, outcomes }),
             None => serde_json::to_vec(&outcomes),

@@ -23,7 +23,7 @@ const FAULTS_MAX: usize = 100;
 pub(crate) enum Arrival<'a> {
     /// A request, with the flows that the reporter's key is limited to.
     Request(Option<&'a [String]>),
-    /// This node's outbox. They are acknowledged, so nothing refuses them.
+    /// An outbox. They are acknowledged, so no limit refuses them.
     Outbox,
 }
 

@@ -4,7 +4,9 @@ use std::ops::Range;
 
 use serde_json::{Value as Json, json};
 
-use super::support::{decide, draft, report, result_when, send, start, verb};
+use super::support::{
+    change, decide, draft, flow_and_metric, put, report, result_when, send, start, verb,
+};
 use crate::cluster::harness::Cluster;
 use crate::process::eventually;
 
@@ -220,6 +222,31 @@ fn a_holder_that_was_away_erases_its_rows_too() {
     cluster.restart(2);
     current(&cluster, 3);
     wait_for_gauge(&cluster, 0..3, "verdict_rows", 40);
+}
+
+#[test]
+fn no_limit_of_rows_drops_a_pending_outcome() {
+    let mut cluster = Cluster::bare();
+    (0..2).for_each(|_| grow(&mut cluster, "unit_events_max = 1"));
+    // This decision has no exposure, so only its node knows its unit.
+    let late = expose(&cluster, 1, 0..1, change(&cluster, &flow_and_metric()));
+    change(&cluster, &[put("experiment", KEY, &draft(KEY))]);
+    verb(&cluster, KEY, "start");
+    assert_receipts(&cluster, 0, &[of_unit(0, 0)], "recorded");
+    // The receipt needs a delivery from well after the decision.
+    let as_of = || {
+        let time = current(&cluster, 2)["coverage"]["nodes"][1]["as_of"].take();
+        serde_json::from_value::<verdict_config::TimestampMs>(time).unwrap().0
+    };
+    let first_ms = as_of();
+    eventually(as_of, |at_ms| *at_ms > first_ms + 1_000);
+    expose(&cluster, 1, 1..2, 0);
+    current(&cluster, 2);
+    cluster.signal(1, "-KILL");
+    assert_receipts(&cluster, 0, &late, "pending");
+    cluster.restart(1);
+    current(&cluster, 2);
+    assert_receipts(&cluster, 1, &late, "repeated");
 }
 
 #[test]
