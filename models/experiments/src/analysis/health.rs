@@ -155,7 +155,12 @@ impl Analysis<'_> {
 
     /// Returns whether a metric ever received a value that it can use.
     pub(super) fn has_arrived(&self, metric: usize) -> bool {
-        self.summary.arrivals.get(metric).is_some_and(|events| events.count > events.wrong_type)
+        let events = self.summary.arrivals.get(metric).copied().unwrap_or_default();
+        // `wrong_type` includes a ratio's denominator, so it can outnumber good values.
+        let cells = self.summary.select(Selection::default());
+        let mut cells = cells.filter_map(|(_, cell)| cell.metrics.get(metric));
+        events.count > events.wrong_type
+            || (events.count > 0 && cells.any(|cell| cell.sums.sum_y() != 0.0))
     }
 
     /// Updates the stored last arrival of a metric. The longest gap lets a daily batch pass.

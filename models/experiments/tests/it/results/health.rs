@@ -102,3 +102,10 @@ fn a_daily_batch_is_no_silence() {
         run.advises(Action::Continue, "running");
     }
 }
+
+#[test]
+fn decisions_without_the_denominators_field_do_not_hide_the_numerator() {
+    let mut run = Run::new(json!({ "metrics": ["ratio"] }));
+    run.both(5_000, &[50], &[150]).summary.arrivals[0].wrong_type = 300;
+    run.advises(Action::Ship, "better on ratio");
+}
