@@ -177,6 +177,24 @@ impl<'a> Analysis<'a> {
         matches!(self.design.experiment.state, Stopped | Shipped | Archived)
     }
 
+    /// Returns whether an exposed unit can still mature. One that was erased never does.
+    fn awaits_maturity(&self, test: &MetricTest<'_>) -> bool {
+        let health = &self.summary.health;
+        let immature = self.units.saturating_sub(self.mature_units(test.position));
+        let due_ms =
+            health.period.last_ms.unwrap_or(0).saturating_add(self.maturity_ms(test.metric));
+        immature > health.units_erased || (immature > 0 && self.now.0 < due_ms)
+    }
+
+    /// Returns the cause for which a running experiment gets no new units.
+    fn why_closed(&self) -> Option<&'static str> {
+        let experiment = &self.design.experiment;
+        if experiment.until.is_some_and(|until| until <= self.now) {
+            return Some("its period is over");
+        }
+        (experiment.allocation.positions() == 0).then_some("its allocation is 0")
+    }
+
     /// Returns the units of all arms that are mature for a metric.
     fn mature_units(&self, metric: usize) -> u64 {
         let cells = self.summary.select(Selection::default());

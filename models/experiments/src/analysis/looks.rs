@@ -49,7 +49,7 @@ impl Analysis<'_> {
         let mature = self.mature_units(test.position);
         let is_last = test.method == AnalysisMethod::GroupSequential
             && self.has_ended()
-            && mature >= self.units
+            && !self.awaits_maturity(test)
             && mature as f64 > self.units_at_last_look(test) as f64 * LAST_LOOK_GROWTH_MIN;
         (mature >= next || is_last)
             && self.has_arrived(test.position)

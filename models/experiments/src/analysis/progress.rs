@@ -93,6 +93,8 @@ impl Analysis<'_> {
         let now = self.now.0 as f64;
         let exposed_at = if wanted <= self.units {
             interpolate(growth.map(|(at, units)| (units, at)), wanted as f64)
+        } else if self.why_closed().is_some() {
+            return Err("no new units arrive");
         } else if self.design.experiment.state == ExperimentState::Running {
             let since = (now - RATE_PERIOD_MS).max(first as f64);
             let rate = (self.units as f64 - interpolate(growth, since)) / (now - since);
@@ -104,7 +106,7 @@ impl Analysis<'_> {
         Ok((exposed_at + self.maturity_ms(test.metric) as f64 - now).max(0.0) / DAY_MS)
     }
 
-    fn maturity_ms(&self, metric: &MetricDefinition) -> i64 {
+    pub(super) fn maturity_ms(&self, metric: &MetricDefinition) -> i64 {
         let sources = [&metric.source].into_iter().chain(&metric.denominator);
         let labels = sources.filter_map(|source| self.design.labels.get(source.label.as_ref()?));
         let delay = labels.map(|label| label.mature_after.0).max().unwrap_or(0);

@@ -151,9 +151,11 @@ impl Analysis<'_> {
             let sentence = format!("Keep {control}, as the {cause} ended without proof: {reason}.");
             return Some(advise(Action::Inconclusive, sentence));
         }
+        let closed =
+            self.why_closed().map(|cause| format!("Stop or extend the experiment, as {cause}"));
         let advice = match self.design.experiment.state {
             _ if self.is_look_due(obstacle.plan) => "Wait for the next checkpoint",
-            ExperimentState::Running => "Keep the experiment running",
+            ExperimentState::Running => closed.as_deref().unwrap_or("Keep the experiment running"),
             ExperimentState::Paused => "Resume the experiment",
             _ => "Wait until all units are mature",
         };
@@ -187,6 +189,6 @@ impl Analysis<'_> {
         if is_spent || self.design.experiment.state == ExperimentState::Archived {
             return false;
         }
-        !self.has_ended() || self.mature_units(test.position) < self.units || self.is_look_due(test)
+        !self.has_ended() || self.awaits_maturity(test) || self.is_look_due(test)
     }
 }

@@ -178,3 +178,26 @@ fn thompson_sampling_keeps_the_floor_and_obeys_guardrails() {
     assert_eq!(run.open_slice(), Err(Wait::Complete));
     assert_eq!(run.design.experiment.slices[3].until.positions(), 35_000);
 }
+
+#[test]
+fn an_erased_unit_does_not_hold_back_the_last_look() {
+    let mut run =
+        Run::new(json!({ "state": "stopped", "analysis": { "units": 20_000, "looks": 2 } }));
+    run.both(4_000, &[400], &[700]).expose(cell(0, 0), 1);
+    run.summary.health.units_erased = 1;
+    run.checkpoint();
+    run.advises(Action::Continue, "Wait until all units are mature");
+    run.now.0 += 48 * HOUR_MS;
+    run.checkpoint();
+    run.advises(Action::Ship, "at look 1");
+}
+
+#[test]
+fn nobody_is_told_to_wait_for_units_that_cannot_come() {
+    let mut run = Run::new(json!({ "until": "2026-01-02", "analysis": { "units": 20_000 } }));
+    run.both(500, &[50], &[50]).advises(Action::Continue, "Keep the experiment running");
+    run.now.0 += 24 * HOUR_MS;
+    run.advises(Action::Continue, "its period is over");
+    assert_eq!(run.result().progress.days_to_go, None);
+    Run::new(json!({ "allocation": 0 })).advises(Action::Continue, "its allocation is 0");
+}
