@@ -24,6 +24,8 @@ impl Analysis<'_> {
             metric.looks = looks.map(|looks| looks.taken.clone()).unwrap_or_default();
             for (index, pair) in pairs.iter().enumerate() {
                 let stored = looks.and_then(|looks| *looks.evidence.get(index)?);
+                let stored =
+                    stored.map(|stored| self.refutation(test, pair, &stored).unwrap_or(stored));
                 family.push((test, stored.map_or_else(|| self.evidence(test, pair), Ok)));
             }
         }
@@ -54,6 +56,19 @@ impl Analysis<'_> {
                 reason: evidence.err(),
             });
         }
+    }
+
+    /// Returns the present evidence, if it proves the opposite of a look. Late outcomes revise the
+    /// data of a look, and harm can show after a guardrail's last one.
+    fn refutation(&self, test: &MetricTest<'_>, pair: &Pair, look: &Evidence) -> Option<Evidence> {
+        let present = self.always_valid(test, &pair.guarded().ok()?).ok()?;
+        let alpha = plan::comparison_alpha(self.design);
+        let is_harm = |evidence: &Evidence| test.distance(evidence.estimate) < 0.0;
+        let is_reversal = look.p_value <= self.design.experiment.analysis.alpha
+            && is_harm(look) != is_harm(&present);
+        let is_new_harm =
+            test.role == MetricRole::Guardrail && is_harm(&present) && look.p_value > alpha;
+        (present.p_value <= alpha && (is_reversal || is_new_harm)).then_some(present)
     }
 
     /// Runs an always-valid test, or returns the reason why a test is pending.

@@ -19,6 +19,8 @@ struct Claim<'a> {
     test: &'a PlannedTest,
     /// The present estimate; higher is better.
     benefit: f64,
+    /// Whether the present always-valid interval is wholly on the good side.
+    looks_good: bool,
 }
 
 impl Claim<'_> {
@@ -117,7 +119,10 @@ impl Analysis<'_> {
             let comparison = metric.comparisons.get(arm - 1)?;
             let benefit = comparison.estimate.map(|value| value * plan::sign(metric.direction));
             let benefit = benefit.unwrap_or(f64::NEG_INFINITY);
-            Some(Claim { arm: &comparison.arm, plan, test: comparison.test.as_ref()?, benefit })
+            let looks_good = (comparison.anytime.as_ref())
+                .is_some_and(|anytime| anytime.ci.iter().all(|end| plan.distance(*end) > 0.0));
+            let test = comparison.test.as_ref()?;
+            Some(Claim { arm: &comparison.arm, plan, test, benefit, looks_good })
         });
         claims.collect()
     }
@@ -143,6 +148,9 @@ impl Analysis<'_> {
         let mut reason = format!("{} {}", primary.arm, primary.predicate());
         if obstacle.plan.role != MetricRole::Primary {
             reason += &format!(", but {}", obstacle.predicate());
+        }
+        if hopeful.is_none() && obstacle.looks_good && obstacle.test.look.is_some() {
+            reason += ", though the present data favour it and call for a new experiment";
         }
         reason.extend(harm.map(|harm| format!("; {harm}")));
         if hopeful.is_none() {

@@ -89,6 +89,7 @@ fn a_fixed_test_looks_once() {
     run.checkpoint();
     run.both(9_000, &[900], &[5_000]).checkpoint();
     run.advises(Action::Inconclusive, "at look 1");
+    run.advises(Action::Inconclusive, "the present data favour it");
 }
 
 #[test]
@@ -200,4 +201,21 @@ fn nobody_is_told_to_wait_for_units_that_cannot_come() {
     run.advises(Action::Continue, "its period is over");
     assert_eq!(run.result().progress.days_to_go, None);
     Run::new(json!({ "allocation": 0 })).advises(Action::Continue, "its allocation is 0");
+}
+
+#[test]
+fn proof_of_the_opposite_overrules_a_look() {
+    let mut run = Run::new(json!({ "analysis": { "units": 4_000 } }));
+    run.both(2_000, &[200], &[350]).checkpoint();
+    run.advises(Action::Ship, "at look 1");
+    run.both(3_000, &[900], &[300]).advises(Action::KeepControl, "worse on paid");
+
+    for margin in [None, Some(0.02)] {
+        let guardrail = json!({ "metric": "fraud", "method": "fixed", "margin": margin });
+        let mut run =
+            Run::new(json!({ "guardrails": [guardrail], "analysis": { "units": 4_000 } }));
+        run.both(2_000, &[200, 20], &[350, 20]).checkpoint();
+        run.advises(Action::Ship, "passes every guardrail");
+        run.both(2_000, &[200, 20], &[350, 400]).advises(Action::KeepControl, "guardrail fraud");
+    }
 }
