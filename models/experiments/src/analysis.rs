@@ -160,6 +160,17 @@ impl<'a> Analysis<'a> {
                 ));
             }
         }
+        let has_later_values =
+            (self.design.metrics.iter().zip(&self.summary.arrivals)).any(|(metric, values)| {
+                let times = self.design.experiment.stopped_at.zip(values.period.last_ms);
+                metric.source.outcome.is_some() && times.is_some_and(|(end, last)| last > end.0)
+            });
+        if has_later_values {
+            notes.push(
+                "Outcomes arrived after the end. Those of later decisions can dilute a difference."
+                    .to_owned(),
+            );
+        }
         let mut comparisons = metrics.iter().flat_map(|metric| &metric.comparisons);
         if comparisons.any(|comparison| comparison.p_value == Some(0.0)) {
             notes.push("A p-value of 0 is below 1e-300.".to_owned());

@@ -123,6 +123,9 @@ pub struct PlanProgress {
     pub units_mature: u64,
     /// The planned units, or those that the planned effect needs.
     pub units_planned: Option<u64>,
+    /// Whether `units_planned` follows the data. It then differs from the number at the start.
+    #[serde(default)]
+    pub from_observed_variance: bool,
     /// The power of the weakest comparison for the planned effect, never for the observed one.
     pub power_reached: Option<f64>,
     /// Days until the planned units are exposed and mature, at the recent rate.

@@ -48,6 +48,7 @@ impl Analysis<'_> {
             progress = PlanProgress {
                 units_mature: self.mature_units(test.position),
                 units_planned: planned,
+                from_observed_variance: plan.units.is_none() && power_reached.is_some(),
                 power_reached,
                 days_to_go: days.ok(),
                 reason: (!reasons.is_empty()).then(|| reasons.join(", and ")),

@@ -91,10 +91,12 @@ pub fn subtitle(result: &ExperimentResult) -> String {
 #[must_use]
 pub fn figures(result: &ExperimentResult) -> Vec<(&'static str, String)> {
     let progress = &result.progress;
+    let planned =
+        if progress.from_observed_variance { "needed at the observed variance" } else { "planned" };
     let figures = [
         ("units", Some(count(result.units))),
         ("mature", result.metrics.first().map(|_| count(progress.units_mature))),
-        ("planned", progress.units_planned.map(count)),
+        (planned, progress.units_planned.map(count)),
         ("power reached", progress.power_reached.map(probability)),
         (
             "days to go",
@@ -178,6 +180,8 @@ fn values(result: &ExperimentResult) -> Table {
             hints
                 .extend(value.map(|value| format!("{name}: {change} {}.", text::number(value, 4))));
         }
+        let largest_loss =
+            metric.arms.iter().filter_map(|arm| arm.expected_loss).fold(0.0, f64::max);
         for arm in &metric.arms {
             let comparison = metric.comparisons.iter().find(|each| each.arm == arm.arm);
             rows.push(vec![
@@ -189,7 +193,7 @@ fn values(result: &ExperimentResult) -> Table {
                     text::signed(100.0 * lift) + " %"
                 }),
                 optional(arm.probability_best, probability),
-                optional(arm.expected_loss, |loss| text::amount(kind, loss)),
+                optional(arm.expected_loss, |loss| text::loss(kind, loss, largest_loss)),
             ]);
         }
     }

@@ -37,6 +37,12 @@ pub(crate) fn amount(kind: MetricType, value: f64) -> String {
     number(value * factor, 3) + unit
 }
 
+/// Returns an expected loss. Below the last digit of the `largest` of its metric, it is a bound.
+pub(crate) fn loss(kind: MetricType, value: f64, largest: f64) -> String {
+    let step = 10_f64.powf(largest.log10().floor() - 2.0);
+    if value < step { format!("<{}", amount(kind, step)) } else { amount(kind, value) }
+}
+
 pub(crate) fn difference(kind: MetricType, value: f64) -> String {
     let (factor, unit) = scale(kind);
     signed(value * factor) + unit

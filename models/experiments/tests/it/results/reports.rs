@@ -44,3 +44,15 @@ fn the_page_has_the_chart_loads_nothing_and_escapes_all_names() {
     assert_eq!(hostile.matches(['<', '>', '"']).count(), page.matches(['<', '>', '"']).count());
     assert!(!hostile.contains(['\u{202e}', '\0']));
 }
+
+#[test]
+fn the_page_bounds_tiny_losses_and_explains_numbers_that_move() {
+    let mut run = Run::new(json!({ "analysis": { "baseline": 0.1, "effect": 0.02 } }));
+    assert!(!html(&run.result()).contains("observed variance"));
+    let page = html(&run.both(5_000, &[500], &[700]).result());
+    assert!(page.contains("needed at the observed variance") && !page.contains("dilute"));
+    assert!(page.contains(";0.01 pp"), "{page}");
+    run.design.experiment.stopped_at = Some(run.now);
+    run.checkpoint();
+    assert!(html(&run.both(1, &[1], &[1]).result()).contains("dilute"));
+}
