@@ -32,7 +32,7 @@ use verdict_consensus::{Catalogue, Change, ChangeSet, Op};
 
 use crate::catalogue_dir;
 use crate::catalogue_dir::{FolderError, batches, write};
-use contents::{FolderContents, KnownHashes};
+use contents::{FolderContents, KnownHashes, agreed_source};
 use disk::{Retries, remove, wait_until_quiet, watch};
 use mass_deletes::reject_mass_deletes;
 use messages::{describe_change, located_faults};
@@ -397,7 +397,7 @@ impl FolderSync {
         written: &[String],
     ) -> Result<(), FolderError> {
         let reread;
-        let text = if written.is_empty() {
+        let after = if written.is_empty() {
             text
         } else {
             // The written files have the formatting of the writer, so they are read again.
@@ -406,7 +406,7 @@ impl FolderSync {
         };
         let mut agreed = BTreeMap::new();
         for object in catalogue.objects() {
-            let Some(source) = text.objects.get(&object.id) else { continue };
+            let Some(source) = agreed_source(&object.id, text, after, written) else { continue };
             let folder = sha256_hex(source.body.to_string().as_bytes());
             agreed.insert(
                 object.id.to_string(),

@@ -9,9 +9,9 @@ use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use verdict_config::Faults;
-use verdict_config::catalogue::{CatalogueText, read_hashed_files};
+use verdict_config::catalogue::{CatalogueText, SourceObject, read_hashed_files};
 use verdict_config::model::{ModelFile, content_hash, sha256_hex};
+use verdict_config::{Faults, ObjectId};
 
 use crate::catalogue_dir::{FolderError, list_dir, read_file};
 
@@ -96,4 +96,36 @@ impl FolderContents {
 fn stamp_large_file(relative: &str, path: &Path) -> Option<FileStamp> {
     relative.strip_prefix("models/")?.split_once('/').filter(|(_, file)| *file != "model.json")?;
     path.metadata().ok().filter(|file| file.len() >= LARGE_BYTES_MIN).map(FileStamp::from)
+}
+
+/// Returns the text of an object that matches the catalogue, from the folder `before` or `after` the
+/// node wrote files. Any other file that changed in between is a save that is not applied yet.
+pub(super) fn agreed_source<'a>(
+    id: &ObjectId,
+    before: &'a CatalogueText,
+    after: &'a CatalogueText,
+    written: &[String],
+) -> Option<&'a SourceObject> {
+    let (before, after) = (before.objects.get(id), after.objects.get(id));
+    let sources = before.into_iter().chain(after);
+    let mut files = sources.flat_map(|source| source.ownership_file.iter().chain([&source.file]));
+    if files.any(|file| written.contains(file)) { after } else { before }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_save_during_a_write_is_not_taken_as_applied() {
+        let paths = ["lists/saved.csv", "lists/written.csv"].map(str::to_owned);
+        let [before, after] = ["value\nold\n", "value\nnew\n"].map(|text| {
+            let files = paths.clone().map(|path| (path, text.as_bytes().to_vec()));
+            read_hashed_files(&files.into(), &[]).unwrap()
+        });
+        let agreed = |id| &agreed_source(id, &before, &after, &paths[1..]).unwrap().body;
+        let values: Vec<_> =
+            before.objects.keys().map(|id| &agreed(id)["entries"][0]["value"]).collect();
+        assert_eq!(values, ["old", "new"]);
+    }
 }
