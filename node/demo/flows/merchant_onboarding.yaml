@@ -85,7 +85,7 @@ tests:
 
   - description: What the model is sure of is taken.
     input: { name: Haus am See, description: "Various small things", country: DE, mcc: "7011" }
-    models: { industry: { "72": 0.9, "44": 0.1 } }
+    models: { classify: { "72": 0.9, "44": 0.1 } }
     expect: { outcome: approve, label: "72" }
 
   - description: A test site stays with rules, and without a label a person looks.
@@ -94,28 +94,28 @@ tests:
 
   - description: Without a description nothing can be said.
     input: { name: Nameless Ltd }
-    models: { industry: { "44": 0.2, "54": 0.2 } }
+    models: { classify: { "44": 0.2, "54": 0.2 } }
     expect: { outcome: review, abstained: [ambiguous, low_confidence, expected_unknown] }
 
   - description: Counterfeits are declined.
     input: { name: Time & Co, description: "Replica watches in mirror quality" }
-    models: { industry: { "44": 0.9, "42": 0.1 } }
+    models: { classify: { "44": 0.9, "42": 0.1 } }
     expect: { outcome: decline }
 
   - description: Drugs are blocked.
     input: { name: Cloud Nine, description: "Research chemicals and legal highs" }
-    models: { industry: { "44": 0.9, "42": 0.1 } }
+    models: { classify: { "44": 0.9, "42": 0.1 } }
     expect: { outcome: block }
 
   - description: The owner is on the sanctions list.
     input: { name: Northern Trade, description: "A bookshop", owner_name: "Morozenko, Viktor Andreyevich", owner_country: RU }
-    models: { industry: { "44": 0.9, "42": 0.1 } }
+    models: { classify: { "44": 0.9, "42": 0.1 } }
     expect: { outcome: block }
 
   - description: A person classifies while the model fails.
     input: { name: Haus am See, description: "Various small things" }
-    models: { industry: overloaded }
-    expect: { outcome: review, abstained: [low_confidence], degraded: ["model_overloaded:industry", "without_model:classify"] }
+    models: { classify: overloaded }
+    expect: { outcome: review, abstained: [low_confidence], degraded: [model_overloaded, "without_model:classify"] }
 
   - description: A model that is switched off is named in the answer.
     input: { name: Leaf & Page, description: "A bookshop with a children's corner", mcc: "5942" }

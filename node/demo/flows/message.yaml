@@ -52,23 +52,23 @@ tests:
 
   - description: Words of an advance fee reach a person, whatever the model says.
     input: { text: "As next of kin you inherit; a small release fee is due", sender: barrister }
-    models: { message-fraud: 0.5 }
+    models: { scores.fraud: 0.5 }
     expect: { outcome: review }
 
   - description: Drugs are blocked; no model is needed.
     input: { text: "mdma, stealth shipping", sender: stranger }
-    models: { message-fraud: 0.5 }
+    models: { scores.fraud: 0.5 }
     expect: { outcome: block }
 
   - description: Words and the model together reach the critical level.
     input: { text: "As next of kin you inherit; a small release fee is due", sender: barrister }
-    models: { message-fraud: 0.99 }
+    models: { scores.fraud: 0.99 }
     expect: { outcome: block, level: critical }
 
   - description: Rules go on alone when the model fails.
     input: { text: "Dinner at eight?", sender: anna }
-    models: { message-fraud: failed }
-    expect: { outcome: approve, degraded: ["model_failed:message-fraud", "without_model:scores.fraud"] }
+    models: { scores.fraud: failed }
+    expect: { outcome: approve, degraded: [model_failed, "without_model:scores.fraud"] }
 
   - description: A flow that is switched off sends everything to a person.
     input: { text: "Dinner at eight?" }

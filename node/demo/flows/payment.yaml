@@ -81,7 +81,7 @@ cost_units_max: 1000000
 tests:
   - description: Groceries with the chip, at home.
     input: { amount: 25, currency: EUR, channel: present, card_country: DE, merchant_country: DE, card_id: tok_1, account_id: acc-1, mcc: "5411", basket: groceries, account_age_days: 900, device_age_days: 400, failed_attempts: 0, items: 4, chargebacks: 0, distance_km: 3 }
-    models: { payment-risk: 0.02, payment-anomaly: 0.4 }
+    models: { scores.risk: 0.02, payment-anomaly: 0.4 }
     expect: { outcome: approve, level: low, reasons: [SMALL_AMOUNT, MODEL_RISK] }
 
   - description: The same with the models of the catalogue.
@@ -91,27 +91,27 @@ tests:
   - description: The seventh payment of a card within an hour.
     input: { amount: 60, currency: EUR, channel: present, card_country: DE, merchant_country: DE, card_id: tok_2, account_id: acc-2 }
     windows: { 'window_count("1h", card_id)': 6 }
-    models: { payment-risk: 0.1, payment-anomaly: 0.4 }
+    models: { scores.risk: 0.1, payment-anomaly: 0.4 }
     expect: { outcome: challenge }
 
   - description: The fraud model is sure.
     input: { amount: 60, currency: EUR, channel: online, card_country: DE, ip_country: DE, card_id: tok_3, account_id: acc-3 }
-    models: { payment-risk: 0.97, payment-anomaly: 0.4 }
+    models: { scores.risk: 0.97, payment-anomaly: 0.4 }
     expect: { outcome: review, level: high }
 
   - description: A device that was used for fraud before.
     input: { amount: 60, currency: EUR, channel: online, card_country: DE, ip_country: DE, card_id: tok_4, account_id: acc-4, device_id: dev-farm-17 }
-    models: { payment-risk: 0.12, payment-anomaly: 0.4 }
+    models: { scores.risk: 0.12, payment-anomaly: 0.4 }
     expect: { outcome: decline, level: medium }
 
   - description: A card that was reported stolen; no model is needed.
     input: { amount: 60, currency: EUR, channel: online, card_id: TOK_STOLEN_0001, account_id: acc-5 }
-    models: { payment-risk: 0.12, payment-anomaly: 0.4 }
+    models: { scores.risk: 0.12, payment-anomaly: 0.4 }
     expect: { outcome: block }
 
   - description: An audited merchant's payment from a blocked device is not declined.
     input: { amount: 60, currency: EUR, channel: online, card_id: tok_6, account_id: acc-6, device_id: dev-farm-17, merchant_id: m-rail-07 }
-    models: { payment-risk: 0.12, payment-anomaly: 0.4 }
+    models: { scores.risk: 0.12, payment-anomaly: 0.4 }
     expect: { outcome: challenge, level: medium }
 
   - description: A subscription asks no fraud model.
@@ -122,18 +122,18 @@ tests:
   - description: With the anomaly forest in shadow, the answer is the same.
     input: { amount: 60, currency: EUR, channel: online, card_id: tok_8, account_id: acc-8 }
     flags: { risk-model: v1-shadowed }
-    models: { payment-risk: 0.12, payment-anomaly: 0.4 }
+    models: { scores.risk: 0.12, payment-anomaly: 0.4 }
     expect: { outcome: approve, level: low }
 
   - description: An unusual payment of a new account.
     input: { amount: 60, currency: EUR, channel: online, card_id: tok_9, account_id: acc-9, account_age_days: 3 }
-    models: { payment-risk: 0.12, payment-anomaly: 0.8 }
+    models: { scores.risk: 0.12, payment-anomaly: 0.8 }
     expect: { outcome: approve }
 
   - description: Rules go on alone when the fraud model does not answer.
     input: { amount: 60, currency: EUR, channel: online, card_id: tok_10, account_id: acc-10 }
-    models: { payment-risk: timed_out, payment-anomaly: 0.4 }
-    expect: { outcome: approve, degraded: ["model_timed_out:payment-risk", "without_model:scores.risk"] }
+    models: { scores.risk: timed_out, payment-anomaly: 0.4 }
+    expect: { outcome: approve, degraded: [model_timed_out, "without_model:scores.risk"] }
 
   - description: Models that are switched off are named in the answer.
     input: { amount: 60, currency: EUR, channel: online, card_id: tok_11, account_id: acc-11 }

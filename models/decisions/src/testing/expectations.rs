@@ -41,10 +41,14 @@ pub(super) fn differences(expected: &FlowExpectation, decision: &Decision) -> Ve
     // If the test does not mention degradation, it expects none. A failed part must not pass
     // unnoticed.
     let wanted = expected.degraded.clone().unwrap_or_default();
-    // A model's name without a version stands for any version, so that the test allows the next one.
-    let as_wanted = |entry: String| match entry.split_once('@') {
-        Some((name, _)) if wanted.iter().any(|wanted| wanted == name) => name.to_owned(),
-        _ => entry,
+    // An entry without a version or without a name stands for any, so that the test allows the next
+    // model.
+    let as_wanted = |entry: String| {
+        let mut starts = ['@', ':'].into_iter().filter_map(|mark| Some(entry.split_once(mark)?.0));
+        starts
+            .find(|start| wanted.iter().any(|wanted| wanted == start))
+            .unwrap_or(&entry)
+            .to_owned()
     };
     let degraded = decision.degraded.iter().map(ToString::to_string).map(as_wanted);
     compare("degraded", Some(set(wanted.iter().cloned())), set(degraded));

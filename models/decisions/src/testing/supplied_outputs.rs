@@ -10,7 +10,7 @@ use verdict_config::model::{ModelScores, ModelTask};
 use crate::dependencies::ModelInterface;
 use crate::flow::CompiledFlow;
 use crate::session::ModelCall;
-use crate::stage::ModelFailure;
+use crate::stage::{ModelFailure, ModelRole};
 
 /// Kernel name for scores that a test supplies.
 const KERNEL: &str = "test";
@@ -19,22 +19,24 @@ const KERNEL: &str = "test";
 const FAILURES: [ModelFailure; 4] =
     [ModelFailure::Absent, ModelFailure::Overloaded, ModelFailure::TimedOut, ModelFailure::Failed];
 
-/// Supplied outputs by the content hash of the model.
+/// Supplied outputs by the content hash of the model, and by the stage.
 pub(super) struct SuppliedOutputs<'a> {
     by_hash: BTreeMap<Arc<str>, (Arc<ModelInterface>, &'a Json)>,
+    by_stage: BTreeMap<&'a str, &'a Json>,
 }
 
 /// An output, or the reason why the supplied value is invalid.
 type SuppliedOutput = Result<Result<ModelScores, ModelFailure>, String>;
 
 impl<'a> SuppliedOutputs<'a> {
-    /// Reads the outputs in a test. A model may have its own name or an alias.
+    /// Reads the outputs in a test. A model may have its own name or an alias. The name of a
+    /// stage means any model that the stage selects, so that the test allows a challenger.
     pub(super) fn read(
         flow: &CompiledFlow,
         test: &'a FlowTest,
         failures: &mut Vec<String>,
     ) -> Self {
-        let mut by_hash = BTreeMap::new();
+        let (mut by_hash, mut by_stage) = (BTreeMap::new(), BTreeMap::new());
         for (name, supplied) in &test.models {
             let fallback = flow.fallback.as_ref().and_then(|fallback| fallback.model.as_ref());
             let fallback = fallback.filter(|model| model.interface.name == *name);
@@ -46,10 +48,13 @@ impl<'a> SuppliedOutputs<'a> {
                 None if flow.incompatibilities.contains_key(name) => {
                     failures.push(format!("models.{name}: the model does not fit the flow"));
                 }
+                None if has_stage(flow, name) => {
+                    by_stage.insert(name.as_str(), supplied);
+                }
                 None => failures.push(format!("models.{name}: there is no such model")),
             }
         }
-        Self { by_hash }
+        Self { by_hash, by_stage }
     }
 
     /// Returns the supplied output for a call, if there is one.
@@ -58,9 +63,20 @@ impl<'a> SuppliedOutputs<'a> {
         flow: &CompiledFlow,
         call: &ModelCall,
     ) -> Option<SuppliedOutput> {
-        let (interface, supplied) = self.by_hash.get(&call.content_hash)?;
+        if let Some((interface, supplied)) = self.by_hash.get(&call.content_hash) {
+            return Some(parse_output(flow, interface, call, supplied));
+        }
+        let is_selected = !matches!(call.role, ModelRole::Shadow | ModelRole::Fallback);
+        let supplied = self.by_stage.get(&*call.stage).filter(|_| is_selected)?;
+        let mut interfaces = flow.models.values().map(|model| &model.interface);
+        let interface = interfaces.find(|known| known.content_hash == call.content_hash)?;
         Some(parse_output(flow, interface, call, supplied))
     }
+}
+
+fn has_stage(flow: &CompiledFlow, name: &str) -> bool {
+    (name == "classify" && flow.definition.classify.is_some())
+        || flow.risks.iter().any(|risk| *risk.fact == *name)
 }
 
 fn parse_output(

@@ -32,6 +32,17 @@ fn failures(test: Json) -> String {
 }
 
 #[test]
+fn a_test_can_name_the_stage_in_place_of_its_model() {
+    let test = |stage: &str, degraded: &str| {
+        failures(json!({"input": {"text": "x"}, "models": {stage: "timed_out"},
+            "expect": {"degraded": [degraded, "without_model:scores.risk"]}}))
+    };
+    assert_eq!(test("scores.risk", "model_timed_out"), "");
+    assert!(test("scores.risk", "model_failed").contains("expected degraded"));
+    assert!(test("classify", "model_timed_out").contains("no such model"));
+}
+
+#[test]
 fn a_test_passes_if_all_expectations_match() {
     let window = r#"window_count( "60m", card)"#;
     let tests = json!([
