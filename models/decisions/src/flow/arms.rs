@@ -59,8 +59,8 @@ impl CompiledFlow {
             };
             let Some(exposure) = exposures.iter().find(is_meant) else { continue };
             if let Some(arm) = experiment.arms.iter().find(|arm| arm.name == exposure.arm) {
-                all.sets.extend_from_slice(&arm.replacements.sets);
-                all.models.extend_from_slice(&arm.replacements.models);
+                all.sets.extend(arm.replacements.sets.iter().copied());
+                all.models.extend(arm.replacements.models.iter().copied());
                 all.levels = all.levels.or(arm.replacements.levels);
             }
         }
