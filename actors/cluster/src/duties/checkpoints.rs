@@ -210,10 +210,14 @@ fn final_checkpoint(run: &GatheredRun) -> RunCheckpoint {
             && last.labels.iter().all(|(name, label)| design.labels.get(name) == Some(label))
     });
     let mut history = last.history.clone();
-    if has_same_metrics {
-        history = history.advance(&run.open_design(), summary, coverage, *now).unwrap_or(history);
+    // A rollback has brought a deleted run back. Some homes may have deleted their rows, and some not.
+    if !matches!(last.stage, Stage::Removed(_)) {
+        if has_same_metrics {
+            history =
+                history.advance(&run.open_design(), summary, coverage, *now).unwrap_or(history);
+        }
+        history = history.advance(design, summary, coverage, *now).unwrap_or(history);
     }
-    history = history.advance(design, summary, coverage, *now).unwrap_or(history);
     RunCheckpoint {
         stage: Stage::Archived,
         coverage: coverage.clone(),
