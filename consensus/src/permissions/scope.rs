@@ -150,7 +150,12 @@ mod tests {
             let regions = Scope { regions: Some(&region), ..Scope::default() };
             check(flows, kind, body, by_flow);
             check(regions, kind, body, by_region);
-            check(Scope { flows: Some(&flow), regions: Some(&region) }, kind, body, false);
+            check(
+                Scope { flows: Some(&flow), regions: Some(&region) },
+                kind,
+                body,
+                by_flow && by_region,
+            );
             check(Scope::default(), kind, body, true);
         }
     }
