@@ -68,7 +68,6 @@ codes! {
     ExperimentCollision = "VD0305", "experiments collide", "Put them into separate ranges of one layer, or stop one of them.";
     ExperimentUnderpowered = "VD0306", "the experiment's plan has too little power", "Raise the planned units or the effect.";
     ExperimentLimit = "VD0307", "a limit of experiments is reached", "Stop or archive experiments, or raise the limit that is named.";
-    StatisticsInput = "VD0308", "the input of a statistical method cannot be used", "Correct the value that is named.";
     InputNotJson = "VD0401", "the body is not JSON", "Send one JSON object in UTF-8.";
     InputInvalid = "VD0402", "the input does not fit the flow's schema", "Correct the fields that are named.";
     FlowNotFound = "VD0403", "no such flow", "Correct the flow's name: GET /v1/objects/flow lists the flows.";

@@ -68,7 +68,6 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::ExperimentCollision
         | Code::ExperimentUnderpowered
         | Code::ExperimentLimit
-        | Code::StatisticsInput
         | Code::UnitFull
         | Code::ModelInvalid
         | Code::TrainingData

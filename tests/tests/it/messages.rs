@@ -154,7 +154,6 @@ fn by_commands(messages: &mut Messages) {
         note(messages, &command(folder.path(), &["check", name]));
     }
     let here = folder.path();
-    note(messages, &command(here, &["stats", "adjust", "--method", "holm", "--p", "0.1,2"]));
     write_files(
         here,
         &[
