@@ -137,9 +137,11 @@ impl Upgrade {
             { "id": "often", "when": "window_count(\"1h\", card) >= 2",
               "then": { "points": 400, "reason": "OFTEN" } }] });
         upgrade.put(0, &[("flow", flow), ("rule_set", rules)]);
-        // Only a real older program stores a free value that claims to run.
-        let state = if program.version.is_none() { "running" } else { "draft" };
-        let free_form = json!({ "flag": "visit", "state": state, "arms": 2 });
+        // Only a real older program stores any JSON as an experiment.
+        let free_form = match program.version {
+            None => json!({ "flag": "visit", "state": "running", "arms": 2 }),
+            Some(_) => json!({ "experiment": "visit", "arms": [] }),
+        };
         upgrade.put(0, &[("flag", inline_experiment()), ("experiment", free_form)]);
         upgrade.variants = upgrade.variants_at(0);
         assert!(upgrade.variants.contains(&json!("a")) && upgrade.variants.contains(&json!("b")));
