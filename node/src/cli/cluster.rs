@@ -429,7 +429,7 @@ fn down(dir: &Path, output: &Output) -> CommandResult {
     }
     let deadline = Instant::now() + STOP_TIMEOUT;
     for pid in &running {
-        while runs_here(*pid) {
+        while !has_ended(*pid) {
             if Instant::now() >= deadline {
                 return Err(Failure::new(format!("process {pid} does not stop")));
             }
@@ -484,6 +484,13 @@ fn runs_here(pid: u32) -> bool {
         let command = String::from_utf8_lossy(&command);
         command.contains("node.toml") && command.contains("--config")
     })
+}
+
+/// Returns whether a process has closed its ports and files. It loses its command line earlier, and
+/// frees its memory in between.
+fn has_ended(pid: u32) -> bool {
+    let Ok(status) = std::fs::read_to_string(format!("/proc/{pid}/status")) else { return true };
+    status.contains("State:\tZ") && status.contains("Threads:\t1\n")
 }
 
 fn signal(pid: u32, name: &str) -> Result<(), Failure> {
