@@ -119,12 +119,6 @@ impl std::fmt::Display for Loss {
 }
 
 impl Coverage {
-    /// Returns the members that did not respond.
-    #[must_use]
-    pub fn silent_nodes(&self) -> Vec<u64> {
-        self.nodes.iter().filter(|node| !node.reported).map(|node| node.node_id).collect()
-    }
-
     /// Returns whether every member responded and every shard is whole. Losses do not count,
     /// because no wait repairs them.
     #[must_use]
