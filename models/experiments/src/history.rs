@@ -3,7 +3,7 @@
 //! The leader writes it through the log, so every node reads the same looks. Its size depends on the
 //! numbers of arms and metrics, and never on the age of the experiment.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
@@ -29,6 +29,9 @@ pub struct History {
     pub(crate) looks: BTreeMap<String, Looks>,
     /// By the name of the metric.
     pub(crate) arrivals: BTreeMap<String, LastArrival>,
+    /// The metrics that were added after a checkpoint with units, and may lack earlier values.
+    #[serde(default)]
+    pub(crate) late_metrics: BTreeSet<String>,
     pub(crate) last: Option<ExperimentResult>,
 }
 

@@ -38,6 +38,7 @@ impl History {
         let mut result = analysis.result();
         let mut next = analysis.history.as_ref().clone();
         next.fingerprint = summary.fingerprint;
+        next.late_metrics = analysis.late_metrics().map(str::to_owned).collect();
         next.timeline = std::mem::take(&mut result.timeline);
         next.arrivals = (design.metrics.iter().enumerate())
             .filter_map(|(index, each)| Some((each.metric.clone(), analysis.last_arrival(index)?)))

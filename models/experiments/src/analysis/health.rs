@@ -4,6 +4,7 @@
 //! alarm in at most one of 1,000 experiments, however long these run.
 
 use verdict_config::TimestampMs;
+use verdict_config::definition::{DecisionValue, MetricDefinition};
 use verdict_stats::testing::SAMPLE_RATIO_ALARM;
 
 use super::Analysis;
@@ -150,7 +151,31 @@ impl Analysis<'_> {
                 )
             })
         });
-        combine(findings.collect(), "the values of all metrics arrive")
+        let late = self.late_metrics().map(|name| {
+            let detail = format!(
+                "{name} was added after the start, and lacks earlier values unless a metric read \
+                 them or you sent them again"
+            );
+            (Warning, detail)
+        });
+        combine(findings.chain(late).collect(), "the values of all metrics arrive")
+    }
+
+    /// Returns the metrics that were added after units had been exposed. Nodes collect outcomes and
+    /// fields only while a metric reads them, so earlier units may look as if they had none.
+    pub(super) fn late_metrics(&self) -> impl Iterator<Item = &str> {
+        let is_always_collected = |metric: &MetricDefinition| {
+            metric.sources().all(|(_, source)| {
+                source.decision.is_some_and(|value| value != DecisionValue::Amount)
+            })
+        };
+        let is_late = |name: &&str| {
+            let last = self.history.last.as_ref();
+            self.history.late_metrics.contains(*name)
+                || last.is_some_and(|last| last.metrics.iter().all(|known| known.metric != *name))
+        };
+        let metrics = self.design.metrics.iter().filter(move |metric| !is_always_collected(metric));
+        metrics.map(|metric| metric.metric.as_str()).filter(is_late)
     }
 
     /// Returns whether a metric ever received a value that it can use.

@@ -187,6 +187,11 @@ impl Analysis<'_> {
         } else if let Some(secondary) = claims.iter().find(|claim| claim.test.finding == Worse) {
             sentence += &format!(", though it {}", secondary.predicate());
         }
+        let late = self.late_metrics().collect::<Vec<_>>().join(", ");
+        if !late.is_empty() {
+            sentence +=
+                &format!("; but first check for missing values of {late}, added after the start");
+        }
         let arm = Some(primary.arm.to_owned());
         Some(Recommendation { action: Action::Ship, arm, sentence: sentence + "." })
     }

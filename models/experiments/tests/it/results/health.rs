@@ -109,3 +109,18 @@ fn decisions_without_the_denominators_field_do_not_hide_the_numerator() {
     run.both(5_000, &[50], &[150]).summary.arrivals[0].wrong_type = 300;
     run.advises(Action::Ship, "better on ratio");
 }
+
+#[test]
+fn a_guardrail_that_was_added_late_qualifies_the_advice_for_good() {
+    let mut before = Run::new(json!({}));
+    before.both(5_000, &[500], &[750]).checkpoint();
+    let mut run = Run::new(json!({ "guardrails": [{ "metric": "fraud", "margin": 0.03 }] }));
+    run.both(5_000, &[500, 5], &[750, 5]).checkpoint();
+    run.advises(Action::Ship, "passes every guardrail.");
+    run.history = before.history;
+    for _ in 0..3 {
+        run.advises(Action::Ship, "check for missing values of fraud, added after the start");
+        assert_eq!(run.result().health.last().unwrap().status, HealthCheckStatus::Warning);
+        run.both(100, &[10, 1], &[15, 1]).checkpoint();
+    }
+}
