@@ -1,0 +1,1 @@
+//! Drift and data quality: profiles, distances, detectors and reports.

@@ -1,0 +1,1 @@
+//! Mergeable statistics of decisions in windows of time, and the triggers of retraining.

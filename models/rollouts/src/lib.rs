@@ -1,0 +1,1 @@
+//! The rollout controller: evidence, guardrails and steps.

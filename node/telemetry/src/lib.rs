@@ -1,0 +1,1 @@
+//! Traces and metrics by the OpenTelemetry protocol.
