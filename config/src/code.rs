@@ -68,6 +68,8 @@ codes! {
     ExperimentCollision = "VD0305", "experiments collide", "Put them into separate ranges of one layer, or stop one of them.";
     ExperimentUnderpowered = "VD0306", "the experiment's plan has too little power", "Raise the planned units or the effect.";
     ExperimentLimit = "VD0307", "a limit of experiments is reached", "Stop or archive experiments, or raise the limit that is named.";
+    RolloutInvalid = "VD0308", "a rollout is not valid", "Correct the definition at the path named.";
+    RolloutState = "VD0309", "the state of the rollout does not allow this", "Do what the detail names: `verdict admin rollout show` has the state.";
     InputNotJson = "VD0401", "the body is not JSON", "Send one JSON object in UTF-8.";
     InputInvalid = "VD0402", "the input does not fit the flow's schema", "Correct the fields that are named.";
     FlowNotFound = "VD0403", "no such flow", "Correct the flow's name: GET /v1/objects/flow lists the flows.";
@@ -82,6 +84,8 @@ codes! {
     ModelInvalid = "VD0502", "a model folder is not valid", "Train or export the model again.";
     ModelInput = "VD0503", "the input does not fit the model", "Send the columns that the model's schema names.";
     TrainingData = "VD0504", "the training data cannot be used", "Correct the file as the message describes.";
+    SuiteInvalid = "VD0505", "a model's test suite cannot be run", "Correct the suite or its data at the path named.";
+    DriftData = "VD0506", "the data cannot be compared for drift", "Correct the file or the profile as the detail says.";
     ChangeConflict = "VD0601", "another change came first", "Read the object again and send the change with its new revision.";
     ChangeInvalid = "VD0602", "the change set is refused", "Correct every fault that is named; nothing was applied.";
     RevisionNotRetained = "VD0603", "that revision is not retained", "Ask for a later revision: GET /v1/history shows which are retained.";

@@ -21,10 +21,18 @@ use crate::name::is_plain_name;
 use crate::{Code, Fault, Faults};
 
 mod admin;
+mod alerts;
 mod experiments;
+mod monitoring;
+mod rollouts;
+mod telemetry;
 
 pub use admin::AdminSettings;
+pub use alerts::*;
 pub use experiments::ExperimentsSettings;
+pub use monitoring::*;
+pub use rollouts::*;
+pub use telemetry::*;
 
 /// Roles of API keys, from weakest to strongest. Each role includes the previous ones.
 #[derive(
@@ -98,6 +106,14 @@ pub struct Settings {
     pub journal: JournalSettings,
     /// Rows of units and checkpoints of experiments.
     pub experiments: ExperimentsSettings,
+    /// Monitoring of decisions, models and drift.
+    pub monitoring: MonitoringSettings,
+    /// This node's share in rollouts.
+    pub rollouts: RolloutsSettings,
+    /// Targets of alerts.
+    pub alerts: AlertsSettings,
+    /// Export of traces and metrics by OTLP.
+    pub telemetry: TelemetrySettings,
     /// Connections to other nodes.
     pub cluster: ClusterSettings,
     /// Admin endpoint for operators.
@@ -310,6 +326,10 @@ impl Settings {
         self.validate_http(&mut fault);
         self.validate_keys(&mut fault);
         self.validate_cluster(&mut fault);
+        self.telemetry.validate(&mut fault);
+        self.alerts.validate(&mut fault);
+        self.rollouts.validate(&mut fault);
+        self.monitoring.validate(&mut fault);
         for (path, value, least, most) in self.ranges().into_iter().chain(self.experiments.ranges())
         {
             if !(least..=most).contains(&value) {

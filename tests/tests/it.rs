@@ -62,6 +62,8 @@ mod messages;
 mod model_serving;
 #[path = "it/module_cycles.rs"]
 mod module_cycles;
+#[path = "it/monitoring.rs"]
+mod monitoring;
 #[path = "it/names.rs"]
 mod names;
 #[path = "it/process.rs"]
@@ -76,6 +78,8 @@ mod records;
 mod release_fixtures;
 #[path = "it/responses.rs"]
 mod responses;
+#[path = "it/rollouts.rs"]
+mod rollouts;
 #[path = "it/rotation.rs"]
 mod rotation;
 #[path = "it/source_paths.rs"]

@@ -7,6 +7,7 @@
 
 mod alias;
 mod analysis_plan;
+mod automation;
 mod certificate_authority;
 mod code_level;
 #[cfg(test)]
@@ -23,20 +24,27 @@ mod membership_audit;
 mod metric;
 mod model;
 mod model_choice;
+mod monitor;
+mod profile;
 mod requirements;
 mod rollout;
 mod rotation;
 mod rule_set;
 mod score;
 mod setting;
+mod silence;
 mod snooze;
+mod suite;
 mod table;
+mod test_result;
 mod time_reset;
+mod trigger;
 mod version_hold;
 mod vocabulary;
 
 pub use alias::*;
 pub use analysis_plan::*;
+pub use automation::*;
 pub use certificate_authority::*;
 pub use code_level::*;
 #[cfg(test)]
@@ -52,14 +60,20 @@ pub use member::*;
 pub use membership_audit::*;
 pub use metric::*;
 pub use model_choice::*;
+pub use monitor::*;
+pub use profile::*;
 pub use rollout::*;
 pub use rotation::*;
 pub use rule_set::*;
 pub use score::*;
 pub use setting::*;
+pub use silence::*;
 pub use snooze::*;
+pub use suite::*;
 pub use table::*;
+pub use test_result::*;
 pub use time_reset::*;
+pub use trigger::*;
 pub use version_hold::*;
 pub use vocabulary::*;
 

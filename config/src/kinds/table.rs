@@ -8,13 +8,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use super::definition::{
-    AUTHORITY_NAME, AliasDefinition, ClusterAuthority, ClusterPolicy, DRAFT_PREFIX, DraftValue,
-    EXPERIMENT_POLICY_NAME, ExperimentDefinition, ExperimentPolicy, FLAG_FILE_PREFIX,
-    FlagFileValue, FlagValue, FlowDefinition, JOIN_TOKEN_PREFIX, JoinTokenValue, KeyDefinition,
-    LabelDefinition, ListDefinition, MEMBERSHIP_AUDIT_PREFIX, MemberLocation, MemberValue,
-    MembershipAudit, MetricDefinition, NODE_PREFIX, POLICY_NAME, PendingRotation, ROTATION_NAME,
-    RolloutValue, RuleSetDefinition, SNOOZE_LIST_PREFIX, SNOOZE_PREFIX, SegmentValue, SettingValue,
-    SnoozeDefinition, TIME_RESET_NAME, TableDefinition, TimeReset, VERSION_HOLD_NAME, VersionHold,
+    AUTHORITY_NAME, AliasDefinition, AutomationValue, ClusterAuthority, ClusterPolicy,
+    DRAFT_PREFIX, DraftValue, EXPERIMENT_POLICY_NAME, ExperimentDefinition, ExperimentPolicy,
+    FLAG_FILE_PREFIX, FlagFileValue, FlagValue, FlowDefinition, JOIN_TOKEN_PREFIX, JoinTokenValue,
+    KeyDefinition, LabelDefinition, ListDefinition, MEMBERSHIP_AUDIT_PREFIX, MemberLocation,
+    MemberValue, MembershipAudit, MetricDefinition, MonitorDefinition, NODE_PREFIX, POLICY_NAME,
+    PendingRotation, ProfileValue, ROTATION_NAME, RolloutState, RolloutUndo, RolloutValue,
+    RuleSetDefinition, SNOOZE_LIST_PREFIX, SNOOZE_PREFIX, SegmentValue, SettingValue,
+    SilenceDefinition, SnoozeDefinition, SuiteDefinition, TIME_RESET_NAME, TableDefinition,
+    TestResultValue, TimeReset, TriggerDefinition, VERSION_HOLD_NAME, VersionHold,
 };
 use super::{Kind, NamePattern, PartsOf, Properties, Reference, validate_text};
 use crate::model::ModelObject;
@@ -80,6 +82,24 @@ kinds! {
     Metric = "metric": MetricDefinition {},
     /// A definition of what became of a decision.
     Label = "label": LabelDefinition {},
+    /// The progress of a rollout.
+    RolloutState = "rollout_state": RolloutState {},
+    /// The objects that a promotion replaced.
+    RolloutUndo = "rollout_undo": RolloutUndo {},
+    /// The reference profile of a model version.
+    Profile = "profile": ProfileValue {},
+    /// The tests of a model.
+    Suite = "suite": SuiteDefinition {},
+    /// The result of a suite for a model version.
+    TestResult = "test_result": TestResultValue {},
+    /// What the nodes watch in the flow of the same name.
+    Monitor = "monitor": MonitorDefinition {},
+    /// The conditions under which a model needs retraining.
+    Trigger = "trigger": TriggerDefinition {},
+    /// Alerts that are not sent until a time.
+    Silence = "silence": SilenceDefinition {},
+    /// The freeze, the budget and the account of automatic actions.
+    Automation = "automation": AutomationValue {},
     /// A kind for tests, to show what a new one takes: this row and one file.
     #[cfg(test)]
     Dummy = "dummy": super::definition::DummyDefinition {},

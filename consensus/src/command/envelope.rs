@@ -21,8 +21,11 @@ pub const COMMAND_MAGIC: [u8; 4] = *b"VDCM";
 /// of [`verdict_config::kinds::Ownership`] in values. Version 5 has messages by topic between nodes.
 /// Version 6 allows encoders, trees and imported models, and the keys of flows that came with them.
 /// Version 7 runs experiments, and replicates checkpoints and the key for hashes of units.
-pub const COMMAND_VERSION: u16 = 7;
+/// Version 8 runs rollouts, and has the kinds of monitoring, model tests and alerts.
+pub const COMMAND_VERSION: u16 = 8;
 
+/// The first version of the cluster that runs rollouts.
+pub const ROLLOUTS_SINCE: u16 = 8;
 /// The first version of the cluster that runs experiments: their kinds, records and checkpoints.
 pub const EXPERIMENTS_SINCE: u16 = 7;
 /// The first cluster version that evaluates rules by [`verdict_config::EvaluationVersion::V2`].

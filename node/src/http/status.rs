@@ -38,6 +38,7 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::ChangeConflict
         | Code::ChangeTooOld
         | Code::ExperimentState
+        | Code::RolloutState
         | Code::MembershipRefused
         | Code::AuthorityRefused => StatusCode::CONFLICT,
         Code::UnitErased
@@ -68,6 +69,9 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::ExperimentCollision
         | Code::ExperimentUnderpowered
         | Code::ExperimentLimit
+        | Code::RolloutInvalid
+        | Code::SuiteInvalid
+        | Code::DriftData
         | Code::UnitFull
         | Code::ModelInvalid
         | Code::TrainingData

@@ -1,5 +1,11 @@
 //! Rollouts. The program stores them, and nothing interprets them yet.
 
+mod plan;
+mod state;
+
+pub use plan::*;
+pub use state::*;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 

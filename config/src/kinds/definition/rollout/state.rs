@@ -1,0 +1,185 @@
+//! What the cluster writes: the progress of a rollout, and the way back from its promotion.
+
+use indexmap::IndexMap;
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+
+use super::{ObjectValue, RollbackStrategy};
+use crate::TimestampMs;
+use crate::flags::Percent;
+use crate::kinds::{Kind, OwnershipPlace, Properties};
+use crate::settings::Role;
+
+/// The progress of the rollout of the same name. The object's history is the timeline.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RolloutState {
+    /// The id of this run, below 2^53. It salts the assignment.
+    pub run: u64,
+    /// SHA-256 of the rollout's value. The state applies to no other value.
+    pub definition_hash: String,
+    /// The releaser who put this value.
+    pub author: String,
+    /// SHA-256 that each object of the challenger must have in the catalogue, by `kind/name`; null
+    /// if it must not exist.
+    #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
+    pub bases: IndexMap<String, Option<String>>,
+    /// The phase.
+    pub phase: RolloutPhase,
+    /// What the controller may do.
+    #[serde(default)]
+    pub mode: RolloutMode,
+    /// The position in the rollout's steps.
+    pub step: u32,
+    /// The number of changes of the traffic so far. Evidence is counted by epoch.
+    pub epoch: u32,
+    /// The start of the run.
+    pub started_at: TimestampMs,
+    /// The start of the epoch.
+    pub since: TimestampMs,
+    /// The split of the traffic. Without it, the catalogue's own objects serve alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub traffic: Option<Traffic>,
+    /// The approval of the next step.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub approval: Option<Approval>,
+    /// The answers to the gates of this step.
+    #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
+    pub answers: IndexMap<String, GateAnswer>,
+    /// The change that led to this state.
+    pub last: Transition,
+}
+
+impl Kind for RolloutState {
+    const PROPERTIES: Properties = Properties {
+        role: Role::Releaser,
+        ownership: OwnershipPlace::Nowhere,
+        ..Properties::PLAIN
+    };
+}
+
+/// The phase of a rollout.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize, schemars::JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
+pub enum RolloutPhase {
+    /// The rollout has begun.
+    #[default]
+    Registered,
+    /// A quorum has the challenger ready.
+    Distributed,
+    /// The challenger has passed its tests.
+    Validated,
+    /// The challenger runs beside the champion.
+    Shadow,
+    /// The challenger decides for a share of the units.
+    Canary,
+    /// The challenger is promoted. The previous champion runs in shadow.
+    Champion,
+    /// The canary shrinks step by step.
+    RollingBack,
+    /// Terminal: the challenger stays, and the previous champion is retired.
+    Completed,
+    /// Terminal: the challenger is withdrawn.
+    RolledBack,
+    /// Terminal: the rollout could not go on.
+    Failed,
+}
+
+/// What the controller may do.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize, schemars::JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
+pub enum RolloutMode {
+    /// Everything.
+    #[default]
+    Running,
+    /// It takes no further step, but rolls back.
+    Paused,
+    /// Nothing.
+    Frozen,
+}
+
+/// The split of the traffic.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Traffic {
+    /// The canary has the lowest positions up to this share, and the control as many of the
+    /// highest.
+    pub share: Percent,
+    /// Whether the units of the share get both, and the catalogue's own objects decide.
+    #[serde(default)]
+    pub shadow: bool,
+    /// The regions that split; all if empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub regions: Vec<String>,
+    /// Regions that have returned to the champion.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excluded_regions: Vec<String>,
+    /// Segments that have returned to the champion.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excluded_segments: Vec<String>,
+}
+
+/// An approval of a step.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Approval {
+    /// The position of the step.
+    pub step: u32,
+    /// The releaser.
+    pub by: String,
+    /// The time.
+    pub at: TimestampMs,
+}
+
+/// An answer from outside.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct GateAnswer {
+    /// Whether the gate passes.
+    pub passed: bool,
+    /// The pushed metric.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value: Option<f64>,
+    /// The signature, in base64.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signature: Option<String>,
+    /// The time of the answer.
+    pub at: TimestampMs,
+}
+
+/// A change of the state, with its cause.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Transition {
+    /// The verdict or the verb, such as `advance`.
+    pub action: String,
+    /// The cause, in a sentence.
+    pub reason: String,
+    /// The strategy of a rollback.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub strategy: Option<RollbackStrategy>,
+    /// The evidence, from which the verdict can be computed again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub evidence: Option<Json>,
+}
+
+/// The objects that the promotion of the rollout of the same name replaced.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RolloutUndo {
+    /// Their values before the promotion.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub objects: Vec<ObjectValue>,
+}
+
+impl Kind for RolloutUndo {
+    const PROPERTIES: Properties = Properties {
+        role: Role::Releaser,
+        ownership: OwnershipPlace::Nowhere,
+        ..Properties::PLAIN
+    };
+}

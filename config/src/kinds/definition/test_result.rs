@@ -1,0 +1,19 @@
+//! The result of a suite for a model version.
+
+use serde::{Deserialize, Serialize};
+
+use crate::kinds::{Kind, OwnershipPlace, Properties};
+use crate::settings::Role;
+
+/// The result of a suite for a model version.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TestResultValue {}
+
+impl Kind for TestResultValue {
+    const PROPERTIES: Properties = Properties {
+        role: Role::Releaser,
+        ownership: OwnershipPlace::Nowhere,
+        ..Properties::PLAIN
+    };
+}

@@ -1,0 +1,14 @@
+//! Monitoring on real processes.
+
+#[path = "monitoring/alerts.rs"]
+mod alerts;
+#[path = "monitoring/drift.rs"]
+mod drift;
+#[path = "monitoring/live.rs"]
+mod live;
+#[path = "monitoring/suites.rs"]
+mod suites;
+#[path = "monitoring/telemetry.rs"]
+mod telemetry;
+#[path = "monitoring/triggers.rs"]
+mod triggers;

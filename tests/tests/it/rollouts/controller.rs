@@ -1,0 +1,1 @@
+//! The controller as a duty of the leader.

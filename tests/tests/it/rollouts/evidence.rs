@@ -1,0 +1,1 @@
+//! Evidence of rollouts, and its verification.

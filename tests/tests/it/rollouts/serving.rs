@@ -1,0 +1,1 @@
+//! Canary, shadow and circuit breaker.
