@@ -315,6 +315,7 @@ impl Decision<'_> {
             features,
             models: record.open.calls,
             durations: self.durations,
+            rollout: None,
         };
         self.core.monitoring.observe(&observation);
         self.core.subscribers.publish(observation);

@@ -43,6 +43,7 @@ mod recovery;
 mod release;
 mod requests;
 mod retention_estimate;
+mod samples;
 mod segment;
 mod series_names;
 mod sidecar;
@@ -75,6 +76,7 @@ pub use record::{
     Appended, NewOutcome, NewRecord, NewWindowEvent, OutcomeState, OutcomeTarget, RequestGuard,
     Reservation, Sensitive, SeriesId, StoredOutcome, StoredRecord,
 };
+pub use samples::{ArmResult, RolloutSample};
 pub use series_names::KeyWindows;
 pub(crate) use tail::EventFrame;
 pub use tail::{EventBatch, EventCursor};

@@ -32,6 +32,7 @@ pub mod pool;
 pub mod publisher;
 pub mod readiness;
 mod recording;
+pub mod rollouts;
 mod runtime;
 pub mod serving;
 pub mod spawn;

@@ -15,6 +15,7 @@ use std::time::Duration;
 use parking_lot::RwLock;
 use tokio::sync::mpsc;
 use verdict_config::TimestampMs;
+use verdict_config::flags::RolloutArm;
 use verdict_decisions::record::StoredCall;
 use verdict_decisions::{Decision, Features};
 
@@ -38,6 +39,28 @@ pub struct Observation {
     pub models: Vec<StoredCall>,
     /// The time of each stage.
     pub durations: Durations,
+    /// The decision's place in the rollout of its flow.
+    pub rollout: Option<ObservedArm>,
+}
+
+impl Observation {
+    /// Returns whether no client received this result.
+    #[must_use]
+    pub fn is_shadow(&self) -> bool {
+        self.rollout.as_ref().is_some_and(|rollout| rollout.shadow)
+    }
+}
+
+/// The arm of a rollout that computed an observation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ObservedArm {
+    /// Key of the rollout.
+    pub key: Arc<str>,
+    /// `Canary` if and only if the challenger computed the result.
+    pub arm: RolloutArm,
+    /// Whether the result has no record and no client received it: a shadow run, or a failed attempt
+    /// that the champion replaced. The request then has a second observation with the same id.
+    pub shadow: bool,
 }
 
 /// Durations of a decision's stages. A stage that did not run has none.

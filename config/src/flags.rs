@@ -74,6 +74,7 @@ mod reference_expansion;
 mod resolution;
 mod set;
 mod targeting_check;
+mod traffic;
 mod value_path;
 mod version;
 
@@ -103,3 +104,4 @@ pub use resolution::{Assignment, Enrolment, ErrorCode, Reason, Resolution, Resol
 pub use set::{
     FlagSet, FlagSource, FlagSources, FlagUpdate, PREREQUISITE_COST_MAX, PREREQUISITE_DEPTH_MAX,
 };
+pub use traffic::{RolloutArm, SegmentConditions};

@@ -3,10 +3,13 @@
 use std::time::{Duration, Instant};
 
 use verdict_config::Code;
+use verdict_config::model::ModelScores;
+use verdict_consensus::ROLLOUTS_SINCE;
 use verdict_decisions::{CompletedDecision, ModelCall, ModelFailure, Session};
+use verdict_neural::NeuralError;
 
 use crate::core::RuntimeCore;
-use crate::inference::InferenceError;
+use crate::inference::{InferenceError, ModelError};
 
 /// Maximum rounds of calls: selected models, then fallbacks. More are never needed.
 const ROUNDS_MAX: usize = 3;
@@ -27,6 +30,7 @@ impl RuntimeCore {
             let running = calls.into_iter().map(|call| async move {
                 let until = step_deadline(deadline, self.options.model_timeout);
                 let output = self.inference.predict(&call.content_hash, call.row, until).await;
+                let output = output.and_then(require_finite);
                 (call.call, output.map_err(|error| self.model_failure(&call.model, &error)))
             });
             for (call, output) in futures::future::join_all(running).await {
@@ -61,6 +65,11 @@ impl RuntimeCore {
             InferenceError::Failed(error) if error.code == Code::ModelNotFound => {
                 ModelFailure::Absent
             }
+            InferenceError::Failed(error)
+                if error.is_non_finite() && self.log.catalogue().version() >= ROLLOUTS_SINCE =>
+            {
+                ModelFailure::NonFinite
+            }
             InferenceError::Failed(_) | InferenceError::Panicked(_) | InferenceError::Stopped => {
                 ModelFailure::Failed
             }
@@ -73,6 +82,16 @@ impl RuntimeCore {
         .increment(1);
         failure
     }
+}
+
+/// Refuses the NaN of an engine that does not check its own output.
+fn require_finite(output: ModelScores) -> Result<ModelScores, InferenceError> {
+    if output.scores.iter().all(|score| score.is_finite())
+        && !output.ood_distance.is_some_and(f32::is_nan)
+    {
+        return Ok(output);
+    }
+    Err(ModelError { code: Code::ModelInput, detail: NeuralError::NOT_FINITE.to_owned() }.into())
 }
 
 /// Returns the deadline of a step: its own timeout, but a quarter of the request's remaining time (at

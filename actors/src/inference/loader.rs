@@ -20,6 +20,14 @@ pub struct ModelError {
     pub detail: String,
 }
 
+impl ModelError {
+    /// Returns whether the model's output was NaN or infinite.
+    #[must_use]
+    pub fn is_non_finite(&self) -> bool {
+        self.code == Code::ModelInput && self.detail.starts_with(NeuralError::NOT_FINITE)
+    }
+}
+
 impl From<NeuralError> for ModelError {
     fn from(error: NeuralError) -> Self {
         let code = error.code();

@@ -17,6 +17,8 @@ pub const KIND_OUTCOME: u8 = 2;
 pub const KIND_ERASURE: u8 = 3;
 /// Frame kind of a reported outcome that is encrypted with the key of its unit.
 pub const KIND_ENCRYPTED_OUTCOME: u8 = 4;
+/// Frame kind of a rollout's sample.
+pub const KIND_SAMPLE: u8 = 5;
 /// The bit of a kind whose payload begins with events of units.
 pub const WITH_EVENTS: u8 = 0x40;
 

@@ -88,6 +88,14 @@ pub struct ErasureHead {
     pub at_ms: i64,
 }
 
+/// Returns the key of a decision's or a unit's samples in the index of outcomes. The hashed bytes are
+/// not UTF-8, so no id of an outcome has the same key.
+pub fn sample_key(target: u128) -> u128 {
+    let mut bytes = [0xff; 17];
+    bytes[1..].copy_from_slice(&target.to_le_bytes());
+    super::content_hash(&bytes)
+}
+
 /// Appends a head, preceded by its length.
 pub fn push_head<T: Serialize>(buffer: &mut Vec<u8>, head: &T) -> Result<(), String> {
     let start = buffer.len();

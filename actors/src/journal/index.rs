@@ -2,10 +2,11 @@
 
 use std::collections::HashMap;
 
+use super::RolloutSample;
 use super::columns::{Columns, Numbers};
 use super::event_part::Parts;
-use super::frame::{HEADER_BYTES, KIND_ENCRYPTED_OUTCOME, KIND_OUTCOME, KIND_RECORD};
-use super::head::{EncryptedOutcomeHead, OutcomeHead, RecordHead, read_head};
+use super::frame::{HEADER_BYTES, KIND_ENCRYPTED_OUTCOME, KIND_OUTCOME, KIND_RECORD, KIND_SAMPLE};
+use super::head::{EncryptedOutcomeHead, OutcomeHead, RecordHead, read_head, sample_key};
 use super::series_names::HashedMap;
 
 /// Index entry of one reported outcome.
@@ -91,6 +92,12 @@ impl Index {
         self.push_outcome(row, head.received_ms);
     }
 
+    pub fn push_sample(&mut self, sample: &RolloutSample, offset: u32) {
+        let id = sample_key(sample.decision);
+        let target = sample.unit.map_or(id, sample_key);
+        self.push_outcome(OutcomeRow { id, body: 0, target, offset }, sample.at_ms);
+    }
+
     /// Adds the events of the frame that ends at `end`.
     pub fn push_events(&mut self, recorded_ms: i64, end: u64) {
         self.span.widen(recorded_ms, None);
@@ -125,6 +132,10 @@ impl Index {
             }
             KIND_ENCRYPTED_OUTCOME => {
                 self.push_encrypted_outcome(&read_head(payload)?.0, offset);
+                Ok(None)
+            }
+            KIND_SAMPLE => {
+                self.push_sample(&RolloutSample::decode(payload)?, offset);
                 Ok(None)
             }
             // Frames of unknown kinds are from newer programs.

@@ -237,7 +237,7 @@ pub(crate) fn validate_condition(rule: &Json, path: &str) -> Faults {
 }
 
 /// Compiles a condition as strictly as the targeting of a flag. The empty one gives `None`.
-fn compile_condition(
+pub(super) fn compile_condition(
     rule: &Json,
     path: &str,
     shared: &References,

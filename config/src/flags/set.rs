@@ -164,6 +164,13 @@ impl FlagSet {
         self.find(key).is_some()
     }
 
+    /// Returns whether the update that made this set from `before` left a flag and its segments
+    /// untouched. Its prerequisites may have changed.
+    #[must_use]
+    pub fn shares_flag(&self, before: &Self, key: &str) -> bool {
+        self.find(key).map(Arc::as_ptr) == before.find(key).map(Arc::as_ptr)
+    }
+
     /// Returns the SHA-256 over the canonical form of everything that evaluation depends on, in
     /// hexadecimal digits. Equal sources give equal hashes on every node.
     #[must_use]

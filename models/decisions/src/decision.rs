@@ -21,6 +21,10 @@ use crate::stage::{ModelFailure, ModelRole};
 pub use evidence::{Evidence, REDACTED, SHOWN_CHARS_MAX, ShownValue};
 pub use members::Members;
 
+/// The start of the entry in `degraded` with which a node marks that the champion decided for a unit
+/// of the canary.
+pub const CHALLENGER_PREFIX: &str = "challenger_";
+
 /// Codes of one label, each with the name of its scheme.
 pub type CodePairs = Arc<Members<Arc<str>>>;
 
@@ -331,7 +335,7 @@ pub struct ModelReport {
     /// Points of the model.
     pub points: Option<i32>,
     /// Reason for a missing score: `absent`, `unfit`, `overloaded`, `timed_out`, `failed`,
-    /// `skipped`.
+    /// `skipped`, `non_finite`.
     pub failure: Option<ModelFailure>,
     /// If the model is `unfit`, the reason with the column or label.
     pub detail: Option<Arc<str>>,

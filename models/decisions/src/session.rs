@@ -24,6 +24,7 @@ mod hits;
 mod outputs;
 mod principal_reasons;
 mod report;
+mod rollout;
 pub(crate) mod rules;
 mod template;
 

@@ -59,6 +59,8 @@ pub enum ModelFailure {
     Failed,
     /// The cost budget was exhausted before the call.
     Skipped,
+    /// The output was NaN or infinite. Below version 8 of the cluster this is `failed`.
+    NonFinite,
 }
 
 impl ModelFailure {
@@ -72,6 +74,7 @@ impl ModelFailure {
             Self::TimedOut => "timed_out",
             Self::Failed => "failed",
             Self::Skipped => "skipped",
+            Self::NonFinite => "non_finite",
         }
     }
 }

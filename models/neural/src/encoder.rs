@@ -279,7 +279,7 @@ fn join_windows(
 }
 
 fn overflow() -> NeuralError {
-    NeuralError::input("the output of the encoder is not finite: its weights are too large")
+    NeuralError::input(format!("{}: the encoder's weights are too large", NeuralError::NOT_FINITE))
 }
 
 impl std::fmt::Debug for TextEncoder {

@@ -43,6 +43,9 @@ fn list(faults: &[Fault]) -> String {
 }
 
 impl NeuralError {
+    /// The start of the detail of [`Self::Input`] if the output is NaN or infinite.
+    pub const NOT_FINITE: &str = "the output is not a number";
+
     /// Returns the stable code.
     #[must_use]
     pub fn code(&self) -> Code {

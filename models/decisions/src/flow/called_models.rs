@@ -1,9 +1,12 @@
 //! Models that a flow can call.
 
+use std::sync::Arc;
+
 use verdict_config::flags::FlagSet;
 use verdict_config::{Code, Fault, Faults};
 
 use super::{Choice, CompiledFlow, Selection};
+use crate::stage::Stage;
 
 impl CompiledFlow {
     /// Returns whether a request can call the model with this content hash: as the choice of a
@@ -21,6 +24,32 @@ impl CompiledFlow {
         let mut choices = self.stages().flat_map(|stage| self.choices_of(stage));
         let chosen = choices.any(|choice| self.selections(choice, flags).iter().any(selects));
         chosen || self.fallback.as_ref().is_some_and(|fallback| is_wanted(&fallback.name))
+    }
+
+    /// Returns the content hashes of all models that a request can call, stage by stage.
+    #[must_use]
+    pub fn called_models(&self, flags: &FlagSet) -> Vec<Arc<str>> {
+        let fallback = self.fallback.iter().filter_map(|fallback| self.hash_of(&fallback.name));
+        self.stages().flat_map(|stage| self.stage_models(stage, flags)).chain(fallback).collect()
+    }
+
+    /// Returns the content hashes of the models that the score with this key can call.
+    #[must_use]
+    pub fn score_models(&self, key: &str, flags: &FlagSet) -> Option<Vec<Arc<str>>> {
+        Some(self.stage_models(Stage::Risk(self.definition.models.get_index_of(key)?), flags))
+    }
+
+    fn stage_models(&self, stage: Stage, flags: &FlagSet) -> Vec<Arc<str>> {
+        let mut hashes = Vec::new();
+        for selection in self.choices_of(stage).flat_map(|choice| self.selections(choice, flags)) {
+            let members = selection.members.iter().map(|member| &member.model);
+            hashes.extend(members.chain(&selection.shadow).filter_map(|name| self.hash_of(name)));
+        }
+        hashes
+    }
+
+    fn hash_of(&self, model: &str) -> Option<Arc<str>> {
+        self.models.get(model).map(|model| Arc::clone(&model.interface.content_hash))
     }
 
     /// Returns a fault for each score whose model has another of its labels as the positive one than

@@ -263,7 +263,22 @@ impl CompiledFlow {
     }
 
     fn unit_of(&self, facts: &Facts) -> Option<Arc<str>> {
-        match facts.get(self.unit_slot?)? {
+        Self::unit_text(facts.get(self.unit_slot?)?)
+    }
+
+    /// Returns the unit of a request and the name of its field, without checking the other fields.
+    #[must_use]
+    pub fn unit_in(&self, request: &DecideRequest) -> Option<(Arc<str>, &Arc<str>)> {
+        let unit = request.unit.as_deref().map(Arc::from).or_else(|| {
+            let (name, field) = self.schema.field(self.unit_slot?)?;
+            let value = read_value_as(field, request.input.get(name)?, self.schema.decimals());
+            Self::unit_text(&value.ok()?)
+        });
+        Some((unit?, &self.unit_name))
+    }
+
+    fn unit_text(value: &Value) -> Option<Arc<str>> {
+        match value {
             Value::Text(text) if !text.is_empty() => Some(text.as_ref().into()),
             Value::Int(number) => Some(number.to_string().into()),
             Value::Text(_)

@@ -213,7 +213,7 @@ impl Engine for Classifier {
         for (index, encoded) in inputs.iter().enumerate() {
             let mut scores = self.logits(encoded, &mut scratch);
             if scores.iter().any(|score| !score.is_finite()) {
-                let detail = "the model's logits are not finite".to_owned();
+                let detail = NeuralError::NOT_FINITE.to_owned();
                 return Err(NeuralError::Input { row: index, detail });
             }
             let distance = self.distance.row_distance(encoded.unseen, energy(&scores));

@@ -188,7 +188,7 @@ impl Engine for Head {
                 let scores = self.pool.combine(&row, outputs);
                 let distance = self.novelty.distance(self.pool.novelty_signals(&row, outputs));
                 if !scores.iter().chain([&distance]).all(|value| value.is_finite()) {
-                    let error = NeuralError::input("the model's logits are not finite");
+                    let error = NeuralError::input(NeuralError::NOT_FINITE);
                     return Err(error.moved_by(results.len()));
                 }
                 let kernel = self.encoder.engine().to_owned();

@@ -48,7 +48,7 @@ impl LayerModel {
     pub fn logits(&self, input: &LayerInput) -> Result<Vec<f32>, NeuralError> {
         match self.kernel.logits(input) {
             Ok(logits) if logits.iter().all(|logit| logit.is_finite()) => Ok(logits),
-            Ok(_) => Err(NeuralError::input("the model's logits are not finite")),
+            Ok(_) => Err(NeuralError::input(NeuralError::NOT_FINITE)),
             Err(error) => Err(NeuralError::input(error.to_string())),
         }
     }

@@ -218,7 +218,7 @@ impl OnnxModel {
         let output = self.bound.run(&row.tensors, &mut self.bound.budget())?;
         let values = reduce(&output, self.meaning, row.tokens)?;
         ensure!(values.len() == self.width, "the output has not {} values", self.width);
-        ensure!(values.iter().all(|it| (*it as f32).is_finite()), "the output is not a number");
+        ensure!(values.iter().all(|it| (*it as f32).is_finite()), "{}", NeuralError::NOT_FINITE);
         let narrow = |values: Vec<f64>| values.into_iter().map(|value| value as f32).collect();
         let kernel = NETWORK.to_owned();
         let link = match self.meaning {
