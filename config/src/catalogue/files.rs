@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 
 use super::flag_files as flags;
 use super::{csv_text, ignored_files, yaml_text};
-use crate::definition::ExperimentDefinition;
+use crate::definition::{ExperimentDefinition, RolloutDefinition};
 use crate::encoding::decode_utf8;
 use crate::fault::BoundedFaults;
 use crate::flags::parse_strict;
@@ -396,6 +396,8 @@ pub fn write_files(
 pub(super) fn current_form<'a>(id: &ObjectId, body: &'a Json) -> Cow<'a, Json> {
     if id.kind == ObjectKind::Experiment {
         Cow::Owned(ExperimentDefinition::from_stored(id.name.as_str(), body).0.to_json())
+    } else if id.kind == ObjectKind::Rollout {
+        RolloutDefinition::current_form(id.name.as_str(), body)
     } else {
         Cow::Borrowed(body)
     }

@@ -8,12 +8,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use super::definition::{
-    AUTHORITY_NAME, AliasDefinition, AutomationValue, ClusterAuthority, ClusterPolicy,
+    AUTHORITY_NAME, AUTOMATION_ACCOUNT_NAME, AUTOMATION_FREEZE_NAME, AliasDefinition,
+    AutomationAccount, AutomationFreeze, AutomationPolicy, ClusterAuthority, ClusterPolicy,
     DRAFT_PREFIX, DraftValue, EXPERIMENT_POLICY_NAME, ExperimentDefinition, ExperimentPolicy,
     FLAG_FILE_PREFIX, FlagFileValue, FlagValue, FlowDefinition, JOIN_TOKEN_PREFIX, JoinTokenValue,
     KeyDefinition, LabelDefinition, ListDefinition, MEMBERSHIP_AUDIT_PREFIX, MemberLocation,
     MemberValue, MembershipAudit, MetricDefinition, MonitorDefinition, NODE_PREFIX, POLICY_NAME,
-    PendingRotation, ProfileValue, ROTATION_NAME, RolloutState, RolloutUndo, RolloutValue,
+    PendingRotation, ProfileValue, ROTATION_NAME, RolloutDefinition, RolloutState, RolloutUndo,
     RuleSetDefinition, SNOOZE_LIST_PREFIX, SNOOZE_PREFIX, SegmentValue, SettingValue,
     SilenceDefinition, SnoozeDefinition, SuiteDefinition, TIME_RESET_NAME, TableDefinition,
     TestResultValue, TimeReset, TriggerDefinition, VERSION_HOLD_NAME, VersionHold,
@@ -45,7 +46,7 @@ kinds! {
     /// An experiment.
     Experiment = "experiment": ExperimentDefinition {},
     /// A rollout.
-    Rollout = "rollout": RolloutValue {},
+    Rollout = "rollout": RolloutDefinition {},
     /// An API or operator key.
     Key = "key": KeyDefinition {},
     /// Attributes of a member.
@@ -99,7 +100,12 @@ kinds! {
     /// Alerts that are not sent until a time.
     Silence = "silence": SilenceDefinition {},
     /// The freeze, the budget and the account of automatic actions.
-    Automation = "automation": AutomationValue {},
+    Automation = "automation": AutomationPolicy {
+        /// The stop of all automatic actions: `freeze`.
+        AutomationFreeze(NamePattern::Exact(AUTOMATION_FREEZE_NAME)): AutomationFreeze,
+        /// The account of all rollouts: `account`.
+        AutomationAccount(NamePattern::Exact(AUTOMATION_ACCOUNT_NAME)): AutomationAccount,
+    },
     /// A kind for tests, to show what a new one takes: this row and one file.
     #[cfg(test)]
     Dummy = "dummy": super::definition::DummyDefinition {},

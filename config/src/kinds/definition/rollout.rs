@@ -1,29 +1,17 @@
-//! Rollouts. The program stores them, and nothing interprets them yet.
+//! Rollouts: the plan that a releaser writes, and the state that the cluster writes.
+//!
+//! [`RolloutState::after`] is the only way from one state to the next. Verbs, the controller, the
+//! leader's check and simulations share it.
 
+mod check;
+mod defaults;
+mod life_cycle;
 mod plan;
 mod state;
+mod time_window;
+mod transition;
 
+pub use check::{ROLLOUT_GUARDRAILS_MAX, ROLLOUT_SEGMENTS_MAX, ROLLOUT_STEPS_MAX};
 pub use plan::*;
 pub use state::*;
-
-use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value as Json};
-
-use crate::kinds::{Kind, OwnershipPlace, Properties};
-use crate::settings::Role;
-
-/// A rollout: any JSON object.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
-#[serde(transparent)]
-pub struct RolloutValue(pub Map<String, Json>);
-
-impl Kind for RolloutValue {
-    const PROPERTIES: Properties = Properties {
-        role: Role::Releaser,
-        has_regions: true,
-        creation_order: 5,
-        ownership: OwnershipPlace::FreeKeys,
-        example: ("risk-2", r#"{"alias":"champion"}"#),
-        ..Properties::PLAIN
-    };
-}
+pub use transition::*;

@@ -53,7 +53,7 @@ pub struct RolloutDefinition {
     /// An experiment whose allocation the steps raise, in place of a challenger.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub experiment: Option<String>,
-    /// The regions that the rollout may touch; all if empty.
+    /// The regions in which the steps split; all if empty. The promotion applies everywhere.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub regions: Vec<String>,
     /// The steps. If empty: shadow, then 1, 5, 25 and 50 percent.
@@ -129,15 +129,15 @@ pub struct RolloutStep {
     pub gates: Vec<ExternalGate>,
 }
 
-fn samples_min_default() -> u64 {
+pub(super) fn samples_min_default() -> u64 {
     1_000
 }
 
-fn duration_min_default() -> DurationMs {
+pub(super) fn duration_min_default() -> DurationMs {
     DurationMs(HOUR_MS / 6)
 }
 
-fn duration_max_default() -> DurationMs {
+pub(super) fn duration_max_default() -> DurationMs {
     DurationMs(7 * 24 * HOUR_MS)
 }
 
@@ -147,7 +147,7 @@ fn duration_max_default() -> DurationMs {
 pub struct ExternalGate {
     /// Name of the gate.
     pub name: String,
-    /// The Ed25519 key that signs the answer, in base64.
+    /// The Ed25519 key that signs the answer, as 64 hexadecimal digits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public_key: Option<String>,
     /// The API key that pushes the metric.
@@ -251,7 +251,7 @@ pub struct RollbackPlan {
     /// The strategy of automatic rollbacks.
     #[serde(default)]
     pub strategy: RollbackStrategy,
-    /// Variants that flags get for all units.
+    /// Default variants that flags get with a rollback.
     #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
     pub flags: IndexMap<String, String>,
     /// For `fallback`: a model, or `none` for rules only.
@@ -260,7 +260,8 @@ pub struct RollbackPlan {
     /// Experiments that the same entry stops.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stop_experiments: Vec<String>,
-    /// For `gradual`: the time between two steps down.
+    /// For `gradual`: the time between two steps down. For `circuit_breaker`: the time for which
+    /// a breaker may stay open.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interval: Option<DurationMs>,
 }
@@ -274,7 +275,7 @@ pub enum RollbackStrategy {
     /// The champion gets all traffic in one entry.
     #[default]
     Immediate,
-    /// The same entry also turns flags.
+    /// The same entry also removes the targeting of `rollback.flags`, so they turn for all units.
     Flag,
     /// A fallback model, or the rules alone, take the champion's place.
     Fallback,

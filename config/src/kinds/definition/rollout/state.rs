@@ -2,26 +2,31 @@
 
 use indexmap::IndexMap;
 use serde::{Deserialize, Serialize};
-use serde_json::Value as Json;
 
-use super::{ObjectValue, RollbackStrategy};
+use super::{GateAnswer, ObjectValue, Transition};
 use crate::TimestampMs;
 use crate::flags::Percent;
-use crate::kinds::{Kind, OwnershipPlace, Properties};
+use crate::kinds::{Kind, OwnershipPlace, Properties, Restoration};
 use crate::settings::Role;
 
 /// The progress of the rollout of the same name. The object's history is the timeline.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RolloutState {
     /// The id of this run, below 2^53. It salts the assignment.
     pub run: u64,
-    /// SHA-256 of the rollout's value. The state applies to no other value.
+    /// SHA-256 of the rollout's meaning. The state applies to no other one.
     pub definition_hash: String,
+    /// SHA-256 of the challenger's objects, with models by their content.
+    #[serde(default)]
+    pub challenger_hash: String,
+    /// Whether the flow had a label at the start. The default guardrails depend on it.
+    #[serde(default)]
+    pub has_label: bool,
     /// The releaser who put this value.
     pub author: String,
-    /// SHA-256 that each object of the challenger must have in the catalogue, by `kind/name`; null
-    /// if it must not exist.
+    /// SHA-256 that each object of the challenger, and each model that it needs, must have in the
+    /// catalogue, by `kind/name`; null if it must not exist.
     #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
     pub bases: IndexMap<String, Option<String>>,
     /// The phase.
@@ -33,6 +38,9 @@ pub struct RolloutState {
     pub step: u32,
     /// The number of changes of the traffic so far. Evidence is counted by epoch.
     pub epoch: u32,
+    /// The first epoch whose evidence counts.
+    #[serde(default)]
+    pub evidence_from: u32,
     /// The start of the run.
     pub started_at: TimestampMs,
     /// The start of the epoch.
@@ -54,6 +62,12 @@ impl Kind for RolloutState {
     const PROPERTIES: Properties = Properties {
         role: Role::Releaser,
         ownership: OwnershipPlace::Nowhere,
+        changed_only_by: Some("the controller and POST /v1/rollouts/{key}:VERB change this object"),
+        restoration: Restoration::Never("records the progress of rollouts: use `abort`"),
+        example: (
+            "risk-2",
+            r#"{"run":1,"definition_hash":"","author":"ann","phase":"registered","step":0,"epoch":0,"started_at":"2026-01-01T00:00:00Z","since":"2026-01-01T00:00:00Z","last":{"action":"start","reason":"ready","by":"ann","at":"2026-01-01T00:00:00Z"}}"#,
+        ),
         ..Properties::PLAIN
     };
 }
@@ -123,6 +137,20 @@ pub struct Traffic {
     pub excluded_segments: Vec<String>,
 }
 
+impl Traffic {
+    /// Creates a split in all regions and segments.
+    #[must_use]
+    pub const fn new(share: Percent, shadow: bool) -> Self {
+        Self {
+            share,
+            shadow,
+            regions: Vec::new(),
+            excluded_regions: Vec::new(),
+            excluded_segments: Vec::new(),
+        }
+    }
+}
+
 /// An approval of a step.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -135,38 +163,6 @@ pub struct Approval {
     pub at: TimestampMs,
 }
 
-/// An answer from outside.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct GateAnswer {
-    /// Whether the gate passes.
-    pub passed: bool,
-    /// The pushed metric.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub value: Option<f64>,
-    /// The signature, in base64.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub signature: Option<String>,
-    /// The time of the answer.
-    pub at: TimestampMs,
-}
-
-/// A change of the state, with its cause.
-#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, schemars::JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct Transition {
-    /// The verdict or the verb, such as `advance`.
-    pub action: String,
-    /// The cause, in a sentence.
-    pub reason: String,
-    /// The strategy of a rollback.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub strategy: Option<RollbackStrategy>,
-    /// The evidence, from which the verdict can be computed again.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub evidence: Option<Json>,
-}
-
 /// The objects that the promotion of the rollout of the same name replaced.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -177,9 +173,6 @@ pub struct RolloutUndo {
 }
 
 impl Kind for RolloutUndo {
-    const PROPERTIES: Properties = Properties {
-        role: Role::Releaser,
-        ownership: OwnershipPlace::Nowhere,
-        ..Properties::PLAIN
-    };
+    const PROPERTIES: Properties =
+        Properties { example: ("risk-2", "{}"), ..RolloutState::PROPERTIES };
 }

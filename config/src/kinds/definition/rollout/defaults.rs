@@ -1,0 +1,109 @@
+//! The meaning of a rollout's value: its defaults, its hash, and values of older programs.
+
+use std::borrow::Cow;
+
+use serde_json::{Value as Json, json};
+use sha2::{Digest, Sha256};
+
+use super::plan::{duration_max_default, duration_min_default, samples_min_default};
+use super::{Harm, Measure, RolloutDefinition, RolloutGuardrail, RolloutStep};
+use crate::flags::Percent;
+use crate::kinds::{Kind, Ownership};
+use crate::{ObjectKind, TimestampMs};
+
+impl RolloutDefinition {
+    /// Returns the steps. By default they are shadow for all units, then 1, 5, 25 and 50 percent.
+    /// The ramp of an experiment has no shadow, and ends at 100 percent.
+    #[must_use]
+    pub fn steps(&self) -> Cow<'_, [RolloutStep]> {
+        if !self.steps.is_empty() {
+            return Cow::Borrowed(&self.steps);
+        }
+        let is_ramp = self.experiment.is_some();
+        let shares = if is_ramp { [1, 5, 25, 50, 100] } else { [100, 1, 5, 25, 50] };
+        let step = |share| RolloutStep {
+            share,
+            shadow: share == Percent::ALL && !is_ramp,
+            regions: Vec::new(),
+            samples_min: samples_min_default(),
+            duration_min: duration_min_default(),
+            duration_max: duration_max_default(),
+            approval: None,
+            gates: Vec::new(),
+        };
+        shares.into_iter().flat_map(|share| Percent::new(f64::from(share))).map(step).collect()
+    }
+
+    /// Returns the guardrails, for a flow with or without a label. The defaults are errors and
+    /// latency, then the Brier score for a model with labels, and else the rates of outcomes. A ramp
+    /// has none, because those of its experiment apply.
+    #[must_use]
+    pub fn guardrails(&self, has_label: bool) -> Cow<'_, [RolloutGuardrail]> {
+        if !self.guardrails.is_empty() || self.experiment.is_some() || self.flow.is_none() {
+            return Cow::Borrowed(&self.guardrails);
+        }
+        let guard =
+            |measure, tolerance, harm| RolloutGuardrail { measure, tolerance, margin: None, harm };
+        let mut all =
+            vec![guard(Measure::ErrorRate, 0.0, None), guard(Measure::Latency, 0.5, None)];
+        if has_label && self.moves_model() {
+            all.push(guard(Measure::Brier, 0.0, None));
+        } else {
+            all.push(guard(Measure::DeclineRate, 0.05, Some(Harm::Change)));
+            all.push(guard(Measure::ReviewRate, 0.05, None));
+            all.extend(has_label.then(|| guard(Measure::MissedRate, 0.01, None)));
+        }
+        all.into()
+    }
+
+    /// Returns whether the challenger has an alias or a model.
+    #[must_use]
+    pub fn moves_model(&self) -> bool {
+        let mut kinds = self.changes.iter().map(|change| change.kind);
+        !self.aliases.is_empty()
+            || kinds.any(|kind| matches!(kind, ObjectKind::Model | ObjectKind::Alias))
+    }
+
+    /// Returns the kind and the name of each object that the steps or the promotion change.
+    #[must_use]
+    pub fn targets(&self) -> Vec<(ObjectKind, &str)> {
+        let changes = self.changes.iter().map(|change| (change.kind, &change.name));
+        let all = changes
+            .chain(self.aliases.keys().map(|name| (ObjectKind::Alias, name)))
+            .chain(self.flags.keys().map(|name| (ObjectKind::Flag, name)))
+            .chain(self.levels.and(self.flow.as_ref()).map(|name| (ObjectKind::Flow, name)))
+            .chain(self.experiment.iter().map(|name| (ObjectKind::Experiment, name)));
+        all.map(|(kind, name)| (kind, name.as_str())).collect()
+    }
+
+    /// Returns whether the time windows permit a step.
+    #[must_use]
+    pub fn is_in_window(&self, now: TimestampMs) -> bool {
+        self.windows.is_empty() || self.windows.iter().any(|window| window.contains(now))
+    }
+
+    /// Returns the SHA-256 of the meaning, in hexadecimal. Layout, written defaults, notes for people
+    /// and `draft` do not count, so a saved or exported file starts no second run.
+    #[must_use]
+    pub fn hash(&self) -> String {
+        let mut meaning = serde_json::to_value(self).unwrap_or_default();
+        if let Some(members) = meaning.as_object_mut() {
+            for key in Ownership::KEYS.into_iter().chain(["description", "draft"]) {
+                members.shift_remove(key);
+            }
+        }
+        meaning.sort_all_objects();
+        hex::encode(Sha256::digest(meaning.to_string()))
+    }
+
+    /// Returns a stored value in a valid form. Older programs accepted any JSON. Such a value becomes
+    /// a draft without a challenger, whose description has the old text.
+    #[must_use]
+    pub fn current_form<'a>(name: &str, stored: &'a Json) -> Cow<'a, Json> {
+        if Self::parse(name, stored).is_ok() {
+            return Cow::Borrowed(stored);
+        }
+        let description = format!("Stored by an older program: {stored}");
+        Cow::Owned(json!({ "rollout": name, "description": description, "draft": true }))
+    }
+}
