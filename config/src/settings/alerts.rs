@@ -1,13 +1,155 @@
-//! Targets of alerts.
+//! Settings of webhooks. They are not in the catalogue, so no API key can make a node call an
+//! address or read a secret.
 
 use serde::{Deserialize, Serialize};
 
-/// Targets of alerts.
-#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, schemars::JsonSchema)]
+use crate::name::is_plain_name;
+
+const TARGETS_MAX: usize = 16;
+
+/// Targets of alerts. The leader sends, so every voter needs the same values.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]
-pub struct AlertsSettings {}
+pub struct AlertsSettings {
+    /// The receivers, at most 16.
+    pub targets: Vec<AlertTarget>,
+    /// The only hosts that the URL of a target may name.
+    pub allow_hosts: Vec<String>,
+    /// Networks that are not public and may still be called, such as `10.2.0.0/16`.
+    pub allow_networks: Vec<String>,
+    /// Timeout of one delivery.
+    pub timeout_ms: u64,
+    /// Pause before the first retry. It doubles up to 64 times this value.
+    pub retry_ms: u64,
+}
+
+impl Default for AlertsSettings {
+    fn default() -> Self {
+        Self {
+            targets: Vec::new(),
+            allow_hosts: Vec::new(),
+            allow_networks: Vec::new(),
+            timeout_ms: 5_000,
+            retry_ms: 1_000,
+        }
+    }
+}
+
+/// A receiver of alerts.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AlertTarget {
+    /// Name in logs, metrics and reports.
+    pub name: String,
+    /// The URL.
+    pub url: SecretText,
+    /// The form of the body.
+    #[serde(default)]
+    pub format: AlertFormat,
+    /// The signing key: `whsec_` and 24 to 64 bytes in base64. The format `json` needs it.
+    #[serde(default)]
+    pub secret: Option<SecretText>,
+    /// The integration key for the format `pagerduty`.
+    #[serde(default)]
+    pub routing_key: Option<SecretText>,
+    /// The lowest severity that the target gets.
+    #[serde(default)]
+    pub severity_min: AlertSeverity,
+    /// A PEM file with the certificate authority of the receiver, in place of the public ones.
+    #[serde(default)]
+    pub ca_file: Option<String>,
+}
+
+/// A secret, or `file:PATH` for the file that holds it. It is never printed or serialised.
+#[derive(Clone, PartialEq, Eq, Deserialize, schemars::JsonSchema)]
+#[serde(transparent)]
+pub struct SecretText(String);
+
+impl SecretText {
+    /// Returns the text as it was written.
+    #[must_use]
+    pub fn expose(&self) -> &str {
+        &self.0
+    }
+}
+
+impl std::fmt::Debug for SecretText {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("(redacted)")
+    }
+}
+
+impl Serialize for SecretText {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str("(redacted)")
+    }
+}
+
+/// The form of a webhook's body.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema,
+)]
+#[serde(rename_all = "lowercase")]
+pub enum AlertFormat {
+    /// Verdict's own JSON.
+    #[default]
+    Json,
+    /// A message for an incoming webhook of Slack.
+    Slack,
+    /// An event of PagerDuty's Events API, version 2.
+    PagerDuty,
+}
+
+/// The urgency of an alert.
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Default,
+    Serialize,
+    Deserialize,
+    schemars::JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
+pub enum AlertSeverity {
+    /// No action is urgent.
+    #[default]
+    Info,
+    /// A person should look at it today.
+    Warning,
+    /// Decisions are being harmed now.
+    Critical,
+}
 
 impl AlertsSettings {
-    /// Reports each invalid setting with its path.
-    pub(super) fn validate(&self, _fault: &mut impl FnMut(&str, String)) {}
+    /// Reports each invalid setting with its path. The node checks URLs, networks and secrets when
+    /// it reads their files.
+    pub(super) fn validate(&self, fault: &mut impl FnMut(&str, String)) {
+        let times = [("alerts.timeout_ms", self.timeout_ms), ("alerts.retry_ms", self.retry_ms)];
+        for (path, value) in times.into_iter().filter(|(_, value)| !(10..=60_000).contains(value)) {
+            fault(path, format!("{value} is not between 10 and 60000"));
+        }
+        if self.targets.len() > TARGETS_MAX {
+            fault("alerts.targets", format!("name at most {TARGETS_MAX} targets"));
+        }
+        for (position, target) in self.targets.iter().enumerate() {
+            let mut report = |key: &str, message: &str| {
+                fault(&format!("alerts.targets[{position}].{key}"), message.to_owned());
+            };
+            let is_taken = self.targets[..position].iter().any(|other| other.name == target.name);
+            if is_taken || !is_plain_name(&target.name) {
+                report("name", "give each target its own name of lower-case letters and digits");
+            }
+            if target.format == AlertFormat::Json && target.secret.is_none() {
+                report("secret", "give a signing key: whsec_ and 32 random bytes in base64");
+            }
+            if (target.format == AlertFormat::PagerDuty) != target.routing_key.is_some() {
+                report("routing_key", "give it for the format pagerduty, and for no other");
+            }
+        }
+    }
 }
