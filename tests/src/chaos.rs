@@ -12,12 +12,11 @@
 //! with its own seed.
 
 pub mod catalogue;
-pub mod cluster;
 pub mod episode;
 pub mod fault_runner;
 pub mod history;
-pub mod http;
-pub mod links;
 pub mod load;
 pub mod oracle;
 pub mod schedule;
+
+pub use verdict_harness::{cluster, http, links};

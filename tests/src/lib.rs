@@ -1,4 +1,5 @@
 //! Shared code of tests and long runs against real processes.
 
 pub mod chaos;
-pub mod ports;
+
+pub use verdict_harness::ports;

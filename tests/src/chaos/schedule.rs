@@ -3,6 +3,7 @@
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
+pub use verdict_harness::setup::setup;
 
 /// One kind of fault. It names roles and not nodes, because the leader is known only when the fault
 /// is performed.
@@ -192,28 +193,6 @@ pub const fn episode_seed(seed: u64, episode: u64) -> u64 {
     let mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
     let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
     mixed ^ (mixed >> 31)
-}
-
-/// Settings of an episode's cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Setup {
-    /// Entries after which a snapshot is made.
-    pub snapshot_entries: u64,
-    /// Entries that are kept before it.
-    pub entries_kept: u64,
-    /// The settings' network profile.
-    pub network: &'static str,
-}
-
-/// Returns the settings for a seed: frequent, occasional or rare snapshots, and timeouts for one
-/// site or several.
-#[must_use]
-pub fn setup(seed: u64) -> Setup {
-    let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x5E7);
-    let sizes = [(20, 2), (50, 5), (200, 20), (1_000, 100)];
-    let (snapshot_entries, entries_kept) = sizes[rng.random_range(0..sizes.len())];
-    let network = if rng.random_range(0..4) == 0 { "wan" } else { "lan" };
-    Setup { snapshot_entries, entries_kept, network }
 }
 
 /// Returns an offset from the system's clock in milliseconds, from seconds to hours. A negative

@@ -9,12 +9,13 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
+use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
-use super::http::{ApiRequest, ApiResponse, RequestError, ask};
-use super::links::Links;
-use super::schedule::{Setup, setup};
+use crate::http::{ApiRequest, ApiResponse, RequestError, ask};
+use crate::links::Links;
 use crate::ports::PortBlock;
+use crate::setup::{Setup, setup};
 
 /// Maximum nodes over a cluster's life, including removed ones.
 pub const NODES_MAX: u64 = 24;
@@ -157,7 +158,7 @@ impl Cluster {
             data = dir.join("data"),
             http = self.address(id),
             routes = routes.join(", "),
-            hash = verdict_config::model::sha256_hex(KEY.as_bytes()),
+            hash = hex::encode(Sha256::digest(KEY)),
         );
         Ok(std::fs::write(dir.join("node.toml"), text)?)
     }

@@ -1,0 +1,9 @@
+//! Clusters of real processes behind links that can fail.
+//!
+//! The crate uses no code of the node. So its checks are independent, and it builds in seconds.
+
+pub mod cluster;
+pub mod http;
+pub mod links;
+pub mod ports;
+pub mod setup;
