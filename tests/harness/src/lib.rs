@@ -7,3 +7,4 @@ pub mod http;
 pub mod links;
 pub mod ports;
 pub mod setup;
+pub mod story;

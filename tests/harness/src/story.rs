@@ -1,0 +1,3 @@
+//! The story of `scripts/demo-rollback`.
+
+pub mod payments;
