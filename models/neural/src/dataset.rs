@@ -199,7 +199,7 @@ impl Dataset {
                     row.push(ModelValue::Missing);
                     continue;
                 }
-                match cell(text, model_column.kind) {
+                match read_cell(text, model_column.kind) {
                     Ok(cell) => row.push(cell),
                     Err(detail) => {
                         // Every cell of a large file may have a fault.
@@ -258,7 +258,11 @@ impl Dataset {
     }
 }
 
-fn cell(text: &str, kind: ColumnKind) -> Result<ModelValue, String> {
+/// Reads the text of a cell as a value of a column.
+///
+/// # Errors
+/// A sentence, if the column holds numbers and the text is none.
+pub fn read_cell(text: &str, kind: ColumnKind) -> Result<ModelValue, String> {
     match kind {
         ColumnKind::Text => Ok(ModelValue::Text(text.to_owned())),
         ColumnKind::Category => {

@@ -58,7 +58,7 @@ mod training;
 
 pub use backend::Backend;
 pub use card::ModelCard;
-pub use dataset::{Dataset, DatasetOptions, FeatureSelection, is_missing_value};
+pub use dataset::{Dataset, DatasetOptions, FeatureSelection, is_missing_value, read_cell};
 pub use encoder::{EncoderOptions, Pooling, TextEncoder, Tokens, read_tokenizer};
 pub use engine::head::{NEIGHBOUR_COLUMN, Neighbour};
 pub use engine::layer_reference_logits;
