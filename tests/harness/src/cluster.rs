@@ -65,10 +65,23 @@ impl Cluster {
     /// # Errors
     /// A node does not start.
     pub async fn start(program: &Path, folder: &Path, nodes: u64, seed: u64) -> Result<Self> {
+        Self::start_with(program, folder, nodes, seed, setup(seed)).await
+    }
+
+    /// Starts a cluster with the given settings. The seed is that of the links' faults.
+    ///
+    /// # Errors
+    /// A node does not start.
+    pub async fn start_with(
+        program: &Path,
+        folder: &Path,
+        nodes: u64,
+        seed: u64,
+        setup: Setup,
+    ) -> Result<Self> {
         let links = Links::open(NODES_MAX, seed).await?;
         let ports = PortBlock::claim()?;
         let (program, folder) = (std::path::absolute(program)?, folder.to_owned());
-        let setup = setup(seed);
         let cluster = Self { links, program, folder, ports, setup, nodes: Mutex::default() };
         cluster.write_settings(1, "")?;
         cluster.spawn(1)?;
@@ -145,7 +158,7 @@ impl Cluster {
         let routes = self.links.routes(id).into_iter();
         let routes: Vec<String> =
             routes.map(|(to, address)| format!("\"{to}\" = \"{address}\"")).collect();
-        let Setup { snapshot_entries, entries_kept, network } = self.setup;
+        let Setup { snapshot_entries, entries_kept, network, sections } = self.setup;
         let text = format!(
             "[node]\nid = {id}\ndata_dir = {data:?}\n\
              [http]\naddress = \"{http}\"\n\
@@ -154,7 +167,7 @@ impl Cluster {
              stale_after_ms = {STALE_AFTER_MS}\nsnapshot_entries = {snapshot_entries}\n\
              entries_kept = {entries_kept}\nnetwork = {network:?}\n\
              peer_routes = {{ {routes} }}\n\
-             [[keys]]\nname = \"chaos\"\nrole = \"operator\"\nsha256 = \"{hash}\"\n",
+             [[keys]]\nname = \"chaos\"\nrole = \"operator\"\nsha256 = \"{hash}\"\n{sections}",
             data = dir.join("data"),
             http = self.address(id),
             routes = routes.join(", "),

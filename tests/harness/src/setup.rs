@@ -12,6 +12,8 @@ pub struct Setup {
     pub entries_kept: u64,
     /// The settings' network profile.
     pub network: &'static str,
+    /// Further sections of each node's settings, in TOML.
+    pub sections: &'static str,
 }
 
 /// Returns the settings for a seed: frequent, occasional or rare snapshots, and timeouts for one
@@ -22,5 +24,5 @@ pub fn setup(seed: u64) -> Setup {
     let sizes = [(20, 2), (50, 5), (200, 20), (1_000, 100)];
     let (snapshot_entries, entries_kept) = sizes[rng.random_range(0..sizes.len())];
     let network = if rng.random_range(0..4) == 0 { "wan" } else { "lan" };
-    Setup { snapshot_entries, entries_kept, network }
+    Setup { snapshot_entries, entries_kept, network, sections: "" }
 }
