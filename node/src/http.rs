@@ -46,6 +46,7 @@ pub mod status;
 
 mod access;
 mod admin;
+mod alerts;
 mod changes;
 mod decisions;
 mod experiment_results;

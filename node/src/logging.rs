@@ -98,7 +98,10 @@ fn filter(directives: &str) -> Result<EnvFilter, String> {
     if !directives.split(',').all(is_directive) {
         return Err(refused());
     }
-    let mut all = directives.to_owned();
+    if directives.contains("ureq") {
+        return Err("must not name ureq, whose lines contain the secrets of webhooks".to_owned());
+    }
+    let mut all = format!("{directives},ureq=off");
     for library in LIBRARIES {
         if !directives.contains(library) {
             all.push_str(&format!(",{library}=off"));

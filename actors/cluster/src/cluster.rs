@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use verdict_actors::outbox::Outbox;
 use verdict_actors::placement::Placement;
+use verdict_alerts::Alert;
 use verdict_consensus::peers::{
     CertificateAuthority, NodeKey, PeerClients, SharedPeerIdentity, StoredIdentity,
 };
@@ -17,6 +18,7 @@ use verdict_consensus::{
 };
 
 use crate::ClusterError;
+use crate::alerts::Alerts;
 use crate::home::Home;
 use crate::proof::ForwardedRequestAuthoriser;
 use crate::provided_certificates::ProvidedCertificatePaths;
@@ -48,6 +50,7 @@ pub(crate) struct Inner {
     pub(crate) checkpoint_interval: Duration,
     pub(crate) attributes: NodeAttributes,
     pub(crate) outbox: Arc<Outbox>,
+    pub(crate) alerts: Alerts,
     /// The rows of units.
     pub(crate) home: Home,
     /// Authorisation of forwarded requests.
@@ -90,6 +93,7 @@ pub(crate) struct ClusterParts {
     pub(crate) checkpoint_interval: Duration,
     pub(crate) attributes: NodeAttributes,
     pub(crate) outbox: Outbox,
+    pub(crate) alerts: Alerts,
     pub(crate) home: Home,
     pub(crate) authoriser: Arc<ForwardedRequestAuthoriser>,
 }
@@ -108,6 +112,7 @@ impl Cluster {
             checkpoint_interval: parts.checkpoint_interval,
             attributes: parts.attributes,
             outbox: Arc::new(parts.outbox),
+            alerts: parts.alerts,
             home: parts.home,
             authoriser: parts.authoriser,
             may_read: AtomicBool::new(false),
@@ -130,6 +135,30 @@ impl Cluster {
             Some(term) => self.log().propose_in_term(term, set, author).await,
             None => self.log().propose(set, author).await,
         }
+    }
+
+    /// Returns this node's webhooks, and its access to the state of alerts.
+    #[must_use]
+    pub fn alerts(&self) -> &Alerts {
+        &self.inner.alerts
+    }
+
+    /// Replaces all alerts of a scope: new ones fire, and missing ones are resolved. A duty of the
+    /// leader calls it in every round; it writes only if something has changed.
+    ///
+    /// # Errors
+    /// This handle is not that of the leader's term, or the write failed.
+    pub async fn set_alerts(&self, scope: &str, firing: Vec<Alert>) -> Result<(), ClusterError> {
+        let now = verdict_actors::clock::now();
+        self.alerts().update(self.log(), self.term, |state| state.set(scope, firing, now)).await
+    }
+
+    /// Returns the alerts of a scope that fire.
+    #[must_use]
+    pub fn firing_alerts(&self, scope: &str) -> Vec<Alert> {
+        let state = self.alerts().state(self.log());
+        let in_scope = state.firing.iter().filter(|known| known.scope == scope);
+        in_scope.map(|known| known.alert.clone()).collect()
     }
 
     /// Returns the log.

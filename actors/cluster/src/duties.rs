@@ -18,6 +18,7 @@ mod status_metrics;
 #[cfg(test)]
 mod tests;
 mod trusted_authorities;
+mod webhooks;
 
 use verdict_actors::supervisor::{ChildSpec, RestartPolicy, TreeEntry};
 
@@ -44,6 +45,7 @@ pub(crate) const DUTIES: &[DutyRow] = &[
     leading::<promotions::PromoteLearners>(),
     leading::<dead_members::RemoveDeadMembers>(),
     leading::<preferred_region::PreferRegion>(),
+    leading::<webhooks::DeliverAlerts>(),
     leading::<checkpoints::WriteCheckpoints>(),
     leading::<allocation::OpenSlices>(),
 ];

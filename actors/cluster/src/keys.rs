@@ -183,6 +183,12 @@ impl Caller {
         self.known.flows.is_some()
     }
 
+    /// Returns whether the key may read about a flow. What has no flow needs a key for all flows.
+    #[must_use]
+    pub fn may_read_flow(&self, flow: Option<&str>) -> bool {
+        flow.map_or(!self.is_limited(), |flow| self.require_flow(flow).is_ok())
+    }
+
     /// Checks that the key may use a flow.
     ///
     /// # Errors

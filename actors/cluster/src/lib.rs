@@ -10,6 +10,7 @@
 //! A single node is a cluster of one voter, with the same log and the same code. The log defines
 //! the members; a certificate only proves a node's identity.
 
+pub mod alerts;
 pub mod archive;
 pub mod blobs;
 pub mod catch_up;

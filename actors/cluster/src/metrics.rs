@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use metrics::{Unit, describe_counter, describe_gauge, gauge};
+use verdict_alerts::AlertSeverity::{Critical, Info, Warning};
 use verdict_consensus::Log;
 
 use crate::Cluster;
@@ -22,6 +23,8 @@ const GAUGES: &[(&str, Unit, &str)] = &[
         "Time since a leader, or a majority on the leader, was last heard.",
     ),
     ("verdict_checkpoints_bytes", Unit::Bytes, "Bytes of all checkpoints in the replicated state."),
+    ("verdict_alerts_firing", Unit::Count, "Alerts of the cluster that fire, by severity."),
+    ("verdict_alerts_pending", Unit::Count, "Notifications that wait, by target."),
     ("verdict_raft_voters", Unit::Count, "Members that vote."),
     ("verdict_raft_learners", Unit::Count, "Members that follow without voting."),
     (
@@ -67,6 +70,8 @@ pub fn describe() {
         describe_gauge!(*name, *unit, *help);
     }
     for (name, help) in [
+        ("verdict_alert_deliveries_total", "Attempts to call a webhook, by target and result."),
+        ("verdict_alerts_dropped_total", "Notifications that were given up, by target."),
         ("verdict_rows_events_total", "Events that arrived at the rows, by result."),
         ("verdict_rows_shard_steps_total", "Copies of shards that were merged, dropped or lost."),
         ("verdict_rows_gathers_total", "Summaries that this node gathered, by completeness."),
@@ -83,6 +88,20 @@ pub fn describe() {
     let runs = "Runs of a member's recurring duties, by duty and result.";
     describe_counter!("verdict_duty_runs_total", Unit::Count, runs);
     describe_counter!("verdict_raft_syncs_total", Unit::Count, "Syncs of the log since the start.");
+}
+
+fn record_alerts(cluster: &Cluster) {
+    let state = cluster.alerts().state(cluster.log());
+    for (severity, label) in [(Info, "info"), (Warning, "warning"), (Critical, "critical")] {
+        let firing = state.firing.iter().filter(|known| known.alert.severity == severity);
+        gauge!("verdict_alerts_firing", "severity" => label).set(firing.count() as f64);
+    }
+    for target in cluster.alerts().webhooks.iter().map(|webhook| webhook.name()) {
+        let labels = [("target", target.to_owned())];
+        gauge!("verdict_alerts_pending", &labels).set(state.pending(target).count() as f64);
+        let dropped = state.cursors.get(target).map_or(0, |cursor| cursor.dropped);
+        metrics::counter!("verdict_alerts_dropped_total", &labels).absolute(dropped);
+    }
 }
 
 /// Updates the gauges.
@@ -110,6 +129,7 @@ pub fn record(cluster: &Cluster) {
     set("verdict_raft_clock_doubted", f64::from(status.clock_doubt.is_some()));
     set("verdict_rotation_pending", f64::from(cluster.current_rotation().is_some()));
     metrics::counter!("verdict_raft_syncs_total").absolute(status.syncs);
+    record_alerts(cluster);
     let outbox = cluster.outbox().status();
     set("verdict_outbox_entries", outbox.entries as f64);
     set("verdict_outbox_bytes", outbox.bytes as f64);

@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 
 use verdict_rules::RuleLimits;
 
+use crate::alerts::Alerts;
 use crate::cluster::ClusterParts;
 use crate::home::Home;
 use crate::keys::KeyRing;
@@ -147,6 +148,7 @@ pub async fn open(
     let folder = data_dir.join("identity");
     let listener = bind(settings, http);
     let bound = listener.as_ref().ok().and_then(|listener| listener.local_addr().ok());
+    let alerts = open_alerts(settings).await?;
     let attributes = attributes(settings, http, bound, admin);
     let files = ProvidedCertificatePaths::from_settings(&settings.cluster);
     let provided = files.as_ref().map(|files| files.load(verdict_actors::clock::now())).transpose();
@@ -226,10 +228,23 @@ pub async fn open(
         checkpoint_interval: Duration::from_millis(settings.experiments.checkpoint_interval_ms),
         attributes,
         outbox,
+        alerts,
         home,
         authoriser,
     });
     Ok(OpenedNode { cluster, listener, joined, compiled })
+}
+
+/// Checks the targets of alerts, and reads their secrets.
+async fn open_alerts(settings: &Settings) -> Result<Alerts, StartError> {
+    let settings = settings.alerts.clone();
+    let opened = tokio::task::spawn_blocking(move || Alerts::open(&settings)).await;
+    opened.map_err(|error| StartError::Process(error.to_string()))?.map_err(|fault| {
+        StartError::State {
+            code: fault.code,
+            message: format!("{}: {}", fault.path, fault.message),
+        }
+    })
 }
 
 /// Opens the rows of units.

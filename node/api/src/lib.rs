@@ -15,6 +15,7 @@
 //! The crate is a leaf: it knows the configuration's words and the decision, but no log, no actor
 //! and no HTTP library.
 
+mod alerts;
 mod authority;
 mod call;
 mod changes;
@@ -33,6 +34,7 @@ mod route;
 mod status;
 mod transfers;
 
+pub use alerts::*;
 pub use authority::*;
 pub use call::*;
 pub use changes::*;

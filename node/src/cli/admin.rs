@@ -11,6 +11,7 @@ use super::explanation::{self, ExplainArgs};
 use super::{CommandResult, recovery};
 use crate::output::Output;
 
+mod alerts;
 mod authority;
 pub mod changes;
 mod experiments;
@@ -74,6 +75,9 @@ enum AdminCommand {
     /// Manage snoozes, which make a rule ignored for one key until a given time.
     #[command(subcommand)]
     Snooze(snooze::SnoozeCommand),
+    /// List, silence and test alerts.
+    #[command(subcommand)]
+    Alerts(alerts::AlertsCommand),
     /// Restore an older state with a new revision: everything, single objects, or the state before
     /// the last change.
     #[command(after_help = history::ROLLBACK_HELP)]
@@ -171,6 +175,7 @@ pub fn run(arguments: &AdminArgs, output: &Output) -> CommandResult {
         C::List(command) => lists::run(command, client, output),
         C::Flow(command) => rules::run_flow(command, client, output),
         C::Model(command) => models::run(command, client, output),
+        C::Alerts(command) => alerts::run(command, client, output),
         C::Snooze(command) => snooze::run(command, client, output),
         C::Rollback(rollback) => history::rollback(rollback, client, output),
         C::Keys(command) => keys::run(command, client, output),

@@ -37,6 +37,8 @@ pub(super) fn table() -> RouteTable {
         .add(&api::GET_MODEL, models::get_model)
         .add(&api::WATCH, watch::get)
         .add(&api::STATUS, operations::status)
+        .add(&api::ALERTS, super::alerts::list)
+        .add(&api::TEST_ALERTS, super::alerts::post_test)
         .add(&api::MEMBERS, admin::members)
         .add(&api::CHANGE_MEMBER, admin::post_member)
         .add(&api::MAKE_TOKEN, admin::post_token)

@@ -1,0 +1,167 @@
+//! Alerts of the cluster. Their state is a checkpoint, so it survives a change of the leader, makes
+//! no revision, and is not subject to a freeze.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use verdict_actors::clock;
+use verdict_actors::spawn::Spawner;
+use verdict_alerts::{
+    Alert, AlertSeverity, AlertState, AlertStatus, DeliveryError, Notification, Webhook,
+};
+use verdict_config::definition::SilenceDefinition;
+use verdict_config::settings::AlertsSettings;
+use verdict_config::{Fault, ObjectKind};
+use verdict_consensus::{Catalogue, Log, ProposeError, ROLLOUTS_SINCE, RaftLog};
+
+use crate::error::ClusterError;
+
+const CHECKPOINT: &str = "alerts";
+
+/// This node's webhooks, and its access to the state of alerts.
+pub struct Alerts {
+    pub(crate) webhooks: Vec<Arc<Webhook>>,
+    /// Pause before the first retry.
+    pub(crate) retry: Duration,
+    /// The checkpoint that was parsed last.
+    parsed: Mutex<(Arc<[u8]>, Arc<AlertState>)>,
+    /// Held during a write, so that the leader's duties do not conflict with each other.
+    writing: tokio::sync::Mutex<()>,
+    /// Held during a test, which bounds the threads that tests take.
+    testing: tokio::sync::Mutex<()>,
+}
+
+impl Alerts {
+    /// Reads the secrets of the targets. It blocks.
+    pub(crate) fn open(settings: &AlertsSettings) -> Result<Self, Fault> {
+        Ok(Self {
+            webhooks: Webhook::open_all(settings)?.into_iter().map(Arc::new).collect(),
+            retry: Duration::from_millis(settings.retry_ms),
+            parsed: Mutex::default(),
+            writing: tokio::sync::Mutex::default(),
+            testing: tokio::sync::Mutex::default(),
+        })
+    }
+
+    /// Returns the state that this node has applied.
+    pub fn state(&self, log: &RaftLog) -> Arc<AlertState> {
+        self.parse(log.checkpoints().get(CHECKPOINT))
+    }
+
+    /// An unreadable state counts as empty: duties report their alerts again.
+    fn parse(&self, stored: Option<&Arc<[u8]>>) -> Arc<AlertState> {
+        let Some(stored) = stored else { return Arc::default() };
+        let mut parsed = self.parsed.lock();
+        if !Arc::ptr_eq(&parsed.0, stored) {
+            let state = serde_json::from_slice(stored).unwrap_or_else(|error| {
+                tracing::error!(%error, "the state of alerts is unreadable and starts anew");
+                AlertState::default()
+            });
+            *parsed = (Arc::clone(stored), Arc::new(state));
+        }
+        Arc::clone(&parsed.1)
+    }
+
+    /// Changes the state as the leader of a term, and queues the notifications that are due.
+    pub(crate) async fn update(
+        &self,
+        log: &RaftLog,
+        term: Option<u64>,
+        change: impl FnOnce(&mut AlertState),
+    ) -> Result<(), ClusterError> {
+        let term = term.ok_or(ProposeError::NoLeader)?;
+        if log.command_version() < ROLLOUTS_SINCE {
+            return Ok(());
+        }
+        let _writing = self.writing.lock().await;
+        let stored = log.checkpoints().get(CHECKPOINT).cloned();
+        let before = self.parse(stored.as_ref());
+        let mut state = AlertState::clone(&before);
+        state.register(&self.webhooks.iter().map(|webhook| webhook.name()).collect::<Vec<_>>());
+        change(&mut state);
+        let (silences, now) = (silences(&log.catalogue()), clock::now());
+        let is_silenced = |alert: &Alert| {
+            silences.iter().any(|(_, silence)| silence.covers(&alert.name, &alert.subject, now))
+        };
+        state.notify(is_silenced, now);
+        if state != *before {
+            let value = serde_json::to_vec(&state).unwrap_or_default();
+            log.write_checkpoint(term, CHECKPOINT.to_owned(), stored.as_deref(), Some(value))
+                .await?;
+            log_difference(&before, &state);
+        }
+        Ok(())
+    }
+
+    /// Sends a test alert and its end to each target of this node, past queue and silences.
+    /// Returns the result by the name of the target.
+    pub async fn test(
+        &self,
+        log: &RaftLog,
+        author: &str,
+    ) -> Vec<(String, Result<(), DeliveryError>)> {
+        let _testing = self.testing.lock().await;
+        tracing::info!(author, "the targets of alerts are tested");
+        let subject = format!("member/node-{}", log.node_id());
+        let alert =
+            &Alert::new("test", subject, AlertSeverity::Info, format!("a test by {author}"));
+        let at = clock::now();
+        let build =
+            |status| Notification { sequence: 0, status, alert: alert.clone(), since: at, at };
+        let tests = self.webhooks.iter().map(|webhook| async move {
+            let both = async {
+                send(webhook, build(AlertStatus::Firing), log).await?;
+                send(webhook, build(AlertStatus::Resolved), log).await
+            };
+            (webhook.name().to_owned(), both.await)
+        });
+        futures::future::join_all(tests).await
+    }
+}
+
+/// Returns the silences with their names, also those that have ended.
+#[must_use]
+pub fn silences(catalogue: &Catalogue) -> Vec<(String, SilenceDefinition)> {
+    let objects = catalogue.of_kind(ObjectKind::Silence);
+    objects.filter_map(|object| Some((object.id.name.to_string(), object.parse().ok()?))).collect()
+}
+
+/// Makes one attempt on a blocking thread, and counts it.
+pub(crate) async fn send(
+    webhook: &Arc<Webhook>,
+    notification: Notification,
+    log: &RaftLog,
+) -> Result<(), DeliveryError> {
+    let (target, cluster_id) = (webhook.name().to_owned(), log.cluster_id().to_owned());
+    let webhook = Arc::clone(webhook);
+    let work = move || webhook.send(&notification, &cluster_id, clock::now());
+    let sent = Spawner::default().spawn_blocking("webhook", work).await.ok().flatten();
+    let sent = sent.unwrap_or_else(|| {
+        let detail = "the delivery panicked: report the log of the node".to_owned();
+        Err(DeliveryError { detail, is_rejection: false, retry_after: None })
+    });
+    let result = match &sent {
+        Ok(()) => "delivered",
+        Err(error) if error.is_rejection => "rejected",
+        Err(_) => "failed",
+    };
+    metrics::counter!("verdict_alert_deliveries_total", "target" => target, "result" => result)
+        .increment(1);
+    sent
+}
+
+/// Logs alerts that begin or end, also silenced ones.
+fn log_difference(before: &AlertState, after: &AlertState) {
+    for alert in after.firing.iter().map(|known| &known.alert) {
+        if !before.firing.iter().any(|known| known.alert == *alert) {
+            let Alert { name, subject, severity, summary, .. } = alert;
+            tracing::warn!(alert = name, subject, ?severity, summary, "an alert fires");
+        }
+    }
+    for alert in before.firing.iter().map(|known| &known.alert) {
+        if !after.firing.iter().any(|known| known.alert.is_same(alert)) {
+            tracing::info!(alert = alert.name, subject = alert.subject, "an alert is resolved");
+        }
+    }
+}

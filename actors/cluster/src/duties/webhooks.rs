@@ -1,0 +1,99 @@
+//! Duty of the leader: to deliver notifications. Each target has its own loop, so it gets them in
+//! order, and a dead target delays no other.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{join, join_all};
+use tokio::time::sleep;
+use verdict_alerts::{Cursor, DeliveryError, Webhook};
+
+use crate::Cluster;
+use crate::alerts::send;
+use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
+
+/// The most deliveries between two writes of the cursor. A new leader may repeat as many.
+const BATCH_MAX: usize = 16;
+/// The longest pause as a multiple of the first one.
+const BACK_OFF_MAX: u32 = 64;
+
+/// Delivers notifications for as long as the term lasts.
+pub(super) struct DeliverAlerts;
+
+impl LeaderDuty for DeliverAlerts {
+    const NAME: &'static str = "webhooks";
+    const PERIOD: Duration = Duration::from_millis(250);
+
+    fn new(_: &Agent) -> Self {
+        Self
+    }
+
+    async fn run(&mut self, leader: &Leader) -> DutyResult {
+        let cluster = &leader.cluster;
+        let targets = cluster.alerts().webhooks.iter().map(|webhook| deliver(cluster, webhook));
+        join(join_all(targets), follow_silences(cluster)).await;
+        Ok(Next::Period)
+    }
+}
+
+/// Queues the alerts whose silence has ended.
+async fn follow_silences(cluster: &Cluster) {
+    loop {
+        if let Err(error) = cluster.alerts().update(cluster.log(), cluster.term, |_| {}).await {
+            tracing::debug!(%error, "the state of alerts was not written");
+        }
+        sleep(Duration::from_secs(1)).await;
+    }
+}
+
+async fn deliver(cluster: &Cluster, webhook: &Arc<Webhook>) {
+    let (alerts, log, target) = (cluster.alerts(), cluster.log(), webhook.name());
+    let (mut pause, pause_max) = (alerts.retry, alerts.retry * BACK_OFF_MAX);
+    // It outlives a failed write, so a leader without a majority repeats no notification.
+    let mut progress = Cursor::default();
+    loop {
+        if alerts.state(log).pending(target).next().is_none() {
+            sleep(DeliverAlerts::PERIOD).await;
+            continue;
+        }
+        let sent = send_batch(cluster, webhook, &mut progress).await;
+        match alerts.update(log, cluster.term, |state| state.advance(target, &progress)).await {
+            Ok(()) => progress.dropped = 0,
+            Err(_) => sleep(DeliverAlerts::PERIOD).await,
+        }
+        match sent {
+            Ok(()) => pause = alerts.retry,
+            Err(error) => {
+                sleep(error.retry_after.unwrap_or_default().clamp(pause, pause_max)).await;
+                pause = (pause * 2).min(pause_max);
+            }
+        }
+    }
+}
+
+/// Sends waiting notifications until one needs a retry.
+async fn send_batch(
+    cluster: &Cluster,
+    webhook: &Arc<Webhook>,
+    progress: &mut Cursor,
+) -> Result<(), DeliveryError> {
+    let (state, done) = (cluster.alerts().state(cluster.log()), progress.sequence);
+    let waiting = state.pending(webhook.name()).filter(|waiting| waiting.sequence > done);
+    let batch: Vec<_> = waiting.take(BATCH_MAX).cloned().collect();
+    for notification in batch {
+        let sequence = notification.sequence;
+        if webhook.accepts(&notification) {
+            let sent = send(webhook, notification, cluster.log()).await;
+            progress.error = sent.as_ref().err().map(ToString::to_string);
+            if let Err(error) = sent {
+                tracing::warn!(webhook = webhook.name(), sequence, %error, "a delivery failed");
+                if !error.is_rejection {
+                    return Err(error);
+                }
+                progress.dropped += 1;
+            }
+        }
+        progress.sequence = sequence;
+    }
+    Ok(())
+}
