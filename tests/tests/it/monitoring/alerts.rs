@@ -1,1 +1,162 @@
-//! Alerts and webhooks.
+//! Webhooks: the state of alerts, single deliveries, and the path through a cluster.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use serde_json::{Value as Json, json};
+use verdict_alerts::AlertSeverity::{Critical, Warning};
+use verdict_alerts::AlertStatus::{Firing, Resolved};
+use verdict_alerts::{Alert, AlertState, DeliveryError, FIRING_MAX, NOTIFICATIONS_MAX, Notification, Webhook};
+use verdict_config::TimestampMs;
+use verdict_config::settings::AlertsSettings;
+
+const SECRET: &str = "whsec_AAECAwQFBgcICQoLDA0ODxAREhMUFRYX";
+const NOW: TimestampMs = TimestampMs(1_800_000_000_000);
+
+#[derive(Debug, Clone)]
+struct Received {
+    headers: BTreeMap<String, String>,
+    body: Json,
+    status: u16,
+}
+
+/// A receiver that responds with the planned statuses, and then with 200.
+#[derive(Clone, Default)]
+struct Receiver {
+    port: u16,
+    statuses: Arc<Mutex<VecDeque<u16>>>,
+    received: Arc<Mutex<Vec<Received>>>,
+}
+
+impl Receiver {
+    fn start(statuses: &[u16]) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let receiver = Self { port: listener.local_addr().unwrap().port(), ..Self::default() };
+        receiver.statuses.lock().extend(statuses);
+        let serving = receiver.clone();
+        std::thread::spawn(move || {
+            for stream in listener.incoming().flatten() {
+                serving.respond(&stream);
+            }
+        });
+        receiver
+    }
+
+    fn respond(&self, mut stream: &TcpStream) -> Option<()> {
+        let mut reader = BufReader::new(stream);
+        let headers: BTreeMap<String, String> = (reader.by_ref().lines().skip(1))
+            .map_while(|line| line.ok()?.split_once(": ").map(|(a, b)| (a.into(), b.into())))
+            .collect();
+        let length = headers.get("content-length")?.parse().ok()?;
+        let body = serde_json::from_reader(reader.take(length)).ok()?;
+        let status = self.statuses.lock().pop_front().unwrap_or(200);
+        self.received.lock().push(Received { headers, body, status });
+        let response = format!("HTTP/1.1 {status} X\r\nlocation: /next\r\ncontent-length: 0\r\n\r\n");
+        stream.write_all(response.as_bytes()).ok()
+    }
+
+    fn url(&self) -> String {
+        format!("http://127.0.0.1:{}/hidden-path", self.port)
+    }
+
+    fn all(&self) -> Vec<Received> {
+        self.received.lock().clone()
+    }
+
+    fn deliver(&self, mut target: Json, sent: &Notification) -> Result<(), DeliveryError> {
+        target["url"] = json!(self.url());
+        let settings = settings(target, "127.0.0.1", &["127.0.0.1/32"]);
+        Webhook::open_all(&settings).unwrap()[0].send(sent, "c", NOW)
+    }
+}
+
+fn settings(mut target: Json, host: &str, networks: &[&str]) -> AlertsSettings {
+    target["name"] = json!("t");
+    let settings = json!({ "targets": [target], "allow_hosts": [host], "allow_networks": networks, "timeout_ms": 60_000 });
+    serde_json::from_value(settings).unwrap()
+}
+
+fn alert(subject: impl ToString) -> Alert {
+    Alert::new("drift", subject.to_string(), Warning, "<!channel> & more")
+}
+
+fn notification() -> Notification {
+    Notification { sequence: 7, status: Firing, alert: alert("model/m"), since: NOW, at: NOW }
+}
+
+#[test]
+fn the_signature_equals_that_of_the_standard_webhooks_library() {
+    let receiver = Receiver::start(&[]);
+    receiver.deliver(json!({ "secret": SECRET }), &notification()).unwrap();
+    let Received { headers, body, .. } = &receiver.all()[0];
+    assert_eq!(headers["webhook-id"], "c-1800000000000-7-firing");
+    assert_eq!(headers["webhook-timestamp"], "1800000000");
+    // From `standardwebhooks.Webhook(SECRET).sign(id, time, body)` in Python.
+    assert_eq!(headers["webhook-signature"], "v1,dPqPLtuiwwS4zL9GlRU3G7sBEZFlmByh0osNpjV7dHg=", "{body}");
+}
+
+#[test]
+fn slack_gets_no_mention_and_pagerduty_resolves_the_same_incident() {
+    let receiver = Receiver::start(&[]);
+    receiver.deliver(json!({ "format": "slack" }), &notification()).unwrap();
+    for status in [Firing, Resolved] {
+        let target = json!({ "format": "pagerduty", "routing_key": "k" });
+        receiver.deliver(target, &Notification { status, ..notification() }).unwrap();
+    }
+    let [slack, begin, end] = [0, 1, 2].map(|position| receiver.all()[position].body.clone());
+    assert_eq!(slack["blocks"][1]["text"]["text"], "&lt;!channel&gt; &amp; more");
+    assert_eq!([&begin["event_action"], &end["event_action"]], ["trigger", "resolve"]);
+    assert_eq!([&begin["routing_key"], &begin["payload"]["severity"]], ["k", "warning"]);
+    assert!(begin["dedup_key"].is_string() && begin["dedup_key"] == end["dedup_key"]);
+}
+
+#[test]
+fn no_spelling_of_a_private_address_and_no_redirect_is_followed() {
+    let receiver = Receiver::start(&[302]);
+    for host in ["localhost", "2130706433", "0x7f.1", "0.0.0.0", "[::1]", "[::ffff:127.0.0.1]"] {
+        let settings = settings(json!({ "url": format!("https://{host}:{}/", receiver.port) }), host, &[]);
+        let sent = Webhook::open_all(&settings).unwrap()[0].send(&notification(), "c", NOW);
+        assert!(sent.unwrap_err().detail.contains("alerts.allow_networks"), "{host}");
+    }
+    let redirect = receiver.deliver(json!({}), &notification()).unwrap_err();
+    assert!(redirect.detail.contains("redirects") && receiver.all().len() == 1);
+    for url in ["https://a.org@b.org/hidden", "https://a.org.b.org/hidden", "ftp://a.org/hidden"] {
+        let settings = settings(json!({ "url": url }), "a.org", &[]);
+        let fault = Webhook::open_all(&settings).unwrap_err();
+        assert_eq!(fault.path, "alerts.targets[0].url");
+        assert!(!format!("{fault:?} {settings:?} {}", json!(settings)).contains("hidden"));
+    }
+}
+
+#[test]
+fn only_a_beginning_an_escalation_and_an_end_are_sent() {
+    let mut state = AlertState::default();
+    state.register(&["t"]);
+    let mut report = |alerts: Vec<Alert>, is_silenced: bool| {
+        state.set("scope", alerts, NOW);
+        state.set("another", Vec::new(), NOW);
+        state.notify(|_| is_silenced, NOW);
+        state.pending("t").map(|sent| sent.status).collect::<Vec<_>>()
+    };
+    assert_eq!(report(vec![alert("a"), alert("b")], true), []);
+    assert_eq!(report(vec![alert("a")], false), [Firing]);
+    assert_eq!(report(vec![Alert { summary: "new".into(), ..alert("a") }], false), [Firing]);
+    assert_eq!(report(vec![Alert { severity: Critical, ..alert("a") }], false), [Firing; 2]);
+    assert_eq!(report(Vec::new(), true), [Firing, Firing, Resolved]);
+}
+
+#[test]
+fn a_storm_of_alerts_is_bounded_and_counted() {
+    let mut state = AlertState::default();
+    state.register(&["dead"]);
+    for round in 0..5 {
+        state.set("scope", (0..200).map(|number| alert(round * 200 + number)).collect(), NOW);
+        state.notify(|_| false, NOW);
+    }
+    assert_eq!((state.firing.len(), state.notifications.len()), (FIRING_MAX, NOTIFICATIONS_MAX));
+    assert_eq!(state.firing[0].alert.summary, "73 more alerts fire");
+    assert_eq!(state.cursors["dead"].dropped + NOTIFICATIONS_MAX as u64, state.sequence);
+}
