@@ -18,6 +18,7 @@ use crate::error::{ChangeRejected, Conflict, ShortHash, short_hash};
 use crate::experiments::Replaced;
 use crate::json::compact_json;
 use crate::references;
+use crate::rollouts::is_withdrawal;
 use crate::validate::Validator;
 
 mod time;
@@ -113,6 +114,8 @@ pub(crate) fn apply_in_place(
         touched: &objects,
         before: &before.objects,
         is_rollback: set.restores.is_some(),
+        set,
+        author: &propose.author.name,
     };
     let checked =
         check_result(next, set, replaced, validator).and_then(|()| drop_expired_requests(next));
@@ -344,7 +347,7 @@ fn check_result(
     if faults.is_empty() {
         faults = validator.check_catalogue(next, objects);
     }
-    if faults.is_empty() && set.restores.is_none() {
+    if faults.is_empty() && set.restores.is_none() && !is_withdrawal(&set.changes) {
         faults = validator.check_refusals(next, objects);
         faults.extend(validator.check_times(next, objects));
     }

@@ -25,6 +25,7 @@ use verdict_config::definition::{EXPERIMENT_POLICY_NAME, ExperimentDefinition, E
 use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectName};
 
 use crate::catalogue::{Catalogue, Object};
+use crate::command::ChangeSet;
 
 pub use plan::{Intent, PlanTime, StateChange};
 pub(crate) use restore::restored_value;
@@ -40,6 +41,10 @@ pub struct Replaced<'a> {
     pub before: &'a [Option<Arc<Object>>],
     /// Whether the change set is a rollback.
     pub is_rollback: bool,
+    /// The change set.
+    pub set: &'a ChangeSet,
+    /// The name of its author.
+    pub author: &'a str,
 }
 
 impl<'a> Replaced<'a> {

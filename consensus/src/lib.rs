@@ -36,6 +36,7 @@ mod proof_check;
 mod raft;
 mod references;
 mod rollback;
+pub mod rollouts;
 mod state_folder;
 mod status;
 mod transport;

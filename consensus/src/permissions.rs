@@ -19,6 +19,7 @@ use verdict_config::settings::Role;
 use crate::catalogue::Catalogue;
 use crate::command::{Change, ChangeSet};
 use crate::experiments::find_release;
+use crate::rollouts::read_answer;
 
 /// The weakest role that may change any object.
 pub const CHANGE_ROLE_MIN: Role = Role::Editor;
@@ -57,6 +58,8 @@ pub fn cluster_objects(set: &ChangeSet) -> impl Iterator<Item = (usize, ObjectTy
 /// The role that is needed, and the change that needs it.
 pub fn check_role(role: Role, action: Action<'_>) -> Result<(), MissingRole> {
     let (set, least, verb) = match action {
+        // The gate names who may answer, and the leader checks that at the commit.
+        Action::Change(set) if read_answer(&set.changes).is_some() => return Ok(()),
         Action::Change(set) => (set, CHANGE_ROLE_MIN, "change"),
         Action::Rollback(set) => (set, ROLLBACK_ROLE_MIN, "roll back"),
     };
@@ -128,6 +131,10 @@ mod tests {
             let strict = match kind {
                 ObjectKind::Key | ObjectKind::Member => Role::Operator,
                 ObjectKind::Alias | ObjectKind::Rollout => Role::Releaser,
+                ObjectKind::RolloutState | ObjectKind::RolloutUndo | ObjectKind::Automation => {
+                    Role::Releaser
+                }
+                _ if kind > ObjectKind::RolloutUndo => kind.object_type().properties().role,
                 _ => Role::Editor,
             };
             check(Action::Change(&change_set_of(&[kind])), strict);

@@ -4,6 +4,7 @@
 //! rules and flows. Their assumptions are part of the change set as its requirements.
 
 mod model_features;
+mod rollout_steps;
 
 use std::collections::BTreeSet;
 
@@ -88,7 +89,8 @@ impl Validator for DefinitionValidator {
     }
 
     fn check_steps(&self, next: &Catalogue, replaced: Replaced<'_>) -> Faults {
-        experiments::check_rules(next, replaced)
+        let faults = experiments::check_rules(next, replaced);
+        if faults.is_empty() { rollout_steps::check(next, replaced) } else { faults }
     }
 
     fn check_catalogue(&self, next: &Catalogue, touched: &[ObjectId]) -> Faults {

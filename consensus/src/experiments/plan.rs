@@ -17,6 +17,7 @@ use super::{
 use crate::catalogue::{Catalogue, Object, reference_index};
 use crate::command::{Change, ChangeSet, EXPERIMENTS_SINCE};
 use crate::error::ChangeRejected;
+use crate::rollouts::{RolloutChange, plan_deletions, written_state};
 
 /// A request to change the catalogue, as a person sent it.
 #[derive(Debug, Clone)]
@@ -25,6 +26,8 @@ pub enum Intent {
     Changes(ChangeSet),
     /// A verb of an experiment.
     State(StateChange),
+    /// A verb of a rollout.
+    Rollout(Box<RolloutChange>),
 }
 
 /// A request to bring an experiment into another state.
@@ -62,6 +65,7 @@ impl Intent {
         set.changes.iter().any(|change| {
             let text = change.body.as_deref().unwrap_or_default();
             change.kind == ObjectKind::Experiment
+                || (change.kind == ObjectKind::Rollout && text.is_empty())
                 || (change.kind == ObjectKind::Flag && !read_flag(text)["experiment"].is_null())
                 || version_gate::check(catalogue, change.kind, text).is_some()
         })
@@ -88,6 +92,13 @@ impl Intent {
                 set.request_id
             }
             Self::State(change) => change.request_id.clone(),
+            Self::Rollout(change) => {
+                let at = match time {
+                    PlanTime::Now(now) => Some(now.max(catalogue.at())),
+                    PlanTime::Of(changes) => written_state(changes).map(|(_, it)| it.last.at),
+                };
+                return change.plan(catalogue, at.unwrap_or_default());
+            }
         };
         let Some(revision) = catalogue.revision_of_request(&request_id) else {
             return self.plan_on(catalogue, time).map_err(ChangeRejected::Invalid);
@@ -104,8 +115,11 @@ impl Intent {
         let (set, everyone) = match self {
             Self::Changes(set) => (set.clone(), false),
             Self::State(change) => (change.to_put(base).map_err(|it| vec![it])?, change.everyone),
+            // `plan` has returned for a rollout. The empty set is an error below.
+            Self::Rollout(_) => (ChangeSet::default(), false),
         };
-        let set = without_blobs(set.with_large_values_as_blobs().normalised()?);
+        let mut set = without_blobs(set.with_large_values_as_blobs().normalised()?);
+        set.changes.extend(plan_deletions(base, &set.changes));
         let mut planner = Planner { base, next: base.clone(), set, time, faults: Faults::new() };
         for (position, change) in planner.set.changes.iter().enumerate() {
             let text = change.body.as_deref().unwrap_or_default();

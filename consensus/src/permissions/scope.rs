@@ -4,15 +4,18 @@
 //! verifies that the rule set of a snooze belongs to the named flow.) Flags, experiments and
 //! rollouts belong to the regions that they are limited to. Objects without a flow are outside a
 //! scope that names flows; objects for all regions are outside a scope that names regions. An
-//! experiment also belongs to its flow, unless its arms set variants of flags.
+//! experiment also belongs to its flow, unless its arms set variants of flags. A rollout also
+//! belongs to its flow, and the scope must cover every object that it can change.
 
 use serde::Deserialize;
-use verdict_config::kinds::FlowScope;
-use verdict_config::{ObjectId, ObjectKind, ObjectName, ObjectType};
+use verdict_config::definition::RolloutDefinition;
+use verdict_config::kinds::{FlowScope, Kind};
+use verdict_config::{ObjectKind, ObjectType};
 
 use crate::catalogue::Catalogue;
-use crate::command::ChangeSet;
+use crate::command::{Change, ChangeSet};
 use crate::experiments::{is_conversion, sets_variants};
+use crate::rollouts;
 
 /// The limits of a key.
 #[derive(Debug, Clone, Copy, Default)]
@@ -54,7 +57,7 @@ impl Scope<'_> {
     /// # Errors
     /// The first object outside the scope.
     pub fn covers(&self, set: &ChangeSet, catalogue: &Catalogue) -> Result<(), OutOfScope> {
-        if self.is_everything() {
+        if self.is_everything() || rollouts::read_answer(&set.changes).is_some() {
             return Ok(());
         }
         let is_repeat = catalogue.is_repeat(set);
@@ -64,15 +67,31 @@ impl Scope<'_> {
             {
                 continue;
             }
-            let before = ObjectName::new(change.kind, change.name.as_str()).ok();
-            let before =
-                before.and_then(|name| catalogue.get(&ObjectId { kind: change.kind, name }));
-            let bodies = [before.map(|object| &object.body[..]), change.body.as_deref()];
-            for body in bodies.into_iter().flatten() {
-                if !self.covers_object(change.kind, &change.name, body) {
-                    let what = format!("{}/{}", change.kind, change.name);
-                    return Err(OutOfScope { what, limits: self.limits() });
-                }
+            if !rollouts::is_planned(change.object_type()) {
+                self.covers_change(change, catalogue)?;
+            } else if change.kind == ObjectKind::RolloutState {
+                // A verb needs the same scope as a change of its rollout.
+                self.covers_change(&Change::delete(ObjectKind::Rollout, &change.name), catalogue)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn covers_change(&self, change: &Change, catalogue: &Catalogue) -> Result<(), OutOfScope> {
+        let before = change.object().ok().and_then(|id| catalogue.get(&id));
+        let bodies = [before.map(|object| &object.body[..]), change.body.as_deref()];
+        for body in bodies.into_iter().flatten() {
+            if !self.covers_object(change.kind, &change.name, body) {
+                let what = format!("{}/{}", change.kind, change.name);
+                return Err(OutOfScope { what, limits: self.limits() });
+            }
+            // The leader refuses an invalid rollout, whose size has no bound.
+            if change.kind == ObjectKind::Rollout
+                && let Ok(rollout) = serde_json::from_slice::<RolloutDefinition>(body)
+                && rollout.validate(&change.name).is_empty()
+            {
+                let reach = rollouts::reach(catalogue, &rollout);
+                reach.iter().try_for_each(|change| self.covers_change(change, catalogue))?;
             }
         }
         Ok(())
@@ -110,7 +129,6 @@ impl Scope<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::Change;
 
     fn check(scope: Scope<'_>, kind: ObjectKind, body: &str, covered: bool) {
         let set =
@@ -125,8 +143,11 @@ mod tests {
     const fn covered_by(kind: ObjectKind) -> (bool, bool) {
         match kind {
             ObjectKind::Flow | ObjectKind::RuleSet => (true, false),
-            ObjectKind::Flag | ObjectKind::Rollout => (false, true),
-            ObjectKind::Experiment => (true, true),
+            ObjectKind::Flag => (false, true),
+            ObjectKind::Experiment | ObjectKind::Rollout => (true, true),
+            // They follow their rollout, and the leader refuses them without one.
+            ObjectKind::RolloutState | ObjectKind::RolloutUndo => (true, true),
+            ObjectKind::Monitor => (true, false),
             ObjectKind::Segment
             | ObjectKind::List
             | ObjectKind::Table
@@ -135,6 +156,12 @@ mod tests {
             | ObjectKind::Metric
             | ObjectKind::Label
             | ObjectKind::Key
+            | ObjectKind::Automation
+            | ObjectKind::Profile
+            | ObjectKind::Suite
+            | ObjectKind::TestResult
+            | ObjectKind::Trigger
+            | ObjectKind::Silence
             | ObjectKind::Member
             | ObjectKind::Setting => (false, false),
         }

@@ -1,0 +1,112 @@
+//! The objects of a challenger, its identity, and the models that it needs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use serde_json::{Value as Json, json};
+use verdict_config::definition::RolloutDefinition;
+use verdict_config::kinds::Ownership;
+use verdict_config::model::ModelObject;
+use verdict_config::{Fault, ObjectKind};
+
+use super::Objects;
+use super::edits::Edits;
+use crate::command::Change;
+use crate::digest::ContentHash;
+
+/// Returns the changes that turn the champion into the challenger. A ramp has none.
+///
+/// # Errors
+/// An object or a variant that the rollout names does not exist. The path is in the rollout.
+pub fn challenger(objects: &Objects, rollout: &RolloutDefinition) -> Result<Vec<Change>, Fault> {
+    Ok(edits_of(objects, rollout)?.changes)
+}
+
+pub(super) fn edits_of<'a>(
+    objects: &'a Objects,
+    rollout: &RolloutDefinition,
+) -> Result<Edits<'a>, Fault> {
+    let mut edits = Edits::new(objects);
+    for (position, change) in rollout.changes.iter().enumerate() {
+        if change.body.is_null() {
+            edits.require(change.kind, &change.name, &format!("changes[{position}].name"))?;
+        }
+        edits.set(change.kind, &change.name, &change.body);
+    }
+    for (name, model) in &rollout.aliases {
+        edits.move_alias(name, model, &format!("aliases.{name}"))?;
+    }
+    for (name, variant) in &rollout.flags {
+        edits.turn_flag(name, variant, &format!("flags.{name}"))?;
+    }
+    if let Some((levels, name)) = rollout.levels.zip(rollout.flow.as_ref()) {
+        let mut flow = edits.require(ObjectKind::Flow, name, "flow")?;
+        if let Json::Object(score) = flow.entry("score").or_insert_with(|| json!({})) {
+            score.insert("levels".to_owned(), json!(levels));
+        }
+        edits.set(ObjectKind::Flow, name, &flow.into());
+    }
+    Ok(edits)
+}
+
+/// Returns the hash of a challenger. A model counts by its content, so a new name changes nothing.
+pub(super) fn identity(challenger: &Edits<'_>, rollout: &RolloutDefinition) -> String {
+    let content = |name: &str| challenger.get(ObjectKind::Model, name)["content_hash"].clone();
+    let describe = |(kind, name): (ObjectKind, &str)| {
+        let value = match (kind, challenger.get(kind, name)) {
+            (ObjectKind::Model, _) => content(name),
+            (ObjectKind::Alias, alias) => content(alias["model"].as_str().unwrap_or_default()),
+            (ObjectKind::Experiment, experiment) => experiment["started_at"].clone(),
+            (_, Json::Object(mut members)) => {
+                members.retain(|key, _| key != "description" && !Ownership::KEYS.contains(&&**key));
+                members.into()
+            }
+            (_, other) => other,
+        };
+        (format!("{kind}/{name}"), value)
+    };
+    let mut all = json!(rollout.targets().into_iter().map(describe).collect::<BTreeMap<_, _>>());
+    all.sort_all_objects();
+    ContentHash::of(all.to_string().as_bytes()).to_hex()
+}
+
+/// Returns the models that the rollout's objects name on one side: the champion's or the challenger's.
+pub(super) fn named_models(side: &Edits<'_>, rollout: &RolloutDefinition) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for (kind, name) in rollout.targets() {
+        let text = side.text(kind, name).unwrap_or_default();
+        let references = kind.object_type().references_in_text(text, &|_, _| BTreeSet::new());
+        let models = references.into_iter().filter(|it| it.kinds.contains(&ObjectKind::Model));
+        names.extend(models.map(|reference| reference.name));
+        if kind == ObjectKind::Flag {
+            let flag = side.get(kind, name);
+            let value = &flag["variants"][flag["defaultVariant"].as_str().unwrap_or_default()];
+            names.extend(value.as_str().or_else(|| value["model"].as_str()).map(str::to_owned));
+        }
+    }
+    names.retain(|name| side.text(ObjectKind::Model, name).is_some());
+    names
+}
+
+/// Returns the models inside the value of a `rollout` or a `rollout_undo`. Nodes keep their blobs.
+#[must_use]
+pub fn embedded_models(kind: ObjectKind, text: &[u8]) -> Vec<ModelObject> {
+    #[derive(Deserialize)]
+    struct Embedded<'a> {
+        kind: ObjectKind,
+        #[serde(borrow)]
+        body: &'a RawValue,
+    }
+    #[derive(Deserialize)]
+    struct Holder<'a> {
+        #[serde(borrow, alias = "objects")]
+        changes: Vec<Embedded<'a>>,
+    }
+    if !matches!(kind, ObjectKind::Rollout | ObjectKind::RolloutUndo) {
+        return Vec::new();
+    }
+    let all = serde_json::from_slice::<Holder<'_>>(text).map(|it| it.changes).unwrap_or_default();
+    let models = all.into_iter().filter(|object| object.kind == ObjectKind::Model);
+    models.filter_map(|model| serde_json::from_str(model.body.get()).ok()).collect()
+}

@@ -1,0 +1,224 @@
+//! The start of a run, and the conditions that the put of a rollout must already meet.
+
+use std::collections::BTreeSet;
+
+use verdict_config::catalogue::are_equivalent;
+use verdict_config::definition::{
+    ExperimentDefinition, ExperimentState, Measure, RolloutAction, RolloutDefinition, RolloutState,
+    Transition,
+};
+use verdict_config::kinds::Kind;
+use verdict_config::{Fault, ObjectKind, TimestampMs};
+
+use super::challenger::{edits_of, identity, named_models};
+use super::edits::Edits;
+use super::{
+    Rollout, check_version, find, hash_of_base, invalid, read_all, read_automation,
+    require_rollout, state_fault,
+};
+use crate::catalogue::Catalogue;
+use crate::command::Change;
+use crate::digest::PartsHasher;
+
+/// The most live rollouts. Each node compiles a second serving state for each.
+const LIVE_MAX: usize = 32;
+/// The most models that a state watches.
+const MODELS_MAX: usize = 16;
+
+/// Returns the first state of a rollout that waits. If the rollout cannot start, the state is `failed`
+/// with the reason, so that the controller tries only once.
+///
+/// # Errors
+/// The rollout does not wait, or the cluster's version is too low.
+pub fn begin(catalogue: &Catalogue, key: &str, now: TimestampMs) -> Result<RolloutState, Fault> {
+    check_version(catalogue, ObjectKind::RolloutState, &[]).map_or(Ok(()), Err)?;
+    let rollout = require_rollout(catalogue, key)?;
+    if !rollout.is_waiting() {
+        return Err(state_fault(format!("{key} is a draft or has run before: use `start`")));
+    }
+    let definition = &rollout.definition;
+    let started = start(catalogue, &rollout, now);
+    let started = started.and_then(|it| check_not_withdrawn(catalogue, definition).map(|()| it));
+    started.or_else(|fault| {
+        let reason: String = fault.message.chars().take(512).collect();
+        let failure = Transition::automatic(RolloutAction::Fail, reason, now);
+        first_state(catalogue, &rollout, now).after(definition, failure)
+    })
+}
+
+fn first_state(catalogue: &Catalogue, rollout: &Rollout, now: TimestampMs) -> RolloutState {
+    let definition = &rollout.definition;
+    let mut hasher = PartsHasher::new("verdict rollout run 1");
+    hasher.part(definition.rollout.as_bytes()).number(rollout.state_revision);
+    hasher.part(&now.0.to_le_bytes());
+    let bits = hasher.finish().0.iter().take(8).fold(0, |bits, byte| bits << 8 | u64::from(*byte));
+    let known = rollout.state.as_ref().map(|state| state.author.clone());
+    let author = known.filter(|it| !it.is_empty()).or_else(|| find_author(catalogue, definition));
+    // Every reader of JSON keeps 53 bits.
+    RolloutState::begin(definition, bits >> 11, &author.unwrap_or_default(), now)
+}
+
+/// Returns the first state of a run, or the reason why the rollout cannot start.
+pub(super) fn start(
+    catalogue: &Catalogue,
+    rollout: &Rollout,
+    now: TimestampMs,
+) -> Result<RolloutState, Fault> {
+    let (objects, definition) = (&catalogue.objects, &rollout.definition);
+    // An older program may have stored the value unchecked.
+    definition.validate(&definition.rollout).into_iter().next().map_or(Ok(()), Err)?;
+    check_start(catalogue, definition, |other| other.live_state().is_some())?;
+    let mut state = first_state(catalogue, rollout, now);
+    if state.author.is_empty() && definition.steps.iter().any(|step| step.approval.is_some()) {
+        let message = "approvals need the author, whom the history no longer names: delete the \
+                       rollout, and put it again";
+        return Err(state_fault(message));
+    }
+    let (champion, challenger) = (Edits::new(objects), edits_of(objects, definition)?);
+    let models = &named_models(&champion, definition) ^ &named_models(&challenger, definition);
+    let models = models.iter().take(MODELS_MAX).map(|name| (ObjectKind::Model, name.as_str()));
+    for (kind, name) in definition.targets().into_iter().chain(models) {
+        let id = format!("{kind}/{name}");
+        state.bases.insert(id.clone(), hash_of_base(objects, &id));
+    }
+    state.challenger_hash = identity(&challenger, definition);
+    state.has_label = has_label(&champion, definition);
+    Ok(state)
+}
+
+/// Returns who gave a rollout its meaning. An edit of a note does not change the author.
+fn find_author(catalogue: &Catalogue, definition: &RolloutDefinition) -> Option<String> {
+    let object = find(&catalogue.objects, ObjectKind::Rollout, &definition.rollout)?;
+    let hash = definition.hash();
+    let entries: Vec<_> = catalogue.history.of_object_after(&object.id, 0).collect();
+    for entry in entries.into_iter().rev() {
+        let before = match &entry.before {
+            Some(it) => serde_json::from_slice::<RolloutDefinition>(it.body.as_deref()?).ok(),
+            None => None,
+        };
+        if before.is_none_or(|before| before.hash() != hash) {
+            return Some(entry.head.author.name.clone());
+        }
+    }
+    None
+}
+
+fn has_label(champion: &Edits<'_>, rollout: &RolloutDefinition) -> bool {
+    rollout.flow.iter().any(|flow| champion.get(ObjectKind::Flow, flow)["label"].is_string())
+}
+
+pub(super) fn check_not_withdrawn(
+    catalogue: &Catalogue,
+    rollout: &RolloutDefinition,
+) -> Result<(), Fault> {
+    let hash = identity(&edits_of(&catalogue.objects, rollout)?, rollout);
+    if read_automation(catalogue).account.withdrawn.contains(&hash) {
+        let message = "this challenger was withdrawn before: to try it again, put the rollout as a \
+                       draft and use `start`";
+        return Err(state_fault(message));
+    }
+    Ok(())
+}
+
+/// Checks that a rollout can start beside those that `is_rival` selects.
+pub(super) fn check_start(
+    catalogue: &Catalogue,
+    rollout: &RolloutDefinition,
+    is_rival: fn(&Rollout) -> bool,
+) -> Result<(), Fault> {
+    let champion = Edits::new(&catalogue.objects);
+    let challenger = edits_of(&catalogue.objects, rollout)?;
+    if let Some(flow) = &rollout.flow {
+        champion.require(ObjectKind::Flow, flow, "flow")?;
+        challenger.require(ObjectKind::Flow, flow, "flow")?;
+    }
+    let is_same = |change: &Change| {
+        let [old, new] = [&champion, &challenger].map(|side| side.get(change.kind, &change.name));
+        change.object().is_ok_and(|id| are_equivalent(&id, &old, &new))
+    };
+    if let Some(key) = &rollout.experiment {
+        check_ramp(&champion, rollout, key)?;
+    } else if challenger.changes.iter().all(is_same) {
+        return Err(invalid("", "the challenger equals the champion: change at least one object"));
+    } else {
+        check_flows(catalogue, rollout)?;
+    }
+    let labelled =
+        [Measure::Brier, Measure::Misclassification, Measure::MissedRate, Measure::FalseAlarmRate];
+    let position = rollout.guardrails.iter().position(|it| labelled.contains(&it.measure));
+    if let Some(position) = position.filter(|_| !has_label(&champion, rollout)) {
+        let message = "this measure needs labels: name a `label` in the flow first";
+        return Err(invalid(&format!("guardrails[{position}].measure"), message));
+    }
+    let mut way_back = champion;
+    way_back.fall_back(rollout)?;
+    for (name, variant) in &rollout.rollback.flags {
+        way_back.turn_flag(name, variant, &format!("rollback.flags.{name}"))?;
+    }
+    for key in &rollout.rollback.stop_experiments {
+        way_back.require(ObjectKind::Experiment, key, "rollback.stop_experiments")?;
+    }
+    let others = read_all(catalogue).filter(|other| other.definition.rollout != rollout.rollout);
+    check_rivals(rollout, &others.filter(is_rival).collect::<Vec<_>>())
+}
+
+fn check_ramp(champion: &Edits<'_>, rollout: &RolloutDefinition, key: &str) -> Result<(), Fault> {
+    let value = champion.require(ObjectKind::Experiment, key, "experiment")?.into();
+    let (experiment, _) = ExperimentDefinition::from_stored(key, &value);
+    let problem = if experiment.state != ExperimentState::Running {
+        "is not running: start it first"
+    } else if experiment.automatic.is_some() {
+        "raises its allocation by itself: remove its `automatic`"
+    } else if rollout.steps().iter().any(|step| step.share < experiment.allocation) {
+        "has a higher allocation than the first step: lower it, or raise the step"
+    } else {
+        return Ok(());
+    };
+    Err(invalid("experiment", format!("experiment/{key} {problem}")))
+}
+
+/// Checks that the promotion reaches no flow by surprise.
+fn check_flows(catalogue: &Catalogue, rollout: &RolloutDefinition) -> Result<(), Fault> {
+    let targets = rollout.targets().into_iter();
+    let mut waiting: Vec<_> = targets
+        .filter_map(|(kind, name)| Some(&find(&catalogue.objects, kind, name)?.id))
+        .collect();
+    let mut seen = BTreeSet::new();
+    while let Some(id) = waiting.pop() {
+        if id.kind != ObjectKind::Flow {
+            waiting.extend(catalogue.referrers_of(id).filter(|user| seen.insert(*user)));
+        } else if !flows(rollout).any(|flow| flow == id.name.as_str()) {
+            let message = format!(
+                "the promotion also changes {id}, which no guardrail watches: list that flow here \
+                 to confirm it"
+            );
+            return Err(invalid("other_flows", message));
+        }
+    }
+    Ok(())
+}
+
+fn flows(rollout: &RolloutDefinition) -> impl Iterator<Item = &str> {
+    rollout.flow.iter().chain(&rollout.other_flows).map(String::as_str)
+}
+
+fn claims(rollout: &RolloutDefinition) -> BTreeSet<(ObjectKind, &str)> {
+    flows(rollout).map(|flow| (ObjectKind::Flow, flow)).chain(rollout.targets()).collect()
+}
+
+fn check_rivals(rollout: &RolloutDefinition, rivals: &[Rollout]) -> Result<(), Fault> {
+    let own = claims(rollout);
+    for rival in rivals {
+        if let Some((kind, name)) = claims(&rival.definition).intersection(&own).next() {
+            let key = &rival.definition.rollout;
+            return Err(state_fault(format!(
+                "the rollout {key} is live for {kind}/{name}: wait for its end, or end it with \
+                 `abort` or `force`"
+            )));
+        }
+    }
+    if rivals.len() >= LIVE_MAX {
+        return Err(state_fault(format!("{LIVE_MAX} rollouts are live: wait until one has ended")));
+    }
+    Ok(())
+}

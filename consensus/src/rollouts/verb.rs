@@ -1,0 +1,78 @@
+//! The plan of a person's verb, and the next state for any transition.
+
+use verdict_config::definition::{RolloutAction, RolloutState, Transition};
+use verdict_config::{Fault, ObjectKind, TimestampMs};
+
+use super::gates::check_signature;
+use super::start::start;
+use super::{begin, check_version, plan, require_rollout, written_state};
+use crate::catalogue::Catalogue;
+use crate::command::ChangeSet;
+use crate::error::ChangeRejected;
+
+/// A verb of a rollout, or an answer to one of its gates.
+#[derive(Debug, Clone)]
+pub struct RolloutChange {
+    /// Identifies retries.
+    pub request_id: String,
+    /// The rollout.
+    pub key: String,
+    /// The transition. The plan sets its time.
+    pub transition: Transition,
+}
+
+impl RolloutChange {
+    /// Returns the change set of the request. A retry gets the recorded one.
+    pub(crate) fn plan(
+        &self,
+        catalogue: &Catalogue,
+        at: TimestampMs,
+    ) -> Result<ChangeSet, ChangeRejected> {
+        let request_id = self.request_id.clone();
+        let set = |changes| ChangeSet::new(&self.request_id, &self.transition.reason, changes);
+        if let Some(revision) = catalogue.revision_of_request(&request_id) {
+            let done = Some(set(catalogue.changes_of_request(&request_id)));
+            let done = done.filter(|done| catalogue.is_repeat(done) && self.led_to(done));
+            return done.ok_or(ChangeRejected::RequestIdConflict { request_id, revision });
+        }
+        let next = successor(catalogue, &self.key, Transition { at, ..self.transition.clone() });
+        let changes = next.and_then(|next| plan(catalogue, &self.key, next));
+        changes.map(set).map_err(|fault| ChangeRejected::Invalid(vec![fault]))
+    }
+
+    fn led_to(&self, done: &ChangeSet) -> bool {
+        let request = |transition: Transition| {
+            let Transition { action, by, segment, region, answer, .. } = transition;
+            (action, by, segment, region, answer.map(|it| (it.gate, it.value, it.signature)))
+        };
+        written_state(&done.changes).is_some_and(|(key, state)| {
+            key == self.key
+                && self.transition.strategy.is_none_or(|it| state.last.strategy == Some(it))
+                && request(state.last) == request(self.transition.clone())
+        })
+    }
+}
+
+/// Returns the state of a rollout after a transition.
+pub(super) fn successor(
+    catalogue: &Catalogue,
+    key: &str,
+    transition: Transition,
+) -> Result<RolloutState, Fault> {
+    check_version(catalogue, ObjectKind::RolloutState, &[]).map_or(Ok(()), Err)?;
+    let rollout = require_rollout(catalogue, key)?;
+    let is_start = transition.action == RolloutAction::Start && transition.evidence.is_none();
+    if is_start && !transition.is_automatic() && rollout.live_state().is_none() {
+        let first = start(catalogue, &rollout, transition.at)?;
+        return Ok(RolloutState { last: transition, ..first });
+    }
+    let state = match rollout.state {
+        Some(state) => state,
+        None if transition.is_automatic() => return begin(catalogue, key, transition.at),
+        // A verb may come before the controller has seen the put.
+        None => begin(catalogue, key, transition.at)?,
+    };
+    let next = state.after(&rollout.definition, transition)?;
+    check_signature(&rollout.definition, &next)?;
+    Ok(next)
+}
