@@ -1,0 +1,205 @@
+//! The conditions of an advance.
+
+use verdict_config::definition::{Measure, RolloutMode, RolloutPhase};
+use verdict_config::time::DurationMs;
+
+use super::Round;
+use crate::evidence::{Check, needs_labels};
+use crate::guardrails::{Subject, applicable};
+use crate::verdict::{Wait, WaitKind};
+
+/// A test at this share of its threshold holds the rollout.
+const SUSPICION_ENTER: f64 = 0.2;
+/// The hold lasts until the test is below this share, so that one lucky look does not end it.
+const SUSPICION_LEAVE: f64 = 0.1;
+/// With fewer groups of units in an arm, the test could hardly prove even a total failure.
+const PROMOTION_GROUPS_MIN: u64 = 32;
+
+#[derive(Default)]
+struct Waits(Vec<Wait>);
+
+impl Waits {
+    fn add(&mut self, kind: WaitKind, detail: impl Into<Option<String>>) {
+        self.0.extend(detail.into().map(|detail| Wait { kind, detail }));
+    }
+
+    fn add_check(&mut self, kind: WaitKind, name: &str, check: &Check) {
+        if let Check::Pending(detail) = check {
+            self.add(kind, format!("{name}: {detail}"));
+        }
+    }
+
+    fn require_count(&mut self, kind: WaitKind, name: &str, counts: [i64; 2], needed: u64) {
+        let [canary, control] = counts;
+        if u64::try_from(canary.min(control)).unwrap_or(0) < needed {
+            let detail =
+                format!("{name}: the canary has {canary} and the control {control} of {needed}");
+            self.add(kind, detail);
+        }
+    }
+}
+
+impl Round<'_> {
+    /// Returns every condition of the next advance that is not met.
+    pub(super) fn waits(&self) -> Vec<Wait> {
+        let mut waits = Waits::default();
+        self.check_permission(&mut waits);
+        if self.phase() == RolloutPhase::Champion {
+            waits.add(
+                WaitKind::Time,
+                self.time_left("the watch", self.rollout.definition.watch_for),
+            );
+            self.check_health(&mut waits);
+            return waits.0;
+        }
+        waits.add_check(WaitKind::Readiness, "readiness", &self.evidence.readiness);
+        let promotes = self.is_last && !self.phase().is_preparing();
+        if promotes || self.phase() == RolloutPhase::Distributed {
+            waits.add_check(WaitKind::Suite, "test suite", &self.evidence.suite);
+        }
+        if !self.phase().is_preparing() {
+            waits.add(WaitKind::Time, self.time_left("the step", self.step.duration_min));
+            self.check_health(&mut waits);
+            self.check_samples(&mut waits);
+            self.check_measures(&mut waits);
+            self.check_margins(&mut waits);
+        }
+        waits.0
+    }
+
+    pub(super) fn time_left(&self, name: &str, duration: DurationMs) -> Option<String> {
+        let left_ms = duration.0.saturating_sub(self.rollout.elapsed_ms(self.now));
+        let seconds = left_ms.unsigned_abs().div_ceil(1_000);
+        (left_ms > 0).then(|| format!("{name} lasts {duration}, of which {seconds} s are left"))
+    }
+
+    fn check_permission(&self, waits: &mut Waits) {
+        let (definition, state) = (self.rollout.definition, self.rollout.state);
+        let kind = match state.mode {
+            RolloutMode::Running if definition.is_in_window(self.now) => WaitKind::Gate,
+            RolloutMode::Running => WaitKind::Window,
+            RolloutMode::Paused | RolloutMode::Frozen => WaitKind::Paused,
+        };
+        waits.add(kind, state.obstacle(definition, self.now));
+        if !state.phase.advances_traffic() {
+            return;
+        }
+        let limits = &self.evidence.limits;
+        if let Some(budget) = limits.spent_budget {
+            waits.add(WaitKind::Budget, format!("the day's budget of {budget} actions is spent"));
+        }
+        if let Some(until) = limits.cool_down_until.filter(|until| self.now < *until) {
+            waits
+                .add(WaitKind::CoolDown, format!("the cool-down after a rollback ends at {until}"));
+        }
+    }
+
+    fn check_health(&self, waits: &mut Waits) {
+        let evidence = self.evidence;
+        if !evidence.silent.is_empty() {
+            waits.add(WaitKind::Nodes, format!("no report from the nodes {:?}", evidence.silent));
+        }
+        for node in &evidence.nodes {
+            let id = node.node_id;
+            waits.add(
+                WaitKind::Nodes,
+                node.incomplete.as_ref().map(|why| format!("node {id}: {why}")),
+            );
+            if let Some(breaker) = &node.breaker {
+                let detail =
+                    format!("the circuit breaker of node {id} opened at {}", breaker.since);
+                waits.add(WaitKind::Breaker, detail);
+            }
+        }
+        if let Some(experiment) = &evidence.experiment {
+            waits.add(WaitKind::Nodes, experiment.incomplete.clone());
+        }
+        let level = if evidence.was_clear { SUSPICION_ENTER } else { SUSPICION_LEAVE };
+        let suspected = self.assessment.strongest().filter(|finding| finding.progress() >= level);
+        waits.add(WaitKind::Suspicion, suspected.map(|finding| format!("suspected: {finding}")));
+        waits.add(WaitKind::Suspicion, self.sample_ratio_mismatch().map(|found| found.to_string()));
+    }
+
+    fn samples_min(&self) -> u64 {
+        self.step.samples_min.max(1)
+    }
+
+    fn check_samples(&self, waits: &mut Waits) {
+        if self.is_timed() {
+            return;
+        }
+        let needed = self.samples_min();
+        if self.is_ramp() {
+            let units = self.evidence.experiment.as_ref().map_or(0, |experiment| experiment.units);
+            let detail = || format!("the experiment's smallest arm has {units} of {needed} units");
+            return waits.add(WaitKind::Samples, (units < needed).then(detail));
+        }
+        waits.require_count(
+            WaitKind::Samples,
+            "decisions in this step",
+            self.decisions(None),
+            needed,
+        );
+        // A large region must not vouch for one that this step adds.
+        let traffic = self.rollout.state.traffic.as_ref();
+        let excluded = traffic.map_or(&[][..], |traffic| &traffic.excluded_regions);
+        for region in self.step.regions.iter().filter(|region| !excluded.contains(region)) {
+            let name = format!("decisions in region {region}");
+            waits.require_count(WaitKind::Samples, &name, self.decisions(Some(region)), needed);
+        }
+        if self.is_last {
+            let groups =
+                self.assessment.counts.decisions.each_ref().map(|arm| arm.iter().count() as i64);
+            let needed = needed.div_ceil(2).min(PROMOTION_GROUPS_MIN);
+            waits.require_count(WaitKind::Samples, "groups of distinct units", groups, needed);
+        }
+    }
+
+    /// Returns the decisions of canary and control in this epoch.
+    fn decisions(&self, region: Option<&str>) -> [i64; 2] {
+        let nodes = self.evidence.nodes.iter();
+        nodes
+            .filter(|node| region.is_none_or(|region| node.region == region))
+            .map(|node| node.tally.decisions(self.rollout.state.epoch))
+            .fold([0, 0], |total, node| [0, 1].map(|arm| node[arm].saturating_add(total[arm])))
+    }
+
+    /// Requires values for each guardrail. Labels are late, so those of earlier steps count.
+    fn check_measures(&self, waits: &mut Waits) {
+        if self.phase() == RolloutPhase::Shadow && !self.is_last {
+            return;
+        }
+        for (position, guardrail) in applicable(self.rollout) {
+            let subject = Subject::mean(position, guardrail);
+            let totals = self.assessment.counts.measure(position, None).map(|arm| arm.total());
+            let (kind, values) = match &guardrail.measure {
+                measure if needs_labels(measure) => (WaitKind::Labels, "labels"),
+                Measure::EstimatedMisclassification => (WaitKind::Samples, "scores"),
+                // A missing outcome counts as 0, so a broken feed would look like two equal arms.
+                Measure::Outcome(_) if self.is_last && totals.iter().all(|arm| arm.sum == 0) => {
+                    waits.add(WaitKind::Labels, format!("the {subject} is still 0 in both arms"));
+                    continue;
+                }
+                _ => continue,
+            };
+            let name = format!("{values} for {subject}");
+            waits.require_count(kind, &name, totals.map(|arm| arm.count), self.samples_min());
+        }
+    }
+
+    /// Requires the proof of each margin in the last step that can measure it.
+    fn check_margins(&self, waits: &mut Waits) {
+        let steps = self.rollout.definition.steps();
+        let is_shadow_next =
+            steps.get(self.rollout.state.step as usize + 1).is_some_and(|next| next.shadow);
+        for finding in self.assessment.margins(self.rollout) {
+            let ends_with_shadow =
+                matches!(finding.subject, Subject::Mean { measure: Measure::Disagreement, .. });
+            if (self.is_last || (ends_with_shadow && !is_shadow_next)) && !finding.is_proven() {
+                let margin = finding.claim.bound.abs();
+                waits
+                    .add(WaitKind::Margin, format!("no proof of a loss below {margin}: {finding}"));
+            }
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! One decision as the guardrails see it, and the value of each measure for it.
+
+use serde::{Deserialize, Serialize};
+use verdict_config::definition::Measure;
+
+/// Outcomes count with at most this size, so that one report cannot fill a sum.
+const OUTCOME_MAX: f64 = 1e9;
+
+/// A side of the comparison. Pairs of values are in this order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Arm {
+    /// The challenger, also in shadow and after its promotion.
+    #[default]
+    Canary,
+    /// The champion from before the rollout.
+    Control,
+}
+
+/// The outcome of a decision, as far as the measures distinguish it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Action {
+    /// The request passes.
+    #[default]
+    Approve,
+    /// Any outcome between an approval and a decline.
+    Review,
+    /// The request is refused.
+    Decline,
+}
+
+/// One decision of one arm. A decision with a shadow run gives two samples of the same group.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+pub struct Sample {
+    /// The epoch of the rollout.
+    pub epoch: u32,
+    /// The arm.
+    pub arm: Arm,
+    /// Eight bits of a hash of the unit: equal on all nodes, and independent of the arm.
+    pub group: u8,
+    /// Bit `i` is set if the decision is in the rollout's segment `i`.
+    pub segments: u32,
+    /// Whether a model or the rules failed.
+    pub failed: bool,
+    /// Whether a score was not a number. That is a failure, too.
+    pub nan: bool,
+    /// The time of the decision.
+    pub latency_us: u64,
+    /// The outcome.
+    pub action: Action,
+    /// In shadow, for both samples: whether the two outcomes differ.
+    pub disagrees: Option<bool>,
+    /// The model's probability of the positive label, from 0 to 1.
+    pub score: Option<f64>,
+    /// Whether `score` belongs to a classifier's best class, and `label` says that it was right.
+    pub is_class: bool,
+    /// Whether the mature label is positive.
+    pub label: Option<bool>,
+    /// The sums of the reported outcomes, by name.
+    pub outcomes: Vec<(String, f64)>,
+}
+
+impl Sample {
+    /// Returns the measure's value times its [`scale`], or `None` if the decision has no such value.
+    #[must_use]
+    pub fn value(&self, measure: &Measure) -> Option<i64> {
+        let score = self.score.filter(|score| score.is_finite()).map(|score| score.clamp(0.0, 1.0));
+        let is_approved = self.action == Action::Approve;
+        let value: f64 = match measure {
+            Measure::Latency => return None,
+            Measure::ErrorRate => (self.failed || self.nan).into(),
+            Measure::DeclineRate => (self.action == Action::Decline).into(),
+            Measure::ReviewRate => (self.action == Action::Review).into(),
+            Measure::Disagreement => (self.disagrees? && self.arm == Arm::Canary).into(),
+            Measure::Brier => {
+                let error = score? - f64::from(self.label?);
+                error * error
+            }
+            Measure::Misclassification if self.is_class => (!self.label?).into(),
+            Measure::EstimatedMisclassification if self.is_class => 1.0 - score?,
+            Measure::MissedRate | Measure::FalseAlarmRate if self.is_class => return None,
+            Measure::Misclassification => ((score? >= 0.5) != self.label?).into(),
+            Measure::EstimatedMisclassification => score?.min(1.0 - score?),
+            Measure::MissedRate => (self.label? && is_approved).into(),
+            Measure::FalseAlarmRate => (!self.label? && !is_approved).into(),
+            Measure::Outcome(name) => {
+                let reported = self.outcomes.iter().filter(|outcome| outcome.0 == *name);
+                reported.map(|outcome| outcome.1).sum::<f64>().clamp(-OUTCOME_MAX, OUTCOME_MAX)
+            }
+        };
+        Some((value * scale(measure)).round() as i64)
+    }
+}
+
+/// Returns the integer that represents a value of 1 in the sums of a measure.
+#[must_use]
+pub const fn scale(measure: &Measure) -> f64 {
+    match measure {
+        Measure::Brier | Measure::EstimatedMisclassification => 1e6,
+        Measure::Outcome(_) => 1e3,
+        _ => 1.0,
+    }
+}
+
+/// Returns whether only labelled decisions have a value of this measure.
+#[must_use]
+pub const fn needs_labels(measure: &Measure) -> bool {
+    matches!(
+        measure,
+        Measure::Brier | Measure::Misclassification | Measure::MissedRate | Measure::FalseAlarmRate
+    )
+}

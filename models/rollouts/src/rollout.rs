@@ -1,0 +1,29 @@
+//! A rollout as the controller reads it.
+
+use std::ops::RangeInclusive;
+
+use verdict_config::TimestampMs;
+use verdict_config::definition::{RolloutDefinition, RolloutGuardrail, RolloutState};
+
+/// A rollout's definition and progress at one revision.
+#[derive(Debug, Clone, Copy)]
+pub struct Rollout<'a> {
+    /// The releaser's definition.
+    pub definition: &'a RolloutDefinition,
+    /// The guardrails with their defaults, as the tallies got them.
+    pub guardrails: &'a [RolloutGuardrail],
+    /// The progress.
+    pub state: &'a RolloutState,
+}
+
+impl Rollout<'_> {
+    /// Returns the epochs whose evidence counts.
+    pub(crate) fn epochs(&self) -> RangeInclusive<u32> {
+        self.state.evidence_from..=self.state.epoch
+    }
+
+    /// Returns the age of the epoch; 0 if the clock is behind that of an earlier leader.
+    pub(crate) fn elapsed_ms(&self, now: TimestampMs) -> i64 {
+        now.0.saturating_sub(self.state.since.0).max(0)
+    }
+}
