@@ -44,6 +44,17 @@ impl ModelCard {
     /// Names of the card's files in a model folder.
     pub const FILES: [&str; 2] = [DATA_FILE, PAGE_FILE];
 
+    /// Returns the mean absolute contribution of columns to the predicted labels of a sample of
+    /// rows, largest first. Columns that contribute nothing are absent.
+    #[must_use]
+    pub fn importances(
+        model: &Model,
+        dataset: &Dataset,
+        outputs: &[ModelScores],
+    ) -> Vec<(String, f64)> {
+        Explanations::complete(model, dataset, outputs).columns
+    }
+
     /// Creates the card of a training from its validation rows. `warnings` must quote no cells.
     ///
     /// # Errors

@@ -87,6 +87,13 @@ impl Model {
         self
     }
 
+    /// Returns the model with another reference profile in its manifest.
+    #[must_use]
+    pub fn with_reference_profile(mut self, profile: serde_json::Value) -> Self {
+        self.manifest.reference_profile = Some(profile);
+        self
+    }
+
     /// Returns the name of the model's engine.
     #[must_use]
     pub fn engine(&self) -> &'static str {

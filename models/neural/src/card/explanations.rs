@@ -31,6 +31,14 @@ pub(super) struct Explanations {
 impl Explanations {
     /// Explains the predicted label of each sampled row, or label 0 if `outputs` is empty.
     pub fn new(model: &Model, dataset: &Dataset, outputs: &[ModelScores]) -> Self {
+        let mut explanations = Self::complete(model, dataset, outputs);
+        explanations.columns.truncate(LISTED_MAX);
+        explanations.words.truncate(LISTED_MAX);
+        explanations
+    }
+
+    /// Like [`Self::new`], with all columns and words that contribute.
+    pub fn complete(model: &Model, dataset: &Dataset, outputs: &[ModelScores]) -> Self {
         let rows_max = if model.lane() == Lane::Small { ROWS_MAX } else { SLOW_ROWS_MAX };
         let common = common_words(dataset);
         let is_text = |name: &str| {
@@ -82,6 +90,5 @@ fn largest_means(sums: BTreeMap<String, f64>, rows: usize) -> Vec<(String, f64)>
     let positive = sums.into_iter().filter(|(_, sum)| *sum > 0.0);
     let mut means: Vec<_> = positive.map(|(name, sum)| (name, sum / rows as f64)).collect();
     means.sort_by(|left, right| right.1.total_cmp(&left.1));
-    means.truncate(LISTED_MAX);
     means
 }

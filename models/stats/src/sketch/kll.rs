@@ -111,7 +111,9 @@ impl KllSketch {
         self.extend_range(value, value);
         self.parts.count += 1;
         self.parts.levels[0].push(value);
-        self.compact();
+        if self.parts.levels[0].len() >= self.capacity(0) {
+            self.compact();
+        }
     }
 
     /// Adds all values of another sketch.
@@ -177,7 +179,9 @@ impl KllSketch {
         self.parts.maximum = if empty { high } else { self.parts.maximum.max(high) };
     }
 
-    fn weighted(&self) -> Vec<(f64, u64)> {
+    /// Returns the stored values in ascending order, each with the number of values it represents.
+    #[must_use]
+    pub fn weighted(&self) -> Vec<(f64, u64)> {
         let mut pairs: Vec<(f64, u64)> = Vec::with_capacity(self.stored_values());
         for (level, values) in self.parts.levels.iter().enumerate() {
             pairs.extend(values.iter().map(|&value| (value, 1u64 << level)));
@@ -216,7 +220,7 @@ impl KllSketch {
             self.parts.levels[level].extend(values.pop());
         }
         let coin = SeededRandom::new(u64::from(self.parts.k), self.parts.compactions).bits() & 1;
-        self.parts.compactions += 1;
+        self.parts.compactions = self.parts.compactions.wrapping_add(1);
         let moved = values.into_iter().skip(coin as usize).step_by(2);
         self.parts.levels[level + 1].extend(moved);
     }

@@ -3,21 +3,21 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Minimum share in the stability index. An empty bin thus gives a large difference and not an
-/// infinite one.
+/// Share of an empty bin in the stability index, which thus is large and not infinite.
 pub const SHARE_MIN: f64 = 1e-4;
 
 /// Returns the population stability index of two lists of counts over the same bins:
-/// `sum (q - p) ln(q / p)`, with shares of at least `SHARE_MIN`. Values below 0.1 usually mean a
+/// `sum (q - p) ln(q / p)`, with `SHARE_MIN` for an empty bin. Values below 0.1 usually mean a
 /// stable distribution, and values above 0.25 a shift. Returns `None` unless both lists have rows
 /// and the same number of bins.
 #[must_use]
 pub fn population_stability_index(reference: &[u64], current: &[u64]) -> Option<f64> {
     let (reference, current) = shares(reference, current)?;
+    let filled = |share: f64| if share > 0.0 { share } else { SHARE_MIN };
     let sum = reference
         .iter()
         .zip(&current)
-        .map(|(&p, &q)| (p.max(SHARE_MIN), q.max(SHARE_MIN)))
+        .map(|(&p, &q)| (filled(p), filled(q)))
         .map(|(p, q)| (q - p) * (q / p).ln())
         .sum();
     Some(sum)
