@@ -91,6 +91,12 @@ impl KllSketch {
         Self { parts }
     }
 
+    /// Returns `k`. Only sketches with equal `k` merge.
+    #[must_use]
+    pub const fn accuracy(&self) -> u32 {
+        self.parts.k
+    }
+
     /// Returns the number of inserted values.
     #[must_use]
     pub fn count(&self) -> u64 {

@@ -1,0 +1,217 @@
+//! The profile that applies to a model version, arranged for counting rows.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use verdict_config::kinds::definition::{ProfileSource, ProfileValue};
+use verdict_config::model::{ColumnKind, ModelManifest};
+
+use crate::cells::{Census, OUTPUTS, OutputReader};
+use crate::profile::is_valid_baseline;
+use crate::signals::{Dependence, PairCounts};
+use crate::{Baseline, ColumnProfile, FeatureKind, Profile};
+
+/// The most input columns that live monitoring counts. It takes the most important ones.
+const COLUMNS_MAX: usize = 128;
+/// The fewest rows of a listed category if the list is incomplete. Rarer ones are listed by luck,
+/// and would seem to shrink in every later sample.
+const LISTED_ROWS_MIN: u64 = 20;
+
+/// The origin of a reference.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ReferenceSource {
+    /// The version has no profile.
+    None,
+    /// The model folder, from the training or the import.
+    Model,
+    /// A `profile` object from a data file.
+    File,
+    /// A `profile` object from live traffic.
+    Live,
+}
+
+/// A checked profile together with the columns and labels of its model.
+#[derive(Debug, Clone)]
+pub struct Reference {
+    id: u64,
+    source: ReferenceSource,
+    profile: Profile,
+    /// The inputs, then those of [`OUTPUTS`], then the label.
+    pub(crate) series: Vec<Series>,
+    /// The position in a row of each input of `series`.
+    pub(crate) inputs: Vec<usize>,
+    pub(crate) column_names: Vec<String>,
+    pub(crate) reader: OutputReader,
+    pub(crate) dependence: Dependence,
+    pub(crate) notes: Vec<String>,
+}
+
+/// A column, an output or the label.
+#[derive(Debug, Clone)]
+pub(crate) struct Series {
+    pub name: String,
+    pub kind: ColumnKind,
+    pub role: FeatureKind,
+    /// The default if the profile lacks the series.
+    pub profile: ColumnProfile,
+    /// The bin of each listed category. All others share the last bin.
+    pub positions: BTreeMap<String, usize>,
+}
+
+impl Series {
+    fn new(
+        name: &str,
+        kind: ColumnKind,
+        role: FeatureKind,
+        profile: Option<&ColumnProfile>,
+    ) -> Self {
+        let mut profile = profile.filter(|it| it.kind() == Some(kind)).cloned().unwrap_or_default();
+        if let Some(list) = profile.category.as_mut().filter(|list| list.other > 0) {
+            let rare = list.categories.extract_if(.., |category| category.1 < LISTED_ROWS_MIN);
+            list.other += rare.map(|category| category.1).sum::<u64>();
+        }
+        let listed = profile.category.iter().flat_map(|list| &list.categories);
+        let positions = listed.map(|category| category.0.clone()).zip(0..).collect();
+        Self { name: name.to_owned(), kind, role, profile, positions }
+    }
+}
+
+impl Reference {
+    /// Takes the version's `profile` object, or else the profile in its manifest.
+    ///
+    /// An invalid profile counts as absent, and every report has a note about it. Without any
+    /// profile, accumulators still collect what [`crate::Accumulator::freeze`] needs.
+    #[must_use]
+    pub fn of_model(manifest: &ModelManifest, object: Option<&ProfileValue>) -> Self {
+        let mut notes = Vec::new();
+        let (source, profile) = choose(manifest, object, &mut notes);
+        let described = |at: usize| profile.columns.get(&manifest.columns[at].name);
+        let mut inputs: Vec<usize> = (0..manifest.columns.len()).collect();
+        if inputs.len() > COLUMNS_MAX {
+            notes.push(format!(
+                "only the {COLUMNS_MAX} most important of {} columns are compared",
+                inputs.len()
+            ));
+            let importance = |at: usize| described(at).and_then(|it| it.importance).unwrap_or(0.0);
+            inputs.sort_by(|a, b| importance(*b).total_cmp(&importance(*a)));
+            inputs.truncate(COLUMNS_MAX);
+        }
+        let columns = inputs.iter().map(|at| (&manifest.columns[*at], described(*at)));
+        let mut series: Vec<Series> = columns
+            .map(|(it, profile)| Series::new(&it.name, it.kind, it.kind.into(), profile))
+            .collect();
+        for (name, kind) in OUTPUTS {
+            series.push(Series::new(name, kind, FeatureKind::Output, profile.outputs.get(name)));
+        }
+        let categories = profile.labels.iter().map(|(name, rows)| (name.as_str(), *rows)).collect();
+        let labels = ColumnProfile::new(
+            ColumnKind::Category,
+            &Census { categories, ..Census::default() },
+            1,
+        );
+        let labels = (!profile.labels.is_empty()).then_some(&labels);
+        series.push(Series::new("label", ColumnKind::Category, FeatureKind::Label, labels));
+        let dependence = profile.dependence.clone().unwrap_or_else(|| {
+            let splits = profile.splits(&manifest.columns);
+            Dependence { counts: PairCounts::new(&splits), splits }
+        });
+        let identity = serde_json::to_vec(&(&profile, &manifest.columns, &manifest.labels));
+        Self {
+            id: siphasher::sip::SipHasher13::new().hash(&identity.unwrap_or_default()),
+            source,
+            profile,
+            series,
+            inputs,
+            column_names: manifest.columns.iter().map(|column| column.name.clone()).collect(),
+            reader: OutputReader::new(manifest),
+            dependence,
+            notes,
+        }
+    }
+
+    /// Returns the reference without some input columns, such as sensitive ones. Callers pass their
+    /// cells as missing. Rows then seem to repeat more often, so duplicates are not checked.
+    #[must_use]
+    pub fn without_columns(mut self, names: &[&str]) -> Self {
+        let is_hidden =
+            |at: &usize| self.column_names.get(*at).is_some_and(|it| names.contains(&it.as_str()));
+        let hidden: Vec<usize> = (0..self.column_names.len()).filter(is_hidden).collect();
+        if hidden.is_empty() {
+            return self;
+        }
+        self.inputs.retain(|at| !hidden.contains(at));
+        self.series.retain(|it| !it.role.is_input() || !names.contains(&it.name.as_str()));
+        self.profile.duplicate_share = None;
+        let list =
+            Vec::from_iter(hidden.iter().map(|at| self.column_names[*at].as_str())).join(", ");
+        self.id ^= siphasher::sip::SipHasher13::new().hash(list.as_bytes());
+        self.notes.push(format!("not compared, because excluded from monitoring: {list}"));
+        self
+    }
+
+    /// Returns a hash of the profile, the columns and the labels. It is equal on all nodes.
+    #[must_use]
+    pub const fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// Returns the origin.
+    #[must_use]
+    pub const fn source(&self) -> ReferenceSource {
+        self.source
+    }
+
+    /// Returns the profile, which is empty without a source.
+    #[must_use]
+    pub const fn profile(&self) -> &Profile {
+        &self.profile
+    }
+
+    /// Returns the expected performance: that of the profile, or else of the validation rows.
+    #[must_use]
+    pub const fn baseline(&self) -> Option<Baseline> {
+        self.profile.baseline
+    }
+}
+
+fn choose(
+    manifest: &ModelManifest,
+    object: Option<&ProfileValue>,
+    notes: &mut Vec<String>,
+) -> (ReferenceSource, Profile) {
+    let mut read = |place: &str, json| {
+        Profile::from_json(json).map_err(|error| notes.push(format!("{place}: {error}"))).ok()
+    };
+    let own = manifest.reference_profile.as_ref().and_then(|json| read("the model folder", json));
+    let set = object.and_then(|it| Some((it.source, read("the profile object", &it.profile)?)));
+    let (source, mut profile) = match (set, &own) {
+        (Some((ProfileSource::File, profile)), _) => (ReferenceSource::File, profile),
+        (Some((ProfileSource::Live, profile)), _) => (ReferenceSource::Live, profile),
+        (None, Some(profile)) => (ReferenceSource::Model, profile.clone()),
+        (None, None) => (ReferenceSource::None, Profile::default()),
+    };
+    let own = own.unwrap_or_default();
+    for (name, column) in &mut profile.columns {
+        column.importance = column.importance.or_else(|| own.columns.get(name)?.importance);
+    }
+    if profile.labels.is_empty() {
+        profile.labels = own.labels;
+    }
+    let metric = |name: &str| manifest.metrics.get(name).copied();
+    let validation = metric("n").map(|rows| Baseline {
+        rows: rows as u64,
+        accuracy: metric("accuracy"),
+        macro_f1: metric("macro_f1"),
+        auc: metric("auc"),
+        brier: metric("brier"),
+    });
+    profile.baseline =
+        profile.baseline.or(own.baseline).or(validation.filter(|it| is_valid_baseline(*it)));
+    if source == ReferenceSource::None {
+        notes.push("the version has no reference profile: set one with `verdict drift profile`, or freeze a live window".to_owned());
+    } else if profile.duplicate_share.is_none() {
+        notes.push("the profile has only bins, so KS is a lower bound, and ranges, words and pairs are not compared: `verdict drift profile` makes a full one".to_owned());
+    }
+    (source, profile)
+}
