@@ -26,6 +26,8 @@ pub struct HttpResponse {
     /// The `ETag` header with quotes. Only bulk responses of sets that do not read the time have
     /// one.
     pub etag: Option<String>,
+    /// The variant of a single flag, for monitoring.
+    pub variant: Option<String>,
 }
 
 /// Inputs of a bulk evaluation besides flags and context.
@@ -94,7 +96,7 @@ pub fn evaluate_one(
     let mut body = String::with_capacity(128);
     write_resolution(&mut body, flag, &resolution, stale);
     let status = resolution.error.as_ref().map_or(200, status_of);
-    HttpResponse { status, body, etag: None }
+    HttpResponse { status, body, etag: None, variant: resolution.variant.map(str::to_owned) }
 }
 
 /// Evaluates all flags for `POST /ofrep/v1/evaluate/flags`, including disabled and failing ones,
@@ -115,7 +117,12 @@ pub fn evaluate_all(
             strip_weak_prefix(known) == strip_weak_prefix(&config_tag(set, options.auth_scope))
         });
         if same_configuration && matches_any(wanted, etag) {
-            return HttpResponse { status: 304, body: String::new(), etag: Some(etag.clone()) };
+            return HttpResponse {
+                status: 304,
+                body: String::new(),
+                etag: Some(etag.clone()),
+                variant: None,
+            };
         }
     }
     let mut body = String::with_capacity(64 + set.flags.len() * 96);
@@ -140,13 +147,18 @@ pub fn evaluate_all(
         body.push_str(&streams.to_string());
     }
     body.push('}');
-    HttpResponse { status: 200, body, etag }
+    HttpResponse { status: 200, body, etag, variant: None }
 }
 
 /// Creates the response for an error. The error of a bulk request has the key `""`.
 #[must_use]
 pub fn error_response(key: &str, error: &ResolutionError) -> HttpResponse {
-    HttpResponse { status: status_of(error), body: error_body(key, error), etag: None }
+    HttpResponse {
+        status: status_of(error),
+        body: error_body(key, error),
+        etag: None,
+        variant: None,
+    }
 }
 
 /// Creates the body of an error for statuses that the handler sets itself (401, 403, 429, 500).
