@@ -12,13 +12,16 @@ use verdict_rules::{RuleLimits, Scratch};
 
 use crate::admission::Gate;
 use crate::blobs::BlobStore;
-use crate::inference::Inference;
+use crate::catalogue::{Overlay, ServedRollout};
+use crate::inference::{BreakerOptions, Inference};
 use crate::monitoring::Monitoring;
 use crate::observation::Subscribers;
 use crate::pool::Pool;
 use crate::readiness::{ReadyPeers, Staging};
 use crate::recording::Recording;
+use crate::rollouts::Fallback;
 use crate::serving::{Serving, ServingState};
+use crate::shadow_queue::ShadowQueue;
 use crate::spawn::Spawner;
 use crate::supervisor::{SupervisorMessage, TreeEntry};
 use crate::window_ages::WindowAges;
@@ -30,6 +33,7 @@ pub(crate) struct CoreOptions {
     pub region: Option<String>,
     pub limits: RuleLimits,
     pub model_timeout: Duration,
+    pub breaker: BreakerOptions,
     pub revision_wait: Duration,
     pub stale_after: Duration,
     pub batch_concurrency: usize,
@@ -50,6 +54,9 @@ pub(crate) enum FlowSource {
 pub(crate) struct RuntimeCore {
     pub options: CoreOptions,
     pub serving: Serving,
+    pub shadow: Arc<ShadowQueue>,
+    /// The number of trips of all challengers' breakers.
+    pub trips: tokio::sync::watch::Sender<u64>,
     pub rules: Pool<Scratch>,
     pub inference: Inference,
     pub recording: Recording,
@@ -75,6 +82,23 @@ impl RuntimeCore {
         let in_catalogue =
             state.regions.get(&u64::from(self.options.node_id)).map(|region| &**region);
         in_catalogue.or(self.options.region.as_deref())
+    }
+
+    /// Returns the overlay for the units of a canary. A node that could miss a rollback has none.
+    pub(crate) async fn wait_for_overlay<'a>(
+        &self,
+        state: &ServingState,
+        rollout: &'a ServedRollout,
+        deadline: Instant,
+    ) -> Result<&'a Arc<Overlay>, Fallback> {
+        let is_withdrawn = {
+            let applied = self.log.catalogue();
+            applied.revision() > state.revision && rollout.is_withdrawn_in(&applied)
+        };
+        if is_withdrawn || self.is_stale() {
+            return Err(Fallback::Stale);
+        }
+        rollout.overlay.wait(deadline).await.ok_or(Fallback::Unready)
     }
 
     /// Returns whether the node has been disconnected from its cluster for too long.

@@ -16,7 +16,10 @@
 //! own request: the rules pool and compute threads catch panics in their jobs, and [`catch_panic`]
 //! catches the rest.
 
+mod attempt;
 mod models;
+mod rollout;
+mod shadow;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -35,7 +38,7 @@ use verdict_rules::Scratch;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::journal::{DecisionId, RequestGuard};
-use crate::observation::{Durations, Observation};
+use crate::observation::{Durations, Observation, ObservedArm};
 use crate::pool::{JobResult, PoolError};
 use crate::recording::{
     DecisionResponse, ReadSeries, ReadWindows, RecordOptions, RecordOrigin, RequestTurn,
@@ -43,6 +46,7 @@ use crate::recording::{
 };
 use crate::serving::{ServedFlow, ServingState};
 use crate::spawn::panic_text;
+pub(crate) use shadow::shadow_child;
 
 /// Arrival time and deadline of a request.
 #[derive(Debug, Clone, Copy)]
@@ -99,7 +103,7 @@ pub(crate) async fn decide(
     };
     // Spans contain the flow's name and never the input.
     let span = tracing::debug_span!("decide", flow, revision = state.revision);
-    let mut decision = Decision { core, state, served, timing, durations: Durations::default() };
+    let mut decision = Decision::new(core, state, served, timing);
     let result = decision.run(request).instrument(span).await;
     if let Err(error) = &result {
         core.monitoring.failed(served.flow.name(), timing.received_at, error.code());
@@ -123,9 +127,35 @@ struct Decision<'a> {
     served: &'a Arc<ServedFlow>,
     timing: Timing,
     durations: Durations,
+    /// The state that has `served`: `state`, or an overlay of it.
+    source: &'a ServingState,
+    arm: Option<ObservedArm>,
+    /// The score that a rollout compares, and its probability once the models have run.
+    score: Option<&'a str>,
+    risk: Option<f64>,
 }
 
-impl Decision<'_> {
+impl<'a> Decision<'a> {
+    fn new(
+        core: &'a RuntimeCore,
+        state: &'a Arc<ServingState>,
+        served: &'a Arc<ServedFlow>,
+        timing: Timing,
+    ) -> Self {
+        let durations = Durations::default();
+        Self {
+            core,
+            state,
+            served,
+            timing,
+            durations,
+            source: state,
+            arm: None,
+            score: None,
+            risk: None,
+        }
+    }
+
     async fn run(&mut self, request: DecideRequest) -> Result<DecisionResponse, RuntimeError> {
         let Some(request_id) = &request.request_id else {
             return self.decide_anew(request, None).await;
@@ -150,31 +180,62 @@ impl Decision<'_> {
         request: DecideRequest,
         guard: Option<RequestGuard>,
     ) -> Result<DecisionResponse, RuntimeError> {
+        if let Some(rollout) = self.state.rollouts.of_flow(self.served.flow.name()) {
+            let own = Self::new(self.core, self.state, self.served, self.timing);
+            // The box keeps the future of other flows small.
+            return Box::pin(rollout::decide(own, rollout, request, guard)).await;
+        }
         let id = self.core.recording.journal.next_id();
-        let mut session = self.served.flow.begin(BeginOptions {
+        let mut session = self.begin(id, request)?;
+        let features = session.features();
+        let series = self.read_windows(&mut session);
+        let decided = self.evaluate(session).await?;
+        self.respond(id, decided, features, RecordOrigin { request: guard, series }).await
+    }
+
+    fn is_shadow(&self) -> bool {
+        self.arm.as_ref().is_some_and(|arm| arm.shadow)
+    }
+
+    fn begin(&self, id: DecisionId, request: DecideRequest) -> Result<Session, RuntimeError> {
+        Ok(self.served.flow.begin(BeginOptions {
             request,
-            flags: &self.state.flags,
+            flags: &self.source.flags,
             region: self.core.region_in(self.state),
             id: id.to_string().into(),
             received_at: self.timing.received_at,
             revision: self.state.revision,
             snoozes: &[],
-        })?;
-        let features = session.features();
-        let series = self.read_windows(&mut session);
-        let decided = match self.first_stage(session).await? {
-            FirstStage::Decided(decided) => decided,
-            FirstStage::Refused(refused) => return Err(rules_error(refused)),
+        })?)
+    }
+
+    /// Runs rules and models, and concludes.
+    async fn evaluate(&mut self, session: Session) -> Result<Box<CompletedDecision>, RuntimeError> {
+        match self.first_stage(session).await? {
+            FirstStage::Decided(decided) => Ok(decided),
+            FirstStage::Refused(refused) => Err(rules_error(refused)),
             FirstStage::Models(session, calls) => {
                 let started = Instant::now();
-                let session = self.core.ask_models(session, calls, self.timing.deadline).await;
+                let session = self
+                    .core
+                    .ask_models(session, calls, self.timing.deadline, self.is_shadow())
+                    .await;
                 self.durations.models = Some(started.elapsed());
-                let mut decided = self.conclude(session).await?;
-                self.core.complete_reasons(&mut decided, self.timing.deadline).await;
-                decided
+                self.risk = self.score.and_then(|key| session.risk_probability(key));
+                self.conclude(session).await
             }
-        };
-        let origin = RecordOrigin { request: guard, series };
+        }
+    }
+
+    /// Completes and records a decision.
+    async fn respond(
+        &mut self,
+        id: DecisionId,
+        mut decided: Box<CompletedDecision>,
+        features: Features,
+        origin: RecordOrigin,
+    ) -> Result<DecisionResponse, RuntimeError> {
+        self.core.complete_reasons(&mut decided, self.timing.deadline).await;
         let recorded = self.record(id, *decided, &features, origin).await?;
         Ok(self.finish(recorded, features))
     }
@@ -229,6 +290,9 @@ impl Decision<'_> {
 
     /// Handles a full rules pool: the flow's policy defines whether the request continues.
     fn continue_without_rules(&self, mut session: Session) -> Result<FirstStage, RuntimeError> {
+        if self.is_shadow() {
+            return Err(RuntimeError::Overloaded("the rules pool"));
+        }
         match session.set_rules(Err(RulesFailure::Overloaded)) {
             Err(refused) => Ok(FirstStage::Refused(refused)),
             Ok(()) => Ok(plan_models_or_conclude(session, &mut Scratch::default())),
@@ -283,7 +347,7 @@ impl Decision<'_> {
         let Some(key) = features.enrolments().next().and_then(|_| self.core.log.unit_key()) else {
             return UnitEvents::new();
         };
-        let fields = self.state.experiments.fields_of(self.served.flow.name());
+        let fields = self.source.experiments.fields_of(self.served.flow.name());
         let describe = |exposures| DecisionEvent {
             id: id.0,
             outcome: Some(decided.decision.outcome),
@@ -315,9 +379,11 @@ impl Decision<'_> {
             features,
             models: record.open.calls,
             durations: self.durations,
-            rollout: None,
+            rollout: self.arm.clone(),
         };
-        self.core.monitoring.observe(&observation);
+        if !observation.is_shadow() {
+            self.core.monitoring.observe(&observation);
+        }
         self.core.subscribers.publish(observation);
         response
     }

@@ -11,6 +11,7 @@ mod exposures;
 mod infer;
 mod inventory;
 mod outcomes;
+mod overlays;
 mod plan;
 mod recorded_flow;
 mod repair;
@@ -77,8 +78,8 @@ impl std::fmt::Debug for Handle {
 }
 
 impl Handle {
-    pub(crate) fn new(core: RuntimeCore) -> Self {
-        Self { core: Arc::new(core) }
+    pub(crate) fn new(core: Arc<RuntimeCore>) -> Self {
+        Self { core }
     }
 
     /// Decides one request.
@@ -115,7 +116,10 @@ impl Handle {
             return Err(RuntimeError::FlowNotFound(flow.chars().take(80).collect()));
         };
         let (core, state) = (&self.core, &state);
-        let mut order = BatchOrder::new(&core.recording.journal, &served.flow);
+        let rollout = state.rollouts.of_flow(flow);
+        let other = rollout.and_then(|it| it.other_flow()).filter(|it| !served.has_windows_of(it));
+        let other = other.as_ref().map(|other| &*other.flow);
+        let mut order = BatchOrder::new(&core.recording.journal, &served.flow, other);
         let deciding = requests.into_iter().map(|request| {
             let turn = request.as_ref().map(|request| order.add(request)).unwrap_or_default();
             async move {
@@ -128,6 +132,8 @@ impl Handle {
                 catch_panic(decide(core, state, flow, request?, timing)).await
             }
         });
+        let canary = rollout.filter(|it| it.splits()).and_then(|it| it.overlay.get());
+        let challengers = canary.into_iter().flat_map(|overlay| &overlay.models);
         let concurrency = state
             .models
             .values()
@@ -135,6 +141,7 @@ impl Handle {
                 let rows = core.inference.rows_at_once(&model.content_hash)?;
                 served.flow.calls_model(&model.content_hash, &state.flags).then_some(rows)
             })
+            .chain(challengers.filter_map(|hash| core.inference.rows_at_once(hash)))
             .fold(core.options.batch_concurrency, usize::min);
         Ok(futures::stream::iter(deciding).buffered(concurrency).collect().await)
     }

@@ -24,6 +24,7 @@
 //! Models are keyed by content hash. Requests of different catalogue revisions can share batches
 //! and cached results without mixing model versions.
 
+mod aside;
 mod breaker;
 mod cache;
 mod compute;
@@ -365,6 +366,11 @@ impl Inference {
         self.shared.models.read().get(content_hash).is_some_and(|model| model.is_loaded())
     }
 
+    /// Sets the models that are unloaded last when memory runs short.
+    pub fn prefer(&self, hashes: BTreeSet<Arc<str>>) {
+        *self.shared.preferred.lock() = hashes;
+    }
+
     /// Removes the queues and memory of all models except these. Running requests finish.
     pub fn retain(&self, hashes: &BTreeSet<Arc<str>>) {
         let gone: Vec<Arc<ModelState>> = {
@@ -450,7 +456,7 @@ fn run_now(model: &Model, row: &ModelRow) -> Result<ModelOutput, InferenceError>
 }
 
 /// Returns the scores in an output.
-fn scores(output: ModelOutput) -> Result<ModelScores, InferenceError> {
+pub(crate) fn scores(output: ModelOutput) -> Result<ModelScores, InferenceError> {
     match output {
         ModelOutput::Scores(scores) => Ok(scores),
         ModelOutput::Embedding(_) => Err(InferenceError::Failed(ModelError {

@@ -35,6 +35,7 @@ mod recording;
 pub mod rollouts;
 mod runtime;
 pub mod serving;
+mod shadow_queue;
 pub mod spawn;
 pub mod supervisor;
 mod window_ages;

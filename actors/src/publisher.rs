@@ -14,6 +14,8 @@
 //! start there is none. The state is then served without that model: its calls fail as the flow's
 //! policies define, and the status names it.
 
+mod overlays;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -27,8 +29,8 @@ use verdict_rules::RuleLimits;
 
 use crate::blobs::{BlobStore, LogSpan};
 use crate::catalogue::{
-    CatalogueObjects, CompileOptions, LastCompiled, ObjectFault, ObjectFinding, compile,
-    is_compiled,
+    CatalogueObjects, CompileOptions, LastCompiled, ObjectFault, ObjectFinding, ServedRollouts,
+    compile, is_compiled,
 };
 use crate::inference::Inference;
 use crate::readiness::Staging;
@@ -97,7 +99,12 @@ impl Publisher {
         let started = Instant::now();
         let objects = CatalogueObjects::from(catalogue);
         let compilation = compile(&objects, None, CompileOptions { limits, check: false });
-        let Some(state) = compilation.state else { return Err(compilation.report.faults) };
+        let Some(mut state) = compilation.state else { return Err(compilation.report.faults) };
+        state.rollouts = Arc::new(ServedRollouts::read(&state, None));
+        for rollout in &state.rollouts.live {
+            // The windows of an overlay count from the first request on. Its loader reports faults.
+            drop(catch_panic("overlay", || rollout.compile(&state)));
+        }
         let state = Arc::new(state);
         compiled.record_served(&state);
         let models_unavailable = warm(inference, &state, []);
@@ -194,6 +201,8 @@ impl Publisher {
         let changed = newest.objects_by_id().changed_since(&served.objects, Arc::ptr_eq);
         let is_light = |changed: &Changed<'_, ObjectId, Arc<Object>>| match changed.key.kind {
             ObjectKind::Flag => changed.before.is_some() && changed.after.is_some(),
+            // The end of a rollout may write the ages of windows.
+            ObjectKind::RolloutState => false,
             _ => !is_compiled(changed.key),
         };
         let bytes = |changed: &Changed<'_, ObjectId, Arc<Object>>| {
@@ -204,6 +213,7 @@ impl Publisher {
             && changed.iter().all(is_light)
             && changed.iter().map(bytes).sum::<usize>() <= LIGHT_BYTES_MAX
             && self.serving.status().models_unavailable.is_empty()
+            && served.rollouts.optional_models.iter().all(|hash| self.inference.is_loaded(hash))
     }
 
     /// Compiles a catalogue and swaps it in, or records why it cannot be served.
@@ -224,18 +234,23 @@ impl Publisher {
         });
         // A leader compiled this catalogue before it was committed.
         let last = self.compiled.get().filter(|last| last.revision >= before.revision);
+        let last = before.rollouts.find_adopted(&objects).or(last);
         let compilation = compile(&objects, Some(last.as_ref().unwrap_or(&before)), options);
         status.compile_us_last = elapsed_us(started);
         metrics::histogram!("verdict_publish_seconds").record(started.elapsed().as_secs_f64());
-        let Some(state) = compilation.state else {
+        let Some(mut state) = compilation.state else {
             return self.report_faults(status, compilation.report.faults);
         };
+        state.rollouts = Arc::new(ServedRollouts::read(&state, Some(&before)));
         let state = Arc::new(state);
         let known = &self.serving.status().models_unavailable;
         // Otherwise every change of a flag would run each encoder, and load the evicted ones again.
         let served = before.models.iter().filter(|(name, _)| !known.contains_key(*name));
-        let unavailable =
-            warm(&self.inference, &state, served.map(|(_, model)| &model.content_hash));
+        let skipped = served
+            .map(|(_, model)| &model.content_hash)
+            .filter(|hash| !before.rollouts.optional_models.contains(*hash))
+            .chain(&state.rollouts.optional_models);
+        let unavailable = warm(&self.inference, &state, skipped);
         let newly: Vec<ObjectFault> = unavailable
             .iter()
             .filter(|(name, reason)| known.get(*name) != Some(*reason))
@@ -256,6 +271,9 @@ impl Publisher {
             log_findings(&findings, &status.findings);
             status.findings = findings;
         }
+        let in_rollouts = overlays::models_of_rollouts(&state);
+        retained.extend(in_rollouts.iter().cloned());
+        self.inference.prefer(in_rollouts);
         self.serving.publish(state);
         // Requests may still use the previous state, and a rollback would most likely return to it.
         self.inference.retain(&retained);

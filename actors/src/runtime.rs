@@ -204,8 +204,13 @@ impl Runtime {
             tree: Arc::clone(&tree),
             warned: None,
         };
-        let children =
-            vec![rules.branch(), inference.branch(), publisher.child(), reporter.child()];
+        let children = vec![
+            rules.branch(),
+            inference.branch(),
+            publisher.child(),
+            publisher.overlays_child(),
+            reporter.child(),
+        ];
         let root =
             Supervisor::start_root(Arc::clone(&tree), children).await.map_err(StartError::Tree)?;
         let core = RuntimeCore {
@@ -214,6 +219,7 @@ impl Runtime {
                 region: options.region,
                 limits: options.rule_limits,
                 model_timeout: options.model_timeout,
+                breaker: options.inference.breaker,
                 revision_wait: options.revision_wait,
                 stale_after: options.stale_after,
                 batch_concurrency: options.batch_concurrency.clamp(1, 1_024),
@@ -221,6 +227,8 @@ impl Runtime {
                 blob_replicas: options.blob_replicas.max(1),
             },
             staging,
+            shadow: Arc::default(),
+            trips: tokio::sync::watch::Sender::new(0),
             peers: options.peers,
             serving,
             rules,
@@ -238,7 +246,14 @@ impl Runtime {
             root,
             stale: StaleCheck::new(),
         };
-        Ok((Handle::new(core), StartReport { journal: recovery }))
+        let core = Arc::new(core);
+        // A slow model in shadow leaves half of the cores to the champion.
+        let workers = (workers_or_cores(options.inference.small.threads) / 2).max(1);
+        let shadow = crate::decide::shadow_child(&core, workers);
+        let handle = Handle::new(core);
+        // The supervisor retries a start that fails.
+        drop(handle.supervise(shadow).await);
+        Ok((handle, StartReport { journal: recovery }))
     }
 }
 

@@ -18,7 +18,7 @@ use verdict_decisions::CompiledFlow;
 use verdict_rules::WindowRead;
 use verdict_rules::window::WindowMeasure;
 
-use crate::catalogue::{FlowWindows, ServingState};
+use crate::catalogue::{FlowWindows, ServedFlow, ServingState};
 use crate::journal::{Journal, JournalError, SearchQuery, files};
 
 const FILE_NAME: &str = "windows.since";
@@ -52,13 +52,15 @@ impl std::fmt::Debug for WindowAges {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct KnownWindows {
     since: WindowStarts,
     /// Whether no start times were stored yet. All current windows then count as complete.
     first: bool,
     /// Whether the file is up to date.
     written: bool,
+    /// Whether some windows may be those of an overlay, which can end without a change of any flow.
+    has_overlays: bool,
 }
 
 /// Returns the name of a window's series, without its key. Windows with the same measure, length
@@ -87,8 +89,8 @@ impl WindowAges {
     /// silent error.
     pub(crate) fn open(folder: &Path, journal: Journal) -> Self {
         let known = match read(folder) {
-            Ok(Some(since)) => KnownWindows { since, first: false, written: true },
-            Ok(None) => KnownWindows { since: WindowStarts::new(), first: true, written: false },
+            Ok(Some(since)) => KnownWindows { since, written: true, ..KnownWindows::default() },
+            Ok(None) => KnownWindows { first: true, ..KnownWindows::default() },
             Err(detail) => {
                 tracing::warn!(
                     file = FILE_NAME,
@@ -96,7 +98,7 @@ impl WindowAges {
                     "the ages of windows are lost: decisions say windows_partial until each \
                          window is full again"
                 );
-                KnownWindows { since: WindowStarts::new(), first: false, written: false }
+                KnownWindows::default()
             }
         };
         Self { folder: folder.to_owned(), journal, known: Mutex::new(known) }
@@ -107,47 +109,73 @@ impl WindowAges {
         let mut known = self.known.lock();
         let gone = known.since.keys().any(|flow| !state.flows.contains_key(flow));
         let settled = state.flows.values().all(|served| served.windows.get().is_some());
-        if settled && !gone && known.written {
+        let has_overlays = !state.rollouts.live.is_empty();
+        let had_overlays = std::mem::replace(&mut known.has_overlays, has_overlays);
+        if settled && !gone && known.written && !had_overlays {
             return;
         }
-        let before = std::mem::take(&mut known.since);
-        let first = std::mem::take(&mut known.first);
-        for (name, served) in state.flows.iter() {
-            let old = before.get(name);
-            let mut since = BTreeMap::new();
-            let mut decided: Option<bool> = None;
-            for read in served.flow.windows() {
-                let series = series_text(&served.flow, read);
-                let at = match old.and_then(|old| old.get(&series)) {
-                    Some(at) => *at,
-                    None if first => COMPLETE,
-                    None if *decided.get_or_insert_with(|| self.has_decided(name)) => now.0,
-                    None => COMPLETE,
-                };
-                since.insert(series, at);
-            }
-            let until = |read: &std::sync::Arc<WindowRead>| {
-                let at = since.get(&series_text(&served.flow, read)).copied().unwrap_or(COMPLETE);
-                at.saturating_add_unsigned(if at == COMPLETE { 0 } else { read.window_ms })
-            };
-            let until_ms: Box<[i64]> = served.flow.windows().iter().map(until).collect();
-            let last_ms = until_ms.iter().copied().max().unwrap_or(COMPLETE);
-            // A flow that is shared with the previous state has its times already.
-            drop(served.windows.set(FlowWindows { until_ms, last_ms }));
-            known.since.insert(name.clone(), since);
+        let mut next = WindowStarts::new();
+        let overlays = state.rollouts.live.iter().filter_map(|rollout| rollout.other_flow());
+        for served in state.flows.values().cloned().chain(overlays) {
+            self.add_flow(&served, &known, now, &mut next);
         }
-        if before != known.since || !known.written {
-            known.written = match write(&self.folder, &known.since) {
-                Ok(()) => true,
-                Err(error) => {
-                    tracing::warn!(
-                        %error,
-                        file = FILE_NAME,
-                        "the ages of windows cannot be written: check the disk"
-                    );
-                    false
-                }
+        known.first = false;
+        self.store(&mut known, next);
+    }
+
+    /// Adds the windows of an overlay's flow, which count from now on. Blocking.
+    pub(crate) fn observe_overlay(&self, served: &ServedFlow, now: TimestampMs) {
+        let mut known = self.known.lock();
+        let mut next = known.since.clone();
+        self.add_flow(served, &known, now, &mut next);
+        known.has_overlays = true;
+        self.store(&mut known, next);
+    }
+
+    fn add_flow(
+        &self,
+        served: &ServedFlow,
+        known: &KnownWindows,
+        now: TimestampMs,
+        next: &mut WindowStarts,
+    ) {
+        let name: &str = served.flow.name();
+        let (old, since) = (known.since.get(name), next.entry(name.to_owned()).or_default());
+        let mut decided: Option<bool> = None;
+        let mut until_ms = Vec::new();
+        for read in served.flow.windows() {
+            let series = series_text(&served.flow, read);
+            let at = match old.and_then(|old| old.get(&series)) {
+                Some(at) => *at,
+                None if known.first => COMPLETE,
+                None if *decided.get_or_insert_with(|| self.has_decided(name)) => now.0,
+                None => COMPLETE,
             };
+            since.insert(series, at);
+            until_ms.push(at.saturating_add_unsigned(if at == COMPLETE {
+                0
+            } else {
+                read.window_ms
+            }));
+        }
+        let last_ms = until_ms.iter().copied().max().unwrap_or(COMPLETE);
+        // A flow that is shared with the previous state has its times already.
+        drop(served.windows.set(FlowWindows { until_ms: until_ms.into(), last_ms }));
+    }
+
+    fn store(&self, known: &mut KnownWindows, next: WindowStarts) {
+        if next == known.since && known.written {
+            return;
+        }
+        known.since = next;
+        let result = write(&self.folder, &known.since);
+        known.written = result.is_ok();
+        if let Err(error) = result {
+            tracing::warn!(
+                %error,
+                file = FILE_NAME,
+                "the ages of windows cannot be written: check the disk"
+            );
         }
     }
 

@@ -245,6 +245,7 @@ impl<'a> Compiler<'a> {
                 models: self.models,
                 regions: regions_of(self.objects),
                 objects: self.objects.objects.clone(),
+                rollouts: Arc::default(),
                 typed: self.typed,
                 limits: self.options.limits,
             }),

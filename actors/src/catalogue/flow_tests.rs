@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use verdict_decisions::{FlowCoverage, FlowTestReport, TestScorer};
 
-use super::{CatalogueObjects, CheckReport, CompileOptions, compile};
+use super::{CatalogueObjects, CheckReport, CompileOptions, check_rollouts, compile};
 use crate::catalogue::{ServedFlow, ServingState};
 
 /// Test results of one flow.
@@ -36,6 +36,8 @@ pub fn check_catalogue_with_models(
     let mut report = compilation.report;
     if let Some(state) = &compilation.state {
         report.flow_tests = run_flow_tests(state, None, models);
+        let ids = objects.objects.iter().map(|(id, _)| id);
+        report.faults.extend(check_rollouts(state, ids, models));
     }
     report.refuse(objects.objects.iter().map(|(id, _)| id));
     report

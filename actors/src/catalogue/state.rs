@@ -6,17 +6,18 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use verdict_config::flags::FlagSet;
-use verdict_config::{EvaluationVersion, ObjectId, OrderedMap, TimestampMs};
+use verdict_config::{EvaluationVersion, ObjectId, ObjectKind, OrderedMap, TimestampMs};
 use verdict_consensus::Object;
-use verdict_decisions::{CompiledFlow, ModelInterface, Session};
+use verdict_decisions::{CompiledFlow, CompletedDecision, ModelInterface, Session};
 use verdict_rules::RuleLimits;
 
 use super::compile::flows::{findings_of_flow, findings_of_set};
 use super::objects::TypedObject;
-use super::{ObjectFinding, RuleSetTests, ServedExperiments};
+use super::{ObjectFault, ObjectFinding, RuleSetTests, ServedExperiments, ServedRollouts};
 use crate::journal::flows::FlowLease;
 
 /// Everything that decisions use, all of one revision.
+#[derive(Clone)]
 pub struct ServingState {
     /// The catalogue's revision.
     pub revision: u64,
@@ -30,6 +31,8 @@ pub struct ServingState {
     pub models: Arc<BTreeMap<String, Arc<ModelInterface>>>,
     /// The experiments, metrics and labels.
     pub experiments: Arc<ServedExperiments>,
+    /// The rollouts. Only a state that the publisher serves has them.
+    pub(crate) rollouts: Arc<ServedRollouts>,
     /// Findings for running experiments that cannot work as they are.
     pub(crate) refused_experiments: Arc<[ObjectFinding]>,
     /// Findings for models that a flag can select but that do not fit its flow.
@@ -51,6 +54,37 @@ impl ServingState {
     #[must_use]
     pub const fn evaluation(&self) -> EvaluationVersion {
         self.limits.evaluation
+    }
+
+    /// Returns a text that changes whenever a rollout gives other flags to some units.
+    #[must_use]
+    pub fn flag_splits(&self) -> String {
+        let splitting = self.rollouts.live.iter().filter(|rollout| rollout.splits_flags());
+        splitting.map(|it| format!("+{}.{}", it.state.run, it.state.epoch)).collect()
+    }
+
+    pub(crate) fn objects_of(&self, kind: ObjectKind) -> impl Iterator<Item = &Arc<Object>> {
+        let from = self.objects.range_by(move |id| id.kind < kind);
+        from.take_while(move |(id, _)| id.kind == kind).map(|(_, object)| object)
+    }
+
+    /// Returns the content hashes of the models that a flow can call.
+    pub(crate) fn called_models(&self, flow: &str) -> Vec<Arc<str>> {
+        self.flows.get(flow).map(|it| it.flow.called_models(&self.flags)).unwrap_or_default()
+    }
+
+    /// Returns a fault for each score whose risk is reversed against an earlier state.
+    pub(crate) fn flipped_risks(&self, before: &Self) -> Vec<ObjectFault> {
+        let mut faults = Vec::new();
+        for object in self.objects_of(ObjectKind::Flow) {
+            let name = object.id.name.as_str();
+            let Some((new, old)) = self.flows.get(name).zip(before.flows.get(name)) else {
+                continue;
+            };
+            let found = new.flow.flipped_risks(&old.flow, &self.flags).into_iter();
+            faults.extend(found.map(|fault| ObjectFault { object: object.id.clone(), fault }));
+        }
+        faults
     }
 
     /// Returns the findings that block the next change of an object.
@@ -104,6 +138,22 @@ impl ServedFlow {
     ) -> Self {
         let (tests, windows, lease) = (OnceLock::new(), OnceLock::new(), OnceLock::new());
         Self { flow: Arc::new(flow), key, rule_set_keys, sources, tests, windows, lease }
+    }
+
+    /// Returns whether another version of the flow counts in the same series.
+    pub(crate) fn has_windows_of(&self, other: &Self) -> bool {
+        let key_type = |of: &Self, slot| of.flow.schema().field(slot).map(|(_, it)| it.field_type);
+        let mut keys = self.flow.windows().iter().map(|read| read.key_field);
+        self.flow.windows() == other.flow.windows()
+            && keys.all(|slot| key_type(self, slot) == key_type(other, slot))
+    }
+
+    /// Lets a decision of this flow count in the windows of the other arm too. The journal counts a
+    /// series of both once.
+    pub(crate) fn add_windows_of(&self, other: &Self, decided: &mut CompletedDecision) {
+        if !self.has_windows_of(other) {
+            decided.window_events.extend(other.flow.window_events(&decided.record));
+        }
     }
 }
 

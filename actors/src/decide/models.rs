@@ -9,7 +9,7 @@ use verdict_decisions::{CompletedDecision, ModelCall, ModelFailure, Session};
 use verdict_neural::NeuralError;
 
 use crate::core::RuntimeCore;
-use crate::inference::{InferenceError, ModelError};
+use crate::inference::{InferenceError, ModelError, scores};
 
 /// Maximum rounds of calls: selected models, then fallbacks. More are never needed.
 const ROUNDS_MAX: usize = 3;
@@ -22,6 +22,7 @@ impl RuntimeCore {
         mut session: Box<Session>,
         mut calls: Vec<ModelCall>,
         deadline: Instant,
+        in_shadow: bool,
     ) -> Box<Session> {
         for _ in 0..ROUNDS_MAX {
             if calls.is_empty() {
@@ -29,8 +30,12 @@ impl RuntimeCore {
             }
             let running = calls.into_iter().map(|call| async move {
                 let until = step_deadline(deadline, self.options.model_timeout);
-                let output = self.inference.predict(&call.content_hash, call.row, until).await;
-                let output = output.and_then(require_finite);
+                let output = if in_shadow {
+                    self.inference.infer_aside(&call.content_hash, call.row, until).await
+                } else {
+                    self.inference.infer(&call.content_hash, call.row, until).await
+                };
+                let output = output.and_then(|timed| scores(timed.output)).and_then(require_finite);
                 (call.call, output.map_err(|error| self.model_failure(&call.model, &error)))
             });
             for (call, output) in futures::future::join_all(running).await {

@@ -12,6 +12,8 @@ use crate::journal::{Journal, SeriesId};
 pub(super) struct BatchOrder<'a> {
     journal: &'a Journal,
     flow: &'a CompiledFlow,
+    /// The flow of a rollout's other arm, if it has other windows.
+    other: Option<&'a CompiledFlow>,
     /// Signal for the end of the last request with each key. The sender is dropped at the end.
     last_ends: HashMap<SeriesId, watch::Receiver<()>>,
 }
@@ -24,21 +26,29 @@ pub(super) struct BatchTurn {
 }
 
 impl<'a> BatchOrder<'a> {
-    pub(super) fn new(journal: &'a Journal, flow: &'a CompiledFlow) -> Self {
-        Self { journal, flow, last_ends: HashMap::new() }
+    pub(super) fn new(
+        journal: &'a Journal,
+        flow: &'a CompiledFlow,
+        other: Option<&'a CompiledFlow>,
+    ) -> Self {
+        Self { journal, flow, other, last_ends: HashMap::new() }
     }
 
     /// Adds the next request. Its turn comes after the last earlier request with any of its keys.
     pub(super) fn add(&mut self, request: &DecideRequest) -> BatchTurn {
-        let keys = self.flow.window_keys(request);
+        let mut keys = self.flow.window_keys(request);
+        keys.extend(self.other.into_iter().flat_map(|other| other.window_keys(request)));
         if keys.is_empty() {
             return BatchTurn::default();
         }
         let (end_signal, end) = watch::channel(());
         let series =
             keys.iter().map(|(read, key)| self.journal.series(self.flow.name(), read, key));
-        let earlier_ends =
-            series.filter_map(|series| self.last_ends.insert(series, end.clone())).collect();
+        let earlier_ends = series
+            .filter_map(|series| self.last_ends.insert(series, end.clone()))
+            // Both arms may have a series, and a request must not wait for itself.
+            .filter(|earlier| !earlier.same_channel(&end))
+            .collect();
         BatchTurn { earlier_ends, end_signal: Some(end_signal) }
     }
 }

@@ -15,8 +15,8 @@ use verdict_decisions::{ModelCall, TestScorer};
 
 use super::Handle;
 use crate::catalogue::{
-    CatalogueObjects, CheckReport, CompileOptions, ObjectFault, ObjectFinding, compile,
-    run_flow_tests,
+    CatalogueObjects, CheckReport, CompileOptions, ObjectFault, ObjectFinding, check_rollouts,
+    compile, run_flow_tests, starts_rollout,
 };
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
@@ -193,7 +193,7 @@ impl Handle {
 
 /// Returns whether a change can affect the tests of rules and flows, so that they must run.
 fn affects_tests(change: &Change) -> bool {
-    change.object_type().properties().compiled_into == CompiledInto::Flows
+    change.object_type().properties().compiled_into == CompiledInto::Flows || starts_rollout(change)
 }
 
 /// Checks the resulting catalogue, and that this node can load every added model. Also returns the
@@ -223,9 +223,11 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Vec<
         report.findings.extend(young_windows(core, &state, &serving));
         // A rollback restores a state that passed its tests, and an emergency may require it.
         if change_set.restores.is_none() {
-            report.faults.extend(flipped_risks(&state, &serving));
+            report.faults.extend(state.flipped_risks(&serving));
             let models = NodeModels(&core.inference);
             report.flow_tests = run_flow_tests(&state, Some(&serving), &models);
+            let ids: Vec<_> = change_set.changes.iter().filter_map(|it| it.object().ok()).collect();
+            report.faults.extend(check_rollouts(&state, &ids, &models));
         }
     }
     let models = activated_models(&objects, &change_set.changes);
@@ -259,19 +261,6 @@ fn load_models(core: &RuntimeCore, changes: &[Change]) -> Vec<ObjectFault> {
                 faults.push(ObjectFault { object, fault });
             }
         }
-    }
-    faults
-}
-
-/// Returns a fault for each score whose risk a change would reverse.
-fn flipped_risks(state: &ServingState, serving: &ServingState) -> Vec<ObjectFault> {
-    let mut faults = Vec::new();
-    for (name, served) in state.flows.iter() {
-        let Some(before) = serving.flows.get(name) else { continue };
-        let Ok(name) = ObjectName::new(ObjectKind::Flow, name.as_str()) else { continue };
-        let object = ObjectId { kind: ObjectKind::Flow, name };
-        let found = served.flow.flipped_risks(&before.flow, &state.flags).into_iter();
-        faults.extend(found.map(|fault| ObjectFault { object: object.clone(), fault }));
     }
     faults
 }

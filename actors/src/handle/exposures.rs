@@ -6,7 +6,7 @@
 
 use verdict_config::TimestampMs;
 use verdict_config::definition::Outcome;
-use verdict_config::flags::EvaluationContext;
+use verdict_config::flags::{EvaluationContext, FlagSet};
 use verdict_experiments::event::DecisionEvent;
 use verdict_experiments::export::ExposureRecord;
 
@@ -29,13 +29,15 @@ pub struct ExposurePage {
 
 impl Handle {
     /// Records the evaluation of a flag as an exposure, and returns the record's id. Returns `None`
-    /// if the evaluation assigns no arm, or the cluster's version allows no such record.
+    /// if the evaluation assigns no arm, or the cluster's version allows no such record. `flags` are
+    /// those of [`Self::flags_for`].
     ///
     /// # Errors
     /// The unit is too long for an erasure, or the journal fails.
     pub fn record_exposure(
         &self,
         state: &ServingState,
+        flags: &FlagSet,
         flag: &str,
         context: &EvaluationContext<'_>,
         at: TimestampMs,
@@ -44,7 +46,7 @@ impl Handle {
         let count = |result: &'static str| {
             metrics::counter!("verdict_flag_exposures_total", "result" => result).increment(1);
         };
-        let resolution = state.flags.evaluate(flag, context, at);
+        let resolution = flags.evaluate(flag, context, at);
         let assigned = resolution.assignment.and_then(|one| Some((one, one.unit(context)?)));
         let Some((assignment, unit)) = assigned else {
             count("unassigned");

@@ -1,6 +1,6 @@
 //! State shared by callers and compute threads: the known models, the loaded ones, and the lanes.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -25,6 +25,8 @@ pub(crate) struct InferenceState {
     pub(super) resident_bytes: AtomicU64,
     /// The loaded models. Several content hashes may share one, and then it is listed for each.
     resident: Mutex<Vec<Arc<Model>>>,
+    /// The models that are unloaded last.
+    pub(super) preferred: Mutex<BTreeSet<Arc<str>>>,
     clock: AtomicU64,
 }
 
@@ -49,6 +51,7 @@ impl InferenceState {
             resident_bytes: AtomicU64::new(0),
             resident: Mutex::default(),
             explanations: explanation::new_cache(),
+            preferred: Mutex::default(),
             clock: AtomicU64::new(0),
         }
     }
@@ -127,13 +130,16 @@ impl InferenceState {
 
     /// Unloads the least recently used models, but never the one that was just loaded.
     fn unload_beyond_limit(&self, keep: &str) {
+        let preferred = self.preferred.lock().clone();
         while self.resident_bytes.load(Ordering::Relaxed) > self.options.resident_bytes_max {
             let oldest = self
                 .models
                 .read()
                 .values()
                 .filter(|model| *model.hash != *keep && model.is_loaded())
-                .min_by_key(|model| model.used.load(Ordering::Relaxed))
+                .min_by_key(|model| {
+                    (preferred.contains(&model.hash), model.used.load(Ordering::Relaxed))
+                })
                 .cloned();
             let Some(oldest) = oldest else { return };
             self.unload(&oldest);

@@ -95,7 +95,7 @@ impl Index {
     pub fn push_sample(&mut self, sample: &RolloutSample, offset: u32) {
         let id = sample_key(sample.decision);
         let target = sample.unit.map_or(id, sample_key);
-        self.push_outcome(OutcomeRow { id, body: 0, target, offset }, sample.at_ms);
+        self.push_outcome(OutcomeRow { id, body: sample.run.into(), target, offset }, sample.at_ms);
     }
 
     /// Adds the events of the frame that ends at `end`.

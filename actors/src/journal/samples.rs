@@ -27,7 +27,7 @@ pub struct RolloutSample {
     pub segments: u64,
     /// Uniform bits of the unit, equal on all nodes and independent of the arm.
     pub group: u8,
-    /// The journal's keyed hash of the unit, which is also the target of the unit's outcomes.
+    /// The cluster's keyed hash of the unit, little-endian.
     pub unit: Option<u128>,
     /// The result of the challenger. A shadow run has both results, and a split has one.
     pub canary: Option<ArmResult>,
@@ -49,7 +49,8 @@ pub struct ArmResult {
     /// The probability of the risk label, 0 to 1: of the first score whose models the challenger
     /// changes, else of the flow's first score.
     pub risk: Option<f64>,
-    /// The label of the classification with its confidence, 0 to 1.
+    /// The label of the classification with its confidence, 0 to 1. It replaces `risk` if the flow has
+    /// no score, or if the challenger changes only the models that classify.
     pub class: Option<(String, f64)>,
 }
 
@@ -61,12 +62,6 @@ impl RolloutSample {
 }
 
 impl Journal {
-    /// Returns the keyed hash by which this journal knows a unit.
-    #[must_use]
-    pub fn unit_hash(&self, unit: &str) -> u128 {
-        self.core().keys.unit_hash(unit)
-    }
-
     /// Writes a sample. When this returns, it survives a process crash.
     ///
     /// # Errors

@@ -93,10 +93,11 @@ fn config_tag(services: &Services, caller: &Caller) -> String {
     ofrep::config_tag(&state.flags, &scope(services, &state, caller))
 }
 
-/// Returns what the evaluation of flags depends on besides the context: the caller's role and the
-/// node's region.
+/// Returns what the evaluation of flags depends on besides the context: the caller's role, the
+/// node's region and the steps of rollouts.
 pub(super) fn scope(services: &Services, state: &ServingState, caller: &Caller) -> String {
-    format!("{}@{}", caller.role.as_str(), services.runtime.region_in(state).unwrap_or_default())
+    let region = services.runtime.region_in(state).unwrap_or_default();
+    format!("{}@{region}{}", caller.role.as_str(), state.flag_splits())
 }
 
 /// A connected client.

@@ -32,10 +32,11 @@ pub(super) async fn post_flag(
         Err(error) => return Ok(answer(ofrep::error_response(&key, &error))),
     };
     let stale = services.runtime.is_stale();
-    let mut response = answer(ofrep::evaluate_one(&state.flags, &key, &context, at, stale));
+    let flags = services.runtime.flags_for(&state, &context, at).await;
+    let mut response = answer(ofrep::evaluate_one(&flags, &key, &context, at, stale));
     if is_exposure && response.status() == StatusCode::OK {
         // The same state, context and time give the arm of the response.
-        let recorded = services.runtime.record_exposure(&state, &key, &context, at);
+        let recorded = services.runtime.record_exposure(&state, &flags, &key, &context, at);
         let id = recorded.map_err(|error| problem_of(&error))?;
         if let Some(id) = id.and_then(|id| HeaderValue::try_from(id.to_string()).ok()) {
             response.headers_mut().insert("x-verdict-exposure-id", id);
@@ -81,6 +82,8 @@ async fn evaluate_all(services: &Services, request: Request) -> HandlerResult<Re
         Ok(context) => context,
         Err(error) => return Ok(answer(ofrep::error_response("", &error))),
     };
+    let at = now();
+    let flags = services.runtime.flags_for(&state, &context, at).await;
     let scope = flag_events::scope(services, &state, &caller);
     let streams = flag_events::streams(&caller);
     let options = ofrep::BulkOptions {
@@ -90,7 +93,7 @@ async fn evaluate_all(services: &Services, request: Request) -> HandlerResult<Re
         event_streams: Some(&streams),
         stale: services.runtime.is_stale(),
     };
-    let evaluated = ofrep::evaluate_all(&state.flags, &context, now(), &options);
+    let evaluated = ofrep::evaluate_all(&flags, &context, at, &options);
     Ok(under(state.revision, answer(evaluated)))
 }
 

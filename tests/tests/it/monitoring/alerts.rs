@@ -9,7 +9,9 @@ use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 use verdict_alerts::AlertSeverity::{Critical, Warning};
 use verdict_alerts::AlertStatus::{Firing, Resolved};
-use verdict_alerts::{Alert, AlertState, DeliveryError, FIRING_MAX, NOTIFICATIONS_MAX, Notification, Webhook};
+use verdict_alerts::{
+    Alert, AlertState, DeliveryError, FIRING_MAX, NOTIFICATIONS_MAX, Notification, Webhook,
+};
 use verdict_config::TimestampMs;
 use verdict_config::settings::AlertsSettings;
 
@@ -54,7 +56,8 @@ impl Receiver {
         let body = serde_json::from_reader(reader.take(length)).ok()?;
         let status = self.statuses.lock().pop_front().unwrap_or(200);
         self.received.lock().push(Received { headers, body, status });
-        let response = format!("HTTP/1.1 {status} X\r\nlocation: /next\r\ncontent-length: 0\r\n\r\n");
+        let response =
+            format!("HTTP/1.1 {status} X\r\nlocation: /next\r\ncontent-length: 0\r\n\r\n");
         stream.write_all(response.as_bytes()).ok()
     }
 
@@ -95,7 +98,10 @@ fn the_signature_equals_that_of_the_standard_webhooks_library() {
     assert_eq!(headers["webhook-id"], "c-1800000000000-7-firing");
     assert_eq!(headers["webhook-timestamp"], "1800000000");
     // From `standardwebhooks.Webhook(SECRET).sign(id, time, body)` in Python.
-    assert_eq!(headers["webhook-signature"], "v1,dPqPLtuiwwS4zL9GlRU3G7sBEZFlmByh0osNpjV7dHg=", "{body}");
+    assert_eq!(
+        headers["webhook-signature"], "v1,dPqPLtuiwwS4zL9GlRU3G7sBEZFlmByh0osNpjV7dHg=",
+        "{body}"
+    );
 }
 
 #[test]
@@ -117,7 +123,8 @@ fn slack_gets_no_mention_and_pagerduty_resolves_the_same_incident() {
 fn no_spelling_of_a_private_address_and_no_redirect_is_followed() {
     let receiver = Receiver::start(&[302]);
     for host in ["localhost", "2130706433", "0x7f.1", "0.0.0.0", "[::1]", "[::ffff:127.0.0.1]"] {
-        let settings = settings(json!({ "url": format!("https://{host}:{}/", receiver.port) }), host, &[]);
+        let settings =
+            settings(json!({ "url": format!("https://{host}:{}/", receiver.port) }), host, &[]);
         let sent = Webhook::open_all(&settings).unwrap()[0].send(&notification(), "c", NOW);
         assert!(sent.unwrap_err().detail.contains("alerts.allow_networks"), "{host}");
     }

@@ -1,0 +1,280 @@
+//! The decision path of a flow with a live rollout.
+//!
+//! ```text
+//! rest      catalogue ──> record
+//! control   catalogue ──> record ──> sample
+//! canary    overlay ──> record ──> sample
+//!              └─ failed ──> catalogue ──> marked record ──> sample of the failure
+//! shadow    catalogue ──> record ──> queue ──> overlay ──> sample of both
+//! ```
+//!
+//! Each request has one record, which counts in the windows of both flows.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use verdict_config::flags::{EvaluationContext, RolloutArm};
+use verdict_decisions::decision::{CHALLENGER_PREFIX, Exposure, ExposureKind};
+use verdict_decisions::{DecideRequest, Session};
+use verdict_experiments::event::UnitId;
+
+use super::Decision;
+use super::attempt::{Attempt, PendingSample, result_of};
+use crate::catalogue::{Overlay, ServedRollout};
+use crate::error::RuntimeError;
+use crate::journal::{DecisionId, RequestGuard, RolloutSample};
+use crate::observation::ObservedArm;
+use crate::recording::{DecisionResponse, RecordOrigin};
+use crate::rollouts::{Admission, Fallback};
+use crate::shadow_queue::ShadowRun;
+
+type DecisionResult = Result<DecisionResponse, RuntimeError>;
+
+/// One request in a rollout.
+struct RolloutRequest<'a> {
+    /// The decision by the catalogue's own objects.
+    own: Decision<'a>,
+    rollout: &'a Arc<ServedRollout>,
+    id: DecisionId,
+    origin: RecordOrigin,
+    exposure: Option<Exposure>,
+    /// The sample without results; `None` for a test.
+    sample: Option<RolloutSample>,
+}
+
+/// Decides a new request of the rollout's flow.
+pub(super) async fn decide<'a>(
+    own: Decision<'a>,
+    rollout: &'a Arc<ServedRollout>,
+    request: DecideRequest,
+    guard: Option<RequestGuard>,
+) -> DecisionResult {
+    let id = own.core.recording.journal.next_id();
+    let origin = RecordOrigin { request: guard, ..RecordOrigin::default() };
+    let mut this = RolloutRequest { own, rollout, id, origin, exposure: None, sample: None };
+    match (this.assign(&request), rollout.splits()) {
+        (RolloutArm::Canary, true) => this.decide_canary(request).await,
+        (RolloutArm::Control, true) => this.decide_control(request).await,
+        (RolloutArm::Canary, false) => this.decide_with_shadow(request).await,
+        _ => this.decide_unsampled(request, None).await,
+    }
+}
+
+impl<'a> RolloutRequest<'a> {
+    /// Returns the arm by the unit's position, and prepares exposure and sample.
+    fn assign(&mut self, request: &DecideRequest) -> RolloutArm {
+        let (core, rollout, at) = (self.own.core, self.rollout, self.own.timing.received_at);
+        if rollout.state.traffic.is_none() {
+            return RolloutArm::Rest;
+        }
+        let found = self.own.served.flow.unit_in(request);
+        let (key, field): (Arc<str>, Arc<str>) = match (&found, &request.request_id) {
+            (Some((unit, field)), _) => (Arc::clone(unit), Arc::clone(field)),
+            (None, Some(request_id)) => (request_id.as_str().into(), "request_id".into()),
+            (None, None) => (self.id.to_string().into(), "decision_id".into()),
+        };
+        let unit = found.as_ref().map(|(unit, _)| &**unit);
+        let region = core.region_in(self.own.state);
+        let context = EvaluationContext::new(unit, &request.input).in_region(region);
+        let (assigned, segments) = rollout.assign(&key, &context, at);
+        let arm = match (rollout.splits(), rollout.is_promoted()) {
+            (true, _) => assigned,
+            (false, true) => RolloutArm::Canary,
+            (false, false) => RolloutArm::Rest,
+        };
+        self.exposure = Some(Exposure {
+            kind: ExposureKind::Rollout,
+            key: Arc::clone(&rollout.key),
+            flag: None,
+            arm: arm.as_str().into(),
+            unit: field,
+            forced: false,
+        });
+        let falls_back = arm == RolloutArm::Canary && rollout.splits();
+        self.own.arm = Some(self.observed(if falls_back { RolloutArm::Rest } else { arm }));
+        let hash = UnitId::new(&core.log.unit_key().unwrap_or_default(), &key).0;
+        self.sample = (!request.test && assigned != RolloutArm::Rest).then(|| RolloutSample {
+            decision: self.id.0,
+            at_ms: at.0,
+            run: rollout.state.run,
+            epoch: rollout.state.epoch,
+            segments,
+            group: hash[1],
+            unit: unit.map(|_| u128::from_le_bytes(hash)),
+            canary: None,
+            control: None,
+        });
+        assigned
+    }
+
+    fn observed(&self, arm: RolloutArm) -> ObservedArm {
+        ObservedArm { key: Arc::clone(&self.rollout.key), arm, shadow: false }
+    }
+
+    async fn decide_unsampled(
+        &mut self,
+        request: DecideRequest,
+        fallback: Option<Fallback>,
+    ) -> DecisionResult {
+        let attempt = self.attempt_own(request).await;
+        self.respond_own(attempt, fallback).await
+    }
+
+    /// Decides for the control. It gives evidence only while this node's canary does.
+    async fn decide_control(&mut self, request: DecideRequest) -> DecisionResult {
+        let overlay = self.wait_for_overlay().await.ok();
+        let Some(overlay) = overlay.filter(|_| !self.rollout.health.breaker.lock().is_open())
+        else {
+            return self.decide_unsampled(request, None).await;
+        };
+        self.own.score = overlay.score.as_deref();
+        let mut pending = self.begin_sample(RolloutArm::Control);
+        let attempt = self.attempt_own(request).await;
+        pending.sample.take_if(|_| attempt.is_rejected());
+        pending.result = Some(attempt.result.clone());
+        self.respond_own(attempt, None).await
+    }
+
+    async fn decide_canary(&mut self, request: DecideRequest) -> DecisionResult {
+        let (mut challenger, admission) = match self.admit(request.test).await {
+            Ok(admitted) => admitted,
+            Err(fallback) => return self.decide_unsampled(request, Some(fallback)).await,
+        };
+        let (core, counts) = (self.own.core, !request.test);
+        let mut pending = self.begin_sample(RolloutArm::Canary);
+        challenger.timing.deadline = self.half_time();
+        let begun = begin(&mut challenger, self.id, request.clone(), self.exposure.clone());
+        let first = challenger.attempt(self.keep_series(begun)).await;
+        pending.result = Some(first.result.clone());
+        if !first.result.error {
+            if counts {
+                self.rollout.health.breaker.lock().record_success(admission);
+            }
+            let (mut decided, features) = first.decided?;
+            challenger.served.add_windows_of(self.own.served, &mut decided);
+            challenger.timing = self.own.timing;
+            let origin = std::mem::take(&mut self.origin);
+            return challenger.respond(self.id, decided, features, origin).await;
+        }
+        let second = self.attempt_own(request).await;
+        pending.sample.take_if(|_| second.is_rejected());
+        if pending.sample.is_some() {
+            core.count_failure(self.rollout, admission, &first.result, &second.result);
+        }
+        challenger.observe_shadow(first);
+        self.respond_own(second, Some(Fallback::Failed)).await
+    }
+
+    /// Returns the decision by the challenger if it may run. A test is never a probe.
+    async fn admit(&self, is_test: bool) -> Result<(Decision<'a>, Admission), Fallback> {
+        let overlay = self.wait_for_overlay().await?;
+        let mut challenger = self.in_overlay(overlay).ok_or(Fallback::Unready)?;
+        challenger.arm = Some(self.observed(RolloutArm::Canary));
+        let mut breaker = self.rollout.health.breaker.lock();
+        if is_test && breaker.is_open() {
+            return Err(Fallback::Paused);
+        }
+        let admission = breaker.admit(self.own.core.options.breaker, Instant::now());
+        Ok((challenger, admission.ok_or(Fallback::Paused)?))
+    }
+
+    async fn decide_with_shadow(&mut self, request: DecideRequest) -> DecisionResult {
+        let (core, rollout) = (self.own.core, self.rollout);
+        let Some(mut sample) = self.sample.take() else {
+            return self.decide_unsampled(request, None).await;
+        };
+        let overlay = rollout.overlay.get().filter(|_| !core.shadow.is_full());
+        let Some((overlay, mut other)) = overlay.and_then(|it| Some((it, self.in_overlay(it)?)))
+        else {
+            rollout.health.count_dropped_shadow();
+            return self.decide_unsampled(request, None).await;
+        };
+        // The record of this request changes the windows, so the other flow reads them before it.
+        let mut session = begin(&mut other, self.id, request.clone(), None).ok().map(|it| it.0);
+        let begun = begin(&mut self.own, self.id, request, self.exposure.clone());
+        let own = self.keep_series(begun);
+        if let (Some(session), Ok(own)) = (&mut session, &own) {
+            session.share_windows(own);
+        }
+        // An input that the champion rejects is the client's fault.
+        let is_valid = own.is_ok() || (rollout.is_promoted() && session.is_some());
+        let arm = if rollout.is_promoted() { RolloutArm::Canary } else { RolloutArm::Control };
+        (self.own.score, self.own.arm) = (other.score, Some(self.observed(arm)));
+        let attempt = self.own.attempt(own).await;
+        *result_of(&mut sample, arm) = Some(attempt.result.clone());
+        let response = self.respond_own(attempt, None).await;
+        if is_valid {
+            let (rollout, overlay) = (Arc::clone(rollout), Arc::clone(overlay));
+            core.shadow.push(ShadowRun { rollout, overlay, session, sample });
+        }
+        response
+    }
+
+    async fn wait_for_overlay(&self) -> Result<&'a Arc<Overlay>, Fallback> {
+        self.own.core.wait_for_overlay(self.own.state, self.rollout, self.half_time()).await
+    }
+
+    /// Returns the middle of the remaining time. The champion may need the other half.
+    fn half_time(&self) -> Instant {
+        let now = Instant::now();
+        now + self.own.timing.deadline.saturating_duration_since(now) / 2
+    }
+
+    fn in_overlay(&self, overlay: &'a Overlay) -> Option<Decision<'a>> {
+        let Decision { core, state, timing, .. } = self.own;
+        let served = overlay.state.flows.get(self.rollout.flow()?)?;
+        let (source, score) = (&*overlay.state, overlay.score.as_deref());
+        Some(Decision { source, score, ..Decision::new(core, state, served, timing) })
+    }
+
+    fn begin_sample(&mut self, arm: RolloutArm) -> PendingSample<'a> {
+        let (core, rollout, sample) = (self.own.core, self.rollout, self.sample.take());
+        PendingSample { core, rollout, sample, arm, result: None, started: Instant::now() }
+    }
+
+    fn keep_series(&mut self, begun: Begun) -> Result<Session, RuntimeError> {
+        let (session, series) = begun?;
+        self.origin.series = series;
+        Ok(session)
+    }
+
+    async fn attempt_own(&mut self, request: DecideRequest) -> Attempt {
+        let begun = begin(&mut self.own, self.id, request, self.exposure.clone());
+        let session = self.keep_series(begun);
+        self.own.attempt(session).await
+    }
+
+    async fn respond_own(
+        &mut self,
+        attempt: Attempt,
+        fallback: Option<Fallback>,
+    ) -> DecisionResult {
+        let (mut decided, features) = attempt.decided?;
+        if let Some(other) = self.rollout.other_flow() {
+            self.own.served.add_windows_of(&other, &mut decided);
+        }
+        if let Some(fallback) = fallback {
+            self.rollout.health.count_fallback(fallback);
+            let mark = format!("{CHALLENGER_PREFIX}{}:{}", fallback.as_str(), self.rollout.key);
+            decided.decision.degraded.push(mark.into());
+        }
+        self.own.respond(self.id, decided, features, std::mem::take(&mut self.origin)).await
+    }
+}
+
+/// A session whose windows are read, with their series.
+type Begun = Result<(Session, crate::recording::ReadSeries), RuntimeError>;
+
+fn begin(
+    decision: &mut Decision<'_>,
+    id: DecisionId,
+    request: DecideRequest,
+    exposure: Option<Exposure>,
+) -> Begun {
+    let mut session = decision.begin(id, request)?;
+    if let Some(exposure) = exposure {
+        session.expose(exposure);
+    }
+    let series = decision.read_windows(&mut session);
+    Ok((session, series))
+}
