@@ -18,6 +18,7 @@ mod repair;
 mod replay;
 mod staging;
 mod status;
+mod suites;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -347,6 +347,11 @@ impl Inference {
         }
     }
 
+    /// Returns a model for work outside the queues, and loads it if necessary. Blocking.
+    pub(crate) fn load_now(&self, content_hash: &Arc<str>) -> Result<Arc<Model>, InferenceError> {
+        self.shared.load(&self.shared.model_state(content_hash))
+    }
+
     /// Scores one row immediately, outside the queues, for flow tests. Blocking.
     ///
     /// # Errors

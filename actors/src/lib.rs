@@ -37,6 +37,7 @@ mod runtime;
 pub mod serving;
 mod shadow_queue;
 pub mod spawn;
+pub mod suites;
 pub mod supervisor;
 mod window_ages;
 

@@ -15,6 +15,7 @@ mod proofs;
 mod replacements;
 mod rotation;
 mod status_metrics;
+mod suites;
 #[cfg(test)]
 mod tests;
 mod trusted_authorities;
@@ -46,6 +47,7 @@ pub(crate) const DUTIES: &[DutyRow] = &[
     leading::<dead_members::RemoveDeadMembers>(),
     leading::<preferred_region::PreferRegion>(),
     leading::<webhooks::DeliverAlerts>(),
+    leading::<suites::RunSuites>(),
     leading::<checkpoints::WriteCheckpoints>(),
     leading::<allocation::OpenSlices>(),
 ];

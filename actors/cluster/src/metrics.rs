@@ -74,6 +74,7 @@ pub fn describe() {
         ("verdict_alerts_dropped_total", "Notifications that were given up, by target."),
         ("verdict_rows_events_total", "Events that arrived at the rows, by result."),
         ("verdict_rows_shard_steps_total", "Copies of shards that were merged, dropped or lost."),
+        ("verdict_suite_runs_total", "Runs of test suites on the leader, by result."),
         ("verdict_rows_gathers_total", "Summaries that this node gathered, by completeness."),
         ("verdict_rows_single_copies_total", "Batches of outcomes that reached no second node."),
     ] {

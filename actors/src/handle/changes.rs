@@ -214,6 +214,7 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Vec<
         let put = change_set.changes.iter().filter(|change| change.op == Op::Put);
         let put: Vec<ObjectId> = put.filter_map(|change| change.object().ok()).collect();
         report.refuse(&put);
+        report.findings.extend(crate::suites::untested_models(&catalogue, &change_set.changes));
     }
     if !report.faults.is_empty() {
         return (report, Vec::new());

@@ -4,7 +4,9 @@ mod embed;
 mod import;
 mod quantize;
 mod source;
+mod suite;
 mod target;
+mod test;
 
 use clap::Subcommand;
 
@@ -29,6 +31,11 @@ pub enum ModelCommand {
     Quantize(quantize::QuantizeArgs),
     /// Write a model card: one HTML page that opens without a network.
     Card(super::train::CardArgs),
+    /// Test a model folder: its outputs, its quality, its behaviour, and against the champion.
+    Test(test::TestArgs),
+    /// Manage the test suites that a cluster runs before each promotion.
+    #[command(subcommand)]
+    Suite(suite::SuiteCommand),
 }
 
 /// Runs a command for model folders.
@@ -41,5 +48,7 @@ pub fn run(command: &ModelCommand, output: &Output) -> CommandResult {
         ModelCommand::Embed(arguments) => embed::embed(arguments, output),
         ModelCommand::Quantize(arguments) => quantize::quantize(arguments, output),
         ModelCommand::Card(arguments) => super::train::card(arguments, output),
+        ModelCommand::Test(arguments) => test::test(arguments, output),
+        ModelCommand::Suite(command) => suite::run(command, output),
     }
 }
