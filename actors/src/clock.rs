@@ -21,10 +21,16 @@ pub fn now() -> TimestampMs {
 
 /// Returns the system's time. Times before 1970 become 1970.
 #[must_use]
-#[allow(clippy::disallowed_methods, reason = "the one place that reads the system's clock")]
 pub fn system_now() -> TimestampMs {
-    let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let elapsed = system_time().duration_since(UNIX_EPOCH).unwrap_or_default();
     TimestampMs(i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX))
+}
+
+/// Returns the system's time with all its digits, for spans that are shorter than a millisecond.
+#[must_use]
+#[allow(clippy::disallowed_methods, reason = "the one place that reads the system's clock")]
+pub fn system_time() -> SystemTime {
+    SystemTime::now()
 }
 
 /// Makes [`now`] read another clock in the whole process. Test programs call it before anything

@@ -221,6 +221,7 @@ impl<'a> Decision<'a> {
                     .ask_models(session, calls, self.timing.deadline, self.is_shadow())
                     .await;
                 self.durations.models = Some(started.elapsed());
+                self.durations.starts_us.models = self.timing.microseconds_until(started) as u32;
                 self.risk = self.score.and_then(|key| session.risk_probability(key));
                 self.conclude(session).await
             }
@@ -253,6 +254,7 @@ impl<'a> Decision<'a> {
             session.mark_windows_partial();
         }
         self.durations.windows = Some(started.elapsed());
+        self.durations.starts_us.windows = self.timing.microseconds_until(started) as u32;
         series
     }
 
@@ -285,6 +287,7 @@ impl<'a> Decision<'a> {
         });
         let result = ran.await.map_err(pool_error);
         self.durations.rules = Some(started.elapsed());
+        self.durations.starts_us.rules = self.timing.microseconds_until(started) as u32;
         result
     }
 
@@ -371,6 +374,7 @@ impl<'a> Decision<'a> {
             outcome: decision.outcome,
             json: answer,
             repeated: false,
+            durations: self.durations,
         };
         let observation = Observation {
             decision,

@@ -76,6 +76,19 @@ pub struct Durations {
     pub journal: Duration,
     /// From the arrival of the request until its record was written.
     pub total: Duration,
+    /// The starts of the stages, for traces.
+    pub starts_us: StageStarts,
+}
+
+/// Microseconds from the arrival of a request to the start of each stage that ran.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct StageStarts {
+    /// The windows.
+    pub windows: u32,
+    /// The rules.
+    pub rules: u32,
+    /// The models.
+    pub models: u32,
 }
 
 /// The receiving end of a subscriber's queue. Dropping it ends the subscription.

@@ -165,6 +165,7 @@ impl Recording {
             outcome: open.outcome,
             json: open.answer,
             repeated: true,
+            durations: crate::observation::Durations::default(),
         })
     }
 

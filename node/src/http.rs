@@ -35,10 +35,12 @@ use verdict_consensus::Catalogue;
 use crate::cluster::Cluster;
 use crate::metrics::HttpMetrics;
 use crate::rejections::RecentRejections;
+use crate::telemetry::Telemetry;
 use crate::transfers::Transfers;
 
 pub mod body;
 pub mod cors;
+mod decision_trace;
 pub mod keys;
 pub mod problem;
 pub mod query;
@@ -107,6 +109,8 @@ pub struct GatewayOptions {
     pub keys: KeyRing,
     /// Renders `/metrics`.
     pub prometheus: PrometheusHandle,
+    /// The export of traces, if it is on.
+    pub telemetry: Option<Arc<Telemetry>>,
     /// The node's cluster.
     pub cluster: Option<Cluster>,
     /// The state folder.
@@ -128,6 +132,7 @@ pub(crate) struct Services {
     /// The setting `flags.strict`.
     pub(crate) flags_strict: bool,
     pub(crate) prometheus: PrometheusHandle,
+    pub(crate) telemetry: Option<Arc<Telemetry>>,
     pub(crate) metrics: HttpMetrics,
     pub(crate) cluster: Option<Cluster>,
     pub(crate) data_dir: std::path::PathBuf,
@@ -184,6 +189,7 @@ impl Gateway {
             http,
             flags_strict,
             prometheus,
+            telemetry: options.telemetry,
             metrics: HttpMetrics::register(routes.labels()),
             cluster,
             data_dir,

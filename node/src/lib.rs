@@ -25,6 +25,7 @@ pub mod process;
 pub mod rejections;
 pub mod server;
 pub mod settings;
+pub mod telemetry;
 mod transfers;
 
 pub(crate) use verdict_cluster as cluster;

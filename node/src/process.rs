@@ -38,6 +38,7 @@ use crate::http::{Gateway, GatewayOptions};
 use crate::metrics;
 use crate::rejections::RecentRejections;
 use crate::server::{Server, ServerOptions, tls};
+use crate::telemetry::Telemetry;
 
 pub use crate::node_error::NodeError;
 pub use events::NodeEvent;
@@ -113,12 +114,14 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
     let agreed = CatalogueKeys::new(runtime.log().watch());
     let folder_key = FolderKey::new(keys.clone().with_catalogue(agreed), folder_key);
     let rejections = Arc::new(RecentRejections::default());
+    let telemetry = start_telemetry(&settings, &member, &prometheus).await?;
     let gateway = Arc::new(Gateway::new(GatewayOptions {
         runtime: runtime.clone(),
         http: settings.http.clone(),
         flags_strict: settings.flags.strict,
         keys,
         prometheus: prometheus.clone(),
+        telemetry: telemetry.clone(),
         cluster: Some(cluster.clone()),
         data_dir: PathBuf::from(&settings.node.data_dir),
         rejections: Arc::clone(&rejections),
@@ -164,6 +167,9 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
     let _ = tokio::time::timeout(wait, tasks.wait()).await;
     if !runtime.drain(wait).await {
         return Err(NodeError::Process("the journal was not flushed in time".to_owned()));
+    }
+    if let Some(telemetry) = telemetry {
+        telemetry.flush().await;
     }
     tracing::info!("stopped");
     Ok(())
@@ -223,6 +229,21 @@ async fn enrol_first_operator(settings: &Settings, member: &Member) -> Result<()
         enrolment::follow_first_operator(cluster.clone(), path.clone())
     });
     supervise(&member.runtime, following).await
+}
+
+/// Starts the export of traces and metrics, if the settings name a collector.
+async fn start_telemetry(
+    settings: &Settings,
+    member: &Member,
+    prometheus: &PrometheusHandle,
+) -> Result<Option<Arc<Telemetry>>, NodeError> {
+    let Member { cluster, runtime, .. } = member;
+    let telemetry = Telemetry::new(&settings.telemetry, cluster, runtime, prometheus)
+        .map_err(|fault| NodeError::Settings(vec![fault]))?;
+    if let Some(telemetry) = &telemetry {
+        supervise(runtime, Arc::clone(telemetry).child()).await?;
+    }
+    Ok(telemetry)
 }
 
 /// Returns the child that removes old samples from the metrics.

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use verdict_config::definition::Outcome;
 
+use crate::observation::Durations;
+
 /// The response to a decision request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DecisionResponse {
@@ -17,4 +19,6 @@ pub struct DecisionResponse {
     pub json: Vec<u8>,
     /// Whether this is the stored response to a repeated request.
     pub repeated: bool,
+    /// The time of each stage. A stored response has none.
+    pub durations: Durations,
 }

@@ -13,6 +13,7 @@ use verdict_decisions::decision::Detail;
 use verdict_decisions::request::{parse_batch, parse_body, parse_lines};
 use verdict_decisions::{DecideRequest, RequestRejected};
 
+use super::decision_trace::DecisionTrace;
 use super::problem::{HandlerResult, Problem};
 use super::query::Query;
 use super::{REVISION_HEADER, Services, SharedServices, body, last_segment};
@@ -49,6 +50,9 @@ async fn decide_one(
     let bytes = body::read(&parts.headers, content, services.http.body_bytes_max).await?;
     let request = DecideRequest { detail, ..parse_one(services, &bytes)? };
     let decided = services.runtime.decide(flow, request, options).await;
+    if let Some(trace) = DecisionTrace::sample(services, &parts.headers, flow, options) {
+        trace.finish_one(&decided);
+    }
     decided.map(decision_response).map_err(|error| problem_of(&error))
 }
 
@@ -120,6 +124,9 @@ async fn decide_batch(
     }
     drop(bytes);
     let decided = services.runtime.decide_batch(flow, items, options).await;
+    if let Some(trace) = DecisionTrace::sample(services, &parts.headers, flow, options) {
+        trace.finish_batch(&decided);
+    }
     let decided = decided.map_err(|error| problem_of(&error))?;
     let revision = decided.iter().flatten().map(|answer| answer.revision).max();
     let media_type = if lines { "application/x-ndjson" } else { "application/json" };
