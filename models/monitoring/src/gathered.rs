@@ -1,0 +1,286 @@
+//! The summaries of all nodes, merged, and the reports that follow from them.
+
+use std::collections::BTreeMap;
+
+use verdict_config::TimestampMs;
+use verdict_config::model::{ModelRow, ModelScores, ModelValue};
+use verdict_config::settings::MonitoringSettings;
+use verdict_drift::{Alarm, Baseline, DriftReport, Profile, Reference, Thresholds, compare};
+
+use crate::report::{
+    Breakdown, FlagMeasures, FlowMonitoring, Measures, ModelMonitoring, MonitoredWindow,
+    MonitoringCoverage, MonitoringOverview, RuleMeasures,
+};
+use crate::statistics::Statistics;
+use crate::summary::{DRIFT_WINDOWS_MAX, DriftRows, Query, Subject, Summary, Sums};
+use crate::sums::{Merge, ratio, total};
+use crate::usage::Usage;
+use crate::windows::{Dimension, ModelKey, Name, Series};
+
+/// The fewest labels from which a frozen window replaces the baseline of performance.
+const BASELINE_LABELS_MIN: u64 = 100;
+
+/// What a report needs to know about a model version.
+#[derive(Debug)]
+pub struct ReportedModel {
+    /// The version.
+    pub key: ModelKey,
+    /// Its labels.
+    pub classes: Vec<Name>,
+    /// Its reference for drift, without the hidden columns.
+    pub reference: Reference,
+    /// Positions of the columns that a flow marks as sensitive.
+    pub hidden: Vec<usize>,
+}
+
+impl ReportedModel {
+    /// Returns the subject of a query for this version.
+    #[must_use]
+    pub fn subject(&self) -> Subject {
+        Subject::Model(self.key.clone(), self.reference.id())
+    }
+
+    /// Adds a row for drift. Hidden cells go first, because even a hash of them could be guessed.
+    pub fn observe(&self, series: &mut Series, mut row: ModelRow, output: Option<&ModelScores>) {
+        for (_, cell) in row.iter_mut().enumerate().filter(|(at, _)| self.hidden.contains(at)) {
+            *cell = ModelValue::Missing;
+        }
+        series.drift(&self.reference).observe(&self.reference, &row, output);
+    }
+}
+
+/// The merged responses to one query.
+#[derive(Debug)]
+pub struct Gathered {
+    query: Query,
+    settings: MonitoringSettings,
+    coverage: MonitoringCoverage,
+    first_at: Option<TimestampMs>,
+    sums: Sums,
+    usages: Vec<Usage>,
+}
+
+impl Gathered {
+    /// Merges the summary of each node. A node without one has the reason.
+    pub fn new(
+        query: Query,
+        settings: &MonitoringSettings,
+        responses: impl IntoIterator<Item = (u64, Result<Summary, String>)>,
+    ) -> Self {
+        let (from, until, window_ms) = (query.from, query.until, settings.window_ms);
+        let mut coverage = MonitoringCoverage { from, until, window_ms, ..Default::default() };
+        let (mut sums, mut usages, mut first_at) = (Sums::default(), Vec::new(), None);
+        for (node, response) in responses {
+            match response {
+                Ok(summary) if !query.scope.has_region(summary.region.as_deref()) => {}
+                Ok(summary) => {
+                    coverage.nodes.push(node);
+                    if summary.window_ms != query.window_ms {
+                        coverage.notes.push(format!(
+                            "Node {node} has windows of {} ms, so single windows are inexact: give \
+                             every node the same monitoring.window_ms.",
+                            summary.window_ms
+                        ));
+                    }
+                    first_at = first_at.into_iter().chain(summary.first_at).min();
+                    sums.merge(&summary.sums);
+                    usages.push(summary.usage);
+                }
+                Err(reason) => {
+                    coverage.missing_nodes.push(node);
+                    let reason = reason.trim_end_matches('.');
+                    coverage.notes.push(format!("Node {node} is missing: {reason:.300}."));
+                }
+            }
+        }
+        coverage.dropped = std::mem::take(&mut sums.dropped);
+        if sums.drift.rejected > 0 {
+            coverage.dropped.insert("drift_unfit".to_owned(), sums.drift.rejected);
+        }
+        Self { query, settings: settings.clone(), coverage, first_at, sums, usages }
+    }
+
+    /// Returns the time from `from`, or from the first request, until the report.
+    fn span_ms(&self, from: TimestampMs) -> i64 {
+        let start = from.max(self.first_at.unwrap_or(from));
+        self.query.until.0.saturating_sub(start.0).max(self.query.window_ms.min(1_000))
+    }
+
+    fn measures(&self, statistics: &Statistics, classes: &[Name]) -> Measures {
+        statistics.measures(self.span_ms(self.query.from), classes)
+    }
+
+    fn breakdown(&self, classes: &[Name]) -> Breakdown {
+        let mut by = Breakdown::default();
+        for ((dimension, name), statistics) in &self.sums.groups {
+            let (group, classes) = match dimension {
+                Dimension::Flow => (&mut by.flow, classes),
+                Dimension::Arm => (&mut by.arm, classes),
+                Dimension::Segment => (&mut by.segment, classes),
+                Dimension::Region => (&mut by.region, classes),
+                // Another version may have other labels.
+                Dimension::Version => (&mut by.version, &[][..]),
+            };
+            group.insert(name.to_string(), self.measures(statistics, classes));
+        }
+        by
+    }
+
+    fn windows(&self, classes: &[Name]) -> Vec<MonitoredWindow> {
+        let describe = |(from, statistics): (&TimestampMs, &Statistics)| {
+            let until = TimestampMs(from.0.saturating_add(self.query.window_ms));
+            let open = until > self.query.until;
+            let span_ms = if open { self.span_ms(*from) } else { self.query.window_ms };
+            let measures = statistics.measures(span_ms, classes);
+            MonitoredWindow { from: *from, until, open, measures, drift: None }
+        };
+        self.sums.windows.iter().map(describe).collect()
+    }
+
+    /// Returns the report of a query for this model.
+    #[must_use]
+    pub fn model(&self, model: &ReportedModel) -> ModelMonitoring {
+        let (name, version) = model.key.split();
+        let uses = self.usages.iter().flat_map(|usage| usage.models.values());
+        let mut report = ModelMonitoring {
+            model: name.to_owned(),
+            version: version.to_owned(),
+            content_hash: model.key.content_hash.to_string(),
+            coverage: self.coverage.clone(),
+            total: self.measures(&self.sums.total, &model.classes),
+            by: self.breakdown(&model.classes),
+            windows: self.windows(&model.classes),
+            baseline: model.reference.baseline(),
+            detections: uses.clone().flat_map(|used| used.detections.iter().cloned()).collect(),
+            first_seen: uses.clone().map(|used| used.first).min(),
+            labels_total: total(uses.map(|used| used.labels)),
+            ..ModelMonitoring::default()
+        };
+        report.detections.sort_by_key(|detection| detection.at);
+        self.add_drift(&mut report, &model.reference);
+        report
+    }
+
+    fn add_drift(&self, report: &mut ModelMonitoring, reference: &Reference) {
+        let MonitoringSettings { false_alarm_interval_ms, window_ms, .. } = self.settings;
+        let windows_between_false_alarms =
+            (false_alarm_interval_ms / window_ms.max(1)).max(1) as f64;
+        let thresholds = Thresholds { windows_between_false_alarms, ..Thresholds::default() };
+        let notes = &mut report.coverage.notes;
+        let mut judge = |drift: &DriftRows| -> Option<DriftReport> {
+            let compared = compare(reference, drift.rows.as_ref()?, &thresholds);
+            compared.map_err(|error| notes.push(format!("Drift is not known: {error}."))).ok()
+        };
+        report.drift = judge(&self.sums.drift);
+        // An older window may lack the rows of a node that had more windows.
+        let newest: BTreeMap<_, _> =
+            self.sums.drift_windows.iter().rev().take(DRIFT_WINDOWS_MAX).collect();
+        let mut alarm = Alarm::default();
+        for window in &mut report.windows {
+            window.drift = newest.get(&window.from).and_then(|rows| judge(rows));
+            if let Some(drift) = &mut window.drift {
+                alarm.update(drift, &thresholds);
+                if !window.open {
+                    report.drift_alarm = Some(drift.severity);
+                }
+            }
+        }
+        notes.dedup();
+    }
+
+    /// Returns the sliding window of a query for this model as a reference profile.
+    ///
+    /// # Errors
+    /// A sentence, if a node is missing or there are too few rows.
+    pub fn profile(&self, model: &ReportedModel) -> Result<Profile, String> {
+        if !self.coverage.missing_nodes.is_empty() {
+            return Err(format!("A reference needs every node. {}", self.coverage.notes.join(" ")));
+        }
+        let rows = self.sums.drift.rows.as_ref().ok_or(
+            "The model has no rows in this time since its last reference: wait for decisions.",
+        )?;
+        let frozen = rows.freeze(&model.reference);
+        let mut profile =
+            frozen.map_err(|error| format!("The window cannot be frozen: {error}."))?;
+        let realised = self.measures(&self.sums.total, &[]).realised;
+        let baseline =
+            realised.filter(|found| found.n >= BASELINE_LABELS_MIN).map(|found| Baseline {
+                rows: found.n,
+                accuracy: Some(found.accuracy),
+                macro_f1: found.macro_f1,
+                auc: found.auc,
+                brier: found.brier,
+            });
+        profile.baseline = baseline.or(model.reference.baseline());
+        Ok(profile)
+    }
+
+    /// Returns the report of a query for this flow.
+    #[must_use]
+    pub fn flow(&self, flow: &str) -> FlowMonitoring {
+        let mut rules = BTreeMap::new();
+        for (name, counts) in &self.sums.rules {
+            let labelled = total(counts.labels);
+            let measures = RuleMeasures {
+                hits: counts.hits,
+                decisive_hits: counts.decisive.min(counts.hits),
+                overrides: counts.overrides,
+                unknowns: counts.unknowns,
+                labelled,
+                precision: ratio(counts.labels[1] as f64, labelled as f64),
+                cost: counts.cost.amount(),
+                saved: counts.saved.amount(),
+                last_hit: None,
+            };
+            rules.insert(name.to_string(), measures);
+        }
+        let uses = self.usages.iter().filter_map(|usage| usage.flows.get(flow));
+        for (name, used) in uses.flat_map(|used| &used.rules) {
+            let rule = rules.entry(name.to_string()).or_default();
+            rule.last_hit = rule.last_hit.max(used.last);
+        }
+        FlowMonitoring {
+            flow: flow.to_owned(),
+            coverage: self.coverage.clone(),
+            total: self.measures(&self.sums.total, &[]),
+            by: self.breakdown(&[]),
+            windows: self.windows(&[]),
+            rules,
+        }
+    }
+
+    /// Returns the report of a query for the overview.
+    #[must_use]
+    pub fn overview(&self, unused_after_ms: u64) -> MonitoringOverview {
+        let mut flags: BTreeMap<String, FlagMeasures> = BTreeMap::new();
+        for (evaluation, count) in &self.sums.flags {
+            let flag = flags.entry(evaluation.flag.to_string()).or_default();
+            flag.evaluations.merge(count);
+            let variant = evaluation.variant.as_deref().unwrap_or("(none)");
+            let of_caller = flag.callers.entry(evaluation.caller.to_string()).or_default();
+            for variants in [&mut flag.variants, of_caller] {
+                variants.entry(variant.to_owned()).or_default().merge(count);
+            }
+        }
+        for (name, used) in self.usages.iter().flat_map(|usage| &usage.flags) {
+            let flag = flags.entry(name.to_string()).or_default();
+            flag.last_asked = flag.last_asked.max(used.last);
+        }
+        let is_whole = self.coverage.missing_nodes.is_empty() && self.query.scope.regions.is_none();
+        let joined = self.usages.split_first().filter(|_| is_whole).map(|(first, others)| {
+            let mut joined = first.clone();
+            others.iter().for_each(|other| joined.join(other));
+            joined
+        });
+        let threshold = self.query.until.0.saturating_sub_unsigned(unused_after_ms);
+        let by = self.breakdown(&[]);
+        MonitoringOverview {
+            coverage: self.coverage.clone(),
+            models: by.version,
+            flows: by.flow,
+            flags,
+            unused: joined.iter().flat_map(|usage| usage.unused(TimestampMs(threshold))).collect(),
+            watched_since: joined.map(|usage| usage.since),
+        }
+    }
+}

@@ -1,0 +1,293 @@
+//! Reports as tables of text. The terminal and the HTML page show the same ones.
+
+use std::collections::BTreeMap;
+
+use verdict_config::TimestampMs;
+use verdict_drift::DriftReport;
+
+use crate::report::{
+    Breakdown, FlagMeasures, FlowMonitoring, Measures, ModelMonitoring, MonitoredWindow,
+    MonitoringCoverage, MonitoringOverview, RuleMeasures,
+};
+
+/// The newest windows that a table shows.
+const WINDOWS_SHOWN: usize = 12;
+const STYLE: &str = "body{font:15px/1.5 system-ui,sans-serif;max-width:72rem;margin:2rem auto;\
+    padding:0 1rem}table{border-collapse:collapse}td,th{padding:.2rem .7rem;text-align:left;\
+    border-bottom:1px solid #ccc}iframe{width:100%;height:90vh;border:1px solid #ccc}";
+
+/// A table with at least one row.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Table {
+    /// The title.
+    pub title: &'static str,
+    /// The names of the columns.
+    pub head: Vec<&'static str>,
+    /// The cells. An absent value is `-`.
+    pub rows: Vec<Vec<String>>,
+}
+
+/// A report for people.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Page {
+    /// The subject.
+    pub title: String,
+    /// The time and the nodes.
+    pub subtitle: String,
+    /// The tables.
+    pub tables: Vec<Table>,
+    /// Findings and limits, in sentences.
+    pub notes: Vec<String>,
+}
+
+fn number(value: Option<f64>, decimals: usize) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| format!("{value:.decimals$}"))
+}
+
+fn time(at: Option<TimestampMs>) -> String {
+    at.map_or_else(|| "-".to_owned(), |at| at.to_string())
+}
+
+/// Lists the five largest counts.
+fn largest(counts: &BTreeMap<String, u64>) -> String {
+    let mut sorted: Vec<_> = counts.iter().collect();
+    sorted.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
+    let shown = sorted.iter().take(5).map(|(name, count)| format!("{name} {count}"));
+    let rest = (sorted.len() > 5).then(|| format!("and {} more", sorted.len() - 5));
+    shown.chain(rest).collect::<Vec<_>>().join(", ")
+}
+
+impl Page {
+    fn new(title: String, coverage: &MonitoringCoverage) -> Self {
+        let MonitoringCoverage { from, until, nodes, dropped, notes, .. } = coverage;
+        let nodes = nodes.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
+        let lost = (!dropped.is_empty()).then(|| format!("Dropped: {}.", largest(dropped)));
+        Self {
+            title,
+            subtitle: format!("from {from} until {until}; nodes: {nodes}"),
+            tables: Vec::new(),
+            notes: notes.iter().cloned().chain(lost).collect(),
+        }
+    }
+
+    fn add<const N: usize>(
+        &mut self,
+        title: &'static str,
+        head: [&'static str; N],
+        rows: impl IntoIterator<Item = [String; N]>,
+    ) {
+        let rows: Vec<Vec<String>> = rows.into_iter().map(Vec::from).collect();
+        if !rows.is_empty() {
+            self.tables.push(Table { title, head: head.into(), rows });
+        }
+    }
+
+    fn add_measures(&mut self, rows: &[(String, &Measures)]) {
+        let traffic = rows.iter().map(|(name, found)| {
+            [
+                name.clone(),
+                found.requests.to_string(),
+                number(Some(found.throughput), 1),
+                found.errors.to_string(),
+                found.nan.to_string(),
+                found.cache_hits.to_string(),
+                found.degraded.to_string(),
+                number(found.latency_us.map(|latency| latency.p50), 0),
+                number(found.latency_us.map(|latency| latency.p99), 0),
+            ]
+        });
+        let head =
+            ["", "requests", "a second", "errors", "NaN", "cached", "degraded", "p50 us", "p99 us"];
+        self.add("Traffic", head, traffic);
+        let scored =
+            rows.iter().filter(|(_, found)| found.scores.is_some() || found.realised.is_some());
+        let performance =
+            scored.map(|(name, Measures { scores, estimated, realised, labels, .. })| {
+                [
+                    name.clone(),
+                    number(scores.as_ref().map(|scores| scores.mean), 3),
+                    number(estimated.map(|found| found.accuracy), 3),
+                    realised.map_or(0, |found| found.n).to_string(),
+                    number(realised.map(|found| found.accuracy), 3),
+                    number(realised.and_then(|found| found.f1.or(found.macro_f1)), 3),
+                    number(realised.and_then(|found| found.auc), 3),
+                    number(realised.and_then(|found| found.brier), 3),
+                    number(labels.as_ref().and_then(|labels| labels.cost), 2),
+                ]
+            });
+        let head =
+            ["", "mean score", "est. accuracy", "labels", "accuracy", "F1", "AUC", "Brier", "cost"];
+        self.add("Performance", head, performance);
+    }
+
+    fn add_details(&mut self, total: &Measures, by: &Breakdown, windows: &[MonitoredWindow]) {
+        let mut rows = vec![("all".to_owned(), total)];
+        // A single version or region would repeat the first row.
+        for (dimension, group, fewest) in [
+            ("flow", &by.flow, 1),
+            ("version", &by.version, 2),
+            ("region", &by.region, 2),
+            ("arm", &by.arm, 1),
+            ("segment", &by.segment, 1),
+        ] {
+            let shown = group.iter().filter(|_| group.len() >= fewest);
+            rows.extend(shown.map(|(name, found)| (format!("{dimension} {name}"), found)));
+        }
+        let newest = windows.iter().rev().take(WINDOWS_SHOWN).rev();
+        rows.extend(newest.map(|window| (format!("from {}", window.from), &window.measures)));
+        self.add_measures(&rows);
+        let labels = total.labels.as_ref();
+        let scores = total.scores.iter().flat_map(|scores| &scores.histogram).map(u64::to_string);
+        let delay = labels.and_then(|labels| labels.delay_ms);
+        let delay = delay.map(|ms| format!("p50 {:.1} s, p99 {:.1} s", ms.p50 / 1e3, ms.p99 / 1e3));
+        let distributions = [
+            ("sample", format!("{} of {} requests", total.sampled, total.requests)),
+            ("outcomes", largest(&total.outcomes)),
+            ("scores by tenth", scores.collect::<Vec<_>>().join(" ")),
+            ("predictions", largest(&total.predictions)),
+            ("labels", labels.map(|labels| largest(&labels.counts)).unwrap_or_default()),
+            ("delay of labels", delay.unwrap_or_default()),
+        ];
+        let known = distributions.into_iter().filter(|(_, text)| !text.is_empty());
+        self.add(
+            "Distributions",
+            ["of", "values"],
+            known.map(|(name, text)| [name.to_owned(), text]),
+        );
+        let curve = labels.iter().flat_map(|labels| &labels.calibration);
+        let curve = curve.map(|bin| {
+            [number(Some(bin.score), 3), number(Some(bin.observed), 3), bin.n.to_string()]
+        });
+        self.add("Calibration", ["mean score", "observed", "labels"], curve);
+    }
+
+    /// Describes a model.
+    #[must_use]
+    pub fn of_model(report: &ModelMonitoring) -> Self {
+        let mut page =
+            Self::new(format!("model {}@{}", report.model, report.version), &report.coverage);
+        page.add_details(&report.total, &report.by, &report.windows);
+        if let Some(drift) = &report.drift {
+            let rows = drift.features.iter().chain(&drift.signals).map(|feature| {
+                [feature.name.clone(), number(feature.psi, 3), feature.severity.as_str().to_owned()]
+            });
+            page.add("Drift", ["of", "PSI", "severity"], rows);
+            let findings =
+                drift.quality.iter().map(|found| [found.column.clone(), found.message.clone()]);
+            page.add("Data quality", ["column", "finding"], findings);
+            page.notes.extend(drift.notes.iter().cloned());
+        }
+        let detections = report.detections.iter().map(|found| {
+            [
+                found.at.to_string(),
+                found.detector.clone(),
+                found.flow.clone(),
+                found.node.to_string(),
+            ]
+        });
+        page.add("Rises of the error rate", ["at", "detector", "flow", "node"], detections);
+        page
+    }
+
+    /// Describes a flow with its rules.
+    #[must_use]
+    pub fn of_flow(report: &FlowMonitoring) -> Self {
+        let mut page = Self::new(format!("flow {}", report.flow), &report.coverage);
+        page.add_details(&report.total, &report.by, &report.windows);
+        let to_row = |(name, rule): (&String, &RuleMeasures)| {
+            [
+                name.clone(),
+                rule.hits.to_string(),
+                rule.decisive_hits.to_string(),
+                rule.overrides.to_string(),
+                rule.unknowns.to_string(),
+                number(rule.precision, 3),
+                number(rule.saved, 2),
+                time(rule.last_hit),
+            ]
+        };
+        let head =
+            ["rule", "hits", "decisive", "overrides", "unknown", "precision", "saved", "last hit"];
+        page.add("Rules", head, report.rules.iter().map(to_row));
+        page
+    }
+
+    /// Describes all models and flows.
+    #[must_use]
+    pub fn of_overview(report: &MonitoringOverview) -> Self {
+        let mut page = Self::new("all flows and models".to_owned(), &report.coverage);
+        let flows = report.flows.iter().map(|(name, found)| (format!("flow {name}"), found));
+        let models = report.models.iter().map(|(name, found)| (format!("model {name}"), found));
+        page.add_measures(&flows.chain(models).collect::<Vec<_>>());
+        if page.tables.is_empty() {
+            page.notes.push("There were no decisions in this time.".to_owned());
+        }
+        page.add("Unused", ["finding"], report.unused.iter().map(|found| [found.message.clone()]));
+        page
+    }
+
+    /// Describes all flags.
+    #[must_use]
+    pub fn of_flags(report: &MonitoringOverview) -> Self {
+        let mut page = Self::new("all flags".to_owned(), &report.coverage);
+        let to_row = |(key, flag): (&String, &FlagMeasures)| {
+            [
+                key.clone(),
+                flag.evaluations.to_string(),
+                largest(&flag.variants),
+                time(flag.last_asked),
+            ]
+        };
+        page.add(
+            "Flags",
+            ["flag", "evaluations", "variants", "last asked"],
+            report.flags.iter().map(to_row),
+        );
+        let callers = report.flags.iter().flat_map(|(key, flag)| {
+            flag.callers
+                .iter()
+                .map(|(caller, variants)| [key.clone(), caller.clone(), largest(variants)])
+        });
+        page.add("Callers", ["flag", "caller", "variants"], callers);
+        page
+    }
+
+    /// Returns one HTML page that opens without a network, with the pictures of a drift report.
+    #[must_use]
+    pub fn html(&self, drift: Option<&DriftReport>) -> String {
+        let title = format!("Monitoring of {}", self.title);
+        let mut html = format!(
+            "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><style>{STYLE}</style>"
+        );
+        html.extend([
+            element("title", &title),
+            element("h1", &title),
+            element("p", &self.subtitle),
+        ]);
+        html.extend(self.notes.iter().map(|note| element("p", note)));
+        for table in &self.tables {
+            html += &(element("h2", table.title) + "<table><tr>");
+            html.extend(table.head.iter().map(|name| element("th", name)));
+            for row in &table.rows {
+                html += "</tr>\n<tr>";
+                html.extend(row.iter().map(|cell| element("td", cell)));
+            }
+            html += "</tr></table>\n";
+        }
+        if let Some(drift) = drift {
+            let page = escape(&verdict_drift::html(drift, &self.title));
+            html += &format!(
+                "<h2>Drift in detail</h2><iframe sandbox title=\"Drift\" srcdoc=\"{page}\"></iframe>"
+            );
+        }
+        html + "</html>\n"
+    }
+}
+
+fn element(tag: &str, text: &str) -> String {
+    format!("<{tag}>{}</{tag}>", escape(text))
+}
+
+fn escape(text: &str) -> String {
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+}

@@ -1,0 +1,7 @@
+//! Tests of the crate's interface.
+#![allow(clippy::unwrap_used, reason = "a test fails by a panic")]
+
+#[path = "it/measures.rs"]
+mod measures;
+#[path = "it/windows.rs"]
+mod windows;
