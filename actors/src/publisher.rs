@@ -24,6 +24,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use verdict_config::ordered::Changed;
 use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectName};
+use verdict_consensus::rollouts::embedded_models;
 use verdict_consensus::{Catalogue, Log, LogStatus, Object};
 use verdict_rules::RuleLimits;
 
@@ -383,6 +384,10 @@ fn referenced_models(catalogue: &Catalogue) -> BTreeSet<String> {
     let models = catalogue.history_entries().filter(|entry| entry.object.kind == ObjectKind::Model);
     let versions = models.flat_map(|entry| [&entry.before, &entry.after].into_iter().flatten());
     versions.filter_map(|version| version.body.as_ref()).for_each(|body| add(body));
+    for kind in [ObjectKind::Rollout, ObjectKind::RolloutUndo] {
+        let embedded = catalogue.of_kind(kind).flat_map(|it| embedded_models(kind, &it.body));
+        referenced.extend(embedded.map(|model| model.content_hash));
+    }
     referenced
 }
 

@@ -2,6 +2,7 @@
 
 mod batches;
 mod experiments;
+mod rollouts;
 mod write;
 
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ use verdict_config::definition::SnoozeDefinition;
 use verdict_config::{ObjectId, ObjectKind, ObjectType};
 use verdict_consensus::Change;
 
+pub use self::rollouts::exported_value;
 pub use batches::batches;
 pub(crate) use experiments::is_applied;
 pub(crate) use write::write;

@@ -65,6 +65,7 @@ mod operations;
 mod origin;
 mod outcomes;
 mod records;
+mod rollout_verbs;
 mod route_table;
 mod router;
 pub(crate) mod streams;

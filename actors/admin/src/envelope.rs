@@ -18,10 +18,12 @@ use ring::signature::{
 };
 use rustls_pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use verdict_config::definition::{GateAnswer, RolloutState};
 use verdict_config::{Code, TimestampMs};
 use verdict_consensus::EnvelopeError;
 use verdict_consensus::command::{decode_within, open, seal};
 use verdict_consensus::peers::is_certificate_of_node;
+use verdict_consensus::rollouts::gate_message;
 
 const SEALED_REQUEST_MAGIC: [u8; 4] = *b"VDAS";
 const REQUEST_MAGIC: [u8; 4] = *b"VDAQ";
@@ -170,6 +172,12 @@ impl OperatorSigner {
     #[must_use]
     pub fn public(&self) -> Vec<u8> {
         self.0.public_key().as_ref().to_vec()
+    }
+
+    /// Signs the answer to a gate of a rollout. The signed text cannot pass for a request.
+    #[must_use]
+    pub fn sign_answer(&self, key: &str, state: &RolloutState, answer: &GateAnswer) -> Vec<u8> {
+        self.0.sign(gate_message(key, state, answer).as_bytes()).as_ref().to_vec()
     }
 
     /// Signs a request.

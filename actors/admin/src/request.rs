@@ -13,11 +13,13 @@ use verdict_config::settings::Role;
 use crate::transfer::Transfer;
 
 mod payloads;
+mod rollouts;
 
 pub use payloads::{
     CallMethod, ChangeRequest, ExperimentRequest, GeneralCall, MemberRequest, ObjectChange,
     ObjectName, ResetTimeRequest, RollbackRequest, RotateRequest, RotationStep,
 };
+pub use rollouts::{AnswerRequest, RolloutRequest};
 
 /// A request of an operator.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -74,6 +76,10 @@ pub enum Request {
     Rollback(RollbackRequest),
     /// Takes a step in the life cycle of an experiment, or reports its effect.
     Experiment(ExperimentRequest),
+    /// Applies a verb of a rollout, or reports its effect.
+    Rollout(RolloutRequest),
+    /// Answers a gate of a rollout.
+    Answer(AnswerRequest),
     /// Explains a decision.
     Explain {
         /// Id of the decision.
@@ -170,6 +176,8 @@ impl Request {
             Self::Change(_) => "change",
             Self::Rollback(_) => "rollback",
             Self::Experiment(_) => "experiment",
+            Self::Rollout(_) => "rollout",
+            Self::Answer(_) => "answer",
             Self::Explain { .. } => "explain",
             Self::Actors {} => "actors",
             Self::Blobs {} => "blobs",
@@ -212,6 +220,8 @@ impl Request {
             Self::Change(_) => &api::CHANGE,
             Self::Rollback(_) => &api::ROLLBACK,
             Self::Experiment(_) => &api::CHANGE_EXPERIMENT,
+            Self::Rollout(_) => &api::CHANGE_ROLLOUT,
+            Self::Answer(_) => &api::ANSWER_GATE,
             Self::LogLevel { .. } => &api::SET_LOG_LEVEL,
             Self::ConfirmClock { .. } => &api::CONFIRM_CLOCK,
             Self::ResetTime(_) => &api::RESET_TIME,
@@ -251,6 +261,8 @@ impl Request {
             Self::Change(_)
                 | Self::Rollback(_)
                 | Self::Experiment(_)
+                | Self::Rollout(_)
+                | Self::Answer(_)
                 | Self::LogLevel { .. }
                 | Self::ConfirmClock { .. }
                 | Self::ResetTime(_)
@@ -315,6 +327,8 @@ impl Request {
             Self::Change(change) => api::CHANGE.call(&()).body(change),
             Self::Rollback(rollback) => api::ROLLBACK.call(&()).body(rollback),
             Self::Experiment(request) => request.route(),
+            Self::Rollout(request) => request.route(),
+            Self::Answer(request) => request.route(),
             Self::Explain { id } => {
                 api::GET_DECISION.call(&api::DecisionParameters { key: id.clone(), detail: None })
             }

@@ -19,6 +19,7 @@ use verdict_config::settings::Role;
 use verdict_consensus::permissions::{
     Action, check_node_change, check_node_member_change, check_role, check_token_unused,
 };
+use verdict_consensus::rollouts::read_answer;
 use verdict_consensus::{
     Author, Catalogue, ChangeSet, ContentHash, Denied, Forwarded, MemberCommand, Proof, ProofCheck,
 };
@@ -260,8 +261,12 @@ impl ForwardedRequestAuthoriser {
             Denied::new(Code::Forbidden, detail)
         })?;
         caller.require_objects(set, catalogue)?;
+        let signed_for = read_answer(&set.changes).and_then(|answer| answer.cluster);
+        if signed_for.is_some_and(|cluster| cluster != self.own.id) {
+            return Err(invalid("the answer was signed for another cluster"));
+        }
         match &person.signed {
-            Some(signed) => signed.check_change_set(&self.own, forwarded, set)?,
+            Some(signed) => signed.check_change_set(&self.own, &caller.name, forwarded, set)?,
             None => self.own.check_cluster_objects(forwarded, set)?,
         }
         Ok(person)
@@ -276,9 +281,10 @@ impl ProofCheck for ForwardedRequestAuthoriser {
             // One signed request permits one change set. A node may plan it again after a conflict,
             // and the log applies the signed request id once.
             let content = match signed.request {
-                Request::Change(_) | Request::Experiment(_) => {
-                    ContentHash::of(set.request_id.as_bytes())
-                }
+                Request::Change(_)
+                | Request::Experiment(_)
+                | Request::Rollout(_)
+                | Request::Answer(_) => ContentHash::of(set.request_id.as_bytes()),
                 _ => set.digest(),
             };
             self.nonces.bind(&caller.name, signed.nonce, content)?;

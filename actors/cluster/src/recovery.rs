@@ -19,6 +19,7 @@ use verdict_config::ObjectKind;
 use verdict_config::error_messages::{plain_io_error, plain_json_error_at};
 use verdict_config::settings::Settings;
 use verdict_consensus::peers::{CertificateAuthority, NodeKey, StoredIdentity};
+use verdict_consensus::rollouts;
 use verdict_consensus::{
     BackupInfo, FolderIdentity, Log, NodeAttributes, RaftLogOptions, SurvivorReport, read_backup,
     recover_survivor, restore_backup,
@@ -138,6 +139,15 @@ fn model_hashes(catalogue: &verdict_consensus::Catalogue) -> Vec<String> {
         model["content_hash"].as_str().map(str::to_owned)
     });
     let mut hashes: Vec<String> = models.collect();
+    // A draft from an export can name a folder that this cluster never had.
+    let started = catalogue.of_kind(ObjectKind::Rollout).filter(|object| {
+        let rollout = rollouts::read(catalogue, object.id.name.as_str());
+        rollout.is_some_and(|it| it.is_waiting() || it.live_state().is_some())
+    });
+    for object in started.chain(catalogue.of_kind(ObjectKind::RolloutUndo)) {
+        let embedded = rollouts::embedded_models(object.id.kind, &object.body);
+        hashes.extend(embedded.into_iter().map(|model| model.content_hash));
+    }
     hashes.sort_unstable();
     hashes.dedup();
     hashes

@@ -9,6 +9,7 @@ mod invisible_characters;
 mod list_entries;
 mod overdue_reviews;
 mod overlapping_experiments;
+mod rollout_findings;
 mod unfit_models;
 mod unused_rule_sets;
 mod unverified_models;
@@ -90,6 +91,7 @@ pub fn compile(
         compiler.report_invisible();
         compiler.report_entries();
         compiler.report_experiments();
+        compiler.report_incomplete_rollouts();
         compiler.report_overdue_reviews();
         compiler.report_overlapping_experiments();
         compiler.report_unverified_models();

@@ -7,6 +7,7 @@ use std::time::Duration;
 use verdict_config::kinds::CompiledInto;
 use verdict_config::model::{ModelObject, ModelScores};
 use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectName};
+use verdict_consensus::rollouts::is_withdrawal;
 use verdict_consensus::{
     Applied, Author, Change, ChangeRejected, ChangeSet, DryRun, Op, ProposeError, plan_rollback,
 };
@@ -119,7 +120,7 @@ impl Handle {
         };
         if log.time_since_contact() < CONTACT_AGE_MAX {
             let changes = &proposal.change_set.changes;
-            if log.compiles() && !changes.iter().any(affects_tests) {
+            if log.compiles() && (is_withdrawal(changes) || !changes.iter().any(affects_tests)) {
                 return Ok(CheckedProposal { fresh: true, ..CheckedProposal::default() });
             }
             if let Ok(found) = self.check_proposal(proposal).await {
@@ -171,6 +172,10 @@ impl Handle {
         if dry.repeated.is_some() {
             // The change is applied already. A retry gets the same response, whatever a check finds
             // now.
+            return Ok((dry, CheckReport::default(), Vec::new()));
+        }
+        if is_withdrawal(&change_set.changes) {
+            // No test and no node may keep traffic on a bad challenger.
             return Ok((dry, CheckReport::default(), Vec::new()));
         }
         let checking = self.blocking("check", move |core| Ok(check_change(core, change_set)));

@@ -89,7 +89,9 @@ impl Commit<'_> {
         }
         let planned = plan(self.before, key, successor(self.before, key, last.clone())?)?;
         let sent = self.set.changes.iter().map(|change| Change { blob: None, ..change.clone() });
-        if last.by == self.author && self.set.restores.is_none() && sent.eq(planned) {
+        let is_authors =
+            last.by == self.author && (last.is_automatic() || last.reason == self.set.why);
+        if is_authors && self.set.restores.is_none() && sent.eq(planned) {
             return Ok(());
         }
         Err(state_fault(format!(

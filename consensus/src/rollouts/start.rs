@@ -34,7 +34,7 @@ pub fn begin(catalogue: &Catalogue, key: &str, now: TimestampMs) -> Result<Rollo
     check_version(catalogue, ObjectKind::RolloutState, &[]).map_or(Ok(()), Err)?;
     let rollout = require_rollout(catalogue, key)?;
     if !rollout.is_waiting() {
-        return Err(state_fault(format!("{key} is a draft or has run before: use `start`")));
+        return Err(state_fault(format!("{key} is a draft: use `start` first")));
     }
     let definition = &rollout.definition;
     let started = start(catalogue, &rollout, now);

@@ -1,11 +1,11 @@
 //! The plan of a person's verb, and the next state for any transition.
 
 use verdict_config::definition::{RolloutAction, RolloutState, Transition};
-use verdict_config::{Fault, ObjectKind, TimestampMs};
+use verdict_config::{Code, Fault, ObjectKind, TimestampMs};
 
 use super::gates::check_signature;
 use super::start::start;
-use super::{begin, check_version, plan, require_rollout, written_state};
+use super::{begin, check_version, plan, require_rollout, revision_of, state_fault, written_state};
 use crate::catalogue::Catalogue;
 use crate::command::ChangeSet;
 use crate::error::ChangeRejected;
@@ -17,6 +17,8 @@ pub struct RolloutChange {
     pub request_id: String,
     /// The rollout.
     pub key: String,
+    /// The revision of the state that the sender has read, or `None` for any.
+    pub expected_revision: Option<u64>,
     /// The transition. The plan sets its time.
     pub transition: Transition,
 }
@@ -34,6 +36,12 @@ impl RolloutChange {
             let done = Some(set(catalogue.changes_of_request(&request_id)));
             let done = done.filter(|done| catalogue.is_repeat(done) && self.led_to(done));
             return done.ok_or(ChangeRejected::RequestIdConflict { request_id, revision });
+        }
+        let found = revision_of(&catalogue.objects, ObjectKind::RolloutState, &self.key);
+        if self.expected_revision.is_some_and(|expected| expected != found) {
+            let message =
+                format!("the state of {} is of revision {found}: read it again", self.key);
+            return Err(ChangeRejected::Invalid(vec![state_fault(message)]));
         }
         let next = successor(catalogue, &self.key, Transition { at, ..self.transition.clone() });
         let changes = next.and_then(|next| plan(catalogue, &self.key, next));
@@ -61,6 +69,14 @@ pub(super) fn successor(
 ) -> Result<RolloutState, Fault> {
     check_version(catalogue, ObjectKind::RolloutState, &[]).map_or(Ok(()), Err)?;
     let rollout = require_rollout(catalogue, key)?;
+    let Transition { action, strategy, segment, region, answer, .. } = &transition;
+    let names_way = strategy.is_some() || segment.is_some() || region.is_some();
+    if (names_way && !action.is_withdrawal() && !transition.is_automatic())
+        || (answer.is_some() && *action != RolloutAction::Answer)
+    {
+        let message = format!("`{action}` takes no strategy, segment, region or answer: remove it");
+        return Err(Fault::new(Code::UnknownKey, "", message));
+    }
     let is_start = transition.action == RolloutAction::Start && transition.evidence.is_none();
     if is_start && !transition.is_automatic() && rollout.live_state().is_none() {
         let first = start(catalogue, &rollout, transition.at)?;
@@ -73,6 +89,7 @@ pub(super) fn successor(
         None => begin(catalogue, key, transition.at)?,
     };
     let next = state.after(&rollout.definition, transition)?;
+    // Only the gate decides who may answer, so a key of any role gets this far.
     check_signature(&rollout.definition, &next)?;
     Ok(next)
 }

@@ -26,6 +26,9 @@ pub struct NodeStatus {
     pub flags: u64,
     /// Whether the node has lost contact with its cluster.
     pub stale: bool,
+    /// Whether all automatic actions are stopped. A warning says who did that, when and why.
+    #[serde(default)]
+    pub frozen: bool,
     /// Hash of the whole agreed state; `null` if it was not requested.
     pub state: Option<StateHash>,
     /// The cluster as this node sees it; `null` without a cluster.

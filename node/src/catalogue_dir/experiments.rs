@@ -31,6 +31,8 @@ pub fn is_applied(
         present["experiment"] = wanted["experiment"].clone();
     }
     are_equivalent(id, &present, wanted)
+        || (id.kind == ObjectKind::Rollout
+            && are_equivalent(id, &super::exported_value(id, &present, stored), wanted))
 }
 
 /// Returns the experiments that the flags of a folder have inline.

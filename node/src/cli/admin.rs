@@ -16,6 +16,7 @@ mod authority;
 pub mod changes;
 mod experiments;
 mod flags;
+mod freeze;
 mod history;
 mod inventory;
 mod keys;
@@ -23,6 +24,7 @@ mod lists;
 mod members;
 pub mod models;
 mod operations;
+mod rollouts;
 pub mod rules;
 mod snooze;
 mod version;
@@ -60,6 +62,12 @@ enum AdminCommand {
     /// Manage experiments.
     #[command(subcommand)]
     Experiment(experiments::ExperimentCommand),
+    /// Manage rollouts, which bring a change to all units step by step.
+    #[command(subcommand)]
+    Rollout(rollouts::RolloutCommand),
+    /// Stop every automatic action of the cluster, or let them go on.
+    #[command(after_help = "Example: verdict admin freeze --all --why \"incident 7\"")]
+    Freeze(freeze::FreezeArgs),
     /// Manage rule sets.
     #[command(subcommand)]
     Rules(rules::RulesCommand),
@@ -171,6 +179,8 @@ pub fn run(arguments: &AdminArgs, output: &Output) -> CommandResult {
         C::Diff(diff) => history::diff(diff, client, output),
         C::Flag(command) => flags::run(command, client, output),
         C::Experiment(command) => experiments::run(command, client, output),
+        C::Rollout(command) => rollouts::run(command, client, output),
+        C::Freeze(arguments) => freeze::run(arguments, client, output),
         C::Rules(command) => rules::run(command, client, output),
         C::List(command) => lists::run(command, client, output),
         C::Flow(command) => rules::run_flow(command, client, output),

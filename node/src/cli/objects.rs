@@ -57,11 +57,20 @@ pub struct ExportArgs {
 
 /// Fetches all objects of the node that can be stored as files.
 pub(super) fn fetch(client: &mut dyn Client) -> Result<BTreeMap<ObjectId, PresentObject>, Failure> {
+    fetch_kinds(client, catalogue_dir::has_files)
+}
+
+/// Returns whether objects of a kind decide what a folder must have.
+fn shapes_files(kind: ObjectKind) -> bool {
+    catalogue_dir::has_files(kind) || kind == ObjectKind::RolloutState
+}
+
+fn fetch_kinds(
+    client: &mut dyn Client,
+    is_wanted: fn(ObjectKind) -> bool,
+) -> Result<BTreeMap<ObjectId, PresentObject>, Failure> {
     let mut present = BTreeMap::new();
-    for kind in changes::kinds_of_cluster(client)?
-        .into_iter()
-        .filter(|kind| catalogue_dir::has_files(*kind))
-    {
+    for kind in changes::kinds_of_cluster(client)?.into_iter().filter(|kind| is_wanted(*kind)) {
         let response = client.call(&Request::Objects { kind, names_only: false })?;
         for object in response.read::<ObjectList>()?.objects {
             let name = ObjectName::new(kind, object.name.as_str()).map_err(|fault| vec![fault])?;
@@ -80,7 +89,7 @@ pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
         output.note(remark.to_string());
     }
     let mut client = arguments.target.connect()?;
-    let present = fetch(&mut client)?;
+    let present = fetch_kinds(&mut client, shapes_files)?;
     let changes =
         catalogue_dir::changes(&text, &present, arguments.prune).map_err(anyhow::Error::from)?;
     if changes.is_empty() {
@@ -246,8 +255,13 @@ pub fn export(arguments: &ExportArgs, output: &Output) -> CommandResult {
         models: usize,
     }
     let mut client = arguments.target.connect()?;
-    let objects: BTreeMap<ObjectId, Json> =
-        fetch(&mut client)?.into_iter().map(|(id, present)| (id, present.body)).collect();
+    let present = fetch_kinds(&mut client, shapes_files)?;
+    let stored = |id: &ObjectId| Some(present.get(id)?.body.clone());
+    let objects: BTreeMap<ObjectId, Json> = present
+        .iter()
+        .filter(|(id, _)| catalogue_dir::has_files(id.kind))
+        .map(|(id, object)| (id.clone(), catalogue_dir::exported_value(id, &object.body, stored)))
+        .collect();
     std::fs::create_dir_all(&arguments.dir)
         .map_err(|error| Failure::new(data::unwritable(&arguments.dir, &error)))?;
     let text = read_files(&read_catalogue(&arguments.dir)?)?;

@@ -38,8 +38,8 @@ fn split_verb(target: &str) -> HandlerResult<(String, ExperimentVerb)> {
     })
 }
 
-/// Describes the faults as those of the experiment, because the caller sent no change set.
-fn describe_for_verb(problem: Problem) -> Problem {
+/// Describes the faults as those of the object, because the caller sent no change set.
+pub(super) fn describe_for_verb(problem: Problem) -> Problem {
     let relative = |fault: &Fault| {
         let path = fault.path.trim_start_matches("changes[0].body").trim_start_matches('.');
         Fault { path: path.to_owned(), ..fault.clone() }
@@ -48,6 +48,8 @@ fn describe_for_verb(problem: Problem) -> Problem {
     let code = match faults.first().map(|fault| fault.code) {
         Some(
             code @ (Code::ObjectNotFound
+            | Code::RolloutInvalid
+            | Code::RolloutState
             | Code::ExperimentInvalid
             | Code::ExperimentState
             | Code::ExperimentCollision

@@ -13,8 +13,11 @@ use verdict_actors::serving::PublisherStatus;
 use verdict_actors::supervisor::{NodeState, TreeNode};
 use verdict_actors::{Readiness, RuntimeStatus};
 use verdict_api as api;
-use verdict_config::ChangeRejection;
-use verdict_consensus::{ClockDoubt, ClusterStatus, LogStatus, Member, NodeAttributes, PeerStatus};
+use verdict_config::{ChangeRejection, ObjectType};
+use verdict_consensus::rollouts::read_automation;
+use verdict_consensus::{
+    Catalogue, ClockDoubt, ClusterStatus, LogStatus, Member, NodeAttributes, PeerStatus,
+};
 
 use super::Services;
 
@@ -22,7 +25,11 @@ use super::Services;
 pub(super) fn read(services: &Services, state_hash: Option<api::StateHash>) -> api::NodeStatus {
     let state = services.runtime.serving();
     let cluster = services.cluster.as_ref();
+    let freeze = describe_freeze(&services.runtime.log().catalogue());
+    let mut runtime = runtime_status(services.runtime.status());
+    runtime.warnings.extend(freeze.clone());
     api::NodeStatus {
+        frozen: freeze.is_some(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         revision: state.revision,
         draining: services.draining.is_cancelled(),
@@ -34,8 +41,21 @@ pub(super) fn read(services: &Services, state_hash: Option<api::StateHash>) -> a
         cluster: services.runtime.log().cluster().map(cluster_status),
         rotation: cluster.and_then(|cluster| cluster.current_rotation()),
         outbox: cluster.map(|cluster| outbox_status(cluster.outbox().status())),
-        runtime: runtime_status(services.runtime.status()),
+        runtime,
     }
+}
+
+/// Describes the freeze of all automatic actions, if there is one.
+fn describe_freeze(catalogue: &Catalogue) -> Option<String> {
+    let reason = read_automation(catalogue).freeze?.reason;
+    let mut entries = catalogue.history_entries();
+    let entry = entries.find(|entry| entry.object.object_type() == ObjectType::AutomationFreeze);
+    let origin = entry.map(|it| format!(" by {} since {}", it.head.author.name, it.head.at));
+    Some(format!(
+        "all automatic actions, rollbacks included, are frozen{} ({reason:?}): end that with \
+         `verdict admin freeze --release`",
+        origin.unwrap_or_default()
+    ))
 }
 
 /// Returns the cluster as this node sees it.

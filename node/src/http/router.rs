@@ -30,6 +30,8 @@ pub(super) fn table() -> RouteTable {
         .add(&api::CHANGE, changes::post_changes)
         .add(&api::ROLLBACK, changes::post_rollback)
         .add(&api::CHANGE_EXPERIMENT, experiments::post_verb)
+        .add(&api::CHANGE_ROLLOUT, super::rollout_verbs::post_verb)
+        .add(&api::ANSWER_GATE, super::rollout_verbs::post_answer)
         .add(&api::HISTORY, changes::get_history)
         .add(&api::LIST_OBJECTS, objects::list)
         .add(&api::GET_OBJECT, objects::get)

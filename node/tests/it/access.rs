@@ -37,6 +37,8 @@ const MATRIX: &[(&str, &str, Access)] = &[
     ("post", "/v1/changes", role(Editor)),
     ("post", "/v1/rollback", role(Releaser)),
     ("post", "/v1/experiments/{key}", role(Releaser)),
+    ("post", "/v1/rollouts/{key}", role(Releaser)),
+    ("post", "/v1/rollouts/{key}/answers", role(Decider)),
     ("get", "/v1/history", role(Viewer)),
     ("get", "/v1/objects/{kind}", role(Viewer)),
     ("get", "/v1/objects/{kind}/{name}", role(Viewer)),

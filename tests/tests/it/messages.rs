@@ -173,6 +173,18 @@ fn by_commands(messages: &mut Messages) {
     note(messages, &command(here, &["check-config", "--config", "node.toml"]));
 }
 
+/// Puts a rollout without a challenger, first to start and then as a draft, and pauses the draft.
+fn by_rollouts(messages: &mut Messages, node: &Node) {
+    for draft in [false, true] {
+        let body = json!({ "rollout": "stricter", "draft": draft });
+        let put = json!({ "kind": "rollout", "name": "stricter", "op": "put", "body": body });
+        let request = json!({ "request_id": "rollout", "why": "a test", "changes": [put] });
+        note(messages, &node.post("/v1/changes", &request).json());
+    }
+    let pause = json!({ "request_id": "pause", "why": "a test" });
+    note(messages, &node.post("/v1/rollouts/stricter:pause", &pause).json());
+}
+
 /// Puts experiments that a node rejects.
 fn by_experiments(messages: &mut Messages, node: &Node) {
     let running = |key: &str, member: &str, value: Json| {
@@ -234,6 +246,7 @@ fn by_node(messages: &mut Messages) {
     post("/v1/admin/authority/use", &asked);
     post("/v1/rollback", &json!({ "request_id": "r1", "why": "too far", "to_revision": 99 }));
     by_experiments(messages, &node);
+    by_rollouts(messages, &node);
     for path in
         ["/v1/decisions/01K0V3Z6J8Q2M5X4T7B9C1D3E5", "/v1/models/none", "/v1/objects/list/none"]
     {

@@ -13,6 +13,7 @@ use verdict_actors::{Handle, clock};
 use verdict_config::definition::{ExperimentDefinition, ExperimentState, Slice};
 use verdict_config::{ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::command::WHY_BYTES_MAX;
+use verdict_consensus::rollouts::is_frozen;
 use verdict_consensus::{Author, Change, ChangeSet, Log};
 use verdict_experiments::design::Design;
 use verdict_experiments::result::ExperimentResult;
@@ -42,6 +43,9 @@ impl LeaderDuty for OpenSlices {
     }
 
     async fn run(&mut self, leader: &Leader) -> DutyResult {
+        if is_frozen(&leader.catalogue) {
+            return Ok(Next::Period);
+        }
         let experiments = Arc::clone(&self.runtime.serving().experiments);
         self.attempts.retain(|key, _| experiments.designs.contains_key(key));
         let mut result = Ok(Next::Period);

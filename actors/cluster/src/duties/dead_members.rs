@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use verdict_consensus::ClusterStatus;
+use verdict_consensus::rollouts::{SILENT_MEMBER_REQUEST, is_frozen};
 
 use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
 use crate::membership_audit::ChangeOrigin;
 use crate::observation::policy_of;
+use crate::request_ids::result_name;
 
 /// Minimum number of voters that must remain when a silent voter is removed.
 const VOTERS_MIN: usize = 3;
@@ -25,6 +27,7 @@ impl LeaderDuty for RemoveDeadMembers {
     async fn run(&mut self, leader: &Leader) -> DutyResult {
         let after = Duration::from_secs(policy_of(&leader.catalogue).remove_dead_after_s);
         if !after.is_zero()
+            && !is_frozen(&leader.catalogue)
             && let Some(node_id) = member_to_remove(&leader.status, leader.since, after)
         {
             tracing::warn!(
@@ -33,7 +36,11 @@ impl LeaderDuty for RemoveDeadMembers {
                 "a member is removed: it was silent for longer than remove_dead_after_s"
             );
             let why = format!("nobody heard of node {node_id} for {} s", after.as_secs());
-            leader.cluster.remove(node_id, &ChangeOrigin::automatic(why)).await?;
+            // By this id the leader refuses the removal if a freeze comes first.
+            let request_id = format!("{SILENT_MEMBER_REQUEST}{}", result_name(None));
+            let origin =
+                ChangeOrigin { request_id: Some(request_id), ..ChangeOrigin::automatic(why) };
+            leader.cluster.remove(node_id, &origin).await?;
         }
         Ok(Next::Period)
     }

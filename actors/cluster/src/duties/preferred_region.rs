@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use verdict_actors::placement::Placement;
+use verdict_consensus::rollouts::is_frozen;
 use verdict_consensus::{Catalogue, ClusterStatus, Member};
 
 use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
@@ -40,6 +41,7 @@ impl LeaderDuty for PreferRegion {
     async fn run(&mut self, leader: &Leader) -> DutyResult {
         let region = policy_of(&leader.catalogue).preferred_leader_region;
         if leader.since >= LEADING_TIME_MIN
+            && !is_frozen(&leader.catalogue)
             && let Some(node_id) = preferred_leader(&leader.catalogue, &leader.status, &region)
             && self.may_transfer(Instant::now())
         {

@@ -10,6 +10,7 @@ use verdict_config::definition::{
 };
 use verdict_config::{Code, ObjectKind, ObjectType};
 use verdict_consensus::permissions::cluster_objects;
+use verdict_consensus::rollouts::is_planned;
 use verdict_consensus::{Change, ChangeSet, Denied, Forwarded, MemberCommand, Op};
 
 use super::invalid;
@@ -95,7 +96,8 @@ impl CheckedCluster {
         forwarded: &Forwarded<'_>,
         set: &ChangeSet,
     ) -> Result<(), Denied> {
-        let touched: Vec<ObjectType> = cluster_objects(set).map(|(_, object)| object).collect();
+        let touched = cluster_objects(set).map(|(_, object)| object);
+        let touched: Vec<ObjectType> = touched.filter(|object| !is_planned(*object)).collect();
         if touched.is_empty() {
             return Ok(());
         }

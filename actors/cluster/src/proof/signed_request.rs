@@ -6,6 +6,7 @@ use verdict_admin::{
 use verdict_config::{Code, ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::experiments::{Intent, PlanTime};
 use verdict_consensus::permissions::cluster_objects;
+use verdict_consensus::rollouts::is_planned;
 use verdict_consensus::{
     BlobRef, Change, ChangeSet, Denied, Forwarded, MemberCommand, Op, plan_rollback,
 };
@@ -51,6 +52,7 @@ impl SignedRequest {
     pub(super) fn check_change_set(
         &self,
         own: &CheckedCluster,
+        author: &str,
         forwarded: &Forwarded<'_>,
         set: &ChangeSet,
     ) -> Result<(), Denied> {
@@ -60,6 +62,12 @@ impl SignedRequest {
             }
             Request::Experiment(step) if !step.body.dry_run => {
                 check_plan(&step.intent(), forwarded, set)
+            }
+            Request::Rollout(verb) if !verb.body.dry_run => {
+                check_plan(&verb.intent(author), forwarded, set)
+            }
+            Request::Answer(answer) if !answer.body.dry_run => {
+                check_plan(&answer.intent(author, &own.id), forwarded, set)
             }
             Request::Rollback(rollback) => check_rollback(rollback, forwarded, set),
             Request::Token { valid_s, voter, why, dry_run: false } => {
@@ -205,7 +213,7 @@ impl SignedRequest {
 
 /// Checks that a change set is the plan of a signed request, by planning that request here.
 fn check_plan(intent: &Intent, forwarded: &Forwarded<'_>, set: &ChangeSet) -> Result<(), Denied> {
-    if cluster_objects(set).next().is_some() {
+    if cluster_objects(set).any(|(_, object)| !is_planned(object)) {
         return Err(invalid("the change touches an object that only follows the cluster"));
     }
     let another = || invalid("the change set is not the one that was signed");

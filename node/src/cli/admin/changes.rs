@@ -7,7 +7,7 @@ use serde_json::Value as Json;
 use verdict_admin::{ChangeRequest, ObjectChange, Request};
 use verdict_api::{ChangeResponse, Object, ObjectDifference, ObjectFinding, Operation};
 use verdict_config::ObjectKind;
-use verdict_consensus::{EXPERIMENTS_SINCE, Op};
+use verdict_consensus::{EXPERIMENTS_SINCE, Op, ROLLOUTS_SINCE};
 
 use crate::cli::client::{Client, Response, Sent, read_part, unreadable};
 use crate::cli::{CommandResult, EXIT_OK, Failure};
@@ -281,6 +281,9 @@ pub fn kinds_of_cluster(client: &mut dyn Client) -> Result<Vec<ObjectKind>, Fail
     let mut kinds = ObjectKind::ALL.to_vec();
     if version.is_some_and(|version| version < u64::from(EXPERIMENTS_SINCE)) {
         kinds.retain(|kind| !matches!(kind, ObjectKind::Metric | ObjectKind::Label));
+    }
+    if version.is_some_and(|version| version < u64::from(ROLLOUTS_SINCE)) {
+        kinds.retain(|kind| *kind < ObjectKind::RolloutState);
     }
     Ok(kinds)
 }

@@ -16,6 +16,8 @@ use crate::cli::CommandResult;
 use crate::cli::client::Client;
 use crate::output::Output;
 
+pub(super) use edits::read_object;
+
 /// Commands for experiments.
 #[derive(Debug, Subcommand)]
 pub enum ExperimentCommand {

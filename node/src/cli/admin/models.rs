@@ -102,7 +102,7 @@ pub fn run(command: &ModelCommand, client: &mut dyn Client, output: &Output) -> 
 }
 
 /// Returns a change that replaces an object's value but keeps its owner, purpose and review date.
-fn put_keeping_ownership(
+pub(super) fn put_keeping_ownership(
     client: &mut dyn Client,
     kind: ObjectKind,
     name: &str,

@@ -70,16 +70,17 @@ pub(super) fn create(
     client: &mut dyn Client,
     output: &Output,
 ) -> CommandResult {
+    let kinds = [ObjectKind::Experiment, ObjectKind::Metric, ObjectKind::Label];
     let mut puts = Vec::new();
     for file in files {
-        let SourceObject { id, body, .. } = read_object(file)?;
+        let SourceObject { id, body, .. } = read_object(file, &kinds)?;
         puts.push(changes::put(id.kind, id.name.as_str(), (!replace).then_some(0), body));
     }
     changes::propose(client, puts, write, "verdict admin experiment create", output)
 }
 
 /// Reads a file as if it were in a catalogue folder, so that faults have lines and columns.
-fn read_object(path: &Path) -> Result<SourceObject, Failure> {
+pub fn read_object(path: &Path, kinds: &[ObjectKind]) -> Result<SourceObject, Failure> {
     let in_file = |mut faults: Faults| {
         faults.iter_mut().for_each(|fault| fault.file = None);
         data::in_file(faults, path)
@@ -88,14 +89,14 @@ fn read_object(path: &Path) -> Result<SourceObject, Failure> {
     let text = decode_utf8(&bytes).map_err(|fault| in_file(vec![fault]))?;
     let json = read_yaml("", text).map_err(in_file)?.json;
     let unnamed = || {
-        let advice = "begin the file with `experiment: KEY`, `metric: NAME` or `label: NAME`";
+        let keys: Vec<_> = kinds.iter().map(|kind| format!("`{kind}: NAME`")).collect();
+        let advice = format!("begin the file with {}", keys.join(" or "));
         Failure::new(format!("{} names no object: {advice}", path.display()))
     };
-    let place =
-        [ObjectKind::Experiment, ObjectKind::Metric, ObjectKind::Label].iter().find_map(|kind| {
-            let folder = kind.object_type().properties().file?.folder;
-            Some(format!("{folder}/{}.yaml", json[kind.as_str()].as_str()?))
-        });
+    let place = kinds.iter().find_map(|kind| {
+        let folder = kind.object_type().properties().file?.folder;
+        Some(format!("{folder}/{}.yaml", json[kind.as_str()].as_str()?))
+    });
     let folder = read_files(&[(place.ok_or_else(unnamed)?, bytes)].into()).map_err(in_file)?;
     folder.objects.into_values().next().ok_or_else(unnamed)
 }
