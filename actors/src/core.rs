@@ -24,6 +24,7 @@ use crate::serving::{Serving, ServingState};
 use crate::shadow_queue::ShadowQueue;
 use crate::spawn::Spawner;
 use crate::supervisor::{SupervisorMessage, TreeEntry};
+use crate::tallies::Tallies;
 use crate::window_ages::WindowAges;
 
 /// Options that requests read.
@@ -60,6 +61,7 @@ pub(crate) struct RuntimeCore {
     pub rules: Pool<Scratch>,
     pub inference: Inference,
     pub recording: Recording,
+    pub tallies: Tallies,
     pub ages: Arc<WindowAges>,
     pub log: Arc<dyn Log>,
     pub blobs: BlobStore,

@@ -5,6 +5,7 @@
 mod batch;
 mod changes;
 mod events;
+mod evidence;
 mod experiment_export;
 mod export;
 mod exposures;
@@ -39,6 +40,7 @@ use crate::supervisor::{ChildSpec, SupervisorMessage, TreeNode};
 
 use batch::BatchOrder;
 pub use changes::{Proposal, Proposed, Rollback};
+pub use evidence::CopyProgress;
 pub use experiment_export::{EventPage, EventQuery};
 pub use export::{ExportPage, ExportedRecord};
 pub use exposures::ExposurePage;

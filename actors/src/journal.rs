@@ -33,10 +33,12 @@ mod head;
 mod id;
 mod index;
 mod keys;
+mod label_outcomes;
 mod lookup;
 mod maintenance;
 mod options;
 mod outcomes;
+mod places;
 mod query;
 mod record;
 mod recovery;
@@ -67,10 +69,13 @@ use verdict_rules::window::WindowReading;
 
 pub use error::JournalError;
 pub use id::DecisionId;
+pub(crate) use label_outcomes::{LabelTarget, PlacedOutcome};
+pub use label_outcomes::{UnitOutcome, UnitOutcomePage};
 pub use options::{
     Clock, CorruptedRange, JournalOptions, JournalRecovery, JournalStatus, MayExpire,
 };
 pub(crate) use outcomes::KnownOutcome;
+pub use places::{PAGE_ROWS_MAX, Place};
 pub use query::{FLAG_PREFIX, Hit, Page, SearchQuery};
 pub use record::{
     Appended, NewOutcome, NewRecord, NewWindowEvent, OutcomeState, OutcomeTarget, RequestGuard,

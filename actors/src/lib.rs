@@ -23,6 +23,7 @@ mod error;
 mod handle;
 pub mod inference;
 pub mod journal;
+pub mod labels;
 mod metrics_reporter;
 pub mod monitoring;
 pub mod observation;
@@ -39,14 +40,15 @@ mod shadow_queue;
 pub mod spawn;
 pub mod suites;
 pub mod supervisor;
+pub mod tallies;
 mod window_ages;
 
 pub use decide::Timing;
 pub use descriptions::describe_metrics;
 pub use error::{RuntimeError, StartError};
 pub use handle::{
-    DecideOptions, EventPage, EventQuery, Explained, ExportPage, ExportedRecord, ExposurePage,
-    Handle, Inferred, ModelContributions, NewOutcomeInput, NodeBlobs, NodeReadiness,
+    CopyProgress, DecideOptions, EventPage, EventQuery, Explained, ExportPage, ExportedRecord,
+    ExposurePage, Handle, Inferred, ModelContributions, NewOutcomeInput, NodeBlobs, NodeReadiness,
     PreparedOutcome, Proposal, Proposed, Readiness, ReplayReport, Rollback, RowError,
     RuntimeStatus, Snapshot,
 };

@@ -241,6 +241,7 @@ impl Runtime {
             monitoring: Monitoring::default(),
             subscribers: Subscribers::default(),
             spawner,
+            tallies: crate::tallies::Tallies::default(),
             rebuilt: moka::sync::Cache::new(REBUILT_STATES_MAX),
             tree,
             root,

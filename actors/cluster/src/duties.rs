@@ -7,6 +7,7 @@ mod certificate_files;
 mod checkpoints;
 mod connections;
 mod dead_members;
+mod labels;
 mod membership_audit;
 mod outbox;
 mod preferred_region;
@@ -16,6 +17,7 @@ mod replacements;
 mod rotation;
 mod status_metrics;
 mod suites;
+mod tallies;
 #[cfg(test)]
 mod tests;
 mod trusted_authorities;
@@ -36,6 +38,8 @@ pub(crate) const DUTIES: &[DutyRow] = &[
     always::<homes::SaveLedger>(),
     always::<homes::MoveShards>(),
     always::<homes::MaintainRows>(),
+    always::<tallies::CountSamples>(),
+    always::<labels::CopyOutcomes>(),
     always::<connections::CloseConnections>(),
     always::<status_metrics::RecordMetrics>(),
     always::<blob_check::CheckBlobs>(),

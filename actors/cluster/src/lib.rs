@@ -22,6 +22,7 @@ mod duty;
 pub mod enrolment;
 pub mod erasures;
 mod error;
+pub mod evidence;
 mod experiment_checkpoint;
 pub mod experiment_results;
 pub mod exports;

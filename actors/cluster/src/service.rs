@@ -20,6 +20,7 @@ use crate::certificate_authority::CertificateRequest;
 use crate::decisions::DecisionRequest;
 use crate::enrolment::OperatorRequest;
 use crate::erasures::ErasureRequest;
+use crate::evidence::EvidenceRequest;
 use crate::exports::ExportRequest;
 use crate::homes::RowRequest;
 use crate::members::MemberRequest;
@@ -36,6 +37,7 @@ const TOPICS: &[TopicRow] = &[
     row::<DecisionRequest>(),
     row::<OperatorRequest>(),
     row::<ErasureRequest>(),
+    row::<EvidenceRequest>(),
     row::<ExportRequest>(),
     row::<MemberRequest>(),
     row::<OrderRequest>(),

@@ -79,7 +79,7 @@ impl Columns {
         number
     }
 
-    fn number_of(&self, name: &str) -> Option<u16> {
+    pub fn number_of(&self, name: &str) -> Option<u16> {
         let place = self.names.iter().position(|known| known == name)?;
         u16::try_from(place).ok()
     }

@@ -19,6 +19,8 @@ pub const KIND_ERASURE: u8 = 3;
 pub const KIND_ENCRYPTED_OUTCOME: u8 = 4;
 /// Frame kind of a rollout's sample.
 pub const KIND_SAMPLE: u8 = 5;
+/// Frame kind of the copy of an outcome that names a unit.
+pub const KIND_OUTCOME_COPY: u8 = 6;
 /// The bit of a kind whose payload begins with events of units.
 pub const WITH_EVENTS: u8 = 0x40;
 

@@ -81,6 +81,16 @@ pub struct EncryptedOutcomeHead {
     pub received_ms: i64,
 }
 
+/// The head of the copy of a unit's outcome (kind 6).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CopyHead {
+    /// Keyed hash that identifies the original.
+    pub id: u128,
+    /// The cluster's keyed hash of the unit.
+    pub unit: u128,
+    pub received_ms: i64,
+}
+
 /// An erased unit (kind 3).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErasureHead {

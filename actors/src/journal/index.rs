@@ -5,9 +5,14 @@ use std::collections::HashMap;
 use super::RolloutSample;
 use super::columns::{Columns, Numbers};
 use super::event_part::Parts;
-use super::frame::{HEADER_BYTES, KIND_ENCRYPTED_OUTCOME, KIND_OUTCOME, KIND_RECORD, KIND_SAMPLE};
-use super::head::{EncryptedOutcomeHead, OutcomeHead, RecordHead, read_head, sample_key};
+use super::frame::{
+    HEADER_BYTES, KIND_ENCRYPTED_OUTCOME, KIND_OUTCOME, KIND_OUTCOME_COPY, KIND_RECORD, KIND_SAMPLE,
+};
+use super::head::{CopyHead, EncryptedOutcomeHead, OutcomeHead, RecordHead, read_head, sample_key};
 use super::series_names::HashedMap;
+
+/// The `body` in the row of a copy. A sample has its run there, which is less.
+pub const COPY_BODY: u128 = 1 << 64;
 
 /// Index entry of one reported outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,6 +92,11 @@ impl Index {
         self.outcomes.push(row);
     }
 
+    pub fn push_copy(&mut self, head: &CopyHead, offset: u32) {
+        let row = OutcomeRow { id: head.id, body: COPY_BODY, target: head.unit, offset };
+        self.push_outcome(row, head.received_ms);
+    }
+
     pub fn push_encrypted_outcome(&mut self, head: &EncryptedOutcomeHead, offset: u32) {
         let row = OutcomeRow { id: head.id, body: head.body, target: head.key.unit, offset };
         self.push_outcome(row, head.received_ms);
@@ -128,6 +138,10 @@ impl Index {
                     (super::content_hash(head.id.as_bytes()), super::content_hash(body));
                 let row = OutcomeRow { id, body, target: head.target, offset };
                 self.push_outcome(row, head.received_ms);
+                Ok(None)
+            }
+            KIND_OUTCOME_COPY => {
+                self.push_copy(&read_head(payload)?.0, offset);
                 Ok(None)
             }
             KIND_ENCRYPTED_OUTCOME => {

@@ -154,7 +154,7 @@ impl JournalCore {
     }
 
     /// Returns the columns of a sealed segment.
-    fn columns_of(
+    pub fn columns_of(
         &self,
         segment: &Segment,
         sidecar: &Sidecar,

@@ -353,6 +353,23 @@ impl Sidecar {
         rows.into_iter().map(|row| self.outcome(row).map(|outcome| outcome.offset)).collect()
     }
 
+    /// Returns at most `limit` rows of outcomes, from an offset in the segment on.
+    pub fn outcomes_from(
+        &self,
+        offset: u32,
+        limit: usize,
+    ) -> Result<Vec<OutcomeRow>, JournalError> {
+        let count = self.count(OUTCOMES, OUTCOME_BYTES);
+        let (mut low, mut high) = (0, count);
+        while low < high {
+            let middle = low.midpoint(high);
+            if self.outcome(middle)?.offset < offset { low = middle + 1 } else { high = middle }
+        }
+        let mut bytes = vec![0; limit.min(count - low) * OUTCOME_BYTES];
+        self.read_at(&mut bytes, self.sections[OUTCOMES].start + (low * OUTCOME_BYTES) as u64)?;
+        Ok(bytes.as_chunks().0.iter().map(decode_outcome).collect())
+    }
+
     /// Reads the columns for a search.
     pub fn columns(&self) -> Result<Columns, JournalError> {
         let rows = self.section(ROWS)?.as_chunks::<ROW_BYTES>().0.iter().map(decode_row).collect();

@@ -82,7 +82,8 @@ impl Label {
     }
 
     /// Returns the position of the first rule that an outcome matches.
-    pub(crate) fn rank(&self, name: TextHash, value: OutcomeValue) -> Option<usize> {
+    #[must_use]
+    pub fn rank(&self, name: TextHash, value: OutcomeValue) -> Option<usize> {
         self.rules.iter().position(|rule| {
             let matches_any = rule.values.is_empty() && value != OutcomeValue::Number(0.0);
             rule.name == name && (matches_any || rule.values.contains(&value))
@@ -90,7 +91,8 @@ impl Label {
     }
 
     /// Returns the label of a mature decision whose outcomes have this lowest [`Self::rank`].
-    pub(crate) fn value_of(&self, rank: Option<usize>) -> Option<LabelValue> {
+    #[must_use]
+    pub fn value_of(&self, rank: Option<usize>) -> Option<LabelValue> {
         let silence = (self.silence == Silence::Negative).then_some(LabelValue::Negative);
         rank.and_then(|rank| self.rules.get(rank)).map(|rule| rule.means).or(silence)
     }

@@ -206,6 +206,16 @@ impl Tally {
         }
     }
 
+    /// Returns whether no count is negative. Such a count would cancel decisions of other nodes.
+    #[must_use]
+    pub fn is_possible(&self) -> bool {
+        self.epochs.values().all(|counts| {
+            let buckets = counts.latencies.iter().flat_map(Latencies::buckets).map(|one| one.1);
+            let all = counts.measures.values().flatten().chain(&counts.decisions).chain(buckets);
+            all.flat_map(Groups::iter).all(|(_, sum)| sum.count >= 0)
+        })
+    }
+
     /// Returns the sums over a range of epochs.
     #[must_use]
     pub fn counts(&self, epochs: RangeInclusive<u32>) -> Counts {

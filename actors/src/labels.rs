@@ -1,0 +1,175 @@
+//! The join of decisions with their outcomes.
+//!
+//! A label is a function of the outcomes before a place in the journal. A reader that moves this
+//! place computes the label before and after, so it stores no label of a single decision.
+
+mod feed;
+mod sampler;
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use verdict_config::TimestampMs;
+use verdict_config::definition::{LabelDefinition, LabelValue};
+use verdict_experiments::event::{OutcomeValue, TextHash, UnitId};
+use verdict_experiments::label::Label;
+
+pub use feed::{LabelBatch, LabelFeed, LabelledDecision};
+
+use crate::catalogue::ServingState;
+use crate::journal::{DecisionId, Journal, JournalError, LabelTarget, Place, PlacedOutcome};
+
+const DAY_MS: i64 = 86_400_000;
+/// The most units whose outcomes a reader keeps.
+const UNITS_CACHED_MAX: usize = 32;
+
+/// What became of a mature decision.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Truth {
+    /// Whether the label is positive.
+    pub positive: bool,
+    /// The true class: the text of the outcome that decided the label.
+    pub class: Option<TextHash>,
+}
+
+impl Truth {
+    /// Returns whether this is the true class.
+    #[must_use]
+    pub fn is_class(&self, name: &str) -> bool {
+        self.class == Some(TextHash::new(name))
+    }
+}
+
+/// Returns the label object that a flow names.
+pub(crate) fn label_of<'a>(
+    state: &'a ServingState,
+    flow: &str,
+) -> Option<&'a Arc<LabelDefinition>> {
+    state.experiments.labels.get(state.flows.get(flow)?.flow.definition().label.as_ref()?)
+}
+
+/// Returns whether a decision is mature. One from the far future was made with a wrong clock, and
+/// must not hold up all later ones.
+pub(crate) fn is_mature(label: &Label, at_ms: i64, now: TimestampMs) -> bool {
+    !(-DAY_MS..label.mature_after_ms()).contains(&now.0.saturating_sub(at_ms))
+}
+
+/// Returns a warning if the journal drops decisions before they are mature.
+pub(crate) fn retention_warning(journal: &Journal, label: &LabelDefinition) -> Option<String> {
+    let status = journal.status();
+    let held = f64::from(status.retention_days).min(status.days_held.unwrap_or(f64::INFINITY));
+    let needed = label.mature_after.0 as f64 / DAY_MS as f64;
+    (held < needed).then(|| {
+        format!(
+            "the journal holds about {held:.1} days, but the label {} matures after {needed:.1}: \
+             raise journal.retention_bytes and journal.retention_days, or lower mature_after",
+            label.label
+        )
+    })
+}
+
+/// A decision, as far as outcomes refer to it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Subject {
+    pub id: DecisionId,
+    pub at_ms: i64,
+    /// The bytes of the [`UnitId`], little-endian.
+    pub unit: Option<u128>,
+}
+
+/// A reader of the outcomes that were in the journal when it was created.
+pub(crate) struct OutcomeReader<'a> {
+    pub journal: &'a Journal,
+    units: BTreeMap<u128, Rc<[PlacedOutcome]>>,
+    /// Failed reads of outcomes.
+    pub unreadable: u64,
+}
+
+impl<'a> OutcomeReader<'a> {
+    pub(crate) const fn new(journal: &'a Journal) -> Self {
+        Self { journal, units: BTreeMap::new(), unreadable: 0 }
+    }
+
+    /// Returns the outcomes of a decision and its unit; `None` if the unit is erased. Blocking.
+    pub(crate) fn read(&mut self, subject: Subject) -> Result<Option<Outcomes>, JournalError> {
+        let Subject { id, at_ms, unit } = subject;
+        let of_unit = match unit {
+            Some(unit)
+                if self.journal.is_erased(UnitId(unit.to_le_bytes()), TimestampMs(at_ms)) =>
+            {
+                return Ok(None);
+            }
+            Some(unit) => self.read_unit(unit)?,
+            None => Rc::default(),
+        };
+        Ok(Some(Outcomes { at_ms, own: self.read_target(LabelTarget::Decision(id))?, of_unit }))
+    }
+
+    fn read_unit(&mut self, unit: u128) -> Result<Rc<[PlacedOutcome]>, JournalError> {
+        if let Some(known) = self.units.get(&unit) {
+            return Ok(Rc::clone(known));
+        }
+        if self.units.len() == UNITS_CACHED_MAX {
+            // The unit with the fewest outcomes is the cheapest to read again.
+            let fewest = self.units.values().map(|outcomes| outcomes.len()).min();
+            self.units.retain(|_, outcomes| Some(outcomes.len()) > fewest);
+        }
+        let outcomes: Rc<[_]> = self.read_target(LabelTarget::Unit(unit))?.into();
+        self.units.insert(unit, Rc::clone(&outcomes));
+        Ok(outcomes)
+    }
+
+    fn read_target(&mut self, target: LabelTarget) -> Result<Vec<PlacedOutcome>, JournalError> {
+        let (mut outcomes, unreadable) = self.journal.label_outcomes(target)?;
+        self.unreadable += unreadable;
+        outcomes.sort_by_key(|outcome| (outcome.event.id, outcome.event.received_ms));
+        Ok(outcomes)
+    }
+}
+
+/// The outcomes of a decision and of its unit, each sorted by id and receipt.
+#[derive(Default)]
+pub(crate) struct Outcomes {
+    at_ms: i64,
+    own: Vec<PlacedOutcome>,
+    of_unit: Rc<[PlacedOutcome]>,
+}
+
+/// Returns the outcomes before a place. Of those with one id, the one received first counts.
+fn distinct(outcomes: &[PlacedOutcome], end: Place) -> impl Iterator<Item = &PlacedOutcome> {
+    let by_id = outcomes.chunk_by(|left, right| left.event.id == right.event.id);
+    by_id.filter_map(move |repeats| repeats.iter().find(|outcome| outcome.place < end))
+}
+
+impl Outcomes {
+    /// Returns the label of the mature decision by the outcomes before `end`, and its delay in
+    /// milliseconds. Among outcomes of one rank, the latest gives the class.
+    pub(crate) fn truth(&self, label: &Label, end: Place) -> Option<(Truth, u64)> {
+        let of_unit = distinct(&self.of_unit, end).filter(|outcome| outcome.at_ms >= self.at_ms);
+        let ranked = (distinct(&self.own, end).chain(of_unit))
+            .filter_map(|one| Some((label.rank(one.event.name, one.event.value)?, one)));
+        let (rank, deciding) = ranked
+            .min_by_key(|(rank, one)| (*rank, std::cmp::Reverse((one.at_ms, one.place))))
+            .unzip();
+        let class = deciding.and_then(|outcome| match outcome.event.value {
+            OutcomeValue::Text(class) => Some(class),
+            OutcomeValue::Number(_) => None,
+        });
+        let delay_ms = deciding.map_or(label.mature_after_ms(), |one| {
+            one.event.received_ms.saturating_sub(self.at_ms)
+        });
+        let positive = label.value_of(rank)? == LabelValue::Positive;
+        Some((Truth { positive, class }, delay_ms.try_into().unwrap_or(0)))
+    }
+
+    /// Returns the sum of the outcomes before `end` that have a name and name the decision.
+    pub(crate) fn sum(&self, name: &str, end: Place) -> f64 {
+        let name = TextHash::new(name);
+        let number = |outcome: &PlacedOutcome| match outcome.event.value {
+            OutcomeValue::Number(number) if outcome.event.name == name => number,
+            _ => 0.0,
+        };
+        distinct(&self.own, end).map(number).sum()
+    }
+}

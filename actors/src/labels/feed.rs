@@ -1,0 +1,329 @@
+//! Labelled decisions for monitoring: a sample of those that mature, and of later corrections.
+//!
+//! The feed reads the journal when it is asked, so it has no queue and costs nothing otherwise.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use verdict_config::definition::LabelDefinition;
+use verdict_config::{Code, TimestampMs};
+use verdict_decisions::OpenRecord;
+use verdict_experiments::event::UnitId;
+use verdict_experiments::label::Label;
+
+use super::sampler::{Sampler, is_sampled};
+use super::{OutcomeReader, Outcomes, Subject, Truth, is_mature, label_of};
+use crate::catalogue::ServingState;
+use crate::error::RuntimeError;
+use crate::journal::{DecisionId, LabelTarget, Place};
+use crate::recording::Recording;
+
+/// The most records that one call reads for a flow.
+const READS_MAX: usize = 8_192;
+/// The bytes of records after which a batch is full.
+const BATCH_BYTES_MAX: usize = 16 << 20;
+/// The most pages of an index that one call reads for a flow.
+const PAGES_MAX: usize = 256;
+/// The decisions in each of the two generations that are found by their unit.
+const GENERATION_MAX: usize = 65_536;
+
+/// A decision whose label is new or has changed.
+#[derive(Debug, Clone, PartialEq)]
+pub struct LabelledDecision {
+    /// The record.
+    pub record: OpenRecord,
+    /// The label that the feed gave earlier.
+    pub before: Option<Truth>,
+    /// The label now.
+    pub after: Option<Truth>,
+    /// Time from the decision to the receipt of the deciding outcome; `mature_after` for silence.
+    pub delay_ms: u64,
+    /// The decisions that this one represents. A correction has the weight of the first label.
+    pub weight: u32,
+}
+
+/// The result of [`LabelFeed::take`].
+#[derive(Debug, Default)]
+pub struct LabelBatch {
+    /// The decisions.
+    pub decisions: Vec<LabelledDecision>,
+    /// Mature decisions that the sampling left out.
+    pub skipped: u64,
+    /// Labels that may be missing: unreadable or dropped records, and outcomes of forgotten units.
+    pub lost: u64,
+    /// Whether more decisions are waiting.
+    pub is_behind: bool,
+}
+
+/// A reader of the labels of all flows. It begins with what happens after its creation.
+pub struct LabelFeed {
+    recording: Recording,
+    per_second: u32,
+    flows: BTreeMap<String, FlowFeed>,
+    /// The end of the journal and the time at the previous call.
+    previous: (Place, TimestampMs),
+}
+
+impl LabelFeed {
+    /// Creates a feed of about `per_second` labels for each flow and second of traffic.
+    pub(crate) fn new(recording: Recording, per_second: u32) -> Self {
+        let previous = (recording.journal.places().end, crate::clock::now());
+        Self { recording, per_second, flows: BTreeMap::new(), previous }
+    }
+
+    /// Returns the labels since the last call, up to about 16 MiB. Blocking.
+    pub fn take(
+        &mut self,
+        state: &ServingState,
+        unit_key: Option<[u8; 16]>,
+        now: TimestampMs,
+    ) -> LabelBatch {
+        let journal = &self.recording.journal;
+        let end = journal.places().end;
+        let (applied, since) = std::mem::replace(&mut self.previous, (end, now));
+        self.flows.retain(|flow, feed| label_of(state, flow) == Some(&feed.definition));
+        let mut batch = LabelBatch::default();
+        for flow in state.flows.keys() {
+            let Some(definition) = label_of(state, flow) else { continue };
+            let bytes_left = BATCH_BYTES_MAX / self.flows.len().max(1);
+            let feed = self.flows.entry(flow.clone()).or_insert_with(|| {
+                let since_ms = since.0.saturating_sub(definition.mature_after.0);
+                FlowFeed::new(definition, since_ms, journal.place_before(since_ms), applied)
+            });
+            let mut pass = Pass {
+                recording: &self.recording,
+                outcomes: OutcomeReader::new(journal),
+                flow,
+                unit_key,
+                reads_left: READS_MAX,
+                bytes_left,
+                batch: &mut batch,
+            };
+            let result = (feed.correct(&mut pass, end))
+                .and_then(|is_done| Ok(is_done && feed.mature(&mut pass, now, self.per_second)?));
+            let unreadable = pass.outcomes.unreadable;
+            batch.lost += unreadable;
+            batch.is_behind |= !result.unwrap_or_else(|error| {
+                tracing::warn!(flow, code = %error.code(), %error, "labels cannot be read: check the disk");
+                true
+            });
+        }
+        batch
+    }
+}
+
+/// The work of one call for one flow.
+struct Pass<'a> {
+    recording: &'a Recording,
+    outcomes: OutcomeReader<'a>,
+    flow: &'a str,
+    unit_key: Option<[u8; 16]>,
+    reads_left: usize,
+    bytes_left: usize,
+    batch: &'a mut LabelBatch,
+}
+
+/// A record with its outcomes.
+struct Joined {
+    record: OpenRecord,
+    unit: Option<u128>,
+    outcomes: Outcomes,
+}
+
+impl Pass<'_> {
+    const fn is_full(&self) -> bool {
+        self.reads_left == 0 || self.bytes_left == 0
+    }
+
+    /// Reads a decision; `None` if it is of another flow, a test, erased or unreadable.
+    fn read(&mut self, id: DecisionId) -> Result<Option<Joined>, RuntimeError> {
+        self.reads_left = self.reads_left.saturating_sub(1);
+        match self.join(id) {
+            Err(error) if matches!(error.code(), Code::StateDamaged | Code::StateVersion) => {
+                self.batch.lost += 1;
+                Ok(None)
+            }
+            joined => joined,
+        }
+    }
+
+    fn join(&mut self, id: DecisionId) -> Result<Option<Joined>, RuntimeError> {
+        let stored = self.recording.journal.get(id)?;
+        let Some(stored) = stored.filter(|one| one.flow == self.flow && !one.test) else {
+            return Ok(None);
+        };
+        let record = self.recording.decode(&stored)?;
+        if record.is_erased() {
+            return Ok(None);
+        }
+        let bytes = record.open.input.len() + record.open.answer.len();
+        self.bytes_left = self.bytes_left.saturating_sub(bytes);
+        let unit = (self.unit_key.zip(record.unit()))
+            .map(|(key, unit)| u128::from_le_bytes(UnitId::new(&key, unit).0));
+        let outcomes = self.outcomes.read(Subject { id, at_ms: stored.at.0, unit })?;
+        Ok(outcomes.map(|outcomes| Joined { record: record.open, unit, outcomes }))
+    }
+
+    fn push(
+        &mut self,
+        record: OpenRecord,
+        before: Option<Truth>,
+        after: Option<(Truth, u64)>,
+        weight: u32,
+    ) {
+        let (after, delay_ms) = after.unzip();
+        if before != after {
+            let delay_ms = delay_ms.unwrap_or(0);
+            self.batch.decisions.push(LabelledDecision { record, before, after, delay_ms, weight });
+        }
+    }
+}
+
+struct FlowFeed {
+    definition: Arc<LabelDefinition>,
+    label: Label,
+    /// Earlier decisions were mature when the feed began. It is `None` once they are passed.
+    since_ms: Option<i64>,
+    /// The decisions before this place are mature.
+    mature: Place,
+    /// The time of the decision at `mature`, if it is known.
+    waiting_ms: Option<i64>,
+    /// The outcomes before this place are applied.
+    applied: Place,
+    /// The end of the outcomes that the decisions in `affected` wait for.
+    applying: Place,
+    affected: BTreeSet<DecisionId>,
+    sampler: Sampler,
+    /// Units with their sampled decisions: the newer generation, then the older one.
+    by_unit: [BTreeSet<(u128, DecisionId)>; 2],
+    has_forgotten_units: bool,
+}
+
+impl FlowFeed {
+    fn new(
+        definition: &Arc<LabelDefinition>,
+        since_ms: i64,
+        mature: Place,
+        applied: Place,
+    ) -> Self {
+        Self {
+            definition: Arc::clone(definition),
+            label: Label::new(definition),
+            since_ms: Some(since_ms),
+            mature,
+            waiting_ms: None,
+            applied,
+            applying: applied,
+            affected: BTreeSet::new(),
+            sampler: Sampler::default(),
+            by_unit: Default::default(),
+            has_forgotten_units: false,
+        }
+    }
+
+    /// Applies new outcomes to mature decisions. Returns whether it reached the end.
+    fn correct(&mut self, pass: &mut Pass<'_>, end: Place) -> Result<bool, RuntimeError> {
+        self.pass_older(pass)?;
+        for _ in 0..PAGES_MAX {
+            while let Some(&id) = self.affected.first() {
+                if pass.is_full() {
+                    return Ok(false);
+                }
+                self.correct_one(pass, id)?;
+                self.affected.pop_first();
+            }
+            self.applied = self.applying;
+            if self.applied >= end {
+                return Ok(true);
+            }
+            let page = pass.recording.journal.targets_in(&(self.applied..end))?;
+            self.applying = page.next;
+            for target in page.rows.into_iter().map(|row| row.1).collect::<BTreeSet<_>>() {
+                match target {
+                    LabelTarget::Decision(id) => self.affected.extend([id]),
+                    LabelTarget::Unit(unit) => {
+                        let all = (unit, DecisionId(0))..=(unit, DecisionId(u128::MAX));
+                        let found = self.by_unit.iter().flat_map(|set| set.range(all.clone()));
+                        self.affected.extend(found.map(|entry| entry.1));
+                        pass.batch.lost += u64::from(self.has_forgotten_units);
+                    }
+                }
+            }
+        }
+        Ok(false)
+    }
+
+    /// Moves past the decisions that were mature when the feed began.
+    fn pass_older(&mut self, pass: &Pass<'_>) -> Result<(), RuntimeError> {
+        while let Some(since_ms) = self.since_ms {
+            let page =
+                pass.recording.journal.decisions_in(pass.flow, &(self.mature..self.applied))?;
+            let newer = page.rows.iter().find(|(_, row)| row.at_ms >= since_ms);
+            self.mature = newer.map_or(page.next, |row| row.0);
+            self.since_ms = (newer.is_none() && page.next < self.applied).then_some(since_ms);
+        }
+        Ok(())
+    }
+
+    fn correct_one(&self, pass: &mut Pass<'_>, id: DecisionId) -> Result<(), RuntimeError> {
+        let place = pass.recording.journal.place_of(id)?;
+        let Some(place) = place.filter(|place| *place < self.mature) else { return Ok(()) };
+        let known = self.sampler.weight_at(place);
+        let weight = known.unwrap_or(self.sampler.last_weight());
+        if is_sampled(id, weight)
+            && let Some(Joined { record, outcomes, .. }) = pass.read(id)?
+        {
+            let before = outcomes.truth(&self.label, self.applied).map(|truth| truth.0);
+            // The reader cannot take back a label from before the feed began.
+            if known.is_some() || before.is_none() {
+                pass.push(record, before, outcomes.truth(&self.label, self.applying), weight);
+            }
+        }
+        Ok(())
+    }
+
+    /// Labels the decisions that have become mature. Returns whether it reached the last one.
+    fn mature(
+        &mut self,
+        pass: &mut Pass<'_>,
+        now: TimestampMs,
+        per_second: u32,
+    ) -> Result<bool, RuntimeError> {
+        let journal = &pass.recording.journal;
+        if self.mature < journal.places().start {
+            pass.batch.lost += u64::from(self.waiting_ms.take().is_some());
+        }
+        for _ in 0..PAGES_MAX {
+            let is_waiting = self.waiting_ms.is_some_and(|at| !is_mature(&self.label, at, now));
+            if is_waiting || self.mature >= self.applied {
+                return Ok(true);
+            }
+            let page = journal.decisions_in(pass.flow, &(self.mature..self.applied))?;
+            for (place, row) in page.rows {
+                (self.mature, self.waiting_ms) = (place, Some(row.at_ms));
+                if pass.is_full() || !is_mature(&self.label, row.at_ms, now) {
+                    return Ok(!pass.is_full());
+                }
+                let (id, weight) =
+                    (DecisionId(row.id), self.sampler.count(place, row.at_ms, per_second));
+                if !is_sampled(id, weight) {
+                    pass.batch.skipped += 1;
+                } else if let Some(Joined { record, unit, outcomes }) = pass.read(id)? {
+                    self.remember(unit, id);
+                    pass.push(record, None, outcomes.truth(&self.label, self.applied), weight);
+                }
+            }
+            (self.mature, self.waiting_ms) = (page.next, None);
+        }
+        Ok(false)
+    }
+
+    fn remember(&mut self, unit: Option<u128>, id: DecisionId) {
+        let [newer, older] = &mut self.by_unit;
+        newer.extend(unit.map(|unit| (unit, id)));
+        if newer.len() == GENERATION_MAX {
+            self.has_forgotten_units |= !older.is_empty();
+            *older = std::mem::take(newer);
+        }
+    }
+}
