@@ -65,6 +65,7 @@ mod operations;
 mod origin;
 mod outcomes;
 mod records;
+mod recounts;
 mod rollout_verbs;
 mod route_table;
 mod router;

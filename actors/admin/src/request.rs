@@ -310,7 +310,13 @@ impl Request {
             Self::History { kind, name, limit, cursor } => {
                 let (name, cursor) = (name.clone(), cursor.clone());
                 let limit = limit.map(u64::from);
-                api::HISTORY.call(&api::HistoryFilter { kind: *kind, name, limit, cursor })
+                api::HISTORY.call(&api::HistoryFilter {
+                    kind: *kind,
+                    name,
+                    limit,
+                    cursor,
+                    bodies: None,
+                })
             }
             Self::Diff { from, to } => {
                 api::DIFFERENCES.call(&api::DifferenceParameters { from: *from, to: *to })

@@ -162,7 +162,7 @@ impl Measurer {
             Sample {
                 epoch: stored.epoch,
                 arm,
-                group: stored.group as u8,
+                group: stored.group,
                 segments: stored.segments as u32,
                 failed: result.error,
                 nan: result.non_finite,

@@ -251,6 +251,8 @@ pub struct HistoryFilter {
     pub limit: Option<u64>,
     /// `next` of the previous page.
     pub cursor: Option<String>,
+    /// Whether the entries have their values; true if absent.
+    pub bodies: Option<bool>,
 }
 
 /// Options of [`WATCH`].

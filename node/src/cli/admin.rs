@@ -166,6 +166,11 @@ pub fn run(arguments: &AdminArgs, output: &Output) -> CommandResult {
     if let C::Keys(keys::KeysCommand::Enrolled(enrolled)) = &arguments.command {
         return keys::enrolled(enrolled, output);
     }
+    if let C::Rollback(rollback) = &arguments.command
+        && let Some(history::RollbackCommand::Verify(verify)) = &rollback.command
+    {
+        return history::verify::run(verify, &arguments.target, output);
+    }
     if let C::Restore(restore) = &arguments.command {
         return recovery::restore(restore, output);
     }

@@ -338,14 +338,18 @@ pub(super) async fn get_history(
         limit: query.number("limit", 1, 1_000).unwrap_or(100) as usize,
         cursor: query.text("cursor"),
     };
+    let bodies = query.flag("bodies").unwrap_or(true);
     query.finish()?;
     let page = services.runtime.log().history(&history);
     let page = page.map_err(|refused| Problem::new(refused.code(), refused.to_string()))?;
-    let entries = page.entries.iter().map(|entry| entry_response(entry)).collect();
+    let entries = page.entries.iter().map(|entry| entry_response(entry, bodies)).collect();
     json(&api::HistoryPage { entries, next: page.next })
 }
 
-fn entry_response(entry: &HistoryEntry) -> api::HistoryEntry {
+fn entry_response(entry: &HistoryEntry, bodies: bool) -> api::HistoryEntry {
+    let version = |version: &Version| {
+        version_response(&Version { body: version.body.clone().filter(|_| bodies), ..*version })
+    };
     let (head, ObjectReference { kind, name }) = (&entry.head, (&entry.object).into());
     let evidence = head.evidence.iter().map(|evidence| api::ReadinessEvidence {
         node_id: evidence.node_id,
@@ -363,8 +367,8 @@ fn entry_response(entry: &HistoryEntry) -> api::HistoryEntry {
         kind,
         name,
         op: operation(entry.op),
-        before: entry.before.as_ref().map(version_response),
-        after: entry.after.as_ref().map(version_response),
+        before: entry.before.as_ref().map(version),
+        after: entry.after.as_ref().map(version),
         evidence: evidence.collect(),
         restores: head.restores.as_ref().map(|restores| restores.to_revision),
     }

@@ -46,6 +46,7 @@ pub(super) fn table() -> RouteTable {
         .add(&api::MAKE_TOKEN, admin::post_token)
         .add(&api::BACKUP, admin::backup)
         .add(&api::DIFFERENCES, admin::diff)
+        .add(&api::RECOUNT, super::recounts::post)
         .add(&api::ACTORS, admin::actors)
         .add(&api::BLOBS, admin::blobs)
         .add(&api::REFUSALS, admin::refusals)

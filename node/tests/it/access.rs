@@ -54,6 +54,7 @@ const MATRIX: &[(&str, &str, Access)] = &[
     ("get", "/v1/admin/backup", WholeScope(Operator)),
     ("post", "/v1/admin/tokens", WholeScope(Operator)),
     ("get", "/v1/admin/diff", role(Viewer)),
+    ("post", "/v1/admin/recount", WholeScope(Viewer)),
     ("get", "/v1/admin/actors", role(Viewer)),
     ("get", "/v1/admin/blobs", role(Viewer)),
     ("get", "/v1/admin/refusals", WholeScope(Operator)),

@@ -1,9 +1,13 @@
 //! The commands `verdict admin log`, `history`, `diff` and `rollback`.
 
+mod export;
+pub mod verify;
+
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
 use verdict_admin::{ObjectName, Request, RollbackRequest};
 use verdict_api::{HistoryEntry, RevisionDifferences};
@@ -33,6 +37,9 @@ pub struct LogArgs {
     /// Keep showing new changes.
     #[arg(long)]
     follow: bool,
+    /// Write all retained entries with their values to a file: one JSON object a line, newest first.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["follow", "limit"])]
+    export: Option<PathBuf>,
     /// Number of entries.
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
     limit: u32,
@@ -66,7 +73,10 @@ pub struct DiffArgs {
 /// Arguments of `rollback`.
 #[derive(Debug, Args)]
 #[group(id = "what", required = true, multiple = false, args = ["to", "last"])]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct RollbackArgs {
+    #[command(subcommand)]
+    pub command: Option<RollbackCommand>,
     /// Revision to restore.
     #[arg(long, value_name = "REVISION")]
     to: Option<u64>,
@@ -78,6 +88,14 @@ pub struct RollbackArgs {
     objects: Vec<ObjectName>,
     #[command(flatten)]
     write: WriteArgs,
+}
+
+/// Commands below `rollback`.
+#[derive(Debug, Subcommand)]
+pub enum RollbackCommand {
+    /// Compute an automatic rollback again from the evidence in its entry.
+    #[command(after_help = verify::HELP)]
+    Verify(verify::VerifyArgs),
 }
 
 /// Parses a kind.
@@ -107,6 +125,9 @@ fn page(limit: u32) -> Request {
 
 /// Shows the audit.
 pub fn log(arguments: &LogArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
+    if let Some(path) = &arguments.export {
+        return export::run(path, client, output);
+    }
     let mut first_page = entries(client, &page(arguments.limit))?;
     if output.is_json() && !arguments.follow {
         output.json(&Entries { entries: first_page });
