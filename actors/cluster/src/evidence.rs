@@ -182,35 +182,40 @@ impl Cluster {
         state: &RolloutState,
         timeout: Duration,
     ) -> GatheredRollout {
-        let (run, first_epoch, last_epoch) = (state.run, state.evidence_from, state.epoch);
-        let request = EvidenceRequest::Tally { key: key.to_owned(), run, first_epoch, last_epoch };
-        let placement = self.placement();
-        let ask = |member: &PlacedMember| {
-            tokio::time::timeout(
-                timeout,
-                self.ask_evidence(runtime, member.node_id, request.clone()),
-            )
+        let nodes: Vec<u64> = self.placement().members().iter().map(|one| one.node_id).collect();
+        let ask = |node: &u64| {
+            tokio::time::timeout(timeout, self.rollout_report(runtime, *node, key, state))
         };
-        let responses = join_all(placement.members().iter().map(ask)).await;
+        let reports = join_all(nodes.iter().map(ask)).await;
         let mut gathered = GatheredRollout::default();
-        for (member, response) in placement.members().iter().zip(responses) {
-            let report = match response {
-                Ok(Ok(EvidenceResponse::Tally(reply))) => {
-                    reply.into_report(member, run).ok_or("invalid")
-                }
-                Ok(_) => Err("failed"),
-                Err(_) => Err("timeout"),
-            };
+        for (node, report) in nodes.into_iter().zip(reports) {
             match report {
-                Ok(report) => gathered.nodes.push(report),
-                Err(reason) => {
-                    metrics::counter!("verdict_evidence_missing_total", "reason" => reason)
-                        .increment(1);
-                    gathered.silent.push(member.node_id);
-                }
+                Ok(Ok(report)) => gathered.nodes.push(report),
+                Ok(Err(_)) | Err(_) => gathered.silent.push(node),
             }
         }
         gathered
+    }
+
+    /// Asks one member for its evidence about the run and the epochs of a state.
+    pub(crate) async fn rollout_report(
+        &self,
+        runtime: &Handle,
+        node_id: u64,
+        key: &str,
+        state: &RolloutState,
+    ) -> Result<NodeReport, ClusterError> {
+        let (run, first_epoch, last_epoch) = (state.run, state.evidence_from, state.epoch);
+        let request = EvidenceRequest::Tally { key: key.to_owned(), run, first_epoch, last_epoch };
+        let response = self.ask_evidence(runtime, node_id, request).await?;
+        let report = match (response, self.placement().get(node_id)) {
+            (EvidenceResponse::Tally(reply), Some(member)) => reply.into_report(member, run),
+            _ => None,
+        };
+        report.ok_or_else(|| {
+            metrics::counter!("verdict_evidence_missing_total", "reason" => "invalid").increment(1);
+            ClusterError::unexpected_response()
+        })
     }
 
     /// Lets a node count a page of its sums in a proof again. Returns `None` if its journal does not

@@ -25,7 +25,7 @@ struct Node {
 
 fn open(folder: &tempfile::TempDir) -> Journal {
     let options =
-        JournalOptions { segment_bytes: 4_096, sync_ms_max: 1, ..JournalOptions::default() };
+        JournalOptions { segment_bytes: 64 << 10, sync_ms_max: 1, ..JournalOptions::default() };
     Journal::open(folder.path(), options, 7, Arc::new(|| TimestampMs(9_000))).unwrap().0
 }
 
@@ -178,6 +178,8 @@ async fn every_interrupted_count_equals_its_later_recount() {
             .advance(&node.journal, TimestampMs(now), &mut || random.random_bool(0.2))
             .unwrap();
         if now % 150 == 0 {
+            // This fills segments, so that sealed indexes are read too.
+            node.report(now, "note", json!("x".repeat(10_000))).await;
             snapshots.push(node.counter.progress.clone());
             store::write(
                 &node.journal,
@@ -205,13 +207,13 @@ async fn every_interrupted_count_equals_its_later_recount() {
 #[tokio::test]
 async fn dropped_records_and_a_short_retention_are_reported() {
     let mut node = Node::new();
-    (1..200).for_each(|at_ms| node.decide(RUN, at_ms, 1, None));
+    (1..2_000).for_each(|at_ms| node.decide(RUN, at_ms, 1, None));
     assert_eq!(node.count(500, MISSED), (0, 0));
     node.journal.drain().await;
     std::fs::remove_file(node.folder.path().join("segment-0000000001.vj")).unwrap();
     node.journal = open(&node.folder);
     let (_, labelled) = node.count(5_000, MISSED);
-    assert!((1..199).contains(&labelled) && node.counter.progress.has_gap);
+    assert!((1..1_999).contains(&labelled) && node.counter.progress.has_gap);
     assert_eq!(recount_all(&node.journal, node.counter.progress.cursor).1 as i64, labelled);
     let mut label = plan().label.unwrap();
     label.mature_after.0 = 91 * 86_400_000;
