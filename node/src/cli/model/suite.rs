@@ -8,6 +8,7 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 use verdict_api::ChangeResponse;
 use verdict_config::definition::{SuiteDefinition, TestResultValue};
+use verdict_config::kinds::Ownership;
 use verdict_config::{Code, ObjectKind};
 use verdict_suites::{Tables, blocks, table_hash};
 
@@ -89,11 +90,16 @@ fn push(arguments: &PushArgs, client: &mut dyn Client, output: &Output) -> Comma
         previous.map(|object| changes::value(object)).transpose()?.unwrap_or_default();
     let mut puts = Vec::new();
     for (table, rows) in &tables {
-        suite.pins.insert(table.clone(), table_hash(rows));
-        let value = changes::to_value(rows)?;
+        let mut value = changes::to_value(rows)?;
+        let present = changes::read(client, ObjectKind::Table, table);
+        if let Ok(present) = &present {
+            Ownership::keep(&present.body, &mut value);
+        }
+        let stored = serde_json::from_value(value.clone()).map_err(anyhow::Error::from)?;
+        suite.pins.insert(table.clone(), table_hash(&stored));
         // Rules or another suite may read a table of the same name.
         let is_new = !previous.tables().contains(table.as_str());
-        match changes::read(client, ObjectKind::Table, table) {
+        match present {
             Ok(present) if present.body == value => {}
             Ok(_) if is_new => {
                 return Err(Failure::new(format!(
