@@ -23,6 +23,7 @@ mod connect;
 mod data;
 mod decide;
 mod device;
+mod drift;
 mod explanation;
 mod export_decisions;
 mod import;
@@ -100,6 +101,9 @@ enum Command {
     /// Plan and analyse experiments without a node.
     #[command(subcommand)]
     Stats(stats::StatsCommand),
+    /// Find drift and problems of data quality, and set the reference of a model.
+    #[command(subcommand)]
+    Drift(drift::DriftCommand),
     /// Apply a catalogue folder to a node in one change set.
     #[command(after_help = "Example: verdict apply ./catalogue --why \"stricter gambling rules\"")]
     Apply(objects::ApplyArgs),
@@ -286,6 +290,7 @@ fn dispatch(command: Command, output: &Output) -> CommandResult {
         Command::Predict(arguments) => train::predict(&arguments, output),
         Command::Decide(arguments) => decide::decide(&arguments, output),
         Command::Model(command) => model::run(&command, output),
+        Command::Drift(command) => drift::run(&command, output),
         Command::Stats(command) => stats::run(&command, output),
         Command::Apply(arguments) => objects::apply(&arguments, output),
         Command::Export(arguments) => objects::export(&arguments, output),

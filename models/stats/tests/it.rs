@@ -5,8 +5,6 @@
 
 #[path = "it/calibration.rs"]
 mod calibration;
-#[path = "it/drift_parity.rs"]
-mod drift_parity;
 #[path = "it/ensemble.rs"]
 mod ensemble;
 #[path = "it/extremes.rs"]

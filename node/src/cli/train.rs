@@ -110,8 +110,9 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
     }
     let identity = TrainingIdentity::new(&dataset, &options);
     let mut host = CommandHost::open(&arguments.host, &arguments.out, identity, output)?;
-    let trained = verdict_neural::train_with(&dataset, &options, &mut host).map_err(refused)?;
+    let mut trained = verdict_neural::train_with(&dataset, &options, &mut host).map_err(refused)?;
     host.stage("writing the model and its card");
+    trained.model = super::drift::with_training_profile(trained.model, &dataset, &trained.held_out);
     let Trained { model, held_out, .. } = &trained;
     let card = ModelCard::of_training(&trained, &dataset, &warnings).map_err(refused)?;
     let mut files = model.to_files();

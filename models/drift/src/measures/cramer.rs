@@ -1,15 +1,11 @@
 //! The two-sample Cramer-von Mises test (Anderson 1962).
 
-use std::collections::BTreeMap;
 use std::f64::consts::PI;
 
 use crate::{Distribution, Statistic};
 
-/// The largest sample with an exact p-value.
-const EXACT_MAX: u64 = 20;
-
 /// Returns the test, or `None` if a sample has one value. Ties get their mean rank, as in scipy.
-/// Many ties inflate the statistic, so no alarm depends on it.
+/// The p-value is asymptotic. Many ties inflate the statistic, so no alarm depends on it.
 #[must_use]
 pub fn cramer_von_mises(reference: &Distribution, current: &Distribution) -> Option<Statistic> {
     let sizes = [reference.count(), current.count()];
@@ -30,31 +26,10 @@ pub fn cramer_von_mises(reference: &Distribution, current: &Distribution) -> Opt
     }
     let (all, pairs) = (n + m, n * m);
     let statistic = u / (pairs * all) - (4.0 * pairs - 1.0) / (6.0 * all);
-    let p_value = if sizes.iter().all(|size| *size <= EXACT_MAX) {
-        exact_tail(sizes, u)
-    } else {
-        let spread = (all + 1.0) * (4.0 * pairs * all - 3.0 * (n * n + m * m) - 2.0 * pairs);
-        let scale = (spread / (4.0 * pairs * all * all)).sqrt();
-        limit_tail(1.0 / 6.0 + (statistic - (1.0 + 1.0 / all) / 6.0) / scale)
-    };
+    let spread = (all + 1.0) * (4.0 * pairs * all - 3.0 * (n * n + m * m) - 2.0 * pairs);
+    let scale = (spread / (4.0 * pairs * all * all)).sqrt();
+    let p_value = limit_tail(1.0 / 6.0 + (statistic - (1.0 + 1.0 / all) / 6.0) / scale);
     Some(Statistic { statistic, p_value })
-}
-
-/// Returns the share of the orders of both samples whose sum is at least `u`.
-fn exact_tail([n, m]: [u64; 2], u: f64) -> f64 {
-    // `orders[j]` counts the orders of i and j values by their sum.
-    let mut orders = vec![BTreeMap::from([(0, 1.0)]); m as usize + 1];
-    for (i, j) in (1..=n).flat_map(|i| (1..=m).map(move |j| (i, j))) {
-        let mut sums = BTreeMap::new();
-        for (from, added) in [(j, n * j * j), (j - 1, m * i * i)] {
-            for (sum, count) in &orders[from as usize] {
-                *sums.entry(sum + added).or_insert(0.0) += count;
-            }
-        }
-        orders[j as usize] = sums;
-    }
-    let from = |least: u64| orders[m as usize].range(least..).map(|entry| entry.1).sum::<f64>();
-    from(u as u64) / from(0)
 }
 
 /// Returns the tail of the limit distribution (Anderson and Darling 1952), to 1e-11 absolute.

@@ -46,7 +46,7 @@ pub enum ModelCommand {
     #[command(
         after_help = "Example: verdict admin model push models/industry-v2 --name industry-v2"
     )]
-    Push(PushArgs),
+    Push(Box<PushArgs>),
     /// Show an alias.
     #[command(after_help = "Example: verdict admin model alias industry")]
     Alias {

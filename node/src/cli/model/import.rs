@@ -9,6 +9,7 @@ use verdict_neural::import::{ColumnMapping, GoldenReport, ImportOptions, ImportT
 use verdict_neural::{EncoderOptions, ModelFiles, NeuralError, Pooling};
 
 use super::{source, target};
+use crate::cli::drift::with_file_profile;
 use crate::cli::train::{kind_name, plain_name};
 use crate::cli::{CommandResult, EXIT_OK, Failure, data};
 use crate::output::{GOOD, Output};
@@ -64,6 +65,10 @@ pub struct ConversionArgs {
     /// Typical rows, such as the training data, as the reference for drift and explanations.
     #[arg(long, value_name = "FILE.csv")]
     reference: Option<PathBuf>,
+    /// Column of --reference with true labels, for the baseline of performance. The model should not
+    /// have learnt from these rows.
+    #[arg(long, value_name = "COLUMN", requires = "reference")]
+    reference_label: Option<String>,
     /// Pooling of an encoder's embedding; default: as its folder says, or mean.
     #[arg(long, value_name = "mean|cls|max")]
     pooling: Option<Pooling>,
@@ -171,7 +176,12 @@ fn apply_rows(
     let has_numbers = manifest.columns.iter().any(|column| column.kind == ColumnKind::Number);
     if let Some(path) = &arguments.reference {
         let csv = source::read_bounded(path, ROWS_BYTES_MAX)?;
+        let label = arguments.reference_label.as_deref();
+        // Importances come from explanations, which need the typical values first.
         imported.set_reference(&csv).map_err(|error| refused(error, path))?;
+        let (model, notes) = with_file_profile(&imported.model, (path, &csv), label, output)?;
+        imported.model = model;
+        imported.notes.extend(notes);
     } else if manifest.network == "onnx" && has_numbers && !manifest.labels.is_empty() {
         let note = "explanations compare each number with 0; with --reference they use its median";
         imported.notes.push(note.to_owned());

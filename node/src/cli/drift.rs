@@ -1,0 +1,71 @@
+//! `verdict drift`: reports on files, reference profiles, and detectors on a series.
+
+mod detect;
+mod profile;
+mod report;
+mod scoring;
+
+use std::path::Path;
+
+use clap::Subcommand;
+use verdict_config::Code;
+use verdict_config::csv::{CsvOptions, CsvText, read_csv};
+
+use super::connect::OverHttp;
+use super::{CommandResult, Failure, data};
+use crate::output::Output;
+
+pub use profile::{with_file_profile, with_training_profile};
+
+/// The commands below `verdict drift`.
+#[derive(Debug, Subcommand)]
+pub enum DriftCommand {
+    /// Compare two CSV files: drift of each column and of all together, and data quality.
+    #[command(
+        after_help = "Example: verdict drift report --reference may.csv --current june.csv --out drift.html"
+    )]
+    Report(report::ReportArgs),
+    /// Make a file the reference of a model version in the catalogue.
+    #[command(
+        after_help = "Example: verdict drift profile risk --reference june.csv --model ./risk --label fraud"
+    )]
+    Profile(OverHttp<profile::ProfileArgs>),
+    /// Find the rows at which the values of a column change.
+    #[command(
+        after_help = "Example: verdict drift detect --data errors.csv --column wrong --method hddm_a"
+    )]
+    Detect(detect::DetectArgs),
+}
+
+/// Runs a command.
+pub fn run(command: &DriftCommand, output: &Output) -> CommandResult {
+    match command {
+        DriftCommand::Report(arguments) => report::run(arguments, output),
+        DriftCommand::Profile(OverHttp { arguments, target }) => {
+            profile::run(arguments, &mut target.connect()?, output)
+        }
+        DriftCommand::Detect(arguments) => detect::run(arguments, output),
+    }
+}
+
+/// Reads a CSV file that has rows and the required columns.
+fn read_table(path: &Path, required: &[&str]) -> Result<CsvText, Failure> {
+    let (file, code) = (path.display().to_string(), Code::DriftData);
+    let table = read_csv(&data::read_bytes(path)?, &CsvOptions::default()).map_err(|faults| {
+        Failure::Faults(faults.into_iter().map(|fault| fault.into_fault(code, &file)).collect())
+    })?;
+    if let Some(name) = required.iter().find(|name| !has_column(&table, name)) {
+        let known = table.header.iter().take(100).collect::<Vec<_>>().join(", ");
+        return Err(Failure::new(format!(
+            "{code} {file}: no column `{name}`; the file has {known}"
+        )));
+    }
+    if table.rows.is_empty() {
+        return Err(Failure::new(format!("{code} {file}: the file has no rows: add at least one")));
+    }
+    Ok(table)
+}
+
+fn has_column(table: &CsvText, name: &str) -> bool {
+    table.header.iter().any(|column| column == name)
+}
