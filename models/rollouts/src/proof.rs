@@ -34,7 +34,7 @@ pub struct Proof {
     /// The number of members without a report.
     pub silent_nodes: usize,
     /// SHA-256 of all other fields. It shows a change of a field that no sum depends on. It is no
-    /// signature: the hash chain of the log proves the origin.
+    /// signature: a forger who changes all numbers consistently can compute it, too.
     pub checksum: String,
 }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::definition::{Measure, RolloutGuardrail};
 
 use super::latency::Latencies;
-use super::sample::Sample;
+use super::sample::{Action, Arm, Sample};
 
 /// The number of groups into which a hash divides the units.
 pub const GROUPS: usize = 256;
@@ -125,6 +125,12 @@ impl TryFrom<String> for Groups {
 pub struct Counts {
     /// All decisions. The sum is the number of those with a score that is not a number.
     pub decisions: [Groups; 2],
+    /// The decisions with a shadow run. The sum is the number of those whose outcomes differ.
+    pub disagreements: Sum,
+    /// The declines.
+    pub declines: [i64; 2],
+    /// The reviews.
+    pub reviews: [i64; 2],
     pub(crate) latencies: [Latencies; 2],
     /// By `cell_key`, because the keys of JSON cannot be pairs.
     measures: BTreeMap<u32, [Groups; 2]>,
@@ -144,7 +150,10 @@ impl Counts {
 
     /// Adds other counts.
     pub fn merge(&mut self, other: &Self) {
+        self.disagreements = self.disagreements.plus(other.disagreements);
         for arm in 0..2 {
+            self.declines[arm] = self.declines[arm].saturating_add(other.declines[arm]);
+            self.reviews[arm] = self.reviews[arm].saturating_add(other.reviews[arm]);
             self.decisions[arm].merge(&other.decisions[arm]);
             self.latencies[arm].merge(&other.latencies[arm]);
             for (key, arms) in &other.measures {
@@ -156,6 +165,15 @@ impl Counts {
     fn add(&mut self, guardrails: &[RolloutGuardrail], sample: &Sample, count: i64) {
         let (arm, group) = (sample.arm as usize, sample.group);
         self.decisions[arm].add(group, Sum { count, sum: count * i64::from(sample.nan) });
+        match sample.action {
+            Action::Approve => {}
+            Action::Review => self.reviews[arm] = self.reviews[arm].saturating_add(count),
+            Action::Decline => self.declines[arm] = self.declines[arm].saturating_add(count),
+        }
+        if let (Arm::Canary, Some(disagrees)) = (sample.arm, sample.disagrees) {
+            let sum = count * i64::from(disagrees);
+            self.disagreements = self.disagreements.plus(Sum { count, sum });
+        }
         if guardrails.iter().any(|guardrail| guardrail.measure == Measure::Latency) {
             self.latencies[arm].add(sample.latency_us, group, count);
         }

@@ -153,7 +153,8 @@ proptest! {
     fn absurd_reports_cause_no_panic(sums in any::<[[(i64, i64); 8]; 2]>(), bucket: u8) {
         let arms = sums.map(|arm| arm.map(|(count, sum)| format!("{count}:{sum}")).join(","));
         let latencies = arms.each_ref().map(|arm| json!({bucket.to_string(): arm}));
-        let counts = json!({"decisions": arms, "latencies": latencies, "measures": {"0": arms, "1": arms}});
+        let counts = json!({"decisions": arms, "latencies": latencies, "measures": {"0": arms, "1": arms},
+            "disagreements": {"count": i64::MAX, "sum": 0}, "declines": sums[0][0], "reviews": sums[1][0]});
         let mut cluster = start("segment");
         for node in &mut cluster.evidence.nodes {
             node.tally = serde_json::from_value(json!({"epochs": {"1": counts}})).unwrap();

@@ -105,6 +105,26 @@ fn rules_that_decline_far_more_or_far_less_are_withdrawn() {
 }
 
 #[test]
+fn a_shadow_counts_disagreements_and_never_sets_the_fallback() {
+    let mut cluster = Cluster::started(
+        json!({"guardrails": [{"measure": "disagreement", "tolerance": 0.05}],
+        "rollback": {"strategy": "fallback", "fallback": "none"}}),
+        1,
+    );
+    cluster.send(500, |number, sample| {
+        sample.disagrees = Some(number % 5 == 0);
+        if sample.arm == Arm::Canary && number % 5 == 0 {
+            sample.action = Action::Review;
+        }
+    });
+    let counts = cluster.evidence.nodes[0].tally.counts(0..=1);
+    assert_eq!((counts.disagreements.count, counts.disagreements.sum), (500, 100));
+    assert_eq!((counts.reviews, counts.declines), ([100, 0], [0, 0]));
+    assert_withdrawn(&mut cluster, "disagreement");
+    assert_eq!(cluster.state.last.strategy, Some(RollbackStrategy::Immediate));
+}
+
+#[test]
 fn one_nan_is_enough_unless_the_champion_has_them_too() {
     let mut cluster = canary(json!({"rollback": {"strategy": "gradual"}}));
     cluster.pass_steps(2);
