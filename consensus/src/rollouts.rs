@@ -68,6 +68,10 @@ impl Rollout {
         self.state.is_none() && !self.definition.draft
     }
 
+    fn is_waiting_or_live(&self) -> bool {
+        self.is_waiting() || self.live_state().is_some()
+    }
+
     /// Returns the state of a run that has not ended.
     #[must_use]
     pub fn live_state(&self) -> Option<&RolloutState> {

@@ -15,9 +15,9 @@ use verdict_config::definition::SnoozeDefinition;
 use verdict_config::{ObjectId, ObjectKind, ObjectType};
 use verdict_consensus::Change;
 
-pub use self::rollouts::exported_value;
 pub use batches::batches;
 pub(crate) use experiments::is_applied;
+pub(crate) use rollouts::exported_value;
 pub(crate) use write::write;
 
 /// Maximum number of files in a catalogue folder.

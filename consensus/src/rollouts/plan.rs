@@ -9,7 +9,8 @@ use verdict_config::{Fault, ObjectId, ObjectKind};
 
 use super::challenger::edits_of;
 use super::edits::Edits;
-use super::{changed_base, read_automation, require_rollout, state_fault, undo};
+use super::start::check_rivals;
+use super::{Rollout, changed_base, read_automation, require_rollout, state_fault, undo};
 use crate::catalogue::Catalogue;
 use crate::command::{Change, Op};
 use crate::digest::ContentHash;
@@ -43,6 +44,10 @@ pub fn plan(
             "{id} was changed outside the rollout: put a new rollout, or restore a revision with \
              `verdict admin rollback`"
         )));
+    }
+    if moves && phase == Some(RolloutPhase::Completed) {
+        // A gradual or partial abort makes the rollout live again.
+        check_rivals(catalogue, definition, Rollout::is_waiting_or_live)?;
     }
     let mut edits = Edits::new(objects);
     if let Some(experiment) = &definition.experiment {

@@ -10,7 +10,9 @@ use super::challenger::named_models;
 use super::edits::Edits;
 use super::start::{check_not_withdrawn, check_start};
 use super::verb::successor;
-use super::{find, is_frozen, is_planned, plan, read, read_all, state_fault, undo, written_state};
+use super::{
+    Rollout, find, is_frozen, is_planned, plan, read, read_all, state_fault, undo, written_state,
+};
 use crate::catalogue::Catalogue;
 use crate::command::{Change, ChangeSet, Op, ROLLOUTS_SINCE};
 
@@ -143,7 +145,7 @@ impl Commit<'_> {
         if !put.is_waiting() {
             return Ok(());
         }
-        check_start(self.next, &put.definition, |it| it.is_waiting() || it.live_state().is_some())?;
+        check_start(self.next, &put.definition, Rollout::is_waiting_or_live)?;
         check_not_withdrawn(self.next, &put.definition)
     }
 

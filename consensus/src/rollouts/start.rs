@@ -158,8 +158,7 @@ pub(super) fn check_start(
     for key in &rollout.rollback.stop_experiments {
         way_back.require(ObjectKind::Experiment, key, "rollback.stop_experiments")?;
     }
-    let others = read_all(catalogue).filter(|other| other.definition.rollout != rollout.rollout);
-    check_rivals(rollout, &others.filter(is_rival).collect::<Vec<_>>())
+    check_rivals(catalogue, rollout, is_rival)
 }
 
 fn check_ramp(champion: &Edits<'_>, rollout: &RolloutDefinition, key: &str) -> Result<(), Fault> {
@@ -206,9 +205,15 @@ fn claims(rollout: &RolloutDefinition) -> BTreeSet<(ObjectKind, &str)> {
     flows(rollout).map(|flow| (ObjectKind::Flow, flow)).chain(rollout.targets()).collect()
 }
 
-fn check_rivals(rollout: &RolloutDefinition, rivals: &[Rollout]) -> Result<(), Fault> {
+pub(super) fn check_rivals(
+    catalogue: &Catalogue,
+    rollout: &RolloutDefinition,
+    is_rival: fn(&Rollout) -> bool,
+) -> Result<(), Fault> {
+    let others = read_all(catalogue).filter(|other| other.definition.rollout != rollout.rollout);
+    let rivals: Vec<_> = others.filter(is_rival).collect();
     let own = claims(rollout);
-    for rival in rivals {
+    for rival in &rivals {
         if let Some((kind, name)) = claims(&rival.definition).intersection(&own).next() {
             let key = &rival.definition.rollout;
             return Err(state_fault(format!(
