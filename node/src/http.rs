@@ -66,6 +66,7 @@ mod origin;
 mod outcomes;
 mod records;
 mod recounts;
+mod rollout_reports;
 mod rollout_verbs;
 mod route_table;
 mod router;

@@ -1,5 +1,6 @@
 //! Handle of this node's membership in its cluster.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -51,6 +52,10 @@ pub(crate) struct Inner {
     pub(crate) attributes: NodeAttributes,
     pub(crate) outbox: Arc<Outbox>,
     pub(crate) alerts: Alerts,
+    /// Interval between two polls of a member for the evidence of a rollout.
+    pub(crate) rollout_interval: Duration,
+    /// The number of notices of open circuit breakers, by their sender.
+    pub(crate) trip_notices: watch::Sender<BTreeMap<u64, u64>>,
     /// The rows of units.
     pub(crate) home: Home,
     /// Authorisation of forwarded requests.
@@ -93,6 +98,7 @@ pub(crate) struct ClusterParts {
     pub(crate) checkpoint_interval: Duration,
     pub(crate) attributes: NodeAttributes,
     pub(crate) outbox: Outbox,
+    pub(crate) rollout_interval: Duration,
     pub(crate) alerts: Alerts,
     pub(crate) home: Home,
     pub(crate) authoriser: Arc<ForwardedRequestAuthoriser>,
@@ -113,6 +119,8 @@ impl Cluster {
             attributes: parts.attributes,
             outbox: Arc::new(parts.outbox),
             alerts: parts.alerts,
+            rollout_interval: parts.rollout_interval,
+            trip_notices: watch::Sender::default(),
             home: parts.home,
             authoriser: parts.authoriser,
             may_read: AtomicBool::new(false),

@@ -14,6 +14,7 @@ mod preferred_region;
 mod promotions;
 mod proofs;
 mod replacements;
+mod rollouts;
 mod rotation;
 mod status_metrics;
 mod suites;
@@ -34,6 +35,7 @@ pub(crate) const DUTIES: &[DutyRow] = &[
     always::<certificate_files::ReloadCertificates>(),
     always::<addresses::PublishAddresses>(),
     always::<outbox::DeliverOutbox>(),
+    always::<crate::rollouts::trips::ReportTrips>(),
     always::<homes::DeliverEvents>(),
     always::<homes::SaveLedger>(),
     always::<homes::MoveShards>(),
@@ -50,6 +52,7 @@ pub(crate) const DUTIES: &[DutyRow] = &[
     leading::<promotions::PromoteLearners>(),
     leading::<dead_members::RemoveDeadMembers>(),
     leading::<preferred_region::PreferRegion>(),
+    leading::<rollouts::ControlRollouts>(),
     leading::<webhooks::DeliverAlerts>(),
     leading::<suites::RunSuites>(),
     leading::<checkpoints::WriteCheckpoints>(),

@@ -46,6 +46,7 @@ pub mod proof;
 pub mod provided_certificates;
 pub mod recovery;
 pub mod request_ids;
+pub mod rollouts;
 pub mod rotation;
 pub mod service;
 pub mod start;

@@ -4,7 +4,10 @@ use std::sync::atomic::Ordering;
 
 use metrics::{Unit, describe_counter, describe_gauge, gauge};
 use verdict_alerts::AlertSeverity::{Critical, Info, Warning};
-use verdict_consensus::Log;
+use verdict_config::ObjectKind;
+use verdict_config::definition::{RolloutAction, RolloutPhase, Traffic};
+use verdict_consensus::rollouts::read_automation;
+use verdict_consensus::{Catalogue, Log};
 
 use crate::Cluster;
 
@@ -25,6 +28,10 @@ const GAUGES: &[(&str, Unit, &str)] = &[
     ("verdict_checkpoints_bytes", Unit::Bytes, "Bytes of all checkpoints in the replicated state."),
     ("verdict_alerts_firing", Unit::Count, "Alerts of the cluster that fire, by severity."),
     ("verdict_alerts_pending", Unit::Count, "Notifications that wait, by target."),
+    ("verdict_rollouts", Unit::Count, "Rollouts in the catalogue, by phase."),
+    ("verdict_rollout_share_max", Unit::Percent, "The share of units in the largest canary."),
+    ("verdict_automation_frozen", Unit::Count, "1 while all automatic actions are frozen."),
+    ("verdict_automation_budget_left", Unit::Count, "Automatic actions that are left today."),
     ("verdict_raft_voters", Unit::Count, "Members that vote."),
     ("verdict_raft_learners", Unit::Count, "Members that follow without voting."),
     (
@@ -72,6 +79,7 @@ pub fn describe() {
     for (name, help) in [
         ("verdict_alert_deliveries_total", "Attempts to call a webhook, by target and result."),
         ("verdict_alerts_dropped_total", "Notifications that were given up, by target."),
+        ("verdict_rollout_transitions_total", "Actions on rollouts while this node led."),
         ("verdict_rows_events_total", "Events that arrived at the rows, by result."),
         ("verdict_rows_shard_steps_total", "Copies of shards that were merged, dropped or lost."),
         ("verdict_suite_runs_total", "Runs of test suites on the leader, by result."),
@@ -89,6 +97,33 @@ pub fn describe() {
     let runs = "Runs of a member's recurring duties, by duty and result.";
     describe_counter!("verdict_duty_runs_total", Unit::Count, runs);
     describe_counter!("verdict_raft_syncs_total", Unit::Count, "Syncs of the log since the start.");
+}
+
+fn record_rollouts(catalogue: &Catalogue) {
+    use RolloutPhase as P;
+    #[derive(serde::Deserialize)]
+    struct State {
+        phase: RolloutPhase,
+        traffic: Option<Traffic>,
+    }
+    let states = catalogue.of_kind(ObjectKind::RolloutState);
+    let states: Vec<State> = states.filter_map(|object| object.parse().ok()).collect();
+    let forward = [P::Registered, P::Distributed, P::Validated, P::Shadow, P::Canary, P::Champion];
+    for phase in forward.into_iter().chain([P::Completed, P::RollingBack, P::RolledBack, P::Failed])
+    {
+        let count = states.iter().filter(|state| state.phase == phase).count();
+        gauge!("verdict_rollouts", "phase" => phase.as_str()).set(count as f64);
+    }
+    let canaries = states.iter().flat_map(|state| &state.traffic).filter(|it| !it.shadow);
+    let positions = canaries.map(|traffic| traffic.share.positions()).max().unwrap_or(0);
+    gauge!("verdict_rollout_share_max").set(f64::from(positions) / 1_000.0);
+    // Prometheus sees the first increase only of a series that existed before.
+    for action in [RolloutAction::Rollback, RolloutAction::Fail].map(RolloutAction::as_str) {
+        metrics::counter!("verdict_rollout_transitions_total", "action" => action).increment(0);
+    }
+    let (automation, now) = (read_automation(catalogue), verdict_actors::clock::now());
+    gauge!("verdict_automation_frozen").set(f64::from(automation.is_frozen()));
+    gauge!("verdict_automation_budget_left").set(automation.budget_left(now));
 }
 
 fn record_alerts(cluster: &Cluster) {
@@ -131,6 +166,7 @@ pub fn record(cluster: &Cluster) {
     set("verdict_rotation_pending", f64::from(cluster.current_rotation().is_some()));
     metrics::counter!("verdict_raft_syncs_total").absolute(status.syncs);
     record_alerts(cluster);
+    record_rollouts(&cluster.log().catalogue());
     let outbox = cluster.outbox().status();
     set("verdict_outbox_entries", outbox.entries as f64);
     set("verdict_outbox_bytes", outbox.bytes as f64);

@@ -26,6 +26,7 @@ use crate::homes::RowRequest;
 use crate::members::MemberRequest;
 use crate::orders::OrderRequest;
 use crate::outcomes::OutcomeRequest;
+use crate::rollouts::trips::ControllerRequest;
 use crate::topic::{Incoming, Senders, Topic};
 use crate::wire::{self, RawRequest};
 use crate::{Cluster, ClusterError, legacy};
@@ -34,6 +35,7 @@ use crate::{Cluster, ClusterError, legacy};
 const TOPICS: &[TopicRow] = &[
     row::<BlobRequest>(),
     row::<CertificateRequest>(),
+    row::<ControllerRequest>(),
     row::<DecisionRequest>(),
     row::<OperatorRequest>(),
     row::<ErasureRequest>(),

@@ -229,6 +229,7 @@ pub async fn open(
         attributes,
         outbox,
         alerts,
+        rollout_interval: Duration::from_millis(settings.rollouts.interval_ms),
         home,
         authoriser,
     });

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use verdict_config::definition::{RolloutAction, RolloutPhase};
 use verdict_config::kinds::CompiledInto;
 use verdict_config::model::{ModelObject, ModelScores};
 use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectName};
-use verdict_consensus::rollouts::is_withdrawal;
+use verdict_consensus::rollouts::{is_withdrawal, overlay, written_state};
 use verdict_consensus::{
     Applied, Author, Change, ChangeRejected, ChangeSet, DryRun, Op, ProposeError, plan_rollback,
 };
@@ -86,19 +87,36 @@ impl Handle {
     /// that did not load a model in time.
     pub async fn propose(&self, proposal: Proposal) -> Result<Proposed, RuntimeError> {
         let _admitted = self.admit()?;
-        let proposal = self.mark_large_values(proposal);
-        let CheckedProposal { fresh, check, models } =
-            self.check_before_proposing(&proposal).await?;
-        let Proposal { mut change_set, author } = proposal;
-        if fresh {
-            self.wait_for_models(&mut change_set, models, author.proof.as_ref()).await?;
-        }
-        let change_set = self.store_large_values(change_set, fresh, author.proof.as_ref()).await?;
+        let (Proposal { change_set, author }, check) = self.prepare_proposal(proposal).await?;
         let applied = self.core.log.propose(change_set, author).await?;
         // A retry waits too: the change may have been applied a moment ago through another node.
         let reached = self.core.serving.reached(applied.revision, SERVED_TIMEOUT).await;
         let served = reached >= applied.revision;
         Ok(Proposed { applied, check, served })
+    }
+
+    /// Does all of [`Handle::propose`] that comes before the log. A duty of the leader then proposes
+    /// the result in its own term.
+    ///
+    /// # Errors
+    /// The errors of [`Handle::propose`].
+    pub async fn prepare_proposal(
+        &self,
+        proposal: Proposal,
+    ) -> Result<(Proposal, CheckReport), RuntimeError> {
+        let proposal = self.mark_large_values(proposal);
+        let CheckedProposal { fresh, check, mut models } =
+            self.check_before_proposing(&proposal).await?;
+        let Proposal { mut change_set, author } = proposal;
+        if fresh {
+            if let Some(key) = advanced_rollout(&change_set.changes) {
+                let reading = move |core: &RuntimeCore| Ok(challenger_models(core, &key));
+                models = self.blocking("check", reading).await?;
+            }
+            self.wait_for_models(&mut change_set, models, author.proof.as_ref()).await?;
+        }
+        let change_set = self.store_large_values(change_set, fresh, author.proof.as_ref()).await?;
+        Ok((Proposal { change_set, author }, check))
     }
 
     /// Checks a change set before it is proposed.
@@ -303,6 +321,22 @@ impl TestScorer for NodeModels<'_> {
         let scored = self.0.score_now(&call.content_hash, &call.row);
         scored.map_err(|error| error.to_string())
     }
+}
+
+/// Returns the key of the rollout that the changes move towards its promotion, also by `force`.
+fn advanced_rollout(changes: &[Change]) -> Option<String> {
+    let (key, state) = written_state(changes)?;
+    let is_forward = matches!(state.last.action, RolloutAction::Advance | RolloutAction::Force)
+        && state.phase != RolloutPhase::RollingBack
+        && !state.phase.is_terminal();
+    is_forward.then(|| key.to_owned())
+}
+
+/// Returns the content hashes of the models that the challenger of a rollout activates.
+fn challenger_models(core: &RuntimeCore, key: &str) -> Vec<String> {
+    let catalogue = core.log.catalogue();
+    let changes = overlay(&catalogue, key).unwrap_or_default();
+    activated_models(&CatalogueObjects::from(&*catalogue).changed(&changes), &changes)
 }
 
 /// Returns the content hashes of models that changes add, or to which they move an alias or a flow.

@@ -4,8 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use verdict_config::TimestampMs;
 use verdict_config::model::{ModelFile, ModelObject};
+use verdict_consensus::rollouts::is_withdrawal;
 use verdict_consensus::{BlobRef, ChangeSet, ContentHash, Evidence, Member, NodeAttributes, Proof};
 
 use super::Handle;
@@ -261,10 +264,42 @@ impl Handle {
         }
         let objects = set.changes.iter().filter_map(|change| change.blob).collect();
         let needs = RequiredBlobs { models: Vec::new(), objects, proof: proof.cloned() };
+        if is_withdrawal(&set.changes) && self.majority_has(&needs).await {
+            return Ok(set);
+        }
         let (count, log) = (self.core.options.blob_replicas, Arc::clone(&self.core.log));
         let replicas = || ReadinessQuorum::Replicas { count, leader: log.leader() };
         self.wait_until_ready(&needs, replicas).await?;
         Ok(set)
+    }
+
+    /// Returns whether the leader and a majority soon have the values. It waits for no other node,
+    /// so a silent one does not delay a rollback.
+    async fn majority_has(&self, needs: &RequiredBlobs) -> bool {
+        let members = self.members();
+        let placement = Placement::new(&members, &self.core.log.catalogue());
+        let quorum = ReadinessQuorum::Replicas { count: 1, leader: self.core.log.leader() };
+        let mut polls = FuturesUnordered::new();
+        for member in members.chunks(1) {
+            polls.push(async move {
+                loop {
+                    let state = self.request_preparation(member, needs).await.pop_first();
+                    if let Some((node_id, PreparationState::Ready(_))) = state {
+                        return node_id;
+                    }
+                    tokio::time::sleep(POLL_INTERVAL_MIN).await;
+                }
+            });
+        }
+        let mut ready = Vec::new();
+        while let Ok(Some(node_id)) = tokio::time::timeout(PREPARE_TIMEOUT, polls.next()).await {
+            ready.push(node_id);
+            let progress = |id| if ready.contains(&id) { Progress::Ready } else { Progress::Away };
+            if placement.is_ready(quorum, progress) {
+                return true;
+            }
+        }
+        false
     }
 
     async fn wait_until_ready(

@@ -24,6 +24,7 @@ mod lists;
 mod members;
 pub mod models;
 mod operations;
+mod rollout_reports;
 mod rollouts;
 pub mod rules;
 mod snooze;

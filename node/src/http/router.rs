@@ -7,8 +7,8 @@ use verdict_api as api;
 
 use super::route_table::RouteTable;
 use super::{
-    admin, changes, decisions, experiment_results, experiments, exposures, flag_events, infer,
-    models, objects, ofrep, operations, outcomes, records, watch,
+    admin, alerts, changes, decisions, experiment_results, experiments, exposures, flag_events,
+    infer, models, objects, ofrep, operations, outcomes, records, rollout_reports, watch,
 };
 
 /// Returns the table of routes, in the order of the OpenAPI document.
@@ -33,14 +33,17 @@ pub(super) fn table() -> RouteTable {
         .add(&api::CHANGE_ROLLOUT, super::rollout_verbs::post_verb)
         .add(&api::ANSWER_GATE, super::rollout_verbs::post_answer)
         .add(&api::HISTORY, changes::get_history)
+        .add(&api::LIST_ROLLOUTS, rollout_reports::list)
+        .add(&api::GET_ROLLOUT, rollout_reports::get)
+        .add(&api::ROLLOUT_HISTORY, rollout_reports::history)
         .add(&api::LIST_OBJECTS, objects::list)
         .add(&api::GET_OBJECT, objects::get)
         .add(&api::STAGE_MODEL, models::post_blob)
         .add(&api::GET_MODEL, models::get_model)
         .add(&api::WATCH, watch::get)
         .add(&api::STATUS, operations::status)
-        .add(&api::ALERTS, super::alerts::list)
-        .add(&api::TEST_ALERTS, super::alerts::post_test)
+        .add(&api::ALERTS, alerts::list)
+        .add(&api::TEST_ALERTS, alerts::post_test)
         .add(&api::MEMBERS, admin::members)
         .add(&api::CHANGE_MEMBER, admin::post_member)
         .add(&api::MAKE_TOKEN, admin::post_token)

@@ -1,7 +1,7 @@
 //! Rollouts on real processes.
 
 #[path = "rollouts/controller.rs"]
-mod controller;
+pub mod controller;
 #[path = "rollouts/evidence.rs"]
 mod evidence;
 #[path = "rollouts/serving.rs"]

@@ -19,6 +19,8 @@ use crate::output::{BAD, GOOD, Output};
 /// Commands for rollouts.
 #[derive(Debug, Subcommand)]
 pub enum RolloutCommand {
+    #[command(flatten)]
+    Report(super::rollout_reports::ReportCommand),
     /// Put a rollout from a file or from options. It starts at once, unless it is a draft.
     #[command(after_help = create::HELP)]
     Create(create::CreateArgs),
@@ -117,6 +119,7 @@ impl VerbArgs {
 pub fn run(command: &RolloutCommand, client: &mut dyn Client, output: &Output) -> CommandResult {
     use RolloutCommand as C;
     let request = match command {
+        C::Report(command) => return super::rollout_reports::run(command, client, output),
         C::Create(arguments) => return create::run(arguments, client, output),
         C::Answer(arguments) => return answer::run(arguments, client, output),
         C::Delete(target) => {

@@ -122,11 +122,16 @@ impl Cluster {
     /// Starts the node at a place, counted from 1, with this text in its settings' section
     /// `cluster`.
     pub fn add(&mut self, place: u16, section: &str) {
+        self.add_with(place, section, &[]);
+    }
+
+    /// Starts a node as [`add`](Self::add) does, with environment variables.
+    pub fn add_with(&mut self, place: u16, section: &str, variables: &[(&str, &Path)]) {
         let dir = self.write_settings(place, section);
         std::fs::write(dir.join("node.log"), "").expect("log");
         let http = format!("http://127.0.0.1:{}", self.port(place));
         self.nodes.push(Node { id: u64::from(place), http, pid: 0, dir });
-        self.start(self.nodes.len() - 1);
+        self.start_with(self.nodes.len() - 1, variables);
     }
 
     /// Runs a node that fails to start, and returns its error output.

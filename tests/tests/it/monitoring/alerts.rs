@@ -15,6 +15,10 @@ use verdict_alerts::{
 use verdict_config::TimestampMs;
 use verdict_config::settings::AlertsSettings;
 
+use crate::experiments::support::{change, put};
+use crate::process::eventually;
+use crate::rollouts::controller::shop::{Shop, stricter};
+
 const SECRET: &str = "whsec_AAECAwQFBgcICQoLDA0ODxAREhMUFRYX";
 const NOW: TimestampMs = TimestampMs(1_800_000_000_000);
 
@@ -166,4 +170,52 @@ fn a_storm_of_alerts_is_bounded_and_counted() {
     assert_eq!((state.firing.len(), state.notifications.len()), (FIRING_MAX, NOTIFICATIONS_MAX));
     assert_eq!(state.firing[0].alert.summary, "73 more alerts fire");
     assert_eq!(state.cursors["dead"].dropped + NOTIFICATIONS_MAX as u64, state.sequence);
+}
+
+#[test]
+fn a_new_leader_retries_in_order_and_a_failing_target_delays_no_other() {
+    let (healthy, failing) = (Receiver::start(&[400]), Receiver::start(&[503; 10_000]));
+    let target = |name, receiver: &Receiver| {
+        format!(
+            "[[alerts.targets]]\nname = {name:?}\nurl = {:?}\nsecret = {SECRET:?}\n",
+            receiver.url()
+        )
+    };
+    let settings =
+        "[alerts]\nallow_hosts = ['127.0.0.1']\nallow_networks = ['127.0.0.1/32']\nretry_ms = 20\n";
+    let shop = Shop::open(
+        &["eu"; 3],
+        &[settings, &target("failing", &failing), &target("healthy", &healthy)].concat(),
+    );
+    let silence = |until| put("silence", "s", &json!({ "until": until, "comment": "a drill" }));
+    change(&shop.cluster, &[silence("2999-01-01T00:00:00Z")]);
+    shop.roll_out(
+        "r",
+        json!({ "changes": [stricter()], "steps": [{ "share": 5, "approval": "1h" }] }),
+    );
+    let silenced = shop.wait(1, "/v1/alerts", |list| list["alerts"][0]["silenced_by"] == "s");
+    assert!(silenced["targets"][0]["pending"] == 0 && healthy.all().is_empty());
+    change(&shop.cluster, &[silence("2000-01-01T00:00:00Z")]);
+    shop.wait(1, "/v1/alerts", |list| {
+        list["targets"][1]["dropped"] == 1 && failing.all().len() > 1
+    });
+
+    let old = shop.cluster.leader(0);
+    let other = (old + 1) % 3;
+    shop.cluster.signal(old, "-KILL");
+    eventually(|| shop.cluster.leader(other), |leader| *leader != old);
+    shop.verb(other, "r:abort");
+    eventually(|| healthy.all(), |all| all.len() > 1);
+    failing.statuses.lock().clear();
+    shop.wait(other, "/v1/alerts", |list| list["targets"][0]["pending"] == 0);
+
+    let describe = |it: &Received| (it.body["type"].clone(), it.headers["webhook-id"].clone());
+    let sent: Vec<_> = healthy.all().iter().map(describe).collect();
+    assert_eq!(sent.iter().map(|it| &it.0).collect::<Vec<_>>(), ["alert.firing", "alert.resolved"]);
+    let (accepted, refused): (Vec<_>, Vec<_>) =
+        failing.all().into_iter().partition(|it| it.status == 200);
+    assert_eq!(accepted.iter().map(describe).collect::<Vec<_>>(), sent);
+    assert!(refused.iter().all(|attempt| describe(attempt) == sent[0]));
+    let log = std::fs::read_to_string(shop.cluster.nodes[old].dir.join("node.log")).unwrap();
+    assert!(log.contains("an alert fires") && !log.contains("hidden") && !log.contains("whsec"));
 }
