@@ -14,6 +14,7 @@ use crate::admission::Gate;
 use crate::blobs::BlobStore;
 use crate::catalogue::{Overlay, ServedRollout};
 use crate::inference::{BreakerOptions, Inference};
+use crate::monitor::Monitor;
 use crate::monitoring::Monitoring;
 use crate::observation::Subscribers;
 use crate::pool::Pool;
@@ -69,6 +70,7 @@ pub(crate) struct RuntimeCore {
     pub peers: Option<Arc<dyn ReadyPeers>>,
     pub gate: Gate,
     pub monitoring: Monitoring,
+    pub monitor: Arc<Monitor>,
     pub subscribers: Subscribers,
     pub spawner: Spawner,
     /// Flows that were compiled again for replays.

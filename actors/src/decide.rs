@@ -104,9 +104,13 @@ pub(crate) async fn decide(
     // Spans contain the flow's name and never the input.
     let span = tracing::debug_span!("decide", flow, revision = state.revision);
     let mut decision = Decision::new(core, state, served, timing);
+    let is_test = request.test;
     let result = decision.run(request).instrument(span).await;
     if let Err(error) = &result {
         core.monitoring.failed(served.flow.name(), timing.received_at, error.code());
+        if let Some(intake) = core.monitor.intake().filter(|_| !is_test) {
+            intake.count_failure(&served.flow, timing.received_at);
+        }
     }
     result
 }
@@ -218,7 +222,13 @@ impl<'a> Decision<'a> {
                 let started = Instant::now();
                 let session = self
                     .core
-                    .ask_models(session, calls, self.timing.deadline, self.is_shadow())
+                    .ask_models(
+                        session,
+                        calls,
+                        self.timing.deadline,
+                        self.is_shadow(),
+                        &mut self.durations.calls,
+                    )
                     .await;
                 self.durations.models = Some(started.elapsed());
                 self.durations.starts_us.models = self.timing.microseconds_until(started) as u32;
@@ -367,7 +377,7 @@ impl<'a> Decision<'a> {
 
     /// Publishes the observation of a recorded decision, and returns its response.
     fn finish(&self, recorded: SerializedDecision, features: Features) -> DecisionResponse {
-        let SerializedDecision { decision, answer, record } = recorded;
+        let SerializedDecision { decision, answer, record, rules } = recorded;
         let response = DecisionResponse {
             decision_id: record.open.decision_id,
             revision: decision.revision,
@@ -381,6 +391,7 @@ impl<'a> Decision<'a> {
             flow_hash: record.open.flow_hash,
             received_at: self.timing.received_at,
             features,
+            rules,
             models: record.open.calls,
             durations: self.durations,
             rollout: self.arm.clone(),
@@ -388,7 +399,16 @@ impl<'a> Decision<'a> {
         if !observation.is_shadow() {
             self.core.monitoring.observe(&observation);
         }
-        self.core.subscribers.publish(observation);
+        // Only an observation that somebody keeps is moved to the heap.
+        if let Some(intake) = self.core.monitor.intake()
+            && let Some(weight) = intake.count_decision(&observation)
+        {
+            let observation = Arc::new(observation);
+            intake.add_sample(Arc::clone(&observation), weight);
+            self.core.subscribers.publish(observation);
+        } else {
+            self.core.subscribers.publish(observation);
+        }
         response
     }
 }

@@ -72,6 +72,7 @@ const HISTOGRAMS: &[(&str, Unit, &str)] = &[
 
 /// Describes every metric to the installed recorder. Has no effect without one.
 pub fn describe_metrics() {
+    crate::monitor::describe_metrics();
     for (name, text) in COUNTERS {
         describe_counter!(*name, Unit::Count, *text);
     }

@@ -33,6 +33,7 @@ use crate::admission::AdmittedRequest;
 use crate::core::RuntimeCore;
 use crate::decide::{Timing, catch_panic, decide};
 use crate::error::RuntimeError;
+use crate::monitor::Monitor;
 use crate::observation::Subscription;
 use crate::recording::DecisionResponse;
 use crate::serving::ServingState;
@@ -164,6 +165,12 @@ impl Handle {
         subscription.ok_or(RuntimeError::Overloaded("the list of subscribers"))
     }
 
+    /// Returns this node's monitoring.
+    #[must_use]
+    pub fn monitor(&self) -> &Arc<Monitor> {
+        &self.core.monitor
+    }
+
     /// Returns the serving state.
     #[must_use]
     pub fn serving(&self) -> Arc<ServingState> {
@@ -235,6 +242,8 @@ impl Handle {
         let until = tokio::time::Instant::now() + limit;
         let finished = self.core.gate.close(limit).await;
         self.core.subscribers.close();
+        let monitor = Arc::clone(&self.core.monitor);
+        drop(self.core.spawner.spawn_blocking("monitor", move || monitor.close(finished)));
         let storing = async {
             self.core.log.drain().await;
             self.core.recording.journal.drain().await;

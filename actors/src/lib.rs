@@ -25,6 +25,7 @@ pub mod inference;
 pub mod journal;
 pub mod labels;
 mod metrics_reporter;
+pub mod monitor;
 pub mod monitoring;
 pub mod observation;
 pub mod outbox;

@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use verdict_config::TimestampMs;
 use verdict_config::flags::RolloutArm;
 use verdict_decisions::record::StoredCall;
-use verdict_decisions::{Decision, Features};
+use verdict_decisions::{Decision, Features, RuleResults};
 
 /// Maximum number of subscribers at one time.
 pub const SUBSCRIBERS_MAX: usize = 64;
@@ -35,6 +35,8 @@ pub struct Observation {
     pub received_at: TimestampMs,
     /// The typed input.
     pub features: Features,
+    /// The results of all rules.
+    pub rules: RuleResults,
     /// Each model call, with the model's content hash and its raw scores or its failure.
     pub models: Vec<StoredCall>,
     /// The time of each stage.
@@ -76,6 +78,8 @@ pub struct Durations {
     pub journal: Duration,
     /// From the arrival of the request until its record was written.
     pub total: Duration,
+    /// The single model calls.
+    pub calls: CallTimes,
     /// The starts of the stages, for traces.
     pub starts_us: StageStarts,
 }
@@ -89,6 +93,40 @@ pub struct StageStarts {
     pub rules: u32,
     /// The models.
     pub models: u32,
+}
+
+/// The times of a decision's first 16 model calls, and the cache hits of its first 64.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct CallTimes {
+    microseconds: [u32; 16],
+    cached: u64,
+}
+
+impl CallTimes {
+    pub(crate) fn set(&mut self, call: u32, took: Duration, is_cached: bool) {
+        if let Some(microseconds) = self.microseconds.get_mut(call as usize) {
+            *microseconds = u32::try_from(took.as_micros()).unwrap_or(u32::MAX);
+        }
+        self.cached |= u64::from(is_cached).checked_shl(call).unwrap_or(0);
+    }
+
+    /// Returns the time of the call at a position of [`Observation::models`], with its wait.
+    #[must_use]
+    pub fn microseconds(&self, call: usize) -> Option<u64> {
+        self.microseconds.get(call).copied().map(u64::from)
+    }
+
+    /// Returns whether the cache served a call.
+    #[must_use]
+    pub const fn is_cached(&self, call: usize) -> bool {
+        call < 64 && self.cached >> call & 1 == 1
+    }
+
+    /// Returns the calls that the cache served.
+    #[must_use]
+    pub fn cache_hits(&self) -> u64 {
+        self.cached.count_ones().into()
+    }
 }
 
 /// The receiving end of a subscriber's queue. Dropping it ends the subscription.
@@ -138,12 +176,12 @@ impl Subscribers {
     }
 
     /// Offers an observation to every subscriber, without waiting.
-    pub(crate) fn publish(&self, observation: Observation) {
+    pub(crate) fn publish(&self, observation: impl Into<Arc<Observation>>) {
         let subscribers = self.0.read();
         if subscribers.is_empty() {
             return;
         }
-        let observation = Arc::new(observation);
+        let observation = observation.into();
         for subscriber in subscribers.iter() {
             let sent = subscriber.queue.try_send(Arc::clone(&observation));
             if let Err(mpsc::error::TrySendError::Full(_)) = sent {

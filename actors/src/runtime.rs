@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use verdict_config::settings::Settings;
+use verdict_config::settings::{MonitoringSettings, Settings};
 use verdict_consensus::Log;
 use verdict_rules::RuleLimits;
 
@@ -19,6 +19,7 @@ use crate::inference::{
 };
 use crate::journal::{Journal, JournalOptions, JournalRecovery};
 use crate::metrics_reporter::MetricsReporter;
+use crate::monitor::{Monitor, Sources};
 use crate::monitoring::Monitoring;
 use crate::observation::Subscribers;
 use crate::pool::{Pool, PoolOptions};
@@ -57,6 +58,8 @@ pub struct RuntimeOptions {
     pub model_timeout: Duration,
     /// Options of the journal.
     pub journal: JournalOptions,
+    /// Settings of monitoring.
+    pub monitoring: MonitoringSettings,
     /// Maximum time that a request waits for a revision that is not served yet.
     pub revision_wait: Duration,
     /// Time without contact to the cluster after which responses are marked stale.
@@ -144,6 +147,7 @@ impl RuntimeOptions {
                 window_series_max: journal.window_keys_max,
                 ..JournalOptions::default()
             },
+            monitoring: settings.monitoring.clone(),
             revision_wait: Duration::from_secs(5),
             stale_after: Duration::from_millis(settings.cluster.stale_after_ms),
             batch_concurrency: 64,
@@ -178,7 +182,8 @@ impl Runtime {
                 ));
             }
         };
-        let Prepared { options, journal, recovery, blobs, inference, serving, ages } = prepared;
+        let Prepared { options, journal, recovery, blobs, inference, serving, ages, monitor } =
+            prepared;
         let rules = Pool::new(PoolOptions {
             name: "rules",
             workers: workers_or_cores(options.rules_workers),
@@ -204,13 +209,14 @@ impl Runtime {
             tree: Arc::clone(&tree),
             warned: None,
         };
-        let children = vec![
+        let mut children = vec![
             rules.branch(),
             inference.branch(),
             publisher.child(),
             publisher.overlays_child(),
             reporter.child(),
         ];
+        children.extend(options.monitoring.enabled.then(|| monitor.child()));
         let root =
             Supervisor::start_root(Arc::clone(&tree), children).await.map_err(StartError::Tree)?;
         let core = RuntimeCore {
@@ -239,6 +245,7 @@ impl Runtime {
             blobs,
             gate: Gate::default(),
             monitoring: Monitoring::default(),
+            monitor,
             subscribers: Subscribers::default(),
             spawner,
             tallies: crate::tallies::Tallies::default(),
@@ -273,6 +280,7 @@ struct Prepared {
     inference: Inference,
     serving: Serving,
     ages: Arc<WindowAges>,
+    monitor: Arc<Monitor>,
 }
 
 /// Runs the blocking part of a start.
@@ -300,7 +308,14 @@ fn prepare(options: RuntimeOptions) -> Result<Prepared, StartError> {
     let ages = Arc::new(WindowAges::open(&options.data_dir.join("journal"), journal.clone()));
     ages.observe(&serving.state(), crate::clock::now());
     Recording { journal: journal.clone() }.store_first_flows(&serving.state());
-    Ok(Prepared { options, journal, recovery, blobs, inference, serving, ages })
+    let sources = Sources {
+        node_id: options.node_id,
+        serving: serving.clone(),
+        recording: Recording { journal: journal.clone() },
+        log: Arc::clone(&options.log),
+    };
+    let monitor = Monitor::open(&options.data_dir.join("monitoring"), &options.monitoring, sources);
+    Ok(Prepared { options, journal, recovery, blobs, inference, serving, ages, monitor })
 }
 
 fn open_journal(

@@ -57,6 +57,7 @@ mod exposures;
 mod flag_events;
 mod infer;
 mod models;
+mod monitoring;
 mod node_status;
 mod objects;
 mod ofrep;

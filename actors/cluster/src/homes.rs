@@ -38,7 +38,7 @@ impl Cluster {
     }
 
     /// Returns the ids of the members, ascending.
-    fn member_ids(&self) -> Vec<NodeId> {
+    pub(crate) fn member_ids(&self) -> Vec<NodeId> {
         self.log().members().members.iter().map(|member| member.node_id).collect()
     }
 

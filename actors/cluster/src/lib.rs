@@ -36,6 +36,7 @@ mod member_objects;
 pub mod members;
 pub mod membership_audit;
 pub mod metrics;
+mod monitoring;
 mod observation;
 pub mod order_format;
 pub mod orders;

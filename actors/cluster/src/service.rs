@@ -24,6 +24,7 @@ use crate::evidence::EvidenceRequest;
 use crate::exports::ExportRequest;
 use crate::homes::RowRequest;
 use crate::members::MemberRequest;
+use crate::monitoring::MonitoringRequest;
 use crate::orders::OrderRequest;
 use crate::outcomes::OutcomeRequest;
 use crate::rollouts::trips::ControllerRequest;
@@ -42,6 +43,7 @@ const TOPICS: &[TopicRow] = &[
     row::<EvidenceRequest>(),
     row::<ExportRequest>(),
     row::<MemberRequest>(),
+    row::<MonitoringRequest>(),
     row::<OrderRequest>(),
     row::<OutcomeRequest>(),
     row::<RowRequest>(),

@@ -51,8 +51,8 @@ impl Decision<'_> {
         let (Ok((decided, features)), Some(arm)) = (attempt.decided, &mut self.arm) else { return };
         arm.shadow = true;
         self.durations.total = self.timing.received.elapsed();
-        let CompletedDecision { decision, record, .. } = *decided;
-        self.finish(SerializedDecision { decision, answer: Vec::new(), record }, features);
+        let CompletedDecision { decision, record, rules, .. } = *decided;
+        self.finish(SerializedDecision { decision, answer: Vec::new(), record, rules }, features);
     }
 }
 

@@ -9,7 +9,8 @@ use verdict_decisions::{CompletedDecision, ModelCall, ModelFailure, Session};
 use verdict_neural::NeuralError;
 
 use crate::core::RuntimeCore;
-use crate::inference::{InferenceError, ModelError, scores};
+use crate::inference::{InferenceError, ModelError, TimedOutput, scores};
+use crate::observation::CallTimes;
 
 /// Maximum rounds of calls: selected models, then fallbacks. More are never needed.
 const ROUNDS_MAX: usize = 3;
@@ -23,22 +24,27 @@ impl RuntimeCore {
         mut calls: Vec<ModelCall>,
         deadline: Instant,
         in_shadow: bool,
+        times: &mut CallTimes,
     ) -> Box<Session> {
         for _ in 0..ROUNDS_MAX {
             if calls.is_empty() {
                 break;
             }
             let running = calls.into_iter().map(|call| async move {
-                let until = step_deadline(deadline, self.options.model_timeout);
+                let started = Instant::now();
+                let until = step_deadline(started, deadline, self.options.model_timeout);
                 let output = if in_shadow {
                     self.inference.infer_aside(&call.content_hash, call.row, until).await
                 } else {
                     self.inference.infer(&call.content_hash, call.row, until).await
                 };
+                let is_cached = output.as_ref().is_ok_and(TimedOutput::is_cached);
                 let output = output.and_then(|timed| scores(timed.output)).and_then(require_finite);
-                (call.call, output.map_err(|error| self.model_failure(&call.model, &error)))
+                let output = output.map_err(|error| self.model_failure(&call.model, &error));
+                (call.call, output, started.elapsed(), is_cached)
             });
-            for (call, output) in futures::future::join_all(running).await {
+            for (call, output, took, is_cached) in futures::future::join_all(running).await {
+                times.set(call, took, is_cached);
                 session.set_output(call, output);
             }
             calls = session.model_calls();
@@ -53,7 +59,7 @@ impl RuntimeCore {
         deadline: Instant,
     ) {
         let Some(pending) = decided.pending_reasons.take() else { return };
-        let until = step_deadline(deadline, pending.budget());
+        let until = step_deadline(Instant::now(), deadline, pending.budget());
         let explaining: Vec<_> =
             pending.calls().map(|call| self.inference.explain_columns(call, until)).collect();
         let contributions = futures::future::try_join_all(explaining).await.ok();
@@ -101,8 +107,7 @@ fn require_finite(output: ModelScores) -> Result<ModelScores, InferenceError> {
 
 /// Returns the deadline of a step: its own timeout, but a quarter of the request's remaining time (at
 /// most 250 ms) is left for later steps.
-fn step_deadline(deadline: Instant, timeout: Duration) -> Instant {
-    let now = Instant::now();
+fn step_deadline(now: Instant, deadline: Instant, timeout: Duration) -> Instant {
     let remaining = deadline.saturating_duration_since(now);
     let share = remaining.saturating_sub((remaining / 4).min(Duration::from_millis(250)));
     now + share.min(timeout)

@@ -80,7 +80,13 @@ impl Handle {
         let outputs = rows.into_iter().enumerate().map(|(number, json)| async move {
             let row = read_row(&model.columns, &json, &format!("rows[{number}]"));
             let row = row.map_err(RowError::Invalid)?;
-            Ok(inference.infer(&model.content_hash, row, deadline).await?)
+            let call = |row| inference.infer(&model.content_hash, row, deadline);
+            Ok(match self.core.monitor.intake() {
+                Some(intake) => {
+                    intake.watch_call(model, row, options.timing.received_at, call).await?
+                }
+                None => call(row).await?,
+            })
         });
         let at_once = inference.rows_at_once(&model.content_hash).unwrap_or(ROWS_AT_ONCE);
         let outputs: Vec<Result<_, RowError>> =

@@ -24,6 +24,14 @@ pub struct TimedOutput {
     pub computed: Duration,
 }
 
+impl TimedOutput {
+    /// Returns whether the output came from the cache.
+    #[must_use]
+    pub const fn is_cached(&self) -> bool {
+        self.queued.is_zero() && self.computed.is_zero()
+    }
+}
+
 /// A queued row.
 pub(super) struct QueuedRow {
     /// The model that prepared the row. It stays in memory for the row even if it is unloaded.

@@ -231,6 +231,15 @@ impl CompiledFlow {
         self.sets.iter().map(|set| &set.compiled)
     }
 
+    /// Returns the names that responses give the rules of the flow's own sets.
+    pub fn rule_names(&self) -> impl Iterator<Item = &str> {
+        self.sets
+            .iter()
+            .filter(|set| set.is_own())
+            .flat_map(|set| &set.rules)
+            .map(|rule| &*rule.name)
+    }
+
     /// Returns a compiled rule set by name.
     #[must_use]
     pub fn rule_set(&self, name: &str) -> Option<&CompiledRuleSet> {

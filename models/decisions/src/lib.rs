@@ -33,8 +33,8 @@ pub use replay::{ReplayError, ReplayOptions, Replayed, replay};
 pub use request::{DecideRequest, JSON_DEPTH_MAX, RequestRejected};
 pub use session::{
     BeginOptions, CompletedDecision, Features, MODEL_CALL_COST_UNITS, ModelCall, PendingReasons,
-    REPORTED_MAX, ReasonCall, RulesError, SerializedDecision, Session, Snooze, WindowEvent,
-    WindowQuery,
+    REPORTED_MAX, ReasonCall, RuleResults, RulesError, SerializedDecision, Session, Snooze,
+    WindowEvent, WindowQuery,
 };
 pub use stage::{ModelFailure, ModelRole, RulesFailure};
 pub use testing::{FlowCoverage, FlowTestReport, FlowTestResult, NoModels, TestScorer};

@@ -25,6 +25,7 @@ mod outputs;
 mod principal_reasons;
 mod report;
 mod rollout;
+mod rule_results;
 pub(crate) mod rules;
 mod template;
 
@@ -48,6 +49,7 @@ pub(crate) use calls::{CallState, ModelUse, Planned};
 pub(crate) use classify::Candidate;
 pub use features::Features;
 pub use principal_reasons::{PendingReasons, ReasonCall};
+pub use rule_results::RuleResults;
 pub use rules::{RulesJob, RulesResult};
 
 /// Cost of one model call in cost units.
@@ -198,6 +200,8 @@ pub struct CompletedDecision {
     /// Principal reasons that still need explanations of models. The caller takes and completes them.
     /// Otherwise the sealed response ranks only rules.
     pub pending_reasons: Option<PendingReasons>,
+    /// The results of all rules.
+    pub rules: RuleResults,
 }
 
 /// A decision in the form that is sent and stored.
@@ -209,6 +213,8 @@ pub struct SerializedDecision {
     pub answer: Vec<u8>,
     /// The record with the response.
     pub record: DecisionRecord,
+    /// The results of all rules.
+    pub rules: RuleResults,
 }
 
 impl CompletedDecision {
@@ -226,7 +232,12 @@ impl CompletedDecision {
         serde_json::to_writer(&mut answer, &self.decision)
             .map_err(|error| RecordError::CorruptedPayload(error.to_string()))?;
         self.record.open.answer.clone_from(&answer);
-        Ok(SerializedDecision { decision: self.decision, answer, record: self.record })
+        Ok(SerializedDecision {
+            decision: self.decision,
+            answer,
+            record: self.record,
+            rules: self.rules,
+        })
     }
 }
 

@@ -23,6 +23,7 @@ mod keys;
 mod lists;
 mod members;
 pub mod models;
+pub mod monitor;
 mod operations;
 mod rollout_reports;
 mod rollouts;
@@ -81,6 +82,9 @@ enum AdminCommand {
     /// Manage models and aliases.
     #[command(subcommand)]
     Model(models::ModelCommand),
+    /// Show traffic, performance and drift of models, flows, rules and flags.
+    #[command(after_help = monitor::HELP)]
+    Monitor(monitor::MonitorArgs),
     /// Manage snoozes, which make a rule ignored for one key until a given time.
     #[command(subcommand)]
     Snooze(snooze::SnoozeCommand),
@@ -192,6 +196,7 @@ pub fn run(arguments: &AdminArgs, output: &Output) -> CommandResult {
         C::Flow(command) => rules::run_flow(command, client, output),
         C::Model(command) => models::run(command, client, output),
         C::Alerts(command) => alerts::run(command, client, output),
+        C::Monitor(arguments) => monitor::run(arguments, client, output),
         C::Snooze(command) => snooze::run(command, client, output),
         C::Rollback(rollback) => history::rollback(rollback, client, output),
         C::Keys(command) => keys::run(command, client, output),

@@ -2,6 +2,7 @@
 
 mod coverage;
 mod models;
+mod unused;
 
 use std::path::PathBuf;
 
@@ -19,9 +20,17 @@ use crate::catalogue_dir;
 use crate::output::{BAD, GOOD, Output, WARN};
 use models::FolderModels;
 
-/// Arguments of `check`, which `test` includes.
+/// Arguments of `check`.
 #[derive(Debug, Args)]
 pub struct CheckArgs {
+    #[command(flatten)]
+    folder: FolderArgs,
+    #[command(flatten)]
+    node: unused::LiveArgs,
+}
+
+#[derive(Debug, Args)]
+struct FolderArgs {
     /// Catalogue folder.
     #[arg(value_name = "DIR")]
     dir: PathBuf,
@@ -31,7 +40,7 @@ pub struct CheckArgs {
 #[derive(Debug, Args)]
 pub struct TestArgs {
     #[command(flatten)]
-    folder: CheckArgs,
+    folder: FolderArgs,
     /// List the rules, table rows, flag variants and model stages that no test reaches.
     #[arg(long)]
     coverage: bool,
@@ -39,7 +48,7 @@ pub struct TestArgs {
 
 /// Reads and compiles a folder, and runs the tests of its rules and flows.
 fn check_folder(
-    arguments: &CheckArgs,
+    arguments: &FolderArgs,
     output: &Output,
 ) -> Result<(CatalogueText, CheckReport), Failure> {
     let files =
@@ -85,7 +94,8 @@ fn finding_json(text: &CatalogueText, finding: &ObjectFinding) -> Json {
 
 /// Checks a folder and reports every fault with file, line and column.
 pub fn check(arguments: &CheckArgs, output: &Output) -> CommandResult {
-    let (text, report) = check_folder(arguments, output)?;
+    let (text, mut report) = check_folder(&arguments.folder, output)?;
+    let watched_since = unused::add_findings(&arguments.node, &text, &mut report.findings, output)?;
     let faults = located_faults(&text, &report.blocking());
     if output.is_json() {
         let of_files = text.remarks.iter().map(remark_json);
@@ -94,7 +104,7 @@ pub fn check(arguments: &CheckArgs, output: &Output) -> CommandResult {
             .collect();
         output.json(&json!({
             "objects": report.objects, "rules": report.rules, "faults": faults,
-            "findings": findings,
+            "findings": findings, "watched_since": watched_since,
             "tests": { "run": report.tests_run(), "failed": report.tests_failed() },
         }));
         return Ok(if faults.is_empty() { EXIT_OK } else { EXIT_FAULTS });

@@ -24,7 +24,7 @@ pub(super) async fn post_flag(
 ) -> HandlerResult<Response<Body>> {
     let key = key_of(request.uri())
         .ok_or_else(|| Problem::parameter("key", "it is not percent-encoded UTF-8"))?;
-    let is_exposure = wants_exposure(&request)?;
+    let (caller, is_exposure) = (caller(&request)?, wants_exposure(&request)?);
     let bytes = read(&services, request).await?;
     let (state, at) = (services.runtime.serving(), now());
     let context = match context_of(&services, &state, &bytes) {
@@ -33,7 +33,11 @@ pub(super) async fn post_flag(
     };
     let stale = services.runtime.is_stale();
     let flags = services.runtime.flags_for(&state, &context, at).await;
-    let mut response = answer(ofrep::evaluate_one(&flags, &key, &context, at, stale));
+    let evaluated = ofrep::evaluate_one(&flags, &key, &context, at, stale);
+    if let Some(intake) = services.runtime.monitor().intake().filter(|_| flags.contains(&key)) {
+        intake.count_flag(&key, evaluated.variant.as_deref(), &caller.name, at);
+    }
+    let mut response = answer(evaluated);
     if is_exposure && response.status() == StatusCode::OK {
         // The same state, context and time give the arm of the response.
         let recorded = services.runtime.record_exposure(&state, &flags, &key, &context, at);
@@ -94,6 +98,9 @@ async fn evaluate_all(services: &Services, request: Request) -> HandlerResult<Re
         stale: services.runtime.is_stale(),
     };
     let evaluated = ofrep::evaluate_all(&flags, &context, at, &options);
+    if let Some(intake) = services.runtime.monitor().intake() {
+        intake.count_all_flags(&flags, &context, &caller.name, at);
+    }
     Ok(under(state.revision, answer(evaluated)))
 }
 

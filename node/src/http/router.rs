@@ -8,7 +8,8 @@ use verdict_api as api;
 use super::route_table::RouteTable;
 use super::{
     admin, alerts, changes, decisions, experiment_results, experiments, exposures, flag_events,
-    infer, models, objects, ofrep, operations, outcomes, records, rollout_reports, watch,
+    infer, models, monitoring, objects, ofrep, operations, outcomes, records, rollout_reports,
+    watch,
 };
 
 /// Returns the table of routes, in the order of the OpenAPI document.
@@ -40,6 +41,10 @@ pub(super) fn table() -> RouteTable {
         .add(&api::GET_OBJECT, objects::get)
         .add(&api::STAGE_MODEL, models::post_blob)
         .add(&api::GET_MODEL, models::get_model)
+        .add(&api::MONITORING, monitoring::overview)
+        .add(&api::MODEL_MONITORING, monitoring::model)
+        .add(&api::FLOW_MONITORING, monitoring::flow)
+        .add(&api::LIVE_PROFILE, monitoring::live_profile)
         .add(&api::WATCH, watch::get)
         .add(&api::STATUS, operations::status)
         .add(&api::ALERTS, alerts::list)

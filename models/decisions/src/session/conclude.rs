@@ -29,7 +29,7 @@ impl Session {
     /// reports them.
     #[must_use]
     pub fn conclude(self, scratch: &mut Scratch) -> CompletedDecision {
-        let (mut decision, mut pending_reasons) = self.decide_with_pending(scratch);
+        let (mut decision, mut pending_reasons, assessment) = self.decide_and_assess(scratch);
         if let Some(pending) = pending_reasons.take_if(|pending| !pending.needs_explanations()) {
             pending.complete(Some(&[]), &mut decision);
         }
@@ -40,6 +40,7 @@ impl Session {
             decision,
             record,
             pending_reasons,
+            rules: assessment.map(|found| self.into_rule_results(found)).unwrap_or_default(),
         }
     }
 
@@ -52,8 +53,16 @@ impl Session {
         &self,
         scratch: &mut Scratch,
     ) -> (Decision, Option<PendingReasons>) {
+        let (decision, pending, _) = self.decide_and_assess(scratch);
+        (decision, pending)
+    }
+
+    fn decide_and_assess(
+        &self,
+        scratch: &mut Scratch,
+    ) -> (Decision, Option<PendingReasons>, Option<Assessment>) {
         if !self.inputs.stages.flow {
-            return (self.switched_off_decision(), None);
+            return (self.switched_off_decision(), None, None);
         }
         let outputs = self.stage_outputs();
         let assessment = self.assess(&outputs, None, scratch);
@@ -69,7 +78,7 @@ impl Session {
         decision.cost_units = assessment.cost_units;
         self.report_rules(&outputs, &assessment, &mut decision);
         let pending = self.rank_reasons(&outputs, &assessment, &mut decision);
-        (decision, pending)
+        (decision, pending, Some(assessment))
     }
 
     /// Returns a decision without any results.

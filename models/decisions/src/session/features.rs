@@ -5,13 +5,16 @@ use std::sync::Arc;
 
 use verdict_config::Value;
 use verdict_config::flags::Enrolment;
+use verdict_config::model::ModelRow;
 
 use super::{DecisionInputs, Session};
+use crate::dependencies::ModelInterface;
+use crate::flow::{CompiledFlow, cell};
 
 /// The typed input of a decision. It gives no access to sensitive fields, because an erasure cannot
 /// reach what an observer has copied; only the unit of an enrolment may be one. Clones share the values.
 #[derive(Clone)]
-pub struct Features(Arc<DecisionInputs>);
+pub struct Features(pub(super) Arc<DecisionInputs>);
 
 impl Features {
     /// Returns the fields that are not sensitive, in the order of the flow. An absent one is `None`.
@@ -26,6 +29,35 @@ impl Features {
     #[must_use]
     pub fn number(&self, slot: u32) -> Option<f64> {
         self.0.facts.get(slot).filter(|_| !self.0.flow.is_sensitive(slot))?.as_f64()
+    }
+
+    /// Returns the flow.
+    #[must_use]
+    pub fn flow(&self) -> &Arc<CompiledFlow> {
+        &self.0.flow
+    }
+
+    /// Returns the fields that are not sensitive as JSON, as the record has them.
+    #[must_use]
+    pub fn open_input(&self) -> &[u8] {
+        &self.0.input_open
+    }
+
+    /// Returns the size of the whole input as JSON.
+    #[must_use]
+    pub fn input_bytes(&self) -> usize {
+        self.0.input_open.len() + self.0.input_sensitive.len()
+    }
+
+    /// Returns the model with this content hash, and its row. Sensitive cells are missing.
+    #[must_use]
+    pub fn open_row(&self, content_hash: &str) -> Option<(&ModelInterface, ModelRow)> {
+        let DecisionInputs { flow, facts, .. } = &*self.0;
+        let model =
+            flow.models.values().find(|model| *model.interface.content_hash == *content_hash)?;
+        let open = |slot| facts.get(slot).filter(|_| !flow.is_sensitive(slot));
+        let row = model.columns.iter().map(|column| cell(column.kind, open(column.slot)));
+        Some((&model.interface, row.collect()))
     }
 
     /// Returns the unit and its enrolment for each run that the decision is in; nothing for a test.

@@ -2,8 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::json;
 use verdict_config::TimestampMs;
+use verdict_config::model::{ModelManifest, ModelTask};
 use verdict_config::settings::MonitoringSettings;
+use verdict_drift::{Accumulator, Reference};
 use verdict_monitoring::tables::Page;
 use verdict_monitoring::{
     Counts, Dimension, Gathered, Label, ModelKey, Query, ReportScope, SERIES_BYTES_MAX, SLICES_MAX,
@@ -85,6 +88,15 @@ fn a_full_series_has_the_stated_memory() {
         "{}",
         series.bytes()
     );
+}
+
+#[test]
+fn a_model_of_twenty_columns_has_the_stated_memory() {
+    let column = |at| serde_json::from_value(json!({ "name": format!("c{at}"), "kind": "number" }));
+    let columns = (0..20).map(|at| column(at).unwrap()).collect();
+    let manifest = ModelManifest::new(ModelTask::Classification, "trees", columns);
+    let window = SERIES_BYTES_MAX + Accumulator::bytes_max(&Reference::of_model(&manifest, None));
+    assert!(window * MonitoringSettings::default().windows as usize <= 63 << 20, "{window}");
 }
 
 #[test]
