@@ -72,6 +72,7 @@ mod rollout_verbs;
 mod route_table;
 mod router;
 pub(crate) mod streams;
+mod triggers;
 mod watch;
 
 pub(crate) use verdict_actors::clock::now;

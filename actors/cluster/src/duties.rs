@@ -9,6 +9,7 @@ mod connections;
 mod dead_members;
 mod labels;
 mod membership_audit;
+mod model_health;
 mod outbox;
 mod preferred_region;
 mod promotions;
@@ -55,6 +56,7 @@ pub(crate) const DUTIES: &[DutyRow] = &[
     leading::<rollouts::ControlRollouts>(),
     leading::<webhooks::DeliverAlerts>(),
     leading::<suites::RunSuites>(),
+    leading::<model_health::JudgeModels>(),
     leading::<checkpoints::WriteCheckpoints>(),
     leading::<allocation::OpenSlices>(),
 ];

@@ -47,6 +47,7 @@ pub mod proof;
 pub mod provided_certificates;
 pub mod recovery;
 pub mod request_ids;
+pub mod retraining;
 pub mod rollouts;
 pub mod rotation;
 pub mod service;

@@ -125,8 +125,13 @@ impl Cluster {
         scope: &ReportScope,
     ) -> Result<ModelMonitoring, ClusterError> {
         let model = find_model(runtime, name).await?;
+        // Records have figures of all flows and regions.
+        let is_whole = scope.flows.is_none() && scope.regions.is_none();
+        let retraining = crate::retraining::read(&self.log().checkpoints(), model.key.split().0)?;
         self.gather_monitoring(runtime, model.subject(), scope, move |monitor, gathered| {
             let mut report = gathered.model(&model);
+            report.retraining =
+                retraining.filter(|it| is_whole && it.content_hash == report.content_hash);
             let notes = report.by.flow.keys().flat_map(|flow| monitor.notes_of_flow(flow));
             report.coverage.notes.extend(notes);
             report

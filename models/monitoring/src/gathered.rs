@@ -8,8 +8,8 @@ use verdict_config::settings::MonitoringSettings;
 use verdict_drift::{Alarm, Baseline, DriftReport, Profile, Reference, Thresholds, compare};
 
 use crate::report::{
-    Breakdown, FlagMeasures, FlowMonitoring, Measures, ModelMonitoring, MonitoredWindow,
-    MonitoringCoverage, MonitoringOverview, RuleMeasures,
+    Breakdown, FlagMeasures, FlowMonitoring, Measures, ModelHealth, ModelMonitoring,
+    MonitoredWindow, MonitoringCoverage, MonitoringOverview, RuleMeasures,
 };
 use crate::statistics::Statistics;
 use crate::summary::{DRIFT_WINDOWS_MAX, DriftRows, Query, Subject, Summary, Sums};
@@ -158,6 +158,7 @@ impl Gathered {
         };
         report.detections.sort_by_key(|detection| detection.at);
         self.add_drift(&mut report, &model.reference);
+        report.health = ModelHealth::new(&report, model.classes.len());
         report
     }
 

@@ -25,12 +25,14 @@
 mod sums;
 
 mod gathered;
+mod health;
 mod measures;
 pub mod report;
 mod sampler;
 mod statistics;
 mod summary;
 pub mod tables;
+pub mod triggers;
 mod usage;
 mod windows;
 

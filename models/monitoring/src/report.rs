@@ -1,11 +1,15 @@
 //! Reports as clients receive them. A measure without data is `null`, never 0.
 
+mod retraining;
+
 use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_drift::{Baseline, DriftReport, Severity};
+
+pub use retraining::*;
 
 /// The monitoring of one model version over the whole cluster.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
@@ -38,6 +42,10 @@ pub struct ModelMonitoring {
     pub first_seen: Option<TimestampMs>,
     /// Labels since then, also those of windows that have expired.
     pub labels_total: u64,
+    /// The newest windows against the profile and the baseline.
+    pub health: ModelHealth,
+    /// The leader's recommendation; `null` before its first one, and in a report of a part.
+    pub retraining: Option<Retraining>,
 }
 
 /// The monitoring of one flow over the whole cluster.

@@ -177,6 +177,15 @@ impl Page {
             page.add("Data quality", ["column", "finding"], findings);
             page.notes.extend(drift.notes.iter().cloned());
         }
+        page.notes.extend(report.health.losses.iter().map(|loss| format!("Recently {loss}.")));
+        page.notes.extend(report.health.pessimistic_accuracy.map(|accuracy| {
+            format!(
+                "If the model guesses on rows outside its reference, the accuracy is {accuracy:.3}."
+            )
+        }));
+        let recommended = report.retraining.iter().filter(|state| state.recommended);
+        let record = recommended.filter_map(|state| state.records.last());
+        page.notes.extend(record.map(|record| format!("Retraining is recommended ({record}).")));
         let detections = report.detections.iter().map(|found| {
             [
                 found.at.to_string(),

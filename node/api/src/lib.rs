@@ -37,6 +37,7 @@ mod rollouts;
 mod route;
 mod status;
 mod transfers;
+mod triggers;
 
 pub use alerts::*;
 pub use authority::*;
@@ -60,6 +61,7 @@ pub use rollouts::*;
 pub use route::*;
 pub use status::*;
 pub use transfers::*;
+pub use triggers::*;
 
 /// Returns whether a flag of a request is off, so that it can be left out.
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "the signature that serde calls")]

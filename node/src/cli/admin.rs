@@ -29,6 +29,7 @@ mod rollout_reports;
 mod rollouts;
 pub mod rules;
 mod snooze;
+mod triggers;
 mod version;
 
 /// Arguments of `admin`.
@@ -91,6 +92,9 @@ enum AdminCommand {
     /// List, silence and test alerts.
     #[command(subcommand)]
     Alerts(alerts::AlertsCommand),
+    /// Show which models need retraining, and the records of their triggers.
+    #[command(after_help = "Example: verdict admin triggers")]
+    Triggers,
     /// Restore an older state with a new revision: everything, single objects, or the state before
     /// the last change.
     #[command(after_help = history::ROLLBACK_HELP)]
@@ -195,6 +199,7 @@ pub fn run(arguments: &AdminArgs, output: &Output) -> CommandResult {
         C::List(command) => lists::run(command, client, output),
         C::Flow(command) => rules::run_flow(command, client, output),
         C::Model(command) => models::run(command, client, output),
+        C::Triggers => triggers::run(client, output),
         C::Alerts(command) => alerts::run(command, client, output),
         C::Monitor(arguments) => monitor::run(arguments, client, output),
         C::Snooze(command) => snooze::run(command, client, output),

@@ -8,8 +8,8 @@ mod scoring;
 use std::path::Path;
 
 use clap::Subcommand;
-use verdict_config::Code;
 use verdict_config::csv::{CsvOptions, CsvText, read_csv};
+use verdict_config::{Code, Fault};
 
 use super::connect::OverHttp;
 use super::{CommandResult, Failure, data};
@@ -56,14 +56,16 @@ fn read_table(path: &Path, required: &[&str]) -> Result<CsvText, Failure> {
     })?;
     if let Some(name) = required.iter().find(|name| !has_column(&table, name)) {
         let known = table.header.iter().take(100).collect::<Vec<_>>().join(", ");
-        return Err(Failure::new(format!(
-            "{code} {file}: no column `{name}`; the file has {known}"
-        )));
+        return Err(refused(format!("{file}: no column `{name}`; the file has {known}")));
     }
     if table.rows.is_empty() {
-        return Err(Failure::new(format!("{code} {file}: the file has no rows: add at least one")));
+        return Err(refused(format!("{file}: the file has no rows: add at least one")));
     }
     Ok(table)
+}
+
+fn refused(message: impl Into<String>) -> Failure {
+    Failure::Faults(vec![Fault::new(Code::DriftData, "", message.into())])
 }
 
 fn has_column(table: &CsvText, name: &str) -> bool {

@@ -47,6 +47,7 @@ pub(super) fn table() -> RouteTable {
         .add(&api::LIVE_PROFILE, monitoring::live_profile)
         .add(&api::WATCH, watch::get)
         .add(&api::STATUS, operations::status)
+        .add(&api::TRIGGERS, super::triggers::list)
         .add(&api::ALERTS, alerts::list)
         .add(&api::TEST_ALERTS, alerts::post_test)
         .add(&api::MEMBERS, admin::members)

@@ -54,6 +54,7 @@ const MATRIX: &[(&str, &str, Access)] = &[
     ("post", "/v1/models/{name}", role(Decider)),
     ("get", "/v1/watch", role(Viewer)),
     ("get", "/v1/status", role(Viewer)),
+    ("get", "/v1/triggers", WholeScope(Viewer)),
     ("get", "/v1/alerts", role(Viewer)),
     ("post", "/v1/admin/alerts/test", WholeScope(Operator)),
     ("get", "/v1/admin/members", role(Viewer)),

@@ -170,6 +170,7 @@ fn by_commands(messages: &mut Messages) {
         messages,
         &command(here, &["eval", "--model", "model", "--data", "data.csv", "--label", "label"]),
     );
+    note(messages, &command(here, &["drift", "detect", "--data", "data.csv", "--column", "x"]));
     note(messages, &command(here, &["check-config", "--config", "node.toml"]));
 }
 

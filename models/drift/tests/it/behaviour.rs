@@ -1,4 +1,4 @@
-//! What reports find, and what they must not find.
+//! Tests of the changes that reports find, and of their false alarms.
 
 use serde_json::json;
 use verdict_config::definition::{ProfileSource, ProfileValue};

@@ -4,12 +4,11 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde_json::json;
-use verdict_config::Code;
 use verdict_config::csv::quote_excerpt;
 use verdict_drift::stream::{Detector, Method, Tuning};
 use verdict_neural::is_missing_value;
 
-use crate::cli::{CommandResult, EXIT_OK, Failure};
+use crate::cli::{CommandResult, EXIT_OK};
 use crate::output::Output;
 
 /// The arguments of `verdict drift detect`.
@@ -43,7 +42,7 @@ pub fn run(arguments: &DetectArgs, output: &Output) -> CommandResult {
     let chosen = Method::ALL.into_iter().find(|method| method.0 == arguments.method);
     let (name, method) = chosen.unwrap_or(Method::ALL[0]);
     let mut detector = Detector::tuned(method, Tuning { alpha, threshold, tolerance, seed })
-        .map_err(|reason| Failure::new(format!("{} --{reason}", Code::InvalidValue)))?;
+        .map_err(|reason| super::refused(format!("--{reason}")))?;
     let table = super::read_table(data, &[column])?;
     let position = table.header.iter().take_while(|name| name != column).count();
     let (mut indices, mut lines) = (Vec::new(), Vec::new());
@@ -51,9 +50,9 @@ pub fn run(arguments: &DetectArgs, output: &Output) -> CommandResult {
         let (cell, line) = (row.get(position).unwrap_or_default().trim(), row.position(position).0);
         let value = cell.parse().unwrap_or(f64::NAN);
         if let ((false, accepted), false) = (method.accepts(value), is_missing_value(cell)) {
-            let place = format!("{} {}:{line}", Code::DriftData, data.display());
+            let place = format!("{}:{line}", data.display());
             let cell = quote_excerpt(cell);
-            return Err(Failure::new(format!(
+            return Err(super::refused(format!(
                 "{place}: {name} reads {accepted}, not {cell}: correct the cell"
             )));
         }

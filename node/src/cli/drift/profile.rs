@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::Deserialize;
+use verdict_config::ObjectKind;
 use verdict_config::definition::{ProfileSource, ProfileValue};
 use verdict_config::model::{ModelManifest, ModelValue};
-use verdict_config::{Code, ObjectKind};
 use verdict_drift::Profile;
 use verdict_neural::{Dataset, HeldOut, Model};
 
@@ -89,9 +89,8 @@ fn describe_file(
     let is_unknown =
         |name: &&String| !manifest.labels.is_empty() && !manifest.labels.contains(name);
     if let Some(name) = dataset.label_names.iter().find(is_unknown) {
-        return Err(Failure::new(format!(
-            "{} the reference has the label {name:?}, which the model lacks: write {:.200}",
-            Code::DriftData,
+        return Err(super::refused(format!(
+            "the reference has the label {name:?}, which the model lacks: write {:.200}",
             manifest.labels.join(", ")
         )));
     }
@@ -122,9 +121,8 @@ pub fn run(arguments: &ProfileArgs, client: &mut dyn Client, output: &Output) ->
         changes::value(&changes::read(client, ObjectKind::Model, name)?)?;
     let files = model.as_deref().map(train::read_folder).transpose()?;
     if files.as_ref().is_some_and(|files| verdict_neural::content_hash(files) != content_hash) {
-        return Err(Failure::new(format!(
-            "{} --model is another version than model/{name} ({content_hash:.12}): give the folder that was pushed",
-            Code::InvalidValue
+        return Err(super::refused(format!(
+            "--model is another version than model/{name} ({content_hash:.12}): give the folder that was pushed",
         )));
     }
     let model = files.as_ref().map(train::load).transpose()?;

@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use verdict_config::Code;
 use verdict_config::csv::CsvText;
 use verdict_config::model::{ColumnKind, ModelColumn};
 use verdict_drift::files::{CellReader, Comparison, column_findings};
@@ -13,7 +12,7 @@ use verdict_drift::{
 use verdict_neural::Model;
 
 use super::scoring::{READER, Scored, label_name, labels};
-use super::{has_column, read_table};
+use super::{has_column, read_table, refused};
 use crate::cli::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure, data, train};
 use crate::output::{BAD, FAINT, GOOD, Output, WARN, as_text};
 
@@ -91,10 +90,6 @@ pub fn run(arguments: &ReportArgs, output: &Output) -> CommandResult {
     Ok(if arguments.fail_on_drift && is_bad { EXIT_FAULTS } else { EXIT_OK })
 }
 
-fn refused(message: &str) -> Failure {
-    Failure::new(format!("{} {message}", Code::InvalidValue))
-}
-
 /// Returns the columns of both files, with the kinds that they have in the reference.
 fn shared_columns(
     arguments: &ReportArgs,
@@ -102,7 +97,7 @@ fn shared_columns(
 ) -> Result<Vec<ModelColumn>, Failure> {
     let ReportArgs { category, text, ignore, label, .. } = arguments;
     if let Some(name) = ignore.iter().find(|name| !tables.iter().any(|it| has_column(it, name))) {
-        return Err(refused(&format!(
+        return Err(refused(format!(
             "--ignore: neither file has a column `{name}`: correct the name"
         )));
     }
@@ -202,7 +197,7 @@ fn compare_with_profile(
             .observe_label(&reference, manifest.labels.iter().take_while(|it| *it != name).count());
     }
     let mut report = verdict_drift::compare(&reference, &window, &Thresholds::default())
-        .map_err(|error| refused(&error.to_string()))?;
+        .map_err(|error| refused(error.to_string()))?;
     report.performance =
         [reference.baseline(), truth.and_then(|it| scored.performance(model, &it))];
     report.notes.extend(scored.notes);

@@ -1,4 +1,4 @@
-//! What a model adds to rows: scores, embeddings, importances and performance.
+//! A model's view of rows: scores, embeddings, importances and performance.
 
 use std::collections::BTreeSet;
 

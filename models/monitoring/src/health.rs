@@ -1,0 +1,129 @@
+//! The judgement of a model's recent windows against its baseline.
+
+use verdict_drift::{Baseline, DriftReport, Finding};
+use verdict_stats::metrics::{accuracy_standard_error, auc_standard_error};
+
+use crate::report::{Loss, LossMeasure, Measures, ModelHealth, ModelMonitoring, Performance};
+
+/// A loss uses the newest windows up to this many rows, so that old ones hide no change.
+const ROWS_WANTED: f64 = 2_000.0;
+/// The fewest rows of a loss.
+const ROWS_MIN: f64 = 100.0;
+/// The fewest labels of each class in a window whose AUC counts.
+const CLASS_LABELS_MIN: u64 = 5;
+/// The share of rows outside the reference from which the estimate gets a pessimistic variant.
+const OUTSIDE_SHARE_MIN: f64 = 0.2;
+
+/// A measure of one or more windows.
+#[derive(Clone, Copy)]
+struct Measured {
+    rows: f64,
+    value: f64,
+    error: f64,
+}
+
+impl Measured {
+    /// Two rows of each result keep the error of a perfect accuracy above 0 (Agresti and Coull 1998).
+    fn accuracy(value: f64, rows: u64) -> Self {
+        let moderated = (value * rows as f64 + 2.0) / (rows as f64 + 4.0);
+        Self { rows: rows as f64, value, error: accuracy_standard_error(moderated, rows as usize) }
+    }
+
+    fn auc(value: f64, rarer: u64, rows: u64) -> Option<Self> {
+        let moderated = (value * rarer as f64 + 1.0) / (rarer as f64 + 2.0);
+        let error =
+            auc_standard_error(moderated, rarer as usize, rows.checked_sub(rarer)? as usize)?;
+        Some(Self { rows: rows as f64, value, error })
+    }
+}
+
+/// Returns the mean of a measure over the newest windows, weighted by their rows.
+fn recent(
+    report: &ModelMonitoring,
+    measure: impl Fn(&Measures) -> Option<Measured>,
+) -> Option<Measured> {
+    let (mut rows, mut sum, mut variance) = (0.0, 0.0, 0.0);
+    for window in report.windows.iter().rev().filter_map(|window| measure(&window.measures)) {
+        rows += window.rows;
+        sum += window.rows * window.value;
+        variance += (window.rows * window.error).powi(2);
+        if rows >= ROWS_WANTED {
+            break;
+        }
+    }
+    (rows >= ROWS_MIN).then(|| Measured { rows, value: sum / rows, error: variance.sqrt() / rows })
+}
+
+fn realised_auc(measures: &Measures) -> Option<Measured> {
+    let (realised, counts) = (measures.realised?, &measures.labels.as_ref()?.counts);
+    let [positive, negative] =
+        [*counts.get("positive")?, *counts.get("negative")?].map(|it| it as f64);
+    // The counts have the weights of sampling, and `n` has none.
+    let rarer = (positive.min(negative) / (positive + negative) * realised.n as f64).round() as u64;
+    let value = (realised.auc? + realised.auc_error_max.unwrap_or(0.0)).min(1.0);
+    Measured::auc(value, rarer, realised.n).filter(|_| rarer >= CLASS_LABELS_MIN)
+}
+
+fn losses(report: &ModelMonitoring, baseline: Baseline) -> Vec<Loss> {
+    // An anomaly model has no Brier score, and its accuracy depends on a threshold.
+    let accuracy =
+        baseline.brier.and(baseline.accuracy).map(|it| Measured::accuracy(it, baseline.rows));
+    // A baseline lacks the size of its rarer class. A useful model makes fewer errors than that.
+    let errors = (1.0 - baseline.accuracy.unwrap_or(1.0)).min(0.5) * baseline.rows as f64;
+    let auc =
+        baseline.auc.and_then(|auc| Measured::auc(auc, (errors as u64).max(1), baseline.rows));
+    let accuracy_of = |found: Performance| Measured::accuracy(found.accuracy, found.n);
+    let pairs = [
+        (LossMeasure::Accuracy, accuracy, recent(report, |it| it.realised.map(accuracy_of))),
+        (LossMeasure::Auc, auc, recent(report, realised_auc)),
+        (
+            LossMeasure::EstimatedAccuracy,
+            accuracy,
+            recent(report, |it| it.estimated.map(accuracy_of)),
+        ),
+    ];
+    let losses = pairs.into_iter().filter_map(|(measure, before, now)| {
+        let (before, now) = (before?, now?);
+        let standard_error = before.error.hypot(now.error);
+        Some(Loss {
+            measure,
+            baseline: before.value,
+            value: now.value,
+            standard_error,
+            rows: now.rows as u64,
+        })
+    });
+    losses.filter(|loss| (loss.value + loss.standard_error).is_finite()).collect()
+}
+
+/// Returns the serious findings that occur in two of the windows, each once.
+fn lasting_findings(windows: &[&DriftReport]) -> Vec<Finding> {
+    let all = Vec::from_iter(windows.iter().flat_map(|it| &it.quality).filter(|it| it.serious));
+    let is_first_of_two = |at: &usize| {
+        let is_same = |other: &&Finding| {
+            (&other.column, other.problem) == (&all[*at].column, all[*at].problem)
+        };
+        !all[..*at].iter().any(is_same) && all[at + 1..].iter().any(is_same)
+    };
+    (0..all.len()).filter(is_first_of_two).map(|at| all[at].clone()).collect()
+}
+
+impl ModelHealth {
+    /// Judges the windows of a report, for a model with this number of labels.
+    #[must_use]
+    pub fn new(report: &ModelMonitoring, labels: usize) -> Self {
+        let closed = report.windows.iter().rev().filter(|window| !window.open);
+        let drift: Vec<_> = closed.filter_map(|window| window.drift.as_ref()).take(3).collect();
+        let tests = drift.first().into_iter().flat_map(|newest| newest.tests());
+        let drifted = tests.filter(|test| test.drifted && test.kind.is_input());
+        let drifted: Vec<String> = drifted.map(|test| test.name.clone()).collect();
+        let losses = report.baseline.map(|baseline| losses(report, baseline)).unwrap_or_default();
+        let estimate = losses.iter().find(|loss| loss.measure == LossMeasure::EstimatedAccuracy);
+        let outside = drift.first().and_then(|newest| newest.outside_share);
+        let outside = outside.filter(|share| *share >= OUTSIDE_SHARE_MIN && !drifted.is_empty());
+        let pessimistic_accuracy = estimate.zip(outside).map(|(estimate, outside)| {
+            (1.0 - outside) * estimate.value + outside / labels.max(2) as f64
+        });
+        Self { drifted, quality: lasting_findings(&drift), losses, pessimistic_accuracy }
+    }
+}

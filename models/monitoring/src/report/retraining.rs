@@ -1,0 +1,148 @@
+//! The health of a model, and the records of its retraining triggers.
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use verdict_config::TimestampMs;
+use verdict_config::definition::TriggerKind;
+use verdict_drift::Finding;
+
+/// The standard errors that prove a loss. The test repeats for months, hence so many.
+const ERRORS_MIN: f64 = 5.0;
+
+/// The recent state of a model version. Alerts and triggers follow from it.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
+pub struct ModelHealth {
+    /// The inputs that drift after the last closed window, by drift times importance.
+    pub drifted: Vec<String>,
+    /// Serious findings of data quality in 2 of the last 3 closed windows.
+    pub quality: Vec<Finding>,
+    /// Each measure that has a baseline and 100 recent rows, whether it fell or not.
+    pub losses: Vec<Loss>,
+    /// The estimated accuracy if the model only guesses on rows outside its reference. It is present
+    /// if a fifth of the rows are, because the usual estimate has no basis then.
+    pub pessimistic_accuracy: Option<f64>,
+}
+
+/// A recent measure against its baseline.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "PerformanceLoss")]
+pub struct Loss {
+    /// The measure.
+    pub measure: LossMeasure,
+    /// The expected value, 0 to 1.
+    pub baseline: f64,
+    /// The recent value. For AUC it is the highest that the bins of scores allow.
+    pub value: f64,
+    /// The standard error of the difference, from both samples.
+    pub standard_error: f64,
+    /// The recent rows.
+    pub rows: u64,
+}
+
+/// A measure of performance.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum LossMeasure {
+    /// The accuracy on labels.
+    Accuracy,
+    /// The AUC on labels.
+    Auc,
+    /// The accuracy that the scores imply (CBPE).
+    EstimatedAccuracy,
+}
+
+impl Loss {
+    /// Returns whether the loss is significant and reaches a limit. For a loss that is known
+    /// already, half of each bound suffices, so that it does not flap.
+    #[must_use]
+    pub fn exceeds(&self, limit: f64, is_known: bool) -> bool {
+        let bound = limit.max(ERRORS_MIN * self.standard_error);
+        self.baseline - self.value >= if is_known { bound / 2.0 } else { bound }
+    }
+
+    /// Returns whether labels gave the value.
+    #[must_use]
+    pub fn is_realised(&self) -> bool {
+        self.measure != LossMeasure::EstimatedAccuracy
+    }
+}
+
+impl fmt::Display for Loss {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { baseline, value, rows, .. } = self;
+        let name = match self.measure {
+            LossMeasure::Accuracy => "accuracy",
+            LossMeasure::Auc => "AUC",
+            LossMeasure::EstimatedAccuracy => "estimated accuracy",
+        };
+        write!(
+            formatter,
+            "the {name} is {value:.3} on {rows} rows, against a baseline of {baseline:.3}"
+        )
+    }
+}
+
+/// The state of a model's retraining triggers.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Retraining {
+    /// Content hash of the version that the leader judged last.
+    pub content_hash: String,
+    /// Whether this version has a record whose reason has not passed.
+    pub recommended: bool,
+    /// The triggers that are due and not recorded yet.
+    pub waiting: Vec<TriggerKind>,
+    /// The obstacle for these.
+    pub held_by: Option<TriggerObstacle>,
+    /// The newest 32 records of all versions, oldest first.
+    pub records: Vec<TriggerRecord>,
+}
+
+/// The reason that a due trigger has no record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum TriggerObstacle {
+    /// All automatic actions are frozen.
+    Freeze,
+    /// The last record is too recent.
+    CoolDown,
+    /// The last 7 days have too many records.
+    Budget,
+}
+
+/// One recommendation to retrain.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct TriggerRecord {
+    /// The position among the model's records, from 1.
+    pub number: u64,
+    /// The time.
+    pub at: TimestampMs,
+    /// Content hash of the version.
+    pub content_hash: String,
+    /// The triggers that fired.
+    pub reasons: Vec<TriggerReason>,
+    /// The measures at that time.
+    pub losses: Vec<Loss>,
+    /// The inputs that drifted.
+    pub drifted: Vec<String>,
+    /// The members whose data was missing.
+    pub missing_nodes: Vec<u64>,
+}
+
+/// A trigger that fired.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct TriggerReason {
+    /// The trigger.
+    pub trigger: TriggerKind,
+    /// The figures, for people.
+    pub message: String,
+}
+
+impl fmt::Display for TriggerRecord {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let reasons =
+            self.reasons.iter().map(|it| format!("{}: {}", it.trigger.as_str(), it.message));
+        formatter.write_str(&reasons.collect::<Vec<_>>().join("; "))
+    }
+}
