@@ -1,0 +1,331 @@
+# Cases for `promtool test rules`. Each rule has one hour in which it fires, and one in which it nearly does.
+rule_files: [alerts.yaml]
+evaluation_interval: 1m
+tests:
+  - name: NodeDown fires
+    interval: 1m
+    input_series:
+      - { series: 'up{job="verdict",instance="a"}', values: 0x60 }
+    alert_rule_test:
+      - alertname: VerdictNodeDown
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: critical, job: verdict, instance: a }
+            exp_annotations:
+              summary: The node does not respond. Run `verdict status`.
+  - name: NodeDown does not fire
+    interval: 1m
+    input_series:
+      - { series: 'up{job="verdict",instance="a"}', values: 1x59 0 }
+    alert_rule_test:
+      - { alertname: VerdictNodeDown, eval_time: 1h, exp_alerts: [] }
+
+  - name: NoLeader fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_raft_leader_known{job="verdict",instance="a"}', values: 0x60 }
+    alert_rule_test:
+      - alertname: VerdictNoLeader
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: critical, job: verdict, instance: a }
+            exp_annotations:
+              summary: The node has no leader, so it gets no changes and no rollbacks. Run `verdict status`.
+  - name: NoLeader does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_raft_leader_known{job="verdict",instance="a"}', values: 1x59 0 }
+    alert_rule_test:
+      - { alertname: VerdictNoLeader, eval_time: 1h, exp_alerts: [] }
+
+  - name: StorageFailed fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_journal_failed{job="verdict",instance="a"}', values: 0x60 }
+      - { series: 'verdict_log_failed{job="verdict",instance="a"}', values: 0x59 1 }
+    alert_rule_test:
+      - alertname: VerdictStorageFailed
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: critical, job: verdict, instance: a }
+            exp_annotations:
+              summary: A write to the disk failed. Repair the disk and restart the node.
+  - name: StorageFailed does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_journal_failed{job="verdict",instance="a"}', values: 0x60 }
+      - { series: 'verdict_log_failed{job="verdict",instance="a"}', values: 0x60 }
+    alert_rule_test:
+      - { alertname: VerdictStorageFailed, eval_time: 1h, exp_alerts: [] }
+
+  - name: RevisionBehind fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_serving_revision{job="verdict",instance="a"}', values: 5x60 }
+      - { series: 'verdict_serving_revision{job="verdict",instance="b"}', values: 5+2x60 }
+    alert_rule_test:
+      - alertname: VerdictRevisionBehind
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict, instance: a }
+            exp_annotations:
+              summary: The node serves an old revision. Its /v1/status has the reason.
+  - name: RevisionBehind does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_serving_revision{job="verdict",instance="a"}', values: 4+2x60 }
+      - { series: 'verdict_serving_revision{job="verdict",instance="b"}', values: 5+2x60 }
+    alert_rule_test:
+      - { alertname: VerdictRevisionBehind, eval_time: 1h, exp_alerts: [] }
+
+  - name: ServerErrors fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_http_requests_total{job="verdict",instance="a",status="5xx"}', values: 0+20x60 }
+      - { series: 'verdict_http_requests_total{job="verdict",instance="a",status="2xx"}', values: 0+1000x60 }
+    alert_rule_test:
+      - alertname: VerdictServerErrors
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: critical, job: verdict, instance: a }
+            exp_annotations:
+              summary: More than 1 % of requests fail. Read the node's log.
+  - name: ServerErrors does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_http_requests_total{job="verdict",instance="a",status="5xx"}', values: 0+5x60 }
+      - { series: 'verdict_http_requests_total{job="verdict",instance="a",status="2xx"}', values: 0+1000x60 }
+    alert_rule_test:
+      - { alertname: VerdictServerErrors, eval_time: 1h, exp_alerts: [] }
+
+  - name: Overloaded fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_http_requests_shed_total{job="verdict",instance="a"}', values: 0+5x60 }
+    alert_rule_test:
+      - alertname: VerdictOverloaded
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict, instance: a }
+            exp_annotations:
+              summary: The node refuses requests with status 429. Add nodes.
+  - name: Overloaded does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_http_requests_shed_total{job="verdict",instance="a"}', values: 0x57 9x2 }
+    alert_rule_test:
+      - { alertname: VerdictOverloaded, eval_time: 1h, exp_alerts: [] }
+
+  - name: SlowDecisions fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_decision_seconds_bucket{job="verdict",instance="a",flow="pay",le="0.1"}', values: 0+980x60 }
+      - { series: 'verdict_decision_seconds_bucket{job="verdict",instance="a",flow="pay",le="0.5"}', values: 0+1000x60 }
+      - { series: 'verdict_decision_seconds_bucket{job="verdict",instance="a",flow="pay",le="+Inf"}', values: 0+1000x60 }
+    alert_rule_test:
+      - alertname: VerdictSlowDecisions
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict, flow: pay }
+            exp_annotations:
+              summary: More than 1 % of decisions take over 100 ms. Compare the stages in the dashboard.
+  - name: SlowDecisions does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_decision_seconds_bucket{job="verdict",instance="a",flow="pay",le="0.1"}', values: 0+995x60 }
+      - { series: 'verdict_decision_seconds_bucket{job="verdict",instance="a",flow="pay",le="0.5"}', values: 0+1000x60 }
+      - { series: 'verdict_decision_seconds_bucket{job="verdict",instance="a",flow="pay",le="+Inf"}', values: 0+1000x60 }
+    alert_rule_test:
+      - { alertname: VerdictSlowDecisions, eval_time: 1h, exp_alerts: [] }
+
+  - name: TelemetryFails fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_telemetry_exports_total{job="verdict",instance="a",result="failed"}', values: 0+4x60 }
+    alert_rule_test:
+      - alertname: VerdictTelemetryFails
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: info, job: verdict, instance: a, result: failed }
+            exp_annotations:
+              summary: Exports by OTLP fail. Check the collector.
+  - name: TelemetryFails does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_telemetry_exports_total{job="verdict",instance="a",result="failed"}', values: 0x57 4x2 }
+    alert_rule_test:
+      - { alertname: VerdictTelemetryFails, eval_time: 1h, exp_alerts: [] }
+
+  - name: ModelErrors fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_model_errors_total{job="verdict",instance="a",model="risk"}', values: 0+20x60 }
+      - { series: 'verdict_model_requests_total{job="verdict",instance="a",model="risk"}', values: 0+1000x60 }
+    alert_rule_test:
+      - alertname: VerdictModelErrors
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: critical, job: verdict, model: risk }
+            exp_annotations:
+              summary: More than 1 % of the model's calls fail. Run `verdict admin monitor`.
+  - name: ModelErrors does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_model_errors_total{job="verdict",instance="a",model="risk"}', values: 0+5x60 }
+      - { series: 'verdict_model_requests_total{job="verdict",instance="a",model="risk"}', values: 0+1000x60 }
+    alert_rule_test:
+      - { alertname: VerdictModelErrors, eval_time: 1h, exp_alerts: [] }
+
+  - name: ModelNotANumber fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_model_nan_total{job="verdict",instance="a",model="risk"}', values: 0x54 1x5 }
+    alert_rule_test:
+      - alertname: VerdictModelNotANumber
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: critical, job: verdict, model: risk }
+            exp_annotations:
+              summary: The model returns NaN. Withdraw it.
+  - name: ModelNotANumber does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_model_nan_total{job="verdict",instance="a",model="risk"}', values: 0x9 1x50 }
+    alert_rule_test:
+      - { alertname: VerdictModelNotANumber, eval_time: 1h, exp_alerts: [] }
+
+  - name: ModelAccuracyLoss fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_model_estimated_accuracy{job="verdict",instance="a",model="risk"}', values: 0.9x60 }
+      - { series: 'verdict_model_accuracy{job="verdict",instance="a",model="risk"}', values: 0.8x60 }
+      - { series: 'verdict_model_labels_total{job="verdict",instance="a",model="risk"}', values: 0+100x60 }
+    alert_rule_test:
+      - alertname: VerdictModelAccuracyLoss
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict, model: risk }
+            exp_annotations:
+              summary: The accuracy is 5 points below what the scores imply. Consider a new training.
+  - name: ModelAccuracyLoss does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_model_estimated_accuracy{job="verdict",instance="a",model="risk"}', values: 0.9x60 }
+      - { series: 'verdict_model_accuracy{job="verdict",instance="a",model="risk"}', values: 0.8x60 }
+      - { series: 'verdict_model_labels_total{job="verdict",instance="a",model="risk"}', values: 0+2x60 }
+    alert_rule_test:
+      - { alertname: VerdictModelAccuracyLoss, eval_time: 1h, exp_alerts: [] }
+
+  - name: InputDrift fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_model_drifted_share{job="verdict",instance="a",model="risk"}', values: 0.4x60 }
+      - { series: 'verdict_model_drifted_share{job="verdict",instance="b",model="risk"}', values: NaN+0x60 }
+    alert_rule_test:
+      - alertname: VerdictInputDrift
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: info, job: verdict, model: risk }
+            exp_annotations:
+              summary: More than a quarter of the inputs have drifted. Run `verdict admin monitor`.
+  - name: InputDrift does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_model_drifted_share{job="verdict",instance="a",model="risk"}', values: 0.1x60 }
+      - { series: 'verdict_model_drifted_share{job="verdict",instance="b",model="risk"}', values: NaN+0x60 }
+    alert_rule_test:
+      - { alertname: VerdictInputDrift, eval_time: 1h, exp_alerts: [] }
+
+  - name: SuiteFailed fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_suite_runs_total{job="verdict",instance="a",result="failed"}', values: 0x54 1x5 }
+      - { series: 'verdict_suite_runs_total{job="verdict",instance="a",result="passed"}', values: 0x60 }
+    alert_rule_test:
+      - alertname: VerdictSuiteFailed
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict }
+            exp_annotations:
+              summary: A suite failed or could not run. Run `verdict model suite results`.
+  - name: SuiteFailed does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_suite_runs_total{job="verdict",instance="a",result="failed"}', values: 0x9 1x50 }
+      - { series: 'verdict_suite_runs_total{job="verdict",instance="a",result="passed"}', values: 0x54 1x5 }
+    alert_rule_test:
+      - { alertname: VerdictSuiteFailed, eval_time: 1h, exp_alerts: [] }
+
+  - name: RolledBack fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_rollout_transitions_total{job="verdict",instance="a",action="rollback"}', values: 0x54 1x5 }
+      - { series: 'verdict_rollout_transitions_total{job="verdict",instance="a",action="advance"}', values: 0x60 }
+    alert_rule_test:
+      - alertname: VerdictRolledBack
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict }
+            exp_annotations:
+              summary: The cluster withdrew a challenger. Run `verdict admin rollout list`.
+  - name: RolledBack does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_rollout_transitions_total{job="verdict",instance="a",action="rollback"}', values: 0x9 1x50 }
+      - { series: 'verdict_rollout_transitions_total{job="verdict",instance="a",action="advance"}', values: 0x54 1x5 }
+    alert_rule_test:
+      - { alertname: VerdictRolledBack, eval_time: 1h, exp_alerts: [] }
+
+  - name: CanaryTripped fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_canary_trips_total{job="verdict",instance="a"}', values: 0x54 1x5 }
+    alert_rule_test:
+      - alertname: VerdictCanaryTripped
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict, instance: a }
+            exp_annotations:
+              summary: The node's circuit breaker stopped a challenger. Run `verdict admin rollout list`.
+  - name: CanaryTripped does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_canary_trips_total{job="verdict",instance="a"}', values: 3x54 0x5 }
+    alert_rule_test:
+      - { alertname: VerdictCanaryTripped, eval_time: 1h, exp_alerts: [] }
+
+  - name: AutomationFrozen fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_automation_frozen{job="verdict",instance="a"}', values: 1x60 }
+    alert_rule_test:
+      - alertname: VerdictAutomationFrozen
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict }
+            exp_annotations:
+              summary: The cluster rolls nothing back. Run `verdict admin freeze --release` when you are done.
+  - name: AutomationFrozen does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_automation_frozen{job="verdict",instance="a"}', values: 0x54 1x5 }
+    alert_rule_test:
+      - { alertname: VerdictAutomationFrozen, eval_time: 1h, exp_alerts: [] }
+
+  - name: BudgetSpent fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_automation_budget_left{job="verdict",instance="a"}', values: 0x60 }
+    alert_rule_test:
+      - alertname: VerdictBudgetSpent
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict }
+            exp_annotations:
+              summary: Rollouts take no further step. Wait, or raise the budget in automation/policy.
+  - name: BudgetSpent does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_automation_budget_left{job="verdict",instance="a"}', values: 1x60 }
+    alert_rule_test:
+      - { alertname: VerdictBudgetSpent, eval_time: 1h, exp_alerts: [] }

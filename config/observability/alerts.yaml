@@ -1,0 +1,114 @@
+# Alert rules for Prometheus (docs/monitoring/telemetry.md). They expect the job `verdict` for one cluster.
+# The gauges of models are NaN without data. `>= 0` keeps such a node out of an average.
+groups:
+  - name: verdict-nodes
+    rules:
+      - alert: VerdictNodeDown
+        expr: up{job="verdict"} == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: The node does not respond. Run `verdict status`.
+      - alert: VerdictNoLeader
+        expr: verdict_raft_leader_known == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The node has no leader, so it gets no changes and no rollbacks. Run `verdict status`.
+      - alert: VerdictStorageFailed
+        expr: verdict_journal_failed == 1 or verdict_log_failed == 1
+        labels: { severity: critical }
+        annotations:
+          summary: A write to the disk failed. Repair the disk and restart the node.
+      - alert: VerdictRevisionBehind
+        expr: >-
+          verdict_serving_revision
+          < on (job) group_left max by (job) (verdict_serving_revision offset 1m)
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: The node serves an old revision. Its /v1/status has the reason.
+      - alert: VerdictServerErrors
+        expr: >-
+          sum by (job, instance) (rate(verdict_http_requests_total{status="5xx"}[5m]))
+          / sum by (job, instance) (rate(verdict_http_requests_total[5m])) > 0.01
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: More than 1 % of requests fail. Read the node's log.
+      - alert: VerdictOverloaded
+        expr: rate(verdict_http_requests_shed_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The node refuses requests with status 429. Add nodes.
+      - alert: VerdictSlowDecisions
+        expr: histogram_quantile(0.99, sum by (job, flow, le) (rate(verdict_decision_seconds_bucket[5m]))) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: More than 1 % of decisions take over 100 ms. Compare the stages in the dashboard.
+      - alert: VerdictTelemetryFails
+        expr: rate(verdict_telemetry_exports_total{result="failed"}[5m]) > 0
+        for: 15m
+        labels: { severity: info }
+        annotations:
+          summary: Exports by OTLP fail. Check the collector.
+  - name: verdict-models
+    rules:
+      - alert: VerdictModelErrors
+        expr: >-
+          sum by (job, model) (rate(verdict_model_errors_total[5m]))
+          / sum by (job, model) (rate(verdict_model_requests_total[5m])) > 0.01
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: More than 1 % of the model's calls fail. Run `verdict admin monitor`.
+      - alert: VerdictModelNotANumber
+        expr: sum by (job, model) (increase(verdict_model_nan_total[15m])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: The model returns NaN. Withdraw it.
+      - alert: VerdictModelAccuracyLoss
+        expr: >-
+          avg by (job, model) ((verdict_model_estimated_accuracy >= 0) - (verdict_model_accuracy >= 0)) > 0.05
+          and sum by (job, model) (increase(verdict_model_labels_total[1h])) >= 500
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: The accuracy is 5 points below what the scores imply. Consider a new training.
+      - alert: VerdictInputDrift
+        expr: avg by (job, model) (verdict_model_drifted_share >= 0) > 0.25
+        for: 30m
+        labels: { severity: info }
+        annotations:
+          summary: More than a quarter of the inputs have drifted. Run `verdict admin monitor`.
+      - alert: VerdictSuiteFailed
+        expr: sum by (job) (increase(verdict_suite_runs_total{result!="passed"}[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A suite failed or could not run. Run `verdict model suite results`.
+  - name: verdict-rollouts
+    rules:
+      - alert: VerdictRolledBack
+        expr: sum by (job) (increase(verdict_rollout_transitions_total{action="rollback"}[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: The cluster withdrew a challenger. Run `verdict admin rollout list`.
+      - alert: VerdictCanaryTripped
+        expr: increase(verdict_canary_trips_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: The node's circuit breaker stopped a challenger. Run `verdict admin rollout list`.
+      - alert: VerdictAutomationFrozen
+        expr: max by (job) (verdict_automation_frozen) == 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: The cluster rolls nothing back. Run `verdict admin freeze --release` when you are done.
+      - alert: VerdictBudgetSpent
+        expr: max by (job) (verdict_automation_budget_left) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Rollouts take no further step. Wait, or raise the budget in automation/policy.
