@@ -72,6 +72,8 @@ const HISTOGRAMS: &[(&str, Unit, &str)] = &[
 
 /// Describes every metric to the installed recorder. Has no effect without one.
 pub fn describe_metrics() {
+    // Prometheus sees the first increase only of a series that existed before.
+    metrics::counter!("verdict_canary_trips_total").increment(0);
     crate::monitor::describe_metrics();
     for (name, text) in COUNTERS {
         describe_counter!(*name, Unit::Count, *text);

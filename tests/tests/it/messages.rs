@@ -166,6 +166,8 @@ fn by_commands(messages: &mut Messages) {
         messages,
         &command(here, &["train", "--data", "data.csv", "--label", "label", "--out", "m"]),
     );
+    write_files(here, &[("suite.yaml", "threshold: 2\n")]);
+    note(messages, &command(here, &["model", "test", "model", "--suite", "suite.yaml"]));
     note(
         messages,
         &command(here, &["eval", "--model", "model", "--data", "data.csv", "--label", "label"]),
