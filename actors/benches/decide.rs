@@ -2,7 +2,8 @@
 //! model, journal mode `async`. The target is p50 25 us, p99 100 us.
 //!
 //! A copy of the flow is in five experiments, and its decisions write their events to the journal.
-//! The target is 1.1 times the cost without experiments.
+//! The target is 1.1 times the cost without experiments. Two further copies are in rollouts: a canary of
+//! 50 percent, and shadow for all units.
 
 #![allow(clippy::print_stdout, reason = "a test or a benchmark fails by panicking, and prints")]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::print_stderr, reason = "a benchmark")]
@@ -14,8 +15,9 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use criterion::Criterion;
 use serde_json::{Value as Json, json};
 use verdict_actors::{DecideOptions, Handle, Proposal, Runtime, RuntimeOptions};
+use verdict_config::definition::{RolloutAction, Transition};
 use verdict_config::{ObjectKind, TimestampMs};
-use verdict_consensus::{Author, Catalogue, Change, ChangeSet, MemoryLog};
+use verdict_consensus::{Author, Catalogue, Change, ChangeSet, Log, MemoryLog, rollouts};
 use verdict_decisions::DecideRequest;
 
 #[allow(clippy::disallowed_methods, reason = "of a measurement")]
@@ -24,8 +26,8 @@ fn now() -> TimestampMs {
     TimestampMs(i64::try_from(since.as_millis()).unwrap_or(0))
 }
 
-/// The flow without experiments, and its copy with five.
-const FLOWS: [&str; 2] = ["payment", "exposed"];
+/// The flow without experiments, its copy with five, and the copies in rollouts.
+const FLOWS: [&str; 4] = ["shadow", "canary", "payment", "exposed"];
 
 fn flow(name: &str) -> Json {
     let mut fields = serde_json::Map::new();
@@ -77,13 +79,30 @@ fn experiments() -> [Json; 5] {
     all
 }
 
+/// Puts a rollout of thresholds, and forces its first step.
+async fn roll_out(handle: &Handle, log: &MemoryLog, flow: &str, step: Json) {
+    let propose = async |verb: &str, changes| {
+        let change_set = ChangeSet::new(format!("{verb}-{flow}"), "a bench", changes);
+        handle.propose(Proposal { change_set, author: Author::named("bench") }).await.expect(verb);
+    };
+    let levels = json!({"medium": 310, "high": 610, "critical": 860});
+    let body = json!({"rollout": flow, "flow": flow, "levels": levels, "steps": [step]});
+    propose("put", vec![Change::put(ObjectKind::Rollout, flow, body.to_string())]).await;
+    let catalogue = log.catalogue();
+    let mut force = Transition::automatic(RolloutAction::Force, "a bench", now());
+    force.by = "bench".to_owned();
+    let first = rollouts::begin(&catalogue, flow, force.at).unwrap();
+    let next = first.after(&serde_json::from_value(body).unwrap(), force).unwrap();
+    propose("force", rollouts::plan(&catalogue, flow, next).unwrap()).await;
+}
+
 fn list(values: impl Iterator<Item = String>) -> Json {
     json!({"entries": values.map(|value| json!({"value": value})).collect::<Vec<_>>()})
 }
 
 async fn start(folder: &std::path::Path) -> Handle {
-    let log = MemoryLog::new(Catalogue::default(), now);
-    let options = RuntimeOptions::new(folder, Arc::new(log));
+    let log = Arc::new(MemoryLog::new(Catalogue::default(), now));
+    let options = RuntimeOptions::new(folder, Arc::clone(&log) as Arc<dyn Log>);
     let (handle, _) = Runtime::start(options).await.expect("a runtime");
     let put = |kind, name: &str, body: &Json| Change::put(kind, name, body.to_string());
     let metric = json!({"metric": "spent", "type": "sum", "source": {"decision": "amount"}});
@@ -103,6 +122,8 @@ async fn start(folder: &std::path::Path) -> Handle {
     let change_set = ChangeSet::new("bench", "a bench", changes);
     let proposal = Proposal { change_set, author: Author::named("bench") };
     handle.propose(proposal).await.expect("a catalogue");
+    roll_out(&handle, &log, "canary", json!({"share": 50})).await;
+    roll_out(&handle, &log, "shadow", json!({"share": 100, "shadow": true})).await;
     handle
 }
 
@@ -148,10 +169,10 @@ fn times(
     runtime.block_on(task).expect("no panic")
 }
 
-/// Measures both flows in alternating blocks, so that other load on the machine affects both alike.
-fn compare(runtime: &tokio::runtime::Runtime, handle: &Handle, blocks: u64) -> [Vec<Duration>; 2] {
+/// Measures the flows in alternating blocks, so that other load on the machine affects all alike.
+fn compare(runtime: &tokio::runtime::Runtime, handle: &Handle, blocks: u64) -> [Vec<Duration>; 4] {
     const BLOCK: u64 = 250;
-    let mut all = [Vec::new(), Vec::new()];
+    let mut all = FLOWS.map(|_| Vec::new());
     for block in 0..blocks {
         for (flow, all) in FLOWS.into_iter().zip(&mut all) {
             let events = handle.events_end();
@@ -182,8 +203,13 @@ fn main() {
     // `cargo test` only checks that the benchmark runs.
     let blocks = if std::env::args().any(|argument| argument == "--bench") { 200 } else { 6 };
     compare(&runtime, &handle, blocks * 2 / 5);
-    let [none, five] = compare(&runtime, &handle, blocks);
-    let (none, five) = (report(FLOWS[0], none), report(FLOWS[1], five));
+    let [shadow, canary, none, five] = compare(&runtime, &handle, blocks);
+    for (flow, times) in [("shadow", shadow), ("canary", canary)] {
+        report(flow, times);
+        let status = handle.overlay_status(flow).filter(|it| it.ready).expect("an overlay");
+        eprintln!("  {} fallbacks, {} dropped runs", status.fallbacks, status.shadow_dropped);
+    }
+    let (none, five) = (report("payment", none), report("exposed", five));
     let (median, mean) = (five.0.div_duration_f64(none.0), five.1.div_duration_f64(none.1));
     eprintln!("five experiments over none: p50 {median:.3} mean {mean:.3}");
     let mut criterion = Criterion::default().configure_from_args();
