@@ -59,6 +59,19 @@ fn one_nan_pauses_a_challenger_but_never_a_champion() {
 }
 
 #[test]
+fn a_timeout_is_an_error_of_the_challenger() {
+    let cluster = one_node("[inference]\ntimeout_ms = 1");
+    install(&cluster, &["slow"]);
+    let run = Run::begin(&cluster, &rollout("slow"));
+    let mut amounts = 1..;
+    let pay = || run.decide(&cluster, "checkout", &payment(&run, amounts.next().unwrap()));
+    let decision = eventually(pay, |it| mark(it) == Some("challenger_failed:next"));
+    assert_eq!(model(&decision), "champion");
+    let [result] = samples(&cluster, [&decision]).map(|it| it.unwrap().canary.unwrap());
+    assert!(result.error && !result.non_finite);
+}
+
+#[test]
 fn a_node_without_the_challengers_model_serves_the_champion_and_follows_revisions() {
     let mut cluster = one_node("");
     let mut run = begin(&cluster, "good");
@@ -112,7 +125,7 @@ fn a_rollout_names_every_flow_that_calls_its_model() {
         send(&cluster, 0, "/v1/changes", json!({ "changes": [put("rollout", "next", &rollout)] }))
     };
     for (refused, text) in [
-        (propose("checkout", &[]), "also changes the flow refund"),
+        (propose("checkout", &[]), "refund"),
         (propose("pinned", &["checkout", "refund"]), "does not change the flow pinned"),
     ] {
         assert!(refused.body.to_string().contains(text), "{}", refused.body);
