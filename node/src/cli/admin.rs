@@ -176,7 +176,7 @@ pub fn run(arguments: &AdminArgs, output: &Output) -> CommandResult {
         return keys::enrolled(enrolled, output);
     }
     if let C::Rollback(rollback) = &arguments.command
-        && let Some(history::RollbackCommand::Verify(verify)) = &rollback.command
+        && let Some(verify) = rollback.verify()?
     {
         return history::verify::run(verify, &arguments.target, output);
     }

@@ -73,10 +73,10 @@ pub struct DiffArgs {
 /// Arguments of `rollback`.
 #[derive(Debug, Args)]
 #[group(id = "what", required = true, multiple = false, args = ["to", "last"])]
-#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+#[command(subcommand_negates_reqs = true)]
 pub struct RollbackArgs {
     #[command(subcommand)]
-    pub command: Option<RollbackCommand>,
+    command: Option<RollbackCommand>,
     /// Revision to restore.
     #[arg(long, value_name = "REVISION")]
     to: Option<u64>,
@@ -90,9 +90,23 @@ pub struct RollbackArgs {
     write: WriteArgs,
 }
 
+impl RollbackArgs {
+    /// Returns the arguments of `verify`, if that is the command.
+    pub fn verify(&self) -> Result<Option<&verify::VerifyArgs>, Failure> {
+        let Some(RollbackCommand::Verify(arguments)) = &self.command else { return Ok(None) };
+        // The parser's own rule would also refuse global options before `verify`.
+        if self.to.is_some() || self.last || !self.objects.is_empty() {
+            return Err(Failure::new(
+                "verify restores nothing: leave out --to, --last and --object",
+            ));
+        }
+        Ok(Some(arguments))
+    }
+}
+
 /// Commands below `rollback`.
 #[derive(Debug, Subcommand)]
-pub enum RollbackCommand {
+enum RollbackCommand {
     /// Compute an automatic rollback again from the evidence in its entry.
     #[command(after_help = verify::HELP)]
     Verify(verify::VerifyArgs),

@@ -190,7 +190,8 @@ fn monitoring_gets_a_label_and_its_correction_from_another_node() {
     pay(&cluster, 0, 0..20, change(&cluster, &[chargeback_label("1s")]));
     let wait_for = |good: u64, fraud: u64| {
         get_when(&cluster, "/v1/models/champion/monitoring", |report| {
-            ["good", "fraud"].map(|label| report["labels"]["counts"][label].as_u64().unwrap_or(0))
+            ["negative", "positive"]
+                .map(|label| report["labels"]["counts"][label].as_u64().unwrap_or(0))
                 == [good, fraud]
         })
     };
