@@ -8,6 +8,8 @@
 mod cluster;
 #[path = "simulations/error_rate.rs"]
 mod error_rate;
+#[path = "simulations/quiet.rs"]
+mod quiet;
 #[path = "simulations/traffic.rs"]
 mod traffic;
 
@@ -18,8 +20,12 @@ use error_rate::{THEORY, WALD_BOUND};
 use traffic::{End, GOOD, Scenario};
 
 fn main() {
-    let parts: [(&str, fn()); _] =
-        [("errors", doubled_errors), ("year", good_years), ("auc", small_loss)];
+    let parts: [(&str, fn()); _] = [
+        ("errors", doubled_errors),
+        ("year", good_years),
+        ("auc", small_loss),
+        ("quiet", quiet_months),
+    ];
     let wanted: Vec<String> = std::env::args().skip(1).filter(|name| name != "--bench").collect();
     for name in &wanted {
         assert!(parts.iter().any(|part| part.0 == name), "no simulation is named {name}");
@@ -103,5 +109,26 @@ fn small_loss() {
                 .map(|phase| found.iter().filter(|end| end.during == phase).count());
         let minutes = spread(found.iter().map(|end| end.minutes).collect());
         println!("| {name} | {shadow} | {canary} | {watch} | {} | {minutes} |", 200 - found.len());
+    }
+}
+
+fn quiet_months() {
+    println!(
+        "| inputs | months | controller acts | trigger fires | drift alarm | drift warning | ADWIN or HDDM-A |"
+    );
+    println!("|---|---|---|---|---|---|---|");
+    for (name, seeds, shift) in [("quiet", 200, 0.0), ("shifted by 1.5 deviations", 10, 1.5)] {
+        let months: Vec<_> = (0..seeds).map(|seed| quiet::run(seed, 30, shift)).collect();
+        let count =
+            |event: fn(&quiet::Month) -> bool| months.iter().filter(|month| event(month)).count();
+        let (acted, fired) =
+            (count(|month| month.controller_acted), count(|month| month.trigger_fired));
+        println!(
+            "| {name} | {seeds} | {acted} | {fired} | {} | {} | {} |",
+            count(|month| month.drift_alarmed),
+            count(|month| month.drift_warned),
+            count(|month| month.stream_detected)
+        );
+        assert_eq!((acted, fired), (0, if shift == 0.0 { 0 } else { months.len() }));
     }
 }

@@ -6,6 +6,8 @@
 mod cluster;
 #[path = "../benches/simulations/error_rate.rs"]
 mod error_rate;
+#[path = "../benches/simulations/quiet.rs"]
+mod quiet;
 #[path = "../benches/simulations/traffic.rs"]
 mod traffic;
 

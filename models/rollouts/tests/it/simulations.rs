@@ -30,3 +30,12 @@ fn a_shadow_finds_a_small_loss_of_auc() {
         assert!(end.minutes < 60, "{end:?}");
     }
 }
+
+#[test]
+fn a_quiet_week_has_no_action_and_drift_causes_no_rollback() {
+    for (shift, is_shifted) in [(0.0, false), (1.5, true)] {
+        let week = crate::quiet::run(0, 7, shift);
+        let events = (week.controller_acted, week.trigger_fired, week.drift_alarmed);
+        assert_eq!(events, (false, is_shifted, is_shifted), "{week:?}");
+    }
+}
