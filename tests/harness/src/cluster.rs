@@ -158,11 +158,17 @@ impl Cluster {
         let routes = self.links.routes(id).into_iter();
         let routes: Vec<String> =
             routes.map(|(to, address)| format!("\"{to}\" = \"{address}\"")).collect();
-        let Setup { snapshot_entries, entries_kept, network, sections } = self.setup;
+        let Setup { snapshot_entries, entries_kept, network, has_admin, sections } = self.setup;
+        let admin = if has_admin && id == 1 {
+            let key = self.folder.join("operator.key");
+            format!("address = {:?}\nfirst_key_file = {key:?}", self.address(NODES_MAX + 1))
+        } else {
+            "address = \"off\"".to_owned()
+        };
         let text = format!(
             "[node]\nid = {id}\ndata_dir = {data:?}\n\
              [http]\naddress = \"{http}\"\n\
-             [admin]\naddress = \"off\"\n\n\
+             [admin]\n{admin}\n\n\
              [cluster]\npeer_address = \"{peer}\"\njoin = {join:?}\n\
              stale_after_ms = {STALE_AFTER_MS}\nsnapshot_entries = {snapshot_entries}\n\
              entries_kept = {entries_kept}\nnetwork = {network:?}\n\

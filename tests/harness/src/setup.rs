@@ -12,6 +12,9 @@ pub struct Setup {
     pub entries_kept: u64,
     /// The settings' network profile.
     pub network: &'static str,
+    /// Whether the first node has an admin port. It then writes `operator.key` to the cluster's
+    /// folder.
+    pub has_admin: bool,
     /// Further sections of each node's settings, in TOML.
     pub sections: &'static str,
 }
@@ -24,5 +27,5 @@ pub fn setup(seed: u64) -> Setup {
     let sizes = [(20, 2), (50, 5), (200, 20), (1_000, 100)];
     let (snapshot_entries, entries_kept) = sizes[rng.random_range(0..sizes.len())];
     let network = if rng.random_range(0..4) == 0 { "wan" } else { "lan" };
-    Setup { snapshot_entries, entries_kept, network, sections: "" }
+    Setup { snapshot_entries, entries_kept, network, has_admin: false, sections: "" }
 }

@@ -29,6 +29,7 @@ const SETUP: Setup = Setup {
     snapshot_entries: 1_000,
     entries_kept: 100,
     network: "lan",
+    has_admin: true,
     sections: "[rollouts]\ninterval_ms = 250\n",
 };
 
@@ -84,7 +85,8 @@ impl Shop {
     pub fn show(&self, arguments: &[&str]) -> Result<()> {
         let line = arguments.join(" ").replace(EXAMPLE, "docs/examples/rollback");
         (self.print)(&format!("$ verdict {line}"));
-        (self.print)(self.command(arguments)?.trim_end());
+        let key: &[&str] = if line.starts_with("admin") { &["--key", "operator.key"] } else { &[] };
+        (self.print)(self.command(&[arguments, key].concat())?.trim_end());
         Ok(())
     }
 
