@@ -5,14 +5,14 @@ use axum::extract::{Request, State};
 use axum::http::Response;
 use verdict_admin::{AnswerRequest, RolloutRequest};
 use verdict_api::{GateAnswerRequest, ROLLOUT_VERBS, RolloutVerbRequest};
-use verdict_config::Code;
 use verdict_config::definition::RolloutAction;
 use verdict_config::settings::Role;
+use verdict_config::{Code, ObjectKind};
 
 use super::changes::{parse_value, plan_and_propose, require_reason};
 use super::experiments::describe_for_verb;
 use super::problem::{HandlerResult, Problem};
-use super::{SharedServices, body, caller, last_segment};
+use super::{Services, SharedServices, body, caller, last_segment};
 
 /// The longest answer in bytes. Every key can send one, so the limit of change sets is too high.
 const ANSWER_BYTES_MAX: usize = 8 << 10;
@@ -32,9 +32,27 @@ pub(super) async fn post_verb(
     })?;
     let body: RolloutVerbRequest = parse_value(&services, request).await?;
     require_reason(&body.why)?;
+    body.region.iter().try_for_each(|region| require_region(&services, region))?;
     let dry_run = body.dry_run;
     let intent = RolloutRequest { key: key.to_owned(), verb, body }.intent(&caller.name);
     plan_and_propose(&services, &caller, intent, dry_run).await.map_err(describe_for_verb)
+}
+
+/// Rejects a mistyped region, whose rollback would succeed and change no traffic.
+fn require_region(services: &Services, region: &str) -> HandlerResult<()> {
+    let cluster = services.runtime.log().cluster();
+    let catalogue = services.runtime.log().catalogue();
+    // An object `member/node-N` can give a node another region than its settings.
+    let mut locations = catalogue.of_kind(ObjectKind::Member).flat_map(|object| object.json());
+    if locations.any(|location| location["region"] == region)
+        || cluster
+            .is_none_or(|it| it.peers.iter().any(|peer| peer.member.attributes.region == region))
+    {
+        return Ok(());
+    }
+    let detail =
+        format!("no member is in the region {region:?}: `verdict status` lists the regions");
+    Err(Problem::new(Code::RolloutInvalid, detail))
 }
 
 /// Stores the answer to a gate in the rollout's state.

@@ -51,11 +51,17 @@ fn commands_at_a_follower_promote_and_abort_in_a_freeze() {
     // A list of this size travels as a blob.
     let entries: Vec<_> = (0..2_000).map(|at| json!({ "value": format!("card-{at}") })).collect();
     rollout["changes"] = json!([{ "kind": "list", "name": "l", "body": { "entries": entries } }]);
+    rollout["flow"] = Json::Null;
     std::fs::write(operator.path("r.yaml"), rollout.to_string()).unwrap();
+
+    let mut descending = stricter();
+    descending["levels"]["high"] = 1.into();
+    std::fs::write(operator.path("bad.yaml"), descending.to_string()).unwrap();
+    assert!(attempt("rollout create bad.yaml").stdout.contains("thresholds ascend"));
 
     admin("freeze --all");
     assert_eq!(admin("status")["frozen"], true);
-    admin("rollout create r.yaml");
+    admin("rollout create r.yaml --flow pay");
     assert!(attempt("rollout force r").stdout.contains("another releaser"));
     assert_eq!(as_desk("/v1/rollouts/r:approve", json!({})), 403);
     revision_of(&send(cluster, follower, "/v1/rollouts/r:approve", json!({})));
@@ -66,6 +72,7 @@ fn commands_at_a_follower_promote_and_abort_in_a_freeze() {
     let outdated = send(cluster, 0, "/v1/rollouts/r:force", json!({ "expected_revision": split }));
     assert_eq!(outdated.status, 409);
     assert_eq!(decide(cluster, 0, 1, revision("rollout force r"))["outcome"], "review");
+    assert!(attempt("rollout abort r --region typo").stdout.contains("no member"));
     let effect = &admin("rollout abort r --strategy gradual --dry-run")["differences"][0];
     assert_eq!(effect["after"]["body"]["traffic"]["share"], 50.0);
     assert_eq!(decide(cluster, 0, 1, revision("rollout abort r"))["outcome"], "approve");

@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde_json::{Map, Value as Json, json};
 use verdict_config::ObjectKind;
+use verdict_config::catalogue::{decode_utf8, read_yaml};
 
 use crate::cli::admin::changes::{self, WriteArgs};
 use crate::cli::admin::experiments::read_object;
 use crate::cli::admin::models::{ModelFolder, put_keeping_ownership, wait_until_loaded};
 use crate::cli::client::Client;
-use crate::cli::{CommandResult, EXIT_OK, Failure, train};
+use crate::cli::{CommandResult, EXIT_OK, Failure, data, train};
 use crate::output::Output;
 
 pub(super) const HELP: &str = "Example: verdict admin rollout create rollouts/risk-2.yaml
@@ -61,15 +62,12 @@ pub(super) fn run(
     client: &mut dyn Client,
     output: &Output,
 ) -> CommandResult {
-    let CreateArgs { source, flow, experiment, write, .. } = arguments;
-    let is_key = (flow.is_some() || experiment.is_some())
-        && ![".yaml", ".yml", ".json"].iter().any(|ending| source.ends_with(ending));
-    let (key, mut value) = if is_key {
-        (source.clone(), json!({ "rollout": source }))
-    } else {
-        let object = read_object(Path::new(source), &[ObjectKind::Rollout])?;
-        (object.id.name.to_string(), object.body)
-    };
+    let CreateArgs { flow, experiment, write, .. } = arguments;
+    if !arguments.draft && !changes::kinds_of_cluster(client)?.contains(&ObjectKind::RolloutState) {
+        // An older program would store the value, and the upgrade would start it by surprise.
+        return Err(Failure::new("the cluster cannot run rollouts: upgrade it, or use --draft"));
+    }
+    let (key, mut value) = read_source(arguments)?;
     let mut patch = Map::new();
     for (member, name) in [("flow", flow), ("experiment", experiment)] {
         patch.extend(name.iter().map(|name| (member.to_owned(), json!(name))));
@@ -92,6 +90,26 @@ pub(super) fn run(
         output.print(format!("Next: verdict admin rollout {next} {key}"));
     }
     Ok(EXIT_OK)
+}
+
+/// Returns the key, and the value to which the options add.
+fn read_source(arguments: &CreateArgs) -> Result<(String, Json), Failure> {
+    let CreateArgs { source, flow, experiment, alias, flag, model, rules, .. } = arguments;
+    let (path, has_target) = (Path::new(source), flow.is_some() || experiment.is_some());
+    if has_target && ![".yaml", ".yml", ".json"].iter().any(|ending| source.ends_with(ending)) {
+        return Ok((source.clone(), json!({ "rollout": source })));
+    }
+    if has_target || alias.len() + flag.len() + model.len() + rules.len() > 0 {
+        // The file alone need not be valid. The node checks the whole value.
+        let bytes = data::read_bytes(path)?;
+        let text = decode_utf8(&bytes).map_err(|fault| data::in_file(vec![fault], path))?;
+        let value = read_yaml(source, text)?.json;
+        if let Some(key) = value["rollout"].as_str() {
+            return Ok((key.to_owned(), value));
+        }
+    }
+    let object = read_object(path, &[ObjectKind::Rollout])?;
+    Ok((object.id.name.to_string(), object.body))
 }
 
 /// Reads the files that the options name, and uploads the models.

@@ -55,7 +55,7 @@ fn the_leader_takes_only_the_exact_plan_and_only_once() {
     assert_refused(other_way, "another strategy");
     assert_refused(leader.judge(Force), "needs a person");
     leader.apply(ROLLOUT_AUTHOR, step.clone()).unwrap();
-    assert_refused(leader.apply(ROLLOUT_AUTHOR, step), "was expected");
+    assert_refused(leader.apply(ROLLOUT_AUTHOR, step), "came first");
 }
 
 #[test]

@@ -85,7 +85,6 @@ fn the_put_refuses_a_rollout_that_could_not_run() {
         (json!({ "aliases": { "risk": "old" } }), "equals the champion"),
         (json!({ "aliases": { "risk": "gone" } }), "no model named"),
         (json!({ "flags": { "f": "blue" } }), "no variant"),
-        (json!({ "levels": { "medium": 9, "high": 5, "critical": 1 } }), "levels"),
         (json!({ "steps": [{ "share": 80 }] }), "at most 50"),
         (json!({ "guardrails": [{ "measure": "brier" }] }), "needs labels"),
         (json!({ "rollback": { "fallback": "gone" } }), "no model named"),
