@@ -99,7 +99,7 @@ fn filter(directives: &str) -> Result<EnvFilter, String> {
         return Err(refused());
     }
     if directives.contains("ureq") {
-        return Err("must not name ureq, whose lines contain the secrets of webhooks".to_owned());
+        return Err(format!("{directives:?} would log the secrets of webhooks: remove ureq"));
     }
     let mut all = format!("{directives},ureq=off");
     for library in LIBRARIES {

@@ -22,7 +22,7 @@ pub(super) fn show(report: &RolloutReport, output: &Output) {
     // Segments and regions can make hundreds of tests. `--json` has all of them.
     let shown = report.guardrails.iter().filter(|it| it.scope == Scope::All || it.progress() > 0.0);
     let rows: Vec<_> = shown.map(|finding| guardrail_row(finding, output)).collect();
-    if !rows.is_empty() {
+    if report.guardrails.iter().any(|finding| finding.canary.count > 0) {
         output.print("");
         output.table(
             &["guardrail", "challenger", "control", "allowed", "samples", "proof of harm"],

@@ -7,8 +7,8 @@ use verdict_config::definition::{ROLLOUT_AUTHOR, RolloutAction, RolloutPhase, Ro
 
 use crate::output::{BAD, FAINT, GOOD, HEAD, Output, WARN, as_text};
 
-/// The width of the last column. A line then has about 110 characters.
-const TEXT_CHARS: usize = 68;
+/// The width of the last column. A line then has about 120 characters.
+const TEXT_CHARS: usize = 84;
 
 /// One point of the timeline.
 #[derive(Default)]
