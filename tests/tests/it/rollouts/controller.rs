@@ -76,7 +76,7 @@ fn several_objects_are_promoted_together_and_return_while_a_node_is_silent() {
 
 #[test]
 fn regions_follow_each_other_and_a_silent_node_holds_the_step() {
-    let mut shop = Shop::open(&["eu", "us", "eu"], "");
+    let mut shop = Shop::open(&["eu", "us", "local"], "");
     let first = json!({ "share": 50, "regions": ["eu"], "samples_min": 5, "duration_min": "0s" });
     let (steps, rollback) = (json!([first, { "share": 50 }]), json!({ "strategy": "region" }));
     shop.roll_out("r", json!({ "changes": [stricter()], "steps": steps, "rollback": rollback }));

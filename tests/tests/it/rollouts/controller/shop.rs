@@ -79,7 +79,7 @@ impl Shop {
         }
         let shop = Self { cluster, next_card: Cell::new(0) };
         shop.wait(0, "/v1/admin/members", |all| {
-            (0..regions.len()).all(|node| all["members"][node]["voter"] == true)
+            (0..regions.len()).all(|node| all["peers"][node]["member"]["voter"] == true)
         });
         let flow = json!({ "flow": "pay", "unit": "card", "rules": ["limits"], "score": { "base": 200 },
             "switches": { "flow": "pay-on" }, "fields": {
