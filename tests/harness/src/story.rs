@@ -9,6 +9,7 @@ pub mod oracle;
 pub mod payments;
 mod shop;
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Instant;
 
@@ -50,6 +51,11 @@ pub async fn run(program: &Path, rollbacks: usize, print: fn(&str)) -> Result<Re
         recording.replays.len(),
         recording.blobs.len()
     ));
+    let mut degraded = BTreeMap::<&str, usize>::new();
+    for cause in recording.calls.iter().flat_map(|call| &call.degraded) {
+        *degraded.entry(cause).or_default() += 1;
+    }
+    print(&format!("No running node refused a payment. Degradations: {degraded:?}"));
     print(&format!("\n== Every part held, in {} s", began.elapsed().as_secs()));
     Ok(recording)
 }

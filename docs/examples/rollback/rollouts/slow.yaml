@@ -1,5 +1,5 @@
 rollout: slow
-description: The good model with a billion needless multiplications.
+description: The good model with half a billion needless multiplications.
 flow: checkout
 aliases: { risk: slow }
 steps:

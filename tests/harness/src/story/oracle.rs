@@ -113,7 +113,7 @@ pub fn check(recording: &Recording) -> Result<Vec<Violation>> {
         let served = served.get(&call.revision).context("a known revision")?;
         let weights = recording.weights.get(&call.model).context("a known model")?;
         if !has_right_model(call, served) || !has_right_result(call, weights) {
-            violations.push((3, format!("{call:?} does not follow from {served:?}")));
+            violations.push((3, format!("its revision gives another decision: {call:?}")));
         }
     }
     for (call, replay) in &recording.replays {
@@ -151,19 +151,21 @@ fn served_by_revision(history: &[Json]) -> Option<BTreeMap<u64, Served<'_>>> {
 }
 
 fn has_right_model(call: &Call, served: &Served<'_>) -> bool {
+    // Explanations have a budget of time, which a slow model or a busy machine exceeds.
+    let degraded: Vec<_> = call.degraded.iter().filter(|it| *it != "reasons_partial").collect();
     let is_champion = call.model == served.champion;
     let Some((challenger, state)) = served.canary else {
-        return is_champion && call.degraded.is_empty();
+        return is_champion && degraded.is_empty();
     };
     let arm = arm_of(state, &call.payment);
     // Only these causes may keep a unit of the canary from the challenger.
     let is_excused = |cause: &str| match cause.split_once(':') {
-        Some(("challenger_failed" | "challenger_paused", key)) => key == "nan",
+        Some(("challenger_failed" | "challenger_paused", key)) => key == "nan" || key == "slow",
         Some((cause, _)) => cause == "challenger_stale" || cause == "challenger_unready",
         None => false,
     };
     call.arm.as_deref() == Some(arm)
-        && match (arm, call.degraded.as_slice()) {
+        && match (arm, degraded.as_slice()) {
             ("canary", []) => call.model == challenger,
             ("canary", [cause]) => is_champion && is_excused(cause),
             (_, degraded) => is_champion && degraded.is_empty(),

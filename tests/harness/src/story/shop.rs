@@ -120,7 +120,12 @@ impl Shop {
     pub async fn state(&self, node: u64, key: &str, holds: impl Fn(&Json) -> bool) -> Result<Json> {
         let path = format!("/v1/history?kind=rollout_state&name={key}&limit=1");
         let waiting = wait("the next state", async || {
-            let entry = self.ask(node, ApiRequest::get(&path)).await?["entries"][0].clone();
+            let entry = with_values(
+                self.ask(node, ApiRequest::get(&path)).await?["entries"]
+                    .get(0)
+                    .cloned()
+                    .unwrap_or_default(),
+            );
             let state = &entry["after"];
             let has_ended =
                 ["completed", "rolled_back", "failed"].iter().any(|end| state["phase"] == *end);
@@ -136,6 +141,11 @@ impl Shop {
         wait("decisions", async || Ok(find())).await
     }
 
+    /// Returns a node's history, oldest entry first.
+    pub async fn history(&self, node: u64) -> Result<Vec<Json>> {
+        Ok(self.cluster.history(node).await?.into_iter().map(with_values).collect())
+    }
+
     /// Collects what the oracle checks. The load must have stopped.
     pub async fn recording(&self) -> Result<Recording> {
         let calls = std::mem::take(&mut *self.calls.lock());
@@ -147,7 +157,7 @@ impl Shop {
             replays.push((call.clone(), replay));
         }
         for node in NODES {
-            histories.push(self.cluster.history(node).await?);
+            histories.push(self.history(node).await?);
             for path in files_below(&self.cluster.dir(node).join("data/blobs"))? {
                 let hash = hex::encode(Sha256::digest(std::fs::read(&path)?));
                 blobs.insert((node, path.to_string_lossy().into_owned()), hash);
@@ -157,6 +167,14 @@ impl Shop {
             serde_json::from_slice(&std::fs::read(format!("{EXAMPLE}/onnx/weights.json"))?)?;
         Ok(Recording { calls, replays, histories, blobs, weights })
     }
+}
+
+/// Reduces `before` and `after` of an entry to the object's values.
+fn with_values(mut entry: Json) -> Json {
+    for side in ["before", "after"] {
+        entry[side] = entry[side]["body"].clone();
+    }
+    entry
 }
 
 fn files_below(folder: &Path) -> Result<Vec<PathBuf>> {
