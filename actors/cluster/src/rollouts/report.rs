@@ -85,6 +85,14 @@ impl Cluster {
             .filter(|alert| alert.subject == subject && alerts::Condition::is_observed(alert));
         report.warnings.extend(own.map(|alert| alert.summary));
         let Some(run) = run else { return Ok(Some(report)) };
+        let experiments = Arc::clone(&runtime.serving().experiments);
+        let ramped =
+            run.definition.experiment.as_ref().and_then(|key| experiments.designs.get(key));
+        if ramped.is_some_and(|design| design.experiment.guardrails.is_empty()) {
+            report
+                .warnings
+                .push("the experiment has no guardrail, so no harm stops the ramp".into());
+        }
         let (reports, cluster) = (run.gather(self, runtime).await, self.clone());
         compute(move || Some(add_evidence(report, &run, reports, &cluster))).await
     }

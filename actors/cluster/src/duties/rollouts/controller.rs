@@ -219,7 +219,9 @@ impl Controller<'_> {
         let StepVerdict::Advance(_) = judgement.verdict else { return None };
         let (ready, members) = (judgement.evidence.nodes.len(), self.members.len());
         match self.run.state.phase {
-            _ if self.run.definition.experiment.is_some() => None,
+            RolloutPhase::Registered if self.run.definition.experiment.is_some() => {
+                Some("the nodes serve the experiment already".to_owned())
+            }
             RolloutPhase::Registered => {
                 Some(format!("{ready} of {members} nodes have the challenger ready"))
             }
