@@ -139,7 +139,12 @@ impl Handle {
         if log.time_since_contact() < CONTACT_AGE_MAX {
             let changes = &proposal.change_set.changes;
             if log.compiles() && (is_withdrawal(changes) || !changes.iter().any(affects_tests)) {
-                return Ok(CheckedProposal { fresh: true, ..CheckedProposal::default() });
+                let mut check = CheckReport::default();
+                if !is_withdrawal(changes) && proposal.change_set.restores.is_none() {
+                    // A flag can select a model.
+                    check.findings = crate::suites::untested_models(&log.catalogue(), changes);
+                }
+                return Ok(CheckedProposal { fresh: true, check, ..CheckedProposal::default() });
             }
             if let Ok(found) = self.check_proposal(proposal).await {
                 return Ok(checked(found));

@@ -81,7 +81,8 @@ pub fn run(command: &SuiteCommand, output: &Output) -> CommandResult {
 }
 
 fn push(arguments: &PushArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
-    let (mut suite, mut tables) = (read_suite(&arguments.file)?, Tables::new());
+    let (mut suite, mut written) = read_suite(&arguments.file)?;
+    let mut tables = Tables::new();
     read_tables(&arguments.file, &suite, &mut tables)?;
     let name = arguments.name.clone().unwrap_or_else(|| stem(&arguments.file));
     let suites = changes::list(client, ObjectKind::Suite)?;
@@ -115,7 +116,8 @@ fn push(arguments: &PushArgs, client: &mut dyn Client, output: &Output) -> Comma
         output
             .warn(format!("no alias, model or flag is named {name}, so the suite guards nothing"));
     }
-    puts.push(changes::put(ObjectKind::Suite, &name, None, changes::to_value(&suite)?));
+    changes::patch(&mut written, &json!({ "pins": suite.pins }))?;
+    puts.push(changes::put(ObjectKind::Suite, &name, None, written));
     changes::propose(client, puts, &arguments.write, &format!("push suite {name}"), output)
 }
 

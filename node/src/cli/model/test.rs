@@ -9,6 +9,7 @@ use verdict_config::catalogue::read_files;
 use verdict_config::definition::{
     SuiteDefinition, TableDefinition, TestCheck, TestResultValue, TestStatus,
 };
+use verdict_config::model::{ModelFile, content_hash};
 use verdict_config::settings::Settings;
 use verdict_config::{Code, Fault, Faults};
 use verdict_neural::Model;
@@ -56,8 +57,10 @@ struct Folder {
 impl Folder {
     fn open(path: &Path) -> Result<Self, Failure> {
         let files = read_folder(path)?;
-        let bytes = files.values().map(|bytes| bytes.len() as u64).sum();
-        Ok(Self { model: load(&files)?, hash: verdict_neural::content_hash(&files), bytes })
+        let hashed: Vec<ModelFile> =
+            files.iter().map(|(path, bytes)| ModelFile::describe(path, bytes)).collect();
+        let bytes = hashed.iter().map(|file| file.size).sum();
+        Ok(Self { model: load(&files)?, hash: content_hash(&hashed), bytes })
     }
 
     fn scorer<'a>(&'a self, proceed: &'a dyn Fn(usize) -> Result<(), String>) -> ModelScorer<'a> {
@@ -103,7 +106,7 @@ pub fn test(arguments: &TestArgs, output: &Output) -> CommandResult {
 /// Joins the suite's file with the options.
 fn assemble(arguments: &TestArgs) -> Result<(SuiteDefinition, Tables), Failure> {
     let mut suite = match &arguments.suite {
-        Some(path) => read_suite(path)?,
+        Some(path) => read_suite(path)?.0,
         None => {
             // A slower model would time out on a node with the default settings.
             let p99_ms_max = Some(Settings::default().inference.timeout_ms as f64);
@@ -136,15 +139,17 @@ pub(super) fn stem(path: &Path) -> String {
     path.file_stem().unwrap_or_default().to_string_lossy().into_owned()
 }
 
-/// Reads a suite as a catalogue folder does, so that faults have their lines.
-pub(super) fn read_suite(path: &Path) -> Result<SuiteDefinition, Failure> {
+/// Reads a suite as a catalogue folder does, so that faults have their lines. Also returns its value
+/// as written, without defaults.
+pub(super) fn read_suite(path: &Path) -> Result<(SuiteDefinition, serde_json::Value), Failure> {
     let files = BTreeMap::from([("suites/suite.yaml".to_owned(), data::read_bytes(path)?)]);
     let locate = |faults: Faults| {
         data::in_file(faults.into_iter().map(|fault| Fault { file: None, ..fault }).collect(), path)
     };
     let value =
         read_files(&files).map_err(locate)?.objects.pop_first().map(|(_, found)| found.body);
-    Ok(serde_json::from_value(value.unwrap_or_default()).map_err(anyhow::Error::from)?)
+    let value = value.unwrap_or_default();
+    Ok((serde_json::from_value(value.clone()).map_err(anyhow::Error::from)?, value))
 }
 
 /// Adds the missing tables of the suite in the file `path`.

@@ -89,6 +89,11 @@ fn a_promotion_by_hand_needs_a_result_that_the_leader_wrote() {
     assert_eq!(finding(activate("good")), None);
     let (_, again) = command("model suite run risk good");
     assert!(again["at"] != passed["at"] && again["result_hash"] == passed["result_hash"]);
+    assert_eq!(command("export copy").0, Some(0));
+    let (_, local) = command(
+        "model test copy/models/good --champion copy/models/champion --suite copy/suites/risk.yaml",
+    );
+    assert_eq!(local["result_hash"], passed["result_hash"], "{local}\n{passed}");
     assert_eq!(command("model suite run risk shuffled").0, Some(3));
     assert_eq!(command("model suite results shuffled").1["results"][0]["passed"], false);
 
@@ -101,6 +106,13 @@ fn a_promotion_by_hand_needs_a_result_that_the_leader_wrote() {
     for change in [activate("shuffled"), put("flow", "checkout", &flow), overwritten] {
         assert_eq!(finding(change), Some("model_failed_tests"));
     }
+    let select = |variant: &str| {
+        let variants = json!({ "old": "risk", "new": "shuffled" });
+        let flag = json!({ "state": "ENABLED", "variants": variants, "defaultVariant": variant });
+        send(&cluster, 1, "/v1/changes", json!({ "changes": [put("flag", "choice", &flag)] })).body
+    };
+    select("old");
+    assert_eq!(select("new")["findings"][0]["finding"], "model_failed_tests");
     for node in 0..3 {
         let forged = json!({ "changes": [put("test_result", "forged", &passed)] });
         let response = send(&cluster, node, "/v1/changes", forged);
