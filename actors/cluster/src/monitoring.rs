@@ -78,8 +78,7 @@ async fn blocking<T: Send + 'static>(
 async fn find_model(runtime: &Handle, name: &str) -> Result<Arc<ReportedModel>, ClusterError> {
     let wanted = name.to_owned();
     blocking(runtime, move |monitor| monitor.model(&wanted)).await?.ok_or_else(|| {
-        let detail =
-            format!("There is no model or alias {name:?}: GET /v1/objects/model lists the models.");
+        let detail = format!("There is no model or alias {name:?}.");
         ClusterError::new(Code::ModelNotFound, detail, false)
     })
 }

@@ -16,7 +16,9 @@ use verdict_config::TimestampMs;
 use verdict_consensus::command::{decode_within, open, seal};
 use verdict_monitoring::{Usage, Window, Windows};
 
-use crate::journal::files::{make_folder, numbered, read_if_present, replace_file, sync_folder};
+use crate::journal::files::{
+    ensure_file, make_folder, numbered, read_if_present, replace_file, sync_folder,
+};
 
 const MAGIC: [u8; 4] = *b"VDMO";
 const VERSION: u16 = 1;
@@ -98,6 +100,7 @@ pub(super) fn save(
     })?;
     write(folder, USAGE, usage)?;
     if is_complete {
+        sync_folder(folder)?;
         unless_absent(std::fs::remove_file(folder.join(RUNNING)))?;
         sync_folder(folder)?;
     }
@@ -118,7 +121,7 @@ fn unless_absent(removed: std::io::Result<()>) -> FileResult<()> {
 fn write(folder: &Path, name: &str, value: &impl Serialize) -> FileResult<()> {
     let mut bytes = seal(MAGIC, VERSION, value)?;
     bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
-    Ok(replace_file(folder, name, &bytes)?)
+    Ok(ensure_file(folder, name, &bytes)?)
 }
 
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {

@@ -1,4 +1,4 @@
-//! What the catalogue says about the monitoring of models and flows, compiled on first use.
+//! The segments, costs and drift references of one revision, compiled on first use.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use verdict_config::TimestampMs;
 use verdict_config::settings::MonitoringSettings;
-use verdict_consensus::Log;
+use verdict_consensus::{Log, ROLLOUTS_SINCE};
 use verdict_monitoring::{
     Counts, DIRECT_CALLS, Gathered, Merge, ModelKey, Name, Query, ReportScope, Summary, Usage,
     Windows,
@@ -75,6 +75,10 @@ impl Store {
         };
         store.count_dropped("unreadable_files", loaded.unreadable, now);
         store.count_dropped("crashes", loaded.has_crashed.into(), now);
+        if store.sources.log.catalogue().version() < ROLLOUTS_SINCE {
+            // An older program may have served from this folder meanwhile, without counting.
+            store.usage.restart_watch(now);
+        }
         store.apply_plans();
         store
     }

@@ -71,7 +71,7 @@ impl Gathered {
         let mut coverage = MonitoringCoverage { from, until, window_ms, ..Default::default() };
         let (mut sums, mut usages, mut first_at) = (Sums::default(), Vec::new(), None);
         for (node, response) in responses {
-            match response {
+            match response.and_then(Summary::check_size) {
                 Ok(summary) if !query.scope.has_region(summary.region.as_deref()) => {}
                 Ok(summary) => {
                     coverage.nodes.push(node);

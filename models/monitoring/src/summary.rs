@@ -17,6 +17,8 @@ use crate::windows::{
 
 /// The newest windows with rows that get a drift report of their own.
 pub(crate) const DRIFT_WINDOWS_MAX: usize = 12;
+/// The most windows and groups of one summary.
+const PARTS_MAX: usize = 8_192;
 
 /// The limits of a report. The default is everything.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -145,6 +147,16 @@ impl Summary {
             summary.sums.groups.insert((Dimension::Region, region.into()), total);
         }
         summary
+    }
+
+    /// Refuses a summary whose report would be much larger than the summary itself.
+    pub(crate) fn check_size(self) -> Result<Self, String> {
+        if self.sums.windows.len() + self.sums.groups.len() > PARTS_MAX {
+            return Err(format!(
+                "it has more than {PARTS_MAX} windows and groups: ask for a shorter time"
+            ));
+        }
+        Ok(self)
     }
 
     fn add_window(&mut self, query: &Query, start: TimestampMs, window: &Window) {

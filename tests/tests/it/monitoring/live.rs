@@ -7,7 +7,7 @@ use verdict_harness::story::payments::Payment;
 use verdict_test_support::eventually;
 
 use crate::cluster::harness::Cluster;
-use crate::experiments::support::{change, put, report};
+use crate::experiments::support::{change, draft, put, report, start};
 use crate::rollouts::support::{install, label, pay, run};
 
 const RISK: &str = "/v1/models/risk/monitoring";
@@ -99,13 +99,13 @@ fn a_frozen_window_shows_drift_and_no_sensitive_value() {
     flow["fields"]["distance"]["sensitive"] = true.into();
     change(&cluster, &[put("flow", "checkout", &flow)]);
     let input = |amount: u64| json!({ "card": "c", "amount": amount, "distance": SECRET, "abroad": amount % 2 });
-    review(&cluster, &decide(&cluster, "checkout", (0..300).map(input)), "fraud");
+    review(&cluster, &decide(&cluster, "checkout", (0..300).map(input)), "good");
     assert_eq!(with_labels(&cluster, RISK, 300)["detections"], json!([]));
     admin(&cluster, &["monitor", "risk", "--freeze-reference", "--why", "a calm hour"]);
     let entry = read(&cluster, 0, "/v1/history?kind=profile")["entries"][0].clone();
     assert_eq!(entry["why"], "a calm hour");
 
-    review(&cluster, &decide(&cluster, "checkout", (200..500).map(input)), "good");
+    review(&cluster, &decide(&cluster, "checkout", (200..500).map(input)), "fraud");
     with_labels(&cluster, RISK, 600);
     let rows = json!({ "rows": [{ "amount": 950, "distance": SECRET, "abroad": 0 }] });
     for model in ["risk", "nan"] {
@@ -165,6 +165,31 @@ fn a_frozen_window_shows_drift_and_no_sensitive_value() {
         "the search finds what is not sensitive"
     );
     assert!(!has(&(SECRET as f64).to_le_bytes()) && !has(SECRET.to_string().as_bytes()));
+}
+
+#[test]
+fn arms_have_their_own_measures_and_embeddings_drift() {
+    let cluster = Cluster::up(1, &["--empty"]);
+    start(&cluster, &draft("limit"));
+    let inputs = (0..60).map(|card| json!({ "card": card.to_string(), "amount": 1 }));
+    let decisions = decide(&cluster, "pay", inputs);
+    let strict = decisions.iter().filter(|one| one["experiment"]["arm"] == "strict").count();
+    let arms = &read(&cluster, 0, "/v1/flows/pay/monitoring")["by"]["arm"];
+    assert_eq!(arms["limit/strict"]["outcomes"], json!({ "review": strict }));
+    assert_eq!(arms["limit/control"]["outcomes"], json!({ "approve": 60 - strict }));
+
+    let encoders = concat!(env!("CARGO_MANIFEST_DIR"), "/../models/neural/tests/fixtures/encoders");
+    run(&cluster, &["model", "push", &format!("{encoders}/bert_embedding"), "--name", "text"]);
+    let embed = |words: &str| {
+        let rows: Json = (0..150).map(|at| json!({ "text": format!("{words} {at}") })).collect();
+        cluster.post(0, "/v1/models/text:infer", &json!({ "rows": rows }), 0).unwrap();
+        let drift = &read(&cluster, 0, "/v1/models/text/monitoring")["drift"];
+        let mut signals = drift["signals"].as_array().unwrap().iter();
+        signals.find(|signal| signal["name"] == "embedding").map(|signal| signal["drifted"] == true)
+    };
+    assert_eq!(embed("the cat"), None);
+    admin(&cluster, &["monitor", "text", "--freeze-reference"]);
+    assert_eq!([embed("the cat"), embed("money bank loan is a")], [Some(false), Some(true)]);
 }
 
 /// Starts a node with the flow `pay`, its rules, its costs and three flags.
