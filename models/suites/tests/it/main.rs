@@ -103,8 +103,9 @@ fn values_equal_those_of_other_libraries() {
         "groups": [{ "table": "people", "key": "id", "column": "group" }],
     });
     let checks = test(tests, &column("new"));
-    // The percentiles of 2,000 samples have a standard error of about 0.0013 here.
-    for (part, tolerance) in [("exact", 1e-9), ("resampled", 0.004)] {
+    // The percentiles of 2,000 samples have a standard error of about 0.0013 here, and accuracy moves
+    // in steps of 0.0025.
+    for (part, tolerance) in [("exact", 1e-9), ("resampled", 0.006)] {
         for (name, expected) in reference()[part].as_object().unwrap() {
             let found = json!(find(&checks, name));
             for path in ["/value", "/p_value", "/interval/0", "/interval/1"] {
