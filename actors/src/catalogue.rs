@@ -23,6 +23,7 @@ mod rollout_checks;
 mod rollouts;
 mod state;
 mod validator;
+mod way_back;
 
 pub use compile::{Compilation, CompileOptions, check_catalogue, compile};
 pub use experiments::{MetricField, ServedExperiments};
@@ -38,3 +39,4 @@ pub(crate) use state::FlowWindows;
 pub use state::{ServedFlow, ServingState};
 pub use validator::CompilingValidator;
 pub(crate) use validator::is_compiled;
+pub(crate) use way_back::check_ways_back;

@@ -18,7 +18,7 @@ use verdict_decisions::{ModelCall, TestScorer};
 use super::Handle;
 use crate::catalogue::{
     CatalogueObjects, CheckReport, CompileOptions, ObjectFault, ObjectFinding, check_rollouts,
-    compile, run_flow_tests, starts_rollout,
+    check_ways_back, compile, run_flow_tests, starts_rollout,
 };
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
@@ -258,6 +258,9 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Vec<
             let ids: Vec<_> = change_set.changes.iter().filter_map(|it| it.object().ok()).collect();
             report.faults.extend(check_rollouts(&state, &ids, &models));
         }
+    }
+    if change_set.restores.is_none() && report.faults.is_empty() {
+        report.faults = check_ways_back(&catalogue, &serving, &change_set.changes);
     }
     let models = activated_models(&objects, &change_set.changes);
     (report, models)

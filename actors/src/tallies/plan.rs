@@ -172,7 +172,11 @@ impl Measurer {
                     Some(Outcome::Decline | Outcome::Block) => Action::Decline,
                     Some(Outcome::Challenge | Outcome::Review) => Action::Review,
                 },
-                disagrees: pair.map(|(canary, control)| canary.outcome != control.outcome),
+                disagrees: pair.map(|(canary, control)| {
+                    let [new, old] =
+                        [canary, control].map(|arm| arm.class.as_ref().map(|it| &it.0));
+                    canary.outcome != control.outcome || new != old
+                }),
                 score: result.risk.or(class.map(|class| class.1)),
                 is_class: class.is_some(),
                 label: truth.and_then(|truth| match class {

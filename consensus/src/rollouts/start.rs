@@ -150,6 +150,7 @@ pub(super) fn check_start(
         let message = "this measure needs labels: name a `label` in the flow first";
         return Err(invalid(&format!("guardrails[{position}].measure"), message));
     }
+    check_leads_away(&champion, &challenger, rollout)?;
     let mut way_back = champion;
     way_back.fall_back(rollout)?;
     for (name, variant) in &rollout.rollback.flags {
@@ -159,6 +160,37 @@ pub(super) fn check_start(
         way_back.require(ObjectKind::Experiment, key, "rollback.stop_experiments")?;
     }
     check_rivals(catalogue, rollout, is_rival)
+}
+
+/// Checks that the rollback, which passes no test and no approval, does not ship the challenger.
+fn check_leads_away(
+    champion: &Edits<'_>,
+    challenger: &Edits<'_>,
+    rollout: &RolloutDefinition,
+) -> Result<(), Fault> {
+    let message = "a rollback would bring the challenger to all units: name something else";
+    if let Some(fallback) = &rollout.rollback.fallback {
+        let content = |side: &Edits<'_>, name: &str| {
+            side.get(ObjectKind::Model, name)["content_hash"].clone()
+        };
+        let fallback = content(champion, fallback);
+        let serves = |side: &Edits<'_>| {
+            let own = rollout.changes.iter().filter(|change| change.kind == ObjectKind::Model);
+            let names = named_models(side, rollout);
+            names.iter().chain(own.map(|it| &it.name)).any(|name| content(side, name) == fallback)
+        };
+        if !fallback.is_null() && serves(challenger) && !serves(champion) {
+            return Err(invalid("rollback.fallback", message));
+        }
+    }
+    for (name, variant) in &rollout.rollback.flags {
+        let serves =
+            |side: &Edits<'_>| side.get(ObjectKind::Flag, name)["defaultVariant"] == **variant;
+        if serves(challenger) && !serves(champion) {
+            return Err(invalid(&format!("rollback.flags.{name}"), message));
+        }
+    }
+    Ok(())
 }
 
 fn check_ramp(champion: &Edits<'_>, rollout: &RolloutDefinition, key: &str) -> Result<(), Fault> {

@@ -131,7 +131,13 @@ impl LiveRun {
 
     fn obsolete(&self, catalogue: &Catalogue) -> Option<String> {
         if let Some(id) = changed_base(catalogue.objects_by_id(), &self.state) {
-            return Some(format!("{id} was changed or deleted outside the rollout"));
+            // Elsewhere `failed` means that the champion is back.
+            let effect = if self.state.phase.is_promoted() {
+                "; the promotion stays without guardrails, and `verdict admin rollback --to` undoes it"
+            } else {
+                ""
+            };
+            return Some(format!("{id} was changed or deleted outside the rollout{effect}"));
         }
         let flow = self.definition.flow.as_deref()?;
         let exists = catalogue.of_kind(ObjectKind::Flow).any(|it| it.id.name.as_str() == flow);

@@ -6,6 +6,8 @@ mod leader;
 mod rights;
 #[path = "verbs/steps.rs"]
 mod steps;
+#[path = "verbs/way_back.rs"]
+mod way_back;
 
 use serde_json::{Value as Json, json};
 use verdict_config::model::sha256_hex;

@@ -35,8 +35,8 @@ impl RolloutDefinition {
     }
 
     /// Returns the guardrails, for a flow with or without a label. The defaults are errors and
-    /// latency, then the Brier score for a model with labels, and else the rates of outcomes. A ramp
-    /// has none, because those of its experiment apply.
+    /// latency, then the Brier score for a model with labels, and the rates of outcomes for all else.
+    /// A ramp has none, because those of its experiment apply.
     #[must_use]
     pub fn guardrails(&self, has_label: bool) -> Cow<'_, [RolloutGuardrail]> {
         if !self.guardrails.is_empty() || self.experiment.is_some() || self.flow.is_none() {
@@ -46,12 +46,12 @@ impl RolloutDefinition {
             |measure, tolerance, harm| RolloutGuardrail { measure, tolerance, margin: None, harm };
         let mut all =
             vec![guard(Measure::ErrorRate, 0.0, None), guard(Measure::Latency, 0.5, None)];
-        if has_label && self.moves_model() {
-            all.push(guard(Measure::Brier, 0.0, None));
-        } else {
+        let is_scored = has_label && self.moves_model();
+        all.extend(is_scored.then(|| guard(Measure::Brier, 0.0, None)));
+        if !is_scored || self.moves_more_than_one_model() {
             all.push(guard(Measure::DeclineRate, 0.05, Some(Harm::Change)));
             all.push(guard(Measure::ReviewRate, 0.05, None));
-            all.extend(has_label.then(|| guard(Measure::MissedRate, 0.01, None)));
+            all.extend((has_label && !is_scored).then(|| guard(Measure::MissedRate, 0.01, None)));
         }
         all.into()
     }
@@ -62,6 +62,17 @@ impl RolloutDefinition {
         let mut kinds = self.changes.iter().map(|change| change.kind);
         !self.aliases.is_empty()
             || kinds.any(|kind| matches!(kind, ObjectKind::Model | ObjectKind::Alias))
+    }
+
+    /// Returns whether the challenger has a part that the Brier score of one model cannot show.
+    fn moves_more_than_one_model(&self) -> bool {
+        let targets = self.targets();
+        targets.iter().any(|(kind, _)| match kind {
+            ObjectKind::Model | ObjectKind::Alias => {
+                targets.iter().filter(|(other, _)| other == kind).count() > 1
+            }
+            _ => !matches!(kind, ObjectKind::Profile | ObjectKind::Monitor),
+        })
     }
 
     /// Returns the kind and the name of each object that the steps or the promotion change.

@@ -1,0 +1,64 @@
+//! Changes and plans that would leave traffic on a bad challenger.
+
+use serde_json::{Value as Json, json};
+use verdict_config::definition::{Measure, RolloutDefinition};
+
+use super::leader::{Leader, assert_refused, model, rollout, with};
+use crate::cluster::harness::Cluster;
+use crate::experiments::support::{change, flow_and_metric, put, revision_of, send};
+
+#[test]
+fn no_change_in_the_watch_makes_the_promotion_irreversible() {
+    let cluster = Cluster::up(1, &["--empty"]);
+    let rules = |name: &str, when: &str| {
+        let rule = json!({ "id": "a", "when": when, "then": { "points": 5 } });
+        put("rule_set", name, &json!({ "rule_set": name, "flow": "pay", "rules": [rule] }))
+    };
+    let plain = flow_and_metric()[0]["body"].clone();
+    let old = with(plain.clone(), json!({ "rules": ["kept", "retired"] }));
+    let mut new = with(plain, json!({ "rules": ["kept"] }));
+    new["fields"]["age"] = json!({ "type": "int" });
+    let changes = json!([{ "kind": "flow", "name": "pay", "body": new }]);
+    let members = json!({ "aliases": {}, "changes": changes, "steps": [{ "share": 50 }] });
+    let [kept, retired] = ["kept", "retired"].map(|name| rules(name, "amount > 1"));
+    change(&cluster, &[put("flow", "pay", &old), kept, retired]);
+    change(&cluster, &[put("automation", "freeze", &json!({}))]);
+    change(&cluster, &[put("rollout", "r", &rollout(members))]);
+    let verb = |verb| revision_of(&send(&cluster, 0, &format!("/v1/rollouts/r:{verb}"), json!({})));
+    verb("force");
+    verb("force");
+
+    let tidying = json!({ "kind": "rule_set", "name": "retired", "op": "delete" });
+    for obstacle in [tidying, rules("kept", "age > 1")] {
+        let refused = send(&cluster, 0, "/v1/changes", json!({ "changes": [obstacle] })).body;
+        assert!(refused.to_string().contains("could no longer roll back"), "{refused}");
+    }
+    change(&cluster, &[rules("kept", "amount > 2")]);
+    verb("abort");
+}
+
+#[test]
+fn a_rollback_cannot_lead_to_the_challenger() {
+    let mut leader = Leader::new();
+    leader.put("ann", "model/copy", &model(2)).unwrap();
+    for members in [
+        json!({ "rollback": { "fallback": "new" } }),
+        json!({ "rollback": { "fallback": "copy" } }),
+        json!({ "flags": { "f": "off" }, "rollback": { "flags": { "f": "off" } } }),
+    ] {
+        assert_refused(leader.put("ann", "rollout/r", &rollout(members)), "to all units");
+    }
+    leader.put("ann", "rollout/r", &rollout(json!({ "rollback": { "fallback": "old" } }))).unwrap();
+}
+
+#[test]
+fn one_good_score_does_not_vouch_for_the_rest_of_a_challenger() {
+    let guards = |members: Json| {
+        let definition: RolloutDefinition = serde_json::from_value(rollout(members)).unwrap();
+        let has = |measure| definition.guardrails(true).iter().any(|it| it.measure == measure);
+        [Measure::Brier, Measure::DeclineRate].map(has)
+    };
+    assert_eq!(guards(json!({})), [true, false]);
+    assert_eq!(guards(json!({ "levels": { "medium": 1, "high": 2, "critical": 3 } })), [true; 2]);
+    assert_eq!(guards(json!({ "aliases": { "risk": "new", "other": "safe" } })), [true; 2]);
+}
