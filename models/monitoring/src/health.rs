@@ -11,6 +11,8 @@ const ROWS_WANTED: f64 = 2_000.0;
 const ROWS_MIN: f64 = 100.0;
 /// The fewest labels of each class in a window whose AUC counts.
 const CLASS_LABELS_MIN: u64 = 5;
+/// The most by which the bins of scores may have moved an AUC that counts.
+const AUC_ERROR_MAX: f64 = 0.05;
 /// The share of rows outside the reference from which the estimate gets a pessimistic variant.
 const OUTSIDE_SHARE_MIN: f64 = 0.2;
 
@@ -60,7 +62,7 @@ fn realised_auc(measures: &Measures) -> Option<Measured> {
         [*counts.get("positive")?, *counts.get("negative")?].map(|it| it as f64);
     // The counts have the weights of sampling, and `n` has none.
     let rarer = (positive.min(negative) / (positive + negative) * realised.n as f64).round() as u64;
-    let value = (realised.auc? + realised.auc_error_max.unwrap_or(0.0)).min(1.0);
+    let value = realised.auc.filter(|_| realised.auc_error_max <= Some(AUC_ERROR_MAX))?;
     Measured::auc(value, rarer, realised.n).filter(|_| rarer >= CLASS_LABELS_MIN)
 }
 

@@ -33,7 +33,7 @@ pub struct Loss {
     pub measure: LossMeasure,
     /// The expected value, 0 to 1.
     pub baseline: f64,
-    /// The recent value. For AUC it is the highest that the bins of scores allow.
+    /// The recent value.
     pub value: f64,
     /// The standard error of the difference, from both samples.
     pub standard_error: f64,

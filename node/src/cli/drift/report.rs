@@ -43,7 +43,7 @@ pub struct ReportArgs {
     /// Columns to leave out, such as ids and times.
     #[arg(long, value_name = "A,B", value_delimiter = ',', conflicts_with = "model")]
     ignore: Vec<String>,
-    /// End with exit status 1 if inputs have drifted or a quality finding is serious.
+    /// End with exit status 3 if inputs have drifted or a quality finding is serious.
     #[arg(long)]
     fail_on_drift: bool,
 }

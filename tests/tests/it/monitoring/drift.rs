@@ -73,9 +73,9 @@ fn a_report_accounts_for_every_cell_and_column() {
     assert_eq!(Json::from_iter(findings), json!(expected));
     assert!(report["notes"][0].as_str().unwrap().contains("\"empty\" is not tested"));
     assert!(std::fs::read_to_string(folder.path().join("page.html")).unwrap().contains("<svg"));
-    assert_eq!(verdict(&folder, &format!("{line} --fail-on-drift"), 1)["drifted_share"], 0.0);
+    assert_eq!(verdict(&folder, &format!("{line} --fail-on-drift"), 3)["drifted_share"], 0.0);
     assert!(
-        verdict(&folder, &format!("{line} --label y"), 1).to_string().contains("no column `y`")
+        verdict(&folder, &format!("{line} --label y"), 3).to_string().contains("no column `y`")
     );
 }
 
@@ -109,7 +109,7 @@ fn a_detector_names_the_row_of_a_change_and_refuses_what_it_cannot_read() {
         json!([[100], [102], 1])
     );
     let refused = |options| {
-        verdict(&folder, &format!("drift detect --data b.csv --column e {options}"), 1).to_string()
+        verdict(&folder, &format!("drift detect --data b.csv --column e {options}"), 3).to_string()
     };
     assert!(
         refused("--method ddm").contains("b.csv:3") && refused("--seed 1").contains("no effect")
