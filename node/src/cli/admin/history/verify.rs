@@ -249,12 +249,12 @@ impl Report {
         }
         let evidence = serde_json::to_value(proof).map_err(anyhow::Error::from)?;
         let check = |node: &NodeSums| {
-            Ok(self.compare(node, recount(node.node_id, &evidence, client, output)?))
+            Ok(self.compare(proof, node, recount(node.node_id, &evidence, client, output)?))
         };
         proof.nodes.iter().map(check).collect()
     }
 
-    fn compare(&mut self, stated: &NodeSums, total: RecountPage) -> CheckedNode {
+    fn compare(&mut self, proof: &Proof, stated: &NodeSums, total: RecountPage) -> CheckedNode {
         let (node_id, RecountPage { canary, control, samples, samples_expected, .. }) =
             (stated.node_id, total.clone());
         if let Some(reason) = total.unavailable {
@@ -275,7 +275,7 @@ impl Report {
             ));
             Status::NotEnoughLeft
         } else {
-            let (canary, control) = (sum_text(canary), sum_text(control));
+            let (canary, control) = (sum_text(proof, canary), sum_text(proof, control));
             self.differ(format!("node {node_id} counts canary {canary} and control {control}"));
             Status::Different
         };
@@ -322,8 +322,13 @@ fn recount(
     Ok(RecountPage { unavailable: total.unavailable.or(unfinished), ..total })
 }
 
-fn sum_text(Sum { count, sum }: Sum) -> String {
-    format!("{sum} / {count}")
+/// Formats a sum in the unit of its measure.
+fn sum_text(proof: &Proof, Sum { count, sum }: Sum) -> String {
+    let scale = match &proof.test {
+        Test::GroupedMixture { finding, .. } => finding.claim.scale,
+        _ => 1.0,
+    };
+    format!("{} / {count}", sum as f64 / scale)
 }
 
 impl CheckedRollout {
@@ -360,7 +365,12 @@ impl CheckedRollout {
             self.records.iter().flatten().map(|node| as_text(&node.result).replace('_', " "));
         let row = |node: &NodeSums| {
             let records = records.next().unwrap_or_else(|| "not counted".to_owned());
-            vec![node.node_id.to_string(), sum_text(node.canary), sum_text(node.control), records]
+            vec![
+                node.node_id.to_string(),
+                sum_text(proof, node.canary),
+                sum_text(proof, node.control),
+                records,
+            ]
         };
         let head = ["node", "canary: sum / count", "control: sum / count", "records"];
         output.table(&head, proof.nodes.iter().map(row).collect());
