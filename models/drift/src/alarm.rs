@@ -31,7 +31,8 @@ impl Thresholds {
     ///
     /// All windows share one reference, so their statistics have the correlation `r = m / (n + m)`.
     /// Two tests of the level `a` then both reject with a probability of at most `a^(2 / (1 + r))`
-    /// (Gaussian hypercontractivity, Nelson 1973). A warning needs one of two such pairs.
+    /// (Gaussian hypercontractivity, Nelson 1973). A warning needs one of two such pairs. A further
+    /// factor of 2 allows for the approximate p-values of small windows.
     fn window_level(&self, report: &DriftReport) -> f64 {
         let tested = || report.tests().filter(|test| test.p_value.is_some());
         let correlation = |test: &FeatureDrift| {
@@ -39,7 +40,7 @@ impl Thresholds {
         };
         let correlation = tested().map(correlation).fold(0.0, f64::max);
         let tests = tested().count().max(1) as f64;
-        let pair = 1.0 / (2.0 * tests * self.windows_between_false_alarms.max(1.0));
+        let pair = 1.0 / (4.0 * tests * self.windows_between_false_alarms.max(1.0));
         (tests * pair.powf(f64::midpoint(1.0, correlation))).min(self.false_discovery_rate)
     }
 }

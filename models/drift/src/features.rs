@@ -67,6 +67,11 @@ pub fn of_numbers(
     let mut feature = of_counts(&bins.counts, current);
     feature.bins = picture(range_labels(&bins.edges), &bins.counts, current);
     feature.bins.truncate(PICTURE_BINS_MAX);
+    let [left, right] = coarsened(&bins.counts, current);
+    if left.len() < current.len() {
+        let FeatureDrift { p_value, effect, distance, .. } = of_counts(&left, &right);
+        feature = FeatureDrift { p_value, effect, distance, ..feature };
+    }
     let Some(binned_p) = feature.p_value else { return feature };
     let (n, m) = (feature.n_reference, feature.n_current);
     let root = effective_size(n, m).sqrt();
@@ -97,6 +102,26 @@ pub fn of_numbers(
         distance: feature.distance.max(ks.statistic),
         ..feature
     }
+}
+
+/// Joins neighbours until the smaller sample expects 10 values in a bin. Deciles fix the reference's
+/// counts, so joining rare bins by both counts would select the noise of the current ones.
+fn coarsened(reference: &[u64], current: &[u64]) -> [Vec<u64>; 2] {
+    let (n, m) = (total(reference), total(current));
+    let least = (10 * n).div_ceil(n.min(m).max(1));
+    let (mut left, mut right) = (Vec::new(), Vec::new());
+    for (p, q) in reference.iter().zip(current) {
+        match left.last_mut().zip(right.last_mut()) {
+            Some((before, now)) if (1..least).contains(before) => {
+                (*before, *now) = (*before + p, *now + q);
+            }
+            _ => {
+                left.push(*p);
+                right.push(*q);
+            }
+        }
+    }
+    [left, right]
 }
 
 /// Returns the integral of the pointwise 95 percent band of `F - G`, over the reference's scale.

@@ -73,6 +73,12 @@ fn quiet_windows_keep_the_time_between_false_alarms() {
 }
 
 #[test]
+fn windows_with_five_rows_in_a_decile_hold_the_level() {
+    let counts = simulation::quiet([5_000, 50], 720.0, 4, 250);
+    assert!(counts.single <= 60, "{counts:?}");
+}
+
+#[test]
 fn an_alarm_needs_two_of_three_windows_and_ends_below_half_of_the_floor() {
     let (reference, mut alarm) = (reference(&columns(), &rows(1, 8_000)), Alarm::default());
     let severities = [1.0, 0.0, 0.0, 0.19, 0.19, 1.0, 0.19, 0.0, 0.0, 0.0].map(|shift| {
@@ -199,7 +205,7 @@ fn words_drift_in_texts_of_unchanged_length() {
 fn a_shift_of_embeddings_is_found() {
     let mut random = SeededRandom::new(1, 0);
     let mut vectors = |shift| {
-        vec![[(); 16]; 300]
+        [[(); 16]; 300]
             .iter()
             .map(|it| it.map(|()| shift + random.normal() as f32).to_vec())
             .collect::<Vec<_>>()

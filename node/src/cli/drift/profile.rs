@@ -6,7 +6,7 @@ use clap::Args;
 use serde::Deserialize;
 use verdict_config::ObjectKind;
 use verdict_config::definition::{ProfileSource, ProfileValue};
-use verdict_config::model::{ModelManifest, ModelValue};
+use verdict_config::model::{ModelManifest, ModelObject, ModelValue};
 use verdict_drift::Profile;
 use verdict_neural::{Dataset, HeldOut, Model};
 
@@ -120,7 +120,8 @@ pub fn run(arguments: &ProfileArgs, client: &mut dyn Client, output: &Output) ->
     let Version { manifest, content_hash } =
         changes::value(&changes::read(client, ObjectKind::Model, name)?)?;
     let files = model.as_deref().map(train::read_folder).transpose()?;
-    if files.as_ref().is_some_and(|files| verdict_neural::content_hash(files) != content_hash) {
+    let given = files.as_ref().and_then(|files| ModelObject::describe(files).ok());
+    if given.is_some_and(|given| given.content_hash != content_hash) {
         return Err(super::refused(format!(
             "--model is another version than model/{name} ({content_hash:.12}): give the folder that was pushed",
         )));

@@ -145,6 +145,12 @@ fn the_reference_of_an_import_serves_until_a_profile_object_replaces_it() {
     let report =
         report_with(run(&cluster, &["drift", "profile", "champion", "--reference", &b]), 400);
     assert!(named(&report["drift"]["features"], "amount")["importance"].as_f64() > Some(0.0));
+    let exported = folder.path().join("exported").display().to_string();
+    run(&cluster, &["export", &exported]);
+    let model = format!("{exported}/models/champion");
+    let change =
+        run(&cluster, &["drift", "profile", "champion", "--reference", &a, "--model", &model]);
+    assert_eq!(named(&report_with(change, 300)["drift"]["signals"], "score")["n_reference"], 300);
     // Another version of the same name does not inherit the object.
-    report_with(push(&["--reference", &a]), 300);
+    report_with(push(&["--reference", &b]), 400);
 }
