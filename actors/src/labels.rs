@@ -39,6 +39,17 @@ impl Truth {
     pub fn is_class(&self, name: &str) -> bool {
         self.class == Some(TextHash::new(name))
     }
+
+    /// Returns whether a chosen class was right, if the label says so. `other` is the second of two
+    /// classes, and whether it is the positive one. A label that names neither counts by its sign.
+    pub(crate) fn confirms(&self, chosen: &str, other: Option<&(String, bool)>) -> Option<bool> {
+        match other {
+            Some((other, is_positive)) if !self.is_class(chosen) && !self.is_class(other) => {
+                Some(self.positive != *is_positive)
+            }
+            _ => self.class.map(|_| self.is_class(chosen)),
+        }
+    }
 }
 
 /// Returns the label object that a flow names.

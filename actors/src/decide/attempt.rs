@@ -43,7 +43,22 @@ impl Decision<'_> {
         let latency_us = u32::try_from(started.elapsed().as_micros()).unwrap_or(u32::MAX);
         let result = decided.as_ref().map_or_else(|_| failed_result(), |(it, _)| describe(it));
         let class = result.class.filter(|_| self.score.is_none());
-        Attempt { decided, result: ArmResult { latency_us, risk: self.risk, class, ..result } }
+        let classified = decided.as_ref().ok().zip(class.as_ref());
+        let other_class = classified.and_then(|((it, _), (name, _))| self.other_class(it, name));
+        let result = ArmResult { latency_us, risk: self.risk, class, other_class, ..result };
+        Attempt { decided, result }
+    }
+
+    /// Returns [`ArmResult::other_class`].
+    fn other_class(&self, decided: &CompletedDecision, chosen: &str) -> Option<(String, bool)> {
+        let used = decided.decision.models.iter().find(|used| used.label.is_some())?;
+        let model = self.source.models.get(used.model.split('@').next()?)?;
+        match model.labels.as_slice() {
+            [own, other] | [other, own] if **own == *chosen => {
+                Some((other.to_string(), model.positive_label.as_deref()? == &**other))
+            }
+            _ => None,
+        }
     }
 
     /// Gives subscribers an attempt that no client receives.

@@ -52,6 +52,9 @@ pub struct ArmResult {
     /// The label of the classification with its confidence, 0 to 1. It replaces `risk` if the flow has
     /// no score, or if the challenger changes only the models that classify.
     pub class: Option<(String, f64)>,
+    /// The class that was not chosen, and whether it is the positive one. Only a model with two labels
+    /// and a positive label has it.
+    pub other_class: Option<(String, bool)>,
 }
 
 impl RolloutSample {

@@ -180,7 +180,7 @@ impl Measurer {
                 score: result.risk.or(class.map(|class| class.1)),
                 is_class: class.is_some(),
                 label: truth.and_then(|truth| match class {
-                    Some((name, _)) => truth.class.map(|_| truth.is_class(name)),
+                    Some((name, _)) => truth.confirms(name, result.other_class.as_ref()),
                     None => Some(truth.positive),
                 }),
                 outcomes: self.sums.iter().filter_map(sum).collect(),

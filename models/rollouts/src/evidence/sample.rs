@@ -73,6 +73,13 @@ impl Sample {
             Measure::DeclineRate => (self.action == Action::Decline).into(),
             Measure::ReviewRate => (self.action == Action::Review).into(),
             Measure::Disagreement => (self.disagrees? && self.arm == Arm::Canary).into(),
+            // Half the Brier score over all classes, with 0 for each class but the best. The best
+            // class alone would favour a model that is always wrong and never confident.
+            Measure::Brier if self.is_class => {
+                let right = f64::from(self.label?);
+                let error = score? - right;
+                (error * error + 1.0 - right) / 2.0
+            }
             Measure::Brier => {
                 let error = score? - f64::from(self.label?);
                 error * error
@@ -110,4 +117,23 @@ pub const fn needs_labels(measure: &Measure) -> bool {
         measure,
         Measure::Brier | Measure::Misclassification | Measure::MissedRate | Measure::FalseAlarmRate
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_classifier_gains_by_accuracy_and_by_honest_confidence() {
+        let loss = |right: i32, confidence: i32| -> i64 {
+            let score = Some(f64::from(confidence) / 100.0);
+            let sample =
+                |at| Sample { score, is_class: true, label: Some(at < right), ..Sample::default() };
+            (0..100).map(|at| sample(at).value(&Measure::Brier).unwrap()).sum()
+        };
+        for right in 1..100 {
+            assert!(loss(right, right) < loss(right - 1, right - 1));
+            assert!(loss(right, right) < loss(right, right - 1).min(loss(right, right + 1)));
+        }
+    }
 }

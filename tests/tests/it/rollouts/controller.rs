@@ -5,7 +5,7 @@ pub mod shop;
 
 use serde_json::{Value as Json, json};
 
-use super::support::{install, pay};
+use super::support::{install, pay, run};
 use crate::experiments::support::{change, put, report, verb};
 use shop::{LARGE, SMALL, Shop, list, quick, stricter, table, timeline, waits_for};
 
@@ -206,4 +206,46 @@ fn rollouts_of_flags_without_a_flow_complete_side_by_side() {
         timeline(&shop.get(0, "/v1/rollouts/f"), "phase"),
         json!(["registered", "distributed", "validated", "canary", "champion", "completed"])
     );
+}
+
+#[test]
+fn a_trained_classifier_is_judged_by_outcomes_that_name_no_class() {
+    let shop = Shop::open(&["eu"], "");
+    let cluster = &shop.cluster;
+    let path = |name: &str| cluster.folder.path().join(name).display().to_string();
+    let data = path("rows.csv");
+    for (model, is_good) in [("good", true), ("inverted", false)] {
+        let rows = (0..200).map(|x| format!("{x},{}", u8::from((x >= 100) == is_good)));
+        std::fs::write(&data, format!("x,y\n{}\n", Vec::from_iter(rows).join("\n"))).unwrap();
+        let (train, out) =
+            ("train --label y --features x --network scorecard".split(' '), path(model));
+        run(cluster, &Vec::from_iter(train.chain(["--data", &data, "--out", &out])));
+        run(cluster, &["model", "push", &out, "--name", model]);
+    }
+    let flow = |model| {
+        json!({
+            "flow": "loan", "label": "lost", "fields": { "x": { "type": "float" } },
+            "classify": { "scheme": "y", "model": model },
+        })
+    };
+    let outcomes = json!([{ "outcome": "lost", "means": "positive" }]);
+    let label = json!({ "label": "lost", "mature_after": "0s", "silence": "unknown", "outcomes": outcomes });
+    change(cluster, &[put("label", "lost", &label), put("flow", "loan", &flow("good"))]);
+    let rollout = json!({
+        "rollout": "r", "flow": "loan", "guardrails": [{ "measure": "brier" }],
+        "changes": [{ "kind": "flow", "name": "loan", "body": flow("inverted") }],
+    });
+    change(cluster, &[put("rollout", "r", &rollout)]);
+    let traffic = || {
+        let items: Json = (100..200).map(|x| json!({ "input": { "x": x } })).collect();
+        let decided = cluster
+            .post(0, "/v1/decisions/loan:batch", &json!({ "items": items }), 0)
+            .unwrap()
+            .body;
+        let ids = decided["items"].as_array().unwrap().iter().map(|it| &it["decision_id"]);
+        let lost =
+            ids.map(|id| json!({ "id": id, "decision_id": id, "metric": "lost", "value": 1 }));
+        report(cluster, 0, &Vec::from_iter(lost))
+    };
+    shop.drive(0, REPORT, traffic, |report| report["phase"] == "rolled_back");
 }
