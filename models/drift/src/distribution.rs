@@ -118,11 +118,16 @@ impl Distribution {
     }
 
     /// Returns the bins between the distinct deciles. If the minimum is a decile, the first bin is
-    /// empty and shows later values below it.
+    /// empty and shows later values below it. If all deciles are one value, the larger values get a
+    /// bin too: a rare flag would otherwise share one bin with its zeros.
     #[must_use]
     pub fn deciles(&self) -> ReferenceBins {
         let mut edges: Vec<f64> = (1..10).map(|at| self.quantile(f64::from(at) / 10.0)).collect();
         edges.dedup_by(|next, last| next <= last);
+        if let [only] = edges[..] {
+            let above = self.steps().map(|step| step.0).chain([only + only.abs().max(1.0) / 1e3]);
+            edges.extend(above.filter(|value| *value > only && value.is_finite()).take(1));
+        }
         ReferenceBins { counts: self.histogram(&edges), edges, missing: 0 }
     }
 

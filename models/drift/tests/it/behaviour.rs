@@ -49,6 +49,19 @@ fn only_the_joint_tests_find_a_changed_correlation() {
 }
 
 #[test]
+fn a_rare_flag_that_becomes_common_drifts() {
+    let flagged = |seed, limit: f64| mapped(rows(seed, 1_000), 0, |x| f64::from(x > limit));
+    // The shares rise from about 1 percent, and from none, to 8 percent: below the floor of KS.
+    for limit in [2.4, f64::MAX] {
+        let (before, now) = (flagged(1, limit), flagged(2, 1.4));
+        for report in [files(&before, &now), live(&reference(&columns(), &before), &now)] {
+            let flag = named(&report, "x");
+            assert!(flag.drifted && flag.psi > Some(0.1), "{flag:?}");
+        }
+    }
+}
+
+#[test]
 fn p_values_and_thresholds_hold_their_level_without_drift() {
     let reports =
         Vec::from_iter((0..100).map(|seed| files(&rows(seed, 200), &rows(seed + 100, 100))));
