@@ -93,6 +93,14 @@ impl Gathered {
                 }
             }
         }
+        let kept_ms = query.window_ms.saturating_mul(settings.windows.into());
+        if query.scope.last_ms > Some(kept_ms) {
+            coverage.notes.push(format!(
+                "The report begins later than you asked, because nodes keep only {} windows: raise \
+                 monitoring.windows or monitoring.window_ms.",
+                settings.windows
+            ));
+        }
         coverage.dropped = std::mem::take(&mut sums.dropped);
         if sums.drift.rejected > 0 {
             coverage.dropped.insert("drift_unfit".to_owned(), sums.drift.rejected);

@@ -61,7 +61,8 @@ impl Page {
     fn new(title: String, coverage: &MonitoringCoverage) -> Self {
         let MonitoringCoverage { from, until, nodes, dropped, notes, .. } = coverage;
         let nodes = nodes.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
-        let lost = (!dropped.is_empty()).then(|| format!("Dropped: {}.", largest(dropped)));
+        let lost = (!dropped.is_empty())
+            .then(|| format!("Dropped in all flows and models: {}.", largest(dropped)));
         Self {
             title,
             subtitle: format!("from {from} until {until}; nodes: {nodes}"),

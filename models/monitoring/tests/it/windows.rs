@@ -66,6 +66,8 @@ fn windows_tumble_slide_expire_and_keep_to_a_scope() {
     ] {
         assert_eq!(report(scope).total.requests, requests);
     }
+    let too_long = report(ReportScope { last_ms: Some(i64::MAX), ..Default::default() });
+    assert!(too_long.coverage.notes.iter().any(|note| note.contains("later than you asked")));
 }
 
 #[test]

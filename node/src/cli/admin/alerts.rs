@@ -89,6 +89,14 @@ fn silence(arguments: &SilenceArgs, client: &mut dyn Client, output: &Output) ->
         until: TimestampMs(verdict_actors::clock::now().0.saturating_add(duration.0)),
         comment: comment.clone(),
     };
+    // A mistyped name would silence nothing. It is no error, because an alert may begin later.
+    let call = GeneralCall { method: CallMethod::Get, path: ALERTS.path.into(), body: None };
+    let list = client.call(&Request::Call(call)).ok().and_then(|it| it.read::<AlertList>().ok());
+    let now = verdict_actors::clock::now();
+    let is_covered = |alert: &AlertReport| silence.covers(&alert.name, &alert.subject, now);
+    if list.is_some_and(|list| !list.alerts.iter().any(is_covered)) {
+        output.warn("no alert that fires now matches: `verdict admin alerts list` has the names");
+    }
     let change = changes::put(ObjectKind::Silence, &name, None, changes::to_value(&silence)?);
     changes::propose(client, vec![change], write, comment, output)
 }
