@@ -1,4 +1,4 @@
-//! What a releaser writes: the challenger, its steps and its guardrails.
+//! The definition of a rollout: the challenger, its steps and its guardrails.
 
 use indexmap::IndexMap;
 use serde::{Deserialize, Serialize};

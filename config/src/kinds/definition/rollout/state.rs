@@ -1,4 +1,4 @@
-//! What the cluster writes: the progress of a rollout, and the way back from its promotion.
+//! The progress of a rollout, and the way back from its promotion.
 
 use indexmap::IndexMap;
 use serde::{Deserialize, Serialize};
