@@ -42,7 +42,7 @@ impl Plan {
         let state = parse::<RolloutState>(catalogue, ObjectKind::RolloutState, key)
             .filter(|state| !state.phase.is_terminal())?;
         let definition: RolloutDefinition = parse(catalogue, ObjectKind::Rollout, key)?;
-        let guardrails = definition.guardrails(state.has_label).into_owned();
+        let guardrails = definition.guardrails(&state).into_owned();
         let label = (definition.flow)
             .filter(|_| guardrails.iter().any(|guardrail| needs_labels(&guardrail.measure)))
             .and_then(|flow| parse::<FlowDefinition>(catalogue, ObjectKind::Flow, &flow)?.label)

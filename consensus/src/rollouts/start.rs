@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use verdict_config::catalogue::are_equivalent;
 use verdict_config::definition::{
-    ExperimentDefinition, ExperimentState, Measure, RolloutAction, RolloutDefinition, RolloutState,
-    Transition,
+    ExperimentDefinition, ExperimentState, LabelDefinition, Measure, RolloutAction,
+    RolloutDefinition, RolloutState, Transition,
 };
 use verdict_config::kinds::Kind;
 use verdict_config::{Fault, ObjectKind, TimestampMs};
@@ -82,8 +82,7 @@ pub(super) fn start(
         state.bases.insert(id.clone(), hash_of_base(objects, &id));
     }
     state.challenger_hash = identity(&challenger, definition);
-    state.has_label = has_label(&champion, definition);
-    Ok(state)
+    Ok(with_facts(state, &champion, &challenger, definition))
 }
 
 /// Returns who gave a rollout its meaning. An edit of a note does not change the author.
@@ -103,8 +102,54 @@ fn find_author(catalogue: &Catalogue, definition: &RolloutDefinition) -> Option<
     None
 }
 
-fn has_label(champion: &Edits<'_>, rollout: &RolloutDefinition) -> bool {
-    rollout.flow.iter().any(|flow| champion.get(ObjectKind::Flow, flow)["label"].is_string())
+fn label_of(champion: &Edits<'_>, rollout: &RolloutDefinition) -> Option<LabelDefinition> {
+    let flow = champion.get(ObjectKind::Flow, rollout.flow.as_ref()?);
+    serde_json::from_value(champion.get(ObjectKind::Label, flow["label"].as_str()?)).ok()
+}
+
+/// Adds the facts on which the default guardrails depend.
+fn with_facts(
+    state: RolloutState,
+    champion: &Edits<'_>,
+    challenger: &Edits<'_>,
+    rollout: &RolloutDefinition,
+) -> RolloutState {
+    let [old, new] = [champion, challenger].map(|side| named_models(side, rollout));
+    RolloutState {
+        has_label: label_of(champion, rollout).is_some(),
+        swaps_model: !old.is_subset(&new) && !new.is_subset(&old),
+        ..state
+    }
+}
+
+/// Checks that guardrails can get their labels before the first step that waits for them expires.
+fn check_labels(
+    champion: &Edits<'_>,
+    challenger: &Edits<'_>,
+    rollout: &RolloutDefinition,
+) -> Result<(), Fault> {
+    let labelled =
+        [Measure::Brier, Measure::Misclassification, Measure::MissedRate, Measure::FalseAlarmRate];
+    let guardrails =
+        rollout.guardrails(&with_facts(RolloutState::default(), champion, challenger, rollout));
+    let Some(position) = guardrails.iter().position(|it| labelled.contains(&it.measure)) else {
+        return Ok(());
+    };
+    let Some(label) = label_of(champion, rollout) else {
+        let message = "this measure needs labels: name a `label` in the flow first";
+        return Err(invalid(&format!("guardrails[{position}].measure"), message));
+    };
+    let steps = rollout.steps();
+    let waiting = steps.iter().find(|step| !step.shadow).or(steps.last());
+    if let Some(step) = waiting.filter(|step| step.duration_max <= label.mature_after) {
+        let message = format!(
+            "a step expires after {}, but its labels take {}: raise `duration_max`, or list \
+             `guardrails` that need no labels",
+            step.duration_max, label.mature_after
+        );
+        return Err(invalid("steps", message));
+    }
+    Ok(())
 }
 
 pub(super) fn check_not_withdrawn(
@@ -143,13 +188,7 @@ pub(super) fn check_start(
     } else {
         check_flows(catalogue, rollout)?;
     }
-    let labelled =
-        [Measure::Brier, Measure::Misclassification, Measure::MissedRate, Measure::FalseAlarmRate];
-    let position = rollout.guardrails.iter().position(|it| labelled.contains(&it.measure));
-    if let Some(position) = position.filter(|_| !has_label(&champion, rollout)) {
-        let message = "this measure needs labels: name a `label` in the flow first";
-        return Err(invalid(&format!("guardrails[{position}].measure"), message));
-    }
+    check_labels(&champion, &challenger, rollout)?;
     check_leads_away(&champion, &challenger, rollout)?;
     let mut way_back = champion;
     way_back.fall_back(rollout)?;

@@ -52,7 +52,7 @@ pub(crate) struct Judgement {
 impl LiveRun {
     pub fn new(rollout: &Rollout) -> Option<Self> {
         let (state, definition) = (rollout.live_state()?.clone(), rollout.definition.clone());
-        let guardrails = definition.guardrails(state.has_label).into_owned();
+        let guardrails = definition.guardrails(&state).into_owned();
         Some(Self { definition, state, state_revision: rollout.state_revision, guardrails })
     }
 

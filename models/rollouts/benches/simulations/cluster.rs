@@ -29,9 +29,11 @@ impl Cluster {
         let nodes =
             (1..=nodes).map(|node_id| NodeEvidence { node_id, ..Default::default() }).collect();
         let now = TimestampMs(0);
+        let state =
+            RolloutState { has_label: true, ..RolloutState::begin(&definition, 7, "ada", now) };
         Self {
-            guardrails: definition.guardrails(true).into_owned(),
-            state: RolloutState::begin(&definition, 7, "ada", now),
+            guardrails: definition.guardrails(&state).into_owned(),
+            state,
             evidence: Evidence {
                 nodes,
                 readiness: Check::Passed,

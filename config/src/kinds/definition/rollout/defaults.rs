@@ -6,7 +6,7 @@ use serde_json::{Value as Json, json};
 use sha2::{Digest, Sha256};
 
 use super::plan::{duration_max_default, duration_min_default, samples_min_default};
-use super::{Harm, Measure, RolloutDefinition, RolloutGuardrail, RolloutStep};
+use super::{Harm, Measure, RolloutDefinition, RolloutGuardrail, RolloutState, RolloutStep};
 use crate::flags::Percent;
 use crate::kinds::{Kind, Ownership};
 use crate::{ObjectKind, TimestampMs};
@@ -34,11 +34,11 @@ impl RolloutDefinition {
         shares.into_iter().flat_map(|share| Percent::new(f64::from(share))).map(step).collect()
     }
 
-    /// Returns the guardrails, for a flow with or without a label. The defaults are errors and
+    /// Returns the guardrails of a run. The defaults are errors and
     /// latency, then the Brier score for a model with labels, and the rates of outcomes for all else.
     /// A ramp has none, because those of its experiment apply.
     #[must_use]
-    pub fn guardrails(&self, has_label: bool) -> Cow<'_, [RolloutGuardrail]> {
+    pub fn guardrails(&self, state: &RolloutState) -> Cow<'_, [RolloutGuardrail]> {
         if !self.guardrails.is_empty() || self.experiment.is_some() || self.flow.is_none() {
             return Cow::Borrowed(&self.guardrails);
         }
@@ -46,19 +46,20 @@ impl RolloutDefinition {
             |measure, tolerance, harm| RolloutGuardrail { measure, tolerance, margin: None, harm };
         let mut all =
             vec![guard(Measure::ErrorRate, 0.0, None), guard(Measure::Latency, 0.5, None)];
-        let is_scored = has_label && self.moves_model();
+        let is_scored = state.has_label && (state.swaps_model || self.moves_model());
         all.extend(is_scored.then(|| guard(Measure::Brier, 0.0, None)));
         if !is_scored || self.moves_more_than_one_model() {
             all.push(guard(Measure::DeclineRate, 0.05, Some(Harm::Change)));
             all.push(guard(Measure::ReviewRate, 0.05, None));
-            all.extend((has_label && !is_scored).then(|| guard(Measure::MissedRate, 0.01, None)));
+            all.extend(
+                (state.has_label && !is_scored).then(|| guard(Measure::MissedRate, 0.01, None)),
+            );
         }
         all.into()
     }
 
     /// Returns whether the challenger has an alias or a model.
-    #[must_use]
-    pub fn moves_model(&self) -> bool {
+    fn moves_model(&self) -> bool {
         let mut kinds = self.changes.iter().map(|change| change.kind);
         !self.aliases.is_empty()
             || kinds.any(|kind| matches!(kind, ObjectKind::Model | ObjectKind::Alias))

@@ -23,6 +23,9 @@ pub struct RolloutState {
     /// Whether the flow had a label at the start. The default guardrails depend on it.
     #[serde(default)]
     pub has_label: bool,
+    /// Whether the challenger selects another model, for example by a flag.
+    #[serde(default)]
+    pub swaps_model: bool,
     /// The releaser who put this value.
     pub author: String,
     /// SHA-256 that each object of the challenger, and each model that it needs, must have in the

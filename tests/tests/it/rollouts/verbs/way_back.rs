@@ -1,7 +1,7 @@
 //! Changes and plans that would leave traffic on a bad challenger.
 
 use serde_json::{Value as Json, json};
-use verdict_config::definition::{Measure, RolloutDefinition};
+use verdict_config::definition::{Measure, RolloutDefinition, RolloutState};
 
 use super::leader::{Leader, assert_refused, model, rollout, with};
 use crate::cluster::harness::Cluster;
@@ -55,10 +55,47 @@ fn a_rollback_cannot_lead_to_the_challenger() {
 fn one_good_score_does_not_vouch_for_the_rest_of_a_challenger() {
     let guards = |members: Json| {
         let definition: RolloutDefinition = serde_json::from_value(rollout(members)).unwrap();
-        let has = |measure| definition.guardrails(true).iter().any(|it| it.measure == measure);
+        let state = RolloutState { has_label: true, ..RolloutState::default() };
+        let has = |measure| definition.guardrails(&state).iter().any(|it| it.measure == measure);
         [Measure::Brier, Measure::DeclineRate].map(has)
     };
     assert_eq!(guards(json!({})), [true, false]);
     assert_eq!(guards(json!({ "levels": { "medium": 1, "high": 2, "critical": 3 } })), [true; 2]);
     assert_eq!(guards(json!({ "aliases": { "risk": "new", "other": "safe" } })), [true; 2]);
+}
+
+/// Returns a leader whose flow has a label, and selects its model by a flag.
+fn labelled_after(mature_after: &str) -> Leader {
+    let mut leader = Leader::new();
+    let label = json!({ "label": "fraud", "mature_after": mature_after,
+        "outcomes": [{ "outcome": "chargeback", "means": "positive" }] });
+    let flag = json!({ "state": "ENABLED", "defaultVariant": "a",
+        "variants": { "a": "old", "b": "new", "off": "none" } });
+    let mut flow = with(leader.value("flow/pay"), json!({ "label": "fraud" }));
+    flow["models"]["risk"]["model"] = json!({ "flag": "model" });
+    for (object, value) in [("label/fraud", label), ("flag/model", flag), ("flow/pay", flow)] {
+        leader.put("ann", object, &value).unwrap();
+    }
+    leader
+}
+
+#[test]
+fn a_model_behind_a_flag_is_judged_by_its_scores() {
+    for (variant, is_scored) in [("b", true), ("off", false)] {
+        let mut leader = labelled_after("1h");
+        let value = rollout(json!({ "aliases": {}, "flags": { "model": variant } }));
+        leader.put("ann", "rollout/r", &value).unwrap();
+        leader.begin();
+        let definition: RolloutDefinition = serde_json::from_value(value).unwrap();
+        let guardrails = definition.guardrails(&leader.state());
+        assert_eq!(guardrails.iter().any(|it| it.measure == Measure::Brier), is_scored);
+    }
+}
+
+#[test]
+fn a_step_must_outlast_the_delay_of_its_labels() {
+    let put = |members| labelled_after("60d").put("ann", "rollout/r", &rollout(members));
+    assert_refused(put(json!({})), "expires after 7d, but its labels take 60d");
+    put(json!({ "steps": [{ "share": 5, "duration_max": "70d" }] })).unwrap();
+    put(json!({ "guardrails": [{ "measure": "error_rate" }] })).unwrap();
 }
