@@ -137,6 +137,8 @@ struct Decision<'a> {
     /// The score that a rollout compares, and its probability once the models have run.
     score: Option<&'a str>,
     risk: Option<f64>,
+    /// The classes that a positive label confirms in a rollout.
+    positive_labels: &'a [String],
 }
 
 impl<'a> Decision<'a> {
@@ -157,6 +159,7 @@ impl<'a> Decision<'a> {
             arm: None,
             score: None,
             risk: None,
+            positive_labels: &[],
         }
     }
 

@@ -55,6 +55,8 @@ pub(crate) struct Overlay {
     pub score: Option<String>,
     /// Content hashes of the models that the rollout's flow calls in the overlay.
     pub models: Vec<Arc<str>>,
+    /// The positive labels of the flow's models in the catalogue, and in the overlay.
+    positive_labels: [Vec<String>; 2],
 }
 
 impl Overlay {
@@ -70,7 +72,18 @@ impl Overlay {
         let Some(state) = compilation.state else { return Err(Box::new(compilation.report)) };
         let score = flow.and_then(|flow| compared_score(base, &state, flow));
         let models = flow.map(|flow| state.called_models(flow)).unwrap_or_default();
-        Ok(Self { state: Arc::new(state), replacements, score, models })
+        let positive_labels = [base, &state].map(|state| {
+            let hashes = flow.map(|flow| state.called_models(flow)).unwrap_or_default();
+            let called = state.models.values().filter(|it| hashes.contains(&it.content_hash));
+            called.filter_map(|model| model.positive_label.clone()).collect()
+        });
+        Ok(Self { state: Arc::new(state), replacements, score, models, positive_labels })
+    }
+
+    /// Returns the champion's positive labels. They apply to both arms: training takes the rarer
+    /// label, so a challenger from inverted data would be right by its own.
+    pub fn positive_labels(&self, is_promoted: bool) -> &[String] {
+        &self.positive_labels[usize::from(is_promoted)]
     }
 }
 

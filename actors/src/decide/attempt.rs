@@ -55,7 +55,9 @@ impl Decision<'_> {
         let model = self.source.models.get(used.model.split('@').next()?)?;
         match model.labels.as_slice() {
             [own, other] | [other, own] if **own == *chosen => {
-                Some((other.to_string(), model.positive_label.as_deref()? == &**other))
+                let is_positive = |name: &str| self.positive_labels.iter().any(|it| it == name);
+                (is_positive(own) != is_positive(other))
+                    .then(|| (other.to_string(), is_positive(other)))
             }
             _ => None,
         }

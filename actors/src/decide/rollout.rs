@@ -128,6 +128,7 @@ impl<'a> RolloutRequest<'a> {
             return self.decide_unsampled(request, None).await;
         };
         self.own.score = overlay.score.as_deref();
+        self.own.positive_labels = overlay.positive_labels(self.rollout.is_promoted());
         let mut pending = self.begin_sample(RolloutArm::Control);
         let attempt = self.attempt_own(request).await;
         pending.sample.take_if(|_| attempt.is_rejected());
@@ -200,6 +201,7 @@ impl<'a> RolloutRequest<'a> {
         let is_valid = own.is_ok() || (rollout.is_promoted() && session.is_some());
         let arm = if rollout.is_promoted() { RolloutArm::Canary } else { RolloutArm::Control };
         (self.own.score, self.own.arm) = (other.score, Some(self.observed(arm)));
+        self.own.positive_labels = other.positive_labels;
         let attempt = self.own.attempt(own).await;
         *result_of(&mut sample, arm) = Some(attempt.result.clone());
         let response = self.respond_own(attempt, None).await;
@@ -224,7 +226,13 @@ impl<'a> RolloutRequest<'a> {
         let Decision { core, state, timing, .. } = self.own;
         let served = overlay.state.flows.get(self.rollout.flow()?)?;
         let (source, score) = (&*overlay.state, overlay.score.as_deref());
-        Some(Decision { source, score, ..Decision::new(core, state, served, timing) })
+        let positive_labels = overlay.positive_labels(self.rollout.is_promoted());
+        Some(Decision {
+            source,
+            score,
+            positive_labels,
+            ..Decision::new(core, state, served, timing)
+        })
     }
 
     fn begin_sample(&mut self, arm: RolloutArm) -> PendingSample<'a> {

@@ -56,6 +56,7 @@ async fn run(core: &RuntimeCore, ShadowRun { rollout, overlay, session, mut samp
         let timing = Timing { received_at, ..Timing::starting_now(RUN_TIMEOUT) };
         let mut decision = Decision {
             score: overlay.score.as_deref(),
+            positive_labels: overlay.positive_labels(rollout.is_promoted()),
             arm: Some(ObservedArm { key: Arc::clone(&rollout.key), arm, shadow: true }),
             ..Decision::new(core, &overlay.state, served, timing)
         };

@@ -215,7 +215,7 @@ fn a_trained_classifier_is_judged_by_outcomes_that_name_no_class() {
     let path = |name: &str| cluster.folder.path().join(name).display().to_string();
     let data = path("rows.csv");
     for (model, is_good) in [("good", true), ("inverted", false)] {
-        let rows = (0..200).map(|x| format!("{x},{}", u8::from((x >= 100) == is_good)));
+        let rows = (0..200).map(|x| format!("{x},{}", u8::from((x >= 130) == is_good)));
         std::fs::write(&data, format!("x,y\n{}\n", Vec::from_iter(rows).join("\n"))).unwrap();
         let (train, out) =
             ("train --label y --features x --network scorecard".split(' '), path(model));
@@ -237,7 +237,7 @@ fn a_trained_classifier_is_judged_by_outcomes_that_name_no_class() {
     });
     change(cluster, &[put("rollout", "r", &rollout)]);
     let traffic = || {
-        let items: Json = (100..200).map(|x| json!({ "input": { "x": x } })).collect();
+        let items: Json = (130..200).map(|x| json!({ "input": { "x": x } })).collect();
         let decided = cluster
             .post(0, "/v1/decisions/loan:batch", &json!({ "items": items }), 0)
             .unwrap()
