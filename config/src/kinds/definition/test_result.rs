@@ -39,7 +39,7 @@ impl Kind for TestResultValue {
         changed_only_by: Some(
             "the leader writes this object: `verdict model suite run` requests a test",
         ),
-        restoration: Restoration::Never("only a run of the suite gives a result"),
+        restoration: Restoration::Never("comes only from a run of its suite"),
         example: (
             "02.champion",
             r#"{"model":"risk","model_hash":"02","suite":"champion","suite_hash":"03","result_hash":"04","at":"2026-01-01T00:00:00Z","by":"node:1","passed":false,"checks":[]}"#,
