@@ -1,23 +1,14 @@
 //! Findings for files in a catalogue folder that the reader ignores.
 
 use crate::name_suggestions::suggest_name;
-use crate::{Code, Fault};
+use crate::{Code, Fault, ObjectKind};
 
-/// Folders of a catalogue.
-const FOLDERS: [&str; 12] = [
-    "flags",
-    "segments",
-    "settings",
-    "lists",
-    "tables",
-    "rules",
-    "flows",
-    "aliases",
-    "models",
-    "experiments",
-    "metrics",
-    "labels",
-];
+/// Returns the folders of a catalogue.
+fn folders() -> impl Iterator<Item = &'static str> {
+    ObjectKind::ALL
+        .into_iter()
+        .filter_map(|kind| Some(kind.object_type().properties().file?.folder))
+}
 
 /// Other files that are common next to a catalogue.
 const OTHER_FILES: [&str; 6] =
@@ -48,13 +39,13 @@ pub fn report_ignored_file(path: &str) -> Option<Fault> {
     }
     let message = match path.split_once('/') {
         None => format!("nothing reads a file here; {}", suggest_folder(path)),
-        Some((folder, rest)) => match suggest_name(folder, FOLDERS) {
+        Some((folder, rest)) => match suggest_name(folder, folders()) {
             Some(near) => {
                 format!("nothing reads the folder {folder}/; move the file to {near}/{rest}")
             }
             None => format!(
                 "nothing reads the folder {folder}/; the folders are {}",
-                FOLDERS.map(|folder| format!("{folder}/")).join(", ")
+                folders().map(|folder| format!("{folder}/")).collect::<Vec<_>>().join(", ")
             ),
         },
     };
@@ -69,7 +60,7 @@ fn suggest_folder(file: &str) -> String {
     } else if file.ends_with(".csv") {
         "lists/ or tables/"
     } else if file.ends_with(".yaml") || file.ends_with(".yml") {
-        "rules/, flows/, aliases/, experiments/, metrics/ or labels/"
+        "rules/, flows/, rollouts/ or the folder of another kind"
     } else {
         return "move it out of the catalogue folder".to_owned();
     };
@@ -89,6 +80,8 @@ mod tests {
         };
         check("rule/x.yaml", Some("rules/x.yaml"));
         check("Rules/x.yaml", Some("rules/x.yaml"));
+        check("rollout/x.yaml", Some("rollouts/x.yaml"));
+        check("setting/x.json", Some("settings/x.json"));
         check("list/a.csv", Some("lists/a.csv"));
         check("flag/a.flagd.json", Some("flags/a.flagd.json"));
         check("flows.yaml", Some("rules/, flows/"));
