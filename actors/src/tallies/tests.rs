@@ -74,7 +74,7 @@ impl Node {
 
     async fn report(&self, decided_ms: i64, metric: &str, value: Json) {
         let body = json!({ "metric": metric, "value": value }).to_string();
-        let (decision, id) = (Some(id(decided_ms)), format!("{decided_ms}{body}"));
+        let (decision, id) = (Some(id(decided_ms)), format!("{decided_ms}{body:.200}"));
         let outcome = NewOutcome { id, decision, body: body.into(), ..NewOutcome::default() };
         self.journal.record_outcomes(vec![outcome]).await.unwrap();
     }

@@ -110,6 +110,7 @@ fn path_of(route: &str) -> String {
     match route {
         "/v1/admin/members/{key}" => "/v1/admin/members/3:promote".to_owned(),
         "/v1/experiments/{key}" => "/v1/experiments/e:start".to_owned(),
+        "/v1/flows/{name}/monitoring" => "/v1/flows/payment/monitoring".to_owned(),
         "/v1/decisions/{key}" => "/v1/decisions/payment".to_owned(),
         _ => route.split('/').map(segment).collect::<Vec<_>>().join("/"),
     }

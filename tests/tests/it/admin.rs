@@ -218,7 +218,12 @@ fn an_operator_adds_and_removes_a_node_while_another_is_down() {
     until_blocking("the fourth node votes", || operator.voters() == 4);
     // Any node responds, including the new one, which has never seen the operator's key.
     let newcomer = format!("127.0.0.1:{}", operator.cluster.port(4) + 2);
-    let status = operator.run(&["--node", &newcomer, "status"]);
+    // It votes before it has loaded its models, and serves operators only after that.
+    let ask = ["--node", &newcomer, "status"];
+    until_blocking("it serves operators", || {
+        operator.run_with(&operator.key, &ask).code == Some(0)
+    });
+    let status = operator.run(&ask);
     assert!(status["revision"].as_u64() > Some(0), "{status}");
     operator.run(&["members", "remove", "4"]);
     until_blocking("three nodes vote", || operator.voters() == 3);

@@ -52,7 +52,8 @@ fn every_request_covers_every_command() {
 
 #[test]
 fn viewers_cannot_send_writing_commands() {
-    for request in every_request() {
+    // An answer needs no role: the leader checks the key or the signature that its gate names.
+    for request in every_request().into_iter().filter(|request| request.name() != "answer") {
         assert!(!request.writes() || request.required_role() > Role::Viewer, "{}", request.name());
     }
 }

@@ -88,7 +88,11 @@ fn regions_follow_each_other_and_a_silent_node_holds_the_step() {
     shop.cluster.restart(2);
     shop.wait(1, REPORT, |report| report["step"] == 1);
     let traffic = || (shop.pay(0, SMALL), shop.pay(1, LARGE));
-    shop.drive(1, REPORT, traffic, |report| report["traffic"]["excluded_regions"] == json!(["us"]));
+    // With few decisions, the test of all regions can prove the harm before that of one region.
+    change(&shop.cluster, &[put("automation", "freeze", &json!({}))]);
+    shop.drive(1, REPORT, traffic, |report| report["nodes"][1]["canary"].as_u64() > Some(200));
+    change(&shop.cluster, &[json!({ "kind": "automation", "name": "freeze", "op": "delete" })]);
+    shop.wait(1, REPORT, |report| report["traffic"]["excluded_regions"] == json!(["us"]));
     assert!(shop.approves_all(1) && !shop.approves_all(0));
 }
 
@@ -228,7 +232,8 @@ fn a_trained_classifier_is_judged_by_outcomes_that_name_no_class() {
             "classify": { "scheme": "y", "model": model },
         })
     };
-    let outcomes = json!([{ "outcome": "lost", "means": "positive" }]);
+    let outcomes = json!([{ "outcome": "lost", "means": "positive" },
+        { "outcome": "lost", "values": [0], "means": "negative" }]);
     let label = json!({ "label": "lost", "mature_after": "0s", "silence": "unknown", "outcomes": outcomes });
     change(cluster, &[put("label", "lost", &label), put("flow", "loan", &flow("good"))]);
     let rollout = json!({
