@@ -74,6 +74,7 @@ fn an_upgrade_is_held_taken_back_repeated_and_released() {
     upgrade.admin(0, &["version", "release"]);
     upgrade.wait_for_version(CLUSTER_VERSION.into());
     upgrade.check_experiments();
+    upgrade.check_rollouts();
     upgrade.check_requests("released");
     upgrade.assert_all_topics_sent("topic");
     let transfers = upgrade.count_in_logs("another node was asked to lead");
@@ -137,10 +138,16 @@ impl Upgrade {
             { "id": "often", "when": "window_count(\"1h\", card) >= 2",
               "then": { "points": 400, "reason": "OFTEN" } }] });
         upgrade.put(0, &[("flow", flow), ("rule_set", rules)]);
-        // Only a real older program stores any JSON as an experiment.
+        // Only a real older program stores any JSON as a rollout or an experiment.
+        let version = u16::try_from(upgrade.version(0)).unwrap();
+        if program.version.is_none() && version < verdict_consensus::ROLLOUTS_SINCE {
+            upgrade.put(0, &[("rollout", json!({ "alias": "champion", "steps": 3 }))]);
+        }
         let free_form = match program.version {
-            None => json!({ "flag": "visit", "state": "running", "arms": 2 }),
-            Some(_) => json!({ "experiment": "visit", "arms": [] }),
+            None if version < verdict_consensus::EXPERIMENTS_SINCE => {
+                json!({ "flag": "visit", "state": "running", "arms": 2 })
+            }
+            _ => json!({ "experiment": "visit", "arms": [] }),
         };
         upgrade.put(0, &[("flag", inline_experiment()), ("experiment", free_form)]);
         upgrade.variants = upgrade.variants_at(0);
@@ -330,6 +337,20 @@ impl Upgrade {
                 && (0..NODES).all(|node| coverage["nodes"][node]["behind"] == false)
         });
         assert_eq!(result["units"], NODES + 1);
+    }
+
+    /// Checks that a stored value has not started, and that a new rollout reaches every node.
+    fn check_rollouts(&mut self) {
+        expect(404, || self.cluster.get(0, "/v1/objects/rollout_state/visit", self.revision));
+        let rollout = json!({ "rollout": "visit", "flow": "visit", "steps": [{ "share": 50 }],
+            "levels": { "medium": 100, "high": 200, "critical": 300 } });
+        self.put(LEARNER, &[("rollout", rollout)]);
+        eventually(
+            || self.get(LEARNER, "/v1/rollouts/visit"),
+            |it| {
+                it["phase"] == "canary" && (0..NODES).all(|node| it["nodes"][node]["ready"] == true)
+            },
+        );
     }
 
     /// Checks that a model and a large object reach every node.
