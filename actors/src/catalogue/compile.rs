@@ -4,7 +4,7 @@ mod experiment_findings;
 mod experiments;
 mod flags;
 pub(crate) mod flows;
-mod ineffective_experiments;
+pub(super) mod ineffective_experiments;
 mod invisible_characters;
 mod list_entries;
 mod overdue_reviews;

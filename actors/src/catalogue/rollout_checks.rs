@@ -10,6 +10,7 @@ use verdict_consensus::rollouts::{Rollout, challenger, written_state};
 use verdict_consensus::{Change, Op};
 use verdict_decisions::TestScorer;
 
+use super::compile::ineffective_experiments::variables_of;
 use super::{CompileOptions, ObjectFault, Replacements, ServingState, compile, run_flow_tests};
 
 /// Returns the faults of the rollouts among `objects` that start now. A draft may be incomplete.
@@ -67,8 +68,38 @@ fn check_challenger(
         report.flow_tests = run_flow_tests(&tested, None, models);
         report.faults.extend(overlay.flipped_risks(base));
         faults.extend(check_named_flows(definition, overlay, &changed));
+        faults.extend(find_ineffective_parts(definition, base, overlay));
     }
     faults.extend(report.blocking().into_iter().map(|found| locate(definition, found)));
+    faults
+}
+
+/// Returns the segments and flags with which the rollout would pass without a test.
+fn find_ineffective_parts(
+    definition: &RolloutDefinition,
+    base: &ServingState,
+    overlay: &ServingState,
+) -> Faults {
+    let mut faults = Faults::new();
+    let mut refuse = |path, message| faults.push(Fault::new(Code::RolloutInvalid, path, message));
+    for flag in definition.flags.keys().filter(|flag| overlay.flags.targeting_always_wins(flag)) {
+        let message = format!(
+            "the targeting of {flag} decides for every unit, so its default variant has no effect: \
+             put the whole flag into `changes`"
+        );
+        refuse(format!("flags.{flag}"), message);
+    }
+    let Some(flow) = &definition.flow else { return faults };
+    let sides = [base, overlay].map(|state| state.flows.get(flow));
+    let is_field = |name: &str| {
+        sides.iter().flatten().any(|it| it.flow.definition().fields.contains_key(name))
+    };
+    for (segment, rule) in &definition.segments {
+        for name in variables_of(rule).into_iter().filter(|name| !is_field(name)) {
+            let message = format!("the flow {flow} has no field {name:?}: correct the name");
+            refuse(format!("segments.{segment}"), message);
+        }
+    }
     faults
 }
 

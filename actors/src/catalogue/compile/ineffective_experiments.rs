@@ -307,7 +307,7 @@ impl Check<'_> {
 }
 
 /// Returns the attributes that a JsonLogic rule reads by literal names.
-fn variables_of(rule: &Json) -> BTreeSet<&str> {
+pub(crate) fn variables_of(rule: &Json) -> BTreeSet<&str> {
     let (mut names, mut pending) = (BTreeSet::new(), vec![rule]);
     while let Some(rule) = pending.pop() {
         pending.extend(rule.as_array().into_iter().flatten());

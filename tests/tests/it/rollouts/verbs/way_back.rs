@@ -38,6 +38,27 @@ fn no_change_in_the_watch_makes_the_promotion_irreversible() {
 }
 
 #[test]
+fn a_rollout_that_would_pass_without_a_test_is_refused() {
+    let cluster = Cluster::up(1, &["--empty"]);
+    let flag = json!({ "state": "ENABLED", "variants": { "on": true, "off": false },
+        "defaultVariant": "on", "targeting": { "fractional": [["on", 90], ["off", 10]] } });
+    change(&cluster, &[flow_and_metric().remove(0), put("flag", "split", &flag)]);
+    let try_with = |members: Json| {
+        let base = json!({ "aliases": {}, "levels": { "medium": 1, "high": 2, "critical": 3 } });
+        let changes = [put("rollout", "r", &rollout(with(base, members)))];
+        send(&cluster, 0, "/v1/changes", json!({ "changes": changes }))
+    };
+    let segment = |field| json!({ "segments": { "big": { ">": [{ "var": field }, 9] } } });
+    for (members, cause) in
+        [(segment("amuont"), "has no field"), (json!({ "flags": { "split": "off" } }), "no effect")]
+    {
+        let refused = try_with(members).body;
+        assert!(refused.to_string().contains(cause), "{refused}");
+    }
+    revision_of(&try_with(segment("amount")));
+}
+
+#[test]
 fn a_rollback_cannot_lead_to_the_challenger() {
     let mut leader = Leader::new();
     leader.put("ann", "model/copy", &model(2)).unwrap();
