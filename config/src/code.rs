@@ -86,6 +86,11 @@ codes! {
     TrainingData = "VD0504", "the training data cannot be used", "Correct the file as the message describes.";
     SuiteInvalid = "VD0505", "a model's test suite cannot be run", "Correct the suite or its data at the path named.";
     DriftData = "VD0506", "the data cannot be compared for drift", "Correct the file or the profile as the detail says.";
+    LearningInvalid = "VD0507", "a learning object is not valid", "Correct the definition at the path named.";
+    JobState = "VD0508", "the state of the learning job does not allow this", "Do what the detail names: `verdict admin learning show` has the state.";
+    JobLimit = "VD0509", "a learning job has reached a limit", "Raise the limit that the detail names, or take fewer rows.";
+    RebuildRefused = "VD0510", "the version cannot be rebuilt", "Train a new version: the detail says what is gone.";
+    ValidationOverdue = "VD0511", "the model version has no current validation", "Review the version, and record that with `verdict model validate`.";
     ChangeConflict = "VD0601", "another change came first", "Read the object again and send the change with its new revision.";
     ChangeInvalid = "VD0602", "the change set is refused", "Correct every fault that is named; nothing was applied.";
     RevisionNotRetained = "VD0603", "that revision is not retained", "Ask for a later revision: GET /v1/history shows which are retained.";

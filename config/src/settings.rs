@@ -23,6 +23,7 @@ use crate::{Code, Fault, Faults};
 mod admin;
 mod alerts;
 mod experiments;
+mod learning;
 mod monitoring;
 mod rollouts;
 mod telemetry;
@@ -30,6 +31,7 @@ mod telemetry;
 pub use admin::AdminSettings;
 pub use alerts::*;
 pub use experiments::ExperimentsSettings;
+pub use learning::*;
 pub use monitoring::*;
 pub use rollouts::*;
 pub use telemetry::*;
@@ -110,6 +112,8 @@ pub struct Settings {
     pub monitoring: MonitoringSettings,
     /// This node's share in rollouts.
     pub rollouts: RolloutsSettings,
+    /// This node's share in learning jobs.
+    pub learning: LearningSettings,
     /// Targets of alerts.
     pub alerts: AlertsSettings,
     /// Export of traces and metrics by OTLP.
@@ -141,6 +145,8 @@ pub struct NodeSettings {
     pub catalogue_key_file: String,
     /// Maximum duration of a drain. After it the process ends anyway.
     pub drain_timeout_ms: u64,
+    /// Whether the node may run learning jobs. `verdict dev` needs `--learning`.
+    pub learning: bool,
 }
 
 impl Default for NodeSettings {
@@ -153,6 +159,7 @@ impl Default for NodeSettings {
             catalogue_dir: String::new(),
             catalogue_key_file: String::new(),
             drain_timeout_ms: 30_000,
+            learning: true,
         }
     }
 }
@@ -329,6 +336,7 @@ impl Settings {
         self.telemetry.validate(&mut fault);
         self.alerts.validate(&mut fault);
         self.rollouts.validate(&mut fault);
+        self.learning.validate(&mut fault);
         self.monitoring.validate(&mut fault);
         for (path, value, least, most) in self.ranges().into_iter().chain(self.experiments.ranges())
         {

@@ -56,6 +56,8 @@ mod flows;
 mod inventory;
 #[path = "it/large_objects.rs"]
 mod large_objects;
+#[path = "it/learning.rs"]
+mod learning;
 #[path = "it/messages.rs"]
 mod messages;
 #[path = "it/model_serving.rs"]

@@ -12,12 +12,13 @@ use super::definition::{
     AutomationAccount, AutomationFreeze, AutomationPolicy, ClusterAuthority, ClusterPolicy,
     DRAFT_PREFIX, DraftValue, EXPERIMENT_POLICY_NAME, ExperimentDefinition, ExperimentPolicy,
     FLAG_FILE_PREFIX, FlagFileValue, FlagValue, FlowDefinition, JOIN_TOKEN_PREFIX, JoinTokenValue,
-    KeyDefinition, LabelDefinition, ListDefinition, MEMBERSHIP_AUDIT_PREFIX, MemberLocation,
-    MemberValue, MembershipAudit, MetricDefinition, MonitorDefinition, NODE_PREFIX, POLICY_NAME,
-    PendingRotation, ProfileValue, ROTATION_NAME, RolloutDefinition, RolloutState, RolloutUndo,
-    RuleSetDefinition, SNOOZE_LIST_PREFIX, SNOOZE_PREFIX, SegmentValue, SettingValue,
-    SilenceDefinition, SnoozeDefinition, SuiteDefinition, TIME_RESET_NAME, TableDefinition,
-    TestResultValue, TimeReset, TriggerDefinition, VERSION_HOLD_NAME, VersionHold,
+    KeyDefinition, LabelDefinition, LearningDefinition, LearningJob, Lineage, ListDefinition,
+    MEMBERSHIP_AUDIT_PREFIX, MemberLocation, MemberValue, MembershipAudit, MetricDefinition,
+    MonitorDefinition, NODE_PREFIX, POLICY_NAME, PendingRotation, ProfileValue, Quarantine,
+    ROTATION_NAME, RolloutDefinition, RolloutState, RolloutUndo, RuleSetDefinition,
+    SNOOZE_LIST_PREFIX, SNOOZE_PREFIX, SegmentValue, SettingValue, SilenceDefinition,
+    SnoozeDefinition, SuiteDefinition, TIME_RESET_NAME, TableDefinition, TestResultValue,
+    TimeReset, TriggerDefinition, VERSION_HOLD_NAME, ValidationEntry, VersionHold,
 };
 use super::{Kind, NamePattern, PartsOf, Properties, Reference, validate_text};
 use crate::model::ModelObject;
@@ -106,6 +107,16 @@ kinds! {
         /// The account of all rollouts: `account`.
         AutomationAccount(NamePattern::Exact(AUTOMATION_ACCOUNT_NAME)): AutomationAccount,
     },
+    /// The retraining of a model.
+    Learning = "learning": LearningDefinition {},
+    /// The progress of a learning job.
+    LearningJob = "learning_job": LearningJob {},
+    /// Labels that no training set may use.
+    Quarantine = "quarantine": Quarantine {},
+    /// The origin of a model version.
+    Lineage = "lineage": Lineage {},
+    /// The validation of a model version.
+    Validation = "validation": ValidationEntry {},
     /// A kind for tests, to show what a new one takes: this row and one file.
     #[cfg(test)]
     Dummy = "dummy": super::definition::DummyDefinition {},

@@ -22,8 +22,11 @@ pub const COMMAND_MAGIC: [u8; 4] = *b"VDCM";
 /// Version 6 allows encoders, trees and imported models, and the keys of flows that came with them.
 /// Version 7 runs experiments, and replicates checkpoints and the key for hashes of units.
 /// Version 8 runs rollouts, and has the kinds of monitoring, model tests and alerts.
-pub const COMMAND_VERSION: u16 = 8;
+/// Version 9 runs learning jobs, and records lineage and the senders of labels.
+pub const COMMAND_VERSION: u16 = 9;
 
+/// The first version of the cluster that runs learning jobs.
+pub const LEARNING_SINCE: u16 = 9;
 /// The first version of the cluster that runs rollouts.
 pub const ROLLOUTS_SINCE: u16 = 8;
 /// The first version of the cluster that runs experiments: their kinds, records and checkpoints.

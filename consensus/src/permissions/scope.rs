@@ -162,6 +162,11 @@ mod tests {
             | ObjectKind::TestResult
             | ObjectKind::Trigger
             | ObjectKind::Silence
+            | ObjectKind::Learning
+            | ObjectKind::LearningJob
+            | ObjectKind::Quarantine
+            | ObjectKind::Lineage
+            | ObjectKind::Validation
             | ObjectKind::Member
             | ObjectKind::Setting => (false, false),
         }

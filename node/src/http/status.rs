@@ -38,6 +38,9 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::ChangeConflict
         | Code::ChangeTooOld
         | Code::ExperimentState
+        | Code::JobState
+        | Code::JobLimit
+        | Code::RebuildRefused
         | Code::RolloutState
         | Code::MembershipRefused
         | Code::AuthorityRefused => StatusCode::CONFLICT,
@@ -69,6 +72,8 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::ExperimentCollision
         | Code::ExperimentUnderpowered
         | Code::ExperimentLimit
+        | Code::LearningInvalid
+        | Code::ValidationOverdue
         | Code::RolloutInvalid
         | Code::SuiteInvalid
         | Code::DriftData

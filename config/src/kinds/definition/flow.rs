@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use super::{
-    CodeLevel, FlowTest, ModelChoice, ModelSelection, Outcome, PrincipalReasonsDefinition,
-    RiskModelDefinition, ScoreDefinition, validate_own_name,
+    CodeLevel, FlowTest, FlowTraining, ModelChoice, ModelSelection, Outcome,
+    PrincipalReasonsDefinition, RiskModelDefinition, ScoreDefinition, validate_own_name,
 };
 use crate::fault::BoundedFaults;
 use crate::kinds::{
@@ -45,6 +45,9 @@ pub struct FlowDefinition {
     /// The label object that says what became of the flow's decisions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
+    /// What training sets may take from the flow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub training: Option<FlowTraining>,
     /// Input fields.
     pub fields: IndexMap<String, Field>,
     /// Rule sets of the hard and scoring stages.

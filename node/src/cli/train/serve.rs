@@ -356,6 +356,7 @@ fn put_model(definition: &mut FlowDefinition, manifest: &ModelManifest) {
 
 fn empty_flow() -> FlowDefinition {
     FlowDefinition {
+        training: None,
         flow: String::new(),
         description: None,
         owner: None,

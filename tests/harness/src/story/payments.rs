@@ -1,11 +1,20 @@
 //! The payments and the models of `docs/examples/rollback`.
 
+use std::path::Path;
+
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
 
 /// The folder of the example.
 pub const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/examples/rollback");
+
+/// The true weights of amount, distance and abroad, and the intercept.
+pub type World = [f64; 4];
+/// The world in which large and distant payments are fraud.
+pub const USUAL: World = [0.006, 0.05, 1.0, -6.5];
+/// The world after a drift: the amount says little, and the place more.
+pub const DRIFTED: World = [-0.001, 0.07, 2.0, -3.9];
 
 /// A payment for the flow `checkout`.
 #[derive(Debug, Clone, Copy)]
@@ -22,11 +31,17 @@ impl Payment {
     /// Returns the payment of a number. Each has its own card.
     #[must_use]
     pub fn numbered(number: u64) -> Self {
+        Self::in_world(number, &USUAL)
+    }
+
+    /// Returns the payment of a number, with its truth in a world.
+    #[must_use]
+    pub fn in_world(number: u64, world: &World) -> Self {
         let mut random = ChaCha8Rng::seed_from_u64(number);
         let (amount, distance) = (random.random_range(1..=1_000), random.random_range(0..=100));
         let features = [amount, distance, u32::from(random.random_bool(0.2))];
         let payment = Self { card: number, features, is_fraud: false };
-        Self { is_fraud: random.random_bool(payment.score(&[0.006, 0.05, 1.0, -6.5])), ..payment }
+        Self { is_fraud: random.random_bool(payment.score(world)), ..payment }
     }
 
     /// Returns the probability by a logistic regression: three weights, then the intercept.
@@ -66,4 +81,22 @@ pub fn push_arguments(model: &str) -> Vec<String> {
     let columns = file("columns.json".to_owned());
     let push = ["model", "push", &graph, "--name", model, "--labels", "good,fraud"];
     push.into_iter().chain(["--columns", &columns, "--golden", &golden]).map(String::from).collect()
+}
+
+/// Writes past payments of the usual world into a folder. Returns the two commands of `verdict` that
+/// train a network on them, and push it as `champion`.
+///
+/// # Errors
+/// The folder cannot be written.
+pub fn champion_commands(folder: &Path, network: &str) -> std::io::Result<[Vec<String>; 2]> {
+    let line = |Payment { features: [amount, distance, abroad], is_fraud, .. }| {
+        format!("{amount},{distance},{abroad},{}\n", if is_fraud { "fraud" } else { "good" })
+    };
+    let lines: String = (1 << 40..).take(2_000).map(Payment::numbered).map(line).collect();
+    let [data, out] = ["past.csv", "champion"].map(|name| folder.join(name).display().to_string());
+    std::fs::write(&data, format!("amount,distance,abroad,review\n{lines}"))?;
+    let train =
+        ["train", "--data", &data, "--label", "review", "--network", network, "--out", &out];
+    let push = ["model", "push", &out, "--name", "champion"];
+    Ok([train.map(String::from).into(), push.map(String::from).into()])
 }

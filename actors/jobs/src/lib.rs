@@ -1,0 +1,1 @@
+//! Learning jobs on one node: the encrypted set and the bounded process.

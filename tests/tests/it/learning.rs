@@ -1,0 +1,18 @@
+//! Continuous learning on real processes.
+
+#[path = "learning/control.rs"]
+mod control;
+#[path = "learning/jobs.rs"]
+mod jobs;
+#[path = "learning/labels.rs"]
+mod labels;
+#[path = "learning/lineage.rs"]
+mod lineage;
+#[path = "learning/methods.rs"]
+mod methods;
+#[path = "learning/sets.rs"]
+mod sets;
+#[path = "learning/story.rs"]
+mod story;
+#[path = "learning/support.rs"]
+pub mod support;

@@ -1,0 +1,1 @@
+//! Jobs from their trigger to their rollout.

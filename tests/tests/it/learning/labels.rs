@@ -1,0 +1,1 @@
+//! Senders of labels, quarantine and control groups.

@@ -1,0 +1,1 @@
+//! Lineage, validation and rebuilds.
