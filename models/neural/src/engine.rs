@@ -28,7 +28,7 @@ use std::sync::Arc;
 use verdict_config::model::{Contribution, ModelManifest, ModelOutput, ModelRow};
 
 pub(crate) use anomaly::AnomalyModel;
-pub(crate) use classifier::{Classifier, Distance, Spread, energy};
+pub(crate) use classifier::{Classifier, Distance, LINEAR, ONLINE_STATE, Spread, energy};
 pub(crate) use layers::LayerModel;
 pub use layers::layer_reference_logits;
 

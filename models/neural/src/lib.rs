@@ -6,7 +6,7 @@
 //! [`Dataset::from_csv`] reads labelled rows and [`train`] creates a [`Model`]. [`Model::to_files`]
 //! writes its folder and [`Model::from_files`] reads it elsewhere. [`Model::predict`] returns
 //! calibrated probabilities and a distance from the training data. [`Model::explain`] returns the
-//! words and values that caused them.
+//! words and values that caused them. [`retrain`] derives a new version from a model and new rows.
 //!
 //! Each kind of model has an [`Engine`], which computes its outputs. A node prepares single rows and
 //! runs them in batches ([`Model::prepare`], [`Model::run`]).
@@ -53,6 +53,7 @@ mod model;
 pub mod network;
 mod occlusion;
 mod onnx;
+mod retraining;
 mod split;
 mod training;
 
@@ -73,6 +74,7 @@ pub use levels::{Grouping, Level, LevelGroups};
 pub use model::scope::{LevelReport, ScopeReport};
 pub use model::{CALIBRATION_FILE, EvaluationReport, Model, reference_profile};
 pub use occlusion::log_odds;
+pub use retraining::{LabelledRows, Retrained, Retraining, resolve_method, retrain};
 pub use split::{is_in_part, row_hash};
 pub use training::TreeOptions;
 pub use training::ensemble::{EnsembleMember, EnsembleMethod, EnsembleOptions};

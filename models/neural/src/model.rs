@@ -87,6 +87,13 @@ impl Model {
         self
     }
 
+    /// Returns the model with the content hash of the version that it was derived from.
+    #[must_use]
+    pub fn with_parent(mut self, content_hash: String) -> Self {
+        self.manifest.parent = Some(content_hash);
+        self
+    }
+
     /// Returns the model with another reference profile in its manifest.
     #[must_use]
     pub fn with_reference_profile(mut self, profile: serde_json::Value) -> Self {
@@ -247,6 +254,11 @@ impl Model {
     }
 
     fn classifier(&self) -> Option<&Classifier> {
+        self.engine_as()
+    }
+
+    /// Returns the engine, if it is of this type.
+    pub(crate) fn engine_as<E: Engine>(&self) -> Option<&E> {
         self.engine.as_any().downcast_ref()
     }
 }

@@ -12,21 +12,21 @@ mod distillation;
 pub(crate) mod ensemble;
 mod fine_tuning;
 mod finish;
-mod fitting;
+pub(crate) mod fitting;
 mod forest;
 pub(crate) mod head;
 mod host;
-mod layers;
+pub(crate) mod layers;
 mod linear;
 mod options;
 mod phases;
 mod recipe;
-mod run;
+pub(crate) mod run;
 mod schedule;
 mod split;
 mod state;
 mod table;
-mod trees;
+pub(crate) mod trees;
 mod usage;
 
 use indexmap::IndexMap;
@@ -229,7 +229,7 @@ fn recipe(dataset: &Dataset, options: &TrainOptions, network: Network) -> Recipe
     recipe
 }
 
-fn set_metrics(metrics: &mut IndexMap<String, f64>, report: &EvaluationReport) {
+pub(crate) fn set_metrics(metrics: &mut IndexMap<String, f64>, report: &EvaluationReport) {
     *metrics = report.metrics().into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
 }
 

@@ -106,6 +106,10 @@ pub struct Booster<'a> {
     /// The probabilities that belong to the margins.
     probabilities: Vec<f64>,
     rounds: Vec<Round>,
+    /// The trees of the forest that this training extends. They are not part of `parts`.
+    earlier: Vec<Tree>,
+    /// Factor of the weight of each row of the table; empty if all are 1.
+    row_weights: &'a [f64],
 }
 
 impl<'a> Booster<'a> {
@@ -145,9 +149,53 @@ impl<'a> Booster<'a> {
             probabilities: vec![0.0; margins.len()],
             margins,
             rounds: Vec::new(),
+            earlier: Vec::new(),
+            row_weights: &[],
         };
         booster.advance(train, &[]);
         Ok(booster)
+    }
+
+    /// Makes a new booster add its trees to those of a forest, beginning at the forest's margins.
+    /// `row_weights` has a weight of 0 or more for each row of the table.
+    ///
+    /// # Errors
+    /// [`TreeError::Invalid`] if the forest does not fit the table or [`Self::can_extend`] is false,
+    /// if a weight is out of range, or if the booster has rounds.
+    pub fn on_top_of(mut self, forest: &Forest, row_weights: &'a [f64]) -> Result<Self, TreeError> {
+        let (table, parts) = (self.table, forest.parts());
+        ensure!(
+            self.rounds.is_empty()
+                && Self::can_extend(forest)
+                && (parts.features, forest.labels())
+                    == (table.columns.len(), table.label_weights.len()),
+            "boosting cannot continue from this forest"
+        );
+        ensure!(
+            row_weights.len() == table.labels.len()
+                && row_weights.iter().all(|weight| weight.is_finite() && *weight >= 0.0),
+            "each row needs a weight of 0 or more"
+        );
+        self.margins.clear();
+        for row in 0..table.labels.len() {
+            let values: Vec<f64> = table.columns.iter().map(|column| column.values[row]).collect();
+            self.margins.extend(forest.margins(&[&values])?);
+        }
+        self.parts = parts.clone();
+        self.earlier = std::mem::take(&mut self.parts.trees);
+        self.probabilities = vec![0.0; self.margins.len()];
+        self.row_weights = row_weights;
+        self.advance(self.train, &[]);
+        Ok(self)
+    }
+
+    /// Returns whether the margins of a forest are logits of one distribution. Those of a random
+    /// forest, or of one classifier for each label, are not.
+    #[must_use]
+    pub fn can_extend(forest: &Forest) -> bool {
+        let parts = forest.parts();
+        forest.labels() <= LABELS_MAX
+            && matches!((parts.link, parts.base.len()), (Link::Logistic, 1) | (Link::Softmax, _))
     }
 
     /// Returns the quality after each round so far.
@@ -159,7 +207,8 @@ impl<'a> Booster<'a> {
     /// Returns the number of rounds whose trees are sure to fit in a [`Forest`].
     #[must_use]
     pub fn rounds_max(&self) -> usize {
-        Forest::NODES_MAX / (2 * self.options.leaves_max * self.outputs())
+        let earlier: usize = self.earlier.iter().map(|tree| tree.nodes.len()).sum();
+        Forest::NODES_MAX.saturating_sub(earlier) / (2 * self.options.leaves_max * self.outputs())
     }
 
     /// Adds one tree for each margin.
@@ -202,13 +251,14 @@ impl<'a> Booster<'a> {
         Ok(())
     }
 
-    /// Returns the forest of the first `rounds` rounds.
+    /// Returns the forest of the first `rounds` rounds, after the trees that it extends.
     ///
     /// # Errors
     /// [`TreeError::Invalid`] if it has too many nodes: see [`Self::rounds_max`].
     pub fn forest(&self, rounds: usize) -> Result<Forest, TreeError> {
         let mut parts = self.parts.clone();
         parts.trees.truncate(rounds.saturating_mul(self.outputs()));
+        parts.trees.splice(..0, self.earlier.iter().cloned());
         Forest::new(parts)
     }
 
@@ -216,11 +266,15 @@ impl<'a> Booster<'a> {
         self.parts.base.len()
     }
 
+    fn weight(&self, row: usize) -> f64 {
+        self.table.weight(row) * self.row_weights.get(row).copied().unwrap_or(1.0)
+    }
+
     /// Returns the derivatives of a row's weighted loss by one margin.
     fn derivatives(&self, row: usize, output: usize) -> Sums {
         let probability = self.probabilities[row * self.outputs() + output];
         let label = if self.outputs() == 1 { 1 } else { output as u32 };
-        let weight = self.table.weight(row);
+        let weight = self.weight(row);
         Sums {
             gradient: weight * (probability - f64::from(self.table.labels[row] == label)),
             hessian: weight * probability * (1.0 - probability),
@@ -247,9 +301,8 @@ impl<'a> Booster<'a> {
             }
             let shares = self.parts.link.probabilities(margins);
             self.probabilities[range].copy_from_slice(&shares[shares.len() - outputs..]);
-            loss -=
-                self.table.weight(row) * shares[self.table.labels[row] as usize].max(1e-15).ln();
-            weight += self.table.weight(row);
+            loss -= self.weight(row) * shares[self.table.labels[row] as usize].max(1e-15).ln();
+            weight += self.weight(row);
         }
         if weight > 0.0 { loss / weight } else { 0.0 }
     }

@@ -53,7 +53,9 @@ pub enum Precision {
 }
 
 impl Precision {
-    fn round(self, value: f64) -> f64 {
+    /// Returns a value as the trees see it.
+    #[must_use]
+    pub fn round(self, value: f64) -> f64 {
         match self {
             Self::Single => f64::from(value as f32),
             Self::Double => value,

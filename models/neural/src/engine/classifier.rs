@@ -18,8 +18,13 @@ use crate::kernel::{self, KernelScratch};
 use crate::network::NetworkWeights;
 use crate::{ModelFiles, NeuralError};
 
+/// Name of a network that has only the linear path.
+pub const LINEAR: &str = "linear";
+/// Name of the file from which online learning continues a linear network. Scores ignore it.
+pub const ONLINE_STATE: &str = "online.safetensors";
+
 pub const ENTRY: EngineEntry = EngineEntry {
-    networks: &["ngram_mlp", "tabular_mlp", "joined_mlp"],
+    networks: &["ngram_mlp", "tabular_mlp", "joined_mlp", LINEAR],
     read: |manifest, files| Ok(Arc::new(folder::read(manifest, files)?)),
 };
 
@@ -128,7 +133,9 @@ pub fn energy(logits: &[f32]) -> f32 {
 /// A network with its features.
 #[derive(Debug, Clone)]
 pub struct Classifier {
-    space: FeatureSpace,
+    pub space: FeatureSpace,
+    /// The file [`ONLINE_STATE`], if the folder has it. The job that reads it checks it.
+    pub online_state: ModelFiles,
     /// The weights, with the table accumulated for serving.
     weights: NetworkWeights,
     /// The rows of number columns as trained.
@@ -146,7 +153,7 @@ impl Classifier {
             .map(|range| weights.table[range.start * width..range.end * width].to_vec())
             .collect();
         space.accumulate(&mut weights.table, width);
-        Self { space, weights, trained_numbers, distance }
+        Self { space, online_state: ModelFiles::new(), weights, trained_numbers, distance }
     }
 
     /// Returns the weights as trained.
@@ -268,7 +275,8 @@ impl Engine for Classifier {
 
     fn bytes(&self) -> usize {
         let numbers: usize = self.trained_numbers.iter().map(Vec::len).sum();
-        (self.weights.shape.weights() + numbers) * 4 + self.space.bytes()
+        let state: usize = self.online_state.values().map(Vec::len).sum();
+        (self.weights.shape.weights() + numbers) * 4 + self.space.bytes() + state
     }
 
     fn files(&self) -> ModelFiles {

@@ -47,7 +47,7 @@ pub struct ScaleFile {
 /// A checked table of points.
 #[derive(Debug, Clone)]
 pub struct ScorecardModel {
-    scale: ScaleFile,
+    pub scale: ScaleFile,
     /// The file as people wrote it.
     table: Vec<u8>,
     /// Position of the risky label.

@@ -69,7 +69,12 @@ pub struct TensorReader<'a>(SafeTensors<'a>);
 impl<'a> TensorReader<'a> {
     /// Opens the weights of a folder.
     pub fn open(files: &'a ModelFiles) -> Result<Self, NeuralError> {
-        open(files, WEIGHTS).map(Self)
+        Self::open_file(files, WEIGHTS)
+    }
+
+    /// Opens another file of tensors.
+    pub fn open_file(files: &'a ModelFiles, name: &str) -> Result<Self, NeuralError> {
+        open(files, name).map(Self)
     }
 
     /// Returns the names of all tensors, in any order.

@@ -6,7 +6,7 @@
 
 mod members;
 mod options;
-mod weights;
+pub(crate) mod weights;
 
 use std::collections::BTreeSet;
 

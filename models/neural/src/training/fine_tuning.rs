@@ -125,9 +125,11 @@ fn fit(
         validation: &split.validation,
         labels: &dataset.labels,
         label_weights: &label_weights(dataset, &split.train, options),
+        row_weights: &[],
         soft_targets: None,
     };
     let identity = format!("{} {}", encoder.fingerprint(), texts.dropout);
     let options = FitOptions { identity, ..FitOptions::new(options, DEFAULT_EPOCHS, DEFAULT_RATE) };
-    Fitting { learner: &texts, examples, options: &options, device: &device }.run(network, host)
+    Fitting { learner: &texts, examples, options: &options, device: &device, consolidation: None }
+        .run(network, host)
 }

@@ -5,6 +5,7 @@
 //! A run that continues from a checkpoint therefore ends with the weights of an uninterrupted run.
 
 mod checkpoint;
+mod consolidation;
 mod optimiser;
 
 use burn::module::Module;
@@ -19,6 +20,7 @@ use crate::dropout::Dropout;
 use crate::model::highest;
 use crate::network::tensor_values;
 use checkpoint::{RunState, tensor_bytes};
+pub(crate) use consolidation::Consolidation;
 use optimiser::{FlatTensors, Optimiser, Update, flatten_gradients, with_weights};
 
 /// First purpose numbers of the random sequences of epochs and of steps.
@@ -60,6 +62,8 @@ pub(crate) struct Examples<'a> {
     pub labels: &'a [u32],
     /// The weight of each label.
     pub label_weights: &'a [f32],
+    /// Factor of the weight of every row; empty if all are 1.
+    pub row_weights: &'a [f32],
     /// Probabilities `[all rows, labels]` that replace the labels as targets of training.
     pub soft_targets: Option<&'a [f32]>,
 }
@@ -123,6 +127,8 @@ pub(crate) struct Fitting<'a, L> {
     pub options: &'a FitOptions,
     /// The device of the network, with autodiff.
     pub device: &'a Device,
+    /// A pull towards earlier weights. [`FitOptions::identity`] must describe it.
+    pub consolidation: Option<&'a Consolidation>,
 }
 
 impl<L: Learner> Fitting<'_, L> {
@@ -163,7 +169,8 @@ impl<L: Learner> Fitting<'_, L> {
     }
 
     fn checkpoint_key(&self, weights: &FlatTensors) -> String {
-        let Examples { train, validation, labels, label_weights, soft_targets } = self.examples;
+        let Examples { train, validation, labels, label_weights, row_weights, soft_targets } =
+            self.examples;
         let mut hash = Sha256::new();
         hash.update(&self.options.identity);
         hash.update(format!("{:?} {label_weights:?} {}", self.options, train.len()));
@@ -172,6 +179,7 @@ impl<L: Learner> Fitting<'_, L> {
             self.learner.hash_row(row, &mut hash);
         }
         soft_targets.into_iter().flatten().for_each(|target| hash.update(target.to_le_bytes()));
+        row_weights.iter().for_each(|weight| hash.update(weight.to_le_bytes()));
         weights.iter().for_each(|tensor| hash.update(tensor_bytes(tensor)));
         format!("network-{}", hex::encode(&hash.finalize()[..12]))
     }
@@ -206,7 +214,10 @@ impl<L: Learner> Fitting<'_, L> {
             }
             let step = self.steps_done(state);
             let current = with_weights(network.clone(), state.optimiser.weights.clone());
-            let (loss, gradients) = self.differentiate(&current, batch, step);
+            let (loss, mut gradients) = self.differentiate(&current, batch, step);
+            if let Some(consolidation) = self.consolidation {
+                gradients = consolidation.add_gradients(&state.optimiser.weights, gradients);
+            }
             let rate = self.options.rate * self.options.schedule.factor(step, steps_max);
             let update = Update { step, rate, weight_decay, gradient_norm_max };
             let norm = state.optimiser.step(gradients, &update);
@@ -284,15 +295,16 @@ impl<L: Learner> Fitting<'_, L> {
 
     /// Returns the smoothed, weighted targets `[rows, labels]`.
     fn targets(&self, rows: &[usize]) -> Tensor<2> {
-        let Examples { labels, label_weights, soft_targets, .. } = self.examples;
+        let Examples { labels, label_weights, row_weights, soft_targets, .. } = self.examples;
         let (count, smoothing) = (label_weights.len(), self.options.label_smoothing);
         let mut targets = Vec::with_capacity(rows.len() * count);
         for &row in rows {
             let label = labels[row] as usize;
+            let weight = label_weights[label] * row_weights.get(row).copied().unwrap_or(1.0);
             targets.extend((0..count).map(|index| {
                 let hard = f32::from(u8::from(index == label));
                 let share = soft_targets.map_or(hard, |soft| soft[row * count + index]);
-                label_weights[label] * (share * (1.0 - smoothing) + smoothing / count as f32)
+                weight * (share * (1.0 - smoothing) + smoothing / count as f32)
             }));
         }
         Tensor::from_data(TensorData::new(targets, [rows.len(), count]), self.device)

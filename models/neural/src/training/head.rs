@@ -306,7 +306,7 @@ pub(super) fn train(
 }
 
 /// Reports the progress of a stage, and ends the training if the host asks for it.
-pub(super) fn advance(
+pub(crate) fn advance(
     host: &mut dyn TrainHost,
     done: usize,
     total: usize,

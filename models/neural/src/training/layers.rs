@@ -43,7 +43,7 @@ pub struct LayerOptions {
 }
 
 /// Returns whether this module trains a network.
-pub(super) const fn trains(network: Network) -> bool {
+pub(crate) const fn trains(network: Network) -> bool {
     matches!(
         network,
         Network::Cnn | Network::Lstm | Network::Gru | Network::Transformer | Network::Layers
@@ -112,10 +112,12 @@ pub(super) fn train(
             validation: &split.validation,
             labels: &set.dataset.labels,
             label_weights: &super::label_weights(dataset, &split.train, options),
+            row_weights: &[],
             soft_targets: set.targets.as_deref(),
         },
         options: &fit_options(options, &file, &plan, set.train.len()),
         device: &device,
+        consolidation: None,
     }
     .run(LayerNetwork::new(&plan, plan.initial_weights(options.seed), &device), host)?;
     let report = TrainReport {
@@ -172,7 +174,12 @@ fn fit_space(
     Ok(InputSpace::new(columns, vocabulary, tokens_max, fit_features(columns, &rows)))
 }
 
-fn fit_options(options: &TrainOptions, file: &NetworkFile, plan: &Plan, rows: usize) -> FitOptions {
+pub(crate) fn fit_options(
+    options: &TrainOptions,
+    file: &NetworkFile,
+    plan: &Plan,
+    rows: usize,
+) -> FitOptions {
     let common = FitOptions::new(options, DEFAULT_EPOCHS, DEFAULT_RATE);
     // The targets of a teacher are smooth already.
     let smoothing = if options.teacher.is_some() { 0.0 } else { DEFAULT_LABEL_SMOOTHING };
@@ -187,7 +194,7 @@ fn fit_options(options: &TrainOptions, file: &NetworkFile, plan: &Plan, rows: us
 }
 
 /// Fits the temperature and the distance on validation rows, and returns their probabilities.
-fn calibrate<'a>(
+pub(crate) fn calibrate<'a>(
     model: &mut LayerModel,
     manifest: &mut ModelManifest,
     validation: impl Iterator<Item = (&'a LayerInput, u32)>,
@@ -214,9 +221,10 @@ fn describe_layers(plan: &Plan) -> ReportTable {
     ReportTable::new("Layers", &["layer", "output", "weights"], rows)
 }
 
-struct LayerLearner<'a> {
-    plan: &'a Plan,
-    inputs: &'a [LayerInput],
+/// The inputs of all rows, for the training loop.
+pub(crate) struct LayerLearner<'a> {
+    pub plan: &'a Plan,
+    pub inputs: &'a [LayerInput],
 }
 
 impl Learner for LayerLearner<'_> {

@@ -157,7 +157,7 @@ impl Phases<'_> {
     ) -> Result<(FeatureSpace, NetworkWeights), NeuralError> {
         let space = self.space(all);
         let rows = self.encode(&space, all);
-        let none = EncodedRows { rows: Vec::new(), labels: Vec::new(), targets: Vec::new() };
+        let none = EncodedRows::default();
         let options = self.run_options(&space, all, Some(calibrated));
         let members = run::run(&options, &rows, &none, self.host)?.weights;
         let weights = match self.linear_path(&options, &rows) {
@@ -181,6 +181,7 @@ impl Phases<'_> {
             rows: rows.iter().map(|row| space.encode(&dataset.rows[*row], true)).collect(),
             labels: rows.iter().map(|row| dataset.labels[*row]).collect(),
             targets: rows.iter().filter_map(target).flatten().copied().collect(),
+            weights: Vec::new(),
         }
     }
 
@@ -220,6 +221,8 @@ impl Phases<'_> {
             label_weights: label_weights(&self.set.dataset, rows, self.options),
             epochs: first.map(|first| first.epoch),
             schedule: self.options.schedule,
+            initial: None,
+            consolidation: None,
             start: Progress {
                 step: if first.is_some() { first_steps } else { 0 },
                 steps_max: first_steps + second_steps,

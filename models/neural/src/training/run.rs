@@ -1,6 +1,7 @@
 //! One training run: batches, steps, and the best weights on the validation part.
 
 mod checkpoint;
+mod consolidation;
 
 use burn::module::Module;
 use burn::optim::{AdamWConfig, GradientsParams, ModuleOptimizer};
@@ -16,6 +17,7 @@ use crate::network::{Head, LayerWeights, NetworkShape, NetworkWeights, tensor_va
 use crate::training::recipe::Recipe;
 use crate::training::table::{TableOptimiser, TrainingTable};
 use crate::training::{CurvePoint, Progress, Schedule, Store, TrainHost};
+pub use consolidation::BagConsolidation;
 
 /// Purpose numbers of the random sequences, so that one does not affect another.
 const PURPOSE_INITIAL: u64 = 10;
@@ -23,6 +25,7 @@ const PURPOSE_ORDER: u64 = 11;
 const PURPOSE_DROPOUT: u64 = 12;
 
 /// Rows with their labels, encoded for accumulated number columns.
+#[derive(Default)]
 pub struct EncodedRows {
     /// The rows.
     pub rows: Vec<EncodedRow>,
@@ -30,6 +33,8 @@ pub struct EncodedRows {
     pub labels: Vec<u32>,
     /// Probabilities `[rows, labels]` that replace the labels as targets; empty without a teacher.
     pub targets: Vec<f32>,
+    /// Factor of the weight of each row, 1 on average; empty if all are 1.
+    pub weights: Vec<f32>,
 }
 
 /// Options of a training run.
@@ -49,6 +54,10 @@ pub struct RunOptions<'a> {
     pub schedule: Schedule,
     /// Progress of the whole training at the start of this run.
     pub start: Progress,
+    /// Weights to continue from, in place of random ones of the recipe's shape.
+    pub initial: Option<&'a NetworkWeights>,
+    /// A pull towards earlier weights.
+    pub consolidation: Option<&'a BagConsolidation<'a>>,
 }
 
 impl RunOptions<'_> {
@@ -98,6 +107,7 @@ pub fn run(
 ) -> Result<RunResult, NeuralError> {
     let labels = options.label_weights.len();
     let shape = options.recipe.shape(options.space.len(), labels);
+    let shape = options.initial.map_or(shape, |weights| weights.shape);
     if !shape.is_sound() {
         return Err(NeuralError::training("the network would be too large for these columns"));
     }
@@ -186,7 +196,8 @@ impl<'a> RunState<'a> {
     fn new(options: &'a RunOptions<'a>, shape: NetworkShape, train: &EncodedRows) -> Self {
         let recipe = options.recipe;
         let device = Device::flex().autodiff();
-        let mut template = initial_weights(options, shape, &train.rows);
+        let random = || initial_weights(options, shape, &train.rows);
+        let mut template = options.initial.cloned().unwrap_or_else(random);
         let table =
             TrainingTable::new(std::mem::take(&mut template.table), shape.width(), options.space);
         let head = Head::from_weights(&template, &device).with_stable_ids();
@@ -277,6 +288,10 @@ impl<'a> RunState<'a> {
         let logits = self.head.forward(bag.clone(), &masks);
         let scale = -1.0 / (f64::from(total.max(1e-6)) * self.shape.members as f64);
         let loss = (activation::log_softmax(logits, 2) * targets).sum().mul_scalar(scale);
+        let loss = match self.options.consolidation {
+            Some(consolidation) => loss + consolidation.head.penalty(&self.head),
+            None => loss,
+        };
         let mut gradients = loss.backward();
         let bag_gradient = bag.grad_remove(&mut gradients).map(tensor_values).unwrap_or_default();
         let loss = tensor_values(loss).first().copied().unwrap_or(f32::NAN);
@@ -294,7 +309,8 @@ impl<'a> RunState<'a> {
             epsilon: 1e-8,
             weight_decay: recipe.weight_decay,
         };
-        self.table.step(self.options.space, optimiser, |is_number| {
+        let pull = self.options.consolidation.map(BagConsolidation::table_pull);
+        self.table.step(self.options.space, optimiser, pull, |is_number| {
             (share * if is_number { recipe.rate } else { recipe.rate_sparse }) as f32
         });
         f64::from(loss)
@@ -335,13 +351,15 @@ impl<'a> RunState<'a> {
         let mut total = 0.0;
         for (&index, target) in batch.iter().zip(targets.chunks_exact_mut(labels)) {
             let label = train.labels[index] as usize;
-            let weight = self.options.label_weights[label];
+            // The sum leaves out the weights of rows. It would cancel them in a small batch.
+            total += self.options.label_weights[label];
+            let weight = self.options.label_weights[label]
+                * train.weights.get(index).copied().unwrap_or(1.0);
             target.fill(weight * smoothing / labels as f32);
             match train.targets.chunks_exact(labels).nth(index) {
                 Some(shares) => kernel::add_scaled(target, weight * (1.0 - smoothing), shares),
                 None => target[label] += weight * (1.0 - smoothing),
             }
-            total += weight;
         }
         let data = TensorData::new(targets, [1, batch.len(), labels]);
         (Tensor::from_data(data, &self.device), total)

@@ -23,6 +23,13 @@ pub struct TableOptimiser {
     pub weight_decay: f32,
 }
 
+/// Penalty of `stiffness / 2 * (value - anchor)^2` on each value of a table.
+#[derive(Debug, Clone, Copy)]
+pub struct TablePull<'a> {
+    pub anchor: &'a [f32],
+    pub stiffness: &'a [f32],
+}
+
 /// A table of rows with the state of its optimiser.
 pub struct TrainingTable {
     width: usize,
@@ -140,6 +147,7 @@ impl TrainingTable {
         &mut self,
         space: &FeatureSpace,
         optimiser: TableOptimiser,
+        pull: Option<TablePull<'_>>,
         rate: impl Fn(bool) -> f32,
     ) {
         self.unroll_number_gradients(space);
@@ -148,6 +156,12 @@ impl TrainingTable {
             self.slots[feature] = 0;
             self.steps[feature] += 1;
             let rate = rate(self.is_number[feature]);
+            if let Some(TablePull { anchor, stiffness }) = pull {
+                let gradients = &mut self.gradients[index * self.width..][..self.width];
+                for (gradient, at) in gradients.iter_mut().zip(feature * self.width..) {
+                    *gradient += stiffness[at] * (self.values[at] - anchor[at]);
+                }
+            }
             self.update_row(index, feature, rate, optimiser);
         }
         self.touched.clear();

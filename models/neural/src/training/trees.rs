@@ -19,7 +19,7 @@ use super::{
 };
 use crate::engine::trees::TreeModel;
 use crate::{Dataset, Model, NeuralError};
-pub use options::{TreeOptions, check};
+pub use options::{TreeOptions, boost_options, check};
 pub use scorecard::train as train_scorecard;
 
 /// Default for the maximum number of rounds.
@@ -33,7 +33,7 @@ const RANKED_ROWS_MAX: usize = 100;
 /// Maximum number of columns in the ranking.
 const RANKED_COLUMNS_MAX: usize = 15;
 
-fn training_error(error: TreeError) -> NeuralError {
+pub fn training_error(error: TreeError) -> NeuralError {
     NeuralError::training(error.to_string())
 }
 
@@ -121,54 +121,73 @@ impl Trainer<'_> {
         let refit = split.validation.is_empty();
         let stage = if refit { "growing trees on all rows" } else { "growing trees" };
         self.host.stage(stage);
-        let options = options::boost_options(self.options, self.dataset.rows.len());
+        let options = boost_options(self.options, self.dataset.rows.len());
         let mut booster = Booster::new(table, &split.train, &split.validation, options)
             .map_err(training_error)?;
-        if let Some(checkpoint) = self.host.load(Store::Checkpoint, stage)
-            && let Err(error) = booster.resume(&checkpoint)
-        {
-            self.host.note(format!("the trees start again without their checkpoint: {error}"));
-        }
         let rounds_max = wanted.min(booster.rounds_max());
-        let fruitless_max = (FRUITLESS_RATE / options.learning_rate).max(10.0) as u32;
-        let fruitless_max = self.options.patience.unwrap_or(fruitless_max).max(1) as usize;
-        let kept = |rounds: &[Round]| if refit { rounds.len() } else { best_round(rounds) };
-        loop {
-            let done = booster.rounds().len();
-            let is_finished = done >= rounds_max || done - kept(booster.rounds()) >= fruitless_max;
-            let must_stop = self.host.should_stop();
-            let is_due =
-                (done + 1).is_multiple_of(CHECKPOINT_ROUNDS) && self.host.is_checkpoint_due();
-            if must_stop || is_finished || is_due {
-                self.host.save(Store::Checkpoint, stage, &booster.checkpoint());
-            }
-            if must_stop {
-                return Err(NeuralError::Interrupted);
-            }
-            if is_finished {
-                break;
-            }
-            booster.add_round();
-            self.host.progress(Progress {
-                step: done as u64 + 1,
-                steps_max: rounds_max as u64,
-                epoch: done as u32 + 1,
-                epochs_max: rounds_max as u32,
-                loss: booster.rounds()[done].train_loss,
-                refit,
-                ..Progress::default()
-            });
-        }
+        let patience = self.options.patience.unwrap_or(default_patience(options.learning_rate));
+        let patience = (!refit).then_some(patience);
+        let kept = add_rounds(&mut booster, stage, rounds_max, patience, self.host)?;
         self.curve = booster.rounds().to_vec();
-        if !refit && kept(&self.curve) == rounds_max {
+        if !refit && kept == rounds_max {
             let advice = if rounds_max < wanted { "" } else { "--rounds or " };
             self.host.note(format!(
                 "the trees still improved in round {rounds_max}, the last one: raise \
                  {advice}--learning-rate"
             ));
         }
-        booster.forest(kept(&self.curve)).map_err(training_error)
+        booster.forest(kept).map_err(training_error)
     }
+}
+
+/// Returns the number of rounds without a gain after which boosting stops by default.
+pub fn default_patience(learning_rate: f64) -> u32 {
+    (FRUITLESS_RATE / learning_rate).max(10.0) as u32
+}
+
+/// Boosts from the checkpoint `stage` on, and returns the number of rounds to keep. Without
+/// `patience` it keeps all rounds; with it, those up to the best one on validation.
+pub fn add_rounds(
+    booster: &mut Booster<'_>,
+    stage: &str,
+    rounds_max: usize,
+    patience: Option<u32>,
+    host: &mut dyn TrainHost,
+) -> Result<usize, NeuralError> {
+    if let Some(checkpoint) = host.load(Store::Checkpoint, stage)
+        && let Err(error) = booster.resume(&checkpoint)
+    {
+        host.note(format!("the trees start again without their checkpoint: {error}"));
+    }
+    let fruitless_max = patience.unwrap_or(1).max(1) as usize;
+    let refit = patience.is_none();
+    let kept = |rounds: &[Round]| if refit { rounds.len() } else { best_round(rounds) };
+    loop {
+        let done = booster.rounds().len();
+        let is_finished = done >= rounds_max || done - kept(booster.rounds()) >= fruitless_max;
+        let must_stop = host.should_stop();
+        let is_due = (done + 1).is_multiple_of(CHECKPOINT_ROUNDS) && host.is_checkpoint_due();
+        if must_stop || is_finished || is_due {
+            host.save(Store::Checkpoint, stage, &booster.checkpoint());
+        }
+        if must_stop {
+            return Err(NeuralError::Interrupted);
+        }
+        if is_finished {
+            break;
+        }
+        booster.add_round();
+        host.progress(Progress {
+            step: done as u64 + 1,
+            steps_max: rounds_max as u64,
+            epoch: done as u32 + 1,
+            epochs_max: rounds_max as u32,
+            loss: booster.rounds()[done].train_loss,
+            refit,
+            ..Progress::default()
+        });
+    }
+    Ok(kept(booster.rounds()))
 }
 
 /// Returns the first round, from 1, with the lowest validation loss to six decimal places.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use verdict_config::model::{ModelManifest, ModelTask};
 
-use super::{Classifier, Distance};
+use super::{Classifier, Distance, ONLINE_STATE};
 use crate::features::stored::{ColumnFile, read_space, write_space};
 use crate::folder::tensors::{TensorReader, TensorWriter};
 use crate::folder::{FEATURES, FORMAT, check_features, native_files, read_json};
@@ -35,7 +35,9 @@ pub fn write(classifier: &Classifier) -> ModelFiles {
     }
     let columns = write_space(&classifier.space, &mut tensors);
     let features = FeaturesFile { format: FORMAT, shape, distance: classifier.distance, columns };
-    native_files(&features, &tensors)
+    let mut files = native_files(&features, &tensors);
+    files.extend(classifier.online_state.clone());
+    files
 }
 
 /// Reads the model of a folder.
@@ -68,5 +70,7 @@ pub fn read(manifest: &ModelManifest, files: &ModelFiles) -> Result<Classifier, 
     let table = tensors.floats("table", &[shape.features, shape.width()])?;
     let bias = tensors.floats("bias", &[shape.width()])?;
     let weights = NetworkWeights { shape, table, bias, layers };
-    Ok(Classifier::new(space, weights, distance))
+    let state = files.get(ONLINE_STATE).map(|bytes| (ONLINE_STATE.to_owned(), bytes.clone()));
+    let online_state = state.into_iter().collect();
+    Ok(Classifier { online_state, ..Classifier::new(space, weights, distance) })
 }

@@ -62,6 +62,11 @@ pub fn flatten_gradients(network: &impl Module, gradients: Gradients) -> FlatTen
     read(network, Some(gradients)).tensors
 }
 
+/// Returns the values of a network's trainable parameters.
+pub fn flatten_weights(network: &impl Module) -> FlatTensors {
+    read(network, None).tensors
+}
+
 /// Returns a network with other values of its trainable parameters.
 pub fn with_weights<M: Module>(network: M, weights: FlatTensors) -> M {
     network.map(&mut Writer(weights.into_iter()))
