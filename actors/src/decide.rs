@@ -205,7 +205,7 @@ impl<'a> Decision<'a> {
     }
 
     fn begin(&self, id: DecisionId, request: DecideRequest) -> Result<Session, RuntimeError> {
-        Ok(self.served.flow.begin(BeginOptions {
+        let mut session = self.served.flow.begin(BeginOptions {
             request,
             flags: &self.source.flags,
             region: self.core.region_in(self.state),
@@ -213,7 +213,13 @@ impl<'a> Decision<'a> {
             received_at: self.timing.received_at,
             revision: self.state.revision,
             snoozes: &[],
-        })?)
+        })?;
+        if self.served.flow.definition().control_percent().is_some()
+            && let Some(secret) = self.core.log.unit_key()
+        {
+            session.draw_control_group(&secret);
+        }
+        Ok(session)
     }
 
     /// Runs rules and models, and concludes.

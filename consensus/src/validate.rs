@@ -3,6 +3,7 @@
 //! Checks are pure and equal on every node. The proposer does deeper checks, such as compiling
 //! rules and flows. Their assumptions are part of the change set as its requirements.
 
+mod learning_features;
 mod model_features;
 mod rollout_steps;
 
@@ -96,6 +97,7 @@ impl Validator for DefinitionValidator {
     fn check_catalogue(&self, next: &Catalogue, touched: &[ObjectId]) -> Faults {
         let mut faults = check_ownership(next, touched);
         faults.extend(model_features::check(next, touched));
+        faults.extend(learning_features::check(next, touched));
         for (position, snooze) in snoozes_of(next, touched) {
             let path = format!("changes[{position}].body");
             let found = check_snooze(next, &snooze).into_iter();

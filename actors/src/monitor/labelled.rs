@@ -84,7 +84,9 @@ impl Store {
                 [decision.outcome, Outcome::Approve]
                     .map(|outcome| costs.cost(outcome, truth.positive, amount))
             });
-            let predicted = decision.outcome != Outcome::Approve;
+            // A control group approves what the score has detected.
+            let predicted =
+                decision.outcome != Outcome::Approve || decision.control_group.is_some();
             let label = Label {
                 weight,
                 score: score_of(&decision),

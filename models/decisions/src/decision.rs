@@ -1,7 +1,9 @@
 //! Decision: the struct whose JSON clients receive.
 //!
 //! Members have a fixed order and are always present; a member that does not apply is `null` or
-//! empty. Values of sensitive fields are redacted before they are stored here. Text that a flow
+//! empty. Only `control_group` is left out, so that flows without one keep their responses.
+//!
+//! Values of sensitive fields are redacted before they are stored here. Text that a flow
 //! knows at compile time is shared, so a response needs few allocations.
 
 mod evidence;
@@ -82,6 +84,16 @@ pub struct Decision {
     pub took_us: u64,
     /// Quality of the window values; `null` for a flow without windows.
     pub windows: Option<WindowsReport>,
+    /// Present only if the score declined, and the flow approved the request for its control group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub control_group: Option<ControlGroup>,
+}
+
+/// The control group that a decision is in.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ControlGroup {
+    /// The share of the score's declines that the flow approves, in percent.
+    pub percent: f64,
 }
 
 /// Quality of the window values of a decision.

@@ -291,7 +291,10 @@ impl Explainer<'_> {
         hits.sort_by_key(|(rank, _)| *rank);
         let mut outcomes: Vec<OutcomeTrace> = hits.into_iter().map(|(_, trace)| trace).collect();
         if let Some(level) = self.assessment.level {
-            outcomes.push(plain(format!("level:{level}"), level_outcome(&flow.definition, level)));
+            let suppressed = self.assessment.control_percent.is_some();
+            let outcome = level_outcome(&flow.definition, level);
+            outcomes.push(OutcomeTrace { source: format!("level:{level}"), outcome, suppressed });
+            outcomes.extend(suppressed.then(|| plain("control_group".into(), Outcome::Approve)));
         }
         for why in &self.assessment.abstained {
             outcomes.push(plain(format!("abstain:{}", why.as_str()), abstention));

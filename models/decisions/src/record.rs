@@ -25,7 +25,7 @@ use verdict_config::{Code, EvaluationVersion, TimestampMs};
 pub use compact::RecordTemplate;
 pub use stored::{StoredCall, StoredFlag, StoredScores, StoredValue};
 
-use crate::decision::{Exposure, ExposureKind};
+use crate::decision::{ControlGroup, Exposure, ExposureKind};
 use crate::stage::RulesFailure;
 
 /// Maximum size of an encoded part in bytes.
@@ -251,6 +251,12 @@ impl DecisionRecord {
         self.open.unit.as_ref().or(sensitive)
     }
 
+    /// Returns [`OpenRecord::control_weight`].
+    #[must_use]
+    pub fn control_weight(&self) -> Option<f64> {
+        self.open.control_weight()
+    }
+
     /// Returns whether the sensitive part was written but is missing.
     #[must_use]
     pub const fn is_erased(&self) -> bool {
@@ -317,6 +323,21 @@ impl OpenRecord {
             forced: false,
         };
         self.experiment.iter().map(of_experiment).collect()
+    }
+
+    /// Returns how many declines this decision stands for, if the flow approved it for its control
+    /// group: 100 divided by the group's percentage at that time. It reads the sealed response.
+    #[must_use]
+    pub fn control_weight(&self) -> Option<f64> {
+        #[derive(Deserialize)]
+        struct Response {
+            control_group: Option<ControlGroup>,
+        }
+        if self.outcome != Outcome::Approve {
+            return None;
+        }
+        let group = serde_json::from_slice::<Response>(&self.answer).ok()?.control_group?;
+        Some(100.0 / group.percent)
     }
 
     /// Returns the evaluation version for a replay: that of the record if this program knows it,

@@ -289,13 +289,16 @@ pub(crate) fn restore_session(
     Ok((session, calls))
 }
 
-/// Runs the rules and sets the recorded outputs of models.
+/// Runs the rules, and sets the recorded outputs of models and the draw of the control group.
 pub(crate) fn apply_recorded_outputs<'r>(
     session: &mut Session,
     record: &'r DecisionRecord,
     scratch: &mut Scratch,
     stored: impl Fn(&ModelCall, usize) -> Option<&'r StoredCall>,
 ) -> Vec<ModelCall> {
+    // The draw needs the cluster's secret, so it comes from the record.
+    let has_control_group = session.inputs.flow.definition.control_percent().is_some();
+    session.is_drawn = has_control_group && record.control_weight().is_some();
     if session.inputs.stages.flow {
         match record.open.rules_failure {
             Some(failure) => session.rules = Some(Err(failure)),

@@ -16,6 +16,7 @@ mod begin;
 mod calls;
 mod classify;
 mod conclude;
+mod control_group;
 mod ensembles;
 pub(crate) mod evidence;
 mod exposures;
@@ -171,6 +172,8 @@ pub struct Session {
     pub(crate) uses: Vec<ModelUse>,
     pub(crate) calls: Vec<CallState>,
     pub(crate) budget_spent: bool,
+    /// Whether the unit was drawn for the control group. It matters only if the score declines.
+    pub(crate) is_drawn: bool,
     /// Whether the record is of a program before cluster version 6, in which any fallback model
     /// replaced a failed anomaly model.
     pub(crate) replays_older_program: bool,

@@ -13,6 +13,7 @@ mod it {
     pub mod answer;
     pub mod backtest;
     pub mod compile;
+    pub mod control_group;
     pub mod ensembles;
     pub mod experiments;
     pub mod explain;

@@ -1,5 +1,7 @@
 //! Flow definitions in their written form.
 
+mod training;
+
 use std::collections::BTreeSet;
 
 use indexmap::IndexMap;
@@ -16,6 +18,8 @@ use crate::kinds::{
     Reference, deserialize_value, parse_stored,
 };
 use crate::{Code, Date, Fault, Faults, Field, ObjectKind};
+
+pub use training::CONTROL_GROUP_PERCENT_MAX;
 
 /// Maximum number of fields in a flow.
 pub const FIELDS_MAX: usize = 512;
@@ -388,13 +392,14 @@ impl FlowDefinition {
         choices.flat_map(ModelChoice::member_rule_sets)
     }
 
-    /// Adds faults of the flow's name and of the number of fields.
+    /// Adds faults of the flow's name, of the number of fields and of the key `training`.
     fn add_shared_faults(&self, name: &str, faults: &mut BoundedFaults) {
         if self.fields.len() > FIELDS_MAX {
             let message = format!("a flow has at most {FIELDS_MAX} fields");
             faults.push(Fault::new(Code::LimitExceeded, "fields", message));
         }
         faults.extend(validate_own_name(name, &self.flow, "flow"));
+        faults.extend(self.training_faults());
     }
 }
 

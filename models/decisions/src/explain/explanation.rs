@@ -77,7 +77,8 @@ pub struct FlagTrace {
 /// Result of a stage.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct StageTrace {
-    /// `validate`, `rules`, `classify_rules`, `classify`, `scores.KEY`, `score`, `abstain`.
+    /// `validate`, `rules`, `classify_rules`, `classify`, `scores.KEY`, `score`, `abstain`,
+    /// `control_group`.
     pub stage: Arc<str>,
     /// Status of the stage.
     pub status: StageStatus,
@@ -171,11 +172,11 @@ pub struct PointsPart {
 /// A requested outcome with its source.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct OutcomeTrace {
-    /// `rule:ID`, `level:LEVEL`, `abstain:WHY`, `failure:STAGE`, `flow_off`.
+    /// `rule:ID`, `level:LEVEL`, `abstain:WHY`, `failure:STAGE`, `flow_off`, `control_group`.
     pub source: String,
     /// The requested outcome.
     pub outcome: Outcome,
-    /// Whether an allow rule suppressed it.
+    /// Whether an allow rule or the control group suppressed it.
     pub suppressed: bool,
 }
 

@@ -48,6 +48,13 @@ impl Explainer<'_> {
             }
             (true, false) => trace("abstain", StageStatus::Ran, "the flow abstained"),
         });
+        if let Some(percent) = self.assessment.control_percent {
+            let detail = format!(
+                "the score declined, and the flow approved: the request is in the control group \
+                 of {percent} percent"
+            );
+            stages.push(trace("control_group", StageStatus::Settled, &detail));
+        }
         stages
     }
 

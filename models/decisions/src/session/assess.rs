@@ -46,6 +46,8 @@ pub(crate) struct Assessment {
     pub level: Option<Level>,
     pub abstained: SmallVec<[Abstention; 2]>,
     pub outcome: Outcome,
+    /// The control group's share in percent, if it made the outcome an approval.
+    pub control_percent: Option<f64>,
     pub cost_units: u64,
 }
 
@@ -90,6 +92,7 @@ impl Session {
             level: None,
             abstained: SmallVec::new(),
             outcome: Outcome::Approve,
+            control_percent: None,
             cost_units: spent.saturating_add(late.cost_units),
             late,
         };
@@ -191,14 +194,12 @@ impl Session {
         let definition = &self.inputs.flow.definition;
         let allowed = assessment.allowed;
         let mut outcome = Outcome::Approve;
-        if let Some(level) = assessment.level {
-            outcome = outcome.max(level_outcome(definition, level));
-        }
+        let of_level = assessment.level.map_or(outcome, |level| level_outcome(definition, level));
         for hit in self.hits(&assessment.late) {
             outcome = outcome.max(hit.outcome(allowed).unwrap_or(Outcome::Approve));
         }
         // A settled decision does not abstain.
-        let settled = outcome == Outcome::Block && self.is_settled();
+        let settled = outcome.max(of_level) == Outcome::Block && self.is_settled();
         if self.inputs.stages.abstain && !settled {
             assessment.abstained = self.abstentions(outputs, assessment);
             if !assessment.abstained.is_empty() {
@@ -211,6 +212,12 @@ impl Session {
         let failed = |stage: Stage| Some(stage) != replaced && self.stage_failed(stage);
         if self.reviews_failed_models() && self.inputs.flow.stages().any(failed) {
             outcome = outcome.max(Outcome::Review);
+        }
+        if outcome == Outcome::Approve {
+            assessment.control_percent = self.control_percent(assessment);
+        }
+        if assessment.control_percent.is_none() {
+            outcome = outcome.max(of_level);
         }
         assessment.outcome = outcome;
     }

@@ -371,6 +371,7 @@ impl Session {
             uses: Vec::new(),
             calls: Vec::new(),
             budget_spent: false,
+            is_drawn: false,
             replays_older_program: false,
         }
     }

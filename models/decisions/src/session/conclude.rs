@@ -15,8 +15,8 @@ use super::{
     Assessment, CompletedDecision, FlagValue, ModelRole, PendingReasons, Session, WindowEvent,
 };
 use crate::decision::{
-    Alternative, Classification, Decision, ModelReport, Risk, RiskSource, RulesReport,
-    ShadowReport, WindowsReport, first_experiment, shown_probability,
+    Alternative, Classification, ControlGroup, Decision, ModelReport, Risk, RiskSource,
+    RulesReport, ShadowReport, WindowsReport, first_experiment, shown_probability,
 };
 use crate::flow::{CompiledFlow, FlowModel};
 use crate::record::{
@@ -76,6 +76,7 @@ impl Session {
         decision.degraded = self.degraded();
         decision.windows = self.windows_report();
         decision.cost_units = assessment.cost_units;
+        decision.control_group = assessment.control_percent.map(|percent| ControlGroup { percent });
         self.report_rules(&outputs, &assessment, &mut decision);
         let pending = self.rank_reasons(&outputs, &assessment, &mut decision);
         (decision, pending, Some(assessment))
@@ -110,6 +111,7 @@ impl Session {
             cost_units: 0,
             took_us: 0,
             windows: None,
+            control_group: None,
         }
     }
 
