@@ -17,6 +17,7 @@ mod plan;
 mod recorded_flow;
 mod repair;
 mod replay;
+pub mod sets;
 mod staging;
 mod status;
 mod suites;

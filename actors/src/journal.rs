@@ -46,7 +46,9 @@ mod release;
 mod requests;
 mod retention_estimate;
 mod samples;
+mod sealing;
 mod segment;
+mod sender;
 mod series_names;
 mod sidecar;
 mod sync;
@@ -82,6 +84,7 @@ pub use record::{
     Reservation, Sensitive, SeriesId, StoredOutcome, StoredRecord,
 };
 pub use samples::{ArmResult, RolloutSample};
+pub use sender::Sender;
 pub use series_names::KeyWindows;
 pub(crate) use tail::EventFrame;
 pub use tail::{EventBatch, EventCursor};
@@ -377,6 +380,12 @@ impl Journal {
         as_of: TimestampMs,
     ) -> Option<WindowReading> {
         self.core().windows.read(series, read, as_of)
+    }
+
+    /// Returns whether windows count an event of time `at` that arrived at `received`.
+    pub(crate) fn counts_event(&self, at: TimestampMs, received: TimestampMs) -> bool {
+        let ahead = self.core().options.window_ahead_ms_max;
+        at.0 <= received.0.saturating_add_unsigned(ahead)
     }
 
     /// Returns the journal's status.

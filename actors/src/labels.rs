@@ -114,7 +114,9 @@ impl<'a> OutcomeReader<'a> {
             Some(unit) => self.read_unit(unit)?,
             None => Rc::default(),
         };
-        Ok(Some(Outcomes { at_ms, own: self.read_target(LabelTarget::Decision(id))?, of_unit }))
+        let before = self.unreadable;
+        let own = self.read_target(LabelTarget::Decision(id))?;
+        Ok(Some(Outcomes { at_ms, own, of_unit, is_incomplete: self.unreadable > before }))
     }
 
     fn read_unit(&mut self, unit: u128) -> Result<Rc<[PlacedOutcome]>, JournalError> {
@@ -145,20 +147,39 @@ pub(crate) struct Outcomes {
     at_ms: i64,
     own: Vec<PlacedOutcome>,
     of_unit: Rc<[PlacedOutcome]>,
+    /// Whether an outcome that names the decision cannot be read.
+    pub is_incomplete: bool,
 }
 
-/// Returns the outcomes before a place. Of those with one id, the one received first counts.
-fn distinct(outcomes: &[PlacedOutcome], end: Place) -> impl Iterator<Item = &PlacedOutcome> {
+/// Returns the outcomes that count. Of those with one id, the one received first does.
+fn distinct(
+    outcomes: &[PlacedOutcome],
+    counts: impl Fn(&PlacedOutcome) -> bool,
+) -> impl Iterator<Item = &PlacedOutcome> {
     let by_id = outcomes.chunk_by(|left, right| left.event.id == right.event.id);
-    by_id.filter_map(move |repeats| repeats.iter().find(|outcome| outcome.place < end))
+    by_id.filter_map(move |repeats| repeats.iter().find(|outcome| counts(outcome)))
 }
 
 impl Outcomes {
     /// Returns the label of the mature decision by the outcomes before `end`, and its delay in
-    /// milliseconds. Among outcomes of one rank, the latest gives the class.
+    /// milliseconds.
     pub(crate) fn truth(&self, label: &Label, end: Place) -> Option<(Truth, u64)> {
-        let of_unit = distinct(&self.of_unit, end).filter(|outcome| outcome.at_ms >= self.at_ms);
-        let ranked = (distinct(&self.own, end).chain(of_unit))
+        let (truth, deciding) = self.truth_by(label, |outcome| outcome.place < end)?;
+        let delay_ms = deciding.map_or(label.mature_after_ms(), |one| {
+            one.event.received_ms.saturating_sub(self.at_ms)
+        });
+        Some((truth, delay_ms.try_into().unwrap_or(0)))
+    }
+
+    /// Returns the label of the mature decision by the outcomes that count, with the outcome that
+    /// decided it unless silence did. Among outcomes of one rank, the latest gives the class.
+    pub(crate) fn truth_by(
+        &self,
+        label: &Label,
+        counts: impl Fn(&PlacedOutcome) -> bool + Copy,
+    ) -> Option<(Truth, Option<&PlacedOutcome>)> {
+        let of_unit = distinct(&self.of_unit, counts).filter(|outcome| outcome.at_ms >= self.at_ms);
+        let ranked = (distinct(&self.own, counts).chain(of_unit))
             .filter_map(|one| Some((label.rank(one.event.name, one.event.value)?, one)));
         let (rank, deciding) = ranked
             .min_by_key(|(rank, one)| (*rank, std::cmp::Reverse((one.at_ms, one.place))))
@@ -167,11 +188,8 @@ impl Outcomes {
             OutcomeValue::Text(class) => Some(class),
             OutcomeValue::Number(_) => None,
         });
-        let delay_ms = deciding.map_or(label.mature_after_ms(), |one| {
-            one.event.received_ms.saturating_sub(self.at_ms)
-        });
         let positive = label.value_of(rank)? == LabelValue::Positive;
-        Some((Truth { positive, class }, delay_ms.try_into().unwrap_or(0)))
+        Some((Truth { positive, class }, deciding))
     }
 
     /// Returns the sum of the outcomes before `end` that have a name and name the decision.
@@ -181,6 +199,6 @@ impl Outcomes {
             OutcomeValue::Number(number) if outcome.event.name == name => number,
             _ => 0.0,
         };
-        distinct(&self.own, end).map(number).sum()
+        distinct(&self.own, |outcome| outcome.place < end).map(number).sum()
     }
 }

@@ -51,7 +51,7 @@ pub use handle::{
     CopyProgress, DecideOptions, EventPage, EventQuery, Explained, ExportPage, ExportedRecord,
     ExposurePage, Handle, Inferred, ModelContributions, NewOutcomeInput, NodeBlobs, NodeReadiness,
     PreparedOutcome, Proposal, Proposed, Readiness, ReplayReport, Rollback, RowError,
-    RuntimeStatus, Snapshot,
+    RuntimeStatus, Snapshot, sets,
 };
 pub use recording::DecisionResponse;
 pub use runtime::{Runtime, RuntimeOptions, StartReport};

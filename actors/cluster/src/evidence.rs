@@ -9,12 +9,13 @@ use std::time::Duration;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
-use verdict_actors::journal::{Place, UnitOutcomePage};
+use verdict_actors::journal::{PAGE_ROWS_MAX, Place, Sender, UnitOutcomePage};
 use verdict_actors::placement::PlacedMember;
 use verdict_actors::rollouts::{OverlayStatus, TripCause};
 use verdict_actors::tallies::{NodeTally, Recount};
+use verdict_config::Code;
 use verdict_config::definition::RolloutState;
-use verdict_consensus::ROLLOUTS_SINCE;
+use verdict_consensus::{LEARNING_SINCE, Log, ROLLOUTS_SINCE};
 use verdict_experiments::event::TextHash;
 use verdict_rollouts::evidence::{NodeEvidence, OpenBreaker, Tally};
 use verdict_rollouts::proof::Proof;
@@ -26,6 +27,9 @@ use crate::{Cluster, ClusterError};
 const TALLY_TEXTS_MAX: usize = 8_192;
 const MESSAGE_CHARS_MAX: usize = 400;
 const WARNINGS_MAX: usize = 4;
+/// The most pages of outcomes from one member in a call.
+const COPIED_PAGES_MAX: usize = 32;
+const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The reports of the members about one run.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -69,6 +73,11 @@ pub(crate) enum EvidenceRequest {
         from: Place,
         names: BTreeSet<TextHash>,
     },
+    /// The same with the senders, from [`LEARNING_SINCE`] on.
+    SentUnitOutcomes {
+        from: Place,
+        names: BTreeSet<TextHash>,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -76,6 +85,7 @@ pub(crate) enum EvidenceResponse {
     Tally(Box<Reply>),
     Recount(Option<Recount>),
     UnitOutcomes(UnitOutcomePage),
+    SentUnitOutcomes(UnitOutcomePage, Vec<Sender>),
 }
 
 /// A report as its node sends it.
@@ -124,7 +134,18 @@ impl Topic for EvidenceRequest {
                 EvidenceResponse::Recount(runtime.recount(*proof, from).await?)
             }
             Self::UnitOutcomes { from, names } => {
-                EvidenceResponse::UnitOutcomes(runtime.unit_outcomes(from, names).await?)
+                let page = runtime.unit_outcomes(from, names).await?;
+                // A copy without its sender would escape every quarantine.
+                if page.senders.iter().any(|sender| *sender != Sender::default()) {
+                    let detail = format!("ask again at version {LEARNING_SINCE} of the cluster");
+                    return Err(ClusterError::new(Code::PeerTopicUnknown, detail, true));
+                }
+                EvidenceResponse::UnitOutcomes(page)
+            }
+            Self::SentUnitOutcomes { from, names } => {
+                let mut page = runtime.unit_outcomes(from, names).await?;
+                let senders = std::mem::take(&mut page.senders);
+                EvidenceResponse::SentUnitOutcomes(page, senders)
             }
         })
     }
@@ -235,6 +256,43 @@ impl Cluster {
             EvidenceResponse::Recount(page) => Ok(page),
             _ => Err(ClusterError::unexpected_response()),
         }
+    }
+
+    /// Copies a member's outcomes of units into this node's journal. Returns the next place in the
+    /// member's journal, and whether that is its end.
+    pub(crate) async fn copy_unit_outcomes(
+        &self,
+        runtime: &Handle,
+        node_id: u64,
+        mut from: Place,
+        names: &BTreeSet<TextHash>,
+    ) -> (Place, bool) {
+        for _ in 0..COPIED_PAGES_MAX {
+            let names = names.clone();
+            let request = if self.log().command_version() < LEARNING_SINCE {
+                EvidenceRequest::UnitOutcomes { from, names }
+            } else {
+                EvidenceRequest::SentUnitOutcomes { from, names }
+            };
+            let asking = self.ask_evidence(runtime, node_id, request);
+            let page = match tokio::time::timeout(PAGE_TIMEOUT, asking).await {
+                Ok(Ok(EvidenceResponse::UnitOutcomes(page))) => page,
+                Ok(Ok(EvidenceResponse::SentUnitOutcomes(page, senders))) => {
+                    UnitOutcomePage { senders, ..page }
+                }
+                _ => break,
+            };
+            let (next, is_end) = (page.next, page.is_end);
+            if page.outcomes.len() > PAGE_ROWS_MAX || runtime.copy_outcomes(page).await.is_err() {
+                break;
+            }
+            from = next;
+            if is_end {
+                return (from, true);
+            }
+        }
+        metrics::counter!("verdict_evidence_missing_total", "reason" => "outcomes").increment(1);
+        (from, false)
     }
 
     /// Sends a request to a member, which may be this node.

@@ -51,6 +51,7 @@ pub mod retraining;
 pub mod rollouts;
 pub mod rotation;
 pub mod service;
+pub mod sets;
 pub mod start;
 #[cfg(test)]
 mod test_node;

@@ -28,6 +28,7 @@ use crate::monitoring::MonitoringRequest;
 use crate::orders::OrderRequest;
 use crate::outcomes::OutcomeRequest;
 use crate::rollouts::trips::ControllerRequest;
+use crate::sets::SetRequest;
 use crate::topic::{Incoming, Senders, Topic};
 use crate::wire::{self, RawRequest};
 use crate::{Cluster, ClusterError, legacy};
@@ -47,6 +48,7 @@ const TOPICS: &[TopicRow] = &[
     row::<OrderRequest>(),
     row::<OutcomeRequest>(),
     row::<RowRequest>(),
+    row::<SetRequest>(),
     #[cfg(test)]
     row::<tests::DummyRequest>(),
 ];

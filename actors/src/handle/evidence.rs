@@ -10,7 +10,7 @@ use verdict_rollouts::proof::Proof;
 
 use super::Handle;
 use crate::error::RuntimeError;
-use crate::journal::{Place, UnitOutcome, UnitOutcomePage};
+use crate::journal::{Place, Sender, UnitOutcomePage};
 use crate::labels::{label_of, retention_warning};
 use crate::tallies::{NodeTally, Recount, store};
 
@@ -118,9 +118,13 @@ impl Handle {
     ///
     /// # Errors
     /// An error of the journal.
-    pub async fn copy_outcomes(&self, outcomes: Vec<UnitOutcome>) -> Result<(), RuntimeError> {
+    pub async fn copy_outcomes(&self, page: UnitOutcomePage) -> Result<(), RuntimeError> {
         self.blocking("outcomes", move |core| {
-            Ok(outcomes.into_iter().try_for_each(|one| core.recording.journal.copy_outcome(one))?)
+            let senders = page.senders.into_iter().chain(std::iter::repeat(Sender::default()));
+            for (outcome, sender) in page.outcomes.into_iter().zip(senders) {
+                core.recording.journal.copy_outcome(outcome, &sender)?;
+            }
+            Ok(())
         })
         .await
     }

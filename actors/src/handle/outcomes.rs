@@ -7,18 +7,20 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::{Code, Fault, Faults, TimestampMs};
+use verdict_consensus::LEARNING_SINCE;
 
 pub use preparation::PreparedOutcome;
 
 use super::Handle;
 use crate::error::RuntimeError;
-use crate::journal::{DecisionId, NewOutcome, OutcomeState};
+use crate::journal::{DecisionId, NewOutcome, OutcomeState, Sender};
 
 /// Maximum outcomes in a request.
 pub const OUTCOMES_MAX: usize = 10_000;
 const ID_CHARS_MAX: usize = 128;
 const UNIT_CHARS_MAX: usize = 256;
 const TEXT_CHARS_MAX: usize = 256;
+const SOURCE_CHARS_MAX: usize = 64;
 
 /// An outcome as a client sends it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -39,6 +41,12 @@ pub struct NewOutcomeInput {
     /// Time of the observation; the time of receipt if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<TimestampMs>,
+    /// The system or team that observed it, 1 to 64 characters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<String>,
+    /// The name of the key that sent it. The node sets it, by [`Handle::sender_key`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
 }
 
 impl NewOutcomeInput {
@@ -50,6 +58,16 @@ impl NewOutcomeInput {
 }
 
 impl Handle {
+    /// Returns the key's name for its outcomes, or `None` while a member may be unable to read it.
+    #[must_use]
+    pub fn sender_key(&self, name: &str) -> Option<String> {
+        self.records_senders().then(|| name.to_owned())
+    }
+
+    fn records_senders(&self) -> bool {
+        self.core.log.command_version() >= LEARNING_SINCE
+    }
+
     /// Checks outcomes from a client without recording them: their format, their times, and their
     /// values for the metrics and labels that read them.
     ///
@@ -63,7 +81,15 @@ impl Handle {
         let (state, now) = (self.serving(), crate::clock::now());
         let readers = meaning::Readers::new(&state);
         for (position, outcome) in outcomes.iter().enumerate() {
+            let too_early = (outcome.source.is_some() && !self.records_senders()).then(|| {
+                let message = format!(
+                    "a source needs version {LEARNING_SINCE} of the cluster: leave it out until \
+                     every node is upgraded"
+                );
+                Fault::new(Code::OutcomeInvalid, "source", message)
+            });
             let found = (check_outcome(outcome.clone()).err().into_iter().flatten())
+                .chain(too_early)
                 .chain(readers.check_value(outcome))
                 .chain(meaning::check_time(outcome, now));
             faults.extend(found.map(|fault| fault.under(&format!("outcomes[{position}]"))));
@@ -145,7 +171,12 @@ impl Handle {
         if let Some(id) = self.unit_id(unit) {
             let unit = unit.to_owned();
             let erasing = self.blocking("erasure", move |core| {
-                Ok(core.recording.journal.erase_events(&unit, id, ordered)?)
+                let journal = &core.recording.journal;
+                let hidden = journal.erase_events(&unit, id, ordered);
+                // A set that is being stored checks the tombstones after it has made its keys. So
+                // this key goes after the tombstone, also if a full disk has refused that.
+                journal.erase_sealing_key(id)?;
+                Ok(hidden?)
             });
             journal.synced(erasing.await?).await?;
         }
@@ -166,7 +197,7 @@ fn too_many_outcomes() -> RuntimeError {
     RuntimeError::OutcomeInvalid(vec![Fault::new(Code::LimitExceeded, "outcomes", message)])
 }
 
-fn check_outcome(outcome: NewOutcomeInput) -> Result<NewOutcome, Faults> {
+fn check_outcome(mut outcome: NewOutcomeInput) -> Result<NewOutcome, Faults> {
     let mut faults = Faults::new();
     let mut text = |path: &str, text: &str, most: usize| {
         let chars = text.chars().count();
@@ -180,9 +211,17 @@ fn check_outcome(outcome: NewOutcomeInput) -> Result<NewOutcome, Faults> {
     if let Some(unit) = &outcome.unit {
         text("unit", unit, UNIT_CHARS_MAX);
     }
+    let sender = Sender { key: outcome.key.take(), source: outcome.source.take() };
+    if let Some(source) = &sender.source {
+        text("source", source, SOURCE_CHARS_MAX);
+    }
     let mut fault = |path: &str, message: &str| {
         faults.push(Fault::new(Code::OutcomeInvalid, path, message));
     };
+    // Reports of jobs show sources.
+    if sender.source.as_ref().is_some_and(|source| source.contains(char::is_control)) {
+        fault("source", "write a name without control characters");
+    }
     match &outcome.value {
         serde_json::Value::Number(_) | serde_json::Value::Bool(_) => {}
         serde_json::Value::String(text) if text.chars().count() <= TEXT_CHARS_MAX => {}
@@ -204,7 +243,7 @@ fn check_outcome(outcome: NewOutcomeInput) -> Result<NewOutcome, Faults> {
             None
         }
     };
-    // The journal stores the time of receipt separately, because a retry must have the same bytes.
+    // The journal stores receipt and sender separately, because a retry must have the same bytes.
     let body = serde_json::to_vec(&outcome).unwrap_or_default();
     if body.is_empty() {
         fault("", "the outcome cannot be written as JSON");
@@ -212,5 +251,6 @@ fn check_outcome(outcome: NewOutcomeInput) -> Result<NewOutcome, Faults> {
     if !faults.is_empty() {
         return Err(faults);
     }
-    Ok(NewOutcome { id: outcome.id, decision, unit: outcome.unit, body, ..NewOutcome::default() })
+    let NewOutcomeInput { id, unit, .. } = outcome;
+    Ok(NewOutcome { id, decision, unit, body, sender, ..NewOutcome::default() })
 }

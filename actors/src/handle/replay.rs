@@ -273,6 +273,7 @@ pub(super) fn outcomes_of(
     let read = |stored: StoredOutcome| {
         let mut outcome: NewOutcomeInput = serde_json::from_slice(&stored.body).ok()?;
         outcome.at.get_or_insert(stored.received_at);
+        outcome.source = stored.sender.source;
         serde_json::to_value(outcome).ok()
     };
     Ok(stored.into_iter().filter_map(read).collect())

@@ -81,6 +81,12 @@ impl Journal {
         core.append_erasure(unit, &[event])
     }
 
+    /// Returns the units whose erasure was ordered or performed from a time on, each with the time
+    /// of its order in milliseconds.
+    pub(crate) fn erased_since(&self, since: TimestampMs) -> Vec<(UnitId, i64)> {
+        self.core().tombstones.since(since.0)
+    }
+
     /// Returns whether an erasure covers what this node received of a unit at a time.
     pub(crate) fn is_erased(&self, unit: UnitId, received: TimestampMs) -> bool {
         self.core().tombstones.covers(unit, received.0)

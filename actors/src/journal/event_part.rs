@@ -8,9 +8,10 @@
 use rand::Rng;
 use verdict_experiments::event::{self, Event};
 
-use super::frame::{self, HEADER_BYTES, WITH_EVENTS};
+use super::frame::{self, HEADER_BYTES, WITH_EVENTS, WITH_SENDER};
 use super::head::split_part;
 use super::keys::Keys;
+use super::sender::Sender;
 
 /// The start of the masked bytes. It reveals a wrong key.
 const KEY_CHECK: [u8; 4] = [0; 4];
@@ -52,24 +53,34 @@ pub fn set_time(buffer: &mut [u8], recorded_ms: i64) -> u32 {
 /// The parts of a payload.
 #[derive(Debug, Clone, Copy)]
 pub struct Parts<'a> {
-    /// The kind without [`WITH_EVENTS`].
+    /// The kind without [`WITH_EVENTS`] and [`WITH_SENDER`].
     pub kind: u8,
     /// The time by which exports select the events; `None` for a frame without events.
     pub recorded_ms: Option<i64>,
     events: &'a [u8],
+    sender: [&'a [u8]; 2],
     /// The payload in the format of `kind`.
     pub plain: &'a [u8],
 }
 
 impl<'a> Parts<'a> {
     pub fn split(kind: u8, payload: &'a [u8]) -> Result<Self, String> {
+        let (payload, sender) = match kind & WITH_SENDER {
+            0 => (payload, Default::default()),
+            _ => Sender::split(payload).ok_or("the sender is cut off")?,
+        };
+        let kind = kind & !WITH_SENDER;
         if kind & WITH_EVENTS == 0 {
-            return Ok(Self { kind, recorded_ms: None, events: &[], plain: payload });
+            return Ok(Self { kind, recorded_ms: None, events: &[], sender, plain: payload });
         }
         let (time, rest) = payload.split_first_chunk().ok_or("the time of events is cut off")?;
         let (events, plain) = split_part(rest).ok_or("the events are cut off")?;
         let recorded_ms = Some(i64::from_le_bytes(*time));
-        Ok(Self { kind: kind & !WITH_EVENTS, recorded_ms, events, plain })
+        Ok(Self { kind: kind & !WITH_EVENTS, recorded_ms, events, sender, plain })
+    }
+
+    pub fn sender(&self) -> Sender {
+        Sender::decode(self.sender)
     }
 
     /// Returns the events; `None` if there are none, or if the node's key does not fit them.

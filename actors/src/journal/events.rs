@@ -20,7 +20,7 @@ use super::record::NewWindowEvent;
 /// Id of a series: a flow's window for one value of its key. It is a keyed hash that reveals
 /// neither.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct SeriesId(pub(super) u128);
+pub struct SeriesId(pub(crate) u128);
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct SeriesEvent {

@@ -23,6 +23,8 @@ pub const KIND_SAMPLE: u8 = 5;
 pub const KIND_OUTCOME_COPY: u8 = 6;
 /// The bit of a kind whose payload begins with events of units.
 pub const WITH_EVENTS: u8 = 0x40;
+/// The bit of a kind whose payload ends with the sender of an outcome.
+pub const WITH_SENDER: u8 = 0x20;
 
 const MAGIC: [u8; 2] = *b"VJ";
 /// Start of every segment file. The version and the segment's number follow.

@@ -246,6 +246,16 @@ impl Keys {
         Ok(true)
     }
 
+    /// Destroys a key durably, whenever it was made, without a note for later keys of its name.
+    pub fn destroy(&self, name: &str) -> Result<(), JournalError> {
+        let unit = self.unit_hash(name);
+        let mut slots = self.slots.lock();
+        let Some(slot) = slots.find_unit(unit) else { return Ok(()) };
+        slots.erase(slot, unit)?;
+        self.cached.lock().remove(&slot);
+        slots.sync()
+    }
+
     /// Makes new keys durable.
     pub fn sync(&self) -> Result<(), JournalError> {
         let handle = self.slots.lock().dirty()?;

@@ -16,7 +16,7 @@ use super::frame::{KIND_OUTCOME_COPY, WITH_EVENTS};
 use super::head::{CopyHead, read_head};
 use super::index::{COPY_BODY, OutcomeRow};
 use super::places::PlacePage;
-use super::{DecisionId, Journal, JournalError, Place};
+use super::{DecisionId, Journal, JournalError, Place, Sender};
 
 /// The most outcomes of one decision or unit that count. The oldest ones do.
 const TARGET_OUTCOMES_MAX: usize = 10_000;
@@ -30,11 +30,12 @@ pub(crate) enum LabelTarget {
 }
 
 /// An outcome in the journal.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(crate) struct PlacedOutcome {
     pub place: Place,
     pub at_ms: i64,
     pub event: OutcomeEvent,
+    pub sender: Sender,
 }
 
 /// An outcome that names a unit. It has only hashes of the unit and of texts.
@@ -64,6 +65,9 @@ pub struct UnitOutcomePage {
     pub next: Place,
     /// Whether the node had no further outcomes.
     pub is_end: bool,
+    /// The sender of each outcome. Older programs read the page, so it travels beside it.
+    #[serde(skip)]
+    pub senders: Vec<Sender>,
 }
 
 /// The parts of a stored body that labels read.
@@ -106,11 +110,18 @@ impl Journal {
         let mut outcomes = Vec::new();
         for &place in places.iter().take(TARGET_OUTCOMES_MAX) {
             let Some((kind, payload)) = self.frame_at(place)? else { continue };
+            let Ok(parts) = Parts::split(kind, &payload) else { continue };
             let read = match target {
-                LabelTarget::Decision(id) => self.read_reported(id, kind, &payload),
-                LabelTarget::Unit(_) => self.read_copy(&payload),
+                LabelTarget::Decision(id) => self.read_reported(id, &parts),
+                LabelTarget::Unit(_) => self.read_copy(parts.plain),
             };
-            outcomes.extend(read.map(|(at_ms, event)| PlacedOutcome { place, at_ms, event }));
+            let sender = parts.sender();
+            outcomes.extend(read.map(|(at_ms, event)| PlacedOutcome {
+                place,
+                at_ms,
+                event,
+                sender,
+            }));
         }
         let unreadable = (places.len() - outcomes.len()) as u64;
         if let LabelTarget::Unit(unit) = target {
@@ -120,13 +131,8 @@ impl Journal {
         Ok((outcomes, unreadable))
     }
 
-    fn read_reported(
-        &self,
-        id: DecisionId,
-        kind: u8,
-        payload: &[u8],
-    ) -> Option<(i64, OutcomeEvent)> {
-        let stored = self.core().read_outcome(&Parts::split(kind, payload).ok()?).ok()??;
+    fn read_reported(&self, id: DecisionId, parts: &Parts<'_>) -> Option<(i64, OutcomeEvent)> {
+        let stored = self.core().read_outcome(parts).ok()??;
         let body: Body = serde_json::from_slice(&stored.body).ok()?;
         let event = OutcomeEvent {
             id: TextHash::new(&stored.id),
@@ -154,7 +160,7 @@ impl Journal {
         // A place beyond the end is from before this node lost its journal.
         let from = if from > end { Place::default() } else { from };
         let PlacePage { rows, next } = self.outcome_rows(&(from..end))?;
-        let mut outcomes = Vec::new();
+        let (mut outcomes, mut senders) = (Vec::new(), Vec::new());
         for (place, row) in rows.into_iter().filter(|(_, row)| is_reported(row)) {
             let id = DecisionId(row.target);
             if id.node() == core.node && self.contains(id)? {
@@ -170,12 +176,17 @@ impl Journal {
                 parts.and_then(|parts| parts.decode_events(&core.keys)).unwrap_or_default();
             let found = core.tombstones.filter(events).into_iter().filter_map(UnitOutcome::of);
             outcomes.extend(found.filter(|outcome| names.contains(&outcome.event.name)));
+            senders.resize(outcomes.len(), parts.map(|parts| parts.sender()).unwrap_or_default());
         }
-        Ok(UnitOutcomePage { outcomes, next, is_end: next == end })
+        Ok(UnitOutcomePage { outcomes, next, is_end: next == end, senders })
     }
 
     /// Stores the copy of an outcome, unless the journal has it or its unit is erased.
-    pub(crate) fn copy_outcome(&self, outcome: UnitOutcome) -> Result<(), JournalError> {
+    pub(crate) fn copy_outcome(
+        &self,
+        outcome: UnitOutcome,
+        sender: &Sender,
+    ) -> Result<(), JournalError> {
         let (core, UnitOutcome { unit, at_ms, event }) = (self.core(), outcome);
         if event.decision.is_some() || core.tombstones.covers(unit, event.received_ms) {
             return Ok(());
@@ -192,10 +203,13 @@ impl Journal {
         let head = CopyHead { id, unit: u128::from_le_bytes(unit.0), received_ms };
         let events = [Event { unit, at_ms, kind: EventKind::Outcome(event) }];
         let written = core.write(
-            KIND_OUTCOME_COPY,
+            KIND_OUTCOME_COPY | sender.flag(),
             NewEvents { received_ms, events: &[] },
             &head,
-            |buffer| NewEvents { received_ms, events: &events }.push(&core.keys, buffer),
+            |buffer| {
+                NewEvents { received_ms, events: &events }.push(&core.keys, buffer);
+                sender.push(buffer);
+            },
             |index, offset| index.push_copy(&head, offset),
         );
         written.map(drop)

@@ -90,10 +90,13 @@ impl JournalCore {
         let head = OutcomeHead { id: outcome.id.clone(), target, received_ms: events.received_ms };
         let (id, body) = (content_hash(outcome.id.as_bytes()), content_hash(&outcome.body));
         self.write(
-            KIND_OUTCOME,
+            KIND_OUTCOME | outcome.sender.flag(),
             events,
             &head,
-            |buffer| buffer.extend_from_slice(&outcome.body),
+            |buffer| {
+                buffer.extend_from_slice(&outcome.body);
+                outcome.sender.push(buffer);
+            },
             |index, offset| {
                 index.push_outcome(OutcomeRow { id, body, target, offset }, head.received_ms);
             },
@@ -118,10 +121,13 @@ impl JournalCore {
         plain.extend_from_slice(&outcome.body);
         let encrypted = key.seal(&plain, &head.id.to_le_bytes())?;
         self.write(
-            KIND_ENCRYPTED_OUTCOME,
+            KIND_ENCRYPTED_OUTCOME | outcome.sender.flag(),
             events,
             &head,
-            |buffer| buffer.extend_from_slice(&encrypted),
+            |buffer| {
+                buffer.extend_from_slice(&encrypted);
+                outcome.sender.push(buffer);
+            },
             |index, offset| index.push_encrypted_outcome(&head, offset),
         )
     }
@@ -197,6 +203,7 @@ impl JournalCore {
             }
             _ => return Err("the frame is no outcome".to_owned()),
         };
-        Ok(Some(StoredOutcome { id, body, received_at: TimestampMs(received_ms) }))
+        let (received_at, sender) = (TimestampMs(received_ms), parts.sender());
+        Ok(Some(StoredOutcome { id, body, received_at, sender }))
     }
 }

@@ -117,6 +117,32 @@ impl Journal {
         })
     }
 
+    /// Returns the last page of a flow's decisions before a place, newest first and without tests.
+    /// Its `next` is the end of the page before it. Returns `None` if nothing is older.
+    pub(crate) fn decisions_before(
+        &self,
+        flow: &str,
+        end: Place,
+    ) -> Result<Option<PlacePage<Row>>, JournalError> {
+        let mut segments = self.core().newest_first().into_iter();
+        let Some(segment) = segments.find(|segment| Place::new(segment.number, 0) < end) else {
+            return Ok(None);
+        };
+        let page = |columns: &Columns| {
+            let flow = columns.number_of(flow);
+            let place = |row: &Row| Place::new(segment.number, row.offset);
+            let older = &columns.rows[..columns.rows.partition_point(|row| place(row) < end)];
+            let (rest, rows) = older.split_at(older.len().saturating_sub(PAGE_ROWS_MAX));
+            let next = rest.last().map_or(Place::new(segment.number, 0), |row| place(row).after());
+            PlacePage { rows: rows.iter().rev().map(|row| (place(row), *row)).collect(), next }
+                .select(|row| (Some(row.flow) == flow && !row.test).then_some(row))
+        };
+        Ok(Some(match &*segment.index.read() {
+            SegmentIndex::Live(index) => page(&index.columns),
+            SegmentIndex::Sealed(sidecar) => page(&*self.core().columns_of(&segment, sidecar)?),
+        }))
+    }
+
     /// Returns the place of a decision's record.
     pub(crate) fn place_of(&self, id: DecisionId) -> Result<Option<Place>, JournalError> {
         for segment in self.core().newest_first() {

@@ -7,7 +7,7 @@ use verdict_rules::WindowRead;
 
 pub use super::events::SeriesId;
 pub use super::requests::RequestGuard;
-use super::{DecisionId, FLAG_PREFIX};
+use super::{DecisionId, FLAG_PREFIX, Sender};
 
 /// A record to write.
 #[derive(Debug)]
@@ -141,6 +141,8 @@ pub struct NewOutcome {
     pub body: Vec<u8>,
     /// Whether the key of `unit` encrypts the id and the body.
     pub encrypt: bool,
+    /// Its origin. It is not encrypted, and no part of the comparison with a repeat.
+    pub sender: Sender,
     /// The events of its units.
     pub events: Vec<Event>,
 }
@@ -165,4 +167,6 @@ pub struct StoredOutcome {
     pub body: Vec<u8>,
     /// Time of receipt.
     pub received_at: TimestampMs,
+    /// Its origin.
+    pub sender: Sender,
 }

@@ -3,7 +3,7 @@
 //! The file is a sequence of `[unit 16][ordered i64][until i64][segment u64][crc32]`, and a later
 //! entry replaces an earlier one. A tombstone ends with the last segment that it can apply to.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
@@ -28,9 +28,18 @@ pub struct Tombstone {
     pub segment: u64,
 }
 
+impl Tombstone {
+    /// Returns the later one of the order's time and the time at which this node performed it.
+    fn latest_ms(&self) -> i64 {
+        self.ordered_ms.max(self.until_ms)
+    }
+}
+
 pub struct Tombstones {
     folder: PathBuf,
     units: RwLock<HashMap<UnitId, Tombstone>>,
+    /// The units by [`Tombstone::latest_ms`].
+    by_time: RwLock<BTreeSet<(i64, UnitId)>>,
     /// Lock of the file, so that readers of `units` never wait for the disk.
     writing: Mutex<()>,
 }
@@ -51,8 +60,19 @@ impl Tombstones {
                 detail: format!("{lost} erasures no longer apply to exports: repeat the erasures"),
             });
         }
-        let units = RwLock::new(intact.into_iter().collect());
-        Ok(Self { folder: folder.to_owned(), units, writing: Mutex::new(()) })
+        let units: HashMap<UnitId, Tombstone> = intact.into_iter().collect();
+        let by_time = RwLock::new(index_by_time(&units));
+        let (units, writing) = (RwLock::new(units), Mutex::new(()));
+        Ok(Self { folder: folder.to_owned(), units, by_time, writing })
+    }
+
+    /// Returns the units whose erasure was ordered or performed from a time on, each with the time
+    /// of its order.
+    pub fn since(&self, since_ms: i64) -> Vec<(UnitId, i64)> {
+        let found: Vec<UnitId> =
+            self.by_time.read().range((since_ms, UnitId([0; 16]))..).map(|entry| entry.1).collect();
+        let with_time = |unit| Some((unit, self.units.read().get(&unit)?.ordered_ms));
+        found.into_iter().filter_map(with_time).collect()
     }
 
     /// Returns whether an erasure covers what this node received of a unit at a time.
@@ -92,6 +112,11 @@ impl Tombstones {
         append().map_err(|error| JournalError::io(&path, &error))?;
         files::sync_folder(&self.folder)?;
         self.units.write().insert(unit, tombstone);
+        let mut by_time = self.by_time.write();
+        if let Some(known) = known {
+            by_time.remove(&(known.latest_ms(), unit));
+        }
+        by_time.insert((tombstone.latest_ms(), unit));
         Ok(())
     }
 
@@ -102,10 +127,16 @@ impl Tombstones {
             return Ok(());
         }
         self.units.write().retain(|_, tombstone| tombstone.segment >= oldest);
+        let by_time = index_by_time(&self.units.read());
+        *self.by_time.write() = by_time;
         let bytes: Vec<u8> =
             self.units.read().iter().flat_map(|(unit, one)| encode(*unit, *one)).collect();
         files::replace_file(&self.folder, FILE_NAME, &bytes)
     }
+}
+
+fn index_by_time(units: &HashMap<UnitId, Tombstone>) -> BTreeSet<(i64, UnitId)> {
+    units.iter().map(|(unit, tombstone)| (tombstone.latest_ms(), *unit)).collect()
 }
 
 fn encode(unit: UnitId, tombstone: Tombstone) -> Vec<u8> {

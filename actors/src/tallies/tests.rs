@@ -83,7 +83,10 @@ impl Node {
         let (id, name, value) = (TextHash(id), TextHash::new("report"), OutcomeValue::Number(1.0));
         let event = OutcomeEvent { id, name, value, decision: None, received_ms: at_ms };
         self.journal
-            .copy_outcome(UnitOutcome { unit: UnitId(unit.to_le_bytes()), at_ms, event })
+            .copy_outcome(
+                UnitOutcome { unit: UnitId(unit.to_le_bytes()), at_ms, event },
+                &Default::default(),
+            )
             .unwrap();
     }
 

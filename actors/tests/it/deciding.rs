@@ -122,6 +122,8 @@ async fn outcomes_are_checked_recorded_once_and_explained() {
         metric: "chargeback".into(),
         value: json!(true),
         at: Some(verdict_config::TimestampMs(0)),
+        source: None,
+        key: None,
     };
     let sent = vec![outcome("o1", &answer.decision_id)];
     let states = node.handle.record_outcomes(sent.clone()).await.unwrap();

@@ -19,6 +19,8 @@ fn outcome(number: usize) -> OutboxEntry {
         metric: "label".to_owned(),
         value: serde_json::json!(number),
         at: None,
+        source: None,
+        key: None,
     })
 }
 

@@ -11,6 +11,7 @@ mod crosswalk;
 mod ensembles;
 mod hierarchy;
 mod models;
+mod recorded;
 mod selection;
 mod sets;
 mod snoozes;

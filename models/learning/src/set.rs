@@ -29,8 +29,17 @@ pub struct SetRow {
     pub weight: f64,
     /// Whether the flow declined, or would have without the control group.
     pub declined: bool,
-    /// Whether a window of the row was computed afterwards.
+    /// Whether a window, or a field that the flow got later, was filled in afterwards.
     pub backfilled: bool,
+}
+
+impl SetRow {
+    /// Returns whether the row is from a table of `data.files`. Such rows come first in a set and
+    /// have the time 0. They are old rows, however few the others are.
+    #[must_use]
+    pub const fn is_from_file(&self) -> bool {
+        self.at.0 == 0 && self.decision >> 80 == 0
+    }
 }
 
 /// A training set in memory.

@@ -42,6 +42,11 @@ pub struct ReportedOutcome {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "TimestampMs")]
     pub at: Option<TimestampMs>,
+    /// The system or team that observed it. An operator can take the labels of one source out of
+    /// the training sets. It is stored unencrypted, so it must not name a person.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String", length(min = 1, max = 64))]
+    pub source: Option<String>,
 }
 
 /// A number, a boolean or a text, for the schema of an observed value.

@@ -15,9 +15,9 @@ use super::query::Query;
 use super::{SharedServices, body, caller, json, json_with_status, last_segment};
 
 /// Returns an outcome as the runtime takes it.
-fn outcome_input(outcome: ReportedOutcome) -> NewOutcomeInput {
-    let ReportedOutcome { id, decision_id, unit, metric, value, at } = outcome;
-    NewOutcomeInput { id, decision_id, unit, metric, value, at }
+fn outcome_input(outcome: ReportedOutcome, key: Option<String>) -> NewOutcomeInput {
+    let ReportedOutcome { id, decision_id, unit, metric, value, at, source } = outcome;
+    NewOutcomeInput { id, decision_id, unit, metric, value, at, source, key }
 }
 
 fn outcome_result(receipt: OutcomeReceipt) -> OutcomeResult {
@@ -42,7 +42,9 @@ pub(super) async fn post_outcomes(
     let bytes = body::read(&parts.headers, content, services.http.body_bytes_max).await?;
     let body: api::OutcomesRequest = body::parse(&bytes, services.http.json_depth_max)
         .map_err(|problem| problem.recoded(Code::RequestInvalid, Code::OutcomeInvalid))?;
-    let outcomes: Vec<_> = body.outcomes.into_iter().map(outcome_input).collect();
+    let key = services.runtime.sender_key(&caller.name);
+    let outcomes: Vec<_> =
+        body.outcomes.into_iter().map(|one| outcome_input(one, key.clone())).collect();
     let (runtime, flows) = (&services.runtime, caller.scope().flows);
     let names = outcomes.iter().map(|outcome| &outcome.metric);
     let mut unread: Vec<String> =

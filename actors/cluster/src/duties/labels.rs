@@ -7,17 +7,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 use verdict_actors::CopyProgress;
-use verdict_actors::journal::{PAGE_ROWS_MAX, Place};
+use verdict_actors::journal::Place;
 use verdict_consensus::{Log, ROLLOUTS_SINCE};
 
 use crate::duty::{Agent, Duty, DutyResult, Next};
-use crate::evidence::{EvidenceRequest, EvidenceResponse};
 
-/// The most pages from one member in a run.
-const PAGES_MAX: usize = 32;
-const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
@@ -72,27 +68,8 @@ impl Duty for CopyOutcomes {
 impl CopyOutcomes {
     /// Returns the next place in a member's journal, and whether that is its end.
     async fn copy_from(&self, agent: &Agent, node_id: u64) -> (Place, bool) {
-        let mut from = self.progress.next.get(&node_id).copied().unwrap_or_default();
-        for _ in 0..PAGES_MAX {
-            let request =
-                EvidenceRequest::UnitOutcomes { from, names: self.progress.names.clone() };
-            let asking = agent.cluster.ask_evidence(&agent.runtime, node_id, request);
-            let Ok(Ok(EvidenceResponse::UnitOutcomes(page))) = timeout(PAGE_TIMEOUT, asking).await
-            else {
-                break;
-            };
-            if page.outcomes.len() > PAGE_ROWS_MAX
-                || agent.runtime.copy_outcomes(page.outcomes).await.is_err()
-            {
-                break;
-            }
-            from = page.next;
-            if page.is_end {
-                return (from, true);
-            }
-        }
-        metrics::counter!("verdict_evidence_missing_total", "reason" => "outcomes").increment(1);
-        (from, false)
+        let from = self.progress.next.get(&node_id).copied().unwrap_or_default();
+        agent.cluster.copy_unit_outcomes(&agent.runtime, node_id, from, &self.progress.names).await
     }
 
     fn report_retention(&mut self, agent: &Agent) {

@@ -3,23 +3,86 @@
 use serde::{Deserialize, Serialize};
 
 use crate::time::DurationMs;
+use crate::{Code, Fault, Faults, ObjectKind, ObjectName};
+
+/// The most rows of any training set.
+pub const SET_ROWS_MAX: u64 = 2_000_000;
+/// The most tables that one set uses.
+const FILES_MAX: usize = 8;
+const DAY_MS: i64 = 86_400_000;
 
 /// The rows of a training set.
-#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, schemars::JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(default, deny_unknown_fields)]
 pub struct DataPlan {
-    /// How far the set reaches back from the newest mature decision.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub window: Option<DurationMs>,
-    /// The most rows of the set.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rows_max: Option<u64>,
+    /// How far the set reaches back from the newest time at which a decision can be mature.
+    pub window: DurationMs,
+    /// The most rows of the set, 1 to 2,000,000. The set has the newest ones.
+    pub rows_max: u64,
     /// How many of the newest rows are recent. The others are old.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub recent_rows: Option<u64>,
+    pub recent_rows: u64,
     /// The share of old rows in the training part, 0.2 to 0.5.
+    pub replay: f64,
+    /// Tables of the catalogue that add columns or old rows; at most 8.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<DataFile>,
+}
+
+impl Default for DataPlan {
+    fn default() -> Self {
+        Self {
+            window: DurationMs(90 * DAY_MS),
+            rows_max: 100_000,
+            recent_rows: 5_000,
+            replay: 0.3,
+            files: Vec::new(),
+        }
+    }
+}
+
+impl DataPlan {
+    /// Returns the faults, with paths relative to the plan.
+    #[must_use]
+    pub fn faults(&self) -> Faults {
+        let mut faults = Faults::new();
+        let mut require = |holds: bool, path: &str, message: &str| {
+            faults.extend((!holds).then(|| Fault::new(Code::LearningInvalid, path, message)));
+        };
+        require(self.window.0 > 0, "window", "write a duration above 0, such as 90d");
+        let message = format!("write a number from 1 to {SET_ROWS_MAX}");
+        require((1..=SET_ROWS_MAX).contains(&self.rows_max), "rows_max", &message);
+        let message = format!("got {}: write a number from 1 to rows_max", self.recent_rows);
+        require((1..=self.rows_max).contains(&self.recent_rows), "recent_rows", &message);
+        require((0.2..=0.5).contains(&self.replay), "replay", "write a share from 0.2 to 0.5");
+        let message = format!("list at most {FILES_MAX} tables");
+        require(self.files.len() <= FILES_MAX, "files", &message);
+        for (position, file) in self.files.iter().enumerate().take(FILES_MAX) {
+            let is_name = ObjectName::new(ObjectKind::Table, &file.table).is_ok();
+            let message = "write the name of a table: NAME for the file tables/NAME.csv";
+            require(is_name, &format!("files[{position}].table"), message);
+            let is_repeat = self.files[..position].iter().any(|other| other.table == file.table);
+            let message = "the table is listed twice: keep one of the two";
+            require(!is_repeat, &format!("files[{position}].table"), message);
+            let message = "write `key` to add columns or `label` to add rows, one of the two";
+            let has_one_use = file.key.is_some() != file.label.is_some();
+            require(has_one_use, &format!("files[{position}]"), message);
+        }
+        faults
+    }
+}
+
+/// A table of the catalogue that adds columns or old rows to a set.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct DataFile {
+    /// The table; the file is `tables/NAME.csv`.
+    pub table: String,
+    /// For further columns: the field, and the table's column of the same name, that select a line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub replay: Option<f64>,
+    pub key: Option<String>,
+    /// For old rows: the table's column with the label, as the model names it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
 }
 
 /// What a flow allows for training sets: its key `training`.

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{DataPlan, FlowTraining, Quarantine};
 use crate::TimestampMs;
+use crate::kinds::definition::LabelDefinition;
 use crate::model::ModelColumn;
 
 /// Everything beside the journals that determines a set.
@@ -15,7 +16,7 @@ pub struct SetQuery {
     pub flow: String,
     /// Nothing that arrived later counts.
     pub as_of: TimestampMs,
-    /// The inputs of the model.
+    /// The inputs of the model, then further columns for slices.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub columns: Vec<ModelColumn>,
     /// The choice of rows.
@@ -25,6 +26,28 @@ pub struct SetQuery {
     /// The labels that are left out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub quarantines: Vec<Quarantine>,
+    /// The meaning of outcomes. No set can be built without it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<SetLabel>,
+    /// The SHA-256 of each table of `data.files`, by name.
+    #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
+    pub tables: IndexMap<String, String>,
+}
+
+/// The conversion of outcomes to the labels of a model.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SetLabel {
+    /// The flow's label object.
+    pub definition: LabelDefinition,
+    /// The labels of the model.
+    pub classes: Vec<String>,
+    /// The class of a positive label.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub positive: Option<String>,
+    /// Whether the model gives a score. Then the sign of a label outranks the text of its outcome.
+    #[serde(default)]
+    pub is_risk: bool,
 }
 
 /// The description of a set, from which it can be built again.
@@ -46,6 +69,12 @@ pub struct SetManifest {
     /// The journals.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sources: Vec<SetSource>,
+    /// The members that were away. The set lacks their decisions and outcomes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gaps: Vec<u16>,
+    /// The rows with a cell that was computed afterwards.
+    #[serde(default)]
+    pub backfilled: u64,
 }
 
 /// One node's share in a set.

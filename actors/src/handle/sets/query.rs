@@ -1,0 +1,190 @@
+//! The query of a set, from the catalogue.
+//!
+//! The query copies everything that may change later, such as the label object. So a rebuild needs
+//! only the query, the journals and the tables.
+
+use verdict_config::definition::{
+    FlowDefinition, FlowTraining, LabelDefinition, LearningDefinition, ModelChoice,
+    RiskModelDefinition, SetLabel, SetQuery, TableDefinition,
+};
+use verdict_config::model::{ColumnKind, ModelColumn, ModelManifest};
+use verdict_config::{FieldType, ObjectId, ObjectKind, ObjectName, TimestampMs};
+use verdict_consensus::{Catalogue, Object};
+
+use super::{SetError, tables};
+
+/// Returns the query for a job that begins at `as_of`. Its columns are the champion's, then the
+/// slices of the gates.
+///
+/// # Errors
+/// `TrainingData`, with what to write: the flow, its label or a table is absent, a column has no
+/// source, or it is a sensitive field that the flow does not allow.
+pub fn plan_query(
+    catalogue: &Catalogue,
+    definition: &LearningDefinition,
+    champion: &ModelManifest,
+    as_of: TimestampMs,
+) -> Result<SetQuery, SetError> {
+    let flow: FlowDefinition = parse(find(catalogue, ObjectKind::Flow, &definition.flow)?)?;
+    let mut query = SetQuery {
+        flow: definition.flow.clone(),
+        as_of,
+        columns: champion.columns.clone(),
+        data: definition.data.clone(),
+        training: flow.training.clone().unwrap_or_default(),
+        quarantines: catalogue
+            .of_kind(ObjectKind::Quarantine)
+            .map(|object| parse(object))
+            .collect::<Result<_, _>>()?,
+        label: Some(plan_label(catalogue, &flow, &definition.learning, champion)?),
+        tables: Default::default(),
+    };
+    let mut joined = Vec::new();
+    for file in &definition.data.files {
+        let object = find(catalogue, ObjectKind::Table, &file.table)?;
+        let table: TableDefinition = parse(object)?;
+        query.tables.insert(file.table.clone(), object.hash.to_hex());
+        tables::find_column(&table, file, file.key.as_ref().or(file.label.as_ref()))?;
+        if let Some(key) = &file.key {
+            if !flow.fields.contains_key(key) {
+                return Err(SetError::invalid(format!(
+                    "data.files: the flow {} has no field {key:?}: write a field as `key`",
+                    flow.flow
+                )));
+            }
+            check_field(&flow, &query.training, key)?;
+            joined.extend(table.columns);
+        } else {
+            for column in &champion.columns {
+                tables::find_column(&table, file, Some(&column.name))?;
+            }
+        }
+    }
+    for name in &definition.gates.slices {
+        if !query.columns.iter().any(|column| column.name == *name) {
+            let kind = slice_kind(&flow, &joined, name)?;
+            query.columns.push(ModelColumn { name: name.clone(), kind });
+        }
+    }
+    for ModelColumn { name, .. } in &query.columns {
+        if !(flow.fields.contains_key(name) || joined.contains(name) || is_window(name)) {
+            return Err(SetError::invalid(format!(
+                "the model reads the column {name:?}, but the flow {} has no such field: name the \
+                 flow that calls the model",
+                flow.flow
+            )));
+        }
+        check_field(&flow, &query.training, name)?;
+    }
+    Ok(query)
+}
+
+/// Returns whether a column is the call of a window. No field has a parenthesis in its name.
+pub(super) fn is_window(column: &str) -> bool {
+    column.starts_with("window_") && column.contains('(')
+}
+
+/// Checks that a field is not sensitive, or that both the flow and the query allow it.
+pub(super) fn check_field(
+    flow: &FlowDefinition,
+    of_query: &FlowTraining,
+    name: &str,
+) -> Result<(), SetError> {
+    let allows = |training: &FlowTraining| training.sensitive.iter().any(|field| field == name);
+    let is_allowed = flow.training.as_ref().is_some_and(allows) && allows(of_query);
+    if is_allowed || !flow.fields.get(name).is_some_and(|field| field.sensitive) {
+        return Ok(());
+    }
+    Err(SetError::invalid(format!(
+        "the set needs the sensitive field {name}: write `training: {{sensitive: [{name}]}}` in \
+         the flow {} to allow that, and start a new job",
+        flow.flow
+    )))
+}
+
+fn slice_kind(
+    flow: &FlowDefinition,
+    joined: &[String],
+    name: &str,
+) -> Result<ColumnKind, SetError> {
+    match flow.fields.get(name).map(|field| field.field_type) {
+        Some(FieldType::Int | FieldType::Decimal | FieldType::Float) => Ok(ColumnKind::Number),
+        Some(FieldType::Bool | FieldType::Symbol | FieldType::String) => Ok(ColumnKind::Category),
+        None if is_window(name) => Ok(ColumnKind::Number),
+        None if joined.iter().any(|column| column == name) => Ok(ColumnKind::Category),
+        Some(FieldType::Time | FieldType::Set) | None => Err(SetError::invalid(format!(
+            "gates.slices: {name:?} cannot be a slice: write a field of the flow {} that is no time \
+             and no set, a window of its rules, or a column of a table in data.files",
+            flow.flow
+        ))),
+    }
+}
+
+fn plan_label(
+    catalogue: &Catalogue,
+    flow: &FlowDefinition,
+    model: &str,
+    champion: &ModelManifest,
+) -> Result<SetLabel, SetError> {
+    let name = flow.label.as_ref().ok_or_else(|| {
+        SetError::invalid(format!(
+            "the flow {} has no label: write `label: NAME` in it, and the file labels/NAME.yaml",
+            flow.flow
+        ))
+    })?;
+    let definition: LabelDefinition = parse(find(catalogue, ObjectKind::Label, name)?)?;
+    if champion.labels.is_empty() {
+        let classes = vec!["negative".to_owned(), "positive".to_owned()];
+        let positive = classes.last().cloned();
+        return Ok(SetLabel { definition, classes, positive, is_risk: true });
+    }
+    let stage = risk_stage(flow, model, champion);
+    let positive = stage.and_then(|stage| stage.label.clone()).or(champion.positive_label.clone());
+    let positive = positive.filter(|label| champion.labels.contains(label));
+    Ok(SetLabel {
+        definition,
+        classes: champion.labels.clone(),
+        positive,
+        is_risk: stage.is_some(),
+    })
+}
+
+/// Returns the score that names the model. A flag or an alias can select it too, so the first score
+/// with one of its labels is the next choice.
+fn risk_stage<'a>(
+    flow: &'a FlowDefinition,
+    model: &str,
+    champion: &ModelManifest,
+) -> Option<&'a RiskModelDefinition> {
+    let names_model = |stage: &&RiskModelDefinition| match &stage.model {
+        ModelChoice::Name(name) => name == model,
+        ModelChoice::Flag { .. } => false,
+        ModelChoice::Choice(selection) => {
+            let members = selection.ensemble.iter().flat_map(|ensemble| &ensemble.members);
+            let members = members.filter_map(|member| member.model.as_ref());
+            selection.model.iter().chain(&selection.shadow).chain(members).any(|name| name == model)
+        }
+    };
+    let can_select = |stage: &&RiskModelDefinition| {
+        let label = stage.label.as_ref().or(champion.positive_label.as_ref());
+        label.is_some_and(|label| champion.labels.contains(label))
+    };
+    flow.models.values().find(names_model).or_else(|| flow.models.values().find(can_select))
+}
+
+fn find<'a>(
+    catalogue: &'a Catalogue,
+    kind: ObjectKind,
+    name: &str,
+) -> Result<&'a Object, SetError> {
+    let id = ObjectName::new(kind, name).ok().map(|name| ObjectId { kind, name });
+    id.and_then(|id| catalogue.get(&id)).map(|object| &**object).ok_or_else(|| {
+        SetError::invalid(format!("there is no {kind} {name:?}: publish it, or correct the name"))
+    })
+}
+
+fn parse<T: serde::de::DeserializeOwned>(object: &Object) -> Result<T, SetError> {
+    object.parse().map_err(|error| {
+        SetError::invalid(format!("{} cannot be read ({error}): upgrade this node", object.id))
+    })
+}
