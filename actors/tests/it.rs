@@ -23,6 +23,8 @@ mod models;
 mod observations;
 #[path = "it/outbox.rs"]
 mod outbox;
+#[path = "it/sets.rs"]
+mod sets;
 #[path = "it/slow_models.rs"]
 mod slow_models;
 #[path = "it/stored_flows.rs"]

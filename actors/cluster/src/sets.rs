@@ -314,3 +314,26 @@ async fn copy_outcomes(
     let wanted: Vec<u16> = members.filter(|node| nodes.contains(node)).collect();
     Ok(join_all(wanted.into_iter().map(copy)).await.into_iter().flatten().next())
 }
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+    use serde_json::json;
+    use tokio_util::sync::CancellationToken;
+
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_node_without_a_running_job_gets_no_rows() {
+        let folder = tempfile::tempdir().unwrap();
+        let (cluster, runtime) = crate::test_node::start_node(folder.path()).await;
+        cluster.allow_reads();
+        let agent = Agent::new(cluster, runtime, CancellationToken::new());
+        let query = json!({"flow": "shop", "as_of": "2026-01-01", "data": {}, "training": {}});
+        let query: SetQuery = serde_json::from_value(query).unwrap();
+        // Duties need futures that can move between threads.
+        let error = gather(&agent, "job", &query, true).boxed().await.unwrap_err();
+        assert_eq!((error.code, error.retryable), (Code::JobState, false));
+        assert_eq!(load(&agent, folder.path()).boxed().await, Ok(None));
+    }
+}

@@ -1,4 +1,4 @@
-//! What remains of a training set.
+//! The query and the manifest of a training set.
 
 use indexmap::IndexMap;
 use serde::{Deserialize, Serialize};

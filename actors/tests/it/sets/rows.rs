@@ -1,0 +1,153 @@
+//! Tests of the rows of one journal: labels, time, senders, declines and windows.
+
+use serde_json::json;
+use verdict_actors::NewOutcomeInput;
+use verdict_actors::journal::{OutcomeState, Place};
+use verdict_config::{Code, ObjectKind};
+use verdict_decisions::DecideRequest;
+
+use super::fixture::*;
+use crate::models::model;
+use crate::support::{decide, put, request, restart};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_query_gives_the_same_rows_whatever_happens_later() {
+    let node = shop(1).await;
+    let handle = &node.handle;
+    let first = pay(handle, json!({"card": "a", "amount": 10})).await;
+    report(handle, review(&first, "fine")).await;
+    report(handle, review(&pay(handle, json!({"card": "b"})).await, "fraud")).await;
+    let late = pay(handle, json!({"card": "c", "amount": 30})).await;
+    let test = DecideRequest { test: true, ..request(json!({"card": "t", "amount": 1})) };
+    report(handle, review(&decide(handle, "shop", test).await.unwrap().decision_id, "fine")).await;
+    let query = plan(handle, json!({})).await.unwrap();
+    let set = gather(handle, &query).await;
+    assert_eq!((column(&set, 0), labels(&set)), (json!([10, null]), vec!["good", "bad"]));
+    assert_eq!(left_out(&set), json!({"unlabelled": 1}));
+    assert_eq!(json!(set.manifest.labels), json!({"bad": 1, "good": 1}));
+    assert_eq!(set.rows[0].unit, handle.unit_hash("a"));
+
+    report(handle, review(&first, "fraud")).await;
+    report(handle, review(&late, "fine")).await;
+    let promotion = [model("second"), put(ObjectKind::Alias, "risk", &json!({"model": "second"}))];
+    publish(handle, promotion.into_iter().chain([label("0s", "negative")])).await;
+    pay(handle, json!({"card": "d", "amount": 40})).await;
+    assert_eq!(gather(handle, &query).await, set);
+    let newer = build(handle, json!({})).await;
+    assert_eq!(labels(&newer), ["bad", "bad", "good", "good"]);
+    assert_ne!(newer.manifest.content_hash, set.manifest.content_hash);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_mature_decisions_of_the_window_count() {
+    let node = shop(1).await;
+    publish(&node.handle, [label("1h", "negative")]).await;
+    pay_labelled(&node.handle, json!({"card": "a", "amount": 10})).await;
+    let mut query = plan(&node.handle, json!({"data": {"window": "1d"}})).await.unwrap();
+    assert_eq!(left_out(&gather(&node.handle, &query).await), json!({"immature": 1}));
+    query.as_of.0 += 24 * 3_600_000;
+    assert_eq!(labels(&gather(&node.handle, &query).await), ["good"]);
+    query.as_of.0 += 3_600_000;
+    assert_eq!(left_out(&gather(&node.handle, &query).await), json!({"before_window": 1}));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn silence_makes_no_decline_a_negative() {
+    let node = shop(1).await;
+    let handle = &node.handle;
+    publish(handle, [label("0s", "negative")]).await;
+    pay(handle, json!({"card": "a", "amount": 1})).await;
+    pay(handle, json!({"card": "stolen", "amount": 2})).await;
+    report(handle, review(&pay(handle, json!({"card": "stolen", "amount": 3})).await, "fraud"))
+        .await;
+    let set = build(handle, json!({})).await;
+    assert_eq!((column(&set, 0), labels(&set)), (json!([1, 3]), vec!["good", "bad"]));
+    assert_eq!([set.rows[0].declined, set.rows[1].declined], [false, true]);
+    assert_eq!(left_out(&set), json!({"declined_without_label": 1}));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_row_of_the_control_group_stands_for_all_declines() {
+    let node = shop(1).await;
+    let declining = flow(json!({"score": {"base": 1000}, "training": {"control_group": 10}}));
+    publish(&node.handle, [declining, label("0s", "negative")]).await;
+    for card in 0..80 {
+        let payment = request(json!({"card": card.to_string(), "amount": 1}));
+        decide(&node.handle, "shop", payment).await.unwrap();
+    }
+    let set = build(&node.handle, json!({})).await;
+    assert!((1..20).contains(&set.rows.len()), "{:?}", set.manifest);
+    assert!(set.rows.iter().all(|row| row.declined && row.weight == 10.0));
+    assert_eq!(left_out(&set), json!({"declined_without_label": 80 - set.rows.len()}));
+}
+
+fn sent(outcome: NewOutcomeInput, key: &str, source: Option<&str>) -> NewOutcomeInput {
+    NewOutcomeInput { key: Some(key.to_owned()), source: source.map(str::to_owned), ..outcome }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_quarantine_takes_out_the_labels_of_a_sender() {
+    let (node, other) = (shop(1).await, shop(2).await);
+    let handle = &node.handle;
+    publish(handle, [label("0s", "negative")]).await;
+    let first = review(&pay(handle, json!({"card": "a", "amount": 1})).await, "fraud");
+    report(handle, sent(first.clone(), "desk", Some("calls"))).await;
+    let again = handle.record_outcomes(vec![sent(first, "rotated", None)]).await.unwrap();
+    assert_eq!(again, [OutcomeState::Repeated]);
+    let since = boundary().await;
+    let second = pay(handle, json!({"card": "b", "amount": 2})).await;
+    report(handle, review(&second, "fine")).await;
+    report(handle, sent(review(&second, "fraud"), "desk", None)).await;
+    // An outcome of a unit arrives on another node, and is copied.
+    pay(handle, json!({"card": "c", "amount": 3})).await;
+    let of_unit =
+        NewOutcomeInput { decision_id: None, unit: Some("c".into()), ..review("", "fraud") };
+    report(&other.handle, sent(of_unit, "desk", Some("bank"))).await;
+    let page = other.handle.unit_outcomes(Place(0), handle.label_outcome_names()).await.unwrap();
+    handle.copy_outcomes(page).await.unwrap();
+
+    let flow_without_model = flow(json!({"models": {}}));
+    publish(handle, [flow_without_model]).await;
+    handle.drain(crate::support::TIMEOUT).await;
+    let node = restart(node).await;
+    let set = build(&node.handle, json!({})).await;
+    let senders: Vec<_> = set.rows.iter().map(|row| json!([row.key, row.source])).collect();
+    assert_eq!(json!(senders), json!([["desk", "calls"], ["desk", null], ["desk", "bank"]]));
+    assert_eq!(labels(&set), ["bad"; 3]);
+
+    let quarantine = |value| put(ObjectKind::Quarantine, "suspect", &value);
+    publish(&node.handle, [quarantine(json!({"key": "desk", "since": since}))]).await;
+    let set = build(&node.handle, json!({})).await;
+    assert_eq!((labels(&set), left_out(&set)), (vec!["bad", "good"], json!({"quarantined": 1})));
+    publish(&node.handle, [quarantine(json!({"source": "calls", "since": "2020-01-01"}))]).await;
+    assert_eq!(column(&build(&node.handle, json!({})).await, 0), json!([2, 3]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_later_window_is_computed_as_an_early_one_was_read() {
+    const SUM: &str = "window_sum(\"1h\", card, amount)";
+    let (late, early) = (shop(1).await, shop(1).await);
+    let reading = || rules(&format!("{SUM} > 9999"));
+    // A flow that begins with a window has it complete.
+    let [flow_id, rules_id] = [(ObjectKind::Flow, "shop"), (ObjectKind::RuleSet, "guards")];
+    let deletions =
+        [flow_id, rules_id].map(|(kind, name)| verdict_consensus::Change::delete(kind, name));
+    publish(&early.handle, deletions).await;
+    publish(&early.handle, [flow(json!({})), reading()]).await;
+    for handle in [&late.handle, &early.handle] {
+        pay(handle, json!({"card": "a", "amount": 1})).await;
+        for (card, amount) in [("a", 2), ("b", 4), ("a", 8)] {
+            pay_labelled(handle, json!({"card": card, "amount": amount})).await;
+        }
+    }
+    let slices = json!({"gates": {"slices": ["window_sum('60m',card,amount)"]}});
+    let query = plan(&late.handle, slices.clone()).await.unwrap();
+    let error = gather_from(&[&late.handle], &[1], &query).await.unwrap_err();
+    assert_eq!(error.code, Code::TrainingData);
+    publish(&late.handle, [reading()]).await;
+    for (handle, backfilled) in [(&late.handle, 4), (&early.handle, 0)] {
+        pay_labelled(handle, json!({"card": "a", "amount": 16})).await;
+        let set = build(handle, slices.clone()).await;
+        assert_eq!((column(&set, 1), set.manifest.backfilled), (json!([1, 0, 3, 11]), backfilled));
+    }
+}
