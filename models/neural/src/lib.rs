@@ -84,5 +84,5 @@ pub use training::{
     Store, TrainHost, TrainOptions, TrainReport, Trained, check_data, label_weights,
     planned_manifest, train, train_with,
 };
-pub use training::{DistillationReport, LayerOptions, Teacher};
+pub use training::{DistillationReport, LayerOptions, Leak, Teacher, find_leaks};
 pub use verdict_trees::Trend;

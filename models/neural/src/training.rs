@@ -36,7 +36,7 @@ use crate::model::reference_profile;
 use crate::{Dataset, EvaluationReport, NeuralError};
 use forest::train_forest;
 
-pub use data_checks::check_data;
+pub use data_checks::{Leak, check_data, find_leaks};
 pub use distillation::{DistillationReport, Teacher};
 pub use host::{ScopedHost, Store, TrainHost};
 pub use layers::LayerOptions;

@@ -35,7 +35,7 @@ pub fn check_data(dataset: &Dataset, options: &TrainOptions) -> Result<Vec<Strin
         notes.extend(check_rare_labels(dataset)?);
         let split = Split::new(dataset, options)?;
         notes.extend(check_split_labels(dataset, &split)?);
-        notes.extend(find_leaks(dataset));
+        notes.extend(find_leaks(dataset).iter().map(describe_leak));
         notes.extend(find_copies(dataset, &split));
     }
     Ok(notes)
@@ -135,9 +135,31 @@ impl<'a> CellKey<'a> {
     }
 }
 
-/// Learns a table from value to label on half of the rows, and tests it on the other half. On the
-/// same rows any id would look like a leak.
-fn find_leaks(dataset: &Dataset) -> Vec<String> {
+/// A column that predicts the label alone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Leak {
+    /// The name of the column.
+    pub column: String,
+    /// The number of tested rows that it predicts.
+    pub right: usize,
+    /// The number of tested rows.
+    pub tested: usize,
+}
+
+fn describe_leak(Leak { column, right, tested }: &Leak) -> String {
+    format!(
+        "column `{column}` may leak the label: it alone predicts {right} of {tested} tested rows. \
+         If its value is not known at the time of a decision, leave it out with --features"
+    )
+}
+
+/// Returns the numbers and categories that alone make 20 times fewer errors than the most frequent
+/// label. Each row needs a label, and a cell for each column.
+///
+/// It learns a table from value to label on half of the rows, and tests it on the other half. On
+/// the same rows any id would look like a leak.
+#[must_use]
+pub fn find_leaks(dataset: &Dataset) -> Vec<Leak> {
     let rows = SeededRandom::new(0, 0).sample(dataset.rows.len(), LEAK_ROWS_MAX);
     let (learnt, tested) = rows.split_at(rows.len() / 2);
     let majority = |rows: &[usize]| {
@@ -146,7 +168,7 @@ fn find_leaks(dataset: &Dataset) -> Vec<String> {
     };
     let usual = majority(learnt);
     let baseline = tested.iter().filter(|row| dataset.labels[**row] != usual).count();
-    let mut notes = Vec::new();
+    let mut leaks = Vec::new();
     for (index, column) in dataset.columns.iter().enumerate() {
         if column.kind == ColumnKind::Text || baseline < LEAK_ERRORS_MIN {
             continue;
@@ -164,16 +186,11 @@ fn find_leaks(dataset: &Dataset) -> Vec<String> {
         let is_wrong = |row: &&usize| predict(**row).unwrap_or(usual) != dataset.labels[**row];
         let errors = tested.iter().filter(is_wrong).count();
         if errors * LEAK_FACTOR <= baseline {
-            notes.push(format!(
-                "column `{}` may leak the label: it alone predicts {} of {} tested rows. If its \
-                 value is not known at the time of a decision, leave it out with --features",
-                column.name,
-                tested.len() - errors,
-                tested.len()
-            ));
+            let (column, tested) = (column.name.clone(), tested.len());
+            leaks.push(Leak { column, right: tested - errors, tested });
         }
     }
-    notes
+    leaks
 }
 
 /// Returns the label of the nearer one of a number's two neighbours in a table.
