@@ -2,19 +2,95 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What a challenger must pass before its rollout.
-#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, schemars::JsonSchema)]
-#[serde(deny_unknown_fields)]
+use crate::{Code, Fault, Faults};
+
+/// The lowest value of [`LearningGates::labels_min`].
+const LABELS_MIN: u64 = 100;
+/// The most slices, so that each has its line in the report.
+const SLICES_MAX: usize = 16;
+
+/// What a challenger must pass before its rollout. Brier scores range from 0 to 1.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(default, deny_unknown_fields)]
 pub struct LearningGates {
-    /// The fewest labelled recent rows.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub labels_min: Option<u64>,
-    /// Columns in whose groups the challenger must be no worse.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// The fewest labelled recent rows; at least 100.
+    pub labels_min: u64,
+    /// The fewest rows of each label: recent ones for two labels, else in the whole set.
+    pub class_labels_min: u64,
+    /// The largest share of recent rows that repeat the unit and the inputs of another one.
+    pub duplicates_max: f64,
+    /// Columns that may predict the label alone, because they are known to be no leak.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub strong_columns: Vec<String>,
+    /// The margin by which the challenger's Brier score must be below the champion's.
+    pub gain_min: f64,
+    /// The one-sided confidence in gains over champion and base rate, 0.5 to 0.999.
+    pub confidence: f64,
+    /// The largest calibration error beyond chance, unless the champion's is larger.
+    pub calibration_max: f64,
+    /// The AUC of the champion below which the test labels count as inverted; 0 ends this gate.
+    pub champion_auc_min: f64,
+    /// Columns in whose groups the challenger must be no worse; at most 16.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub slices: Vec<String>,
+    /// The rise of the Brier score that a group tolerates.
+    pub slice_loss_max: f64,
     /// The largest rise of the Brier score on old rows.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub forgetting_max: Option<f64>,
+    pub forgetting_max: f64,
+}
+
+impl Default for LearningGates {
+    fn default() -> Self {
+        Self {
+            labels_min: 500,
+            class_labels_min: 30,
+            duplicates_max: 0.5,
+            strong_columns: Vec::new(),
+            gain_min: 0.0,
+            confidence: 0.9,
+            calibration_max: 0.05,
+            champion_auc_min: 0.5,
+            slices: Vec::new(),
+            slice_loss_max: 0.005,
+            forgetting_max: 0.2,
+        }
+    }
+}
+
+impl LearningGates {
+    /// Returns the values that are out of range.
+    #[must_use]
+    pub fn faults(&self) -> Faults {
+        let mut faults = Faults::new();
+        let mut refuse = |path: &str, message: String| {
+            faults.push(Fault::new(Code::LearningInvalid, path, message));
+        };
+        if self.labels_min < LABELS_MIN {
+            refuse("labels_min", format!("write {LABELS_MIN} or more: a test needs rows"));
+        }
+        for (path, value, low, high) in [
+            ("duplicates_max", self.duplicates_max, 0.0, 1.0),
+            ("gain_min", self.gain_min, 0.0, 1.0),
+            ("confidence", self.confidence, 0.5, 0.999),
+            ("calibration_max", self.calibration_max, 0.0, 1.0),
+            ("champion_auc_min", self.champion_auc_min, 0.0, 0.5),
+            ("slice_loss_max", self.slice_loss_max, 0.0, 1.0),
+            ("forgetting_max", self.forgetting_max, 0.0, 1.0),
+        ] {
+            if !(low..=high).contains(&value) {
+                refuse(path, format!("write a number from {low} to {high}"));
+            }
+        }
+        if self.slices.len() > SLICES_MAX {
+            refuse("slices", format!("name at most {SLICES_MAX} columns"));
+        }
+        for (index, name) in self.slices.iter().enumerate().take(SLICES_MAX) {
+            if name.is_empty() || self.slices[..index].contains(name) {
+                refuse(&format!("slices[{index}]"), "name a column, and each only once".to_owned());
+            }
+        }
+        faults
+    }
 }
 
 /// What a job found out about its set and its challenger; at most 16 KiB.

@@ -2,20 +2,58 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::TimestampMs;
 use crate::kinds::{Kind, OwnershipPlace, Properties};
 use crate::settings::Role;
+use crate::time::DurationMs;
+use crate::{Code, Fault, Faults, TimestampMs};
 
 /// The limits beyond which labels stop a job.
-#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, schemars::JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(default, deny_unknown_fields)]
 pub struct LabelLimits {
-    /// The lowest share of positive labels.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The lowest share of positive labels among the recent rows, 0 to 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub rate_min: Option<f64>,
-    /// The highest share of positive labels.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The highest share of positive labels among the recent rows, 0 to 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub rate_max: Option<f64>,
+    /// How many times the earlier peak of all senders makes a burst; at least 2.
+    pub burst_factor: f64,
+    /// The fewest labels of a burst, and of the history before it; at least 20.
+    pub burst_labels_min: u64,
+    /// The shortest time in which labels are counted; at least a second.
+    pub burst_window: DurationMs,
+}
+
+impl Default for LabelLimits {
+    fn default() -> Self {
+        Self {
+            rate_min: None,
+            rate_max: None,
+            burst_factor: 10.0,
+            burst_labels_min: 200,
+            burst_window: DurationMs(60_000),
+        }
+    }
+}
+
+impl LabelLimits {
+    /// Returns the values that are out of range.
+    #[must_use]
+    pub fn faults(&self) -> Faults {
+        let is_share = |rate: Option<f64>| rate.is_none_or(|rate| (0.0..=1.0).contains(&rate));
+        let is_ordered = self.rate_min.zip(self.rate_max).is_none_or(|(low, high)| low < high);
+        let rules = [
+            ("rate_min", is_share(self.rate_min), "write a share from 0 to 1"),
+            ("rate_max", is_share(self.rate_max), "write a share from 0 to 1"),
+            ("rate_max", is_ordered, "write a share above rate_min"),
+            ("burst_factor", (2.0..=1e9).contains(&self.burst_factor), "write 2 to 1000000000"),
+            ("burst_labels_min", self.burst_labels_min >= 20, "write 20 or more"),
+            ("burst_window", self.burst_window.0 >= 1_000, "write 1s or more"),
+        ];
+        let broken = rules.into_iter().filter(|(_, holds, _)| !holds);
+        broken.map(|(path, _, message)| Fault::new(Code::LearningInvalid, path, message)).collect()
+    }
 }
 
 /// Labels that no set may use.

@@ -1,0 +1,255 @@
+//! The gates of a challenger. Each compares weighted Brier scores on the same rows, unless it says
+//! otherwise.
+
+mod measures;
+mod slices;
+
+use std::collections::BTreeSet;
+
+use verdict_config::definition::{GateResult, LearningGates};
+use verdict_neural::{Model, NeuralError, row_hash};
+use verdict_stats::testing::normal_critical;
+use verdict_suites::paired::NormalEstimate;
+
+use crate::error::LearningError;
+use crate::report::{measured, result};
+use crate::rows::{Row, Table};
+use crate::split::Split;
+use measures::{Scores, brier_loss, brier_losses, weighted_mean};
+use slices::{GROUP_ROWS_MIN, Group};
+
+/// The chance that one slice stops a challenger that is no worse in any of its groups.
+const SLICE_ALPHA: f64 = 0.05;
+/// The chance that labels count as inverted although the champion ranks them at the limit.
+const INVERSION_ALPHA: f64 = 0.001;
+
+/// The scores of one model on the rows that judge it.
+#[derive(Debug)]
+pub struct Scored {
+    test: Scores,
+    held_out: Scores,
+}
+
+impl Scored {
+    /// Scores the test rows and the held-out old rows.
+    pub fn new(model: &Model, table: &Table<'_>, split: &Split<'_>) -> Result<Self, NeuralError> {
+        let score = |rows: &[Row<'_>]| -> Result<Scores, NeuralError> {
+            let outputs = model.predict(&table.inputs(rows))?;
+            let scores: Scores = outputs.into_iter().map(|output| output.scores).collect();
+            let is_valid = |scores: &Vec<f32>| {
+                scores.len() == table.classes() && scores.iter().all(|p| (0.0..=1.0).contains(p))
+            };
+            match (0..rows.len()).find(|row| !scores.get(*row).is_some_and(is_valid)) {
+                None => Ok(scores),
+                Some(row) => {
+                    let detail = "the output is not one probability for each label".to_owned();
+                    Err(NeuralError::Input { row, detail })
+                }
+            }
+        };
+        Ok(Self { test: score(&split.test)?, held_out: score(&split.held_out)? })
+    }
+}
+
+/// Returns the position of each slice among the columns of the set.
+pub fn slice_columns(table: &Table<'_>, names: &[String]) -> Result<Vec<usize>, LearningError> {
+    let columns = &table.set.manifest.query.columns;
+    let find = |name: &String| {
+        columns.iter().position(|column| column.name == *name).ok_or_else(|| {
+            LearningError::Definition(format!(
+                "gates.slices: the set has no column `{name}`; name a field of the flow"
+            ))
+        })
+    };
+    names.iter().map(find).collect()
+}
+
+/// Everything that the gates need beside the challenger.
+#[derive(Debug)]
+pub struct Trial<'a> {
+    pub table: &'a Table<'a>,
+    pub split: &'a Split<'a>,
+    pub limits: &'a LearningGates,
+    /// The result of [`slice_columns`].
+    pub slices: Vec<usize>,
+    pub champion: Scored,
+}
+
+impl Trial<'_> {
+    /// Runs all gates. Without valid outputs there is only the gate `finite`.
+    pub fn run(&self, challenger: &Model) -> Vec<GateResult> {
+        let has_labels = challenger.manifest().labels == self.table.champion.labels;
+        // The error could quote a cell, so the report leaves it out.
+        let scored = Scored::new(challenger, self.table, self.split).ok().filter(|_| has_labels);
+        let Some(scored) = scored else {
+            let detail = "The challenger does not give each row a probability for each label.";
+            return vec![result("finite", false, detail)];
+        };
+        let rows = scored.test.len() + scored.held_out.len();
+        let [new, old] =
+            [&scored, &self.champion].map(|scored| brier_losses(&scored.test, &self.split.test));
+        let rises = subtract(&new, &old);
+        let mut gates = vec![
+            result("finite", true, format!("The outputs of {rows} rows are probabilities.")),
+            self.judge_gain("champion", [&new, &old], self.limits.gain_min),
+            self.judge_gain("base_rate", [&new, &self.base_rate_losses()], 0.0),
+            self.judge_calibration(&scored),
+            self.judge_inversion(),
+            self.judge_forgetting(&scored),
+        ];
+        gates.extend(self.judge_unseen(&rises));
+        gates.extend(self.slices.iter().map(|column| self.judge_slice(*column, &rises)));
+        gates
+    }
+
+    /// Returns the losses of a constant forecast: the label shares of the calibration part, which
+    /// are the newest ones that the challenger has seen.
+    fn base_rate_losses(&self) -> Vec<f64> {
+        let shares = self.table.shares(&self.split.calibration);
+        let shares: Vec<f32> = shares.into_iter().map(|share| share as f32).collect();
+        self.split.test.iter().map(|row| brier_loss(&shares, row.class)).collect()
+    }
+
+    fn judge_gain(&self, rival: &str, [new, old]: [&[f64]; 2], margin: f64) -> GateResult {
+        let (rows, confidence) = (&self.split.test, self.limits.confidence);
+        let gain = mean(&subtract(old, new), rows);
+        let least = lower_bound(gain, 1.0 - confidence);
+        let detail = format!(
+            "On {} test rows the Brier score is {:.4} against {:.4} of the {}. The gain is at \
+             least {least:.4} with a confidence of {confidence}, and must be above {margin}.",
+            rows.len(),
+            mean(new, rows).value,
+            mean(old, rows).value,
+            rival.replace('_', " "),
+        );
+        measured(result(rival, least > margin, detail), least, Some(margin))
+    }
+
+    fn judge_calibration(&self, challenger: &Scored) -> GateResult {
+        let positive = self.table.positive_class();
+        let [new, old] = [challenger, &self.champion].map(|scored| {
+            measures::excess_calibration_error(&scored.test, &self.split.test, positive)
+        });
+        let allowed = self.limits.calibration_max;
+        let detail = format!(
+            "The calibration error beyond chance is {new:.4}. It may reach the champion's \
+             {old:.4}, or gates.calibration_max of {allowed}."
+        );
+        let limit = allowed.max(old);
+        measured(result("calibration", new <= limit, detail), new, Some(limit))
+    }
+
+    /// A challenger that learnt flipped labels wins on flipped test rows. Only the champion shows
+    /// the flip: drift takes its AUC towards 0.5, but a flip takes it far below.
+    fn judge_inversion(&self) -> GateResult {
+        let (rows, limit) = (&self.split.test, self.limits.champion_auc_min);
+        let Some(auc) = measures::mean_auc(&self.champion.test, rows, &self.table.counts(rows))
+        else {
+            return result("inversion", false, "The test rows have too few labels for an AUC.");
+        };
+        let most = auc.value + normal_critical(INVERSION_ALPHA) * auc.variance.sqrt();
+        let passed = most >= limit;
+        let mut detail =
+            format!("The champion's AUC on the test rows is {:.3}, at most {most:.3}.", auc.value);
+        if !passed {
+            detail += " The labels look flipped. Quarantine them, or lower \
+                       gates.champion_auc_min if they are right.";
+        }
+        measured(result("inversion", passed, detail), most, Some(limit))
+    }
+
+    fn judge_forgetting(&self, challenger: &Scored) -> GateResult {
+        let (rows, limit) = (&self.split.held_out, self.limits.forgetting_max);
+        if rows.len() < GROUP_ROWS_MIN {
+            let old = self.table.old().len();
+            return result(
+                "forgetting",
+                true,
+                format!("Not measured: the set has {old} old rows."),
+            );
+        }
+        let [new, old] = [challenger, &self.champion]
+            .map(|scored| mean(&brier_losses(&scored.held_out, rows), rows).value);
+        let detail = format!(
+            "On {} old rows the Brier score is {new:.4} against {old:.4} of the champion; \
+             gates.forgetting_max allows a rise of {limit}.",
+            rows.len()
+        );
+        measured(result("forgetting", new - old <= limit, detail), new - old, Some(limit))
+    }
+
+    /// Judges the test rows whose unit and inputs the challenger has not seen, if it has seen any.
+    fn judge_unseen(&self, rises: &[f64]) -> Option<GateResult> {
+        let Split { train, calibration, test, .. } = self.split;
+        let hash = |row: &Row<'_>| row_hash(&self.table.input(row), 0);
+        let seen = || train.iter().chain(calibration);
+        let units: BTreeSet<u128> = seen().filter_map(|row| row.stored.unit).collect();
+        let inputs: BTreeSet<u64> = seen().map(hash).collect();
+        let is_unseen = |row: &Row<'_>| {
+            row.stored.unit.is_none_or(|unit| !units.contains(&unit))
+                && !inputs.contains(&hash(row))
+        };
+        let rows: Vec<usize> = (0..test.len()).filter(|row| is_unseen(&test[*row])).collect();
+        if rows.len() == test.len() {
+            return None;
+        }
+        if rows.len() < GROUP_ROWS_MIN {
+            let detail = format!(
+                "Not measured: only {} test rows have a new unit and new inputs. The other gates \
+                 say little about new units.",
+                rows.len()
+            );
+            return Some(result("unseen", true, detail));
+        }
+        let group = Group { name: "new units with new inputs".to_owned(), rows };
+        Some(self.judge_groups("unseen", &[group], rises))
+    }
+
+    fn judge_slice(&self, column: usize, rises: &[f64]) -> GateResult {
+        let query = &self.table.set.manifest.query;
+        let mut groups = slices::group(&self.split.test, column);
+        // A column may take its value from a field of another name, so any column could be one.
+        if !query.training.sensitive.is_empty() {
+            for (group, rank) in groups.iter_mut().zip(1..) {
+                group.name = format!("number {rank} by size");
+            }
+        }
+        self.judge_groups(&format!("slice:{}", query.columns[column].name), &groups, rises)
+    }
+
+    /// Fails if the loss in a group is significantly above the tolerated one (Bonferroni).
+    fn judge_groups(&self, name: &str, groups: &[Group], rises: &[f64]) -> GateResult {
+        let measure = |group: &Group| {
+            let pair = |row: &usize| (rises[*row], self.split.test[*row].weight);
+            let rise = weighted_mean(group.rows.iter().map(pair));
+            (lower_bound(rise, SLICE_ALPHA / groups.len() as f64), rise.value)
+        };
+        let worst = groups.iter().map(measure).zip(groups).max_by(|a, b| a.0.0.total_cmp(&b.0.0));
+        let Some(((least, rise), group)) = worst else {
+            let detail = format!("No group has {GROUP_ROWS_MIN} test rows: wait for more labels.");
+            return result(name, false, detail);
+        };
+        let limit = self.limits.slice_loss_max;
+        let detail = format!(
+            "In the worst group of {} ({}; {} rows) the Brier score changes by {rise:+.4}, at \
+             least by {least:+.4}; gates.slice_loss_max is {limit}.",
+            groups.len(),
+            group.name,
+            group.rows.len()
+        );
+        measured(result(name, least <= limit, detail), least, Some(limit))
+    }
+}
+
+fn subtract(left: &[f64], right: &[f64]) -> Vec<f64> {
+    left.iter().zip(right).map(|(left, right)| left - right).collect()
+}
+
+fn mean(values: &[f64], rows: &[Row<'_>]) -> NormalEstimate {
+    weighted_mean(values.iter().zip(rows).map(|(value, row)| (*value, row.weight)))
+}
+
+/// Returns the one-sided lower bound at the level `alpha`.
+fn lower_bound(estimate: NormalEstimate, alpha: f64) -> f64 {
+    estimate.interval(2.0 * alpha)[0]
+}

@@ -1,0 +1,145 @@
+//! Challengers that must pass, and challengers that a gate must stop.
+
+use serde_json::json;
+use verdict_config::model::{ColumnKind, ModelColumn, ModelValue};
+use verdict_learning::set::{SetRow, TrainingSet};
+use verdict_neural::Model;
+use verdict_stats::metrics::brier_binary;
+
+use crate::payments::*;
+use crate::stream::{Pace, adapt, failures, risks, run, task, training_set};
+
+fn champions() -> [&'static Model; 3] {
+    [&LINEAR, &MLP, &TREES]
+}
+
+#[test]
+fn an_honest_drift_passes_with_and_without_old_rows() {
+    for champion in champions() {
+        for task in [recent_task(json!({})), task(json!({}))] {
+            let learned = run(&task, champion, &drift()).unwrap();
+            assert!(learned.model.is_some(), "{:?}: {:#?}", learned.method, learned.report);
+            let has_old_rows = task.definition.data.recent_rows < 4_000;
+            assert_eq!(find(&learned, "forgetting").value.is_some(), has_old_rows);
+        }
+    }
+}
+
+#[test]
+fn flipped_labels_win_against_the_champion_but_are_stopped() {
+    for champion in champions() {
+        for (world, from) in [(USUAL, 2_000), (USUAL, 0), (DRIFTED, 2_000)] {
+            let mut set = payments(&[(2_000, USUAL), (2_000, world)]);
+            flip(&mut set.rows[from..]);
+            let learned = run(&recent_task(json!({})), champion, &set).unwrap();
+            assert!(find(&learned, "champion").passed, "{:#?}", learned.report);
+            assert!(failures(&learned).contains(&"inversion"), "{:#?}", learned.report);
+            assert!(learned.model.is_none());
+        }
+    }
+}
+
+#[test]
+fn forgetting_alone_stops_flipped_recent_labels() {
+    let mut set = payments(&[(4_000, USUAL)]);
+    flip(&mut set.rows[2_000..]);
+    let task = recent_task(json!({ "method": "full", "gates": { "champion_auc_min": 0 } }));
+    let learned = run(&task, &TREES, &set).unwrap();
+    assert!(find(&learned, "inversion").passed && !find(&learned, "forgetting").passed);
+}
+
+#[test]
+fn a_challenger_must_be_better_by_the_margin() {
+    let unchanged = run(&recent_task(json!({})), &LINEAR, &payments(&[(4_000, USUAL)])).unwrap();
+    assert!(failures(&unchanged).contains(&"champion"), "{:#?}", unchanged.report);
+    let demanding = recent_task(json!({ "gates": { "gain_min": 0.3 } }));
+    assert_eq!(failures(&run(&demanding, &LINEAR, &drift()).unwrap()), ["champion"]);
+}
+
+#[test]
+fn random_labels_lose_against_the_base_rate() {
+    let set = payments(&[(2_000, USUAL), (2_000, [0.0; 4])]);
+    let learned = run(&recent_task(json!({})), &TREES, &set).unwrap();
+    assert!(find(&learned, "champion").passed && !find(&learned, "base_rate").passed);
+}
+
+#[test]
+fn a_label_rate_that_moves_after_the_calibration_fails_it() {
+    // The champion fits the test rows, and the challenger has learnt far more fraud.
+    let set = payments(&[(1_700, [0.006, 0.05, 1.0, -4.0]), (300, USUAL)]);
+    let learned = run(&task(json!({})), &LINEAR, &set).unwrap();
+    assert!(failures(&learned).contains(&"calibration"), "{:#?}", learned.report);
+}
+
+/// Returns a drifted set in which each fifth row, of the region `north`, stays in the usual world.
+fn regions() -> TrainingSet {
+    let row = |number: usize| {
+        let is_north = number.is_multiple_of(5);
+        let mut row = payment(number, if is_north { &USUAL } else { &DRIFTED });
+        row.cells.push(ModelValue::Text(if is_north { "north" } else { "south" }.to_owned()));
+        row
+    };
+    let region = ModelColumn { name: "region".to_owned(), kind: ColumnKind::Category };
+    training_set(&[columns(), vec![region]].concat(), (0..5_000).map(row).collect())
+}
+
+fn is_north(row: &SetRow) -> bool {
+    row.decision.is_multiple_of(5)
+}
+
+#[test]
+fn a_slice_stops_a_challenger_that_harms_one_group_and_hides_sensitive_values() {
+    let (mut set, task) = (regions(), task(json!({ "gates": { "slices": ["region", "amount"] } })));
+    let learned = run(&task, &LINEAR, &set).unwrap();
+    assert_eq!(failures(&learned), ["slice:region"]);
+    assert!(find(&learned, "slice:region").detail.contains("north"));
+    assert!(find(&learned, "slice:amount").detail.contains("of 4 (quarter"));
+
+    set.manifest.query.training.sensitive = vec!["region".to_owned()];
+    let learned = run(&task, &LINEAR, &set).unwrap();
+    assert_eq!(failures(&learned), ["slice:region"]);
+    assert!(!serde_json::to_string(&learned.report).unwrap().contains("north"));
+}
+
+#[test]
+fn the_gates_weigh_the_test_rows() {
+    let mut set = regions();
+    set.rows[4_250..].iter_mut().filter(|row| is_north(row)).for_each(|row| row.weight = 50.0);
+    assert!(failures(&run(&task(json!({})), &LINEAR, &set).unwrap()).contains(&"champion"));
+}
+
+#[test]
+fn a_gain_on_known_units_does_not_hide_a_loss_on_new_ones() {
+    let mut set = regions();
+    let returning = set.rows.iter_mut().filter(|row| !is_north(row));
+    returning.for_each(|row| row.unit = Some(u128::MAX - row.decision % 100));
+    let learned = run(&task(json!({})), &LINEAR, &set).unwrap();
+    assert_eq!(failures(&learned), ["unseen"]);
+    assert_eq!(find(&learned, "units").value, Some(0.8));
+}
+
+#[test]
+fn the_same_inputs_give_the_same_bytes_with_their_origin() {
+    let (task, set) = (recent_task(json!({})), drift());
+    for champion in champions() {
+        let [first, second] = [(); 2].map(|()| run(&task, champion, &set).unwrap());
+        assert_eq!(first.report, second.report);
+        let (first, second) = (first.model.unwrap(), second.model.unwrap());
+        assert_eq!(first.to_files(), second.to_files());
+        let manifest = first.manifest();
+        assert_eq!((&*manifest.name, &*manifest.version), ("risk", "2"));
+        assert_eq!(manifest.parent.as_ref(), Some(&task.parent));
+        assert_eq!(manifest.training_data_sha256.as_ref(), Some(&set.manifest.content_hash));
+    }
+}
+
+#[test]
+fn on_a_stream_with_drift_the_adaptive_model_beats_the_static_one() {
+    let stream = dataset(&payments(&[(2_000, USUAL), (4_000, DRIFTED)]).rows);
+    let pace = Pace { warm_up: 1_000, batch: 500, rows_max: 4_000 };
+    let adaptive = adapt((&stream, &pace), TREES.clone(), &recent_task(json!({})), |_| ());
+    let truth: Vec<bool> = stream.labels[1_000..].iter().map(|label| *label == 1).collect();
+    let fixed = risks(&TREES, &stream.rows[1_000..]);
+    let [adaptive, fixed] = [adaptive, fixed].map(|risks| brier_binary(&risks, &truth).unwrap());
+    assert!(adaptive < fixed - 0.03, "{adaptive} against {fixed}");
+}

@@ -1,0 +1,10 @@
+//! Tests of `learn` with real models.
+
+#![allow(clippy::unwrap_used, reason = "a helper of a test may panic")]
+
+mod checks;
+mod gates;
+mod payments;
+mod replay;
+mod stream;
+mod suspicions;
