@@ -156,6 +156,9 @@ enum Command {
     /// Print the description of the HTTP API.
     #[command(after_help = "Example: verdict openapi > openapi.json")]
     Openapi,
+    /// Run one learning job for the node that started this process.
+    #[command(hide = true, after_help = "Example: verdict learning-worker")]
+    LearningWorker,
 }
 
 /// A folder as the only argument.
@@ -237,6 +240,10 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
             return ExitCode::from(code);
         }
     };
+    if matches!(cli.command, Command::LearningWorker) {
+        // No thread may exist yet, and nothing else may write to standard output.
+        return verdict_jobs::run_worker();
+    }
     let output = Output::new(cli.json, cli.color);
     match dispatch(cli.command, &output) {
         Ok(code) => ExitCode::from(code),
@@ -321,6 +328,7 @@ fn dispatch(command: Command, output: &Output) -> CommandResult {
             Ok(EXIT_OK)
         }
         Command::Man { out } => man(out, output),
+        Command::LearningWorker => Err(Failure::new("only a node starts this command")),
         Command::Openapi => {
             output.raw(crate::http::openapi::document());
             Ok(EXIT_OK)

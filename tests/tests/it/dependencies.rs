@@ -61,6 +61,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "suites",
         ],
     ),
+    ("verdict-jobs", &["config", "learning", "neural"]),
     ("verdict-rows", &["config", "experiments"]),
     ("verdict-telemetry", &["config"]),
     (
@@ -111,7 +112,17 @@ const RESTRICTED_LIBRARIES: &[(&str, &[&str])] = &[
     ("axum", &["node", "tests"]),
     (
         "tokio",
-        &["consensus", "actors", "admin", "cluster", "node", "tests", "harness", "test-support"],
+        &[
+            "consensus",
+            "actors",
+            "admin",
+            "cluster",
+            "jobs",
+            "node",
+            "tests",
+            "harness",
+            "test-support",
+        ],
     ),
 ];
 
