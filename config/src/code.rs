@@ -135,7 +135,7 @@ codes! {
     EnvelopeReplayed = "VD0815", "the admin request was seen before", "Sign it again with a new nonce.";
     EnvelopeForeign = "VD0816", "the admin request is for another cluster or node", "Connect to the node it is for, with a key of its cluster.";
     OperatorUnknown = "VD0817", "no operator's key that is accepted", "Have the key enrolled by an operator; it may be revoked or expired.";
-    OutOfScope = "VD0818", "outside the scope of the key", "Use a key whose flows and regions cover it.";
+    OutOfScope = "VD0818", "outside the scope of the key", "Use a key whose flows, regions and scope `labels` cover it.";
     ProofMissing = "VD0819", "the request comes without a person's proof", "Send it with an API key, or as a signed admin request: the leader believes no node's word.";
     KeyNotInCatalogue = "VD0820", "the leader does not know the API key", "Put the key into the catalogue (docs/keys.md): a key of one node's settings file counts on that node only.";
     ProofInvalid = "VD0821", "the proof does not cover the request", "Sign the request that is meant, and send it again.";

@@ -16,10 +16,12 @@ use verdict_consensus::permissions::{Action, MissingRole, Scope, check_release, 
 use verdict_consensus::{Author, Catalogue, ChangeSet, Denied, Proof};
 
 mod catalogue;
+mod labels;
 mod operators;
 mod stream_token;
 
 pub use catalogue::CatalogueKeys;
+pub use labels::unstated_scopes;
 pub use operators::{operator_key, public_key_of};
 
 /// SHA-256 of a key.
@@ -60,6 +62,8 @@ pub(crate) struct KnownKey {
     flows: Option<Vec<String>>,
     /// Regions whose objects the key may change; all, if absent.
     regions: Option<Vec<String>>,
+    /// Whether the key has the scope `labels`.
+    sends_labels: bool,
     /// Expiry time.
     expires: Option<TimestampMs>,
 }
@@ -93,7 +97,8 @@ impl Caller {
         let OperatorKey { name, role, flows, regions, expires, .. } = key;
         // The key cannot be used over HTTP, because no key has a digest of zeros.
         let entry = KeyEntry { name, role, digest: [0; 32] };
-        let caller = Self::from_key(&Arc::new(KnownKey { entry, flows, regions, expires }));
+        let known = KnownKey { entry, flows, regions, sends_labels: false, expires };
+        let caller = Self::from_key(&Arc::new(known));
         Self { proof: sealed.map(Proof::Envelope), ..caller }
     }
 
@@ -214,7 +219,15 @@ impl KeyRing {
     /// Creates a ring of keys. An empty ring rejects every request.
     #[must_use]
     pub fn new(entries: Vec<KeyEntry>) -> Self {
-        let known = |entry| Arc::new(KnownKey { entry, flows: None, regions: None, expires: None });
+        let known = |entry| {
+            Arc::new(KnownKey {
+                entry,
+                flows: None,
+                regions: None,
+                sends_labels: true,
+                expires: None,
+            })
+        };
         Self { settings: entries.into_iter().map(known).collect(), catalogue: None }
     }
 

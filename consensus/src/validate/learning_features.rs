@@ -7,7 +7,8 @@ use crate::catalogue::Catalogue;
 use crate::command::LEARNING_SINCE;
 
 /// The keys that version 9 added to kinds that existed before.
-const NEW_KEYS: &[(ObjectKind, &str)] = &[(ObjectKind::Flow, "training")];
+const NEW_KEYS: &[(ObjectKind, &str)] =
+    &[(ObjectKind::Flow, "training"), (ObjectKind::Key, "labels")];
 
 /// Rejects the objects with such a key until the cluster has the version.
 pub(super) fn check(next: &Catalogue, touched: &[ObjectId]) -> Faults {
@@ -52,5 +53,7 @@ mod tests {
             assert!(is_accepted(LEARNING_SINCE, kind, &value));
         };
         check(ObjectKind::Flow, json!({"flow": "x", "fields": {}}), "training", json!({}));
+        let key = json!({"role": "decider", "hash": "a".repeat(64)});
+        check(ObjectKind::Key, key, "labels", json!(false));
     }
 }

@@ -21,13 +21,19 @@ use verdict_consensus::{
 
 use super::Services;
 
+/// Maximum number of findings about keys in a status.
+const KEY_FINDINGS_MAX: usize = 100;
+
 /// Reads the complete status of the node.
 pub(super) fn read(services: &Services, state_hash: Option<api::StateHash>) -> api::NodeStatus {
     let state = services.runtime.serving();
     let cluster = services.cluster.as_ref();
-    let freeze = describe_freeze(&services.runtime.log().catalogue());
+    let catalogue = services.runtime.log().catalogue();
+    let freeze = describe_freeze(&catalogue);
     let mut runtime = runtime_status(services.runtime.status());
     runtime.warnings.extend(freeze.clone());
+    let of_keys = verdict_cluster::keys::unstated_scopes(&catalogue, &state);
+    runtime.publisher.findings.extend(of_keys.iter().take(KEY_FINDINGS_MAX).map(finding));
     api::NodeStatus {
         frozen: freeze.is_some(),
         version: env!("CARGO_PKG_VERSION").to_owned(),

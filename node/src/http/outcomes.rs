@@ -47,6 +47,7 @@ pub(super) async fn post_outcomes(
         body.outcomes.into_iter().map(|one| outcome_input(one, key.clone())).collect();
     let (runtime, flows) = (&services.runtime, caller.scope().flows);
     let names = outcomes.iter().map(|outcome| &outcome.metric);
+    caller.require_outcomes(&runtime.serving(), names.clone().map(String::as_str))?;
     let mut unread: Vec<String> =
         names.filter(|name| !runtime.reads_outcome(name)).cloned().collect();
     let receipts = match &services.cluster {

@@ -87,6 +87,8 @@ fn read_key(object: &Object) -> Option<Arc<KnownKey>> {
     let key: KeyDefinition = object.parse().ok()?;
     let digest = hex::decode(key.hash.as_ref()?).ok()?.try_into().ok()?;
     let entry = KeyEntry { name: object.id.name.as_str().to_owned(), role: key.role, digest };
-    let KeyDefinition { flows, regions, expires, .. } = key;
-    Some(Arc::new(KnownKey { entry, flows, regions, expires }))
+    let KeyDefinition { flows, regions, labels, expires, .. } = key;
+    // Keys from before the scope existed must keep working.
+    let sends_labels = labels.unwrap_or(true);
+    Some(Arc::new(KnownKey { entry, flows, regions, sends_labels, expires }))
 }

@@ -35,6 +35,10 @@ pub struct KeyDefinition {
     /// The regions whose flags the key may change; all objects in all regions if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub regions: Option<Vec<String>>,
+    /// Whether the key may report outcomes that a flow's label reads, which models learn from. A key
+    /// that does not state it may, and has a finding.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub labels: Option<bool>,
     /// Time from which the key is rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<TimestampMs>,

@@ -6,14 +6,16 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 use serde::{Deserialize, Serialize};
 use verdict_admin::{Enrolment, KeyFile, Request};
 use verdict_api::Object;
 use verdict_config::ObjectKind;
 use verdict_config::settings::Role;
+use verdict_consensus::LEARNING_SINCE;
 
-use super::changes::{self, WriteArgs};
+use super::changes::{self, Edit, WriteArgs};
+use super::version;
 use crate::cli::client::{Client, ask_passphrase, read_passphrase};
 use crate::cli::{CommandResult, EXIT_OK, Failure, completion, data};
 use crate::http::keys::digest;
@@ -39,6 +41,9 @@ pub enum KeysCommand {
     /// Create a key for HTTP clients. It is shown only once.
     #[command(after_help = "Example: verdict admin keys api shop --role decider --flow payment")]
     Api(ApiArgs),
+    /// State whether a key for HTTP may report outcomes that models learn from.
+    #[command(after_help = "Example: verdict admin keys labels shop deny")]
+    Labels(LabelsArgs),
     /// List the keys without secrets.
     #[command(after_help = "Example: verdict admin keys list")]
     List,
@@ -133,10 +138,32 @@ pub struct EnrolledArgs {
 pub struct ApiArgs {
     /// Name of the key in the catalogue.
     name: String,
+    /// Give the key the scope `labels`: it may report outcomes that models learn from.
+    #[arg(long)]
+    labels: bool,
     #[command(flatten)]
     rights: Rights,
     #[command(flatten)]
     write: WriteArgs,
+}
+
+/// Arguments of `keys labels`.
+#[derive(Debug, Args)]
+pub struct LabelsArgs {
+    /// Name of the key.
+    #[arg(add = completion::object_names(ObjectKind::Key))]
+    name: String,
+    /// Whether the key has the scope `labels`.
+    #[arg(value_enum)]
+    permission: Permission,
+    #[command(flatten)]
+    write: WriteArgs,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Permission {
+    Allow,
+    Deny,
 }
 
 fn role(text: &str) -> Result<Role, String> {
@@ -155,6 +182,8 @@ struct Key {
     flows: Option<Vec<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     regions: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    labels: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     expires: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -177,7 +206,7 @@ impl Rights {
         let Self { role, flows, regions, expires, comment } = self.clone();
         let (flows, regions) = (Some(flows), Some(regions));
         let (flows, regions) = (flows.filter(has_items), regions.filter(has_items));
-        Key { role: Some(role), flows, regions, expires, comment, hash: None, public_key: None }
+        Key { role: Some(role), flows, regions, expires, comment, ..Key::default() }
     }
 }
 
@@ -270,6 +299,7 @@ pub fn run(command: &KeysCommand, client: &mut dyn Client, output: &Output) -> C
         KeysCommand::Enrol(arguments) => enrol(arguments, client, output),
         KeysCommand::Renew(RenewArgs { name, out }) => certify(name, out, client, output),
         KeysCommand::Api(arguments) => api(arguments, client, output),
+        KeysCommand::Labels(arguments) => state_labels(arguments, client, output),
         KeysCommand::List => list(client, output),
         KeysCommand::Revoke { name, write } => {
             let current = changes::read(client, ObjectKind::Key, name)?;
@@ -302,9 +332,17 @@ fn certify(name: &str, out: &Path, client: &mut dyn Client, output: &Output) -> 
 }
 
 fn api(arguments: &ApiArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
-    let ApiArgs { name, rights, write } = arguments;
+    let ApiArgs { name, labels, rights, write } = arguments;
+    let knows_scope = version::cluster(client)?.version >= LEARNING_SINCE;
+    if !knows_scope && !labels {
+        output.warn(format!(
+            "below version {LEARNING_SINCE} of the cluster every key may send labels: after the \
+             upgrade, run `verdict admin keys labels {name} deny`."
+        ));
+    }
+    let labels = knows_scope.then_some(*labels);
     let key = format!("vk_{}", hex::encode(rand::random::<[u8; 24]>()));
-    let value = Key { hash: Some(hex::encode(digest(&key))), ..rights.key() };
+    let value = Key { hash: Some(hex::encode(digest(&key))), labels, ..rights.key() };
     let change = changes::put(ObjectKind::Key, name, Some(0), changes::to_value(&value)?);
     let why = format!("key {name} for HTTP");
     if write.dry_run {
@@ -318,6 +356,24 @@ fn api(arguments: &ApiArgs, client: &mut dyn Client, output: &Output) -> Command
         output.raw(key);
     }
     Ok(EXIT_OK)
+}
+
+fn state_labels(arguments: &LabelsArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
+    #[derive(Serialize)]
+    struct Scope {
+        labels: bool,
+    }
+    let LabelsArgs { name, permission, write } = arguments;
+    let object = changes::read(client, ObjectKind::Key, name)?;
+    if changes::value::<Key>(&object)?.public_key.is_some() {
+        return Err(Failure::new(format!(
+            "{name} is an operator's key, which reports no outcomes: name a key for HTTP"
+        )));
+    }
+    let mut edited = object.body.clone();
+    changes::patch(&mut edited, &Scope { labels: *permission == Permission::Allow })?;
+    let edit = Edit { write, why: format!("state the scope labels of key {name}") };
+    changes::replace(client, &object, edited, &edit, output)
 }
 
 fn list(client: &mut dyn Client, output: &Output) -> CommandResult {
@@ -342,18 +398,25 @@ fn list(client: &mut dyn Client, output: &Output) -> CommandResult {
     let rows = keys.iter().map(|object| {
         let key: Key = changes::value(object)?;
         let kind = if key.public_key.is_some() { "operator" } else { "http" };
+        let labels = match key.labels {
+            _ if key.public_key.is_some() => "",
+            Some(true) => "yes",
+            Some(false) => "no",
+            None => "yes (not stated)",
+        };
         Ok(vec![
             object.name.clone(),
             kind.to_owned(),
             as_text(&key.role),
             key.flows.unwrap_or_default().join(", "),
             key.regions.unwrap_or_default().join(", "),
+            labels.to_owned(),
             as_text(&key.expires),
             as_text(&key.comment),
         ])
     });
     let rows = rows.collect::<Result<_, Failure>>()?;
-    let head = ["key", "for", "role", "flows", "regions", "expires", "comment"];
+    let head = ["key", "for", "role", "flows", "regions", "labels", "expires", "comment"];
     output.table(&head, rows);
     Ok(EXIT_OK)
 }

@@ -64,7 +64,7 @@ pub fn run(arguments: &VersionArgs, client: &mut dyn Client, output: &Output) ->
     }
 }
 
-fn cluster(client: &mut dyn Client) -> Result<ClusterStatus, Failure> {
+pub(super) fn cluster(client: &mut dyn Client) -> Result<ClusterStatus, Failure> {
     let status: NodeStatus = client.call(&Request::Status {})?.read()?;
     status.cluster.ok_or_else(|| Failure::new("the node has no cluster".to_owned()))
 }

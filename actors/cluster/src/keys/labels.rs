@@ -1,0 +1,70 @@
+//! The scope `labels`: the permission to report outcomes that models learn from.
+//!
+//! Whoever sends labels steers the next model. The node that receives a request checks the scope,
+//! before it records, forwards or queues any outcome of the request.
+
+use verdict_actors::catalogue::{ObjectFinding, ServingState};
+use verdict_config::definition::{KeyDefinition, LabelDefinition};
+use verdict_config::{Code, ObjectKind};
+use verdict_consensus::{Catalogue, Denied, LEARNING_SINCE, Object};
+
+use super::Caller;
+
+impl Caller {
+    /// Checks that the key may report outcomes with these names.
+    ///
+    /// # Errors
+    /// [`Code::OutOfScope`] with the first name that a flow's label reads, if the key lacks the scope.
+    pub fn require_outcomes<'a>(
+        &self,
+        state: &ServingState,
+        mut names: impl Iterator<Item = &'a str>,
+    ) -> Result<(), Denied> {
+        if self.known.sends_labels {
+            return Ok(());
+        }
+        let readers: std::collections::BTreeMap<&str, &str> = labels_of_flows(state)
+            .flat_map(|(flow, label)| label.outcomes.iter().map(move |rule| (&*rule.outcome, flow)))
+            .collect();
+        let Some((name, flow)) = names.find_map(|name| readers.get_key_value(name)) else {
+            return Ok(());
+        };
+        let key = &self.name;
+        let detail = format!(
+            "The outcome {name:?} labels decisions of the flow {flow}, and the key {key} lacks the \
+             scope `labels`. Nothing was recorded. Use another key, or ask an operator to run \
+             `verdict admin keys labels {key} allow`."
+        );
+        Err(Denied::new(Code::OutOfScope, detail))
+    }
+}
+
+fn labels_of_flows(state: &ServingState) -> impl Iterator<Item = (&str, &LabelDefinition)> {
+    state.flows.iter().filter_map(|(flow, served)| {
+        let label = state.experiments.labels.get(served.flow.definition().label.as_ref()?)?;
+        Some((flow.as_str(), &**label))
+    })
+}
+
+/// Returns a finding for each API key that has the scope `labels` without stating it. There are none
+/// while no flow has a label, or while the cluster's version does not allow the statement.
+#[must_use]
+pub fn unstated_scopes(catalogue: &Catalogue, state: &ServingState) -> Vec<ObjectFinding> {
+    if catalogue.version() < LEARNING_SINCE || labels_of_flows(state).next().is_none() {
+        return Vec::new();
+    }
+    catalogue.of_kind(ObjectKind::Key).filter_map(|object| unstated_scope(object)).collect()
+}
+
+fn unstated_scope(object: &Object) -> Option<ObjectFinding> {
+    let key: KeyDefinition = object.parse().ok()?;
+    if key.hash.is_none() || key.labels.is_some() {
+        return None;
+    }
+    let message = format!(
+        "the key may send labels that models learn from, because it does not state the scope \
+         `labels`: run `verdict admin keys labels {} allow`, or `deny`",
+        object.id.name.as_str()
+    );
+    Some(ObjectFinding::new(object.id.clone(), "labels_unstated", "labels".to_owned(), message))
+}
