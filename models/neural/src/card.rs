@@ -12,7 +12,7 @@ mod quality;
 mod summary;
 
 use serde::{Deserialize, Serialize};
-use verdict_config::model::{ModelScores, ModelTask};
+use verdict_config::model::{ModelScores, ModelTask, sha256_hex};
 
 use crate::folder::{self, ModelFiles};
 use crate::training::{CurvePoint, ReportTable, Trained};
@@ -178,11 +178,13 @@ impl ModelCard {
     }
 }
 
-/// Leaves out the manifest, because a new name does not change what was measured.
+/// Leaves out the manifest, because a new name does not change what was measured. Stored
+/// cards have this hash, so its form stays.
 fn weights_hash(model: &Model) -> String {
     let mut files = model.to_files();
     files.remove("model.json");
-    folder::content_hash(&files)
+    let line = |(path, bytes): (&String, &Vec<u8>)| format!("{path} {}\n", sha256_hex(bytes));
+    sha256_hex(files.iter().map(line).collect::<String>().as_bytes())
 }
 
 /// Removes the column `seconds`, so that equal trainings give equal folders.

@@ -10,8 +10,7 @@ pub mod tensors;
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use sha2::{Digest, Sha256};
-use verdict_config::model::{ModelManifest, ModelTask};
+use verdict_config::model::{ModelFile, ModelManifest, ModelTask};
 
 use crate::NeuralError;
 use tensors::TensorWriter;
@@ -29,15 +28,11 @@ pub const FORMAT_CALIBRATED: u32 = 2;
 /// Maximum size of a JSON file in bytes.
 const JSON_BYTES_MAX: usize = 16 << 20;
 
-/// Returns the SHA-256, hex, over the lines `PATH SHA256\n` of the files in order of their paths.
-/// It identifies a model version.
+/// Returns the content hash of the files, as the catalogue has it. It identifies a model version.
 #[must_use]
 pub fn content_hash(files: &ModelFiles) -> String {
-    let mut hash = Sha256::new();
-    for (path, bytes) in files {
-        hash.update(format!("{path} {}\n", hex::encode(Sha256::digest(bytes))));
-    }
-    hex::encode(hash.finalize())
+    let hashed = files.iter().map(|(path, bytes)| ModelFile::describe(path, bytes));
+    verdict_config::model::content_hash(&hashed.collect::<Vec<_>>())
 }
 
 /// Adds the manifest to the files of an engine.

@@ -31,6 +31,8 @@ mod layer_folders;
 mod layer_training;
 #[path = "it/real_data.rs"]
 mod real_data;
+#[path = "it/retraining.rs"]
+mod retraining;
 #[path = "it/samples.rs"]
 mod samples;
 #[path = "it/training.rs"]

@@ -145,8 +145,8 @@ pub fn default_patience(learning_rate: f64) -> u32 {
     (FRUITLESS_RATE / learning_rate).max(10.0) as u32
 }
 
-/// Boosts from the checkpoint `stage` on, and returns the number of useful rounds: all
-/// without `patience`, and else the rounds up to the best one on validation.
+/// Boosts from the checkpoint `stage` on, and returns the number of useful rounds. With a limit
+/// on the rounds without a gain, these end at the best one on validation.
 pub fn add_rounds(
     booster: &mut Booster<'_>,
     stage: &str,

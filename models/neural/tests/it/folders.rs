@@ -23,14 +23,14 @@ fn a_model_round_trips_through_its_folder() {
 fn the_content_hash_is_that_of_its_definition() {
     let files =
         ModelFiles::from([("b".to_owned(), b"two".to_vec()), ("a/x".to_owned(), b"one".to_vec())]);
-    // printf 'a/x %s\nb %s\n' $(printf one|sha256sum) $(printf two|sha256sum) | sha256sum
+    // sha256sum a/x b | sha256sum
     assert_eq!(content_hash(&files), GOLDEN);
     let mut other = files.clone();
     other.insert("c".to_owned(), vec![]);
     assert_ne!(content_hash(&other), GOLDEN);
 }
 
-const GOLDEN: &str = "faecbfeeef7407176bd9114e6b0ac1862097d96e9b302a8769776981969603e5";
+const GOLDEN: &str = "7763127bb4a5a283e5845ec0f50a846e58feaabce26e5bce574e797faf277bf3";
 
 fn refused(files: &ModelFiles) -> String {
     let error = Model::from_files(files).expect_err("a corrupted folder is refused");

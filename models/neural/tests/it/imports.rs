@@ -41,7 +41,7 @@ fn options(name: &str) -> ImportOptions {
     })
 }
 
-fn open(name: &str) -> Imported {
+pub fn open(name: &str) -> Imported {
     import(&files(name), &options(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 
