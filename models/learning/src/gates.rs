@@ -102,10 +102,10 @@ impl Trial<'_> {
         gates
     }
 
-    /// Returns the losses of a constant forecast: the label shares of the calibration part, which
-    /// are the newest ones that the challenger has seen.
+    /// Returns the losses of the best constant forecast: the label shares of the test rows. Against
+    /// earlier shares, a model that ignores its inputs could win by a luckier constant.
     fn base_rate_losses(&self) -> Vec<f64> {
-        let shares = self.table.shares(&self.split.calibration);
+        let shares = self.table.shares(&self.split.test);
         let shares: Vec<f32> = shares.into_iter().map(|share| share as f32).collect();
         self.split.test.iter().map(|row| brier_loss(&shares, row.class)).collect()
     }

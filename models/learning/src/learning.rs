@@ -98,6 +98,11 @@ pub fn learn(
     };
     let retrained = retrain(&retraining, host)?;
     report.notes.extend(retrained.notes.iter().map(|note| format!("Training: {note}.")));
+    if ["trees", "scorecard"].contains(&champion.manifest().network.as_str()) {
+        let note = "The challenger has no constraint of --monotone, even if its champion has one: \
+                    test directions in the model's suite.";
+        report.notes.push(note.to_owned());
+    }
     let challenger = stamp(&retrained, task, &table, &split)?;
 
     host.stage("running the gates");

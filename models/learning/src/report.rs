@@ -59,6 +59,11 @@ pub fn bias_notes(set: &TrainingSet) -> Vec<String> {
             control().map(|row| row.weight).sum::<f64>()
         ));
     }
+    if !set.manifest.gaps.is_empty() {
+        let nodes: Vec<String> = set.manifest.gaps.iter().map(u16::to_string).collect();
+        let nodes = nodes.join(", ");
+        notes.push(format!("The set lacks the decisions of nodes that were away: {nodes}."));
+    }
     let backfilled = set.rows.iter().filter(|row| row.backfilled).count();
     if backfilled > 0 {
         notes.push(format!(

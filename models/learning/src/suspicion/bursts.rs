@@ -85,9 +85,11 @@ impl<'a> History<'a> {
             let labels = &fresh[next..count_before(&fresh, first.at + window)];
             next = count_before(&fresh, first.at + 1);
             let earlier = count_before(self.all, first.at);
-            // A set may begin with the last labels of a batch, so one window is no history.
+            // The start of this batch is no history. Nor is a single window, because a set may
+            // begin with the last labels of a batch.
+            let history = count_before(self.all, first.at - window);
             let has_history =
-                earlier as u64 >= least && self.all[earlier - 1].at - self.all[0].at >= window;
+                history as u64 >= least && self.all[history - 1].at - self.all[0].at >= window;
             if !has_history || (labels.len() as u64) < least {
                 continue;
             }

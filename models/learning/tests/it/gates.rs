@@ -60,7 +60,8 @@ fn a_challenger_must_be_better_by_the_margin() {
 fn random_labels_lose_against_the_base_rate() {
     let set = payments(&[(2_000, USUAL), (2_000, [0.0; 4])]);
     let learned = run(&recent_task(json!({})), &TREES, &set).unwrap();
-    assert!(find(&learned, "champion").passed && !find(&learned, "base_rate").passed);
+    assert!(find(&learned, "champion").passed, "{:#?}", learned.report);
+    assert!(!find(&learned, "base_rate").passed, "{:#?}", learned.report);
 }
 
 #[test]

@@ -22,7 +22,8 @@ pub struct LearningGates {
     /// Columns that may predict the label alone, because they are known to be no leak.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub strong_columns: Vec<String>,
-    /// The margin by which the challenger's Brier score must be below the champion's.
+    /// The margin by which the challenger's Brier score must be below the champion's. A negative one
+    /// accepts a challenger that is slightly worse.
     pub gain_min: f64,
     /// The one-sided confidence in gains over champion and base rate, 0.5 to 0.999.
     pub confidence: f64,
@@ -70,7 +71,7 @@ impl LearningGates {
         }
         for (path, value, low, high) in [
             ("duplicates_max", self.duplicates_max, 0.0, 1.0),
-            ("gain_min", self.gain_min, 0.0, 1.0),
+            ("gain_min", self.gain_min, -0.1, 1.0),
             ("confidence", self.confidence, 0.5, 0.999),
             ("calibration_max", self.calibration_max, 0.0, 1.0),
             ("champion_auc_min", self.champion_auc_min, 0.0, 0.5),
