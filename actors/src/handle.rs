@@ -11,6 +11,7 @@ mod export;
 mod exposures;
 mod infer;
 mod inventory;
+mod learning_checks;
 mod outcomes;
 mod overlays;
 mod plan;

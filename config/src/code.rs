@@ -169,11 +169,12 @@ mod tests {
     }
 
     /// First words of all advice texts. Each is an action for the reader.
-    const ACTIONS: [&str; 40] = [
+    const ACTIONS: [&str; 41] = [
         "Add", "Ask", "Begin", "Bring", "Change", "Check", "Choose", "Close", "Compare", "Confirm",
         "Connect", "Correct", "Create", "Do", "Free", "Give", "Have", "Leave", "Lower", "Make",
         "Move", "Name", "Push", "Put", "Raise", "Read", "Remove", "Rename", "Report", "Restore",
-        "Send", "Sign", "Start", "Stop", "Train", "Try", "Upgrade", "Use", "Wait", "Write",
+        "Review", "Send", "Sign", "Start", "Stop", "Train", "Try", "Upgrade", "Use", "Wait",
+        "Write",
     ];
 
     #[test]

@@ -26,6 +26,7 @@ mod durable;
 mod error;
 pub mod experiments;
 mod json;
+pub mod learning;
 mod log;
 mod members;
 mod memory_log;

@@ -19,7 +19,8 @@ use verdict_config::settings::Role;
 use crate::catalogue::Catalogue;
 use crate::command::{Change, ChangeSet};
 use crate::experiments::find_release;
-use crate::rollouts::read_answer;
+use crate::learning;
+use crate::rollouts::{self, read_answer};
 
 /// The weakest role that may change any object.
 pub const CHANGE_ROLE_MIN: Role = Role::Editor;
@@ -52,6 +53,12 @@ pub fn cluster_objects(set: &ChangeSet) -> impl Iterator<Item = (usize, ObjectTy
     types.enumerate().filter(|(_, found)| found.properties().changed_only_by.is_some())
 }
 
+/// Returns whether plans change such objects for a person. The leader checks the plan at the commit.
+#[must_use]
+pub const fn is_planned(object_type: ObjectType) -> bool {
+    rollouts::is_planned(object_type) || learning::is_planned(object_type)
+}
+
 /// Checks whether a role permits an action.
 ///
 /// # Errors
@@ -65,6 +72,10 @@ pub fn check_role(role: Role, action: Action<'_>) -> Result<(), MissingRole> {
     };
     if role < least {
         return Err(MissingRole { needs: least, what: format!("To {verb} the catalogue") });
+    }
+    if role < Role::Operator && learning::is_release(&set.changes) {
+        let what = "To release a job with suspect labels".to_owned();
+        return Err(MissingRole { needs: Role::Operator, what });
     }
     for change in &set.changes {
         let object_type = change.object_type();

@@ -32,7 +32,7 @@ pub use gates::{gate_message, read_answer};
 pub use plan::plan;
 pub(crate) use plan::{plan_deletions, reach};
 pub use rules::SILENT_MEMBER_REQUEST;
-pub(crate) use rules::{Commit, check_freeze, check_version};
+pub(crate) use rules::{Commit, check_freeze, check_version, is_timely};
 pub use start::begin;
 pub use verb::RolloutChange;
 
@@ -125,6 +125,11 @@ pub fn read_automation(catalogue: &Catalogue) -> Automation {
 #[must_use]
 pub fn is_frozen(catalogue: &Catalogue) -> bool {
     find(&catalogue.objects, ObjectKind::Automation, AUTOMATION_FREEZE_NAME).is_some()
+}
+
+/// Returns the fault for which a new rollout must wait until another one has ended.
+pub(crate) fn find_rival(catalogue: &Catalogue, rollout: &RolloutDefinition) -> Option<Fault> {
+    start::check_rivals(catalogue, rollout, Rollout::is_waiting_or_live).err()
 }
 
 /// Returns an object of a run that another change has replaced or deleted, as `kind/name`.

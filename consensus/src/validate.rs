@@ -4,6 +4,7 @@
 //! rules and flows. Their assumptions are part of the change set as its requirements.
 
 mod learning_features;
+mod learning_steps;
 mod model_features;
 mod rollout_steps;
 
@@ -91,7 +92,8 @@ impl Validator for DefinitionValidator {
 
     fn check_steps(&self, next: &Catalogue, replaced: Replaced<'_>) -> Faults {
         let faults = experiments::check_rules(next, replaced);
-        if faults.is_empty() { rollout_steps::check(next, replaced) } else { faults }
+        let faults = if faults.is_empty() { rollout_steps::check(next, replaced) } else { faults };
+        if faults.is_empty() { learning_steps::check(next, replaced) } else { faults }
     }
 
     fn check_catalogue(&self, next: &Catalogue, touched: &[ObjectId]) -> Faults {

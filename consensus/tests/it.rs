@@ -19,6 +19,8 @@ mod cluster;
 mod history;
 #[path = "it/kinds.rs"]
 mod kinds;
+#[path = "it/learning.rs"]
+mod learning;
 #[path = "it/properties.rs"]
 mod properties;
 #[path = "it/raft.rs"]

@@ -42,6 +42,7 @@ pub mod body;
 pub mod cors;
 mod decision_trace;
 pub mod keys;
+mod learning;
 pub mod problem;
 pub mod query;
 pub mod status;

@@ -4,9 +4,9 @@ use verdict_api::{ExperimentVerb, ExperimentVerbRequest};
 use verdict_config::ObjectKind;
 
 use crate::request::{
-    AnswerRequest, CallMethod, ChangeRequest, ExperimentRequest, GeneralCall, MemberRequest,
-    ObjectName, Request, ResetTimeRequest, RollbackRequest, RolloutRequest, RotateRequest,
-    RotationStep,
+    AnswerRequest, CallMethod, ChangeRequest, ExperimentRequest, GeneralCall, LearningRequest,
+    MemberRequest, ObjectName, Request, ResetTimeRequest, RollbackRequest, RolloutRequest,
+    RotateRequest, RotationStep,
 };
 use crate::transfer::{Transfer, TransferPurpose};
 
@@ -55,6 +55,7 @@ pub fn every_request() -> Vec<Request> {
         }),
         Request::Rollout(RolloutRequest { key: text("no-such-rollout"), ..Default::default() }),
         Request::Answer(AnswerRequest { key: text("no-such-rollout"), ..Default::default() }),
+        Request::Learning(LearningRequest::Start { body: Default::default() }),
         Request::Refusals {},
         Request::LogLevel { directives: None, for_s: None, dry_run: false },
         Request::ConfirmClock { dry_run: true },

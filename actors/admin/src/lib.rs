@@ -57,9 +57,9 @@ pub use guard::{GuardEnd, GuardLimits, forward_frames};
 pub use key_file::{AdminAddress, DecryptedKey, KeyFile, KeyFileError};
 pub use renewal::{Enrolment, trust_digest};
 pub use request::{
-    AnswerRequest, CallMethod, ChangeRequest, ExperimentRequest, GeneralCall, MemberRequest,
-    ObjectChange, ObjectName, Request, ResetTimeRequest, RollbackRequest, RolloutRequest,
-    RotateRequest, RotationStep, RouteCall,
+    AnswerRequest, CallMethod, ChangeRequest, ExperimentRequest, GeneralCall, LearningRequest,
+    MemberRequest, ObjectChange, ObjectName, Request, ResetTimeRequest, RollbackRequest,
+    RolloutRequest, RotateRequest, RotationStep, RouteCall,
 };
 pub use server::{AdminCounts, AdminServer, AdminServerError, AdminServerOptions};
 pub use service::{AdminService, Refusal, RequestOrigin, ResponseBody, ResponseFuture};

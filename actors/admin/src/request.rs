@@ -12,9 +12,11 @@ use verdict_config::settings::Role;
 
 use crate::transfer::Transfer;
 
+mod learning;
 mod payloads;
 mod rollouts;
 
+pub use learning::LearningRequest;
 pub use payloads::{
     CallMethod, ChangeRequest, ExperimentRequest, GeneralCall, MemberRequest, ObjectChange,
     ObjectName, ResetTimeRequest, RollbackRequest, RotateRequest, RotationStep,
@@ -80,6 +82,8 @@ pub enum Request {
     Rollout(RolloutRequest),
     /// Answers a gate of a rollout.
     Answer(AnswerRequest),
+    /// Applies a verb of a learning job or records a validation, or reports the effect.
+    Learning(LearningRequest),
     /// Explains a decision.
     Explain {
         /// Id of the decision.
@@ -178,6 +182,7 @@ impl Request {
             Self::Experiment(_) => "experiment",
             Self::Rollout(_) => "rollout",
             Self::Answer(_) => "answer",
+            Self::Learning(_) => "learning",
             Self::Explain { .. } => "explain",
             Self::Actors {} => "actors",
             Self::Blobs {} => "blobs",
@@ -222,6 +227,7 @@ impl Request {
             Self::Experiment(_) => &api::CHANGE_EXPERIMENT,
             Self::Rollout(_) => &api::CHANGE_ROLLOUT,
             Self::Answer(_) => &api::ANSWER_GATE,
+            Self::Learning(request) => request.declaration(),
             Self::LogLevel { .. } => &api::SET_LOG_LEVEL,
             Self::ConfirmClock { .. } => &api::CONFIRM_CLOCK,
             Self::ResetTime(_) => &api::RESET_TIME,
@@ -263,6 +269,7 @@ impl Request {
                 | Self::Experiment(_)
                 | Self::Rollout(_)
                 | Self::Answer(_)
+                | Self::Learning(_)
                 | Self::LogLevel { .. }
                 | Self::ConfirmClock { .. }
                 | Self::ResetTime(_)
@@ -335,6 +342,7 @@ impl Request {
             Self::Experiment(request) => request.route(),
             Self::Rollout(request) => request.route(),
             Self::Answer(request) => request.route(),
+            Self::Learning(request) => request.route(),
             Self::Explain { id } => {
                 api::GET_DECISION.call(&api::DecisionParameters { key: id.clone(), detail: None })
             }

@@ -21,6 +21,7 @@ use verdict_consensus::{
 use crate::ClusterError;
 use crate::alerts::Alerts;
 use crate::home::Home;
+use crate::job_board::JobBoard;
 use crate::proof::ForwardedRequestAuthoriser;
 use crate::provided_certificates::ProvidedCertificatePaths;
 
@@ -56,6 +57,8 @@ pub(crate) struct Inner {
     pub(crate) rollout_interval: Duration,
     /// The number of notices of open circuit breakers, by their sender.
     pub(crate) trip_notices: watch::Sender<BTreeMap<u64, u64>>,
+    /// This node's share in learning.
+    pub(crate) jobs: JobBoard,
     /// The rows of units.
     pub(crate) home: Home,
     /// Authorisation of forwarded requests.
@@ -100,6 +103,7 @@ pub(crate) struct ClusterParts {
     pub(crate) outbox: Outbox,
     pub(crate) rollout_interval: Duration,
     pub(crate) alerts: Alerts,
+    pub(crate) jobs: JobBoard,
     pub(crate) home: Home,
     pub(crate) authoriser: Arc<ForwardedRequestAuthoriser>,
 }
@@ -121,6 +125,7 @@ impl Cluster {
             alerts: parts.alerts,
             rollout_interval: parts.rollout_interval,
             trip_notices: watch::Sender::default(),
+            jobs: parts.jobs,
             home: parts.home,
             authoriser: parts.authoriser,
             may_read: AtomicBool::new(false),

@@ -7,7 +7,9 @@ mod certificate_files;
 mod checkpoints;
 mod connections;
 mod dead_members;
+mod jobs;
 mod labels;
+mod learning;
 mod membership_audit;
 mod model_health;
 mod outbox;
@@ -43,6 +45,7 @@ pub(crate) const DUTIES: &[DutyRow] = &[
     always::<homes::MaintainRows>(),
     always::<tallies::CountSamples>(),
     always::<labels::CopyOutcomes>(),
+    always::<jobs::RunJobs>(),
     always::<connections::CloseConnections>(),
     always::<status_metrics::RecordMetrics>(),
     always::<blob_check::CheckBlobs>(),
@@ -57,6 +60,7 @@ pub(crate) const DUTIES: &[DutyRow] = &[
     leading::<webhooks::DeliverAlerts>(),
     leading::<suites::RunSuites>(),
     leading::<model_health::JudgeModels>(),
+    leading::<learning::ControlJobs>(),
     leading::<checkpoints::WriteCheckpoints>(),
     leading::<allocation::OpenSlices>(),
 ];

@@ -284,6 +284,7 @@ impl ProofCheck for ForwardedRequestAuthoriser {
                 Request::Change(_)
                 | Request::Experiment(_)
                 | Request::Rollout(_)
+                | Request::Learning(_)
                 | Request::Answer(_) => ContentHash::of(set.request_id.as_bytes()),
                 _ => set.digest(),
             };

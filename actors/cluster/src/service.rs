@@ -23,6 +23,7 @@ use crate::erasures::ErasureRequest;
 use crate::evidence::EvidenceRequest;
 use crate::exports::ExportRequest;
 use crate::homes::RowRequest;
+use crate::learning::JobRequest;
 use crate::members::MemberRequest;
 use crate::monitoring::MonitoringRequest;
 use crate::orders::OrderRequest;
@@ -43,6 +44,7 @@ const TOPICS: &[TopicRow] = &[
     row::<ErasureRequest>(),
     row::<EvidenceRequest>(),
     row::<ExportRequest>(),
+    row::<JobRequest>(),
     row::<MemberRequest>(),
     row::<MonitoringRequest>(),
     row::<OrderRequest>(),

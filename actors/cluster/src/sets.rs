@@ -117,20 +117,6 @@ pub fn checkpoint_key(agent: &Agent, job_id: &str) -> [u8; 32] {
     agent.runtime.checkpoint_key(job_id)
 }
 
-/// Returns the hash of a unit as rows have it, equal on all nodes. Every cluster has the key for it
-/// from version 7 on.
-#[must_use]
-pub fn unit_hash(agent: &Agent, unit: &str) -> Option<u128> {
-    agent.runtime.unit_hash(unit)
-}
-
-/// Returns the units whose erasure was ordered, or performed on this node, from `since` on. Each has
-/// the time of its last order. The node keeps them as long as the records of that time.
-#[must_use]
-pub fn erased_since(agent: &Agent, since: TimestampMs) -> Vec<(u128, TimestampMs)> {
-    agent.runtime.erased_since(since)
-}
-
 fn not_ready(reason: &str) -> ClusterError {
     ClusterError::new(Code::PeerUnreachable, format!("{reason}: try again"), true)
 }
@@ -328,6 +314,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (cluster, runtime) = crate::test_node::start_node(folder.path()).await;
         cluster.allow_reads();
+        verdict_test_support::until("a leader", || !runtime.is_stale()).await;
         let agent = Agent::new(cluster, runtime, CancellationToken::new());
         let query = json!({"flow": "shop", "as_of": "2026-01-01", "data": {}, "training": {}});
         let query: SetQuery = serde_json::from_value(query).unwrap();

@@ -230,6 +230,7 @@ pub async fn open(
         outbox,
         alerts,
         rollout_interval: Duration::from_millis(settings.rollouts.interval_ms),
+        jobs: crate::job_board::JobBoard::new(settings),
         home,
         authoriser,
     });

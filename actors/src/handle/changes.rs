@@ -221,7 +221,9 @@ impl Handle {
 
 /// Returns whether a change can affect the tests of rules and flows, so that they must run.
 fn affects_tests(change: &Change) -> bool {
-    change.object_type().properties().compiled_into == CompiledInto::Flows || starts_rollout(change)
+    change.object_type().properties().compiled_into == CompiledInto::Flows
+        || starts_rollout(change)
+        || change.kind == ObjectKind::Learning
 }
 
 /// Checks the resulting catalogue, and that this node can load every added model. Also returns the
@@ -261,6 +263,7 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Vec<
     }
     if change_set.restores.is_none() && report.faults.is_empty() {
         report.faults = check_ways_back(&catalogue, &serving, &change_set.changes);
+        report.faults.extend(super::learning_checks::check(&catalogue, &change_set));
     }
     let models = activated_models(&objects, &change_set.changes);
     (report, models)

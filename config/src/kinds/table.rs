@@ -18,7 +18,8 @@ use super::definition::{
     ROTATION_NAME, RolloutDefinition, RolloutState, RolloutUndo, RuleSetDefinition,
     SNOOZE_LIST_PREFIX, SNOOZE_PREFIX, SegmentValue, SettingValue, SilenceDefinition,
     SnoozeDefinition, SuiteDefinition, TIME_RESET_NAME, TableDefinition, TestResultValue,
-    TimeReset, TriggerDefinition, VERSION_HOLD_NAME, ValidationEntry, VersionHold,
+    TimeReset, TriggerDefinition, VALIDATION_POLICY_NAME, VERSION_HOLD_NAME, ValidationEntry,
+    ValidationPolicy, VersionHold,
 };
 use super::{Kind, NamePattern, PartsOf, Properties, Reference, validate_text};
 use crate::model::ModelObject;
@@ -116,7 +117,10 @@ kinds! {
     /// The origin of a model version.
     Lineage = "lineage": Lineage {},
     /// The validation of a model version.
-    Validation = "validation": ValidationEntry {},
+    Validation = "validation": ValidationEntry {
+        /// The versions that no change may bring into use: `policy`.
+        ValidationPolicy(NamePattern::Exact(VALIDATION_POLICY_NAME)): ValidationPolicy,
+    },
     /// A kind for tests, to show what a new one takes: this row and one file.
     #[cfg(test)]
     Dummy = "dummy": super::definition::DummyDefinition {},

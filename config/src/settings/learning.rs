@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub struct LearningSettings {
     /// Interval at which the leader and the training node look at each job.
     pub interval_ms: u64,
-    /// Silence of a node after which the leader moves its job.
+    /// Silence of a node after which the leader moves its job, and a set goes without its journal.
     pub move_after_ms: u64,
 }
 
@@ -20,5 +20,14 @@ impl Default for LearningSettings {
 
 impl LearningSettings {
     /// Reports each invalid setting with its path.
-    pub(super) fn validate(&self, _fault: &mut impl FnMut(&str, String)) {}
+    pub(super) fn validate(&self, fault: &mut impl FnMut(&str, String)) {
+        for (path, value, least, most) in [
+            ("learning.interval_ms", self.interval_ms, 20, 60_000),
+            ("learning.move_after_ms", self.move_after_ms, 500, 86_400_000),
+        ] {
+            if !(least..=most).contains(&value) {
+                fault(path, format!("{value} is not between {least} and {most}"));
+            }
+        }
+    }
 }

@@ -17,6 +17,7 @@ use super::{
 use crate::catalogue::{Catalogue, Object, reference_index};
 use crate::command::{Change, ChangeSet, EXPERIMENTS_SINCE};
 use crate::error::ChangeRejected;
+use crate::learning::{self, LearningChange};
 use crate::rollouts::{RolloutChange, plan_deletions, written_state};
 
 /// A request to change the catalogue, as a person sent it.
@@ -28,6 +29,8 @@ pub enum Intent {
     State(StateChange),
     /// A verb of a rollout.
     Rollout(Box<RolloutChange>),
+    /// A verb of a learning job, or a validation.
+    Learning(Box<LearningChange>),
 }
 
 /// A request to bring an experiment into another state.
@@ -99,6 +102,13 @@ impl Intent {
                 };
                 return change.plan(catalogue, at.unwrap_or_default());
             }
+            Self::Learning(change) => {
+                let at = match time {
+                    PlanTime::Now(now) => Some(now.max(catalogue.at())),
+                    PlanTime::Of(changes) => learning::written_verb(changes).map(|it| it.at),
+                };
+                return change.plan(catalogue, at.unwrap_or_default());
+            }
         };
         let Some(revision) = catalogue.revision_of_request(&request_id) else {
             return self.plan_on(catalogue, time).map_err(ChangeRejected::Invalid);
@@ -115,8 +125,8 @@ impl Intent {
         let (set, everyone) = match self {
             Self::Changes(set) => (set.clone(), false),
             Self::State(change) => (change.to_put(base).map_err(|it| vec![it])?, change.everyone),
-            // `plan` has returned for a rollout. The empty set is an error below.
-            Self::Rollout(_) => (ChangeSet::default(), false),
+            // `plan` has returned for these. The empty set is an error below.
+            Self::Rollout(_) | Self::Learning(_) => (ChangeSet::default(), false),
         };
         let mut set = without_blobs(set.with_large_values_as_blobs().normalised()?);
         set.changes.extend(plan_deletions(base, &set.changes));

@@ -7,10 +7,11 @@ use super::read_flag;
 use crate::catalogue::Catalogue;
 use crate::command::EXPERIMENTS_SINCE;
 
-/// Rejects a value that needs version 7 or 8 until the cluster has it. A delete has an empty text.
+/// Rejects a value that needs version 7, 8 or 9 until the cluster has it. A delete has an empty text.
 pub(super) fn check(catalogue: &Catalogue, kind: ObjectKind, text: &[u8]) -> Option<Fault> {
     let version = catalogue.version();
-    let newer = crate::rollouts::check_version(catalogue, kind, text);
+    let newer = crate::learning::check_version(catalogue, kind)
+        .or_else(|| crate::rollouts::check_version(catalogue, kind, text));
     if newer.is_some() || version >= EXPERIMENTS_SINCE {
         return newer;
     }

@@ -42,6 +42,11 @@ pub fn check_version(catalogue: &Catalogue, kind: ObjectKind, text: &[u8]) -> Op
     })
 }
 
+/// Returns whether the time of a plan can be right when the leader's clock shows `now`.
+pub fn is_timely(at: TimestampMs, now: TimestampMs) -> bool {
+    (-PLAN_AGE_MS_MAX..=CLOCK_AHEAD_MS_MAX).contains(&at.0.saturating_sub(now.0))
+}
+
 /// Rejects an automatic action in a freeze. A duty is frozen unless it is listed as maintenance.
 pub fn check_freeze(catalogue: &Catalogue, set: &ChangeSet, author: &str) -> Option<Fault> {
     let is_action = author.starts_with("duty:")
@@ -77,7 +82,7 @@ impl Commit<'_> {
     fn check_transition(&self, key: &str, state: &RolloutState) -> Result<(), Fault> {
         let (last, now) = (&state.last, self.next.at());
         let lead = |at: TimestampMs| at.0.saturating_sub(now.0);
-        let is_timely = (-PLAN_AGE_MS_MAX..=CLOCK_AHEAD_MS_MAX).contains(&lead(last.at))
+        let is_timely = is_timely(last.at, now)
             && last.answer.iter().all(|answer| lead(answer.at) <= CLOCK_AHEAD_MS_MAX);
         // A wrong clock must not keep traffic on a bad challenger.
         if !is_timely && !last.action.is_withdrawal() {

@@ -10,16 +10,22 @@ use crate::command::LEARNING_SINCE;
 const NEW_KEYS: &[(ObjectKind, &str)] =
     &[(ObjectKind::Flow, "training"), (ObjectKind::Key, "labels")];
 
-/// Rejects the objects with such a key until the cluster has the version.
+/// Rejects the objects with such a key, and online models, until the cluster has the version.
 pub(super) fn check(next: &Catalogue, touched: &[ObjectId]) -> Faults {
     if next.version() >= LEARNING_SINCE {
         return Faults::new();
     }
     let fault = |(position, id): (usize, &ObjectId)| {
-        let (_, key) = NEW_KEYS.iter().find(|(kind, _)| *kind == id.kind)?;
-        serde_json::from_slice::<Json>(&next.get(id)?.body).ok()?.get(key)?;
+        let value = || serde_json::from_slice::<Json>(&next.get(id)?.body).ok();
+        let (feature, key) = if id.kind == ObjectKind::Model {
+            let is_online = value()?["manifest"]["network"] == "linear";
+            is_online.then(|| ("the network `linear`".to_owned(), "manifest.network"))?
+        } else {
+            let (_, key) = NEW_KEYS.iter().find(|(kind, _)| *kind == id.kind)?;
+            value()?.get(key).map(|_| (format!("the key `{key}`"), *key))?
+        };
         let message = format!(
-            "the key `{key}` needs version {LEARNING_SINCE} of the cluster, which has version {}: \
+            "{feature} needs version {LEARNING_SINCE} of the cluster, which has version {}: \
              upgrade every node first, and release the version if it is held",
             next.version()
         );
@@ -55,5 +61,9 @@ mod tests {
         check(ObjectKind::Flow, json!({"flow": "x", "fields": {}}), "training", json!({}));
         let key = json!({"role": "decider", "hash": "a".repeat(64)});
         check(ObjectKind::Key, key, "labels", json!(false));
+        let model = ObjectKind::Model.object_type().properties().example.1;
+        let online: Json = serde_json::from_str(&model.replace("ngram_mlp", "linear")).unwrap();
+        let model = serde_json::from_str(model).unwrap();
+        check(ObjectKind::Model, model, "manifest", online["manifest"].clone());
     }
 }

@@ -67,7 +67,11 @@ fn try_promotion(catalogue: &Catalogue, rollout: &Rollout, replaced: Replaced<'_
     faults
 }
 
-fn with_objects(base: &Catalogue, ids: &[ObjectId], objects: &[Option<Arc<Object>>]) -> Catalogue {
+pub(super) fn with_objects(
+    base: &Catalogue,
+    ids: &[ObjectId],
+    objects: &[Option<Arc<Object>>],
+) -> Catalogue {
     let mut catalogue = base.clone();
     for (id, object) in ids.iter().zip(objects) {
         reference_index::remove_references(&mut catalogue, id);

@@ -4,8 +4,7 @@
 use serde_json::{Value as Json, json};
 use verdict_config::settings::Role;
 use verdict_config::{ObjectKind, ObjectType};
-use verdict_consensus::permissions::{Action, check_role};
-use verdict_consensus::rollouts::is_planned;
+use verdict_consensus::permissions::{Action, check_role, is_planned};
 use verdict_consensus::{
     Catalogue, Change, ChangeSet, Command, DefinitionValidator, NoValidation, Object, apply,
     interface_hash,
@@ -18,7 +17,8 @@ use super::support::{command, id, put};
 fn an_example_of_each_row_is_applied_and_removed() {
     let rows = ObjectType::ALL.iter().copied();
     // A reset of the time is a change set of its own. The examples of two rows are the same list.
-    let own = [ObjectType::TimeReset, ObjectType::SnoozeList];
+    // A learning object needs a flow with a label and a model.
+    let own = [ObjectType::TimeReset, ObjectType::SnoozeList, ObjectType::Learning];
     let rows: Vec<ObjectType> =
         rows.filter(|row| !own.contains(row) && !is_planned(*row)).collect();
     let example = |row: &ObjectType| (row.kind(), row.properties().example);

@@ -20,6 +20,7 @@ mod freeze;
 mod history;
 mod inventory;
 mod keys;
+pub mod learning;
 mod lists;
 mod members;
 pub mod models;
@@ -68,6 +69,9 @@ enum AdminCommand {
     /// Manage rollouts, which bring a change to all units step by step.
     #[command(subcommand)]
     Rollout(rollouts::RolloutCommand),
+    /// Manage learning jobs, which retrain models.
+    #[command(subcommand)]
+    Learning(learning::LearningCommand),
     /// Stop every automatic action of the cluster, or let them go on.
     #[command(after_help = "Example: verdict admin freeze --all --why \"incident 7\"")]
     Freeze(freeze::FreezeArgs),
@@ -194,6 +198,7 @@ pub fn run(arguments: &AdminArgs, output: &Output) -> CommandResult {
         C::Flag(command) => flags::run(command, client, output),
         C::Experiment(command) => experiments::run(command, client, output),
         C::Rollout(command) => rollouts::run(command, client, output),
+        C::Learning(command) => learning::run(command, client, output),
         C::Freeze(arguments) => freeze::run(arguments, client, output),
         C::Rules(command) => rules::run(command, client, output),
         C::List(command) => lists::run(command, client, output),

@@ -2,6 +2,7 @@
 
 mod embed;
 mod import;
+mod lineage;
 mod quantize;
 mod source;
 mod suite;
@@ -36,6 +37,14 @@ pub enum ModelCommand {
     /// Manage the test suites that a cluster runs before each promotion.
     #[command(subcommand)]
     Suite(suite::SuiteCommand),
+    /// Draw where a version comes from: its rows, its method, its approver and its ancestors.
+    #[command(after_help = lineage::HELP)]
+    Lineage(OverHttp<lineage::LineageArgs>),
+    /// Record that you have reviewed a version.
+    #[command(
+        after_help = "Example: verdict model validate risk@3 --until 2027-12-31 --finding \"weak abroad\""
+    )]
+    Validate(OverHttp<lineage::ValidateArgs>),
 }
 
 /// Runs a command for model folders.
@@ -49,6 +58,12 @@ pub fn run(command: &ModelCommand, output: &Output) -> CommandResult {
         ModelCommand::Quantize(arguments) => quantize::quantize(arguments, output),
         ModelCommand::Card(arguments) => super::train::card(arguments, output),
         ModelCommand::Test(arguments) => test::test(arguments, output),
+        ModelCommand::Lineage(OverHttp { arguments, target }) => {
+            lineage::lineage(arguments, &mut target.connect()?, output)
+        }
+        ModelCommand::Validate(OverHttp { arguments, target }) => {
+            lineage::validate(arguments, &mut target.connect()?, output)
+        }
         ModelCommand::Suite(command) => suite::run(command, output),
     }
 }

@@ -35,6 +35,9 @@ pub struct DevArgs {
     /// Folder for the node's state.
     #[arg(long, value_name = "DIR", default_value = "verdict-dev")]
     dir: PathBuf,
+    /// Let the node run learning jobs.
+    #[arg(long)]
+    learning: bool,
     /// Setting to override, for example http.address=127.0.0.1:8800.
     #[arg(long = "set", value_name = "PATH=VALUE")]
     assignments: Vec<String>,
@@ -176,6 +179,7 @@ pub fn dev(arguments: &DevArgs, output: &Output) -> CommandResult {
     base.node.data_dir = dir.join("data").display().to_string();
     base.node.catalogue_dir = catalogue.display().to_string();
     base.admin.first_key_file = dir.join("operator.key").display().to_string();
+    base.node.learning = arguments.learning;
     base.log.level = "warn".to_owned();
     let settings = settings::load(settings::Sources {
         base,

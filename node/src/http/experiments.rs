@@ -48,6 +48,11 @@ pub(super) fn describe_for_verb(problem: Problem) -> Problem {
     let code = match faults.first().map(|fault| fault.code) {
         Some(
             code @ (Code::ObjectNotFound
+            | Code::JobState
+            | Code::JobLimit
+            | Code::RebuildRefused
+            | Code::LearningInvalid
+            | Code::ValidationOverdue
             | Code::RolloutInvalid
             | Code::RolloutState
             | Code::ExperimentInvalid

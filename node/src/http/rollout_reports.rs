@@ -51,7 +51,7 @@ pub(super) async fn get(State(services): SharedServices, request: Request) -> Ha
 }
 
 /// Reports share the limits of the results of experiments: both cost work on every member.
-async fn admit(services: &Services) -> HandlerResult<[SemaphorePermit<'_>; 2]> {
+pub(super) async fn admit(services: &Services) -> HandlerResult<[SemaphorePermit<'_>; 2]> {
     let busy = || Problem::new(Code::Overloaded, "Too many reports are requested: try again.");
     let place = services.result_requests.try_acquire().map_err(|_| busy())?;
     Ok([place, services.analyses.acquire().await.map_err(|_| busy())?])

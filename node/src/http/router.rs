@@ -8,8 +8,8 @@ use verdict_api as api;
 use super::route_table::RouteTable;
 use super::{
     admin, alerts, changes, decisions, experiment_results, experiments, exposures, flag_events,
-    infer, models, monitoring, objects, ofrep, operations, outcomes, records, rollout_reports,
-    watch,
+    infer, learning, models, monitoring, objects, ofrep, operations, outcomes, records,
+    rollout_reports, watch,
 };
 
 /// Returns the table of routes, in the order of the OpenAPI document.
@@ -37,6 +37,13 @@ pub(super) fn table() -> RouteTable {
         .add(&api::LIST_ROLLOUTS, rollout_reports::list)
         .add(&api::GET_ROLLOUT, rollout_reports::get)
         .add(&api::ROLLOUT_HISTORY, rollout_reports::history)
+        .add(&api::LIST_JOBS, learning::list)
+        .add(&api::START_JOB, learning::post_start)
+        .add(&api::GET_JOB, learning::get)
+        .add(&api::CHANGE_JOB, learning::post_verb)
+        .add(&api::GET_LINEAGE, learning::get_lineage)
+        .add(&api::UNIT_LINEAGE, learning::unit_lineage)
+        .add(&api::VALIDATE_MODEL, learning::post_validation)
         .add(&api::LIST_OBJECTS, objects::list)
         .add(&api::GET_OBJECT, objects::get)
         .add(&api::STAGE_MODEL, models::post_blob)

@@ -1,6 +1,6 @@
 //! The scope `labels`: the permission to report outcomes that models learn from.
 //!
-//! Whoever sends labels steers the next model. The node that receives a request checks the scope,
+//! The sender of labels steers the next model. The node that receives a request checks the scope,
 //! before it records, forwards or queues any outcome of the request.
 
 use verdict_actors::catalogue::{ObjectFinding, ServingState};

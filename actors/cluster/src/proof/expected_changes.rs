@@ -9,8 +9,7 @@ use verdict_config::definition::{
     TIME_RESET_NAME,
 };
 use verdict_config::{Code, ObjectKind, ObjectType};
-use verdict_consensus::permissions::cluster_objects;
-use verdict_consensus::rollouts::is_planned;
+use verdict_consensus::permissions::{cluster_objects, is_planned};
 use verdict_consensus::{Change, ChangeSet, Denied, Forwarded, MemberCommand, Op};
 
 use super::invalid;

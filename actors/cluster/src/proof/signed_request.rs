@@ -5,8 +5,7 @@ use verdict_admin::{
 };
 use verdict_config::{Code, ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::experiments::{Intent, PlanTime};
-use verdict_consensus::permissions::cluster_objects;
-use verdict_consensus::rollouts::is_planned;
+use verdict_consensus::permissions::{cluster_objects, is_planned};
 use verdict_consensus::{
     BlobRef, Change, ChangeSet, Denied, Forwarded, MemberCommand, Op, plan_rollback,
 };
@@ -64,6 +63,9 @@ impl SignedRequest {
                 check_plan(&step.intent(), forwarded, set)
             }
             Request::Rollout(verb) if !verb.body.dry_run => {
+                check_plan(&verb.intent(author), forwarded, set)
+            }
+            Request::Learning(verb) if !verb.is_dry_run() => {
                 check_plan(&verb.intent(author), forwarded, set)
             }
             Request::Answer(answer) if !answer.body.dry_run => {
@@ -215,6 +217,14 @@ impl SignedRequest {
 fn check_plan(intent: &Intent, forwarded: &Forwarded<'_>, set: &ChangeSet) -> Result<(), Denied> {
     if cluster_objects(set).any(|(_, object)| !is_planned(object)) {
         return Err(invalid("the change touches an object that only follows the cluster"));
+    }
+    // The time of a large job is unknown until it is fetched. The check then runs again.
+    let is_unfetched_job = set.changes.first().is_some_and(|first| {
+        first.kind == ObjectKind::LearningJob && first.body.is_none() && first.blob.is_some()
+    });
+    if is_unfetched_job && matches!(intent, Intent::Learning(it) if it.request_id == set.request_id)
+    {
+        return Ok(());
     }
     let another = || invalid("the change set is not the one that was signed");
     let planned = intent.plan(forwarded.catalogue, PlanTime::Of(&set.changes));

@@ -77,6 +77,22 @@ impl Kind for Quarantine {
     const PROPERTIES: Properties = Properties {
         role: Role::Releaser,
         ownership: OwnershipPlace::Nowhere,
+        // A rollback to the time before an attack must not bring its labels back.
+        restoration: crate::kinds::Restoration::ByName,
+        example: ("leak", r#"{"key":"shop","since":"2026-01-01T00:00:00Z"}"#),
         ..Properties::PLAIN
     };
+
+    fn validate(&self, _: &str) -> crate::Faults {
+        let names = [&self.key, &self.source];
+        let are_named = names.iter().any(|name| name.is_some())
+            && names.into_iter().flatten().all(|name| (1..=256).contains(&name.len()));
+        let requirements = [
+            ("key", are_named, "name a `key` or a `source` of 1 to 256 bytes"),
+            ("until", self.until.is_none_or(|it| it > self.since), "write a time after `since`"),
+        ];
+        let unmet = requirements.into_iter().filter(|(_, holds, _)| !holds);
+        let code = crate::Code::LearningInvalid;
+        unmet.map(|(path, _, advice)| crate::Fault::new(code, path, advice)).collect()
+    }
 }

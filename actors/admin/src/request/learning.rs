@@ -1,0 +1,91 @@
+//! Requests for the verbs of learning jobs and for validations.
+
+use serde::{Deserialize, Serialize};
+use verdict_api::{self as api, JobVerb, Route, RouteCall};
+use verdict_consensus::experiments::Intent;
+use verdict_consensus::learning::{LearningChange, Verb};
+
+/// A request that changes a job or a validation. Each `body` is as over HTTP.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "action", rename_all = "snake_case", deny_unknown_fields)]
+pub enum LearningRequest {
+    /// Starts a job.
+    Start {
+        /// The arguments.
+        body: api::JobStartRequest,
+    },
+    /// Applies a verb to a job.
+    Job {
+        /// The job's id.
+        id: String,
+        /// The verb.
+        verb: JobVerb,
+        /// The arguments.
+        body: api::JobVerbRequest,
+    },
+    /// Records a validation.
+    Validate {
+        /// The arguments.
+        body: api::ValidationRequest,
+    },
+}
+
+impl LearningRequest {
+    /// Returns the request id, the reason, and whether the request is a dry run.
+    fn head(&self) -> (&str, &str, bool) {
+        match self {
+            Self::Start { body } => (&body.request_id, &body.why, body.dry_run),
+            Self::Job { body, .. } => (&body.request_id, &body.why, body.dry_run),
+            Self::Validate { body } => (&body.request_id, &body.why, body.dry_run),
+        }
+    }
+
+    /// Returns the reason.
+    #[must_use]
+    pub fn why(&self) -> &str {
+        self.head().1
+    }
+
+    /// Returns whether the request only reports its effect.
+    #[must_use]
+    pub fn is_dry_run(&self) -> bool {
+        self.head().2
+    }
+
+    /// Returns the request of an author in the form from which nodes plan its change set.
+    #[must_use]
+    pub fn intent(&self, author: &str) -> Intent {
+        let verb = match self.clone() {
+            Self::Start { body } if body.rebuild => Verb::Rebuild(body.model),
+            Self::Start { body } => Verb::Start(body.model),
+            Self::Job { id, verb: JobVerb::Cancel, .. } => Verb::Cancel(id),
+            Self::Job { id, verb: JobVerb::Approve, .. } => Verb::Approve(id),
+            Self::Job { id, verb: JobVerb::Release, .. } => Verb::Release(id),
+            Self::Validate { body } => {
+                Verb::Validate { version: body.model, until: body.until, findings: body.findings }
+            }
+        };
+        let (request_id, why) = (self.head().0.to_owned(), self.why().to_owned());
+        Intent::Learning(Box::new(LearningChange { request_id, why, by: author.to_owned(), verb }))
+    }
+
+    pub(super) const fn declaration(&self) -> &'static Route {
+        match self {
+            Self::Start { .. } => &api::START_JOB,
+            Self::Job { .. } => &api::CHANGE_JOB,
+            Self::Validate { .. } => &api::VALIDATE_MODEL,
+        }
+    }
+
+    pub(super) fn route(&self) -> RouteCall {
+        let route = self.declaration();
+        match self {
+            Self::Start { body } => route.call(&()).body(body),
+            Self::Job { id, verb, body } => route
+                .call(&api::JobVerbParameters { key: id.clone() })
+                .verb(verb.as_str())
+                .body(body),
+            Self::Validate { body } => route.call(&()).body(body),
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! The rules of learning jobs that no real cluster reaches in a test: forged plans, the next day, and
+//! old jobs.
+
+use serde_json::{Value as Json, json};
+use verdict_config::definition::{JobPhase, LEARNING_AUTHOR, LearningDefinition, TriggerKind};
+use verdict_config::{Code, ObjectKind, ObjectType, TimestampMs};
+use verdict_consensus::experiments::{Intent, PlanTime};
+use verdict_consensus::learning::{
+    Cause, LearningChange, Verb, automatic_start, plan_clean_up, put_job, read_definitions,
+    read_jobs,
+};
+use verdict_consensus::{
+    Author, Catalogue, Change, ChangeRejected, ChangeSet, Command, DefinitionValidator, Propose,
+    apply,
+};
+
+use super::support::{DAY_MS, after, put};
+
+fn catalogue() -> Catalogue {
+    let example = |row: ObjectType| {
+        Change::put(row.kind(), row.properties().example.0, row.properties().example.1)
+    };
+    let flow = json!({ "flow": "pay", "label": "fraud", "fields": { "note": { "type": "string" } },
+        "models": { "risk": { "model": "risk", "label": "yes", "points_per_logit": 1, "points_max": 9, "reason": "R" } } });
+    let learning = json!({ "learning": "risk", "flow": "pay", "budget": { "jobs_per_day": 1 } });
+    let changes = vec![
+        example(ObjectType::Model),
+        example(ObjectType::Label),
+        put(ObjectKind::Flow, "pay", &flow),
+        put(ObjectKind::Learning, "risk", &learning),
+    ];
+    after(&Catalogue::default(), "first", changes)
+}
+
+fn commit(
+    catalogue: &Catalogue,
+    set: ChangeSet,
+    author: &str,
+    at: i64,
+) -> Result<Catalogue, ChangeRejected> {
+    let propose = Propose { change_set: set, author: Author::named(author), at: TimestampMs(at) };
+    let applied = apply(
+        catalogue,
+        &Command::Propose(propose),
+        catalogue.revision() + 1,
+        &DefinitionValidator,
+    );
+    applied.map(|it| it.catalogue)
+}
+
+fn plan(catalogue: &Catalogue, verb: Verb, at: i64) -> Result<ChangeSet, ChangeRejected> {
+    let request_id = format!("verb-{}", catalogue.revision());
+    let change =
+        LearningChange { request_id, why: "a test".to_owned(), by: "ann".to_owned(), verb };
+    Intent::Learning(Box::new(change)).plan(catalogue, PlanTime::Now(TimestampMs(at)))
+}
+
+fn take(catalogue: &Catalogue, verb: Verb, at: i64) -> Catalogue {
+    commit(catalogue, plan(catalogue, verb, at).unwrap(), "ann", at).unwrap()
+}
+
+fn start() -> Verb {
+    Verb::Start("risk".to_owned())
+}
+
+#[test]
+fn the_leader_takes_only_the_plan_of_the_authors_own_verb() {
+    let catalogue = catalogue();
+    let planned = plan(&catalogue, start(), 2_000).unwrap();
+    let is_accepted =
+        |set: &ChangeSet, author, at| commit(&catalogue, set.clone(), author, at).is_ok();
+    assert!(is_accepted(&planned, "ann", 2_000));
+    assert!(!is_accepted(&planned, "bob", 2_000) && !is_accepted(&planned, "ann", DAY_MS));
+    for (pointer, value) in [
+        ("/phase", json!("passed")),
+        ("/last/action", json!("step")),
+        ("/definition/gates/labels_min", json!(100)),
+        ("/started_by", json!(LEARNING_AUTHOR)),
+    ] {
+        let mut forged = planned.clone();
+        let mut job: Json =
+            serde_json::from_slice(forged.changes[0].body.as_ref().unwrap()).unwrap();
+        *job.pointer_mut(pointer).unwrap() = value;
+        forged.changes[0].body = Some(job.to_string().into_bytes());
+        assert!(!is_accepted(&forged, "ann", 2_000), "{pointer}");
+    }
+    let (name, value) = ObjectType::Lineage.properties().example;
+    let mut smuggled = planned;
+    smuggled.changes.push(Change::put(ObjectKind::Lineage, name, value));
+    assert!(!is_accepted(&smuggled, "ann", 2_000));
+}
+
+#[test]
+fn a_record_waits_for_the_budget_of_the_next_day_and_starts_one_job() {
+    let mut catalogue = take(&catalogue(), start(), 2_000);
+    catalogue = take(&catalogue, Verb::Cancel("risk-v2".to_owned()), 2_000);
+    let definition: LearningDefinition = read_definitions(&catalogue).next().unwrap();
+    let cause = Cause {
+        at: TimestampMs(3_000),
+        content_hash: read_jobs(&catalogue)[0].parent.clone(),
+        triggers: vec![TriggerKind::Age],
+        text: "age".to_owned(),
+    };
+    let due = |catalogue: &Catalogue, definition: &LearningDefinition, cause: &Cause, at| {
+        let causes = std::slice::from_ref(cause);
+        automatic_start(catalogue, &read_jobs(catalogue), definition, causes, TimestampMs(at))
+    };
+    assert_eq!(due(&catalogue, &definition, &cause, DAY_MS - 1).unwrap_err().code, Code::JobLimit);
+    let of_other_version = Cause { content_hash: "03".to_owned(), ..cause.clone() };
+    assert_eq!(due(&catalogue, &definition, &of_other_version, DAY_MS), Ok(None));
+    let only_losses =
+        LearningDefinition { triggers: Some(vec![TriggerKind::Performance]), ..definition.clone() };
+    assert_eq!(due(&catalogue, &only_losses, &cause, DAY_MS), Ok(None));
+
+    let job = due(&catalogue, &definition, &cause, DAY_MS).unwrap().unwrap();
+    let ended = put_job(&catalogue, &job.moved(JobPhase::Rejected, "a gate", TimestampMs(DAY_MS)));
+    catalogue =
+        commit(&catalogue, ChangeSet::new("end", "w", vec![ended]), LEARNING_AUTHOR, DAY_MS)
+            .unwrap();
+    assert_eq!(due(&catalogue, &definition, &cause, 3 * DAY_MS), Ok(None));
+}
+
+#[test]
+fn the_oldest_of_too_many_jobs_is_deleted_and_its_number_stays_used() {
+    let mut catalogue = catalogue();
+    for day in 0..65 {
+        assert_eq!(plan_clean_up(&catalogue, &read_jobs(&catalogue)), []);
+        catalogue = take(&catalogue, start(), day * DAY_MS + 2_000);
+        catalogue =
+            take(&catalogue, Verb::Cancel(format!("risk-v{}", day + 2)), day * DAY_MS + 2_000);
+    }
+    let deletions = plan_clean_up(&catalogue, &read_jobs(&catalogue));
+    assert_eq!(deletions.iter().map(|it| it.name.as_str()).collect::<Vec<_>>(), ["risk-v2"]);
+    catalogue =
+        commit(&catalogue, ChangeSet::new("old", "w", deletions), LEARNING_AUTHOR, 65 * DAY_MS)
+            .unwrap();
+    assert_eq!(plan(&catalogue, start(), 66 * DAY_MS).unwrap().changes[0].name, "risk-v67");
+}
