@@ -4,6 +4,7 @@
 //! shorter than in production.
 
 mod chapters;
+pub mod learning;
 mod load;
 pub mod oracle;
 pub mod payments;
@@ -13,10 +14,28 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Instant;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
+use tokio::signal::unix::{SignalKind, signal};
 
 use oracle::Recording;
 use shop::Shop;
+
+/// Runs a story until it ends, or until a signal asks the process to end.
+///
+/// # Errors
+/// Those of the story, or a signal.
+pub async fn until_signal(story: impl Future<Output = Result<()>>) -> Result<()> {
+    let mut interrupted = signal(SignalKind::interrupt())?;
+    let mut terminated = signal(SignalKind::terminate())?;
+    let mut hung_up = signal(SignalKind::hangup())?;
+    tokio::select! {
+        result = story => return result,
+        _ = interrupted.recv() => {}
+        _ = terminated.recv() => {}
+        _ = hung_up.recv() => {}
+    }
+    bail!("a signal ended the story")
+}
 
 /// Runs the story with a `verdict` program, and returns what the oracle has checked. After the
 /// story it times `rollbacks` further rollbacks. Dropping the future removes all nodes.

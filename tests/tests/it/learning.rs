@@ -8,10 +8,6 @@ mod jobs;
 mod labels;
 #[path = "learning/lineage.rs"]
 mod lineage;
-#[path = "learning/methods.rs"]
-mod methods;
-#[path = "learning/sets.rs"]
-mod sets;
 #[path = "learning/story.rs"]
 mod story;
 #[path = "learning/support.rs"]

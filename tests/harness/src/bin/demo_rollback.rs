@@ -3,9 +3,9 @@
 use std::io::Write;
 use std::path::PathBuf;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use clap::Parser;
-use tokio::signal::unix::{SignalKind, signal};
+use verdict_harness::story;
 
 /// Five challengers on three nodes under load: the cluster withdraws four, and promotes one.
 #[derive(Parser)]
@@ -22,15 +22,7 @@ struct Arguments {
 #[tokio::main]
 async fn main() -> Result<()> {
     let Arguments { verdict, rollbacks } = Arguments::parse();
-    let mut interrupted = signal(SignalKind::interrupt())?;
-    let mut terminated = signal(SignalKind::terminate())?;
-    let mut hung_up = signal(SignalKind::hangup())?;
     let print = |line: &str| drop(writeln!(std::io::stdout(), "{line}"));
-    tokio::select! {
-        result = verdict_harness::story::run(&verdict, rollbacks.into(), print) => return result.map(drop),
-        _ = interrupted.recv() => {}
-        _ = terminated.recv() => {}
-        _ = hung_up.recv() => {}
-    }
-    bail!("a signal ended the story")
+    story::until_signal(async { story::run(&verdict, rollbacks.into(), print).await.map(drop) })
+        .await
 }

@@ -15,6 +15,8 @@ pub type World = [f64; 4];
 pub const USUAL: World = [0.006, 0.05, 1.0, -6.5];
 /// The world after a drift: the amount says little, and the place more.
 pub const DRIFTED: World = [-0.001, 0.07, 2.0, -3.9];
+/// The world of a sale: large payments are fraud again, and the place says little.
+pub const SALE: World = [0.005, 0.01, 0.0, -3.6];
 
 /// A payment for the flow `checkout`.
 #[derive(Debug, Clone, Copy)]
@@ -84,19 +86,19 @@ pub fn push_arguments(model: &str) -> Vec<String> {
 }
 
 /// Writes past payments of the usual world into a folder. Returns the two commands of `verdict` that
-/// train a network on them, and push it as `champion`.
+/// train a network on them with some options, and push it as `champion`.
 ///
 /// # Errors
 /// The folder cannot be written.
-pub fn champion_commands(folder: &Path, network: &str) -> std::io::Result<[Vec<String>; 2]> {
+pub fn champion_commands(folder: &Path, options: &[&str]) -> std::io::Result<[Vec<String>; 2]> {
     let line = |Payment { features: [amount, distance, abroad], is_fraud, .. }| {
         format!("{amount},{distance},{abroad},{}\n", if is_fraud { "fraud" } else { "good" })
     };
-    let lines: String = (1 << 40..).take(2_000).map(Payment::numbered).map(line).collect();
+    let lines: String = (1 << 40..).take(6_000).map(Payment::numbered).map(line).collect();
     let [data, out] = ["past.csv", "champion"].map(|name| folder.join(name).display().to_string());
     std::fs::write(&data, format!("amount,distance,abroad,review\n{lines}"))?;
-    let train =
-        ["train", "--data", &data, "--label", "review", "--network", network, "--out", &out];
+    let train = ["train", "--data", &data, "--label", "review", "--out", &out];
     let push = ["model", "push", &out, "--name", "champion"];
-    Ok([train.map(String::from).into(), push.map(String::from).into()])
+    let train = train.iter().chain(options).map(|word| (*word).to_owned());
+    Ok([train.collect(), push.map(String::from).into()])
 }

@@ -21,8 +21,8 @@ use crate::setup::Setup;
 
 pub const NODES: [u64; 3] = [1, 2, 3];
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-/// The longest wait for one condition.
-const WAIT_MAX: Duration = Duration::from_secs(150);
+/// The longest wait for one condition. A learning job gets only the time that other work leaves.
+pub const WAIT_MAX: Duration = Duration::from_secs(300);
 /// About this many ordinary decisions are replayed, beside all degraded ones.
 const REPLAYS: usize = 500;
 const SETUP: Setup = Setup {
@@ -52,11 +52,25 @@ impl Drop for Shop {
 
 impl Shop {
     pub async fn open(program: &Path, print: fn(&str)) -> Result<Self> {
+        let models = ["champion", "good", "shuffled", "domestic", "nan", "slow"];
+        Self::open_with(program, print, SETUP.sections, |_| Ok(models.map(push_arguments).into()))
+            .await
+    }
+
+    /// Starts the nodes with further settings. `models` returns the commands that push the models,
+    /// and may write files into the folder that it gets.
+    pub async fn open_with(
+        program: &Path,
+        print: fn(&str),
+        sections: &'static str,
+        models: impl FnOnce(&Path) -> std::io::Result<Vec<Vec<String>>>,
+    ) -> Result<Self> {
         let (program, folder) = (std::path::absolute(program)?, tempfile::tempdir()?);
-        let cluster = Arc::new(Cluster::start_with(&program, folder.path(), 3, 0, SETUP).await?);
+        let setup = Setup { sections, ..SETUP };
+        let cluster = Arc::new(Cluster::start_with(&program, folder.path(), 3, 0, setup).await?);
         let shop = Self { cluster, calls: Arc::default(), print, program, folder };
-        for model in ["champion", "good", "shuffled", "domestic", "nan", "slow"] {
-            shop.command(&push_arguments(model))?;
+        for command in models(shop.folder.path())? {
+            shop.command(&command)?;
         }
         shop.show(&["apply", &format!("{EXAMPLE}/catalogue")])?;
         let policy = json!({ "cool_down": "1s", "actions_per_day": 1_000 });
@@ -83,10 +97,13 @@ impl Shop {
 
     /// Prints a command as a person would type it, and its output.
     pub fn show(&self, arguments: &[&str]) -> Result<()> {
-        let line = arguments.join(" ").replace(EXAMPLE, "docs/examples/rollback");
+        let line = arguments.join(" ").replace(concat!(env!("CARGO_MANIFEST_DIR"), "/../../"), "");
         (self.print)(&format!("$ verdict {line}"));
-        let key: &[&str] = if line.starts_with("admin") { &["--key", "operator.key"] } else { &[] };
-        (self.print)(self.command(&[arguments, key].concat())?.trim_end());
+        let mut words = arguments.to_vec();
+        if line.starts_with("admin") {
+            words.insert(1, "--key=operator.key");
+        }
+        (self.print)(self.command(&words)?.trim_end());
         Ok(())
     }
 
@@ -177,7 +194,7 @@ fn with_values(mut entry: Json) -> Json {
     entry
 }
 
-fn files_below(folder: &Path) -> Result<Vec<PathBuf>> {
+pub fn files_below(folder: &Path) -> Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(folder)? {
         let path = entry?.path();
@@ -186,7 +203,7 @@ fn files_below(folder: &Path) -> Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-async fn wait<T>(what: &str, check: impl AsyncFn() -> Result<Option<T>>) -> Result<T> {
+pub async fn wait<T>(what: &str, check: impl AsyncFn() -> Result<Option<T>>) -> Result<T> {
     let began = Instant::now();
     loop {
         if let Some(found) = check().await? {

@@ -70,6 +70,16 @@ impl Cluster {
     }
 
     pub fn up_with(program: Program, nodes: u16, arguments: &[&str]) -> Self {
+        Self::up_in(program, nodes, arguments, &[])
+    }
+
+    /// Starts nodes with settings from environment variables. A restart does not have them.
+    pub fn up_in(
+        program: Program,
+        nodes: u16,
+        arguments: &[&str],
+        variables: &[(&str, &str)],
+    ) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let ports = PortBlock::claim().expect("ports");
         let port = ports.first().to_string();
@@ -77,6 +87,7 @@ impl Cluster {
             .command()
             .args(["--json", "cluster", "up", &nodes.to_string(), "--base-port", &port])
             .args(arguments)
+            .envs(variables.iter().copied())
             .arg("--dir")
             .arg(folder.path().join("cluster"))
             .stdin(Stdio::null())

@@ -1,1 +1,11 @@
 //! The story of `scripts/demo-learning`.
+
+use crate::process::VERDICT;
+
+#[tokio::test(flavor = "multi_thread")]
+#[expect(clippy::print_stdout, reason = "a failed test shows the story so far")]
+async fn the_story_holds() {
+    verdict_harness::story::learning::run(VERDICT.as_ref(), |line| println!("{line}"))
+        .await
+        .unwrap();
+}

@@ -1,1 +1,0 @@
-//! Retraining on the command line.

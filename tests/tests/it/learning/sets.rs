@@ -1,1 +1,0 @@
-//! Training sets from the journals.
