@@ -388,6 +388,11 @@ impl Journal {
         at.0 <= received.0.saturating_add_unsigned(ahead)
     }
 
+    /// Returns the number of records that were written since the start.
+    pub(crate) fn records_written(&self) -> u64 {
+        self.core().counts.records.load(Ordering::Relaxed)
+    }
+
     /// Returns the journal's status.
     #[must_use]
     pub fn status(&self) -> JournalStatus {

@@ -14,6 +14,7 @@ mod backfill;
 mod extraction;
 mod file;
 mod gathering;
+mod pace;
 mod pages;
 mod query;
 mod selection;

@@ -2,7 +2,6 @@
 //!
 //! It holds a lock of the journal only while it copies a page of an index, so decisions do not wait.
 
-use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,6 +15,7 @@ use verdict_experiments::label::Label;
 use verdict_learning::set::SetRow;
 use verdict_rules::WindowRead;
 
+use super::pace::Pace;
 use super::pages::{DecisionEvents, DraftRow, Page, PageRequest};
 use super::query::{check_field, is_window};
 use super::{LeftOut, SetError};
@@ -30,8 +30,6 @@ use crate::recording::record_error;
 const PAGE_TIME: Duration = Duration::from_millis(250);
 /// A page ends with the row that makes it larger than this many bytes.
 const PAGE_BYTES: usize = 1 << 20;
-/// Each yield can cost a time slice on a busy machine, so one for each record would be too slow.
-const RECORDS_BETWEEN_YIELDS: u64 = 16;
 /// The most past versions of the flow that one page keeps.
 const FLOWS_CACHED_MAX: usize = 16;
 
@@ -115,7 +113,7 @@ pub(super) fn read_page(
         flows: BTreeMap::new(),
         deadline: Instant::now() + PAGE_TIME,
         bytes: 0,
-        records: Cell::new(0),
+        pace: Pace::new(Instant::now(), core.recording.journal.records_written()),
     };
     Ok(match request {
         PageRequest::Rows { before, full_from } => reader.read_rows(before, full_from)?,
@@ -136,8 +134,7 @@ struct Reader<'a> {
     flows: BTreeMap<[u8; 32], Result<Arc<CompiledFlow>, LeftOut>>,
     deadline: Instant,
     bytes: usize,
-    /// The records that this page has read.
-    records: Cell<u64>,
+    pace: Pace,
 }
 
 /// A record whose unit is not erased.
@@ -190,13 +187,14 @@ impl Reader<'_> {
         Ok(page)
     }
 
-    fn read_record(&self, id: DecisionId) -> Result<Recorded, Stop> {
-        // A decision on this processor then waits for a few records, and not for a whole time slice. A
-        // low priority would be worse, because this thread takes locks of the journal.
-        if self.records.replace(self.records.get() + 1).is_multiple_of(RECORDS_BETWEEN_YIELDS) {
-            std::thread::yield_now();
-        }
+    fn read_record(&mut self, id: DecisionId) -> Result<Recorded, Stop> {
         let recording = &self.core.recording;
+        if let Some(pause) =
+            self.pace.pause_due(Instant::now(), recording.journal.records_written())
+        {
+            std::thread::sleep(pause);
+            self.pace.resume(Instant::now());
+        }
         let stored = recording.journal.get(id).map_err(RuntimeError::from)?;
         let stored = stored.ok_or(LeftOut::Unreadable)?;
         let record = recording.decode(&stored)?;

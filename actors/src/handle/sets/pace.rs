@@ -1,0 +1,64 @@
+//! The pace of a reader of the journal beside decisions. It is pure.
+//!
+//! A reader that never rests takes a processor from decisions. A low priority is no remedy, because
+//! the reader takes locks of the journal. So it works in short slices, and pauses after each slice
+//! that competed with a decision. A node without decisions is read at full speed.
+
+use std::time::{Duration, Instant};
+
+/// The work between two pauses. A decision waits this long for the reader, and one record more.
+const SLICE: Duration = Duration::from_micros(200);
+/// The length of a pause, in multiples of the work before it.
+const PAUSE_FACTOR: u32 = 15;
+/// The longest pause. A slice may seem long only because the reader waited for a processor.
+const PAUSE_MAX: Duration = Duration::from_millis(10);
+
+/// The current slice of a reader.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Pace {
+    began: Instant,
+    /// The journal's number of records at the end of the slice before.
+    records: u64,
+}
+
+impl Pace {
+    /// Begins the first slice.
+    pub(super) const fn new(now: Instant, records: u64) -> Self {
+        Self { began: now, records }
+    }
+
+    /// Returns the pause that is due. The caller must call [`Self::resume`] after it.
+    pub(super) fn pause_due(&mut self, now: Instant, records: u64) -> Option<Duration> {
+        let worked = now.saturating_duration_since(self.began);
+        if worked < SLICE {
+            return None;
+        }
+        let before = std::mem::replace(self, Self::new(now, records));
+        (records != before.records).then(|| worked.saturating_mul(PAUSE_FACTOR).min(PAUSE_MAX))
+    }
+
+    /// Begins the slice after a pause. The decisions of the pause count for this slice.
+    pub(super) const fn resume(&mut self, now: Instant) {
+        self.began = now;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reader_pauses_only_while_the_node_decides() {
+        let start = Instant::now();
+        let mut pace = Pace::new(start, 7);
+        assert_eq!(pace.pause_due(start + SLICE, 7), None, "no decision");
+        assert_eq!(pace.pause_due(start + SLICE * 3 / 2, 8), None, "within the slice");
+        assert_eq!(pace.pause_due(start + SLICE * 2, 8), Some(SLICE * PAUSE_FACTOR));
+
+        let resumed = start + SLICE * (2 + PAUSE_FACTOR);
+        pace.resume(resumed);
+        assert_eq!(pace.pause_due(resumed, 9), None, "a pause is no work");
+        assert_eq!(pace.pause_due(resumed + Duration::from_secs(1), 9), Some(PAUSE_MAX));
+        assert_eq!(pace.pause_due(resumed + Duration::from_secs(2), 9), None, "quiet again");
+    }
+}
