@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use verdict_config::settings::{MonitoringSettings, Settings};
+use verdict_config::settings::{MonitoringSettings, Settings, WindowsSettings};
 use verdict_consensus::Log;
 use verdict_rules::RuleLimits;
 
@@ -58,6 +58,8 @@ pub struct RuntimeOptions {
     pub model_timeout: Duration,
     /// Options of the journal.
     pub journal: JournalOptions,
+    /// Settings of windows across nodes.
+    pub windows: WindowsSettings,
     /// Settings of monitoring.
     pub monitoring: MonitoringSettings,
     /// Maximum time that a request waits for a revision that is not served yet.
@@ -147,6 +149,7 @@ impl RuntimeOptions {
                 window_series_max: journal.window_keys_max,
                 ..JournalOptions::default()
             },
+            windows: settings.windows,
             monitoring: settings.monitoring.clone(),
             revision_wait: Duration::from_secs(5),
             stale_after: Duration::from_millis(settings.cluster.stale_after_ms),

@@ -27,6 +27,7 @@ mod learning;
 mod monitoring;
 mod rollouts;
 mod telemetry;
+mod windows;
 
 pub use admin::AdminSettings;
 pub use alerts::*;
@@ -35,6 +36,7 @@ pub use learning::*;
 pub use monitoring::*;
 pub use rollouts::*;
 pub use telemetry::*;
+pub use windows::WindowsSettings;
 
 /// Roles of API keys, from weakest to strongest. Each role includes the previous ones.
 #[derive(
@@ -106,6 +108,8 @@ pub struct Settings {
     pub inference: InferenceSettings,
     /// Records, outcomes and windows.
     pub journal: JournalSettings,
+    /// The exchange of velocity windows between nodes.
+    pub windows: WindowsSettings,
     /// Rows of units and checkpoints of experiments.
     pub experiments: ExperimentsSettings,
     /// Monitoring of decisions, models and drift.
@@ -337,6 +341,7 @@ impl Settings {
         self.alerts.validate(&mut fault);
         self.rollouts.validate(&mut fault);
         self.learning.validate(&mut fault);
+        self.windows.validate(&mut fault);
         self.monitoring.validate(&mut fault);
         for (path, value, least, most) in self.ranges().into_iter().chain(self.experiments.ranges())
         {

@@ -4,7 +4,7 @@ mod envelope;
 
 pub use envelope::{
     COMMAND_VERSION, EVALUATION_V2_SINCE, EXPERIMENTS_SINCE, EnvelopeError, LEARNING_SINCE,
-    ROLLOUTS_SINCE, decode_within, open, seal,
+    REGIONS_SINCE, ROLLOUTS_SINCE, decode_within, open, seal,
 };
 pub(crate) use envelope::{EvidenceV2, ObjectIdV1, decode};
 

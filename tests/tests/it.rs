@@ -76,6 +76,8 @@ mod provided_certificates;
 mod readme;
 #[path = "it/records.rs"]
 mod records;
+#[path = "it/regions.rs"]
+mod regions;
 #[path = "it/release_fixtures.rs"]
 mod release_fixtures;
 #[path = "it/responses.rs"]

@@ -114,8 +114,8 @@ pub struct JournalSettings {
     pub retention_days: u32,
     /// Maximum time that an `async` record waits for its sync.
     pub sync_interval_ms: u64,
-    /// Maximum number of keys in velocity windows. The key that has been idle longest is dropped
-    /// first.
+    /// Maximum number of keys in velocity windows, for the keys of all members together. The key
+    /// that has been idle longest is dropped first.
     pub window_keys_max: usize,
     /// Retention of a `request_id` in hours.
     pub request_id_hours: u32,
@@ -128,7 +128,7 @@ impl Default for JournalSettings {
             retention_bytes: 2 << 30,
             retention_days: 90,
             sync_interval_ms: 100,
-            window_keys_max: 100_000,
+            window_keys_max: 1_000_000,
             request_id_hours: 24,
         }
     }

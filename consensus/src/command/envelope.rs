@@ -23,8 +23,11 @@ pub const COMMAND_MAGIC: [u8; 4] = *b"VDCM";
 /// Version 7 runs experiments, and replicates checkpoints and the key for hashes of units.
 /// Version 8 runs rollouts, and has the kinds of monitoring, model tests and alerts.
 /// Version 9 runs learning jobs, and records lineage and the senders of labels.
-pub const COMMAND_VERSION: u16 = 9;
+/// Version 10 counts windows across nodes, and places flows and experiments by region.
+pub const COMMAND_VERSION: u16 = 10;
 
+/// The first version of the cluster that counts windows across nodes and places by region.
+pub const REGIONS_SINCE: u16 = 10;
 /// The first version of the cluster that runs learning jobs.
 pub const LEARNING_SINCE: u16 = 9;
 /// The first version of the cluster that runs rollouts.

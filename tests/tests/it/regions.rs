@@ -1,0 +1,1 @@
+//! Windows, placement and elections across nodes and regions, on real processes.
