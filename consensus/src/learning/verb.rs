@@ -7,9 +7,11 @@ use verdict_config::{Code, Fault, ObjectKind, TimestampMs};
 
 use super::results::first_validation;
 use super::start::{start, start_rebuild};
-use super::{check_version, put, put_job, read_job, read_lineage, resolve_version, state_fault};
+use super::{
+    check_version, find, put, put_job, read_job, read_lineage, resolve_version, state_fault,
+};
 use crate::catalogue::Catalogue;
-use crate::command::{Change, ChangeSet};
+use crate::command::{Change, ChangeSet, REGIONS_SINCE};
 use crate::error::ChangeRejected;
 
 /// A request of a person.
@@ -123,7 +125,9 @@ impl LearningChange {
             Verb::Start(model) => start(catalogue, model, entry(JobAction::Start))?,
             Verb::Rebuild(version) => start_rebuild(catalogue, version, entry(JobAction::Start))?,
             Verb::Cancel(id) => cancel(require_job(catalogue, id)?, entry(JobAction::Cancel))?,
-            Verb::Release(id) => release(require_job(catalogue, id)?, entry(JobAction::Release))?,
+            Verb::Release(id) => {
+                release(catalogue, require_job(catalogue, id)?, entry(JobAction::Release))?
+            }
             Verb::Approve(id) => {
                 return approve(catalogue, require_job(catalogue, id)?, entry(JobAction::Approve));
             }
@@ -168,9 +172,15 @@ fn cancel(job: LearningJob, last: JobEntry) -> Result<LearningJob, Fault> {
     Ok(LearningJob { phase: JobPhase::Cancelled, last, ..job })
 }
 
-fn release(job: LearningJob, last: JobEntry) -> Result<LearningJob, Fault> {
+/// Queues a held job again. After a new quarantine the release accepts no suspect labels: the quarantine
+/// may have missed them, and the operator has not seen those that remain.
+fn release(catalogue: &Catalogue, job: LearningJob, last: JobEntry) -> Result<LearningJob, Fault> {
     require_phase(&job, JobPhase::Held, "release")?;
-    let released_by = Some(last.by.clone());
+    let held_at = find(catalogue, ObjectKind::LearningJob, &job.id()).map(|object| object.revision);
+    // Every node plans a verb again, so older programs must reach the same plan.
+    let checks_again = catalogue.version() >= REGIONS_SINCE
+        && catalogue.of_kind(ObjectKind::Quarantine).any(|object| Some(object.revision) > held_at);
+    let released_by = (!checks_again).then(|| last.by.clone());
     Ok(LearningJob { phase: JobPhase::Queued, released_by, result: None, last, ..job })
 }
 

@@ -64,6 +64,14 @@ pub fn bias_notes(set: &TrainingSet) -> Vec<String> {
         let nodes = nodes.join(", ");
         notes.push(format!("The set lacks the decisions of nodes that were away: {nodes}."));
     }
+    if !set.manifest.query.quarantines.is_empty() {
+        notes.push(match set.manifest.left_out.get("quarantined") {
+            Some(decisions) => format!("Quarantines left {decisions} decisions without a label."),
+            None => "No quarantine left a decision without a label. If one should have, check its \
+                     key, its source and its times."
+                .to_owned(),
+        });
+    }
     let backfilled = set.rows.iter().filter(|row| row.backfilled).count();
     if backfilled > 0 {
         notes.push(format!(

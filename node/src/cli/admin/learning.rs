@@ -51,7 +51,8 @@ pub enum LearningCommand {
     /// Accept a challenger, as one of its approvers. Its rollout then begins.
     #[command(after_help = "Example: verdict admin --key bob.key learning approve risk-v2")]
     Approve(VerbArgs),
-    /// Let a job go on although its labels are suspect, as an operator. Quarantines apply.
+    /// Let a job go on although its labels are suspect, as an operator. After a new quarantine
+    /// the job checks its labels again.
     #[command(after_help = "Example: verdict admin learning release risk-v2 --why \"a backfill\"")]
     Release(VerbArgs),
     /// Take labels out of all sets. The same arguments with --lift end the quarantine.
@@ -227,6 +228,9 @@ fn quarantine(
         output.warn(format!(
             "The catalogue has no key {key:?}. Check the name, unless it was revoked."
         ));
+    }
+    if !lift && *since > verdict_actors::clock::now() {
+        output.warn(format!("--since {since} is in the future, so no present label is taken out."));
     }
     let change = if *lift {
         changes::delete(kind, &name, None)

@@ -103,6 +103,14 @@ fn only_an_operator_releases_and_only_an_approver_approves() {
     let changes = json!({ "changes": [put("learning_job", &id, &forged)] });
     assert_refused(&send(&cluster, 0, "/v1/changes", changes), "VD0602", "verdict admin learning");
 
+    // A quarantine that misses the labels must not let them through.
+    admin(&cluster, "learning quarantine --source mistyped --since 2020-01-01T00:00:00Z");
+    let released = admin(&cluster, &format!("learning release {id}"));
+    cluster.get(0, "/v1/status", released["revision"].as_u64().unwrap());
+    let again = trained(&cluster, &id, "held");
+    let notes = again["job"]["result"]["report"]["notes"].to_string();
+    assert!(notes.contains("No quarantine left a decision"), "{again}");
+
     revision_of(&send_as(
         &mut cluster,
         "dee",
