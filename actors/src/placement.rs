@@ -1,10 +1,11 @@
 //! Placement: which members own what, and which must be ready before a change.
 //!
 //! A placement is a pure function of the members and the catalogue. So every node gives the same
-//! answers at one revision, and they can be tested without a cluster. It knows the region of each
-//! member. Today no answer depends on regions.
+//! answers at one revision, and they can be tested without a cluster. A list of regions, as flows and
+//! experiments have one, means all regions if it is empty.
 
-use verdict_config::definition::MemberLocation;
+use serde::Deserialize;
+use verdict_config::definition::{MemberLocation, allows_region};
 use verdict_config::{ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::{Catalogue, Member, NodeId};
 
@@ -67,7 +68,12 @@ impl Placement {
             region: location_of(catalogue, member.node_id)
                 .map_or_else(|| member.attributes.region.clone(), |location| location.region),
         };
-        let mut members: Vec<PlacedMember> = members.iter().map(place).collect();
+        Self::of(members.iter().map(place).collect())
+    }
+
+    /// Creates the placement of members whose regions are known.
+    #[must_use]
+    pub fn of(mut members: Vec<PlacedMember>) -> Self {
         members.sort_by_key(|member| member.node_id);
         Self { members }
     }
@@ -82,6 +88,33 @@ impl Placement {
     #[must_use]
     pub fn get(&self, node_id: NodeId) -> Option<&PlacedMember> {
         self.members.iter().find(|member| member.node_id == node_id)
+    }
+
+    /// Returns the region of a member.
+    #[must_use]
+    pub fn region_of(&self, node_id: NodeId) -> Option<&str> {
+        self.get(node_id).map(|member| member.region.as_str())
+    }
+
+    /// Returns the members in one region, ascending.
+    #[must_use]
+    pub fn in_region(&self, region: &str) -> Vec<NodeId> {
+        let members = self.members.iter().filter(|member| member.region == region);
+        members.map(|member| member.node_id).collect()
+    }
+
+    /// Returns the members that serve a flow with these regions, ascending.
+    #[must_use]
+    pub fn serving(&self, regions: &[String]) -> Vec<NodeId> {
+        let members = self.members.iter().filter(|member| allows_region(regions, &member.region));
+        members.map(|member| member.node_id).collect()
+    }
+
+    /// Returns whether data of a flow with these regions may go to a node. No data goes to a node
+    /// that is no member.
+    #[must_use]
+    pub fn may_receive(&self, regions: &[String], node_id: NodeId) -> bool {
+        self.region_of(node_id).is_some_and(|region| allows_region(regions, region))
     }
 
     /// Returns the member that owns the record of a decision: the one that made it. Returns `None`
@@ -156,6 +189,21 @@ pub fn rank_for_shard(nodes: &[NodeId], shard: u16) -> Vec<NodeId> {
     let mut ranked = nodes.to_vec();
     ranked.sort_by_key(weight);
     ranked
+}
+
+/// Returns the regions of a flow, or `None` if the catalogue has no such flow. It parses the flow;
+/// [`ServingState::regions_of_flow`](crate::catalogue::ServingState::regions_of_flow) is cheaper.
+#[must_use]
+pub fn regions_of_flow(catalogue: &Catalogue, flow: &str) -> Option<Vec<String>> {
+    #[derive(Deserialize)]
+    struct Limited {
+        #[serde(default)]
+        regions: Vec<String>,
+    }
+    let kind = ObjectKind::Flow;
+    let name = ObjectName::new(kind, flow).ok()?;
+    let flow: Limited = catalogue.get(&ObjectId { kind, name })?.parse().ok()?;
+    Some(flow.regions)
 }
 
 /// Returns the location that the catalogue gives to a member.

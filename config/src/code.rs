@@ -142,6 +142,7 @@ codes! {
     HostRefused = "VD0822", "the Host header names another host", "Use the node's address or localhost, or add the name to http.hosts.";
     OriginRefused = "VD0823", "a web page of another origin may not change anything here", "Add the page's origin to http.cors_origins if it is yours.";
     ResponseUnreadable = "VD0824", "the node's response cannot be read", "Use a program of the node's version.";
+    WrongRegion = "VD0825", "the flow is limited to other regions", "Send the request to a node in one of the flow's regions.";
     Internal = "VD0901", "a fault of our own", "Report the decision or request id with the node's log. The node goes on.";
 }
 

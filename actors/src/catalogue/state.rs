@@ -56,6 +56,12 @@ impl ServingState {
         self.limits.evaluation
     }
 
+    /// Returns the regions of a flow, or `None` if there is no such flow. Empty means all.
+    #[must_use]
+    pub fn regions_of_flow(&self, flow: &str) -> Option<&[String]> {
+        Some(&self.flows.get(flow)?.flow.definition().regions)
+    }
+
     /// Returns a text that changes whenever a rollout gives other flags to some units.
     #[must_use]
     pub fn flag_splits(&self) -> String {

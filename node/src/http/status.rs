@@ -26,7 +26,7 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::KeyNotInCatalogue
         | Code::ProofInvalid
         | Code::OriginRefused => StatusCode::FORBIDDEN,
-        Code::HostRefused => StatusCode::MISDIRECTED_REQUEST,
+        Code::HostRefused | Code::WrongRegion => StatusCode::MISDIRECTED_REQUEST,
         Code::FlagNotFound
         | Code::FlowNotFound
         | Code::DecisionNotFound

@@ -1,5 +1,6 @@
 //! Flow definitions in their written form.
 
+mod regions;
 mod training;
 
 use std::collections::BTreeSet;
@@ -19,6 +20,7 @@ use crate::kinds::{
 };
 use crate::{Code, Date, Fault, Faults, Field, ObjectKind};
 
+pub use regions::{REGIONS_MAX, allows_region};
 pub use training::CONTROL_GROUP_PERCENT_MAX;
 
 /// Maximum number of fields in a flow.
@@ -46,6 +48,10 @@ pub struct FlowDefinition {
     /// takes precedence. Without either, the flow's flags have no targeting key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unit: Option<String>,
+    /// The regions whose nodes serve the flow; all if empty. Its windows, rows, records and training
+    /// sets go to no node of another region.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub regions: Vec<String>,
     /// The label object that says what became of the flow's decisions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
@@ -400,6 +406,7 @@ impl FlowDefinition {
         }
         faults.extend(validate_own_name(name, &self.flow, "flow"));
         faults.extend(self.training_faults());
+        faults.extend(self.region_faults());
     }
 }
 

@@ -363,6 +363,7 @@ fn empty_flow() -> FlowDefinition {
         purpose: None,
         review_by: None,
         unit: None,
+        regions: Vec::new(),
         label: None,
         fields: indexmap::IndexMap::new(),
         rules: Vec::new(),
