@@ -19,6 +19,11 @@ pub enum PeerChannel {
     Forward,
     /// Chunks of models and other blobs.
     Blob,
+    /// Batches of window buckets. Only members from cluster version 10 on accept it.
+    Windows,
+    /// Round trips of exact windows, for which decisions wait. Only members from cluster version 10
+    /// on accept it.
+    Exact,
 }
 
 impl PeerChannel {
@@ -30,6 +35,8 @@ impl PeerChannel {
             Self::Snapshot => "snapshot",
             Self::Forward => "forward",
             Self::Blob => "blob",
+            Self::Windows => "windows",
+            Self::Exact => "exact",
         }
     }
 }

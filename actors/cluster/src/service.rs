@@ -119,7 +119,9 @@ impl PeerService for ClusterService {
                 PeerChannel::Raft | PeerChannel::Snapshot | PeerChannel::Forward => {
                     self.cluster.log().peer_handler().handle(from, &request).await
                 }
-                PeerChannel::Blob => self.handle_request(from, &request).await,
+                PeerChannel::Blob | PeerChannel::Windows | PeerChannel::Exact => {
+                    self.handle_request(from, &request).await
+                }
             }
         })
     }

@@ -26,6 +26,8 @@ pub trait Topic: Serialize + DeserializeOwned + Send + Sync + 'static {
     const VERSION: u16;
     /// The first cluster version in which every member knows this version of the topic.
     const SINCE: u16;
+    /// The connection for the requests. Urgent topics have their own, which no blob delays.
+    const CHANNEL: PeerChannel = PeerChannel::Blob;
     /// The response to a request that succeeded.
     type Response: Serialize + DeserializeOwned + Send;
 
@@ -127,13 +129,20 @@ impl Cluster {
         let labels = [("topic", T::NAME), ("form", if older { "older" } else { "topic" })];
         metrics::counter!("verdict_peer_requests_total", &labels).increment(1);
         if older {
-            return T::decode_older(&self.exchange(node_id, request.encode_older()?).await?);
+            return T::decode_older(
+                &self.exchange(node_id, PeerChannel::Blob, request.encode_older()?).await?,
+            );
         }
         let bytes = wire::encode_request(T::NAME, T::VERSION, request)?;
-        wire::decode_response(&self.exchange(node_id, bytes).await?)
+        wire::decode_response(&self.exchange(node_id, T::CHANNEL, bytes).await?)
     }
 
-    async fn exchange(&self, node_id: u64, bytes: Vec<u8>) -> Result<Vec<u8>, ClusterError> {
+    async fn exchange(
+        &self,
+        node_id: u64,
+        channel: PeerChannel,
+        bytes: Vec<u8>,
+    ) -> Result<Vec<u8>, ClusterError> {
         let peer = self
             .peer(node_id)
             .ok_or_else(|| ClusterError::refused(format!("node {node_id} is no member")))?;
@@ -142,7 +151,7 @@ impl Cluster {
         loop {
             attempts_left -= 1;
             let left = deadline.saturating_duration_since(tokio::time::Instant::now());
-            let call = self.clients().call(peer.clone(), PeerChannel::Blob, bytes.clone(), left);
+            let call = self.clients().call(peer.clone(), channel, bytes.clone(), left);
             match call.await {
                 // The connection broke. All requests between nodes can be repeated: they either
                 // read, or have the same effect again.

@@ -27,6 +27,8 @@ pub const fn in_flight_max(channel: PeerChannel) -> usize {
         PeerChannel::Snapshot => 2,
         PeerChannel::Forward => 64,
         PeerChannel::Blob => 4,
+        PeerChannel::Windows => 32,
+        PeerChannel::Exact => 1_024,
     }
 }
 

@@ -37,6 +37,8 @@ impl Purpose {
             Self::Channel(PeerChannel::Snapshot) => 2,
             Self::Channel(PeerChannel::Forward) => 3,
             Self::Channel(PeerChannel::Blob) => 4,
+            Self::Channel(PeerChannel::Windows) => 5,
+            Self::Channel(PeerChannel::Exact) => 6,
             Self::Join => 255,
         }
     }
@@ -47,6 +49,8 @@ impl Purpose {
             2 => Some(Self::Channel(PeerChannel::Snapshot)),
             3 => Some(Self::Channel(PeerChannel::Forward)),
             4 => Some(Self::Channel(PeerChannel::Blob)),
+            5 => Some(Self::Channel(PeerChannel::Windows)),
+            6 => Some(Self::Channel(PeerChannel::Exact)),
             255 => Some(Self::Join),
             _ => None,
         }
