@@ -13,9 +13,13 @@ use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 use crate::http::{ApiRequest, ApiResponse, RequestError, ask};
+use crate::layout::Layout;
 use crate::links::Links;
 use crate::ports::PortBlock;
 use crate::setup::{Setup, setup};
+use crate::topology::Place;
+
+mod regions;
 
 /// Maximum nodes over a cluster's life, including removed ones.
 pub const NODES_MAX: u64 = 24;
@@ -42,10 +46,12 @@ struct Node {
 pub struct Cluster {
     /// The links between the nodes.
     pub links: Links,
-    program: PathBuf,
+    /// The program of the nodes that start next.
+    program: Mutex<PathBuf>,
+    /// The places of all nodes so far, and the environment of those that start next.
+    layout: Mutex<Layout>,
     folder: PathBuf,
     ports: PortBlock,
-    setup: Setup,
     nodes: Mutex<BTreeMap<u64, Node>>,
 }
 
@@ -79,27 +85,51 @@ impl Cluster {
         seed: u64,
         setup: Setup,
     ) -> Result<Self> {
-        let links = Links::open(NODES_MAX, seed).await?;
-        let ports = PortBlock::claim()?;
-        let (program, folder) = (std::path::absolute(program)?, folder.to_owned());
-        let cluster = Self { links, program, folder, ports, setup, nodes: Mutex::default() };
-        cluster.write_settings(1, "")?;
+        let places = vec![Place::voter("local", "local"); usize::try_from(nodes)?];
+        let layout =
+            Layout { seed, setup, stale_after_ms: STALE_AFTER_MS, ..Layout::near(&places) };
+        Self::start_in(program, folder, layout).await
+    }
+
+    /// Starts a cluster whose nodes have regions and zones.
+    ///
+    /// # Errors
+    /// A node does not start.
+    pub async fn start_in(program: &Path, folder: &Path, layout: Layout) -> Result<Self> {
+        let places = layout.places.clone();
+        let cluster = Self::create(program, folder, layout).await?;
         cluster.spawn(1)?;
         cluster.wait_ready(1).await?;
-        for id in 2..=nodes {
-            let joined = cluster.join(1, true).await?;
+        for (id, place) in (1..).zip(&places).skip(1) {
+            let joined = cluster.join_at(1, *place).await?;
             ensure!(joined == id, "node {id} became node {joined}");
         }
+        let voters: Vec<u64> =
+            (1..).zip(&places).filter(|(_, place)| place.is_voter).map(|(id, _)| id).collect();
         let until = Instant::now() + READY_TIMEOUT;
-        while cluster.voters(1).await.unwrap_or_default().len() < usize::try_from(nodes)? {
+        while cluster.voters(1).await.unwrap_or_default().len() < voters.len() {
             ensure!(Instant::now() < until, "not every node votes");
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        if nodes > 1 {
+        if let [_, .., last] = voters[..] {
             // The last voter is listed while its promotion still needs every earlier voter. The
             // leader plans another change only once the promotion is complete.
-            cluster.change_member(nodes, "remove?dry_run=true").await?;
+            cluster.change_member(last, "remove?dry_run=true").await?;
         }
+        Ok(cluster)
+    }
+
+    /// Opens the links, and writes the settings of the first node.
+    async fn create(program: &Path, folder: &Path, layout: Layout) -> Result<Self> {
+        let cluster = Self {
+            links: Links::open(NODES_MAX, layout.seed).await?,
+            program: Mutex::new(std::path::absolute(program)?),
+            layout: Mutex::new(layout),
+            folder: folder.to_owned(),
+            ports: PortBlock::claim()?,
+            nodes: Mutex::default(),
+        };
+        cluster.write_settings(1, "")?;
         Ok(cluster)
     }
 
@@ -108,13 +138,10 @@ impl Cluster {
     /// # Errors
     /// The backup is rejected, or the node does not start.
     pub async fn restored(program: &Path, folder: &Path, backup: &Path) -> Result<Self> {
-        let links = Links::open(NODES_MAX, 0).await?;
-        let (program, folder) = (std::path::absolute(program)?, folder.to_owned());
-        let ports = PortBlock::claim()?;
-        let setup = setup(0);
-        let cluster = Self { links, program, folder, ports, setup, nodes: Mutex::default() };
-        cluster.write_settings(1, "")?;
-        let restoring = Command::new(&cluster.program)
+        let layout = Layout::near(&[Place::voter("local", "local")]);
+        let layout = Layout { setup: setup(0), stale_after_ms: STALE_AFTER_MS, ..layout };
+        let cluster = Self::create(program, folder, layout).await?;
+        let restoring = Command::new(cluster.program())
             .arg("restore")
             .arg(backup)
             .arg("--config")
@@ -155,10 +182,13 @@ impl Cluster {
         std::fs::create_dir_all(&dir)?;
         let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, self.port(id) + 1));
         self.links.set_target(id, peer);
-        let routes = self.links.routes(id).into_iter();
+        let layout = self.layout.lock().clone();
+        let place = layout.place(id).context("a place for the node")?;
+        let is_direct = |to| layout.is_direct && layout.is_near(id, to);
+        let routes = self.links.routes(id).into_iter().filter(|(to, _)| !is_direct(*to));
         let routes: Vec<String> =
             routes.map(|(to, address)| format!("\"{to}\" = \"{address}\"")).collect();
-        let Setup { snapshot_entries, entries_kept, network, has_admin, sections } = self.setup;
+        let Setup { snapshot_entries, entries_kept, network, has_admin, sections } = layout.setup;
         let admin = if has_admin && id == 1 {
             let key = self.folder.join("operator.key");
             format!("address = {:?}\nfirst_key_file = {key:?}", self.address(NODES_MAX + 1))
@@ -167,14 +197,19 @@ impl Cluster {
         };
         let text = format!(
             "[node]\nid = {id}\ndata_dir = {data:?}\n\
+             region = {region:?}\nzone = {zone:?}\nlearning = {learning}\n\
              [http]\naddress = \"{http}\"\n\
              [admin]\n{admin}\n\n\
              [cluster]\npeer_address = \"{peer}\"\njoin = {join:?}\n\
-             stale_after_ms = {STALE_AFTER_MS}\nsnapshot_entries = {snapshot_entries}\n\
+             stale_after_ms = {stale_after_ms}\nsnapshot_entries = {snapshot_entries}\n\
              entries_kept = {entries_kept}\nnetwork = {network:?}\n\
              peer_routes = {{ {routes} }}\n\
              [[keys]]\nname = \"chaos\"\nrole = \"operator\"\nsha256 = \"{hash}\"\n{sections}",
             data = dir.join("data"),
+            region = place.region,
+            zone = place.zone,
+            learning = place.may_train(),
+            stale_after_ms = layout.stale_after_ms,
             http = self.address(id),
             routes = routes.join(", "),
             hash = hex::encode(Sha256::digest(KEY)),
@@ -190,22 +225,24 @@ impl Cluster {
     fn spawn_limited(&self, id: u64, file_bytes_max: Option<u64>) -> Result<()> {
         let dir = self.dir(id);
         let log = std::fs::File::options().create(true).append(true).open(dir.join("node.log"))?;
-        let mut command = Command::new(&self.program);
+        let (program, variables) = (self.program(), self.layout.lock().variables.clone());
+        let mut command = Command::new(&program);
         if let Some(bytes) = file_bytes_max {
             // The shell ignores the limit's signal, so that the write itself fails.
             let limit = format!("trap '' XFSZ; ulimit -f {}; exec \"$@\"", bytes.div_ceil(512));
             command = Command::new("sh");
-            command.arg("-c").arg(limit).arg("sh").arg(&self.program);
+            command.arg("-c").arg(limit).arg("sh").arg(&program);
         }
         let child = command
             .args(["node", "--config"])
             .arg(dir.join("node.toml"))
+            .envs(variables)
             .env(CLOCK_FILE, dir.join("clock"))
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log)
             .spawn()
-            .with_context(|| self.program.display().to_string())?;
+            .with_context(|| program.display().to_string())?;
         let node = Node { child: Some(child), dir, limited: file_bytes_max.is_some() };
         self.nodes.lock().insert(id, node);
         Ok(())
@@ -356,7 +393,16 @@ impl Cluster {
     /// # Errors
     /// There is no token, or the node does not join.
     pub async fn join(&self, at: u64, voter: bool) -> Result<u64> {
-        let body = json!({ "voter": voter });
+        let place = self.place(at).context("a place for the node")?;
+        self.join_at(at, Place { is_voter: voter, ..place }).await
+    }
+
+    /// Lets a new node join at a place, as [`join`](Self::join) does.
+    ///
+    /// # Errors
+    /// There is no token, or the node does not join.
+    pub async fn join_at(&self, at: u64, place: Place) -> Result<u64> {
+        let body = json!({ "voter": place.is_voter });
         let until = Instant::now() + READY_TIMEOUT;
         let token = loop {
             match self.ask(at, ApiRequest::post("/v1/admin/tokens", &body)).await {
@@ -369,6 +415,7 @@ impl Cluster {
         // meanwhile.
         let next = (1..=NODES_MAX).find(|id| !self.dir(*id).exists());
         let id = next.context("no number is left for another node")?;
+        self.set_place(id, place)?;
         self.write_settings(id, token["token"].as_str().context("a token")?)?;
         self.spawn(id)?;
         self.wait_ready(id).await?;

@@ -1,10 +1,12 @@
 //! Clusters of real processes behind links that can fail.
 //!
-//! The crate uses no code of the node. So its checks are independent, and it builds in seconds.
+//! The crate uses no code of a serving node. So its checks are independent, and it builds in seconds.
 
 pub mod cluster;
 pub mod http;
-pub mod links;
+pub mod layout;
 pub mod ports;
 pub mod setup;
 pub mod story;
+
+pub use verdict_links::{distance, links, topology};

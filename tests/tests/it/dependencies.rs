@@ -105,7 +105,8 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "rules",
         ],
     ),
-    ("verdict-harness", &[]),
+    ("verdict-harness", &["links"]),
+    ("verdict-links", &[]),
 ];
 
 /// Libraries that only some crates may use.
@@ -126,6 +127,7 @@ const RESTRICTED_LIBRARIES: &[(&str, &[&str])] = &[
             "node",
             "tests",
             "harness",
+            "links",
             "test-support",
         ],
     ),

@@ -5,12 +5,12 @@
 //! connections that can receive but not send, as a broken route does.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::Result;
 use parking_lot::Mutex;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -24,6 +24,8 @@ use tokio::time::Instant;
 mod corruption;
 
 use corruption::StreamCorruption;
+
+use crate::distance::Distance;
 
 /// Maximum size of a read in bytes.
 const PIECE_BYTES: usize = 16 << 10;
@@ -79,9 +81,18 @@ struct LinkState {
     modes: BTreeMap<Direction, watch::Sender<Mode>>,
     corruptions: BTreeMap<Direction, broadcast::Sender<Corruption>>,
     targets: Mutex<BTreeMap<u64, SocketAddr>>,
+    distances: Mutex<BTreeMap<Direction, Distance>>,
+    /// Bytes that have arrived.
+    carried: AtomicU64,
     seeds: AtomicU64,
     /// Bytes that were changed.
     corrupted: AtomicU64,
+}
+
+impl LinkState {
+    fn distance(&self, direction: Direction) -> Option<Distance> {
+        self.distances.lock().get(&direction).copied()
+    }
 }
 
 /// All links of a cluster. Dropping this closes them.
@@ -98,9 +109,19 @@ impl Links {
     ///
     /// # Errors
     /// No port is available.
-    pub async fn open(nodes: u64, seed: u64) -> Result<Self> {
-        let directions = || (1..=nodes).flat_map(|from| (1..=nodes).map(move |to| (from, to)));
-        let directions = || directions().filter(|(from, to)| from != to);
+    pub async fn open(nodes: u64, seed: u64) -> io::Result<Self> {
+        let pairs = (1..=nodes).flat_map(|from| (1..=nodes).map(move |to| (from, to)));
+        let ports = pairs.filter(|(from, to)| from != to).map(|direction| (direction, 0));
+        Self::open_at(&ports.collect(), seed).await
+    }
+
+    /// Opens a listener on loopback for each direction, at its port. A link carries connections
+    /// only if both of its directions are given.
+    ///
+    /// # Errors
+    /// A port is in use.
+    pub async fn open_at(ports: &BTreeMap<Direction, u16>, seed: u64) -> io::Result<Self> {
+        let directions = || ports.keys().copied();
         let shared = Arc::new(LinkState {
             modes: directions()
                 .map(|direction| (direction, watch::Sender::new(Mode::Pass)))
@@ -109,12 +130,16 @@ impl Links {
                 .map(|direction| (direction, broadcast::Sender::new(1)))
                 .collect(),
             targets: Mutex::default(),
+            distances: Mutex::default(),
+            carried: AtomicU64::new(0),
             seeds: AtomicU64::new(seed),
             corrupted: AtomicU64::new(0),
         });
         let (mut addresses, mut listeners) = (BTreeMap::new(), JoinSet::new());
-        for direction in directions() {
-            let listener = TcpListener::bind("127.0.0.1:0").await?;
+        for (&direction, &port) in ports {
+            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await;
+            let listener = listener
+                .map_err(|error| io::Error::new(error.kind(), format!("port {port}: {error}")))?;
             addresses.insert(direction, listener.local_addr()?);
             listeners.spawn(listen(Arc::clone(&shared), direction, listener));
         }
@@ -131,6 +156,17 @@ impl Links {
     /// Sets the real address of a node.
     pub fn set_target(&self, node: u64, address: SocketAddr) {
         self.shared.targets.lock().insert(node, address);
+    }
+
+    /// Sets the delay that a direction has beside its fault, also for open connections.
+    pub fn set_distance(&self, direction: Direction, distance: Distance) {
+        self.shared.distances.lock().insert(direction, distance);
+    }
+
+    /// Returns the bytes that all links have delivered.
+    #[must_use]
+    pub fn carried(&self) -> u64 {
+        self.shared.carried.load(Ordering::Relaxed)
     }
 
     /// Sets the fault of the direction from one node to another.
@@ -195,24 +231,30 @@ async fn carry(shared: &Arc<LinkState>, direction: Direction, client: TcpStream)
     if forth_mode.wait_for(open).await.is_err() || back_mode.wait_for(open).await.is_err() {
         return;
     }
+    if let Some(distance) = shared.distance(direction) {
+        // TCP's handshake takes one round trip before the first byte leaves.
+        tokio::time::sleep(distance.round_trip()).await;
+    }
     let Ok(server) = TcpStream::connect(target).await else { return };
     let _ = (client.set_nodelay(true), server.set_nodelay(true));
     let (client_read, client_write) = client.into_split();
     let (server_read, server_write) = server.into_split();
     let seed = || shared.seeds.fetch_add(1, Ordering::Relaxed);
-    let faults = |mode, corruption| Faults {
+    let faults = |direction, mode, corruption| Faults {
+        direction,
         mode,
         corruption: StreamCorruption::new(corruption),
         seed: seed(),
     };
     tokio::select! {
-        () = pump(shared, faults(forth_mode, forth_corruption), client_read, server_write) => {}
-        () = pump(shared, faults(back_mode, back_corruption), server_read, client_write) => {}
+        () = pump(shared, faults(direction, forth_mode, forth_corruption), client_read, server_write) => {}
+        () = pump(shared, faults(back, back_mode, back_corruption), server_read, client_write) => {}
     }
 }
 
 /// Faults of one direction of one connection.
 struct Faults {
+    direction: Direction,
     mode: watch::Receiver<Mode>,
     corruption: StreamCorruption,
     seed: u64,
@@ -221,7 +263,7 @@ struct Faults {
 /// Carries bytes in one direction until the connection ends.
 async fn pump(
     shared: &LinkState,
-    Faults { mode, mut corruption, seed }: Faults,
+    Faults { direction, mode, mut corruption, seed }: Faults,
     mut from: impl AsyncReadExt + Unpin,
     mut to: impl AsyncWriteExt + Unpin,
 ) {
@@ -231,12 +273,22 @@ async fn pump(
     let reading = async {
         let mut buffer = vec![0; PIECE_BYTES];
         loop {
-            let Ok(count @ 1..) = from.read(&mut buffer).await else { return };
+            let read = from.read(&mut buffer).await;
+            let distance = shared.distance(direction);
+            let Ok(count @ 1..) = read else {
+                if distance.is_some() {
+                    // The end of the stream arrives behind the bytes in transit.
+                    drop(pieces);
+                    std::future::pending::<()>().await;
+                }
+                return;
+            };
             let mut piece = buffer[..count].to_vec();
             if corruption.swallows(&mut piece) {
                 continue;
             }
             let mut at = Instant::now();
+            at += distance.map(|distance| distance.draw(count, &mut rng)).unwrap_or_default();
             let now = *mode.borrow();
             match now {
                 Mode::Pass | Mode::Cut => {}
@@ -278,6 +330,7 @@ async fn pump(
             if to.write_all(&piece).await.is_err() {
                 return;
             }
+            shared.carried.fetch_add(piece.len() as u64, Ordering::Relaxed);
         }
     };
     let mut reset_mode = mode.clone();

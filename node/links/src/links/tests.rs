@@ -101,3 +101,25 @@ async fn corruption_affects_open_connections_only() {
     assert_eq!(echo_back(&mut new, b"three").await.unwrap(), b"three");
     assert!(receives_nothing(&mut old).await);
 }
+
+#[tokio::test]
+async fn a_distance_outlasts_a_repair_and_keeps_the_order_up_to_the_last_byte() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let links = Links::open(2, 1).await.unwrap();
+    links.set_target(2, listener.local_addr().unwrap());
+    links.set_distance((1, 2), Distance { ms: 30, jitter_ms: 20, held_permille: 300, held_ms: 40 });
+    links.heal();
+    let begun = Instant::now();
+    let mut stream = TcpStream::connect(links.routes(1)[&2]).await.unwrap();
+    let sent: Vec<u8> = (0..200_000_u32).map(|index| (index % 251) as u8).collect();
+    let sending = async {
+        stream.write_all(&sent).await.unwrap();
+        drop(stream);
+    };
+    let mut received = Vec::new();
+    let receiving = async { listener.accept().await.unwrap().0.read_to_end(&mut received).await };
+    tokio::join!(sending, receiving).1.unwrap();
+    assert!(received == sent, "{} of {} bytes", received.len(), sent.len());
+    assert_eq!(links.carried(), 200_000);
+    assert!(begun.elapsed() >= Duration::from_millis(70), "{:?}", begun.elapsed());
+}
