@@ -75,7 +75,7 @@ impl Regions {
 
     /// Returns the record of a decision, with its window values.
     pub fn record(&self, id: u64, decision: &Json) -> Json {
-        let path = format!("/v1/decisions/{}", decision["id"].as_str().unwrap());
+        let path = format!("/v1/decisions/{}", decision["decision_id"].as_str().unwrap());
         let response = self.get(id, &path);
         assert_eq!(response.status, 200, "node {id}: {}", response.body);
         response.body
