@@ -44,6 +44,8 @@ fn windows() -> [WindowRead; 3] {
         value_field: (function != WindowFunction::Count).then_some(1),
         result: FieldType::Int,
         text: text.to_owned(),
+        exact: false,
+        named: None,
     };
     [
         read(WindowFunction::Count, r#"window_count("24h", card)"#),

@@ -71,9 +71,14 @@ fn series_text(flow: &CompiledFlow, read: &WindowRead) -> String {
         WindowMeasure::Events => ("events", None),
         WindowMeasure::Amounts => ("amounts", None),
         WindowMeasure::Values => ("values", read.value_field),
+        WindowMeasure::Last => ("last", read.value_field),
     };
-    let fields = read.text.split_once('(').map_or(read.text.as_str(), |(_, fields)| fields);
-    let mut series = format!("{measure}({fields}");
+    let mut series = format!("{measure}({}", read.series_text());
+    if let Some(named) = &read.named
+        && let Some(counted) = &named.flow
+    {
+        series.extend([" of ", counted, " ", named.value_type.map_or("", FieldType::as_str)]);
+    }
     for slot in [Some(read.key_field), value_field].into_iter().flatten() {
         let Some((name, field)) = flow.schema().field(slot) else { continue };
         if !matches!(field.field_type, FieldType::Symbol | FieldType::String) {

@@ -45,7 +45,7 @@ pub enum EventValue {
 impl EventValue {
     fn from_value(measure: WindowMeasure, value: &Value, keys: &Keys) -> Option<Self> {
         match (measure, value) {
-            (WindowMeasure::Events, _) => None,
+            (WindowMeasure::Events | WindowMeasure::Last, _) => None,
             (WindowMeasure::Amounts, Value::Int(number)) => Some(Self::Int(*number)),
             (WindowMeasure::Amounts, Value::Decimal(number)) => {
                 Some(Self::Decimal(number.serialize()))
@@ -76,8 +76,9 @@ pub fn series_of(keys: &Keys, flow: &str, read: &WindowRead, key: &Value) -> Ser
         WindowMeasure::Events => b"e",
         WindowMeasure::Amounts => b"a",
         WindowMeasure::Values => b"v",
+        WindowMeasure::Last => b"l",
     };
-    let fields = read.text.split_once('(').map_or(read.text.as_str(), |(_, fields)| fields);
+    let (flow, fields) = (read.counted_flow(flow), read.series_text());
     let parts = [flow.as_bytes(), measure.as_slice(), fields.as_bytes(), &canonical_bytes(key)];
     SeriesId(keys.hash(b"window series", &parts))
 }
@@ -123,6 +124,7 @@ pub fn encode(keys: &Keys, record: u128, events: &[SeriesEvent]) -> Vec<u8> {
             WindowMeasure::Events => 0,
             WindowMeasure::Amounts => 1,
             WindowMeasure::Values => 2,
+            WindowMeasure::Last => 3,
         });
         bytes.extend_from_slice(&event.window_ms.to_le_bytes());
         bytes.extend_from_slice(&event.at_ms.to_le_bytes());
@@ -164,6 +166,7 @@ fn decode_one(keys: &Keys, record: u128, bytes: &[u8; EVENT_BYTES]) -> Option<Se
         0 => WindowMeasure::Events,
         1 => WindowMeasure::Amounts,
         2 => WindowMeasure::Values,
+        3 => WindowMeasure::Last,
         _ => return None,
     };
     let mut value: [u8; 16] = bytes[34..].try_into().ok()?;

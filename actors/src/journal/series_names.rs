@@ -115,6 +115,8 @@ mod tests {
             value_field: None,
             result: FieldType::Int,
             text: text.to_owned(),
+            exact: false,
+            named: None,
         })
     }
 

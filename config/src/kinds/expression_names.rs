@@ -17,6 +17,9 @@ pub struct ExpressionNames {
     pub lists: BTreeSet<String>,
     /// Tables and columns in calls of `lookup`.
     pub lookups: BTreeSet<(String, String)>,
+    /// Whether the expression calls `window_last`, or asks for an exact window. Programs before
+    /// cluster version 10 compile neither.
+    pub has_last_or_exact: bool,
 }
 
 #[derive(Debug, PartialEq)]
@@ -48,6 +51,12 @@ impl ExpressionNames {
                         found.lookups.insert((table.clone(), column.clone()));
                     }
                 }
+                "window_last" if is_call => found.has_last_or_exact = true,
+                name if is_call && name.starts_with("window_") => {
+                    // A receiver is the first argument.
+                    let needed = 2 + usize::from(name != "window_count") - usize::from(is_member);
+                    found.has_last_or_exact |= count_arguments(&tokens, at) > needed;
+                }
                 _ => {}
             }
         }
@@ -65,6 +74,21 @@ impl ExpressionNames {
         };
         self.lists.iter().map(list).chain(self.lookups.iter().map(table)).collect()
     }
+}
+
+/// Returns the number of arguments between the brackets of the call at `at`, at least 1.
+fn count_arguments(tokens: &[Token<'_>], at: usize) -> usize {
+    let (mut depth, mut count) = (0usize, 1);
+    for token in tokens.iter().skip(at + 1) {
+        match token {
+            Token::Sign('(') => depth += 1,
+            Token::Sign(')') if depth <= 1 => break,
+            Token::Sign(')') => depth -= 1,
+            Token::Sign(',') if depth == 1 => count += 1,
+            _ => {}
+        }
+    }
+    count
 }
 
 /// Returns the first arguments of the call at `at`, at most two, as long as they are literal texts.
@@ -147,7 +171,12 @@ mod tests {
             let owned = |texts: &[&str]| texts.iter().map(|&text| text.to_owned()).collect();
             let pair = |&(a, b): &(&str, &str)| (a.to_owned(), b.to_owned());
             let lookups = lookups.iter().map(pair).collect();
-            let expected = ExpressionNames { names: owned(names), lists: owned(lists), lookups };
+            let expected = ExpressionNames {
+                names: owned(names),
+                lists: owned(lists),
+                lookups,
+                has_last_or_exact: false,
+            };
             assert_eq!(ExpressionNames::parse(text), expected, "{text}");
         };
         check(

@@ -95,7 +95,8 @@ pub use finding::{Finding, FindingKind};
 pub use limits::RuleLimits;
 pub use mask::RuleMask;
 pub use rule::{
-    EvaluationInput, Evidence, HitEffect, Phase, RuleInfo, UnknownCause, WindowFunction, WindowRead,
+    EvaluationInput, Evidence, HitEffect, NamedWindow, Phase, RuleInfo, UnknownCause,
+    WindowFunction, WindowRead,
 };
 pub use rule_tests::{TestReport, TestResult};
 pub use scratch::Scratch;

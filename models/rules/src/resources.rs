@@ -11,6 +11,7 @@ use crate::keywords::KeywordMatcher;
 use crate::lists::CodeList;
 use crate::names::NameList;
 use crate::tables::LookupTable;
+use crate::window::LAST_TEXT_BYTES_MAX;
 use crate::{Environment, Slot, WindowRead};
 
 /// Assumed maximum length of a derived symbol in bytes, for worst-case costs.
@@ -126,10 +127,11 @@ impl<'e> ResourcesBuilder<'e> {
             return *slot;
         }
         let slot = position(self.built.slots.len());
+        let slot_type = Type::of(read.result);
         self.built.slots.push(SlotInfo {
             name: read.text.as_str().into(),
-            slot_type: Type::of(read.result),
-            bytes_max: 0,
+            slot_type,
+            bytes_max: if slot_type == Type::Text { LAST_TEXT_BYTES_MAX as u64 } else { 0 },
             items_max: 0,
         });
         self.windows.insert(read.text.clone(), slot);
@@ -288,6 +290,6 @@ pub(crate) const fn window_result(
         (F::Count | F::Distinct, _) | (_, None) => FieldType::Int,
         (F::Mean, Some(FieldType::Float)) => FieldType::Float,
         (F::Mean, Some(_)) => FieldType::Decimal,
-        (F::Sum | F::Min | F::Max, Some(value)) => value,
+        (F::Sum | F::Min | F::Max | F::Last, Some(value)) => value,
     }
 }

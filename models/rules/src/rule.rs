@@ -1,6 +1,7 @@
 //! Public types of rules: their data, the facts they read, their effects, and causes of unknown
 //! values.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -215,13 +216,65 @@ pub struct WindowRead {
     pub window_ms: u64,
     /// The field whose value selects the decisions to count.
     pub key_field: Slot,
-    /// The field that the function is computed over; none for a count.
+    /// The field that the function is computed over. A count has none, and neither has a window of
+    /// another flow, whose field is not in this flow's schema.
     pub value_field: Option<Slot>,
-    /// Type of the value. Count and distinct: int. Sum, min and max: the type of the value field.
+    /// Type of the value. Count and distinct: int. Sum, min, max and last: that of the field.
     /// Mean: decimal, but float over a float field.
     pub result: FieldType,
-    /// Canonical text of the call: `window_sum("24h", card_id, amount)`.
+    /// Canonical text in rules: `window_sum("24h", card_id, amount)` or `windows.NAME`.
     pub text: String,
+    /// Whether the key's home node reads and adds in one step.
+    pub exact: bool,
+    /// The additional data of a window that the flow names; `None` for a call.
+    pub named: Option<Arc<NamedWindow>>,
+}
+
+/// The events that a named window counts.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct NamedWindow {
+    /// The counted flow, if it is not the one that reads the window.
+    pub flow: Option<String>,
+    /// The text of [`WindowRead::series_text`].
+    pub series_text: String,
+    /// Type of the value field in the counted flow.
+    pub value_type: Option<FieldType>,
+    /// Whether events have their key in a field of another name than the one that reads use.
+    pub has_source_key: bool,
+    /// Whether the condition reads the label. The events are then labels and not decisions.
+    pub counts_labels: bool,
+}
+
+impl WindowRead {
+    /// Returns the flow whose decisions the window counts, and to which its series belong. `reader`
+    /// is the flow that reads the window.
+    #[must_use]
+    pub fn counted_flow<'a>(&'a self, reader: &'a str) -> &'a str {
+        self.named.as_ref().and_then(|named| named.flow.as_deref()).unwrap_or(reader)
+    }
+
+    /// Returns the text that names the window's series, together with the counted flow, the measure
+    /// and the key: `"24h", card_id, amount)`, followed by the condition.
+    ///
+    /// Journals store hashes of it, so it must never change. It has neither the window's name nor
+    /// `exact`: a window keeps its counts when one of them changes.
+    #[must_use]
+    pub fn series_text(&self) -> Cow<'_, str> {
+        if let Some(named) = &self.named {
+            return Cow::Borrowed(&named.series_text);
+        }
+        let arguments = self.text.split_once('(').map_or(self.text.as_str(), |(_, rest)| rest);
+        match arguments.strip_suffix(", exact)").filter(|_| self.exact) {
+            Some(needed) => Cow::Owned(format!("{needed})")),
+            None => Cow::Borrowed(arguments),
+        }
+    }
+
+    /// Returns whether the window's events are labels that arrive after their decisions.
+    #[must_use]
+    pub fn counts_labels(&self) -> bool {
+        self.named.as_ref().is_some_and(|named| named.counts_labels)
+    }
 }
 
 /// Function over a window.
@@ -240,12 +293,14 @@ pub enum WindowFunction {
     Mean,
     /// Number of different values.
     Distinct,
+    /// Value of the newest event.
+    Last,
 }
 
 impl WindowFunction {
     /// Every function.
-    pub const ALL: [Self; 6] =
-        [Self::Count, Self::Sum, Self::Min, Self::Max, Self::Mean, Self::Distinct];
+    pub const ALL: [Self; 7] =
+        [Self::Count, Self::Sum, Self::Min, Self::Max, Self::Mean, Self::Distinct, Self::Last];
 
     /// Returns the function's name in expressions.
     #[must_use]
@@ -257,6 +312,7 @@ impl WindowFunction {
             Self::Max => "window_max",
             Self::Mean => "window_mean",
             Self::Distinct => "window_distinct",
+            Self::Last => "window_last",
         }
     }
 }

@@ -27,12 +27,14 @@ use verdict_config::{FieldType, TimestampMs, Value};
 mod amounts;
 mod bucket;
 mod distinct;
+mod last;
 mod series;
 
 pub use crate::rule::WindowFunction;
 pub use amounts::{AMOUNT_ABS_MAX, AMOUNT_DECIMALS, Amounts};
 pub use bucket::Bucket;
 pub use distinct::{DISTINCT_EXACT_MAX, Distinct};
+pub use last::{LAST_BYTES_MAX, LAST_TEXT_BYTES_MAX, Last};
 pub use series::{AddResult, MergeMismatch, WindowSeries, aggregate, read_merged};
 
 /// Number of buckets of a window.
@@ -113,6 +115,8 @@ pub enum WindowMeasure {
     Amounts,
     /// Number of events, and the different values.
     Values,
+    /// Number of events, and the value of the newest.
+    Last,
 }
 
 impl WindowMeasure {
@@ -126,6 +130,7 @@ impl WindowMeasure {
             | WindowFunction::Max
             | WindowFunction::Mean => Self::Amounts,
             WindowFunction::Distinct => Self::Values,
+            WindowFunction::Last => Self::Last,
         }
     }
 }
@@ -145,9 +150,10 @@ pub struct WindowReading {
 /// Cause of a window's unknown value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum WindowUnknown {
-    /// There is no event to compute a minimum, maximum or mean of.
+    /// There is no event to compute a minimum, maximum, mean or last value of.
     Empty,
-    /// An amount exceeds [`AMOUNT_ABS_MAX`], or the result exceeds its type.
+    /// An amount exceeds [`AMOUNT_ABS_MAX`], the result exceeds its type, or a last value exceeds
+    /// [`LAST_TEXT_BYTES_MAX`].
     Overflow,
     /// The series stores another measure than the function needs, or the requested type cannot hold
     /// the result.
@@ -160,7 +166,7 @@ impl WindowUnknown {
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Empty => "the window holds no event",
-            Self::Overflow => "an amount of the window, or its sum, is too large",
+            Self::Overflow => "a value of the window, or its sum, is too large",
             Self::Unsupported => "the window does not keep what is asked for",
         }
     }

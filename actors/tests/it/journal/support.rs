@@ -143,6 +143,8 @@ pub fn read(function: WindowFunction, window: &str) -> WindowRead {
         value_field: value.then_some(1),
         result: FieldType::Int,
         text: format!("{name}(\"{window}\", {fields})"),
+        exact: false,
+        named: None,
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod regions;
 mod training;
+mod windows;
 
 use std::collections::BTreeSet;
 
@@ -22,6 +23,7 @@ use crate::{Code, Date, Fault, Faults, Field, ObjectKind};
 
 pub use regions::{REGIONS_MAX, allows_region};
 pub use training::CONTROL_GROUP_PERCENT_MAX;
+pub use windows::{NAMED_WINDOWS_MAX, WindowAggregate, WindowDefinition};
 
 /// Maximum number of fields in a flow.
 pub const FIELDS_MAX: usize = 512;
@@ -60,6 +62,9 @@ pub struct FlowDefinition {
     pub training: Option<FlowTraining>,
     /// Input fields.
     pub fields: IndexMap<String, Field>,
+    /// Velocity windows by name. Rules read them as `windows.NAME`.
+    #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
+    pub windows: IndexMap<String, WindowDefinition>,
     /// Rule sets of the hard and scoring stages.
     #[serde(default)]
     pub rules: Vec<String>,
@@ -283,6 +288,7 @@ impl Kind for FlowDefinition {
             ObjectKind::Alias,
             ObjectKind::Flag,
             ObjectKind::Label,
+            ObjectKind::Flow,
         ],
         part_name: "field",
         creation_order: 4,
@@ -371,6 +377,7 @@ impl Kind for FlowDefinition {
             let path = format!("score.segments[{position}].when");
             references.extend(ExpressionNames::parse(&segment.when).references(&path));
         }
+        references.extend(self.window_references());
         references
     }
 
@@ -398,7 +405,7 @@ impl FlowDefinition {
         choices.flat_map(ModelChoice::member_rule_sets)
     }
 
-    /// Adds faults of the flow's name, of the number of fields and of the key `training`.
+    /// Adds faults of the flow's name, of the number of fields and of `training` and `windows`.
     fn add_shared_faults(&self, name: &str, faults: &mut BoundedFaults) {
         if self.fields.len() > FIELDS_MAX {
             let message = format!("a flow has at most {FIELDS_MAX} fields");
@@ -407,6 +414,7 @@ impl FlowDefinition {
         faults.extend(validate_own_name(name, &self.flow, "flow"));
         faults.extend(self.training_faults());
         faults.extend(self.region_faults());
+        faults.extend(self.window_faults());
     }
 }
 
@@ -421,11 +429,15 @@ fn selection_faults(flow: &Json) -> Option<Faults> {
         .find_map(|(path, choice)| deserialize_value::<ModelSelection>(choice, &path).err())
 }
 
-fn add_field_faults(name: &str, field: &Field, faults: &mut BoundedFaults) {
-    let path = format!("fields.{name}");
+fn is_field_name(name: &str) -> bool {
     let mut characters = name.bytes();
     let starts = characters.next().is_some_and(|b| b.is_ascii_alphabetic() || b == b'_');
-    if !starts || name.len() > 64 || !characters.all(|b| b.is_ascii_alphanumeric() || b == b'_') {
+    starts && name.len() <= 64 && characters.all(|b| b.is_ascii_alphanumeric() || b == b'_')
+}
+
+fn add_field_faults(name: &str, field: &Field, faults: &mut BoundedFaults) {
+    let path = format!("fields.{name}");
+    if !is_field_name(name) {
         let message = format!("{name:?} is no field name: [A-Za-z_][A-Za-z0-9_]{{0,63}}");
         faults.push(Fault::new(Code::InvalidName, path.as_str(), message));
     }

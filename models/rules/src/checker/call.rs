@@ -442,6 +442,8 @@ impl Checker<'_, '_> {
             value_field: value_field.map(|(slot, _)| slot),
             result: window_result(function, value_field.map(|(_, of)| of)),
             text,
+            exact: false,
+            named: None,
         })
     }
 

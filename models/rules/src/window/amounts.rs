@@ -77,7 +77,9 @@ impl Amounts {
         }
         match function {
             WindowFunction::Sum => convert_number(self.sum()?, result),
-            WindowFunction::Distinct | WindowFunction::Count => Err(WindowUnknown::Unsupported),
+            WindowFunction::Distinct | WindowFunction::Count | WindowFunction::Last => {
+                Err(WindowUnknown::Unsupported)
+            }
             _ if self.count == 0 => Err(WindowUnknown::Empty),
             WindowFunction::Min => convert_number(unscaled(self.min)?, result),
             WindowFunction::Max => convert_number(unscaled(self.max)?, result),

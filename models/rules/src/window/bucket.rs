@@ -1,9 +1,9 @@
 //! The events of one bucket of a window.
 
 use serde::{Deserialize, Serialize};
-use verdict_config::Value;
+use verdict_config::{TimestampMs, Value};
 
-use super::{Amounts, Distinct, WindowMeasure};
+use super::{Amounts, Distinct, Last, WindowMeasure};
 
 /// The events of one bucket, reduced to the data that a measure needs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -14,6 +14,8 @@ pub enum Bucket {
     Amounts(Amounts),
     /// The number of events, and their different values.
     Values(u64, Distinct),
+    /// The number of events, and the value of the newest.
+    Last(Last),
 }
 
 impl Bucket {
@@ -24,6 +26,7 @@ impl Bucket {
             WindowMeasure::Events => Self::Events(0),
             WindowMeasure::Amounts => Self::Amounts(Amounts::default()),
             WindowMeasure::Values => Self::Values(0, Distinct::default()),
+            WindowMeasure::Last => Self::Last(Last::default()),
         }
     }
 
@@ -34,6 +37,7 @@ impl Bucket {
             Self::Events(_) => WindowMeasure::Events,
             Self::Amounts(_) => WindowMeasure::Amounts,
             Self::Values(..) => WindowMeasure::Values,
+            Self::Last(_) => WindowMeasure::Last,
         }
     }
 
@@ -43,11 +47,12 @@ impl Bucket {
         match self {
             Self::Events(count) | Self::Values(count, _) => *count,
             Self::Amounts(amounts) => amounts.count(),
+            Self::Last(last) => last.count(),
         }
     }
 
-    /// Adds an event. Returns `false` if it has no value that the measure can store.
-    pub fn add(&mut self, value: Option<&Value>) -> bool {
+    /// Adds an event of time `at`. Returns `false` if it has no value that the measure can store.
+    pub fn add(&mut self, at: TimestampMs, value: Option<&Value>) -> bool {
         match (self, value) {
             (Self::Events(count), _) => *count = count.saturating_add(1),
             (Self::Amounts(amounts), Some(value)) => return amounts.add(value),
@@ -55,7 +60,8 @@ impl Bucket {
                 *count = count.saturating_add(1);
                 values.add(value);
             }
-            (Self::Amounts(_) | Self::Values(..), None) => return false,
+            (Self::Last(last), Some(value)) => last.add(at, value),
+            (Self::Amounts(_) | Self::Values(..) | Self::Last(_), None) => return false,
         }
         true
     }
@@ -69,15 +75,17 @@ impl Bucket {
                 *count = count.saturating_add(*more);
                 values.merge(others);
             }
+            (Self::Last(last), Self::Last(other)) => last.merge(other),
             _ => return false,
         }
         true
     }
 
-    pub(super) const fn is_consistent(&self) -> bool {
+    pub(super) fn is_consistent(&self) -> bool {
         match self {
             Self::Events(count) | Self::Values(count, _) => *count > 0,
             Self::Amounts(amounts) => amounts.count() > 0 && amounts.is_consistent(),
+            Self::Last(last) => last.is_consistent(),
         }
     }
 }

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use verdict_config::{FieldType, TimestampMs, Value};
 
 use super::{
-    Amounts, BUCKETS, Bucket, Distinct, WindowFunction, WindowMeasure, WindowReading, WindowSpan,
-    WindowUnknown,
+    Amounts, BUCKETS, Bucket, Distinct, Last, WindowFunction, WindowMeasure, WindowReading,
+    WindowSpan, WindowUnknown,
 };
 
 /// The events of one key in the last window, in at most 60 buckets. The serialized form is compact:
@@ -80,13 +80,13 @@ impl WindowSeries {
         }
         match self.buckets.binary_search_by_key(&place, |(place, _)| *place) {
             Ok(index) => {
-                if !self.buckets[index].1.add(value) {
+                if !self.buckets[index].1.add(at, value) {
                     return AddResult::NoValue;
                 }
             }
             Err(index) => {
                 let mut bucket = Bucket::empty(self.measure);
-                if !bucket.add(value) {
+                if !bucket.add(at, value) {
                     return AddResult::NoValue;
                 }
                 self.buckets.insert(index, (place, bucket));
@@ -179,6 +179,7 @@ pub fn read_merged<'s>(
     let mut count: u64 = 0;
     let mut amounts = Amounts::default();
     let mut values: Vec<&Distinct> = Vec::new();
+    let mut newest: Option<&Last> = None;
     let mut is_supported = true;
     for series in series {
         let first = series.span.first_bucket(as_of);
@@ -191,6 +192,9 @@ pub fn read_merged<'s>(
                 Bucket::Events(_) => {}
                 Bucket::Amounts(more) => amounts.merge(more),
                 Bucket::Values(_, more) => values.push(more),
+                Bucket::Last(last) => {
+                    newest = newest.filter(|newest| newest.is_newer_than(last)).or(Some(last));
+                }
             }
         }
     }
@@ -203,6 +207,7 @@ pub fn read_merged<'s>(
             exact = is_exact;
             convert_count(distinct, result)
         }
+        WindowFunction::Last => newest.map_or(Err(WindowUnknown::Empty), |last| last.read(result)),
         WindowFunction::Sum | WindowFunction::Min | WindowFunction::Max | WindowFunction::Mean => {
             amounts.read(function, result)
         }

@@ -366,6 +366,7 @@ fn empty_flow() -> FlowDefinition {
         regions: Vec::new(),
         label: None,
         fields: indexmap::IndexMap::new(),
+        windows: indexmap::IndexMap::new(),
         rules: Vec::new(),
         classify: None,
         models: indexmap::IndexMap::new(),

@@ -1,0 +1,105 @@
+//! The named windows of a flow in their written form.
+
+use serde::{Deserialize, Serialize};
+
+use super::FlowDefinition;
+use crate::kinds::{ExpressionNames, Reference};
+use crate::{Code, Fault, Faults, ObjectKind};
+
+/// Maximum number of named windows in a flow.
+pub const NAMED_WINDOWS_MAX: usize = 64;
+
+/// A velocity window that rules read as `windows.NAME`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct WindowDefinition {
+    /// Purpose of the window, for people.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+    /// The function over the window's events.
+    pub of: WindowAggregate,
+    /// Length of the window, from `1s` to `90d`.
+    pub over: String,
+    /// The field of this flow whose value selects the events.
+    pub key: String,
+    /// The field of the counted flow that the function is computed over. A count needs none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value: Option<String>,
+    /// The flow whose decisions the window counts; by default this flow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flow: Option<String>,
+    /// The field of the counted flow that holds the key, if its name is not `key`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_key: Option<String>,
+    /// Condition on the counted flow's fields, a decision's `outcome` and its `label`.
+    #[serde(default, rename = "where", skip_serializing_if = "Option::is_none")]
+    pub condition: Option<String>,
+    /// Whether the key's home node reads and adds in one step.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub exact: bool,
+}
+
+/// The function of a named window.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum WindowAggregate {
+    /// Number of events.
+    Count,
+    /// Sum of the values.
+    Sum,
+    /// Smallest value.
+    Min,
+    /// Largest value.
+    Max,
+    /// Arithmetic mean of the values.
+    Mean,
+    /// Number of different values.
+    Distinct,
+    /// Value of the newest event.
+    Last,
+}
+
+impl FlowDefinition {
+    /// Returns the other flows whose decisions this flow's windows count. A name may repeat.
+    pub fn other_counted_flows(&self) -> impl Iterator<Item = &String> {
+        let named = self.windows.values().filter_map(|window| window.flow.as_ref());
+        named.filter(|flow| **flow != self.flow)
+    }
+
+    pub(super) fn window_faults(&self) -> Faults {
+        let mut faults = Faults::new();
+        if self.windows.len() > NAMED_WINDOWS_MAX {
+            let message = format!(
+                "a flow has at most {NAMED_WINDOWS_MAX} named windows: remove those that no rule \
+                 reads"
+            );
+            faults.push(Fault::new(Code::LimitExceeded, "windows", message));
+        }
+        for name in self.windows.keys().take(NAMED_WINDOWS_MAX) {
+            if !super::is_field_name(name) {
+                let message = format!("{name:?} is no window name: [A-Za-z_][A-Za-z0-9_]{{0,63}}");
+                faults.push(Fault::new(Code::InvalidName, format!("windows.{name}"), message));
+            }
+        }
+        faults
+    }
+
+    /// Returns the flows that windows count, and the lists and tables of their conditions.
+    pub(super) fn window_references(&self) -> Vec<Reference> {
+        let mut references = Vec::new();
+        for (name, window) in &self.windows {
+            if let Some(flow) = window.flow.as_ref().filter(|flow| **flow != self.flow) {
+                let path = format!("windows.{name}.flow");
+                let mut reference = Reference::new(&[ObjectKind::Flow], flow, path);
+                reference.parts.push(window.source_key.as_ref().unwrap_or(&window.key).clone());
+                reference.parts.extend(window.value.clone());
+                references.push(reference);
+            }
+            if let Some(condition) = &window.condition {
+                let path = format!("windows.{name}.where");
+                references.extend(ExpressionNames::parse(condition).references(&path));
+            }
+        }
+        references
+    }
+}
