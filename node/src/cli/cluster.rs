@@ -5,10 +5,12 @@
 //! machines. Each node has its own folder, settings file and log, which are kept for the next
 //! start.
 
-use std::fs::OpenOptions;
+mod links;
+mod plan;
+mod processes;
+
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Child;
 
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
@@ -16,7 +18,10 @@ use serde_json::{Map, Value as Json};
 use verdict_admin::{AdminAddress, KeyFile, Request};
 use verdict_api::{IssuedToken, MembersResponse};
 use verdict_config::settings::Role;
+use verdict_links::topology::Topology;
 
+use self::plan::Plan;
+use self::processes::wait_until;
 use super::client::{Client, HttpClient};
 use super::connect::Target;
 use super::objects::{self, ApplyArgs};
@@ -25,22 +30,26 @@ use crate::http::keys::digest;
 use crate::output::{GOOD, Output};
 use crate::process;
 
-/// Interval between checks of a condition.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Timeout for the start of a node.
-const READY_TIMEOUT: Duration = Duration::from_secs(60);
-/// Timeout for the stop of a node.
-const STOP_TIMEOUT: Duration = Duration::from_secs(45);
-
 /// Commands for a cluster on this machine.
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
     /// Start a cluster and wait until every node is ready. Node N listens on 7700 + 10 N.
-    #[command(after_help = "Example: verdict cluster up 3")]
+    #[command(
+        after_help = "Example: verdict cluster up 3\nExample: verdict cluster up --topology three-regions"
+    )]
     Up(UpArgs),
     /// Stop the cluster and keep its state.
     #[command(after_help = "Example: verdict cluster down")]
-    Down(DownArgs),
+    Down(FolderArgs),
+    /// Cut one region of a topology off from the others. Clients still reach its nodes.
+    #[command(after_help = "Example: verdict cluster cut ap")]
+    Cut(CutArgs),
+    /// Connect all regions again.
+    #[command(after_help = "Example: verdict cluster heal")]
+    Heal(FolderArgs),
+    /// Run the links between the regions. `cluster up` starts this command.
+    #[command(hide = true, after_help = "Example: verdict cluster up --topology three-regions")]
+    Links(links::LinksArgs),
 }
 
 /// Arguments of `cluster up`.
@@ -55,6 +64,11 @@ pub struct UpArgs {
     /// Regions that are assigned to the nodes in turn.
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     regions: Vec<String>,
+    /// Nodes in regions that are 75 ms apart: one-region, three-regions, two-regions-witness or
+    /// edge-learners.
+    #[arg(long, value_name = "NAME", value_parser = plan::parse_topology)]
+    #[arg(conflicts_with_all = ["nodes", "regions"])]
+    topology: Option<Topology>,
     /// Base port: node N listens on this port plus 10 N.
     #[arg(long, value_name = "PORT", default_value_t = 7700, value_parser = clap::value_parser!(u16).range(1024..=65_000))]
     base_port: u16,
@@ -63,9 +77,18 @@ pub struct UpArgs {
     empty: bool,
 }
 
-/// Arguments of `cluster down`.
+/// Arguments of `cluster cut`.
 #[derive(Debug, Args)]
-pub struct DownArgs {
+pub struct CutArgs {
+    /// The region. A region that was cut off before is connected again.
+    region: String,
+    #[command(flatten)]
+    folder: FolderArgs,
+}
+
+/// Arguments of the commands for a running cluster.
+#[derive(Debug, Args)]
+pub struct FolderArgs {
     /// Folder of the cluster's state.
     #[arg(long, value_name = "DIR", default_value = "verdict-cluster")]
     dir: PathBuf,
@@ -77,7 +100,6 @@ struct Member {
     /// HTTP port. Peers and operators use the next two ports.
     port: u16,
     dir: PathBuf,
-    region: String,
     child: Child,
 }
 
@@ -86,8 +108,8 @@ impl Member {
         format!("http://127.0.0.1:{}", self.port)
     }
 
-    fn description(&self) -> NodeDescription {
-        let port = self.port;
+    fn description(&self, plan: &Plan) -> NodeDescription {
+        let (port, planned) = (self.port, plan.node(self.id));
         NodeDescription {
             id: self.id,
             http: self.http(),
@@ -95,7 +117,9 @@ impl Member {
             admin: Some(format!("127.0.0.1:{}", port + 2)),
             pid: Some(self.child.id()),
             dir: Some(self.dir.clone()),
-            region: Some(self.region.clone()),
+            region: Some(planned.region.clone()),
+            zone: Some(planned.zone.to_owned()),
+            voter: Some(planned.is_voter),
             others: Map::new(),
         }
     }
@@ -113,6 +137,12 @@ pub struct ClusterDescription {
     pub operator_key: Option<PathBuf>,
     /// Certificate of the certificate authority that signed the nodes' certificates.
     pub ca: Option<PathBuf>,
+    /// Name of the topology.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    topology: Option<String>,
+    /// Process id of the links between the regions, while they run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    links_pid: Option<u32>,
     /// Members that other programs added.
     #[serde(flatten)]
     others: Map<String, Json>,
@@ -135,6 +165,8 @@ pub struct NodeDescription {
     pid: Option<u32>,
     dir: Option<PathBuf>,
     region: Option<String>,
+    zone: Option<String>,
+    voter: Option<bool>,
     #[serde(flatten)]
     others: Map<String, Json>,
 }
@@ -142,8 +174,8 @@ pub struct NodeDescription {
 struct ClusterStart<'a> {
     dir: PathBuf,
     key: String,
-    regions: &'a [String],
-    base_port: u16,
+    plan: Plan,
+    links_pid: Option<u32>,
     output: &'a Output,
 }
 
@@ -152,55 +184,62 @@ pub fn run(command: &ClusterCommand, output: &Output) -> CommandResult {
     match command {
         ClusterCommand::Up(arguments) => up(arguments, output),
         ClusterCommand::Down(arguments) => down(&arguments.dir, output),
+        ClusterCommand::Cut(CutArgs { region, folder }) => {
+            links::cut(&folder.dir, Some(region), output)
+        }
+        ClusterCommand::Heal(arguments) => links::cut(&arguments.dir, None, output),
+        ClusterCommand::Links(arguments) => links::serve(arguments),
     }
 }
 
 fn up(arguments: &UpArgs, output: &Output) -> CommandResult {
     let dir = std::path::absolute(&arguments.dir).map_err(anyhow::Error::from)?;
-    if let Some(running) =
-        read_description(&dir)?.filter(|cluster| pids(cluster).into_iter().any(runs_here))
-    {
-        let text = format!(
+    if running(&dir, read_description(&dir)?.as_ref()).into_iter().any(processes::is_node) {
+        return Err(Failure::new(format!(
             "a cluster runs already in {}: stop it first with `verdict cluster down`",
             dir.display()
-        );
-        drop(running);
-        return Err(Failure::new(text));
+        )));
     }
+    // The links outlive nodes that were killed.
+    processes::stop(&running(&dir, read_description(&dir)?.as_ref()))?;
     std::fs::create_dir_all(&dir)
         .map_err(|error| Failure::new(super::data::unwritable(&dir, &error)))?;
     let (key, _) = process::key_file(&dir.join("api-key"), "cluster", Role::Operator)
         .map_err(|error| Failure::new(error.to_string()))?;
-    let starting = ClusterStart {
-        dir,
-        key,
-        regions: &arguments.regions,
-        base_port: arguments.base_port,
-        output,
+    let plan = match arguments.topology {
+        Some(topology) => Plan::of(topology, arguments.base_port),
+        None => Plan::voters(arguments.nodes, &arguments.regions, arguments.base_port),
     };
+    plan.claim(&dir)?;
+    let mut links = links::start(&dir, &plan)?;
+    let links_pid = links.as_ref().map(Child::id);
+    let starting = ClusterStart { dir, key, plan, links_pid, output };
     let mut members = Vec::new();
     let started = starting.start(arguments, &mut members);
     if started.is_err() {
-        // After a failure, all started nodes are stopped.
-        for member in &mut members {
-            drop(member.child.kill());
-            drop(member.child.wait());
-        }
+        // After a failure, all started processes are stopped.
+        let nodes = members.iter_mut().map(|member| &mut member.child);
+        nodes.chain(&mut links).for_each(processes::kill);
+        links::remove_files(&starting.dir);
     }
+    processes::forget_started(&starting.dir);
     let cluster = started?;
     if output.is_json() {
         output.json(&cluster);
         return Ok(EXIT_OK);
     }
     let rows = members.iter().map(|member| {
+        let planned = starting.plan.node(member.id);
         vec![
             member.id.to_string(),
             member.http(),
-            member.region.clone(),
+            planned.region.clone(),
+            planned.zone.to_owned(),
+            if planned.is_voter { "voter" } else { "learner" }.to_owned(),
             member.child.id().to_string(),
         ]
     });
-    output.table(&["node", "http", "region", "pid"], rows.collect());
+    output.table(&["node", "http", "region", "zone", "role", "pid"], rows.collect());
     let file = starting.dir.join("cluster.json");
     output.print(format!("{} {}", output.styled(GOOD, "Ready."), file.display()));
     Ok(EXIT_OK)
@@ -217,13 +256,13 @@ impl ClusterStart<'_> {
         if fresh {
             self.wait_ready(&mut members[0])?;
         }
-        for id in 2..=arguments.nodes {
+        for id in self.plan.ids().skip(1) {
             let joins = !self.node_dir(id).join("data/identity/identity.json").exists();
             if joins {
                 if !fresh {
                     self.wait_majority(members)?;
                 }
-                self.write_settings(id, &self.token(&members[0])?)?;
+                self.write_settings(id, &self.token(&members[0], id)?)?;
             }
             members.push(self.spawn(id)?);
             // Nodes join one after the other, because ids are assigned in that order.
@@ -239,11 +278,19 @@ impl ClusterStart<'_> {
             self.put_demo(&members[0])?;
         }
         self.wait_same_revision(members)?;
-        let nodes = members.iter().map(Member::description).collect();
+        let nodes = members.iter().map(|member| member.description(&self.plan)).collect();
         // The operator's key is for admin requests; the API key also has the role operator.
         let (operator_key, ca) = self.write_operator(members)?;
         let api_key = Some(self.key.clone());
-        let cluster = ClusterDescription { nodes, api_key, operator_key, ca, others: Map::new() };
+        let cluster = ClusterDescription {
+            nodes,
+            api_key,
+            operator_key,
+            ca,
+            topology: self.plan.topology.map(|topology| topology.name.to_owned()),
+            links_pid: self.links_pid,
+            others: Map::new(),
+        };
         write(&self.dir, &cluster)?;
         Ok(cluster)
     }
@@ -274,26 +321,23 @@ impl ClusterStart<'_> {
         self.dir.join(format!("node-{id}"))
     }
 
-    const fn port(&self, id: u16) -> u16 {
-        self.base_port + 10 * id
-    }
-
-    fn region(&self, id: u16) -> String {
-        let named = self.regions.get(usize::from(id - 1) % self.regions.len().max(1));
-        named.cloned().unwrap_or_else(|| "local".to_owned())
-    }
-
     fn write_settings(&self, id: u16, join: &str) -> Result<(), Failure> {
-        let (dir, port) = (self.node_dir(id), self.port(id));
+        let (dir, port, planned) = (self.node_dir(id), self.plan.port(id), self.plan.node(id));
         // The first node creates the cluster and enrols the first operator.
         let first_key = if id == 1 { self.dir.join("operator.key") } else { PathBuf::new() };
+        let (mut place, mut distance) = (String::new(), String::new());
+        if self.plan.topology.is_some() {
+            place = format!("zone = {:?}\nlearning = {}\n", planned.zone, planned.may_train);
+            let (network, routes) = (self.plan.network(), self.plan.routes(id));
+            distance = format!("network = {network:?}\npeer_routes = {routes}\n");
+        }
         let text = format!(
-            "[node]\nid = {id}\nregion = {region:?}\ndata_dir = {data:?}\n\n\
+            "[node]\nid = {id}\nregion = {region:?}\n{place}data_dir = {data:?}\n\n\
              [http]\naddress = \"127.0.0.1:{port}\"\n\n\
-             [cluster]\npeer_address = \"127.0.0.1:{peer}\"\njoin = {join:?}\n\n\
+             [cluster]\n{distance}peer_address = \"127.0.0.1:{peer}\"\njoin = {join:?}\n\n\
              [admin]\naddress = \"127.0.0.1:{admin}\"\nfirst_key_file = {first_key:?}\n\n\
              [[keys]]\nname = \"cluster\"\nrole = \"operator\"\nsha256 = \"{hash}\"\n",
-            region = self.region(id),
+            region = planned.region,
             data = dir.join("data"),
             peer = port + 1,
             admin = port + 2,
@@ -306,46 +350,31 @@ impl ClusterStart<'_> {
     }
 
     fn spawn(&self, id: u16) -> Result<Member, Failure> {
-        use std::os::unix::process::CommandExt;
         let dir = self.node_dir(id);
         if !dir.join("node.toml").exists() {
             self.write_settings(id, "")?;
         }
-        let log = OpenOptions::new().create(true).append(true).open(dir.join("node.log"));
-        let log = log.map_err(anyhow::Error::from)?;
-        let program = std::env::current_exe().map_err(anyhow::Error::from)?;
-        let child = Command::new(program)
-            .arg("node")
-            .arg("--config")
-            .arg(dir.join("node.toml"))
-            .stdin(Stdio::null())
-            .stdout(log.try_clone().map_err(anyhow::Error::from)?)
-            .stderr(log)
-            // Ctrl-C stops this command, but not the nodes.
-            .process_group(0)
-            .spawn()
-            .map_err(anyhow::Error::from)?;
-        Ok(Member { id, port: self.port(id), dir, region: self.region(id), child })
+        let (settings, log) = (dir.join("node.toml"), dir.join("node.log"));
+        let child = processes::spawn(&self.dir, &["node", "--config"], &settings, &log)?;
+        Ok(Member { id, port: self.plan.port(id), dir, child })
     }
 
     fn client(&self, member: &Member) -> Result<HttpClient, Failure> {
         HttpClient::new(member.http(), Some(self.key.clone()), None)
     }
 
-    fn token(&self, member: &Member) -> Result<String, Failure> {
-        let request = Request::Token { valid_s: 3_600, voter: true, why: None, dry_run: false };
+    fn token(&self, member: &Member, id: u16) -> Result<String, Failure> {
+        let voter = self.plan.node(id).is_voter;
+        let request = Request::Token { valid_s: 3_600, voter, why: None, dry_run: false };
         let IssuedToken { token, .. } = self.client(member)?.call(&request)?.read()?;
         Ok(token)
     }
 
     fn wait_ready(&self, member: &mut Member) -> Result<(), Failure> {
         let client = self.client(member)?;
-        wait_until(&format!("node {} is not ready", member.id), || {
-            if let Some(status) = member.child.try_wait().map_err(anyhow::Error::from)? {
-                let log = member.dir.join("node.log");
-                let text = format!("node {} ended ({status}): see {}", member.id, log.display());
-                return Err(Failure::new(text));
-            }
+        let (name, log) = (format!("node {}", member.id), member.dir.join("node.log"));
+        wait_until(&format!("{name} is not ready"), || {
+            processes::ensure_running(&mut member.child, &name, &log)?;
             Ok(client.is_ready())
         })
     }
@@ -360,7 +389,7 @@ impl ClusterStart<'_> {
         wait_until("not every node votes", || {
             let MembersResponse { cluster, .. } = client.call(&Request::Members {})?.read()?;
             let voters = cluster.peers.iter().filter(|peer| peer.member.voter);
-            Ok(voters.count() >= members.len())
+            Ok(voters.count() >= self.plan.voter_count())
         })?;
         bar.finish_and_clear();
         Ok(())
@@ -403,17 +432,6 @@ fn served_revision(client: &mut dyn Client) -> Result<u64, Failure> {
     Ok(revision)
 }
 
-fn wait_until(what: &str, mut done: impl FnMut() -> Result<bool, Failure>) -> Result<(), Failure> {
-    let deadline = Instant::now() + READY_TIMEOUT;
-    while !done()? {
-        if Instant::now() >= deadline {
-            return Err(Failure::new(format!("{what} after {} s", READY_TIMEOUT.as_secs())));
-        }
-        std::thread::sleep(POLL_INTERVAL);
-    }
-    Ok(())
-}
-
 fn down(dir: &Path, output: &Output) -> CommandResult {
     #[derive(Serialize)]
     struct Stopped {
@@ -421,29 +439,30 @@ fn down(dir: &Path, output: &Output) -> CommandResult {
     }
     let dir = std::path::absolute(dir).map_err(anyhow::Error::from)?;
     let cluster = read_description(&dir)?;
-    let mut cluster =
-        cluster.ok_or_else(|| Failure::new(format!("there is no cluster in {}: name its folder with --dir, or start one with `verdict cluster up`", dir.display())))?;
-    let running: Vec<u32> = pids(&cluster).into_iter().filter(|pid| runs_here(*pid)).collect();
-    for pid in &running {
-        signal(*pid, "-TERM")?;
+    let pids = running(&dir, cluster.as_ref());
+    if cluster.is_none() && pids.is_empty() {
+        return Err(Failure::new(format!(
+            "there is no cluster in {}: name its folder with --dir, or start one with `verdict cluster up`",
+            dir.display()
+        )));
     }
-    let deadline = Instant::now() + STOP_TIMEOUT;
-    for pid in &running {
-        while !has_ended(*pid) {
-            if Instant::now() >= deadline {
-                return Err(Failure::new(format!("process {pid} does not stop")));
-            }
-            std::thread::sleep(POLL_INTERVAL);
-        }
+    let (nodes, others): (Vec<u32>, Vec<u32>) =
+        pids.into_iter().partition(|pid| processes::is_node(*pid));
+    // Nodes that stop still send to each other, so the links end last.
+    links::release(&dir);
+    processes::stop(&nodes)?;
+    processes::stop(&others)?;
+    links::remove_files(&dir);
+    processes::forget_started(&dir);
+    if let Some(mut cluster) = cluster {
+        cluster.links_pid = None;
+        cluster.nodes.iter_mut().for_each(|node| node.pid = None);
+        write(&dir, &cluster)?;
     }
-    for node in &mut cluster.nodes {
-        node.pid = None;
-    }
-    write(&dir, &cluster)?;
     if output.is_json() {
-        output.json(&Stopped { stopped: running });
+        output.json(&Stopped { stopped: nodes });
     } else {
-        output.print(format!("{} {} nodes", output.styled(GOOD, "Stopped"), running.len()));
+        output.print(format!("{} {} nodes", output.styled(GOOD, "Stopped"), nodes.len()));
     }
     Ok(EXIT_OK)
 }
@@ -473,35 +492,14 @@ fn write(dir: &Path, cluster: &ClusterDescription) -> Result<(), Failure> {
         .map_err(|error| anyhow::Error::from(error).into())
 }
 
-fn pids(cluster: &ClusterDescription) -> Vec<u32> {
-    cluster.nodes.iter().filter_map(|node| node.pid).collect()
-}
-
-/// Returns whether a process is one of the nodes, because the system reuses process ids.
-fn runs_here(pid: u32) -> bool {
-    let command = std::fs::read(format!("/proc/{pid}/cmdline"));
-    command.is_ok_and(|command| {
-        let command = String::from_utf8_lossy(&command);
-        command.contains("node.toml") && command.contains("--config")
-    })
-}
-
-/// Returns whether a process has closed its ports and files. It loses its command line earlier, and
-/// frees its memory in between.
-fn has_ended(pid: u32) -> bool {
-    let Ok(status) = std::fs::read_to_string(format!("/proc/{pid}/status")) else { return true };
-    status.contains("State:\tZ") && status.contains("Threads:\t1\n")
-}
-
-fn signal(pid: u32, name: &str) -> Result<(), Failure> {
-    let status = Command::new("kill").arg(name).arg(pid.to_string()).status();
-    match status {
-        Ok(_) => Ok(()),
-        Err(error) => {
-            let reason = crate::error_text::io(&error);
-            Err(Failure::new(format!(
-                "process {pid} cannot be sent a signal with `kill`: {reason}"
-            )))
-        }
+/// Returns the running processes of the cluster in a folder.
+fn running(dir: &Path, cluster: Option<&ClusterDescription>) -> Vec<u32> {
+    let mut pids = processes::started(dir);
+    if let Some(cluster) = cluster {
+        pids.extend(cluster.nodes.iter().filter_map(|node| node.pid).chain(cluster.links_pid));
     }
+    pids.retain(|pid| processes::runs_here(*pid));
+    pids.sort_unstable();
+    pids.dedup();
+    pids
 }

@@ -82,6 +82,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "drift",
             "experiments",
             "jobs",
+            "links",
             "monitoring",
             "neural",
             "rollouts",
