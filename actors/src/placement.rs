@@ -4,9 +4,9 @@
 //! answers at one revision, and they can be tested without a cluster. A list of regions, as flows and
 //! experiments have one, means all regions if it is empty.
 
-use serde::Deserialize;
-use verdict_config::definition::{MemberLocation, allows_region};
-use verdict_config::{ObjectId, ObjectKind, ObjectName};
+use verdict_config::definition::allows_region;
+use verdict_consensus::regions::assigned_region;
+pub use verdict_consensus::regions::regions_of_flow;
 use verdict_consensus::{Catalogue, Member, NodeId};
 
 use crate::journal::DecisionId;
@@ -65,8 +65,8 @@ impl Placement {
         let place = |member: &Member| PlacedMember {
             node_id: member.node_id,
             voter: member.voter,
-            region: location_of(catalogue, member.node_id)
-                .map_or_else(|| member.attributes.region.clone(), |location| location.region),
+            region: assigned_region(catalogue, member.node_id)
+                .unwrap_or_else(|| member.attributes.region.clone()),
         };
         Self::of(members.iter().map(place).collect())
     }
@@ -189,28 +189,6 @@ pub fn rank_for_shard(nodes: &[NodeId], shard: u16) -> Vec<NodeId> {
     let mut ranked = nodes.to_vec();
     ranked.sort_by_key(weight);
     ranked
-}
-
-/// Returns the regions of a flow, or `None` if the catalogue has no such flow. It parses the flow;
-/// [`ServingState::regions_of_flow`](crate::catalogue::ServingState::regions_of_flow) is cheaper.
-#[must_use]
-pub fn regions_of_flow(catalogue: &Catalogue, flow: &str) -> Option<Vec<String>> {
-    #[derive(Deserialize)]
-    struct Limited {
-        #[serde(default)]
-        regions: Vec<String>,
-    }
-    let kind = ObjectKind::Flow;
-    let name = ObjectName::new(kind, flow).ok()?;
-    let flow: Limited = catalogue.get(&ObjectId { kind, name })?.parse().ok()?;
-    Some(flow.regions)
-}
-
-/// Returns the location that the catalogue gives to a member.
-fn location_of(catalogue: &Catalogue, node_id: NodeId) -> Option<MemberLocation> {
-    let kind = ObjectKind::Member;
-    let name = ObjectName::new(kind, format!("node-{node_id}")).ok()?;
-    catalogue.get(&ObjectId { kind, name })?.parse().ok()
 }
 
 #[cfg(test)]

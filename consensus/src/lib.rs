@@ -36,6 +36,7 @@ mod proof;
 mod proof_check;
 mod raft;
 mod references;
+pub mod regions;
 mod rollback;
 pub mod rollouts;
 mod state_folder;

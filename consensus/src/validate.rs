@@ -6,6 +6,7 @@
 mod learning_features;
 mod learning_steps;
 mod model_features;
+mod regions;
 mod rollout_steps;
 
 use std::collections::BTreeSet;
@@ -92,6 +93,7 @@ impl Validator for DefinitionValidator {
 
     fn check_steps(&self, next: &Catalogue, replaced: Replaced<'_>) -> Faults {
         let faults = experiments::check_rules(next, replaced);
+        let faults = if faults.is_empty() { regions::check(next, replaced) } else { faults };
         let faults = if faults.is_empty() { rollout_steps::check(next, replaced) } else { faults };
         if faults.is_empty() { learning_steps::check(next, replaced) } else { faults }
     }

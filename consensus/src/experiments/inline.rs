@@ -121,9 +121,15 @@ fn plan_object(
         return refuse("is another one in this change set");
     }
     let now = planner.time(key, "started_at");
+    let start = |replaced, at| {
+        let run = convert(rule, replaced, at);
+        // The conversion of a stored inline experiment changes nothing but its form.
+        let own_homes = stored == Stored::Other && planner.is_regional(&run);
+        Ok(Some(ExperimentDefinition { own_homes, ..run }))
+    };
     let mut present = match present {
         Some(present) if !present.arms.is_empty() => present,
-        unused => return Ok(Some(convert(rule, unused, now))),
+        unused => return start(unused, now),
     };
     if !present.state.is_active() || stored == Stored::Same {
         return refuse(&format!("exists in the state {}", present.state));
@@ -140,7 +146,7 @@ fn plan_object(
     }
     // The time of the start identifies the run.
     let earliest = TimestampMs(present.started_at.unwrap_or_default().0.saturating_add(1));
-    Ok(Some(convert(rule, Some(present), now.max(earliest))))
+    start(Some(present), now.max(earliest))
 }
 
 /// Returns the object of an inline experiment, with the notes of the object that it replaces.

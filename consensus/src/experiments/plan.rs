@@ -15,9 +15,10 @@ use super::{
     version_gate,
 };
 use crate::catalogue::{Catalogue, Object, reference_index};
-use crate::command::{Change, ChangeSet, EXPERIMENTS_SINCE};
+use crate::command::{Change, ChangeSet, EXPERIMENTS_SINCE, REGIONS_SINCE};
 use crate::error::ChangeRejected;
 use crate::learning::{self, LearningChange};
+use crate::regions::regions_of_experiment;
 use crate::rollouts::{RolloutChange, plan_deletions, written_state};
 
 /// A request to change the catalogue, as a person sent it.
@@ -202,6 +203,12 @@ impl Planner<'_> {
         value.and_then(|value| TimestampMs::parse(value[member].as_str()?).ok()).unwrap_or_default()
     }
 
+    /// Returns whether a run that starts now gets homes of its own.
+    pub fn is_regional(&self, experiment: &ExperimentDefinition) -> bool {
+        self.base.version() >= REGIONS_SINCE
+            && !regions_of_experiment(&self.next, experiment).is_empty()
+    }
+
     /// Returns the position of an object in the change set.
     pub fn position(&self, kind: ObjectKind, name: &str) -> Option<usize> {
         self.set.changes.iter().position(|change| change.kind == kind && change.name == name)
@@ -265,6 +272,7 @@ impl Planner<'_> {
     fn start(&self, experiment: &mut ExperimentDefinition) -> Result<(), Fault> {
         check_successor(&ExperimentDefinition::draft(&experiment.experiment), experiment.state)?;
         experiment.started_at = Some(self.time(&experiment.experiment, "started_at"));
+        experiment.own_homes = self.is_regional(experiment);
         for global in read_policy(&self.next).holdouts {
             match experiment.holdouts.iter().find(|own| own.name == global.name) {
                 None => experiment.holdouts.push(Holdout { global: true, ..global }),

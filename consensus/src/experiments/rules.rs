@@ -131,6 +131,7 @@ fn check_members(experiment: &ExperimentDefinition) -> Faults {
     let has_arm = experiment.shipped_arm.is_some();
     let requirements = [
         ("started_at", experiment.started_at.is_none() == is_draft),
+        ("own_homes", !(is_draft && experiment.own_homes)),
         ("stopped_at", experiment.stopped_at.is_some() == state.has_ended()),
         ("slices", if is_draft { experiment.slices.is_empty() } else { is_open }),
         (
@@ -176,6 +177,7 @@ fn check_assignment(before: &ExperimentDefinition, after: &ExperimentDefinition)
         ("salt", before.salt() == after.salt()),
         ("arms", before.arms.iter().map(treatment).eq(after.arms.iter().map(treatment))),
         ("slices", after.slices.starts_with(&before.slices)),
+        ("own_homes", before.own_homes == after.own_homes),
         ("layer", before.layer == after.layer),
         ("holdouts", before.holdouts == after.holdouts),
         // Exposures store the positions of segments, and the equality of maps ignores the order.

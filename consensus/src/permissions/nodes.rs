@@ -13,6 +13,7 @@ use crate::command::{Author, Change, ChangeSet, Op};
 use crate::members::{MemberCommand, NodeId};
 use crate::proof::Denied;
 use crate::proof_check::Forwarded;
+use crate::regions::check_move;
 
 /// The author name of changes by which a node maintains the members and the membership audit.
 pub const MEMBERSHIP_AUTHOR: &str = "duty:members";
@@ -110,6 +111,12 @@ pub fn check_node_member_change(
     command: &MemberCommand,
 ) -> Result<(), Denied> {
     let from = forwarded.from;
+    if let MemberCommand::SetAttributes { node_id, attributes } = command
+        && let Some(member) = forwarded.members.get(*node_id)
+    {
+        check_move(forwarded.catalogue, *node_id, &member.attributes.region, &attributes.region)
+            .or_else(denied)?;
+    }
     let changes_own_attributes = matches!(
         command, MemberCommand::SetAttributes { node_id, .. } if *node_id == from
     );

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use verdict_consensus::regions::check_move;
 use verdict_consensus::{Log, MemberCommand};
 
 use crate::duty::{Agent, Duty, DutyResult, Next};
@@ -22,10 +23,17 @@ impl Duty for PublishAddresses {
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         let cluster = &agent.cluster;
-        let (node_id, attributes) = (cluster.node_id(), cluster.attributes().clone());
+        let (node_id, mut attributes) = (cluster.node_id(), cluster.attributes().clone());
         // A node that is not a member (yet) cannot publish its addresses.
         let members = cluster.log().members();
         let Some(known) = members.get(node_id) else { return Ok(Next::Period) };
+        let published = &known.attributes.region;
+        if let Err(reason) =
+            check_move(&cluster.log().catalogue(), node_id, published, &attributes.region)
+        {
+            tracing::error!(reason, "the node's setting has another region than the cluster knows");
+            attributes.region.clone_from(published);
+        }
         if known.attributes != attributes {
             cluster.change(MemberCommand::SetAttributes { node_id, attributes }, None).await?;
         }

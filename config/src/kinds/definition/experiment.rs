@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
 
-use super::{AnalysisPlan, AutomaticAllocation, Guardrail, LevelThresholds};
+use super::{AnalysisPlan, AutomaticAllocation, Guardrail, LevelThresholds, allows_region};
 use crate::flags::Percent;
 use crate::{Date, TimestampMs};
 
@@ -78,7 +78,7 @@ pub struct ExperimentDefinition {
     /// A JsonLogic condition for eligible units, as in flags.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub targeting: Option<Json>,
-    /// Limits the experiment to nodes in these regions; all regions if empty.
+    /// Limits the experiment to nodes in these regions; those of its flow if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub regions: Vec<String>,
     /// The first time at which units are assigned.
@@ -114,6 +114,10 @@ pub struct ExperimentDefinition {
     /// The arm that was shipped. The cluster writes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shipped_arm: Option<String>,
+    /// Whether the run keeps its rows apart, on the members of its regions. The cluster writes it at
+    /// the start, if the experiment or its flow has regions.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub own_homes: bool,
 }
 
 const fn weights_total_default() -> u32 {
@@ -129,6 +133,15 @@ impl ExperimentDefinition {
     #[must_use]
     pub fn salt(&self) -> &str {
         self.salt.as_deref().unwrap_or(&self.experiment)
+    }
+
+    /// Returns the regions to which the experiment's data may go, given those of its flow. Empty
+    /// means all. If a flow has left every region of an ended experiment, the data follows the flow.
+    #[must_use]
+    pub fn regions_within(&self, flow_regions: &[String]) -> Vec<String> {
+        let shared = self.regions.iter().filter(|region| allows_region(flow_regions, region));
+        let shared: Vec<String> = shared.cloned().collect();
+        if shared.is_empty() { flow_regions.to_vec() } else { shared }
     }
 
     /// Returns the id of this run. A key that is started anew never inherits the units of an

@@ -43,6 +43,7 @@ impl ExperimentDefinition {
             started_at: None,
             stopped_at: None,
             shipped_arm: None,
+            own_homes: false,
         }
     }
 

@@ -137,6 +137,7 @@ impl ExperimentDefinition {
             put.holdouts.clone_from(&stored.holdouts);
         }
         put.started_at = put.started_at.or(stored.started_at);
+        put.own_homes |= stored.own_homes;
         put.stopped_at = put.stopped_at.or(stored.stopped_at);
         put.shipped_arm = put.shipped_arm.or_else(|| stored.shipped_arm.clone());
         Ok(put)
