@@ -17,6 +17,7 @@ pub mod fault_runner;
 pub mod history;
 pub mod load;
 pub mod oracle;
+pub mod regions;
 pub mod schedule;
 
 pub use verdict_harness::{cluster, http, links};

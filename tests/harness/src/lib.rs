@@ -8,5 +8,6 @@ pub mod layout;
 pub mod ports;
 pub mod setup;
 pub mod story;
+pub mod tally;
 
 pub use verdict_links::{distance, links, topology};

@@ -17,7 +17,7 @@ use serde_json::json;
 use tokio::time::Instant;
 use verdict_tests::chaos::episode::{self, Episode, EpisodeResult};
 use verdict_tests::chaos::schedule::{Fault, episode_seed};
-use verdict_tests::chaos::{history, oracle};
+use verdict_tests::chaos::{history, oracle, regions};
 
 #[derive(Parser)]
 #[command(
@@ -41,6 +41,9 @@ struct Arguments {
     /// cluster.
     #[arg(long, default_value_t = 5.0)]
     episode_minutes: f64,
+    /// Runs six nodes in regions that are 75 ms apart, and checks windows across them.
+    #[arg(long, value_name = "NAME", value_parser = [regions::TOPOLOGY.name])]
+    topology: Option<String>,
     /// Uses only these faults.
     #[arg(long, value_delimiter = ',', value_parser = fault)]
     faults: Vec<Fault>,
@@ -72,7 +75,9 @@ fn fault(name: &str) -> Result<Fault, String> {
 fn main() -> Result<ExitCode> {
     let arguments = Arguments::parse();
     if arguments.list {
-        Fault::ALL.iter().for_each(|fault| println!("{}", fault.name()));
+        let kinds: &[Fault] =
+            if arguments.topology.is_some() { &Fault::REGIONS } else { &Fault::ALL };
+        kinds.iter().for_each(|fault| println!("{}", fault.name()));
         return Ok(ExitCode::SUCCESS);
     }
     if let Some(file) = &arguments.check {
@@ -131,6 +136,7 @@ async fn run(arguments: &Arguments) -> Result<ExitCode> {
             length: left.min(most),
             only: arguments.faults.clone(),
             clocks: arguments.clocks,
+            in_regions: arguments.topology.is_some(),
         };
         print_line(
             arguments,
@@ -179,7 +185,11 @@ fn print_result(arguments: &Arguments, outcome: &EpisodeResult, seed: u64) -> Re
         println!("  every invariant held");
     } else {
         println!("  violations by invariant: {}", json!(outcome.checks.counts));
-        println!("  again: verdict-chaos --verdict FILE --seed {seed}");
+        let topology = arguments.topology.as_ref().map(|name| format!(" --topology {name}"));
+        println!(
+            "  again: verdict-chaos --verdict FILE --seed {seed}{}",
+            topology.unwrap_or_default()
+        );
     }
     Ok(())
 }

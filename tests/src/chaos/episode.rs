@@ -17,12 +17,15 @@ use super::history::{Kind, Record, Recorder};
 use super::http::ApiRequest;
 use super::load::{ClientContext, Load};
 use super::oracle::{self, CheckResult};
+use super::regions::{self, Payers};
 use super::schedule::{Fault, schedule, setup};
 
 /// Nodes in a cluster.
 const NODES: u64 = 3;
 /// Maximum decisions that are read back at the end.
 const EXPLAINED_MAX: usize = 400;
+/// The same in regions, where most of these requests take a round trip.
+const EXPLAINED_IN_REGIONS_MAX: usize = 40;
 /// Timeout of the final checks.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -37,6 +40,17 @@ const CHECKED_ALWAYS: [&str; 9] = [
     "revisions of nodes in time",
     "state hashes",
     "watched events",
+];
+
+/// Further checks that every episode in regions must have made.
+const CHECKED_IN_REGIONS: [&str; 7] = [
+    "exact readings",
+    "lags",
+    "merged outcomes",
+    "merged windows",
+    "results of the experiment",
+    "retries decided twice",
+    "retries served by another node",
 ];
 
 /// Parameters of an episode.
@@ -54,6 +68,8 @@ pub struct Episode {
     pub only: Vec<Fault>,
     /// Whether the program's clock is adjustable, as that of the tests' own program is.
     pub clocks: bool,
+    /// Whether the cluster has the topology `three-regions`, and not three nodes at one site.
+    pub in_regions: bool,
 }
 
 /// Results of one kind of fault.
@@ -89,20 +105,37 @@ impl Episode {
     pub async fn run(&self, mut report_progress: impl FnMut(String)) -> Result<EpisodeResult> {
         let faults = self.select_faults()?;
         std::fs::create_dir_all(&self.folder)?;
-        let cluster = Cluster::start(&self.program, &self.folder, NODES, self.seed).await?;
+        let cluster = if self.in_regions {
+            Cluster::start_in(&self.program, &self.folder, regions::layout(self.seed)).await?
+        } else {
+            Cluster::start(&self.program, &self.folder, NODES, self.seed).await?
+        };
+        let nodes = cluster.ids().len() as u64;
         let shared = ClientContext {
             cluster: Arc::new(cluster),
             recorder: Recorder::default(),
             knowledge: Arc::default(),
         };
-        report_progress(format!("{NODES} nodes run: {:?}", setup(self.seed)));
+        report_progress(format!(
+            "{nodes} nodes run, with a snapshot every {} entries",
+            setup(self.seed).snapshot_entries
+        ));
         let mut runner = FaultRunner::new(shared.clone(), self.seed);
         let body = json!({ "request_id": "first", "why": "load", "changes": catalogue::first() });
         let mut client = shared.client("first", self.seed);
         client.settle(Kind::Change, &body, 20).await.context("the first change is not taken")?;
+        let mut payers = None;
+        if self.in_regions {
+            let revision = regions::prepare(&shared, self.seed).await?;
+            regions::wait_exchanged(&shared.cluster).await?;
+            payers = Some(Payers::start(&shared, self.seed, revision));
+        }
         let mut load = Load::start(&shared, self.seed, 1);
         load.add_observers(&shared, self.seed, NODES);
-        let stopped = self.run_faults(&faults, &mut runner, &mut report_progress).await;
+        let stopped = self.run_faults(&faults, &shared, &mut runner, &mut report_progress).await;
+        if let Some(payers) = payers {
+            payers.stop().await;
+        }
         load.stop().await;
         if let Err(error) = &stopped {
             report_progress(format!("the faults end early: {error:#}"));
@@ -110,9 +143,14 @@ impl Episode {
         report_progress("the last look".to_owned());
         // If the cluster did not converge, that is recorded. The oracle still checks the records.
         if stopped.is_ok() && runner.converge("the last look").await.is_ok() {
-            let settled = record_final_state(&shared, &mut load).await;
+            let explained = if self.in_regions { EXPLAINED_IN_REGIONS_MAX } else { EXPLAINED_MAX };
+            let settled = record_final_state(&shared, &mut load, explained).await;
             settled.context("the last look")?;
-            runner.backup_destroy_restore(&self.program, &self.folder).await?;
+            if self.in_regions {
+                regions::record_ending(&shared, oracle::is_merged).await?;
+            } else {
+                runner.backup_destroy_restore(&self.program, &self.folder).await?;
+            }
         }
         drop(load);
         let records = shared.recorder.records();
@@ -124,7 +162,8 @@ impl Episode {
         }
         if checks.violations.is_empty() {
             // Without this, a check of nothing would pass.
-            for what in CHECKED_ALWAYS {
+            let further = CHECKED_IN_REGIONS.into_iter().filter(|_| self.in_regions);
+            for what in CHECKED_ALWAYS.into_iter().chain(further) {
                 let count = checks.checked.get(what).copied().unwrap_or(0);
                 ensure!(count > 0, "nothing was checked: {what}");
             }
@@ -136,8 +175,12 @@ impl Episode {
     /// Returns the faults to use.
     fn select_faults(&self) -> Result<Vec<Fault>> {
         let can = |fault: &Fault| self.clocks || !fault.moves_clocks();
+        let kinds: &[Fault] = if self.in_regions { &Fault::REGIONS } else { &Fault::ALL };
         if self.only.is_empty() {
-            return Ok(Fault::ALL.into_iter().filter(can).collect());
+            return Ok(kinds.iter().copied().filter(can).collect());
+        }
+        if let Some(fault) = self.only.iter().find(|fault| !kinds.contains(fault)) {
+            bail!("{}: this topology has no such fault, --list names them", fault.name());
         }
         let cannot = self.only.iter().find(|fault| !can(fault));
         if let Some(fault) = cannot {
@@ -149,6 +192,7 @@ impl Episode {
     async fn run_faults(
         &self,
         kinds: &[Fault],
+        shared: &ClientContext,
         runner: &mut FaultRunner,
         report_progress: &mut impl FnMut(String),
     ) -> Result<()> {
@@ -159,6 +203,9 @@ impl Episode {
             }
             let begun = Instant::now();
             runner.run(step).await?;
+            if self.in_regions {
+                regions::wait_exchanged(&shared.cluster).await?;
+            }
             let took = begun.elapsed().as_secs_f64();
             report_progress(format!("{:<24} {took:>5.1} s", step.fault.name()));
         }
@@ -167,7 +214,11 @@ impl Episode {
 }
 
 /// Records the final state of all nodes once nothing changes any more.
-async fn record_final_state(shared: &ClientContext, load: &mut Load) -> Result<()> {
+async fn record_final_state(
+    shared: &ClientContext,
+    load: &mut Load,
+    explained_max: usize,
+) -> Result<()> {
     let ids = shared.cluster.ids();
     let until = Instant::now() + SETTLE_TIMEOUT;
     let states = loop {
@@ -196,14 +247,14 @@ async fn record_final_state(shared: &ClientContext, load: &mut Load) -> Result<(
         shared.recorder.add(Record::Stored { node: *node, bodies, damaged });
     }
     load.finish_watching(revision, Duration::from_secs(30)).await;
-    explain(shared, &ids).await
+    explain(shared, &ids, explained_max).await
 }
 
 /// Reads back decisions from the whole episode.
-async fn explain(shared: &ClientContext, ids: &[u64]) -> Result<()> {
+async fn explain(shared: &ClientContext, ids: &[u64], count_max: usize) -> Result<()> {
     let records = shared.recorder.records();
     let made: Vec<(u64, String)> = records.iter().filter_map(decision_of).collect();
-    let step = made.len().div_ceil(EXPLAINED_MAX).max(1);
+    let step = made.len().div_ceil(count_max).max(1);
     for (position, (maker, id)) in made.iter().step_by(step).enumerate() {
         // The journal of a permanently removed node is lost.
         if !ids.contains(maker) {

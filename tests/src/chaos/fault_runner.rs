@@ -3,6 +3,7 @@
 mod clocks;
 mod converge;
 pub mod disk;
+mod regions;
 mod restore;
 
 use std::time::Duration;
@@ -169,6 +170,9 @@ impl FaultRunner {
             Fault::Replace => return self.replace(step, roles).await,
             Fault::RollbackCutOff => return self.rollback_cut_off(step, roles).await,
             Fault::RollbackLeaderChange => return self.rollback_leader_change(step, roles).await,
+            Fault::CutRegion | Fault::CutLeaderRegion => self.cut_region(step, roles)?,
+            Fault::KillRegion => self.kill_region(step, roles)?,
+            Fault::Churn => return self.churn(step, roles).await,
             Fault::Overload => {
                 self.record_fault(step, &[]);
                 let mut burst = Load::start(&self.shared, self.seed ^ step.choice, 10);

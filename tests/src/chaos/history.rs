@@ -11,6 +11,8 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
+use super::regions::{Ending, Payment, Report};
+
 /// Kind of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -115,6 +117,12 @@ impl Call {
 pub enum Record {
     /// A call.
     Call(Call),
+    /// A payment in an episode with regions.
+    Payment(Payment),
+    /// The outcome of such a payment.
+    Report(Report),
+    /// The windows, outcomes and results at the end of such an episode.
+    Ending(Ending),
     /// An event that a watcher received.
     Watched {
         /// Name of the watcher.

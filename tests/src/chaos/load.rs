@@ -7,7 +7,7 @@ mod changes;
 mod reading;
 mod watching;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -38,6 +38,8 @@ pub struct Knowledge {
     epoch: AtomicU64,
     /// The newest acknowledged revision.
     revision: AtomicU64,
+    /// Nodes that get no more payments. A payment holds the lock until its response.
+    pub leaving: tokio::sync::RwLock<BTreeSet<u64>>,
 }
 
 impl Knowledge {

@@ -11,10 +11,15 @@
 //! - 8: watchers receive every revision once, in order
 //! - 11: equal revision, equal state
 //! - 12: nodes converge after a repair
+//! - 13: windows have every decision once, on every node
+//! - 14: the reported lag of windows is never below the true lag
+//! - 15: homes of exact windows and of units move without loss
+//! - 16: a region that is cut off decides on, and its decisions and outcomes merge afterwards
 
 mod decisions;
 mod observations;
 mod rebuild;
+mod regions;
 mod states;
 mod watches;
 mod writes;
@@ -24,6 +29,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::history::{Call, Record};
+use super::regions::Ending;
 use rebuild::Rebuilt;
 
 /// Maximum reported violations per invariant.
@@ -94,7 +100,16 @@ pub fn check(records: &[Record]) -> CheckResult {
     decisions::check(&calls, records, &rebuilt, &mut checks);
     watches::check(records, &rebuilt, &mut checks);
     states::check(&calls, records, &rebuilt, &mut checks);
+    regions::check(records, &mut checks);
     checks
+}
+
+/// Returns whether all nodes have merged the payments and outcomes of a history.
+#[must_use]
+pub fn is_merged(records: &[Record], ending: &Ending) -> bool {
+    let mut checks = CheckResult::default();
+    regions::check_ending(records, ending, &mut checks);
+    checks.violations.is_empty()
 }
 
 #[cfg(test)]

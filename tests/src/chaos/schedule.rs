@@ -76,10 +76,30 @@ pub enum Fault {
     Swallow,
     /// On the same connections, the header of one TLS record gets a longer length.
     LongerRecord,
+    /// A region without the leader is cut off.
+    CutRegion,
+    /// The leader's region is cut off.
+    CutLeaderRegion,
+    /// `kill -9` of all nodes in a region.
+    KillRegion,
+    /// A learner joins a region, decides, and is drained.
+    Churn,
 }
 
 impl Fault {
-    /// Every kind.
+    /// The kinds of an episode in three regions.
+    pub const REGIONS: [Self; 8] = [
+        Self::CutRegion,
+        Self::CutLeaderRegion,
+        Self::KillRegion,
+        Self::Churn,
+        Self::KillLeader,
+        Self::KillFollower,
+        Self::PauseFollower,
+        Self::Reset,
+    ];
+
+    /// The kinds of an episode at one site.
     pub const ALL: [Self; 33] = [
         Self::KillLeader,
         Self::IsolateLeader,
@@ -153,6 +173,10 @@ impl Fault {
             Self::FlippedBit => "flipped-bit",
             Self::Swallow => "swallow",
             Self::LongerRecord => "longer-record",
+            Self::CutRegion => "cut-region",
+            Self::CutLeaderRegion => "cut-leader-region",
+            Self::KillRegion => "kill-region",
+            Self::Churn => "churn",
         }
     }
 
@@ -165,7 +189,7 @@ impl Fault {
     /// Returns the fault with this name.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|fault| fault.name() == name)
+        Self::ALL.into_iter().chain(Self::REGIONS).find(|fault| fault.name() == name)
     }
 }
 
@@ -223,6 +247,7 @@ pub fn schedule(seed: u64, only: &[Fault]) -> impl Iterator<Item = Step> {
             Fault::IsolateLeader | Fault::IsolateFollower | Fault::KillMajority => {
                 rng.random_range(5_000..7_000)
             }
+            Fault::CutRegion | Fault::CutLeaderRegion => rng.random_range(6_000..9_000),
             Fault::ColdStartAlone => rng.random_range(11_000..13_000),
             // Long enough for a few thousand records, which do not fit into any file.
             Fault::DiskFull => rng.random_range(4_000..7_000),

@@ -171,7 +171,8 @@ impl Replayer<'_> {
         let queries = session.window_queries().iter();
         let values: Vec<Option<Value>> = queries.map(|query| value(&query.read.text)).collect();
         if !values.is_empty() {
-            session.set_windows(values, 0);
+            // The lag is an input, as the values are. Invariant 14 checks it.
+            session.set_windows(values, answer["windows"]["lag_ms"].as_u64().context("a lag")?);
         }
         if answer["windows"]["partial"] == true {
             session.mark_windows_partial();
