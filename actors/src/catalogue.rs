@@ -24,6 +24,7 @@ mod rollouts;
 mod state;
 mod validator;
 mod way_back;
+mod window_readers;
 
 pub use compile::{Compilation, CompileOptions, check_catalogue, compile};
 pub use experiments::{MetricField, ServedExperiments};

@@ -255,6 +255,7 @@ impl<'a> Decision<'a> {
         features: Features,
         origin: RecordOrigin,
     ) -> Result<DecisionResponse, RuntimeError> {
+        self.state.add_windows_of_readers(&mut decided);
         self.core.complete_reasons(&mut decided, self.timing.deadline).await;
         let recorded = self.record(id, *decided, &features, origin).await?;
         Ok(self.finish(recorded, features))

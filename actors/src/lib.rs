@@ -43,6 +43,7 @@ pub mod suites;
 pub mod supervisor;
 pub mod tallies;
 mod window_ages;
+mod window_labels;
 
 pub use decide::Timing;
 pub use descriptions::describe_metrics;

@@ -189,7 +189,7 @@ impl Recording {
     /// Returns the series of an event. Most series were already read for the same request.
     fn series_of(&self, flow: &str, event: &WindowEvent, read: &ReadSeries) -> SeriesId {
         let known = read.iter().find(|(read, _)| Arc::ptr_eq(read, &event.read));
-        match known {
+        match known.filter(|_| event.read.adds_to_read_series()) {
             Some((_, series)) => *series,
             None => self.journal.series(flow, &event.read, &event.key),
         }

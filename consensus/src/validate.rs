@@ -8,6 +8,7 @@ mod learning_steps;
 mod model_features;
 mod regions;
 mod rollout_steps;
+mod window_features;
 
 use std::collections::BTreeSet;
 
@@ -102,6 +103,7 @@ impl Validator for DefinitionValidator {
         let mut faults = check_ownership(next, touched);
         faults.extend(model_features::check(next, touched));
         faults.extend(learning_features::check(next, touched));
+        faults.extend(window_features::check(next, touched));
         for (position, snooze) in snoozes_of(next, touched) {
             let path = format!("changes[{position}].body");
             let found = check_snooze(next, &snooze).into_iter();

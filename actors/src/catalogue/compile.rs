@@ -1,5 +1,6 @@
 //! Compilation of a catalogue, object by object. Unchanged parts are shared.
 
+mod counted_flows;
 mod experiment_findings;
 mod experiments;
 mod flags;
@@ -234,11 +235,16 @@ impl<'a> Compiler<'a> {
         // If two flows name one rule set, both report its tests. A set belongs to one flow, but the
         // report must not depend on that.
         self.report.tests.dedup_by(|left, right| left.rule_set == right.rule_set);
+        let readers = match self.previous.filter(|state| Arc::ptr_eq(&state.flows, &self.flows)) {
+            Some(state) => Arc::clone(&state.readers),
+            None => Arc::new(super::window_readers::readers_of(&self.flows)),
+        };
         let state = match self.flags {
             Some(flags) if self.report.faults.is_empty() => Some(ServingState {
                 revision: self.objects.revision,
                 at: TimestampMs(self.objects.at_ms),
                 flags,
+                readers,
                 flows: self.flows,
                 experiments: self.experiments,
                 refused_experiments: self.refused_experiments,

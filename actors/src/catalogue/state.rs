@@ -27,6 +27,8 @@ pub struct ServingState {
     pub flags: Arc<FlagSet>,
     /// The flows by name.
     pub flows: Arc<BTreeMap<String, Arc<ServedFlow>>>,
+    /// The flows that have windows, by the flow that they count.
+    pub(super) readers: Arc<BTreeMap<Arc<str>, Vec<Arc<CompiledFlow>>>>,
     /// The models by each of their names, including aliases.
     pub models: Arc<BTreeMap<String, Arc<ModelInterface>>>,
     /// The experiments, metrics and labels.

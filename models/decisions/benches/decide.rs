@@ -82,6 +82,8 @@ fn flow() -> (Arc<CompiledFlow>, FlagSet) {
     let flags = flags();
     let parts = FlowDependencies {
         experiments: &[],
+        flows: &BTreeMap::new(),
+        labels: &BTreeMap::new(),
         rule_sets: &BTreeMap::from([("payment_risk".to_owned(), part)]),
         lists: &lists,
         snoozes: &BTreeMap::new(),

@@ -125,21 +125,14 @@ fn decide(
 /// Returns the recorded values of the windows that both versions read, and whether the new version
 /// reads others.
 fn windows(record: &DecisionRecord, old: &CompiledFlow, session: &Session) -> (Windows, bool) {
-    let mut recorded: BTreeMap<&str, verdict_config::Value> = BTreeMap::new();
-    for (read, value) in old.windows.iter().zip(&record.open.windows) {
-        if let Some(value) = value {
-            recorded.insert(&read.text, value.into());
-        }
-    }
-    for (position, value) in record.sensitive.iter().flat_map(|part| &part.windows) {
-        if let Some(read) = old.windows.get(*position as usize) {
-            recorded.insert(&read.text, value.into());
-        }
-    }
-    let reads = &session.inputs.flow.windows;
-    let values = reads.iter().map(|read| recorded.get(read.text.as_str()).cloned()).collect();
-    let known = |text: &str| old.windows.iter().any(|read| read.text == text);
-    let unknown = session.queries.iter().any(|query| !known(&query.read.text));
+    let new = &session.inputs.flow;
+    let value_at = |position: usize| {
+        let mut hidden = record.sensitive.iter().flat_map(|part| &part.windows);
+        let hidden = hidden.find(|(at, _)| *at as usize == position).map(|(_, value)| value);
+        hidden.or(record.open.windows.get(position)?.as_ref()).map(Into::into)
+    };
+    let values = new.windows.iter().map(|read| value_at(old.position_of(new, read)?)).collect();
+    let unknown = session.queries.iter().any(|query| old.position_of(new, &query.read).is_none());
     let open = &record.open;
     let (lag_ms, read, partial) = (open.window_lag_ms, open.windows_read, open.windows_partial);
     (Windows { values, lag_ms, read, partial }, unknown)

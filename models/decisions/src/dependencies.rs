@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use verdict_config::definition::{
-    ExperimentDefinition, ListDefinition, RuleSetDefinition, SnoozeDefinition, TableDefinition,
+    ExperimentDefinition, FlowDefinition, LabelDefinition, ListDefinition, RuleSetDefinition,
+    SnoozeDefinition, TableDefinition,
 };
 use verdict_config::flags::FlagSet;
 use verdict_config::model::{ModelColumn, ModelManifest, ModelTask};
@@ -21,6 +22,10 @@ pub struct FlowDependencies<'a> {
     pub snoozes: &'a BTreeMap<String, Arc<SnoozeDefinition>>,
     /// Tables by name.
     pub tables: &'a BTreeMap<String, Arc<TableDefinition>>,
+    /// The other flows that windows count, by name.
+    pub flows: &'a BTreeMap<String, Arc<FlowDefinition>>,
+    /// The labels of the flows that windows count, by name.
+    pub labels: &'a BTreeMap<String, Arc<LabelDefinition>>,
     /// Models by their own names and by their aliases.
     pub models: &'a BTreeMap<String, Arc<ModelInterface>>,
     /// The flags. The compiler only checks whether the flags that the flow names exist, and does

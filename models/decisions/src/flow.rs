@@ -15,6 +15,7 @@ mod recorded;
 mod selection;
 mod sets;
 mod snoozes;
+mod windows;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use verdict_config::definition::{FlowDefinition, LevelThresholds, RecordMode};
 use verdict_config::{ChangeRejection, Code, EvaluationVersion, Fault, Faults, ObjectKind, Schema};
-use verdict_rules::{CompiledRuleSet, WindowRead};
+use verdict_rules::{CompiledRuleSet, WindowCounter, WindowRead};
 
 use crate::decision::{CodePairs, shown_probability};
 use crate::stage::Stage;
@@ -36,6 +37,7 @@ pub(crate) use models::cell;
 pub(crate) use selection::{Choice, Selection};
 pub(crate) use sets::{FlowRule, FlowSet};
 pub(crate) use snoozes::{SnoozedRule, Snoozes};
+pub use windows::{CountedDecision, WindowEvent};
 
 /// Codes of labels in other schemes, by label.
 pub(crate) type Codes = BTreeMap<String, CodePairs>;
@@ -59,8 +61,11 @@ pub struct CompiledFlow {
     /// The conditions of `score.segments`, compiled as a separate rule set.
     pub(crate) segments: Option<FlowSet>,
     pub(crate) segment_levels: Vec<LevelThresholds>,
-    /// Windows of all rule sets, without duplicates.
+    /// The named windows, then the calls of all rule sets without duplicates.
     pub(crate) windows: Vec<Arc<WindowRead>>,
+    /// The named windows, in the order of `windows`.
+    pub(crate) counters: Vec<WindowCounter>,
+    pub(crate) counted_flows: Vec<Arc<str>>,
     pub(crate) models: BTreeMap<String, Arc<FlowModel>>,
     /// Models whose columns do not fit the flow's fields, by own name and by alias.
     pub(crate) incompatibilities: BTreeMap<String, Incompatibility>,
@@ -247,7 +252,7 @@ impl CompiledFlow {
         self.rule_sets().find(|set| set.name().as_ref() == name).map(|set| &**set)
     }
 
-    /// Returns the windows that the rules read, without duplicates. The node must count them.
+    /// Returns the windows that the flow names or its rules call. The node must count them.
     #[must_use]
     pub fn windows(&self) -> &[Arc<WindowRead>] {
         &self.windows
@@ -272,6 +277,10 @@ impl CompiledFlow {
 
     /// Returns the text of a window call in the normalised form of the flow's windows.
     pub(crate) fn canonical_window(&self, text: &str) -> String {
+        let named = format!("{}{text}", verdict_rules::WINDOW_PREFIX);
+        if self.windows.iter().any(|read| read.text == named) {
+            return named;
+        }
         let set = self.sets.iter().chain(&self.segments).next();
         set.map_or_else(|| text.to_owned(), |set| set.compiled.canonical_window(text))
     }

@@ -27,7 +27,7 @@ pub mod testing;
 pub use decision::Decision;
 pub use dependencies::{FlowDependencies, ModelInterface, RuleSetDependency};
 pub use explain::{ExplainOptions, Explanation, explain};
-pub use flow::{CompiledFlow, FlowError, FlowFinding, IncompatibleModel};
+pub use flow::{CompiledFlow, CountedDecision, FlowError, FlowFinding, IncompatibleModel};
 pub use record::{DecisionRecord, OpenRecord, RecordError, RecordTemplate, SensitiveRecord};
 pub use replay::{ReplayError, ReplayOptions, Replayed, replay};
 pub use request::{DecideRequest, JSON_DEPTH_MAX, RequestRejected};

@@ -40,6 +40,7 @@ use verdict_rules::WindowRead;
 
 use crate::decision::Decision;
 use crate::flow::CompiledFlow;
+pub use crate::flow::WindowEvent;
 use crate::record::{DecisionRecord, RecordError};
 use crate::request::DecideRequest;
 use crate::stage::{ModelFailure, ModelRole, RulesFailure};
@@ -104,19 +105,6 @@ pub struct WindowQuery {
     /// The value of the window's key field.
     pub key: Value,
     pub(crate) position: usize,
-}
-
-/// Event that a decision adds to a window.
-#[derive(Debug, Clone, PartialEq)]
-pub struct WindowEvent {
-    /// The window; its canonical text identifies it within the flow.
-    pub read: Arc<WindowRead>,
-    /// The value of the window's key field.
-    pub key: Value,
-    /// The value of the window's value field; `None` for a count or if the field is absent.
-    pub value: Option<Value>,
-    /// The decision's `as_of`.
-    pub at: TimestampMs,
 }
 
 /// Call of one model with one row.

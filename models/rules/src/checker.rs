@@ -11,8 +11,9 @@ mod literal;
 mod number;
 mod pattern;
 mod re2;
+mod window;
 
-use verdict_config::{Code, Fault, Faults};
+use verdict_config::{Code, Fault, Faults, FieldType};
 
 use crate::cost;
 use crate::expression::{Arithmetic, Atom, AtomKind, Condition, Constant, Relation};
@@ -20,7 +21,7 @@ use crate::expression::{Term, Type};
 use crate::resources::ResourcesBuilder;
 use crate::syntax::{Node, NodeKind, Operator, describe_place, hints};
 use crate::unknown_names::unknown_name;
-use crate::{FactNames, Slot};
+use crate::{FactNames, Slot, WINDOW_PREFIX};
 use literal::{has_fraction, is_adaptable};
 
 /// Type checker of the expressions of one text.
@@ -126,6 +127,10 @@ impl Checker<'_, '_> {
     }
 
     fn name(&mut self, node: &Node, name: &str) -> Option<Typed> {
+        if name.starts_with(WINDOW_PREFIX) {
+            let (slot, result) = self.named_window(node, name)?;
+            return Some(self.read_slot(node, slot, result));
+        }
         let environment = self.builder.environment;
         let names = FactNames { schema: environment.schema, derived: environment.derived };
         let Some((slot, field_type)) = names.resolve(name) else {
@@ -144,15 +149,20 @@ impl Checker<'_, '_> {
             self.add_fault(Code::RuleUnknownField, node, &message);
             return None;
         };
+        Some(self.read_slot(node, slot, field_type))
+    }
+
+    /// Returns the value of a field, a derived fact or a window.
+    fn read_slot(&mut self, node: &Node, slot: Slot, field_type: FieldType) -> Typed {
         self.reads.push(slot);
-        Some(match Type::of(field_type) {
+        match Type::of(field_type) {
             Type::Bool => {
                 let mark = self.reads.len() - 1;
                 Typed::Condition(self.create_atom(node, AtomKind::Truth(slot), mark))
             }
             Type::Set => Typed::Set(slot),
             of => Typed::Term(Term::Fact(slot, of), of),
-        })
+        }
     }
 
     /// Creates an atom for a node. The node's facts begin at `mark` in `reads`.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use verdict_config::Schema;
 use verdict_config::definition::{ListDefinition, TableDefinition};
 
-use crate::{DerivedFacts, RuleLimits};
+use crate::{DerivedFacts, RuleLimits, WindowRead};
 
 /// Context that a rule set is compiled in.
 #[derive(Debug, Clone, Copy)]
@@ -15,6 +15,8 @@ pub struct Environment<'a> {
     pub schema: &'a Schema,
     /// The facts that the flow's stages derive.
     pub derived: &'a DerivedFacts,
+    /// The windows that the flow names.
+    pub windows: &'a [Arc<WindowRead>],
     /// Lists by name.
     pub lists: &'a BTreeMap<String, Arc<ListDefinition>>,
     /// Tables by name.

@@ -33,8 +33,9 @@
 //! )?;
 //! let (derived, lists, tables) = (DerivedFacts::default(), BTreeMap::new(), BTreeMap::new());
 //! let limits = RuleLimits::default();
-//! let environment =
-//!     Environment { schema: &schema, derived: &derived, lists: &lists, tables: &tables, limits };
+//! let environment = Environment {
+//!     schema: &schema, derived: &derived, windows: &[], lists: &lists, tables: &tables, limits,
+//! };
 //! let set = compile(&definition, &environment).map_err(|faults| faults[0].to_string())?;
 //!
 //! let input = serde_json::from_str(r#"{ "amount": "2000" }"#)?;
@@ -85,6 +86,7 @@ mod scratch;
 mod set;
 pub mod syntax;
 mod unknown_names;
+mod window_counter;
 
 pub use compiler::compile;
 pub use environment::Environment;
@@ -96,9 +98,10 @@ pub use limits::RuleLimits;
 pub use mask::RuleMask;
 pub use rule::{
     EvaluationInput, Evidence, HitEffect, NamedWindow, Phase, RuleInfo, UnknownCause,
-    WindowFunction, WindowRead,
+    WINDOW_PREFIX, WindowFunction, WindowRead,
 };
 pub use rule_tests::{TestReport, TestResult};
 pub use scratch::Scratch;
 pub use set::CompiledRuleSet;
 pub use syntax::parse_expression;
+pub use window_counter::{CounterContext, DecisionFacts, WindowCounter};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use verdict_config::schema::{CHARS_MAX, ITEMS_MAX};
-use verdict_config::{Fault, Faults, FieldType};
+use verdict_config::{Fault, Faults, Field, FieldType};
 
 use crate::expression::{Atom, NameCall, Type};
 use crate::keywords::KeywordMatcher;
@@ -278,6 +278,27 @@ fn name_list_in_path(path: &str, names: &[Arc<str>]) -> String {
 /// Converts a position to 32 bits, which the limits of a set never exceed.
 pub(crate) fn position(count: usize) -> u32 {
     u32::try_from(count).unwrap_or(u32::MAX)
+}
+
+/// Returns why a function cannot be computed over a field, as a text that follows the field's name.
+pub(crate) fn window_value_problem(
+    function: crate::WindowFunction,
+    field: &Field,
+) -> Option<String> {
+    use crate::WindowFunction as F;
+    let of = field.field_type;
+    match function {
+        F::Count | F::Distinct => None,
+        F::Last if field.sensitive => Some(
+            "is sensitive, and a window would keep its last value where no erasure reaches it: use \
+             a field that is not sensitive, or count its distinct values"
+                .to_owned(),
+        ),
+        F::Last => (of == FieldType::Set).then(|| "is a set, expected a single value".to_owned()),
+        F::Sum | F::Min | F::Max | F::Mean => {
+            (!Type::of(of).is_number()).then(|| format!("is {}, expected a number", of.as_str()))
+        }
+    }
 }
 
 /// Returns the type of a window's value, from the type of the field that it is computed over.

@@ -207,6 +207,9 @@ impl UnknownCause {
     }
 }
 
+/// The beginning of the name by which rules read a window that their flow names.
+pub const WINDOW_PREFIX: &str = "windows.";
+
 /// A window that a rule set reads.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct WindowRead {
@@ -268,6 +271,23 @@ impl WindowRead {
             Some(needed) => Cow::Owned(format!("{needed})")),
             None => Cow::Borrowed(arguments),
         }
+    }
+
+    /// Returns whether another window, of any version of the same flow, has the same value for an
+    /// equal key. Names do not matter: a name may get another definition.
+    #[must_use]
+    pub fn has_same_value(&self, other: &Self) -> bool {
+        self.function == other.function
+            && self.counted_flow("") == other.counted_flow("")
+            && self.series_text() == other.series_text()
+    }
+
+    /// Returns whether a decision adds its event to the series that it reads, if it adds one.
+    #[must_use]
+    pub fn adds_to_read_series(&self) -> bool {
+        let is_plain =
+            |it: &NamedWindow| it.flow.is_none() && !it.has_source_key && !it.counts_labels;
+        self.named.as_deref().is_none_or(is_plain)
     }
 
     /// Returns whether the window's events are labels that arrive after their decisions.

@@ -229,12 +229,18 @@ impl CompiledRuleSet {
         if failures.is_empty() { Ok(input) } else { Err(failures) }
     }
 
-    /// Returns a window call in its canonical text.
+    /// Returns a window call in its canonical text, and `windows.NAME` for a bare name.
     #[must_use]
     pub fn canonical_window(&self, text: &str) -> String {
         let canonical = || {
             let node = parse_expression_within(text, &self.limits).ok()?;
-            let NodeKind::Call(name, arguments) = &node.kind else { return None };
+            let (name, arguments) = match &node.kind {
+                NodeKind::Call(name, arguments) => (name, arguments),
+                NodeKind::Name(name) if !name.contains('.') => {
+                    return Some(format!("{}{name}", crate::WINDOW_PREFIX));
+                }
+                _ => return None,
+            };
             WindowFunction::ALL.into_iter().find(|known| known.as_str() == &**name)?;
             let [length, rest @ ..] = &**arguments else { return None };
             let NodeKind::Text(length) = &length.kind else { return None };

@@ -16,6 +16,7 @@ use verdict_decisions::{
 };
 use verdict_rules::CompiledRuleSet;
 
+use super::counted_flows::WindowInputs;
 use super::{ChangedObject, Compiler, id_of, is_for_flows};
 use crate::catalogue::ServedFlow;
 use crate::catalogue::objects::{TypedObject, TypedValue, objects_of_kind};
@@ -29,6 +30,7 @@ pub(super) struct FlowInputs {
     pub(super) tables: BTreeMap<String, Arc<TableDefinition>>,
     pub(super) snoozes: BTreeMap<String, Arc<SnoozeDefinition>>,
     pub(super) experiments: Vec<Arc<ExperimentDefinition>>,
+    pub(super) windows: WindowInputs,
 }
 
 pub(super) fn hash_named(hasher: &mut Sha256, kind: &str, name: &str, hash: &[u8; 32]) {
@@ -103,7 +105,8 @@ impl Compiler<'_> {
             }
             match CompiledFlow::compile(definition, &self.dependencies(&inputs, &flags)) {
                 Ok(flow) => {
-                    let sources = self.sources_of(&name, &inputs);
+                    let mut sources = self.sources_of(&name, &inputs);
+                    sources.extend(self.window_sources(&flow, &inputs.windows));
                     let served = Arc::new(ServedFlow::new(flow, key, rule_set_keys, sources));
                     self.report_flow(&name, &served, &inputs);
                     served_flows.insert(name, served);
@@ -120,7 +123,7 @@ impl Compiler<'_> {
         self.flows = Arc::new(served_flows);
     }
 
-    fn dependencies<'d>(
+    pub(super) fn dependencies<'d>(
         &'d self,
         inputs: &'d FlowInputs,
         flags: &'d FlagSet,
@@ -130,6 +133,8 @@ impl Compiler<'_> {
             lists: &inputs.lists,
             tables: &inputs.tables,
             snoozes: &inputs.snoozes,
+            flows: &inputs.windows.flows,
+            labels: &inputs.windows.labels,
             models: &self.models,
             flags,
             experiments: &inputs.experiments,
@@ -194,7 +199,7 @@ impl Compiler<'_> {
                 inputs.snoozes.insert(name.to_owned(), Arc::clone(snooze));
             }
         }
-        FlowInputs { experiments, ..inputs }
+        FlowInputs { experiments, windows: self.window_inputs(definition), ..inputs }
     }
 
     /// Returns the objects that a flow is compiled from. A flag may select any model, so all models
@@ -222,6 +227,7 @@ impl Compiler<'_> {
     ) -> [u8; 32] {
         let mut hasher = Sha256::new();
         hasher.update(flow.hash);
+        inputs.windows.hash(&mut hasher);
         for key in CompiledFlow::flags_read(definition, &inputs.rule_sets, &inputs.experiments) {
             hash_named(&mut hasher, "flag", &key, &[u8::from(flags.contains(&key)); 32]);
         }
@@ -268,6 +274,8 @@ impl Compiler<'_> {
         facts.update(format!("{:?}", definition.fields).as_bytes());
         facts.update(format!("{:?}", definition.models.keys()).as_bytes());
         facts.update([u8::from(definition.classify.is_some())]);
+        facts.update(format!("{:?}", (&definition.windows, &definition.label)).as_bytes());
+        inputs.windows.hash(&mut facts);
         let mut keys = BTreeMap::new();
         for name in inputs.rule_sets.keys() {
             let Some(set) = self.object(ObjectKind::RuleSet, name) else { continue };

@@ -4,9 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use verdict_config::definition::RuleSetDefinition;
+use verdict_config::flags::FlagSet;
 use verdict_config::{Code, Fault, ObjectId, ObjectKind, Schema};
+use verdict_decisions::CompiledFlow;
 use verdict_rules::{DerivedFacts, Environment};
 
+use super::flows::FlowInputs;
 use super::{Compiler, id_of};
 use crate::catalogue::objects::{TypedObject, TypedValue, objects_of_kind};
 use crate::catalogue::{ObjectFinding, RuleSetTests};
@@ -51,12 +54,16 @@ impl Compiler<'_> {
                 _ => {}
             }
         }
+        let windows = self.window_inputs(&flow);
+        let inputs = FlowInputs { lists, tables, windows, ..FlowInputs::default() };
+        let flags = FlagSet::default();
         let keys = flow.models.keys().map(String::as_str);
         let environment = Environment {
             schema: &Schema::new(&flow.fields).evaluated_by(self.options.limits.evaluation),
             derived: &DerivedFacts::of_flow(keys, flow.classify.is_some()),
-            lists: &lists,
-            tables: &tables,
+            windows: &CompiledFlow::named_windows(&flow, &self.dependencies(&inputs, &flags)),
+            lists: &inputs.lists,
+            tables: &inputs.tables,
             limits: self.options.limits,
         };
         match verdict_rules::compile(definition, &environment) {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use verdict_config::definition::{Outcome, Quarantine, SetLabel, SetQuery};
 use verdict_config::model::ModelValue;
-use verdict_config::{Code, TimestampMs};
+use verdict_config::{Code, FieldType, TimestampMs};
 use verdict_decisions::{CompiledFlow, DecisionRecord, OpenRecord};
 use verdict_experiments::event::UnitId;
 use verdict_experiments::label::Label;
@@ -79,7 +79,8 @@ pub(super) fn check_columns(
                 query.flow, column.name
             ))
         })?;
-        for name in fields_of(&flow, read) {
+        check_window(&flow, read)?;
+        for name in flow.window_fields(read) {
             check_field(flow.definition(), &query.training, name)?;
         }
         windows.insert(position, Arc::clone(read));
@@ -87,9 +88,20 @@ pub(super) fn check_columns(
     Ok((flow, windows))
 }
 
-fn fields_of<'a>(flow: &'a CompiledFlow, read: &WindowRead) -> impl Iterator<Item = &'a str> {
-    let slots = std::iter::once(read.key_field).chain(read.value_field);
-    slots.filter_map(|slot| Some(flow.schema().field(slot)?.0))
+/// Checks that a window is a number, and that a backfill can compute it from the flow's records.
+fn check_window(flow: &CompiledFlow, read: &WindowRead) -> Result<(), SetError> {
+    let problem = if !matches!(read.result, FieldType::Int | FieldType::Decimal | FieldType::Float)
+    {
+        "is no number"
+    } else if read.counted_flow(flow.name()) != &**flow.name() {
+        "counts another flow"
+    } else if read.counts_labels() {
+        "counts labels"
+    } else {
+        return Ok(());
+    };
+    let text = &read.text;
+    Err(SetError::invalid(format!("a set cannot have {text}, which {problem}: remove the column")))
 }
 
 /// Reads one page. Blocking.
@@ -281,7 +293,7 @@ impl Reader<'_> {
     /// Returns whether a past version of the flow took a field as sensitive that the set may not have.
     fn hides_column(&self, flow: &CompiledFlow) -> bool {
         let columns = self.query.columns.iter().map(|column| column.name.as_str());
-        let of_windows = self.windows.values().flat_map(|read| fields_of(&self.served, read));
+        let of_windows = self.windows.values().flat_map(|read| self.served.window_fields(read));
         let allowed = self.served.definition().training.iter().flat_map(|it| &it.sensitive);
         columns.chain(of_windows).any(|name| {
             flow.schema().slot(name).is_some_and(|slot| flow.is_sensitive(slot))
@@ -300,16 +312,19 @@ impl Reader<'_> {
         let mut pending = Vec::new();
         for (position, column) in self.query.columns.iter().enumerate() {
             let (cell, list) = match self.windows.get(&position) {
-                Some(read) => (flow.recorded_window(&read.text, record), &mut pending),
+                Some(read) => (flow.recorded_window(&self.served, read, record), &mut pending),
                 None => (flow.recorded_cell(column, &input), &mut draft.absent),
             };
             list.extend(cell.is_none().then_some(position));
             draft.row.cells.push(cell.unwrap_or(ModelValue::Missing));
         }
         if !pending.is_empty() {
-            let events = self.events_of(record).events.into_iter();
-            let series = events.map(|(column, series, _)| (column, series));
-            draft.windows = series.filter(|(column, _)| pending.contains(column)).collect();
+            let series = |column: usize| {
+                let read = self.windows.get(&column)?;
+                let key = self.served.recorded_key(read, &input)?;
+                Some((column, self.core.recording.journal.series(&self.query.flow, read, &key).0))
+            };
+            draft.windows = pending.into_iter().filter_map(series).collect();
         }
         Ok(draft)
     }

@@ -81,7 +81,8 @@ pub fn plan_query(
 
 /// Returns whether a column is the call of a window. No field has a parenthesis in its name.
 pub(super) fn is_window(column: &str) -> bool {
-    column.starts_with("window_") && column.contains('(')
+    column.starts_with(verdict_rules::WINDOW_PREFIX)
+        || (column.starts_with("window_") && column.contains('('))
 }
 
 /// Checks that a field is not sensitive, or that both the flow and the query allow it.

@@ -5,6 +5,7 @@ mod checks;
 mod flags;
 mod models;
 mod snoozes;
+mod windows;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use verdict_config::definition::{
     Effect, ExperimentDefinition, FlowDefinition, RuleDefinition, RuleSetDefinition,
 };
 use verdict_config::{Code, EvaluationVersion, Fault, Faults, ObjectKind, Schema};
-use verdict_rules::{DerivedFacts, Environment, Phase, WindowRead};
+use verdict_rules::{DerivedFacts, Environment, Phase, WindowCounter, WindowRead};
 
 use super::sets::{FlowSet, SetUse};
 use super::{
@@ -38,6 +39,10 @@ impl CompiledFlow {
     ) -> Result<Self, FlowError> {
         let mut compiler = Compiler::new(definition, dependencies);
         compiler.check();
+        if !compiler.named_windows() {
+            // The rules that read an invalid window would only add misleading faults.
+            return Err(compiler.into_error());
+        }
         compiler.sets();
         compiler.segments();
         compiler.models();
@@ -74,6 +79,7 @@ struct Compiler<'a> {
     sets: Vec<FlowSet>,
     segments: Option<FlowSet>,
     windows: Vec<Arc<WindowRead>>,
+    counters: Vec<WindowCounter>,
     models: BTreeMap<String, Arc<FlowModel>>,
     experiments: Vec<FlowExperiment>,
     arm_models: Vec<(Stage, Choice)>,
@@ -96,6 +102,7 @@ impl<'a> Compiler<'a> {
             sets: Vec::new(),
             segments: None,
             windows: Vec::new(),
+            counters: Vec::new(),
             models: BTreeMap::new(),
             experiments: Vec::new(),
             arm_models: Vec::new(),
@@ -241,6 +248,7 @@ impl<'a> Compiler<'a> {
         Environment {
             schema: &self.schema,
             derived: &self.derived,
+            windows: self.windows.get(..self.counters.len()).unwrap_or_default(),
             lists: self.dependencies.lists,
             tables: self.dependencies.tables,
             limits: self.dependencies.limits,
@@ -312,6 +320,15 @@ impl<'a> Compiler<'a> {
         self.objects.push(ObjectFaults { kind, name: name.to_owned(), faults });
     }
 
+    fn into_error(mut self) -> FlowError {
+        if !self.faults.is_empty() {
+            let name = self.definition.flow.clone();
+            self.objects
+                .insert(0, ObjectFaults { kind: ObjectKind::Flow, name, faults: self.faults });
+        }
+        FlowError { objects: self.objects }
+    }
+
     fn finish(
         mut self,
         classify: Option<ClassifyStage>,
@@ -320,25 +337,8 @@ impl<'a> Compiler<'a> {
         snoozes: Snoozes,
     ) -> Result<CompiledFlow, FlowError> {
         self.check_cost();
-        if !self.faults.is_empty() {
-            let own = ObjectFaults {
-                kind: ObjectKind::Flow,
-                name: self.definition.flow.clone(),
-                faults: std::mem::take(&mut self.faults),
-            };
-            self.objects.insert(0, own);
-        }
-        if !self.objects.is_empty() {
-            return Err(FlowError { objects: self.objects });
-        }
-        if let Some(window) = self.windows.first() {
-            let more = if self.windows.len() > 1 { " and others" } else { "" };
-            let message = format!(
-                "{}{more}: windows count on each node alone, so requests with one key must reach one \
-                 node (docs/cluster.md)",
-                window.text
-            );
-            self.finding("rules", message);
+        if !self.faults.is_empty() || !self.objects.is_empty() {
+            return Err(self.into_error());
         }
         let expected =
             |field: &verdict_config::Field| field.need == verdict_config::Presence::Expected;
@@ -356,11 +356,13 @@ impl<'a> Compiler<'a> {
             unit_name: self.definition.unit.as_deref().unwrap_or("unit").into(),
             segment_levels: self.definition.score.segments.iter().map(|s| s.levels).collect(),
             switches: switch_flags(self.definition, &self.flags),
+            counted_flows: self.counted_flows(),
             definition: self.definition.clone(),
             schema: self.schema,
             sets: self.sets,
             segments: self.segments,
             windows: self.windows,
+            counters: self.counters,
             models: self.models,
             incompatibilities: self.incompatibilities,
             classify,
@@ -412,6 +414,10 @@ impl<'a> Compiler<'a> {
         }
         if let Some(set) = &self.segments {
             member("segments", set.compiled.content_hash().as_bytes());
+        }
+        // Named windows also depend on the counted flow's types and label.
+        for read in self.counters.iter().map(WindowCounter::read) {
+            member(&read.series_text(), read.result.as_str().as_bytes());
         }
         for (name, model) in &self.models {
             member(name, model.interface.content_hash.as_bytes());

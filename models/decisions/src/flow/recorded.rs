@@ -26,19 +26,41 @@ impl CompiledFlow {
         Some(cell(column.kind, value.as_ref()))
     }
 
-    /// Returns a window of the flow by the text of its call, in any spelling.
+    /// Returns the key by which a decision with this input reads one of this flow's windows.
+    #[must_use]
+    pub fn recorded_key(&self, read: &WindowRead, input: &Map<String, Json>) -> Option<Value> {
+        let (name, field) = self.schema.field(read.key_field)?;
+        read_value_as(field, input.get(name)?, Decimals::Rounded).ok()
+    }
+
+    /// Returns a window of the flow by `windows.NAME` or by the text of its call, in any spelling.
     #[must_use]
     pub fn find_window(&self, call: &str) -> Option<&Arc<WindowRead>> {
         let text = self.canonical_window(call);
         self.windows.iter().find(|read| read.text == text)
     }
 
-    /// Returns the value of a window in a record of this flow. Returns `None` if the flow has no
-    /// such window, or if the decision read no complete windows.
+    /// Returns the position of the window that has the values of a window of another version.
+    pub(crate) fn position_of(&self, version: &Self, read: &WindowRead) -> Option<usize> {
+        let key = version.schema.field(read.key_field)?.0;
+        let has_key = |own: &WindowRead| self.schema.slot(key) == Some(own.key_field);
+        let is_same = |own: &Arc<WindowRead>| own.has_same_value(read) && has_key(own);
+        // A flow may read one series both exactly and not.
+        let alike = self.windows.iter().position(|own| is_same(own) && own.exact == read.exact);
+        alike.or_else(|| self.windows.iter().position(is_same))
+    }
+
+    /// Returns the value that a window of any version has in a record of this flow. Returns `None`
+    /// if this flow has no such window, or if the decision read no complete windows.
     #[must_use]
-    pub fn recorded_window(&self, text: &str, record: &DecisionRecord) -> Option<ModelValue> {
+    pub fn recorded_window(
+        &self,
+        version: &Self,
+        read: &WindowRead,
+        record: &DecisionRecord,
+    ) -> Option<ModelValue> {
         let open = &record.open;
-        let position = self.windows.iter().position(|read| read.text == text)?;
+        let position = self.position_of(version, read)?;
         if !open.windows_read || open.windows_partial {
             return None;
         }

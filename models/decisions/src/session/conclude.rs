@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use smallvec::SmallVec;
+use verdict_config::EvaluationVersion;
 use verdict_config::definition::Outcome;
 use verdict_config::model::{CUT_KERNEL_PREFIX, FALLBACK_KERNEL_SUFFIX};
-use verdict_config::schema::{Decimals, read_value_as};
-use verdict_config::{EvaluationVersion, Facts, Field, TimestampMs, Value};
-use verdict_rules::Scratch;
+use verdict_rules::{DecisionFacts, Scratch};
 
 use super::assess::StageOutputs;
 use super::outputs::{class_of, risk_of};
@@ -18,7 +17,7 @@ use crate::decision::{
     Alternative, Classification, ControlGroup, Decision, ModelReport, Risk, RiskSource,
     RulesReport, ShadowReport, WindowsReport, first_experiment, shown_probability,
 };
-use crate::flow::{CompiledFlow, FlowModel};
+use crate::flow::FlowModel;
 use crate::record::{
     DecisionRecord, OpenRecord, SensitiveRecord, StoredCall, StoredFlag, StoredScores, StoredValue,
 };
@@ -35,7 +34,7 @@ impl Session {
         }
         let record = self.record(&decision);
         CompletedDecision {
-            window_events: self.window_events(),
+            window_events: self.window_events(Some(decision.outcome), scratch),
             unit: self.inputs.unit.clone(),
             decision,
             record,
@@ -332,11 +331,21 @@ impl Session {
             .then_some(WindowsReport { lag_ms: self.windows.lag_ms, partial: self.windows.partial })
     }
 
-    fn window_events(&self) -> Vec<WindowEvent> {
+    /// Returns the events that this request adds to its exact windows. They depend on the input
+    /// alone, so they are known before the rules run.
+    #[must_use]
+    pub fn exact_events(&self) -> Vec<WindowEvent> {
+        let mut events = self.window_events(None, &mut Scratch::new());
+        events.retain(|event| event.read.exact);
+        events
+    }
+
+    fn window_events(&self, outcome: Option<Outcome>, scratch: &mut Scratch) -> Vec<WindowEvent> {
         if self.inputs.test {
             return Vec::new();
         }
-        events(&self.inputs.flow, &self.inputs.facts, self.inputs.as_of)
+        let decision = DecisionFacts { as_of: self.inputs.as_of, outcome, label: None };
+        self.inputs.flow.own_window_events(&self.inputs.facts, decision, scratch)
     }
 
     fn record(&self, decision: &Decision) -> DecisionRecord {
@@ -438,32 +447,4 @@ fn stored(key: &Arc<str>, flag: &super::ResolvedFlag) -> StoredFlag {
             FlagValue::Other(value) => Some(value.to_string().into()),
         },
     }
-}
-
-impl CompiledFlow {
-    /// Returns the events that a recorded decision adds to the windows of this version of its flow.
-    /// A node uses them to restore its counts after a restart, and to fill new windows. Fields that
-    /// do not fit, or whose unit was erased, add nothing. Tests add nothing.
-    #[must_use]
-    pub fn window_events(&self, record: &DecisionRecord) -> Vec<WindowEvent> {
-        let Some(input) = record.input().ok().filter(|_| !record.open.test) else {
-            return Vec::new();
-        };
-        let read = |(name, field): (&str, &Field)| {
-            let json = input.get(name).filter(|json| !json.is_null())?;
-            read_value_as(field, json, Decimals::Rounded).ok()
-        };
-        let facts = Facts { slots: self.schema.fields().map(read).collect() };
-        events(self, &facts, record.open.as_of)
-    }
-}
-
-/// Returns the events that facts add to a flow's windows.
-fn events(flow: &CompiledFlow, facts: &Facts, at: TimestampMs) -> Vec<WindowEvent> {
-    let events = flow.windows.iter().filter_map(|read| {
-        let key: &Value = facts.get(read.key_field)?;
-        let value = read.value_field.and_then(|slot| facts.get(slot)).cloned();
-        Some(WindowEvent { read: Arc::clone(read), key: key.clone(), value, at })
-    });
-    events.collect()
 }

@@ -20,7 +20,7 @@ impl Session {
     pub fn share_windows(&mut self, other: &Self) {
         for query in &self.queries {
             let mut others = other.queries.iter();
-            let same = others.find(|it| it.read.text == query.read.text && it.key == query.key);
+            let same = others.find(|it| it.read.has_same_value(&query.read) && it.key == query.key);
             let Some(same) = same else { continue };
             let value = other.windows.values[same.position].clone();
             Arc::make_mut(&mut self.windows).values[query.position] =

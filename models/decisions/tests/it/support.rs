@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value as Json, json};
 use verdict_config::definition::{
-    ExperimentDefinition, FlowDefinition, ListDefinition, SnoozeDefinition, TableDefinition,
-    hash_unit,
+    ExperimentDefinition, FlowDefinition, LabelDefinition, ListDefinition, SnoozeDefinition,
+    TableDefinition, hash_unit,
 };
 use verdict_config::flags::{FlagSet, FlagSources};
 use verdict_config::model::{ColumnKind, ModelColumn, ModelScores, ModelTask};
@@ -31,6 +31,8 @@ pub struct World {
     pub rule_sets: BTreeMap<String, RuleSetDependency>,
     pub lists: BTreeMap<String, Arc<ListDefinition>>,
     pub tables: BTreeMap<String, Arc<TableDefinition>>,
+    pub other_flows: BTreeMap<String, Arc<FlowDefinition>>,
+    pub labels: BTreeMap<String, Arc<LabelDefinition>>,
     pub models: BTreeMap<String, Arc<ModelInterface>>,
     pub flags: FlagSet,
     pub flag_bodies: BTreeMap<String, Json>,
@@ -189,6 +191,8 @@ impl World {
             lists: &self.lists,
             snoozes: &self.snooze_objects,
             tables: &self.tables,
+            flows: &self.other_flows,
+            labels: &self.labels,
             models: &self.models,
             flags: &self.flags,
             experiments: &self.experiments,

@@ -1,4 +1,4 @@
-//! Type checks of calls: functions over texts, lists, tables, windows and times.
+//! Type checks of calls: functions over texts, lists, tables and times.
 
 use verdict_config::{Code, EvaluationVersion, FieldType, TimestampMs};
 
@@ -6,13 +6,12 @@ use super::calendar::is_calendar;
 use super::{Checker, Typed, describe_node, pattern};
 use crate::duration;
 use crate::expression::{AtomKind, Condition, Constant, NameCall, Search, Term, Type};
-use crate::resources::window_result;
 use crate::syntax::{Node, NodeKind, hints};
 use crate::unknown_names::unknown_name;
-use crate::{FactNames, Slot, WindowFunction, WindowRead};
+use crate::{FactNames, Slot, WINDOW_PREFIX, WindowFunction};
 
 /// Names of all functions, for messages.
-const FUNCTIONS: [&str; 33] = [
+const FUNCTIONS: [&str; 34] = [
     "contains",
     "startsWith",
     "endsWith",
@@ -30,6 +29,7 @@ const FUNCTIONS: [&str; 33] = [
     "window_max",
     "window_mean",
     "window_distinct",
+    "window_last",
     "timestamp",
     "duration",
     "int",
@@ -78,12 +78,7 @@ impl Checker<'_, '_> {
             ("decimal", [number]) => self.convert(number, Type::Decimal),
             (name, arguments) if is_calendar(name) => self.calendar(node, name, arguments),
             _ => match WindowFunction::ALL.into_iter().find(|known| known.as_str() == name) {
-                Some(function) => self.window(node, function, arguments).map(|read| {
-                    let of = Type::of(read.result);
-                    let slot = self.builder.window(read);
-                    self.reads.push(slot);
-                    Typed::Term(Term::Fact(slot, of), of)
-                }),
+                Some(function) => self.window_call(node, function, arguments),
                 None => self.add_unknown_call(node, name, arguments.len()),
             },
         }
@@ -115,9 +110,13 @@ impl Checker<'_, '_> {
             NodeKind::Name(name) if &**name == "as_of" && self.resolve(name).is_none() => {
                 return Some(Typed::Condition(Condition::Constant(true)));
             }
+            NodeKind::Name(name) if name.starts_with(WINDOW_PREFIX) => {
+                self.named_window(fact, name)?.0
+            }
             NodeKind::Name(_) => self.fact(fact)?.0,
-            NodeKind::Call(..) => match self.check(fact, None)? {
+            NodeKind::Call(name, _) => match self.check(fact, None)? {
                 Typed::Term(Term::Fact(slot, _), _) => slot,
+                Typed::Condition(_) if name.starts_with("window_") => *self.reads.last()?,
                 _ => return self.add_type_fault(fact, "has takes a field or a window"),
             },
             _ => return self.add_type_fault(fact, "has takes a field or a window"),
@@ -133,11 +132,14 @@ impl Checker<'_, '_> {
     }
 
     /// Checks a node that must name a fact.
-    fn fact(&mut self, node: &Node) -> Option<(Slot, FieldType)> {
+    pub(super) fn fact(&mut self, node: &Node) -> Option<(Slot, FieldType)> {
         let NodeKind::Name(name) = &node.kind else {
             let message = format!("expected a field's name, found {}", describe_node(node));
             return self.add_type_fault(node, &message);
         };
+        if name.starts_with(WINDOW_PREFIX) {
+            return self.add_type_fault(node, &format!("expected a field, and {name} is a window"));
+        }
         let Some(found) = self.resolve(name) else {
             let environment = self.builder.environment;
             let names = FactNames { schema: environment.schema, derived: environment.derived };
@@ -281,7 +283,7 @@ impl Checker<'_, '_> {
 
     fn listed(&mut self, node: &Node, list: &Node, field: &Node) -> Option<Typed> {
         let mark = self.reads.len();
-        let is_field = matches!(field.kind, NodeKind::Name(_));
+        let is_field = matches!(&field.kind, NodeKind::Name(it) if !it.starts_with(WINDOW_PREFIX));
         let subject = if is_field || !self.evaluates_by(EvaluationVersion::V2) {
             self.texts_fact(field).map(Ok)
         } else {
@@ -360,7 +362,7 @@ impl Checker<'_, '_> {
         }
     }
 
-    fn duration_literal(&mut self, node: &Node) -> Option<i64> {
+    pub(super) fn duration_literal(&mut self, node: &Node) -> Option<i64> {
         let text = self.literal(node, "a duration")?;
         match duration::parse_ms(text) {
             Some(milliseconds) => Some(milliseconds),
@@ -385,90 +387,6 @@ impl Checker<'_, '_> {
                 self.add_type_fault(node, &format!("{} is {of} and no number", describe_node(node)))
             }
         }
-    }
-
-    /// Checks a call of a window function.
-    pub(crate) fn window(
-        &mut self,
-        node: &Node,
-        function: WindowFunction,
-        arguments: &[Node],
-    ) -> Option<WindowRead> {
-        let mark = self.reads.len();
-        let (length, key, value) = match (function, arguments) {
-            (WindowFunction::Count, [length, key]) => (length, key, None),
-            (WindowFunction::Count, _) | (_, [] | [_] | [_, _]) => {
-                return self.window_usage(node, function, arguments.len());
-            }
-            (_, [length, key, value]) => (length, key, Some(value)),
-            _ => return self.window_usage(node, function, arguments.len()),
-        };
-        let window_ms = self.window_ms(length);
-        let key_field = self.fact(key);
-        let value_field = value.map(|value| self.fact(value));
-        // A window's value is a fact of its own. The rule does not read the facts that it is
-        // computed from.
-        self.reads.truncate(mark);
-        let (window_ms, key_field) = (window_ms?, key_field?);
-        if self.is_derived(key_field.0)
-            || value_field.flatten().is_some_and(|v| self.is_derived(v.0))
-        {
-            return self.add_type_fault(node, "windows count input fields, not what stages derive");
-        }
-        if key_field.1 == FieldType::Set {
-            return self.add_type_fault(key, "a set cannot be the key of a window");
-        }
-        let value_field = match value_field {
-            Some(found) => Some(found?),
-            None => None,
-        };
-        if let (Some(value), Some((_, of))) = (value, value_field) {
-            let number = Type::of(of).is_number();
-            if !number && function != WindowFunction::Distinct {
-                let message =
-                    format!("{} is {}, expected a number", describe_node(value), of.as_str());
-                return self.add_type_fault(value, &message);
-            }
-        }
-        let length = duration::canonical(window_ms);
-        let text = match value {
-            None => format!("{}(\"{length}\", {key})", function.as_str()),
-            Some(value) => format!("{}(\"{length}\", {key}, {value})", function.as_str()),
-        };
-        Some(WindowRead {
-            function,
-            window_ms,
-            key_field: key_field.0,
-            value_field: value_field.map(|(slot, _)| slot),
-            result: window_result(function, value_field.map(|(_, of)| of)),
-            text,
-            exact: false,
-            named: None,
-        })
-    }
-
-    fn is_derived(&self, slot: Slot) -> bool {
-        (self.builder.built.derived_from..self.builder.built.windows_from).contains(&slot)
-    }
-
-    fn window_ms(&mut self, node: &Node) -> Option<u64> {
-        let milliseconds = self.duration_literal(node)?;
-        let length = u64::try_from(milliseconds).unwrap_or(0);
-        if (1_000..=crate::window::WINDOW_MS_MAX).contains(&length) {
-            return Some(length);
-        }
-        self.add_type_fault(node, "a window is 1 second to 90 days long")
-    }
-
-    fn window_usage(
-        &mut self,
-        node: &Node,
-        function: WindowFunction,
-        count: usize,
-    ) -> Option<WindowRead> {
-        let usage = usage(function.as_str()).unwrap_or_default();
-        let name = function.as_str();
-        self.add_type_fault(node, &format!("{name} does not take {count} arguments: write {usage}"))
     }
 }
 
@@ -502,12 +420,6 @@ fn usage(name: &str) -> Option<&'static str> {
         "getMonth" => "time.getMonth() or time.getMonth(\"Europe/Berlin\")",
         "getFullYear" => "time.getFullYear() or time.getFullYear(\"Europe/Berlin\")",
         "date" => "time.date() or time.date(\"Europe/Berlin\")",
-        "window_count" => "window_count(\"24h\", key)",
-        "window_sum" => "window_sum(\"24h\", key, amount)",
-        "window_min" => "window_min(\"24h\", key, amount)",
-        "window_max" => "window_max(\"24h\", key, amount)",
-        "window_mean" => "window_mean(\"24h\", key, amount)",
-        "window_distinct" => "window_distinct(\"24h\", key, field)",
         _ => return None,
     })
 }

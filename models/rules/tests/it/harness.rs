@@ -89,6 +89,7 @@ impl World {
 
     pub fn environment(&self) -> Environment<'_> {
         Environment {
+            windows: &[],
             schema: &self.schema,
             derived: &self.derived,
             lists: &self.lists,

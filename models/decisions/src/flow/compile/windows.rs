@@ -1,0 +1,124 @@
+//! Compilation of a flow's named windows. They come first, because rule sets read them.
+
+use std::sync::Arc;
+
+use verdict_config::definition::{
+    FlowDefinition, LabelValue, WindowAggregate, WindowDefinition, allows_region,
+};
+use verdict_config::{ChangeRejection, Code, Fault, Faults, Schema};
+use verdict_rules::{CounterContext, WindowCounter, WindowRead};
+
+use super::Compiler;
+use crate::dependencies::FlowDependencies;
+use crate::flow::{CompiledFlow, FlowFinding};
+
+impl CompiledFlow {
+    /// Returns the named windows of a flow, for a rule set that is compiled without its flow. Those
+    /// with faults are left out.
+    #[must_use]
+    pub fn named_windows(
+        definition: &FlowDefinition,
+        dependencies: &FlowDependencies<'_>,
+    ) -> Vec<Arc<WindowRead>> {
+        let mut compiler = Compiler::new(definition, dependencies);
+        compiler.named_windows();
+        compiler.windows
+    }
+}
+
+impl Compiler<'_> {
+    /// Compiles the named windows, and returns whether all are valid.
+    pub(super) fn named_windows(&mut self) -> bool {
+        let definition = self.definition;
+        if definition.fields.contains_key("exact") {
+            let message = "exact is a word of windows, as in window_count(\"1h\", key, exact): \
+                           rename the field";
+            let refusal = Some(ChangeRejection::new(Code::InvalidName));
+            self.findings
+                .push(FlowFinding { refusal, ..FlowFinding::new("fields.exact", message) });
+        }
+        for (name, window) in &definition.windows {
+            let path = format!("windows.{name}");
+            match self.compile_window(name, window) {
+                Ok(counter) => {
+                    self.add_window_findings(&path, window, &counter);
+                    self.windows.push(Arc::clone(counter.read()));
+                    self.counters.push(counter);
+                }
+                Err(faults) => self.faults.extend(faults.into_iter().map(|it| it.under(&path))),
+            }
+        }
+        self.counters.len() == definition.windows.len()
+    }
+
+    fn compile_window(
+        &self,
+        name: &str,
+        window: &WindowDefinition,
+    ) -> Result<WindowCounter, Faults> {
+        let FlowDependencies { flows, labels, lists, tables, limits, .. } = *self.dependencies;
+        let other_flow = window.flow.as_deref().filter(|flow| *flow != self.definition.flow);
+        let counted = match other_flow {
+            None => self.definition,
+            Some(flow) => flows.get(flow).ok_or_else(|| {
+                let message = format!(
+                    "there is no flow {flow}: correct the name, or remove this window together \
+                     with that flow"
+                );
+                vec![Fault::new(Code::UnknownReference, "flow", message)]
+            })?,
+        };
+        self.check_regions(counted)?;
+        let context = CounterContext {
+            schema: &self.schema,
+            other_flow,
+            counted: &Schema::new(&counted.fields).evaluated_by(limits.evaluation),
+            label: counted.label.as_ref().and_then(|label| labels.get(label)).map(Arc::as_ref),
+            lists,
+            tables,
+            limits,
+        };
+        WindowCounter::compile(name, window, &context)
+    }
+
+    /// Checks that the counted flow's windows reach every node that serves this flow.
+    fn check_regions(&self, counted: &FlowDefinition) -> Result<(), Faults> {
+        let (own, allowed) = (&self.definition.regions, &counted.regions);
+        let is_within = !own.is_empty() && own.iter().all(|region| allows_region(allowed, region));
+        if allowed.is_empty() || is_within {
+            return Ok(());
+        }
+        let message = format!(
+            "the windows of flow {} stay in its regions ({}): limit this flow to them with `regions`",
+            counted.flow,
+            allowed.join(", ")
+        );
+        Err(vec![Fault::new(Code::InvalidValue, "flow", message)])
+    }
+
+    fn add_window_findings(&mut self, path: &str, window: &WindowDefinition, it: &WindowCounter) {
+        if window.of == WindowAggregate::Count && window.value.is_some() {
+            self.finding(format!("{path}.value"), "a count has no value, so this has no effect");
+        }
+        let has_negative = |rules: &[verdict_config::definition::LabelRule]| {
+            rules.iter().any(|rule| rule.means == LabelValue::Negative)
+        };
+        if let Some(label) = it.label().filter(|label| !has_negative(&label.outcomes))
+            && window.condition.as_ref().is_some_and(|text| text.contains("negative"))
+        {
+            let message = format!(
+                "no outcome of label {} means negative, and silence is no event: windows see only \
+                 its positive labels",
+                label.label
+            );
+            self.finding(format!("{path}.where"), message);
+        }
+    }
+
+    /// Returns the flows that the windows count, sorted.
+    pub(super) fn counted_flows(&self) -> Vec<Arc<str>> {
+        let names = self.windows.iter().map(|read| read.counted_flow(&self.definition.flow));
+        let names: std::collections::BTreeSet<&str> = names.collect();
+        names.into_iter().map(Arc::from).collect()
+    }
+}
