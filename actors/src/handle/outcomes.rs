@@ -80,6 +80,7 @@ impl Handle {
         let mut faults = Faults::new();
         let (state, now) = (self.serving(), crate::clock::now());
         let readers = meaning::Readers::new(&state);
+        let of_windows = state.outcomes_of_windows();
         for (position, outcome) in outcomes.iter().enumerate() {
             let too_early = (outcome.source.is_some() && !self.records_senders()).then(|| {
                 let message = format!(
@@ -91,6 +92,7 @@ impl Handle {
             let found = (check_outcome(outcome.clone()).err().into_iter().flatten())
                 .chain(too_early)
                 .chain(readers.check_value(outcome))
+                .chain(meaning::check_target(outcome, &of_windows))
                 .chain(meaning::check_time(outcome, now));
             faults.extend(found.map(|fault| fault.under(&format!("outcomes[{position}]"))));
         }

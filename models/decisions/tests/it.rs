@@ -24,6 +24,7 @@ mod it {
     pub mod hierarchy;
     pub mod lattice;
     pub mod models;
+    pub mod named_windows;
     pub mod principal_reasons;
     pub mod properties;
     pub mod record;

@@ -1,4 +1,6 @@
 //! Windows, placement and elections across nodes and regions, on real processes.
 
+#[path = "regions/language.rs"]
+mod language;
 #[path = "regions/support.rs"]
 mod support;

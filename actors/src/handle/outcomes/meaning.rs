@@ -4,6 +4,7 @@
 //! because a metric changed while it waited in an outbox.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde_json::Value as Json;
 use verdict_config::{Code, Fault, TimestampMs};
@@ -80,6 +81,21 @@ impl<'a> Readers<'a> {
         };
         Some(Fault::new(Code::OutcomeInvalid, "value", message))
     }
+}
+
+/// Rejects an outcome of a unit if a window counts its label. It would label every earlier decision
+/// of the unit, so it is no single event, and the window would miss it unnoticed.
+pub(super) fn check_target(
+    outcome: &NewOutcomeInput,
+    of_windows: &BTreeMap<String, Arc<str>>,
+) -> Option<Fault> {
+    let flow = of_windows.get(&outcome.metric).filter(|_| outcome.decision_id.is_none())?;
+    let message = format!(
+        "a window of flow {flow} counts {:?} by the fields of its decision: send the decision_id in \
+         place of the unit",
+        outcome.metric
+    );
+    Some(Fault::new(Code::OutcomeInvalid, "decision_id", message))
 }
 
 /// Rejects a time far in the future.

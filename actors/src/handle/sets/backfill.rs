@@ -1,4 +1,4 @@
-//! Windows that a decision did not read, computed afterwards from the journal of its node.
+//! Windows that a decision did not read, computed afterwards from the journals of all nodes.
 //!
 //! The events pass through the same series as on the decision path, in the same order. A row reads
 //! its series before its own event counts. Only the series of waiting rows are kept.
@@ -13,7 +13,7 @@ use super::extraction::WindowColumns;
 use super::pages::DecisionEvents;
 use super::selection::{RowKey, Selection};
 
-/// The windows of one node's rows.
+/// The windows of a set's rows.
 pub(super) struct Backfill<'a> {
     windows: &'a WindowColumns,
     /// By column and series.
@@ -23,9 +23,9 @@ pub(super) struct Backfill<'a> {
 }
 
 impl<'a> Backfill<'a> {
-    pub fn new(windows: &'a WindowColumns, selection: &Selection, node: u16) -> Self {
+    pub fn new(windows: &'a WindowColumns, selection: &Selection) -> Self {
         let (mut series, mut waiting) = (HashMap::new(), HashMap::new());
-        for (key, (_, draft)) in selection.rows.iter().filter(|(_, row)| row.0 == Some(node)) {
+        for (key, (_, draft)) in selection.rows.iter().filter(|(_, row)| row.0.is_some()) {
             for &(column, id) in &draft.windows {
                 let Some(read) = windows.get(&column) else { continue };
                 let Some(span) = WindowSpan::new(read.window_ms) else { continue };

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use verdict_config::Code;
 use verdict_config::definition::{SetManifest, SetQuery, SetSource};
 use verdict_config::model::{ColumnKind, ModelColumn, ModelValue};
+use verdict_config::{Code, TimestampMs};
 use verdict_decisions::CompiledFlow;
 use verdict_experiments::event::UnitId;
 use verdict_learning::set::TrainingSet;
@@ -13,7 +13,7 @@ use verdict_learning::set::TrainingSet;
 use super::backfill::Backfill;
 use super::extraction::{WindowColumns, check_columns};
 use super::file::content_hash;
-use super::pages::{DraftRow, Page, PageRequest};
+use super::pages::{DecisionEvents, DraftRow, Page, PageRequest};
 use super::selection::Selection;
 use super::tables::Table;
 use super::{Handle, LeftOut, SetError, is_erased};
@@ -60,9 +60,7 @@ impl Handle {
         for &node in nodes {
             gathering.add_rows(node).await?;
         }
-        for &node in nodes {
-            gathering.fill_windows(node, &windows).await?;
-        }
+        gathering.fill_windows(nodes, &windows).await?;
         let (selection, query, nodes) = (gathering.selection, query.clone(), nodes.to_vec());
         self.set_work(move |core| {
             let selection = add_tables(core, &flow, &query, selection)?;
@@ -70,6 +68,16 @@ impl Handle {
         })
         .await
     }
+}
+
+/// The events of one node's journal that a backfill has not counted yet.
+struct EventStream {
+    node: u16,
+    page: std::vec::IntoIter<DecisionEvents>,
+    /// The start of the next page; `None` for the first.
+    from: Option<Place>,
+    is_last_page: bool,
+    pages: usize,
 }
 
 struct Gathering<'a, J> {
@@ -106,22 +114,47 @@ impl<J: Journals> Gathering<'_, J> {
         Err(invalid_pages(node))
     }
 
-    async fn fill_windows(&mut self, node: u16, windows: &WindowColumns) -> Result<(), SetError> {
-        let mut backfill = Backfill::new(windows, &self.selection, node);
+    /// Passes the events of all nodes through the backfill, in the order of their decisions' ids.
+    async fn fill_windows(
+        &mut self,
+        nodes: &[u16],
+        windows: &WindowColumns,
+    ) -> Result<(), SetError> {
+        let mut backfill = Backfill::new(windows, &self.selection);
         let Some(since) = backfill.since() else { return Ok(()) };
-        let mut from = None;
-        for _ in 0..PAGES_MAX {
-            let page = self.read(node, PageRequest::Events { from, since }).await?;
-            page.events.iter().for_each(|decision| backfill.add(decision, &mut self.selection));
-            if page.next.is_none() || backfill.is_done() {
-                return Ok(());
-            }
-            if page.next <= from {
-                break;
-            }
-            from = page.next;
+        let mut streams = Vec::with_capacity(nodes.len());
+        for &node in nodes {
+            let page = Vec::new().into_iter();
+            let mut stream = EventStream { node, page, from: None, is_last_page: false, pages: 0 };
+            self.refill(&mut stream, since).await?;
+            streams.push(stream);
         }
-        Err(invalid_pages(node))
+        while !backfill.is_done() {
+            let heads = streams.iter_mut().filter(|stream| stream.page.len() > 0);
+            let next_id =
+                |stream: &EventStream| stream.page.as_slice().first().map(|it| it.decision);
+            let Some(stream) = heads.min_by_key(|stream| next_id(stream)) else { break };
+            if let Some(decision) = stream.page.next() {
+                backfill.add(&decision, &mut self.selection);
+            }
+            self.refill(stream, since).await?;
+        }
+        Ok(())
+    }
+
+    /// Reads pages until the stream has an event or its journal ends.
+    async fn refill(&self, stream: &mut EventStream, since: TimestampMs) -> Result<(), SetError> {
+        while stream.page.len() == 0 && !stream.is_last_page {
+            let page =
+                self.read(stream.node, PageRequest::Events { from: stream.from, since }).await?;
+            stream.pages += 1;
+            if stream.pages > PAGES_MAX || (page.next.is_some() && page.next <= stream.from) {
+                return Err(invalid_pages(stream.node));
+            }
+            (stream.from, stream.is_last_page) = (page.next, page.next.is_none());
+            stream.page = page.events.into_iter();
+        }
+        Ok(())
     }
 }
 

@@ -71,6 +71,6 @@ pub(super) struct DecisionEvents {
     pub decision: u128,
     /// The decision's `as_of`.
     pub at: TimestampMs,
-    /// Column, series and value. A series is the serving node's keyed hash of window and key.
+    /// Column, series and value. A series is the keyed hash of window and key.
     pub events: Vec<(usize, u128, Option<StoredValue>)>,
 }

@@ -259,6 +259,16 @@ impl CompiledFlow {
             let key = json.and_then(|json| read_value_as(field, json, self.schema.decimals()).ok());
             keys.extend(key.map(|key| (read, key)));
         }
+        // A request also adds under each `source_key`, which later requests read as their key.
+        for (window, read) in self.definition.windows.values().zip(&self.windows) {
+            let added = || {
+                let (name, field) =
+                    self.schema.field(self.schema.slot(window.source_key.as_ref()?)?)?;
+                let key = read_value_as(field, input.get(name)?, self.schema.decimals()).ok()?;
+                Some((self.windows.iter().find(|first| first.key_field == read.key_field)?, key))
+            };
+            keys.extend(added().filter(|_| read.counted_flow(&self.name) == &*self.name));
+        }
         keys
     }
 

@@ -111,3 +111,52 @@ impl Last {
         self.count > 0 && Self::decode(&self.value).is_some()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::window::{WindowFunction, WindowMeasure, WindowSeries, WindowSpan, read_merged};
+
+    fn series() -> WindowSeries {
+        WindowSeries::new(WindowSpan::new(60_000).unwrap(), WindowMeasure::Last)
+    }
+
+    #[test]
+    fn a_value_that_is_too_long_or_of_another_type_is_unknown() {
+        let mut series = series();
+        let read = |series: &WindowSeries, result, at| {
+            series.read(WindowFunction::Last, result, TimestampMs(at)).value
+        };
+        assert_eq!(read(&series, FieldType::String, 0), Err(WindowUnknown::Empty));
+        let longest = Value::Text("a".repeat(LAST_TEXT_BYTES_MAX).into());
+        series.add(TimestampMs(1), Some(&longest));
+        series.add(TimestampMs(2), None);
+        assert_eq!(read(&series, FieldType::String, 2), Ok(longest));
+        assert_eq!(read(&series, FieldType::Int, 2), Err(WindowUnknown::Unsupported));
+        series.add(TimestampMs(3), Some(&Value::Text("a".repeat(LAST_BYTES_MAX).into())));
+        assert_eq!(read(&series, FieldType::String, 3), Err(WindowUnknown::Overflow));
+        assert_eq!(read(&series, FieldType::String, 60_000), Err(WindowUnknown::Empty));
+    }
+
+    proptest! {
+        #[test]
+        fn nodes_agree_on_the_newest_value_in_any_order(
+            events in prop::collection::vec((0..8i64, 0..50i64, 0..3usize), 1..30),
+        ) {
+            let mut nodes = [series(), series(), series()];
+            for (step, value, node) in &events {
+                nodes[*node].add(TimestampMs(step * 400), Some(&Value::Int(*value)));
+            }
+            let newest = events.iter().map(|(step, value, _)| (*step, *value)).max().unwrap();
+            let (expected, as_of) = (Ok(Value::Int(newest.1)), TimestampMs(5_000));
+            let apart = read_merged(&nodes, WindowFunction::Last, FieldType::Int, as_of);
+            prop_assert_eq!(&apart.value, &expected);
+            let mut merged = series();
+            nodes.iter().rev().for_each(|node| merged.merge(node).unwrap());
+            let stored: WindowSeries = serde_json::from_value(serde_json::json!(merged)).unwrap();
+            prop_assert_eq!(stored.read(WindowFunction::Last, FieldType::Int, as_of).value, expected);
+        }
+    }
+}

@@ -96,14 +96,17 @@ impl Compiler<'_> {
         Err(vec![Fault::new(Code::InvalidValue, "flow", message)])
     }
 
-    fn add_window_findings(&mut self, path: &str, window: &WindowDefinition, it: &WindowCounter) {
+    fn add_window_findings(
+        &mut self,
+        path: &str,
+        window: &WindowDefinition,
+        counter: &WindowCounter,
+    ) {
         if window.of == WindowAggregate::Count && window.value.is_some() {
             self.finding(format!("{path}.value"), "a count has no value, so this has no effect");
         }
-        let has_negative = |rules: &[verdict_config::definition::LabelRule]| {
-            rules.iter().any(|rule| rule.means == LabelValue::Negative)
-        };
-        if let Some(label) = it.label().filter(|label| !has_negative(&label.outcomes))
+        if let Some(label) = counter.label()
+            && label.outcomes.iter().all(|rule| rule.means == LabelValue::Positive)
             && window.condition.as_ref().is_some_and(|text| text.contains("negative"))
         {
             let message = format!(

@@ -1,0 +1,4 @@
+label: fraud
+outcomes:
+  - { outcome: chargeback, means: positive }
+mature_after: 60d
