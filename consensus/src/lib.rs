@@ -23,6 +23,7 @@ mod checkpoints;
 pub mod command;
 mod digest;
 mod durable;
+pub mod election;
 mod error;
 pub mod experiments;
 mod json;
@@ -68,10 +69,10 @@ pub use proof::{Denied, PROOF_FROM_VERSION, Proof, ProofV1};
 pub use proof_check::{Forwarded, ProofCheck};
 pub use raft::{
     BackupInfo, BlobLoader, CLUSTER_VERSION, FolderIdentity, FolderStart, InProcessNetwork,
-    MemberPlan, MemberResponse, MembersWatch, MembershipError, PEER_FRAME_BYTES_MAX, PeerHandler,
-    PlannedMember, Probe, RaftLog, RaftLogOptions, RaftLogRecovery, Seed, Step, SurvivorReport,
-    TRUST_VERSION, check_backup, create_raft_folder, read_backup, recover_survivor, restore_backup,
-    trust_leader, write_last_time,
+    LinkStatus, MemberPlan, MemberResponse, MembersWatch, MembershipError, PEER_FRAME_BYTES_MAX,
+    PeerHandler, PlannedMember, Probe, RaftLog, RaftLogOptions, RaftLogRecovery, Seed, Step,
+    SurvivorReport, TRUST_VERSION, check_backup, create_raft_folder, read_backup, recover_survivor,
+    restore_backup, trust_leader, write_last_time,
 };
 pub use references::interface_hash;
 pub use rollback::plan_rollback;

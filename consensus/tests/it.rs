@@ -15,6 +15,8 @@ mod apply;
 mod clocks;
 #[path = "it/cluster.rs"]
 mod cluster;
+#[path = "it/distance.rs"]
+mod distance;
 #[path = "it/history.rs"]
 mod history;
 #[path = "it/kinds.rs"]

@@ -60,6 +60,7 @@ pub mod start;
 mod test_node;
 pub mod token;
 pub mod topic;
+pub mod voter_regions;
 pub mod wire;
 
 pub use cluster::Cluster;

@@ -25,6 +25,12 @@ const GAUGES: &[(&str, Unit, &str)] = &[
         Unit::Seconds,
         "Time since a leader, or a majority on the leader, was last heard.",
     ),
+    (
+        "verdict_raft_quorum_round_trip_seconds",
+        Unit::Seconds,
+        "Measured round trip to a majority of the voters; -1 while none is reached.",
+    ),
+    ("verdict_raft_lease_seconds", Unit::Seconds, "Silence after which a leader counts as lost."),
     ("verdict_checkpoints_bytes", Unit::Bytes, "Bytes of all checkpoints in the replicated state."),
     ("verdict_alerts_firing", Unit::Count, "Alerts of the cluster that fire, by severity."),
     ("verdict_alerts_pending", Unit::Count, "Notifications that wait, by target."),
@@ -80,6 +86,7 @@ pub fn describe() {
         ("verdict_alert_deliveries_total", "Attempts to call a webhook, by target and result."),
         ("verdict_alerts_dropped_total", "Notifications that were given up, by target."),
         ("verdict_rollout_transitions_total", "Actions on rollouts while this node led."),
+        ("verdict_raft_transfers_total", "Leadership transfers that this node began, by reason."),
         ("verdict_rows_events_total", "Events that arrived at the rows, by result."),
         ("verdict_rows_shard_steps_total", "Copies of shards that were merged, dropped or lost."),
         ("verdict_suite_runs_total", "Runs of test suites on the leader, by result."),
@@ -154,6 +161,10 @@ pub fn record(cluster: &Cluster) {
     set("verdict_raft_commit_seconds", status.commit_us_last as f64 / 1e6);
     set("verdict_raft_sync_seconds_max", status.sync_us_max as f64 / 1e6);
     set("verdict_raft_out_of_touch_seconds", cluster.log().time_since_contact().as_secs_f64());
+    let measured = cluster.log().link_status();
+    let round_trip = measured.quorum_round_trip.map_or(-1.0, |time| time.as_secs_f64());
+    set("verdict_raft_quorum_round_trip_seconds", round_trip);
+    set("verdict_raft_lease_seconds", measured.timeouts.lease.as_secs_f64());
     set("verdict_checkpoints_bytes", cluster.log().checkpoints().bytes() as f64);
     let voters = status.peers.iter().filter(|peer| peer.member.voter).count();
     set("verdict_raft_voters", voters as f64);

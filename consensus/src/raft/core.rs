@@ -21,6 +21,8 @@ use super::proposer::Proposal;
 use super::state_machine::SharedState;
 use super::types::{NodeAttributes, NodeId, Raft};
 use crate::catalogue::Catalogue;
+use crate::command::REGIONS_SINCE;
+use crate::election::Role;
 use crate::error::ReadError;
 use crate::proof::{PROOF_FROM_VERSION, Proof};
 use crate::transport::{Peer, PeerChannel, PeerError};
@@ -121,7 +123,7 @@ impl RaftCore {
 
     /// Returns whether this node has contact with a leader, or as leader with a majority.
     fn has_contact(&self) -> bool {
-        let lease = self.options.election_timeout_max;
+        let lease = self.network.timeouts().lease;
         let leads = |metrics: &RaftMetrics<NodeId, NodeAttributes>| {
             metrics.state.is_leader()
                 && metrics
@@ -160,18 +162,36 @@ impl RaftCore {
         })
     }
 
+    /// Returns whether every member's program knows pre-votes and probes.
+    pub fn knows_regions(&self) -> bool {
+        self.shared.version() >= REGIONS_SINCE
+    }
+
+    /// Returns whether the leader of another node has been silent for too long. openraft keeps its
+    /// leader until the term changes, and a node that loses its pre-votes keeps its term.
+    fn has_lost_leader(&self) -> bool {
+        self.network.election_state(Role::Bystander).has_lost_leader()
+    }
+
+    /// Returns the id of the leader, unless it is silent.
+    pub fn leader(&self) -> Option<NodeId> {
+        let leader = self.raft.metrics().borrow().current_leader;
+        leader.filter(|leader| *leader == self.node_id || !self.has_lost_leader())
+    }
+
     /// Returns the leader as this node sees it.
     pub fn leadership(&self) -> Leadership {
         if let Some(failure) = self.failure() {
             return Leadership::Stopped(failure);
         }
+        let is_lost = self.has_lost_leader();
         let watch = self.raft.metrics();
         let metrics = watch.borrow();
         match metrics.current_leader {
             Some(id) if id == self.node_id && metrics.state.is_leader() => {
                 Leadership::Local(metrics.current_term)
             }
-            Some(id) if id != self.node_id => {
+            Some(id) if id != self.node_id && !is_lost => {
                 match metrics.membership_config.membership().get_node(&id) {
                     Some(node) => {
                         Leadership::Remote(Peer { node_id: id, attributes: Arc::new(node.clone()) })
@@ -193,12 +213,16 @@ impl RaftCore {
         }
     }
 
-    /// Waits until `leader` no longer leads.
+    /// Waits until `leader` no longer leads, or is silent.
     pub async fn wait_until_leader_lost(&self, leader: NodeId) {
         let mut metrics = self.raft.metrics();
-        let lost = metrics.wait_for(|metrics| metrics.current_leader != Some(leader)).await;
-        // An error means that Raft has ended, which is a loss too.
-        drop(lost);
+        while self.leader() == Some(leader) {
+            let replaced = metrics.wait_for(|metrics| metrics.current_leader != Some(leader));
+            // An error of the watch means that Raft has ended, which is a loss too.
+            if tokio::time::timeout(LEADER_CHECK_INTERVAL, replaced).await.is_ok() {
+                return;
+            }
+        }
     }
 
     /// Returns the index that a read must have applied to see every acknowledged change.

@@ -1,36 +1,46 @@
-//! The election timer, which starts an election when there is no contact with a leader.
+//! The task that starts elections, by the rules of [`crate::election`].
 //!
-//! openraft draws one election timeout at its start and checks it every one and a half heartbeats.
-//! Two nodes that split the votes once therefore keep splitting them. This timer draws a new
-//! timeout for each attempt and starts the attempt when it is due:
-//!
-//! ```text
-//! leader heard ──lease──┬─draw─> attempt ─draw─> attempt ..
-//!                       └ until here, peers reject candidates
-//! ```
+//! openraft has no pre-vote. It also draws one election timeout at its start, so two nodes that split
+//! the votes once keep splitting them. This task replaces its timer.
 
+use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use tokio::task::JoinSet;
+
+use super::admission::is_majority;
 use super::core::{Leadership, RaftCore};
+use super::messages::{RequestBody, Response};
+use super::types::LogId;
+use super::wire::LogIdV1;
+use crate::election::{ElectionState, Elector, PROBE_TIMEOUT, Role};
+use crate::transport::Peer;
 
-/// The shortest time between two checks.
+/// The shortest and the longest time between two checks.
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(5);
+const CHECK_INTERVAL_MAX: Duration = Duration::from_millis(100);
 
 /// Runs until the log is drained.
 pub async fn run(core: Arc<RaftCore>) {
-    let mut elector = Elector::new(&core);
+    let mut elector = Elector::new(core.network.now(), core.options.timeouts());
+    // The standard library seeds each `RandomState` randomly.
+    let random = || RandomState::new().hash_one(core.node_id);
     while !core.draining.load(Ordering::SeqCst) {
-        let now = Instant::now();
-        let due = elector.due(&core, now);
-        if now < due {
-            tokio::time::sleep(due.duration_since(now).max(CHECK_INTERVAL_MIN)).await;
+        let state = election_state(&core);
+        if !elector.attempts(&state, random) {
+            let left = elector.due(&state, random).saturating_sub(state.now);
+            tokio::time::sleep(left.clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX)).await;
             continue;
         }
-        elector.last_attempt = now;
         core.network.forget_longer_log();
+        if core.knows_regions() && !wins_pre_vote(&core, state.timeouts.delay_max).await {
+            tracing::debug!("no election: a majority hears a leader, or cannot be reached");
+            continue;
+        }
+        core.network.set_nominated(false);
         tracing::info!("election started: no leader is heard");
         if core.raft.trigger().elect().await.is_err() {
             // Raft has ended. Other code reports it.
@@ -39,50 +49,49 @@ pub async fn run(core: Arc<RaftCore>) {
     }
 }
 
-struct Elector {
-    /// The last time when this node was a candidate, led, or was no voter.
-    last_attempt: Instant,
-    /// The start of the current timeout, and its random length.
-    since: Instant,
-    timeout: Duration,
+/// Returns whether this node would vote for a candidate whose log ends with `last`.
+pub fn grants_pre_vote(core: &RaftCore, last: Option<LogIdV1>) -> bool {
+    election_state(core).grants_pre_vote(&core.store.last(), &last.map(LogId::from))
 }
 
-impl Elector {
-    fn new(core: &RaftCore) -> Self {
-        // A node that starts first waits for contact with an existing leader.
-        let begun = Instant::now() + core.options.election_timeout_max * 2;
-        Self { last_attempt: begun, since: begun, timeout: random_timeout(core) }
-    }
-
-    /// Returns the time of the next attempt.
-    fn due(&mut self, core: &RaftCore, now: Instant) -> Instant {
-        let lease = core.options.election_timeout_max;
-        let id = core.node_id;
-        let votes = core.members().get(id).is_some_and(|member| member.voter);
-        if !votes
-            || core.reason_not_to_lead().is_some()
-            || matches!(core.leadership(), Leadership::Local(_) | Leadership::Stopped(_))
-        {
-            // A node that stops leading or becomes a voter waits as after an attempt.
-            self.last_attempt = now;
-            return now + lease;
-        }
-        let heard = core.network.leader_contact().map(|heard| heard + lease);
-        let since = heard.max(core.network.voted()).max(Some(self.last_attempt));
-        if since != Some(self.since) {
-            self.since = since.unwrap_or(now);
-            self.timeout = random_timeout(core);
-        }
-        // A node with a longer log can win where this node cannot.
-        let defer = if core.network.saw_longer_log() { lease * 2 } else { Duration::ZERO };
-        self.since + self.timeout + defer
-    }
+fn election_state(core: &RaftCore) -> ElectionState {
+    let is_voter = || core.network.voters().contains(&core.node_id);
+    let role = match core.leadership() {
+        Leadership::Local(_) => Role::Leader { quorum_age: core.network.quorum_age() },
+        Leadership::Stopped(_) => Role::Bystander,
+        _ if is_voter() && core.reason_not_to_lead().is_none() => Role::Voter,
+        _ => Role::Bystander,
+    };
+    core.network.election_state(role)
 }
 
-/// Returns a new random timeout within the bounds of the options.
-fn random_timeout(core: &RaftCore) -> Duration {
-    let (min, max) = (core.options.election_timeout_min, core.options.election_timeout_max);
-    let spread_us = u64::try_from(max.saturating_sub(min).as_micros()).unwrap_or(u64::MAX).max(1);
-    // The standard library seeds each `RandomState` randomly.
-    min + Duration::from_micros(RandomState::new().hash_one(core.node_id) % spread_us)
+/// Asks the voters whether they would elect this node. That changes no term and no vote.
+async fn wins_pre_vote(core: &RaftCore, timeout: Duration) -> bool {
+    let sets = core.membership.facts().voters;
+    let last = core.store.last().as_ref().map(LogIdV1::from);
+    let mut requests = JoinSet::new();
+    for member in core.members().members {
+        if member.voter && member.node_id != core.node_id {
+            let network = Arc::clone(&core.network);
+            let peer = Peer { node_id: member.node_id, attributes: Arc::new(member.attributes) };
+            requests.spawn(async move {
+                let response = network.call(&peer, RequestBody::PreVote { last }, PROBE_TIMEOUT);
+                matches!(response.await, Ok(Response::PreVote { granted: true }))
+                    .then_some(peer.node_id)
+            });
+        }
+    }
+    let is_alone = requests.is_empty();
+    let counting = async {
+        let mut granted = BTreeSet::new();
+        while let Some(voter) = requests.join_next().await {
+            granted.extend(voter.ok().flatten());
+            if is_majority(&sets, core.node_id, &granted) {
+                return true;
+            }
+        }
+        is_alone
+    };
+    tokio::time::timeout(timeout, counting).await.unwrap_or(false)
+        && election_state(core).may_stand()
 }

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use super::admission::{self, Admission, Claim};
 use super::blobs;
 use super::core::{Leadership, RaftCore};
+use super::elector;
 use super::members::{self, MembershipError};
 use super::messages::{
     AppendResponseV1, FORWARD_MAX, FailureV1, ProvedV1, Request, RequestBody, Response,
@@ -82,6 +83,8 @@ impl PeerHandler {
             RequestBody::Append { .. } | RequestBody::Vote { .. } | RequestBody::Snapshot(_) => {
                 false
             }
+            // This node's log may not have the caller yet. Both requests change nothing.
+            RequestBody::PreVote { .. } | RequestBody::Probe => false,
             RequestBody::Propose { .. }
             | RequestBody::ReadIndex
             | RequestBody::Member(_)
@@ -95,7 +98,11 @@ impl PeerHandler {
         if asks_to_change && self.core.members().get(from).is_none() {
             return failure_response(FailureV1::Misdirected(format!("node {from} is no member")));
         }
-        match request.body {
+        self.dispatch(from, request.body).await
+    }
+
+    async fn dispatch(&self, from: NodeId, body: RequestBody) -> Response {
+        match body {
             RequestBody::Append { vote, previous, entries, committed } => {
                 let entries = entries.into_iter().map(Entry::try_from).collect();
                 match entries {
@@ -147,6 +154,14 @@ impl PeerHandler {
             RequestBody::Clock => {
                 Response::Clock { now_ms: self.core.clock.shown(&self.core.options).0 }
             }
+            RequestBody::PreVote { last } => {
+                Response::PreVote { granted: elector::grants_pre_vote(&self.core, last) }
+            }
+            RequestBody::Probe => {
+                let round_trip = self.core.network.quorum_round_trip();
+                let micros = round_trip.and_then(|time| u32::try_from(time.as_micros()).ok());
+                Response::Probed { quorum_round_trip_us: micros }
+            }
         }
     }
 
@@ -186,6 +201,7 @@ impl PeerHandler {
         entries: Vec<Entry>,
         committed: Option<LogIdV1>,
     ) -> Response {
+        let is_bare = previous.is_none() && entries.is_empty() && committed.is_none();
         let rpc = AppendEntriesRequest {
             vote: vote.into(),
             prev_log_id: previous.map(LogId::from),
@@ -195,7 +211,10 @@ impl PeerHandler {
         let response = self.core.raft.append_entries(rpc).await;
         if matches!(&response, Ok(response) if !matches!(response, AppendEntriesResponse::HigherVote(_)))
         {
-            self.core.network.record_leader_contact();
+            match is_bare {
+                true => self.core.network.record_bare_heartbeat(),
+                false => self.core.network.record_leader_contact(),
+            }
         }
         match response {
             Ok(AppendEntriesResponse::Success) => Response::Append(AppendResponseV1::Success),

@@ -1,4 +1,4 @@
-//! A network inside one process with links that can be cut, for tests and experiments.
+//! A network inside one process with links that can be cut or delayed, for tests and experiments.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,6 +15,8 @@ struct Links {
     handlers: BTreeMap<NodeId, PeerHandler>,
     /// Pairs of the sending and the receiving node.
     cut: BTreeSet<(NodeId, NodeId)>,
+    /// The delay from the sending to the receiving node.
+    delays: BTreeMap<(NodeId, NodeId), Duration>,
 }
 
 /// A network inside one process. Clones share the network.
@@ -54,7 +56,12 @@ impl InProcessNetwork {
         }
     }
 
-    /// Restores every link.
+    /// Delays the messages between two nodes by `one_way` in each direction.
+    pub fn delay(&self, one: NodeId, other: NodeId, one_way: Duration) {
+        self.links.lock().delays.extend([((one, other), one_way), ((other, one), one_way)]);
+    }
+
+    /// Restores every link that was cut.
     pub fn heal(&self) {
         self.links.lock().cut.clear();
     }
@@ -63,6 +70,13 @@ impl InProcessNetwork {
     #[must_use]
     pub fn transport(&self, node_id: NodeId) -> Arc<dyn PeerTransport> {
         Arc::new(InProcessTransport { network: self.clone(), node_id })
+    }
+
+    async fn travel(&self, from: NodeId, to: NodeId) {
+        let delay = self.links.lock().delays.get(&(from, to)).copied();
+        if let Some(delay) = delay {
+            tokio::time::sleep(delay).await;
+        }
     }
 
     fn handler(&self, from: NodeId, to: NodeId) -> Result<PeerHandler, PeerError> {
@@ -83,8 +97,10 @@ struct InProcessTransport {
 impl PeerTransport for InProcessTransport {
     fn call(&self, peer: Peer, _: PeerChannel, request: Vec<u8>, _: Duration) -> PeerFuture<'_> {
         Box::pin(async move {
+            self.network.travel(self.node_id, peer.node_id).await;
             let handler = self.network.handler(self.node_id, peer.node_id)?;
             let response = handler.handle(self.node_id, &request).await;
+            self.network.travel(peer.node_id, self.node_id).await;
             // The response uses the other direction, which may be cut meanwhile.
             let back = self.network.handler(peer.node_id, self.node_id);
             back.map_err(|error| PeerError::NoAnswer(error.to_string()))?;

@@ -84,6 +84,13 @@ pub enum RequestBody {
         command: MemberCommandV1,
         proof: Option<ProofV1>,
     },
+    /// Asks whether the called node would vote for the caller, whose log ends with this entry. From
+    /// cluster version 10.
+    PreVote {
+        last: Option<LogIdV1>,
+    },
+    /// Measures the round trip. From cluster version 10.
+    Probe,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -147,6 +154,13 @@ pub enum Response {
     /// Milliseconds since the epoch.
     Clock {
         now_ms: i64,
+    },
+    PreVote {
+        granted: bool,
+    },
+    /// The called node's own round trip to a majority of the voters, if it reaches one.
+    Probed {
+        quorum_round_trip_us: Option<u32>,
     },
 }
 

@@ -1,5 +1,7 @@
 //! The network of openraft on a [`PeerTransport`], with one client for each peer.
 
+mod timing;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,6 +27,7 @@ use super::messages::{
 use super::types::{LogId, NodeAttributes, NodeId, TypeConfig, Vote};
 use super::wire::{EntryV1, LogIdV1, VoteV1};
 use crate::catalogue::Bytes;
+use crate::election::{Links, Timeouts};
 use crate::log::NO_CONTACT;
 use crate::transport::{Peer, PeerChannel, PeerError, PeerTransport};
 
@@ -41,10 +44,19 @@ pub struct PeerNetwork {
     pub node_id: NodeId,
     pub cluster_id: String,
     pub transport: Arc<dyn PeerTransport>,
+    /// The measured round trips.
+    pub links: Mutex<Links>,
+    /// The timeouts of the settings. Measurements only lengthen them.
+    configured: Timeouts,
+    started: Instant,
+    /// The time when this node was asked to take over the leadership.
+    nominated: Mutex<Option<Instant>>,
     /// The time of the last response of each peer.
     last_responses: Mutex<BTreeMap<NodeId, Instant>>,
     /// The time of the last contact with a leader.
     leader_contact: Mutex<Option<Instant>>,
+    /// The time of the last heartbeat without a place in the log.
+    bare_heartbeat: Mutex<Option<Instant>>,
     /// The time when this node last voted for another.
     voted: Mutex<Option<Instant>>,
     /// Whether a peer had a longer log when it was asked for its vote.
@@ -102,13 +114,23 @@ pub struct FailedForwards {
 }
 
 impl PeerNetwork {
-    pub fn new(node_id: NodeId, cluster_id: String, transport: Arc<dyn PeerTransport>) -> Self {
+    pub fn new(
+        node_id: NodeId,
+        cluster_id: String,
+        transport: Arc<dyn PeerTransport>,
+        configured: Timeouts,
+    ) -> Self {
         Self {
             node_id,
             cluster_id,
             transport,
+            links: Mutex::default(),
+            configured,
+            started: Instant::now(),
+            nominated: Mutex::new(None),
             last_responses: Mutex::new(BTreeMap::new()),
             leader_contact: Mutex::new(None),
+            bare_heartbeat: Mutex::new(None),
             voted: Mutex::new(None),
             longer_log: AtomicBool::new(false),
             rejected_by: Mutex::new(BTreeMap::new()),
@@ -249,6 +271,7 @@ impl PeerNetwork {
     /// Drops the state of peers that are no longer members.
     pub fn retain_members(&self, members: impl Fn(NodeId) -> bool) {
         self.last_responses.lock().retain(|id, _| members(*id));
+        self.links.lock().retain(&members);
         self.silent.lock().retain(|id, _| members(*id));
         self.forwarding.lock().retain(|id, _| members(*id));
         self.rejected_by.lock().retain(|_, refused| refused.at.elapsed() < REJECTION_CACHE_TIME);
@@ -320,13 +343,15 @@ impl RaftNetworkFactory<TypeConfig> for RaftClients {
 
     async fn new_client(&mut self, target: NodeId, node: &NodeAttributes) -> RaftClient {
         let peer = Peer { node_id: target, attributes: Arc::new(node.clone()) };
-        RaftClient { network: Arc::clone(&self.0), peer }
+        RaftClient { network: Arc::clone(&self.0), peer, last_append: Duration::ZERO }
     }
 }
 
 pub struct RaftClient {
     network: Arc<PeerNetwork>,
     peer: Peer,
+    /// The duration of the last request to append, whether it succeeded or not.
+    last_append: Duration,
 }
 
 fn rpc_error(error: &PeerError) -> RpcError {
@@ -351,17 +376,24 @@ impl RaftNetwork<TypeConfig> for RaftClient {
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<AppendEntriesResponse<NodeId>, RpcError> {
+        if self.network.withholds_heartbeat(self.peer.node_id) {
+            let detail = "this leader has lost its majority".to_owned();
+            return Err(rpc_error(&PeerError::Unreachable(detail)));
+        }
         let body = RequestBody::Append {
             vote: (&rpc.vote).into(),
             previous: rpc.prev_log_id.as_ref().map(LogIdV1::from),
             entries: rpc.entries.iter().map(EntryV1::from).collect(),
             committed: rpc.leader_commit.as_ref().map(LogIdV1::from),
         };
-        let timeout = option.hard_ttl();
+        let round_trip = self.network.links.lock().round_trip(self.peer.node_id);
+        let timeout = self.network.configured.append_timeout(round_trip, self.last_append);
+        let sent = Instant::now();
         let response =
             self.network.send_request(&self.peer, PeerChannel::Raft, body, timeout).await;
+        self.last_append = sent.elapsed();
         match response.map_err(|error| rpc_error(&error))? {
             Response::Append(AppendResponseV1::Success) => Ok(AppendEntriesResponse::Success),
             Response::Append(AppendResponseV1::PartialSuccess(upto)) => {
@@ -410,6 +442,7 @@ impl RaftNetwork<TypeConfig> for RaftClient {
         tokio::select! {
             closed = cancel => Err(closed.into()),
             sent = self.send_snapshot(vote, &snapshot) => sent,
+            never = self.network.send_bare_heartbeats(&self.peer, vote) => match never {},
         }
     }
 
@@ -497,8 +530,9 @@ mod tests {
     async fn failed_forwards_are_counted_until_one_succeeds() {
         let transport =
             Arc::new(PresetTransport(Mutex::new(Err(PeerError::NoAnswer("silence".to_owned())))));
-        let network =
-            PeerNetwork::new(1, "c".to_owned(), Arc::clone(&transport) as Arc<dyn PeerTransport>);
+        let options = crate::RaftLogOptions::new(|| verdict_config::TimestampMs(0));
+        let shared = Arc::clone(&transport) as Arc<dyn PeerTransport>;
+        let network = PeerNetwork::new(1, "c".to_owned(), shared, options.timeouts());
         let peer = Peer { node_id: 2, attributes: Arc::default() };
         let send = async |channel, body| {
             let wait = Duration::from_secs(5);

@@ -9,6 +9,7 @@ use super::blobs::BlobLoader;
 use crate::catalogue::Limits;
 use crate::command::COMMAND_VERSION;
 use crate::durable::{EngineOpener, open_sled};
+use crate::election::{APPEND_TIMEOUT_MAX, Timeouts};
 use crate::error::LogError;
 use crate::proof_check::ProofCheck;
 use crate::validate::{DefinitionValidator, Validator};
@@ -35,8 +36,8 @@ pub struct RaftLogOptions {
     pub engine: EngineOpener,
     /// The blob store for large values. Without it, the log stores them inline.
     pub blobs: Option<Arc<dyn BlobLoader>>,
-    /// The interval of the leader's heartbeats. It is also the timeout for a follower to accept
-    /// entries, so on a slow link it must exceed the transfer time of the longest change.
+    /// The interval of the leader's heartbeats. It is also the shortest timeout for a follower to
+    /// accept entries. Measured round trips lengthen this time and the two election timeouts.
     pub heartbeat: Duration,
     /// The shortest random delay before a follower starts an election. The delay begins after
     /// `election_timeout_max` without contact with a leader.
@@ -132,6 +133,17 @@ impl RaftLogOptions {
         self
     }
 
+    /// Returns the timeouts before any measurement.
+    #[must_use]
+    pub const fn timeouts(&self) -> Timeouts {
+        Timeouts {
+            heartbeat: self.heartbeat,
+            lease: self.election_timeout_max,
+            delay_min: self.election_timeout_min,
+            delay_max: self.election_timeout_max,
+        }
+    }
+
     /// Converts the options to openraft's configuration.
     pub(super) fn config(&self, cluster_id: &str) -> Result<Arc<openraft::Config>, LogError> {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
@@ -143,6 +155,7 @@ impl RaftLogOptions {
             election_timeout_max: millis(self.election_timeout_max),
             // The module `elector` triggers elections instead of openraft.
             enable_elect: false,
+            enable_heartbeat: false,
             install_snapshot_timeout: 60_000,
             snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(entries),
             replication_lag_threshold: entries.saturating_mul(2),
@@ -151,7 +164,12 @@ impl RaftLogOptions {
             max_payload_entries: 256,
             ..openraft::Config::default()
         };
-        config.validate().map(Arc::new).map_err(|error| LogError::Start(error.to_string()))
+        let mut config = config.validate().map_err(|error| LogError::Start(error.to_string()))?;
+        // Without its own timers, openraft uses these two values as timeouts of requests: the first
+        // for entries, the second for votes. They must leave room for the measured round trips.
+        config.heartbeat_interval = millis(self.heartbeat.max(APPEND_TIMEOUT_MAX)) + 100;
+        config.election_timeout_min = config.election_timeout_max - 1;
+        Ok(Arc::new(config))
     }
 }
 

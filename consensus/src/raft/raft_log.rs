@@ -12,9 +12,12 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 mod checkpoints;
+mod distance;
 mod tasks;
 mod trust_cleanup;
 
+pub use distance::LinkStatus;
+use distance::{announce_commits, probe_links, send_heartbeats};
 use tasks::{
     detect_removal, fail_log_on_panic, lead_alone, maintain_log, sync_committed_periodically,
 };
@@ -167,19 +170,7 @@ impl RaftLog {
             applied_index: *core.shared.applied().borrow(),
             snapshots_corrupted: core.shared.corrupted_snapshots(),
         };
-        let watch_task =
-            |name, task| runtime.spawn(fail_log_on_panic(name, task, Arc::clone(&core)));
-        let tasks = vec![
-            watch_task(
-                "the proposer",
-                runtime.spawn(Proposer::new(Arc::clone(&core), queue).run()),
-            ),
-            watch_task("the maintenance", runtime.spawn(maintain_log(Arc::clone(&core)))),
-            watch_task("the election timer", runtime.spawn(elector::run(Arc::clone(&core)))),
-            watch_task("the clock check", runtime.spawn(clock::monitor(Arc::clone(&core)))),
-            watch_task("the removal check", runtime.spawn(detect_removal(Arc::clone(&core)))),
-            watch_task("the sync", runtime.spawn(sync_committed_periodically(Arc::clone(&core)))),
-        ];
+        let tasks = start_tasks(&runtime, &core, queue);
         let log = Self {
             handler: PeerHandler::new(Arc::clone(&core)),
             catalogues: core.shared.watch(),
@@ -370,6 +361,8 @@ impl RaftLog {
             if let Some(reason) = self.core.reason_not_to_lead() {
                 return Err(LogError::Start(reason.to_owned()));
             }
+            // Without a pre-vote, repeated attempts would only raise the term.
+            self.core.network.set_nominated(self.core.knows_regions());
             let triggered = self.core.raft.trigger().elect().await;
             triggered.map_err(|fatal| LogError::Start(plain_fatal(&fatal).to_owned()))
         })
@@ -432,7 +425,8 @@ impl StartInput {
             self;
         let FolderIdentity { cluster_id, node_id } = identity;
         let config = options.config(&cluster_id)?;
-        let network = Arc::new(PeerNetwork::new(node_id, cluster_id, transport));
+        let network =
+            Arc::new(PeerNetwork::new(node_id, cluster_id, transport, options.timeouts()));
         let clients = RaftClients(Arc::clone(&network));
         let raft = Raft::new(node_id, config, clients, store.clone(), state_machine).await;
         let raft = raft.map_err(|fatal| LogError::Start(plain_fatal(&fatal).to_owned()))?;
@@ -517,7 +511,7 @@ impl Log for RaftLog {
     }
 
     fn leader(&self) -> Option<NodeId> {
-        self.core.raft.metrics().borrow().current_leader
+        self.core.leader()
     }
 
     fn members(&self) -> Members {
@@ -542,17 +536,8 @@ impl Log for RaftLog {
 
     fn time_since_contact(&self) -> Duration {
         let core = &self.core;
-        let (leads, voters) = {
-            let metrics = core.raft.metrics();
-            let metrics = metrics.borrow();
-            let voters: Vec<NodeId> = metrics.membership_config.membership().voter_ids().collect();
-            (metrics.current_leader == Some(core.node_id), voters)
-        };
-        if !leads {
-            return core.network.leader_contact_age();
-        }
-        let others = voters.iter().copied().filter(|id| *id != core.node_id);
-        core.network.quorum_contact_age(others, voters.len() / 2)
+        let leads = core.raft.metrics().borrow().current_leader == Some(core.node_id);
+        if leads { core.network.quorum_age() } else { core.network.leader_contact_age() }
     }
 
     fn trusts_clock(&self) -> bool {
@@ -573,6 +558,26 @@ impl Log for RaftLog {
             let _ = end.await;
         })
     }
+}
+
+/// Starts the tasks of a log. Returns those that end when the log drains.
+fn start_tasks(
+    runtime: &Runtime,
+    core: &Arc<RaftCore>,
+    queue: mpsc::Receiver<Proposal>,
+) -> Vec<JoinHandle<()>> {
+    let watch_task = |name, task| runtime.spawn(fail_log_on_panic(name, task, Arc::clone(core)));
+    drop(watch_task("the heartbeat timer", runtime.spawn(send_heartbeats(Arc::clone(core)))));
+    vec![
+        watch_task("the proposer", runtime.spawn(Proposer::new(Arc::clone(core), queue).run())),
+        watch_task("the maintenance", runtime.spawn(maintain_log(Arc::clone(core)))),
+        watch_task("the election timer", runtime.spawn(elector::run(Arc::clone(core)))),
+        watch_task("the clock check", runtime.spawn(clock::monitor(Arc::clone(core)))),
+        watch_task("the removal check", runtime.spawn(detect_removal(Arc::clone(core)))),
+        watch_task("the sync", runtime.spawn(sync_committed_periodically(Arc::clone(core)))),
+        watch_task("the probes", runtime.spawn(probe_links(Arc::clone(core)))),
+        watch_task("the commit notices", runtime.spawn(announce_commits(Arc::clone(core)))),
+    ]
 }
 
 /// Responds to queued proposals, stops Raft, and then closes the files.

@@ -28,7 +28,7 @@ pub(super) fn cluster_status(core: &RaftCore) -> ClusterStatus {
             openraft::ServerState::Learner => "learner",
             openraft::ServerState::Shutdown => "shutdown",
         },
-        leader: metrics.current_leader,
+        leader: core.leader(),
         term: metrics.current_term,
         version: core.shared.state().cluster.version,
         held_version: held_version(&core.shared.state().catalogue),
@@ -64,7 +64,7 @@ pub(super) fn log_status(core: &RaftCore) -> LogStatus {
         removed,
         distrusted: removed && core.is_only_distrusted(),
         unknown_leader: core.unknown_leader(),
-        forwarding: metrics.current_leader.and_then(|leader| failed_forwards(core, leader)),
+        forwarding: core.leader().and_then(|leader| failed_forwards(core, leader)),
         failed: core.failure(),
     }
 }

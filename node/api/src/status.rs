@@ -111,7 +111,8 @@ pub struct PublisherStatus {
     /// Models of the served revision that cannot be loaded, each with the reason.
     pub models_unavailable: BTreeMap<String, String>,
     /// Findings that block the next change of served objects; at most 100. An older program
-    /// accepted these objects. At most 100 keys that do not state the scope `labels` follow.
+    /// accepted these objects. At most 100 keys that do not state the scope `labels` follow,
+    /// and then the findings about the regions of the voters.
     pub findings: Vec<FindingOfObject>,
     /// Duration of the last compilation in microseconds.
     pub compile_us_last: u64,

@@ -34,6 +34,9 @@ pub(super) fn read(services: &Services, state_hash: Option<api::StateHash>) -> a
     runtime.warnings.extend(freeze.clone());
     let of_keys = verdict_cluster::keys::unstated_scopes(&catalogue, &state);
     runtime.publisher.findings.extend(of_keys.iter().take(KEY_FINDINGS_MAX).map(finding));
+    let members = services.runtime.log().members().members;
+    let of_voters = verdict_cluster::voter_regions::findings(&members, &catalogue);
+    runtime.publisher.findings.extend(of_voters.iter().map(finding));
     api::NodeStatus {
         frozen: freeze.is_some(),
         version: env!("CARGO_PKG_VERSION").to_owned(),

@@ -32,6 +32,8 @@ fn golden_requests() {
         (RequestBody::Confirm { node_id: 4, term: Some(3) }, "08 04 0103"),
         (RequestBody::Confirm { node_id: 4, term: None }, "08 04 00"),
         (RequestBody::Clock, "09"),
+        (RequestBody::PreVote { last: None }, "0c 00"),
+        (RequestBody::Probe, "0d"),
     ];
     for (body, text) in cases {
         let text: String = text.split_whitespace().collect();
@@ -59,6 +61,8 @@ fn golden_responses() {
         (Response::Planned(PlanResultV1::Failed(MemberResultV1::NoLeader)), "08 01 02"),
         (Response::Confirmed { confirmed: true }, "09 01"),
         (Response::Clock { now_ms: 4 }, "0a 08"),
+        (Response::PreVote { granted: true }, "0b 01"),
+        (Response::Probed { quorum_round_trip_us: Some(7) }, "0c 01 07"),
         (Response::Failed(FailureV1::Removed), "0004"),
         (Response::Failed(FailureV1::NotAVoter("n".to_owned())), "0005 01 6e"),
     ];

@@ -58,11 +58,10 @@ pub(super) async fn lead_alone(core: &RaftCore) {
 /// Detects whether this node was removed, while it has no contact with a leader. The voters in its
 /// log reject a node that is no longer a member.
 pub(super) async fn detect_removal(core: Arc<RaftCore>) {
-    let lease = core.options.election_timeout_max;
     let (mut removed, mut trust_cleanup) = (false, TrustCleanup::new());
     while !core.draining.load(Ordering::SeqCst) {
         let leads = matches!(core.leadership(), Leadership::Local(_));
-        if !leads && core.network.leader_contact_age() > lease {
+        if !leads && core.network.leader_contact_age() > core.network.timeouts().lease {
             let voters = core.members().members.into_iter().filter(|member| member.voter);
             let mut requests = JoinSet::new();
             for voter in voters.filter(|voter| voter.node_id != core.node_id) {

@@ -1,0 +1,212 @@
+//! The log over slow, flapping and cut links.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use verdict_consensus::{
+    Log, NodeId, Peer, PeerChannel, PeerError, PeerFuture, PeerTransport, REGIONS_SINCE, RaftLog,
+    RaftLogOptions,
+};
+
+use super::cluster::{Cluster, options, propose, until};
+
+/// The positions of requests in their enum.
+const APPEND: u8 = 0;
+const VOTE: u8 = 1;
+const PRE_VOTE: u8 = 12;
+const PROBE: u8 = 13;
+
+/// What the nodes of a cluster have sent, and the faults that their requests meet.
+#[derive(Default)]
+struct Traffic {
+    kinds: Mutex<BTreeSet<u8>>,
+    pre_votes: AtomicU64,
+    /// The node whose responses to entries are lost.
+    unacknowledged: AtomicU64,
+    are_snapshots_stuck: AtomicBool,
+    stuck_snapshots: AtomicU64,
+    appends_to_four: AtomicU64,
+}
+
+struct Observed(Arc<dyn PeerTransport>, Arc<Traffic>);
+
+impl PeerTransport for Observed {
+    fn call(
+        &self,
+        peer: Peer,
+        on: PeerChannel,
+        request: Vec<u8>,
+        wait: Duration,
+    ) -> PeerFuture<'_> {
+        Box::pin(async move {
+            // The kind follows the magic, the version, two node ids and the cluster's id `test`.
+            let (traffic, kind, to) = (&self.1, request[13], peer.node_id);
+            traffic.kinds.lock().insert(kind);
+            traffic.pre_votes.fetch_add((kind == PRE_VOTE).into(), Ordering::Relaxed);
+            traffic
+                .appends_to_four
+                .fetch_add((kind == APPEND && to == 4).into(), Ordering::Relaxed);
+            if on == PeerChannel::Snapshot && traffic.are_snapshots_stuck.load(Ordering::Relaxed) {
+                traffic.stuck_snapshots.fetch_add(1, Ordering::Relaxed);
+                return std::future::pending().await;
+            }
+            let has_entries = kind == APPEND && request.len() > 60;
+            let response = self.0.call(peer, on, request, wait).await;
+            if has_entries && traffic.unacknowledged.load(Ordering::Relaxed) == to {
+                return Err(PeerError::NoAnswer("lost".to_owned()));
+            }
+            response
+        })
+    }
+}
+
+/// Starts voters whose requests are observed.
+async fn observed(count: NodeId, options: RaftLogOptions) -> (Cluster, Arc<Traffic>) {
+    let (version, traffic) = (options.version, Arc::new(Traffic::default()));
+    let mut cluster = Cluster::alone(options);
+    cluster.stop_all().await;
+    let shared = Arc::clone(&traffic);
+    cluster.wrap = Some(Arc::new(move |inner| Arc::new(Observed(inner, Arc::clone(&shared)))));
+    cluster.open(1).unwrap();
+    for _ in 1..count {
+        let node_id = cluster.add_learner().await;
+        cluster.promote(node_id).await;
+    }
+    let has_version = |log: &RaftLog| log.command_version() == version;
+    until("all have the version", || cluster.nodes.values().all(has_version)).await;
+    (cluster, traffic)
+}
+
+/// Returns options under which a busy machine causes no election.
+fn patient() -> RaftLogOptions {
+    RaftLogOptions { election_timeout_max: Duration::from_secs(1), ..options() }
+}
+
+fn term(log: &RaftLog) -> u64 {
+    log.cluster().unwrap().term
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_flapping_link_does_not_depose_the_leader() {
+    let (cluster, traffic) = observed(3, patient()).await;
+    let (leader, flapping) = (cluster.leader().await, cluster.follower().await);
+    let before = term(&cluster.nodes[&leader]);
+    for round in 0..2 {
+        // In the second round the node still reaches the third voter, which hears the leader.
+        match round {
+            0 => cluster.network.isolate(flapping),
+            _ => cluster.network.cut(leader, flapping),
+        }
+        let asked = traffic.pre_votes.load(Ordering::Relaxed);
+        until("it has tried twice", || traffic.pre_votes.load(Ordering::Relaxed) >= asked + 4)
+            .await;
+        until("it reports no leader", || cluster.nodes[&flapping].leader().is_none()).await;
+        cluster.network.heal();
+        cluster.agree(propose(&cluster.nodes[&flapping], round).await.unwrap().revision).await;
+    }
+    assert!(cluster.nodes.values().all(|log| term(log) == before && log.leader() == Some(leader)));
+    assert!(!traffic.kinds.lock().contains(&VOTE));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_older_cluster_elects_and_measures_without_new_messages() {
+    let older = RaftLogOptions { version: REGIONS_SINCE - 1, ..options() };
+    let (mut cluster, traffic) = observed(3, older).await;
+    cluster.kill(cluster.leader().await);
+    let next = &cluster.nodes[&cluster.leader().await];
+    until("it has measured", || next.link_status().quorum_round_trip.is_some()).await;
+    let kinds = traffic.kinds.lock();
+    assert!(kinds.contains(&VOTE) && !kinds.contains(&PRE_VOTE) && !kinds.contains(&PROBE));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn timeouts_grow_with_links_that_are_slower_than_the_settings() {
+    let (mut cluster, _) = observed(3, options()).await;
+    let (one_way, configured) = (Duration::from_millis(50), cluster.options.timeouts());
+    assert!(one_way * 2 > configured.heartbeat);
+    for (one, other) in [(1, 2), (1, 3), (2, 3)] {
+        cluster.network.delay(one, other, one_way);
+    }
+    cluster.agree(propose(&cluster.nodes[&2], 1).await.unwrap().revision).await;
+    let has_grown = |log: &RaftLog| log.link_status().timeouts.lease >= one_way * 16;
+    until("the leases are eight round trips", || cluster.nodes.values().all(has_grown)).await;
+    cluster.kill(cluster.leader().await);
+    let next = cluster.leader().await;
+    cluster.agree(propose(&cluster.nodes[&next], 2).await.unwrap().revision).await;
+    for (one, other) in [(1, 2), (1, 3), (2, 3)] {
+        cluster.network.delay(one, other, Duration::ZERO);
+    }
+    until("they shrink again", || cluster.nodes[&next].link_status().timeouts == configured).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_distant_learner_gets_the_commit_before_its_acknowledgement_arrives() {
+    let (mut cluster, traffic) = observed(1, options()).await;
+    let learner = cluster.add_learner().await;
+    cluster.network.delay(1, learner, Duration::from_millis(50));
+    let leader = &cluster.nodes[&1];
+    let round_trip = || leader.link_status().links.round_trip(learner);
+    until("the link is measured", || round_trip() >= Some(Duration::from_millis(100))).await;
+    cluster.agree(propose(leader, 1).await.unwrap().revision).await;
+    assert_eq!(leader.link_status().timeouts, cluster.options.timeouts(), "learners do not count");
+    traffic.unacknowledged.store(learner, Ordering::Relaxed);
+    cluster.agree(propose(leader, 2).await.unwrap().revision).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_minority_of_a_cut_off_leader_loses_contact() {
+    let (mut cluster, _) = observed(3, patient()).await;
+    let (learner, leader) = (cluster.add_learner().await, cluster.leader().await);
+    cluster.agree(propose(&cluster.nodes[&leader], 1).await.unwrap().revision).await;
+    for inside in [leader, learner] {
+        for outside in (1..=3).filter(|id| *id != leader) {
+            cluster.network.cut(inside, outside);
+            cluster.network.cut(outside, inside);
+        }
+    }
+    let age = || cluster.nodes[&learner].time_since_contact();
+    until("the learner hears no leader", || age() > Duration::from_secs(2)).await;
+    cluster.network.heal();
+    cluster.agree(propose(&cluster.nodes[&learner], 2).await.unwrap().revision).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_nominee_of_five_voters_takes_over() {
+    let (cluster, _) = observed(
+        5,
+        RaftLogOptions { election_timeout_min: Duration::from_millis(600), ..patient() },
+    )
+    .await;
+    for nominee in [2, 3] {
+        cluster.agree(propose(&cluster.nodes[&1], nominee).await.unwrap().revision).await;
+        let log = &cluster.nodes[&nominee.unsigned_abs()];
+        let before = term(log);
+        log.elect().await.unwrap();
+        let leads = |log: &&RaftLog| log.leading_term().is_some_and(|term| term > before);
+        until("another node leads", || cluster.nodes.values().any(|log| leads(&log))).await;
+        assert_eq!(cluster.nodes.values().find(leads).map(RaftLog::node_id), Some(log.node_id()));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn heartbeats_pass_a_snapshot_that_is_stuck() {
+    let short_log = RaftLogOptions { snapshot_entries: 4, entries_kept: 0, ..patient() };
+    let (mut cluster, traffic) = observed(3, short_log).await;
+    let mut number = 0;
+    while cluster.nodes[&1].status().purged_index == 0 {
+        number += 1;
+        assert!(number < 1_000, "the log is never purged");
+        propose(&cluster.nodes[&1], number).await.unwrap();
+    }
+    traffic.are_snapshots_stuck.store(true, Ordering::Relaxed);
+    cluster.add_learner().await;
+    until("the snapshot is on its way", || traffic.stuck_snapshots.load(Ordering::Relaxed) > 0)
+        .await;
+    let heartbeats = || traffic.appends_to_four.load(Ordering::Relaxed);
+    let before = heartbeats();
+    until("its receiver gets heartbeats", || heartbeats() > before + 5).await;
+    propose(&cluster.nodes[&2], number + 1).await.unwrap();
+}
