@@ -91,9 +91,12 @@ impl Topology {
         [Self::ONE_REGION, Self::THREE_REGIONS, Self::TWO_REGIONS_WITNESS, Self::EDGE_LEARNERS];
 
     /// Returns the topology of a name.
-    #[must_use]
-    pub fn find(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|topology| topology.name == name)
+    ///
+    /// # Errors
+    /// The name is unknown. The text lists the known ones.
+    pub fn parse(name: &str) -> Result<Self, String> {
+        let found = Self::ALL.into_iter().find(|topology| topology.name == name);
+        found.ok_or_else(|| format!("name one of {}", Self::ALL.map(|it| it.name).join(", ")))
     }
 
     /// Returns the setting `cluster.network` of every node.

@@ -66,7 +66,7 @@ pub struct UpArgs {
     regions: Vec<String>,
     /// Nodes in regions that are 75 ms apart: one-region, three-regions, two-regions-witness or
     /// edge-learners.
-    #[arg(long, value_name = "NAME", value_parser = plan::parse_topology)]
+    #[arg(long, value_name = "NAME", value_parser = Topology::parse)]
     #[arg(conflicts_with_all = ["nodes", "regions"])]
     topology: Option<Topology>,
     /// Base port: node N listens on this port plus 10 N.

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use http::{Method, Request, Response};
+use http::{HeaderValue, Method, Request, Response};
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
+use hyper::client::conn::http1::SendRequest;
 use hyper_util::rt::TokioIo;
 use serde_json::Value as Json;
 use tokio::net::TcpStream;
@@ -150,6 +151,39 @@ pub async fn open(
     tokio::time::timeout(Duration::from_secs(5), opening).await.context("no head in time")?
 }
 
+/// A connection for many requests, one after the other.
+pub struct Connection {
+    address: String,
+    key: String,
+    sender: SendRequest<Full<Bytes>>,
+    _driver: JoinSet<()>,
+}
+
+impl Connection {
+    /// Connects to an address (`127.0.0.1:7700`) with an API key.
+    ///
+    /// # Errors
+    /// The connection fails.
+    pub async fn open(address: &str, key: &str) -> Result<Self> {
+        let stream = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await??;
+        let (sender, _driver) = handshake(stream).await?;
+        Ok(Self { address: address.to_owned(), key: key.to_owned(), sender, _driver })
+    }
+
+    /// Sends a request.
+    ///
+    /// # Errors
+    /// There is no response in time. The connection is useless then.
+    pub async fn ask(&mut self, api_request: &ApiRequest<'_>) -> Result<ApiResponse> {
+        let request = build(&self.address, &self.key, api_request)?;
+        let asking = async {
+            self.sender.ready().await?;
+            read(self.sender.send_request(request).await?).await
+        };
+        tokio::time::timeout(api_request.within, asking).await.context("no response in time")?
+    }
+}
+
 fn bearer(key: &str) -> String {
     format!("Bearer {key}")
 }
@@ -160,11 +194,16 @@ async fn send(
     key: &str,
     api_request: &ApiRequest<'_>,
 ) -> Result<OpenResponse> {
+    let mut request = build(address, key, api_request)?;
+    request.headers_mut().insert("connection", HeaderValue::from_static("close"));
+    exchange(stream, request).await
+}
+
+fn build(address: &str, key: &str, api_request: &ApiRequest<'_>) -> Result<Request<Full<Bytes>>> {
     let mut request = Request::builder()
         .method(api_request.method.clone())
         .uri(api_request.path)
         .header("host", address)
-        .header("connection", "close")
         .header("authorization", bearer(key));
     if let Some(revision) = api_request.min_revision {
         request = request.header("x-verdict-min-revision", revision.to_string());
@@ -174,19 +213,22 @@ async fn send(
         request = request.header("content-type", "application/json");
         bytes = serde_json::to_vec(body)?;
     }
-    exchange(stream, request.body(Full::new(Bytes::from(bytes)))?).await
+    Ok(request.body(Full::new(Bytes::from(bytes)))?)
 }
 
 async fn exchange(stream: TcpStream, request: Request<Full<Bytes>>) -> Result<OpenResponse> {
+    let (mut sender, connection) = handshake(stream).await?;
+    Ok(OpenResponse { response: sender.send_request(request).await?, connection })
+}
+
+async fn handshake(stream: TcpStream) -> Result<(SendRequest<Full<Bytes>>, JoinSet<()>)> {
     stream.set_nodelay(true)?;
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+    let (sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     let mut carried = JoinSet::new();
     carried.spawn(async move {
         let _ = connection.await;
     });
-    let response = sender.send_request(request).await?;
-    Ok(OpenResponse { response, connection: carried })
+    Ok((sender, carried))
 }
 
 async fn read(response: Response<Incoming>) -> Result<ApiResponse> {

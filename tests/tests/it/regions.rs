@@ -2,5 +2,7 @@
 
 #[path = "regions/language.rs"]
 mod language;
+#[path = "regions/proof.rs"]
+mod proof;
 #[path = "regions/support.rs"]
 mod support;

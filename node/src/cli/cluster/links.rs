@@ -14,7 +14,7 @@ use verdict_links::distance::Distance;
 use verdict_links::links::{Direction, Links, Mode};
 use verdict_links::topology::Topology;
 
-use super::plan::{Plan, parse_topology};
+use super::plan::Plan;
 use super::processes::{self, POLL_INTERVAL, wait_until};
 use crate::cli::{CommandResult, EXIT_OK, Failure, data};
 use crate::output::{GOOD, Output};
@@ -31,7 +31,7 @@ pub struct LinksArgs {
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
     /// The cluster's topology.
-    #[arg(long, value_name = "NAME", value_parser = parse_topology)]
+    #[arg(long, value_name = "NAME", value_parser = Topology::parse)]
     topology: Topology,
     /// The cluster's base port.
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1024..=65_000))]

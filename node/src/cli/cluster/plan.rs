@@ -28,12 +28,6 @@ pub struct Plan {
     nodes: Vec<PlannedNode>,
 }
 
-/// Parses the name of a topology.
-pub fn parse_topology(name: &str) -> Result<Topology, String> {
-    let names = Topology::ALL.map(|topology| topology.name);
-    Topology::find(name).ok_or_else(|| format!("name one of {}", names.join(", ")))
-}
-
 impl Plan {
     /// Plans voters without delays, which get the regions in turn.
     pub fn voters(count: u16, regions: &[String], base_port: u16) -> Self {

@@ -3,6 +3,7 @@
 #![allow(dead_code, reason = "each test uses a part of the client")]
 
 use std::ops::Deref;
+use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
@@ -46,8 +47,13 @@ impl Drop for Regions {
 impl Regions {
     /// Starts the nodes, with an empty catalogue.
     pub fn start(layout: Layout) -> Self {
+        Self::start_program(VERDICT.as_ref(), layout)
+    }
+
+    /// Starts nodes of another program.
+    pub fn start_program(program: &Path, layout: Layout) -> Self {
         let (runtime, folder) = (Runtime::new().unwrap(), tempfile::tempdir().unwrap());
-        let starting = Cluster::start_in(VERDICT.as_ref(), folder.path(), layout);
+        let starting = Cluster::start_in(program, folder.path(), layout);
         Self { cluster: runtime.block_on(starting).unwrap(), runtime, folder }
     }
 

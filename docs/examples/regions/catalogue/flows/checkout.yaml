@@ -1,0 +1,5 @@
+flow: checkout
+unit: card
+fields:
+  card: { type: symbol, need: required }
+rules: [velocity]
