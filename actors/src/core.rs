@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use ractor::ActorRef;
 use verdict_config::EvaluationVersion;
+use verdict_config::definition::allows_region;
 use verdict_consensus::{ContentHash, Log};
 use verdict_decisions::CompiledFlow;
 use verdict_rules::{RuleLimits, Scratch};
@@ -13,15 +14,17 @@ use verdict_rules::{RuleLimits, Scratch};
 use crate::admission::Gate;
 use crate::blobs::BlobStore;
 use crate::catalogue::{Overlay, ServedRollout};
+use crate::error::RuntimeError;
 use crate::inference::{BreakerOptions, Inference};
 use crate::monitor::Monitor;
 use crate::monitoring::Monitoring;
 use crate::observation::Subscribers;
+use crate::placement::Placement;
 use crate::pool::Pool;
 use crate::readiness::{ReadyPeers, Staging};
 use crate::recording::Recording;
 use crate::rollouts::Fallback;
-use crate::serving::{Serving, ServingState};
+use crate::serving::{ServedFlow, Serving, ServingState};
 use crate::shadow_queue::ShadowQueue;
 use crate::spawn::Spawner;
 use crate::supervisor::{SupervisorMessage, TreeEntry};
@@ -86,6 +89,54 @@ impl RuntimeCore {
         let in_catalogue =
             state.regions.get(&u64::from(self.options.node_id)).map(|region| &**region);
         in_catalogue.or(self.options.region.as_deref())
+    }
+
+    /// Returns the placement of the members at the newest revision.
+    pub(crate) fn placement(&self) -> Placement {
+        Placement::new(&self.log.members().members, &self.log.catalogue())
+    }
+
+    /// Checks that this node is in one of a flow's regions.
+    pub(crate) fn check_serves(
+        &self,
+        state: &ServingState,
+        served: &ServedFlow,
+    ) -> Result<(), RuntimeError> {
+        let regions = &served.flow.definition().regions;
+        if regions.is_empty() {
+            return Ok(());
+        }
+        let region = self.region_in(state).unwrap_or_default();
+        if allows_region(regions, region) {
+            return Ok(());
+        }
+        let subject = format!("the flow {}", served.flow.name());
+        Err(self.wrong_region(&subject, regions, (self.options.node_id.into(), region)))
+    }
+
+    /// Returns the error for a node outside some regions. It names members that are inside.
+    pub(crate) fn wrong_region(
+        &self,
+        subject: &str,
+        regions: &[String],
+        (node_id, region): (u64, &str),
+    ) -> RuntimeError {
+        const NAMED_MAX: usize = 6;
+        let (members, placement) = (self.log.members(), self.placement());
+        let describe = |node_id| {
+            let address = &members.get(node_id)?.attributes.http_address;
+            Some(format!("node {node_id} in {} at {address}", placement.region_of(node_id)?))
+        };
+        let inside = placement.serving(regions).into_iter().filter_map(describe);
+        let inside: Vec<String> = inside.take(NAMED_MAX).collect();
+        let places = match inside.as_slice() {
+            [] => "no member is in these regions yet".to_owned(),
+            _ => format!("use {}", inside.join(", or ")),
+        };
+        RuntimeError::WrongRegion(format!(
+            "{subject} is limited to the regions [{}], and node {node_id} is in {region}: {places}",
+            regions.join(", ")
+        ))
     }
 
     /// Returns the overlay for the units of a canary. A node that could miss a rollback has none.

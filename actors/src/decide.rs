@@ -101,6 +101,7 @@ pub(crate) async fn decide(
     let Some(served) = state.flows.get(flow) else {
         return Err(RuntimeError::FlowNotFound(flow.chars().take(80).collect()));
     };
+    core.check_serves(state, served)?;
     // Spans contain the flow's name and never the input.
     let span = tracing::debug_span!("decide", flow, revision = state.revision);
     let mut decision = Decision::new(core, state, served, timing);

@@ -13,6 +13,9 @@ pub enum RuntimeError {
     /// The served revision has no flow of this name.
     #[error("there is no flow {0:?}")]
     FlowNotFound(String),
+    /// A flow or an experiment is limited to other regions. The text names their members.
+    #[error("{0}")]
+    WrongRegion(String),
     /// The request does not fit the flow, with every fault.
     #[error(transparent)]
     Rejected(#[from] RequestRejected),
@@ -103,6 +106,7 @@ impl RuntimeError {
     pub const fn code(&self) -> Code {
         match self {
             Self::FlowNotFound(_) => Code::FlowNotFound,
+            Self::WrongRegion(_) => Code::WrongRegion,
             Self::Rejected(rejected) => rejected.code(),
             Self::RequestIdConflict(_) => Code::RequestIdConflict,
             Self::Overloaded(_) => Code::Overloaded,

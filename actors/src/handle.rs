@@ -16,6 +16,7 @@ mod outcomes;
 mod overlays;
 mod plan;
 mod recorded_flow;
+mod regions;
 mod repair;
 mod replay;
 pub mod sets;
@@ -50,6 +51,7 @@ pub use exposures::ExposurePage;
 pub use infer::{Inferred, RowError};
 pub use inventory::NodeBlobs;
 pub use outcomes::{NewOutcomeInput, PreparedOutcome};
+pub use regions::HomesOfDecisions;
 pub use replay::{Explained, ModelContributions, ReplayReport, Snapshot};
 pub use staging::NodeReadiness;
 pub use status::{Readiness, RuntimeStatus};
@@ -121,6 +123,7 @@ impl Handle {
         let Some(served) = state.flows.get(flow) else {
             return Err(RuntimeError::FlowNotFound(flow.chars().take(80).collect()));
         };
+        self.core.check_serves(&state, served)?;
         let (core, state) = (&self.core, &state);
         let rollout = state.rollouts.of_flow(flow);
         let other = rollout.and_then(|it| it.other_flow()).filter(|it| !served.has_windows_of(it));

@@ -50,9 +50,9 @@ pub use descriptions::describe_metrics;
 pub use error::{RuntimeError, StartError};
 pub use handle::{
     CopyProgress, DecideOptions, EventPage, EventQuery, Explained, ExportPage, ExportedRecord,
-    ExposurePage, Handle, Inferred, ModelContributions, NewOutcomeInput, NodeBlobs, NodeReadiness,
-    PreparedOutcome, Proposal, Proposed, Readiness, ReplayReport, Rollback, RowError,
-    RuntimeStatus, Snapshot, sets,
+    ExposurePage, Handle, HomesOfDecisions, Inferred, ModelContributions, NewOutcomeInput,
+    NodeBlobs, NodeReadiness, PreparedOutcome, Proposal, Proposed, Readiness, ReplayReport,
+    Rollback, RowError, RuntimeStatus, Snapshot, sets,
 };
 pub use recording::DecisionResponse;
 pub use runtime::{Runtime, RuntimeOptions, StartReport};

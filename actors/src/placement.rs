@@ -4,10 +4,16 @@
 //! answers at one revision, and they can be tested without a cluster. A list of regions, as flows and
 //! experiments have one, means all regions if it is empty.
 
+mod routing;
+
+use std::collections::BTreeSet;
+
 use verdict_config::definition::allows_region;
 use verdict_consensus::regions::assigned_region;
 pub use verdict_consensus::regions::regions_of_flow;
 use verdict_consensus::{Catalogue, Member, NodeId};
+
+pub use routing::{RowRouting, is_within};
 
 use crate::journal::DecisionId;
 
@@ -139,7 +145,7 @@ impl Placement {
     }
 
     /// Returns the members from which a node fetches a blob, in the order in which it asks them.
-    /// Each node begins at its successor, so that requests are spread.
+    /// Its own region comes first. Each node begins at its successor, so that requests are spread.
     #[must_use]
     pub fn holders_of_blob(&self, asking: NodeId) -> Vec<NodeId> {
         let (before, after): (Vec<NodeId>, Vec<NodeId>) = self
@@ -148,10 +154,58 @@ impl Placement {
             .map(|member| member.node_id)
             .filter(|node_id| *node_id != asking)
             .partition(|node_id| *node_id < asking);
-        after.into_iter().chain(before).collect()
+        let mut holders: Vec<NodeId> = after.into_iter().chain(before).collect();
+        holders.sort_by_key(|node_id| self.region_of(*node_id) != self.region_of(asking));
+        holders
     }
 
-    /// Returns whether enough members are ready for a change.
+    /// Returns the regions that have members.
+    #[must_use]
+    pub fn regions(&self) -> BTreeSet<&str> {
+        self.members.iter().map(|member| member.region.as_str()).collect()
+    }
+
+    /// Returns each region in which `keepers` are no majority, with its keepers and its members.
+    #[must_use]
+    pub fn regions_without_majority(&self, keepers: &[NodeId]) -> Vec<(&str, usize, usize)> {
+        let count = |region| {
+            let members = self.in_region(region);
+            let kept = members.iter().filter(|node_id| keepers.contains(node_id)).count();
+            (kept * 2 <= members.len()).then_some((region, kept, members.len()))
+        };
+        self.regions().into_iter().filter_map(count).collect()
+    }
+
+    /// Returns whether enough members are ready for a change that concerns these regions.
+    ///
+    /// Models need the reachable members of the regions, and at least one. Values need their quorum,
+    /// because every member applies them, and a replica in each of the regions that can be reached.
+    pub fn is_ready_in(
+        &self,
+        regions: &[String],
+        quorum: ReadinessQuorum,
+        progress: impl Fn(NodeId) -> Progress,
+    ) -> bool {
+        let has = |nodes: &[NodeId], wanted| nodes.iter().any(|id| progress(*id) == wanted);
+        let concerned = self.serving(regions);
+        if quorum == ReadinessQuorum::EveryLiveNode && !regions.is_empty() {
+            return concerned.is_empty()
+                || (has(&concerned, Progress::Ready) && !has(&concerned, Progress::Behind));
+        }
+        let has_replica = |region: &str| {
+            let members = self.in_region(region);
+            !allows_region(regions, region)
+                || has(&members, Progress::Ready)
+                || !has(&members, Progress::Behind)
+        };
+        let awaited = |node_id| match progress(node_id) {
+            Progress::Behind if !concerned.contains(&node_id) => Progress::Away,
+            found => found,
+        };
+        self.regions().into_iter().all(has_replica) && self.is_ready(quorum, awaited)
+    }
+
+    /// Returns whether enough members are ready for a change, whatever their regions.
     pub fn is_ready(&self, quorum: ReadinessQuorum, progress: impl Fn(NodeId) -> Progress) -> bool {
         let count = |accepted: &dyn Fn(&PlacedMember, Progress) -> bool| {
             let members = self.members.iter();

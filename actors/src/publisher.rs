@@ -72,6 +72,10 @@ pub struct Publisher {
     pub(crate) recording: Recording,
     /// The log. Its range limits garbage collection.
     pub log: Arc<dyn Log>,
+    /// This node.
+    pub node_id: u64,
+    /// The region in this node's settings.
+    pub region: String,
     /// Limits of rule sets.
     pub limits: RuleLimits,
     /// The state that was compiled last, by the leader's validator or by the publisher.
@@ -214,7 +218,13 @@ impl Publisher {
             && changed.iter().all(is_light)
             && changed.iter().map(bytes).sum::<usize>() <= LIGHT_BYTES_MAX
             && self.serving.status().models_unavailable.is_empty()
+            // A flag can select a model that so far only other regions needed.
+            && served.flows_in(self.region_in(&served), false).next().is_none()
             && served.rollouts.optional_models.iter().all(|hash| self.inference.is_loaded(hash))
+    }
+
+    fn region_in<'a>(&'a self, state: &'a ServingState) -> &'a str {
+        state.regions.get(&self.node_id).map_or(self.region.as_str(), |region| &**region)
     }
 
     /// Compiles a catalogue and swaps it in, or records why it cannot be served.
@@ -247,10 +257,15 @@ impl Publisher {
         let known = &self.serving.status().models_unavailable;
         // Otherwise every change of a flag would run each encoder, and load the evicted ones again.
         let served = before.models.iter().filter(|(name, _)| !known.contains_key(*name));
+        // A model of other regions must not hold up this one. It is loaded on its first use.
+        let [was_foreign, foreign] =
+            [&before, &state].map(|state| state.foreign_models(self.region_in(state)));
         let skipped = served
             .map(|(_, model)| &model.content_hash)
             .filter(|hash| !before.rollouts.optional_models.contains(*hash))
-            .chain(&state.rollouts.optional_models);
+            .filter(|hash| !was_foreign.contains(*hash))
+            .chain(&state.rollouts.optional_models)
+            .chain(&foreign);
         let unavailable = warm(&self.inference, &state, skipped);
         let newly: Vec<ObjectFault> = unavailable
             .iter()

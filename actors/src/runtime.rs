@@ -201,6 +201,8 @@ impl Runtime {
             blobs: blobs.clone(),
             ages: Arc::clone(&ages),
             recording: Recording { journal: journal.clone() },
+            node_id: options.node_id.into(),
+            region: options.region.clone().unwrap_or_default(),
             limits: options.rule_limits,
             compiled: options.compiled.clone(),
             catalogue: options.log.watch(),

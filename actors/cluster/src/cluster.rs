@@ -20,7 +20,7 @@ use verdict_consensus::{
 
 use crate::ClusterError;
 use crate::alerts::Alerts;
-use crate::home::Home;
+use crate::home::{Home, HomeSet};
 use crate::job_board::JobBoard;
 use crate::proof::ForwardedRequestAuthoriser;
 use crate::provided_certificates::ProvidedCertificatePaths;
@@ -34,6 +34,8 @@ pub struct Cluster {
     pub(crate) inner: Arc<Inner>,
     /// The only term in which changes through this handle apply, or `None` for any.
     pub(crate) term: Option<u64>,
+    /// The rows that this handle works on, or `None` for the shared ones.
+    pub(crate) rows: Option<Arc<Home>>,
 }
 
 /// State shared by the clones of a [`Cluster`].
@@ -60,7 +62,7 @@ pub(crate) struct Inner {
     /// This node's share in learning.
     pub(crate) jobs: JobBoard,
     /// The rows of units.
-    pub(crate) home: Home,
+    pub(crate) home: HomeSet,
     /// Authorisation of forwarded requests.
     pub(crate) authoriser: Arc<ForwardedRequestAuthoriser>,
     /// Whether this node has fetched its pending erasures.
@@ -104,7 +106,7 @@ pub(crate) struct ClusterParts {
     pub(crate) rollout_interval: Duration,
     pub(crate) alerts: Alerts,
     pub(crate) jobs: JobBoard,
-    pub(crate) home: Home,
+    pub(crate) home: HomeSet,
     pub(crate) authoriser: Arc<ForwardedRequestAuthoriser>,
 }
 
@@ -130,12 +132,12 @@ impl Cluster {
             authoriser: parts.authoriser,
             may_read: AtomicBool::new(false),
         };
-        Self { inner: Arc::new(inner), term: None }
+        Self { inner: Arc::new(inner), term: None, rows: None }
     }
 
     /// Returns a handle whose changes apply only while this node leads in a term.
     pub(crate) fn in_term(&self, term: u64) -> Self {
-        Self { inner: Arc::clone(&self.inner), term: Some(term) }
+        Self { term: Some(term), ..self.clone() }
     }
 
     /// Proposes a change set.

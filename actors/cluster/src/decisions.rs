@@ -185,6 +185,7 @@ impl Topic for DecisionRequest {
             },
             Self::ReadUnsigned { id, read } => (id, read),
         };
+        runtime.check_record_receiver(&id, from).await?;
         cluster.read_for_peer(runtime, &id, read).await
     }
 }

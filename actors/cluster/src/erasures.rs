@@ -1,7 +1,8 @@
 //! Erasure of a unit on every node.
 //!
-//! If some nodes are away, an erasure is acknowledged once a majority of the members will make sure
-//! that they perform it. An erasure can be repeated.
+//! If some nodes are away, an erasure is acknowledged once a majority of the members of each region
+//! will make sure that they perform it. So a node that starts learns of it within its own region. An
+//! erasure can be repeated.
 
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -34,7 +35,7 @@ struct ErasureTally {
 }
 
 impl Cluster {
-    /// Destroys a unit's key on every reachable node. For the others, a majority of the members
+    /// Destroys a unit's key on every reachable node. For the others, a majority in each region
     /// stores the erasure, so that the loss of one node does not lose it.
     ///
     /// Once erasures need proof, a voter signs the order before anything is erased.
@@ -54,7 +55,8 @@ impl Cluster {
             None
         };
         let found_here = runtime.erase_unit(unit).await?;
-        let owners = self.placement().owners_of_unit(unit);
+        let placement = self.placement();
+        let owners = placement.owners_of_unit(unit);
         let request = match &order {
             Some(sealed) => ErasureRequest::Erase { sealed: sealed.clone() },
             None => ErasureRequest::EraseUnsigned { unit: unit.to_owned() },
@@ -67,13 +69,13 @@ impl Cluster {
             return Ok(result);
         }
         let keepers = self.store_erasure(unit, order, &reached, &result.pending).await?;
-        if keepers * 2 > owners.len() {
-            return Ok(result);
-        }
+        let short = placement.regions_without_majority(&keepers);
+        let Some((region, count, members)) = short.first() else { return Ok(result) };
+        let place =
+            if placement.regions().len() > 1 { format!(" in {region}") } else { String::new() };
         let detail = format!(
-            "{} Only {keepers} of {} members know of the erasure. Send it again.",
-            failure.unwrap_or_default(),
-            owners.len()
+            "{} Only {count} of {members} members{place} know of the erasure. Send it again.",
+            failure.unwrap_or_default()
         );
         Err(ClusterError::new(Code::PeerUnreachable, detail, true))
     }
@@ -99,14 +101,14 @@ impl Cluster {
     }
 
     /// Stores an erasure for the nodes that are away, here and on the reached members. Returns the
-    /// number of members that store it.
+    /// members that store it.
     async fn store_erasure(
         &self,
         unit: &str,
         order: Option<Vec<u8>>,
         reached: &[u64],
         pending: &[u64],
-    ) -> Result<usize, ClusterError> {
+    ) -> Result<Vec<u64>, ClusterError> {
         let (entry, request) = match order {
             Some(sealed) => (
                 OutboxEntry::order(unit.to_owned(), &sealed, self.erasure_time_ms(&sealed)),
@@ -119,7 +121,9 @@ impl Cluster {
         };
         self.store_for(pending.to_vec(), vec![entry]).await?;
         let storing = join_all(reached.iter().map(|id| self.request(*id, &request))).await;
-        Ok(1 + storing.iter().filter(|stored| matches!(stored, Ok(ErasureResponse::Done))).count())
+        let stored = reached.iter().zip(storing);
+        let keepers = stored.filter(|(_, stored)| matches!(stored, Ok(ErasureResponse::Done)));
+        Ok(keepers.map(|(node_id, _)| *node_id).chain([self.node_id()]).collect())
     }
 }
 

@@ -113,6 +113,9 @@ impl Topic for EvidenceRequest {
 
     async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
         let runtime = incoming.runtime;
+        if let Self::UnitOutcomes { names, .. } | Self::SentUnitOutcomes { names, .. } = &self {
+            runtime.check_outcome_receiver(names, incoming.from)?;
+        }
         Ok(match self {
             Self::Tally { key, run, first_epoch, last_epoch } => {
                 let NodeTally { tally, position, incomplete, warnings } =

@@ -112,6 +112,9 @@ pub async fn export_page(
 ) -> Result<ExportPage, ClusterError> {
     let (state, sees_units) = (runtime.serving(), caller.role >= verdict_api::Role::Operator);
     let design = design_of(&state, &parameters.key)?;
+    if let Some(cluster) = cluster {
+        runtime.check_experiment_receiver(&design.experiment, cluster.node_id())?;
+    }
     let started = design.experiment.started_at;
     let members = cluster.iter().flat_map(|cluster| cluster.log().members().members);
     let members: Vec<u64> = members.map(|member| member.node_id).collect();
@@ -225,6 +228,8 @@ impl Topic for ExportRequest {
         }
         let state = runtime.wait_for_revision(revision, REVISION_TIMEOUT).await?;
         query.limit = query.limit.min(EXPORT_LINES_MAX as usize);
-        Ok(runtime.export_events(design_of(&state, &key)?, query, sees_units).await?)
+        let design = design_of(&state, &key)?;
+        runtime.check_experiment_receiver(&design.experiment, from)?;
+        Ok(runtime.export_events(design, query, sees_units).await?)
     }
 }

@@ -4,6 +4,7 @@
 //! go. So after a crash the ledger may claim too little, but never too much. Methods block.
 
 mod ledger_file;
+mod set;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -19,6 +20,8 @@ use verdict_consensus::NodeId;
 use verdict_experiments::event::{Event, SHARDS};
 use verdict_rows::{RowStore, RowsError};
 
+pub(crate) use set::HomeSet;
+
 use crate::ClusterError;
 use crate::ledger::{Ledger, Origin, Receipt, ShardSet, Span};
 
@@ -31,6 +34,8 @@ const WITNESS: [u8; 1] = [1];
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Progress {
     pub(crate) receipt: Option<Receipt>,
+    /// Whether the member holds no shard, and so needs no event.
+    pub(crate) is_idle: bool,
     /// Whether the last delivery failed.
     pub(crate) fails: bool,
     /// Whether the member has stored that this node has delivered everything.
@@ -50,15 +55,22 @@ struct LedgerState {
     is_dirty: bool,
 }
 
-/// The rows of this node.
+/// A run with homes of its own.
+#[derive(Debug, Clone)]
+pub(crate) struct Run {
+    pub(crate) id: u64,
+    /// Key of the experiment.
+    pub(crate) key: String,
+}
+
+/// The rows of this node: those of one run, or those that all other runs share.
 pub(crate) struct Home {
+    pub(crate) run: Option<Run>,
     pub(crate) store: RowStore,
     folder: PathBuf,
     /// Shared by readers and writers of rows. Drops and changes of the members hold it alone.
     gate: RwLock<()>,
     ledger: Mutex<LedgerState>,
-    /// The revision of the store's designs.
-    pub(crate) revision: Mutex<Option<u64>>,
     /// Whether anything needs events. Otherwise this node sends no message about rows.
     pub(crate) active: watch::Sender<bool>,
     /// The delivery to each member.
@@ -67,8 +79,8 @@ pub(crate) struct Home {
     pub(crate) flushed: watch::Sender<Option<(EventCursor, Instant)>>,
     /// Held during a search for decisions.
     pub(crate) search: Arc<tokio::sync::Mutex<()>>,
-    /// Makes the moves of shards due.
-    pub(crate) moves_due: Notify,
+    /// Makes the moves of shards due, in all homes of this node.
+    pub(crate) moves_due: Arc<Notify>,
 }
 
 impl From<RowsError> for ClusterError {
@@ -87,13 +99,14 @@ pub fn held_shards(data_dir: &Path) -> Vec<u16> {
 }
 
 impl Home {
-    /// Opens the rows of a state folder.
-    pub(crate) fn open(
-        data_dir: &Path,
+    /// Opens the rows in a folder.
+    fn open(
+        folder: PathBuf,
+        run: Option<Run>,
         node_id: NodeId,
         settings: &ExperimentsSettings,
+        moves_due: Arc<Notify>,
     ) -> Result<Self, ClusterError> {
-        let folder = data_dir.join(FOLDER);
         let mut ledger = ledger_file::read(&folder)?;
         let store = RowStore::open(&folder, settings)?;
         let described = ledger.copies.keys().copied();
@@ -108,17 +121,22 @@ impl Home {
         }
         let state = LedgerState { saved: ledger.clone(), current: ledger, is_dirty: false };
         Ok(Self {
+            run,
             store,
             folder,
             gate: RwLock::new(()),
             ledger: Mutex::new(state),
-            revision: Mutex::new(None),
             active: watch::Sender::new(false),
             progress: watch::Sender::default(),
             flushed: watch::Sender::new(None),
             search: Arc::default(),
-            moves_due: Notify::new(),
+            moves_due,
         })
+    }
+
+    /// Returns the id of the run, or `None` for the shared rows.
+    pub(crate) fn run_id(&self) -> Option<u64> {
+        self.run.as_ref().map(|run| run.id)
     }
 
     pub(crate) fn read_ledger<T>(&self, read: impl FnOnce(&Ledger) -> T) -> T {
@@ -152,10 +170,17 @@ impl Home {
             && self.store.usage().rows == 0
     }
 
-    /// Makes the ledger follow the members. A list without this node is from before it joined.
-    pub(crate) fn follow(&self, members: impl Fn() -> Vec<NodeId>) -> Result<(), ClusterError> {
+    /// Makes the ledger follow the members and the hosts among them. A list without this node is from
+    /// before it joined.
+    pub(crate) fn follow(
+        &self,
+        layout: impl Fn() -> Option<(Vec<NodeId>, Option<Vec<NodeId>>)>,
+    ) -> Result<(), ClusterError> {
         let changed = |ledger: &Ledger| {
-            Some(members()).filter(|now| *now != ledger.members && now.contains(&ledger.node_id))
+            layout().filter(|(members, hosts)| {
+                (members, hosts) != (&ledger.members, &ledger.hosts)
+                    && members.contains(&ledger.node_id)
+            })
         };
         if self.read_ledger(changed).is_none() {
             return Ok(());
@@ -163,11 +188,11 @@ impl Home {
         let _alone = self.gate.write();
         self.moves_due.notify_one();
         self.update(|ledger| {
-            let Some(members) = changed(ledger) else { return };
+            let Some((members, hosts)) = changed(ledger) else { return };
             if self.is_unused(ledger) {
                 ledger.copies.clear();
             }
-            ledger.adopt(members, verdict_actors::clock::now().0);
+            ledger.adopt(members, hosts, verdict_actors::clock::now().0);
         })
     }
 

@@ -6,11 +6,15 @@
 //! ```
 //!
 //! This module sends the messages. The pure module `ledger` makes the decisions.
+//!
+//! A run that started with regions has homes of its own. They work in the same way, with the members
+//! of its regions as the only *hosts*. A handle of the cluster selects the homes that it works on.
 
 mod delivery;
 mod gather;
 mod leaving;
 mod moves;
+mod regional;
 mod replication;
 mod requests;
 mod upkeep;
@@ -25,6 +29,7 @@ use verdict_experiments::design::Design;
 
 pub(crate) use delivery::DeliverEvents;
 pub(crate) use moves::MoveShards;
+pub(crate) use regional::RegionalRequest;
 pub(crate) use replication::DecisionUnits;
 pub(crate) use requests::RowRequest;
 pub(crate) use upkeep::{MaintainRows, SaveLedger};
@@ -32,9 +37,18 @@ pub(crate) use upkeep::{MaintainRows, SaveLedger};
 use crate::home::Home;
 use crate::{Cluster, ClusterError};
 
+/// The occasions on which designs are passed to the stores.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Update {
+    /// After a new revision.
+    IfChanged,
+    /// Also without one, because the last checkpoint of a run ends its rows.
+    Always,
+}
+
 impl Cluster {
     fn home(&self) -> &Home {
-        &self.inner.home
+        self.rows.as_ref().unwrap_or(&self.inner.home.shared)
     }
 
     /// Returns the ids of the members, ascending.
@@ -56,19 +70,19 @@ impl Cluster {
     ) -> Result<T, ClusterError> {
         let (cluster, runtime) = (self.clone(), runtime.clone());
         let working = tokio::task::spawn_blocking(move || {
-            cluster.home().follow(|| cluster.member_ids())?;
-            cluster.update_designs(&runtime);
+            cluster.home().follow(|| cluster.layout(&runtime))?;
+            cluster.update_designs(&runtime, Update::IfChanged);
             work(cluster.home())
         });
         working.await.map_err(|error| ClusterError::new(Code::Internal, error.to_string(), true))?
     }
 
-    /// Passes the served designs to the store, unless it has those of this revision.
-    fn update_designs(&self, runtime: &Handle) {
-        let home = self.home();
-        let mut revision = home.revision.lock();
+    /// Passes the served designs to the stores, and opens and closes the homes of runs.
+    fn update_designs(&self, runtime: &Handle, update: Update) {
+        let (homes, home) = (&self.inner.home, &self.inner.home.shared);
+        let mut revision = homes.revision.lock();
         let state = runtime.serving();
-        if revision.replace(state.revision) == Some(state.revision) {
+        if revision.replace(state.revision) == Some(state.revision) && update == Update::IfChanged {
             return;
         }
         let is_draft = |design: &Arc<Design>| design.experiment.state == ExperimentState::Draft;
@@ -79,7 +93,17 @@ impl Cluster {
                     || crate::experiment_checkpoint::keeps_rows(&checkpoints, &design.experiment)
             });
         let closed: Vec<u64> = closed.iter().map(|design| design.experiment.run_id()).collect();
-        home.store.set_designs(&kept, &closed);
+        let (apart, shared): (Vec<_>, Vec<_>) =
+            kept.iter().cloned().partition(|design| design.experiment.own_homes);
+        home.store.set_designs(&shared, &closed);
+        homes.set_runs(&apart);
+        // A node that is behind may not know of a run yet.
+        if update == Update::Always
+            && state.revision >= self.log().catalogue().revision()
+            && !runtime.is_stale()
+        {
+            homes.delete_other_runs(&apart);
+        }
         // Covariates need outcomes from before a start, and erasures must reach the last rows.
         let is_needed = !kept.iter().all(is_draft)
             || !state.experiments.outcome_names.is_empty()

@@ -50,7 +50,8 @@ impl FromIterator<u16> for ShardSet {
     }
 }
 
-fn holders(members: &[NodeId], shard: u16) -> Vec<NodeId> {
+/// Returns the holders of a shard among some members, its home first.
+pub(crate) fn holders(members: &[NodeId], shard: u16) -> Vec<NodeId> {
     rank_for_shard(members, shard).into_iter().take(SHARD_HOLDERS).collect()
 }
 
@@ -176,6 +177,9 @@ pub(crate) struct Dropped {
 pub(crate) struct Ledger {
     pub(crate) node_id: NodeId,
     pub(crate) members: Vec<NodeId>,
+    /// The members that may hold shards, if regions limit them. Other nodes see only `held`.
+    #[serde(skip)]
+    pub(crate) hosts: Option<Vec<NodeId>>,
     pub(crate) held: ShardSet,
     pub(crate) copies: BTreeMap<u16, ShardCopy>,
     pub(crate) origins: BTreeMap<NodeId, Origin>,
@@ -205,8 +209,24 @@ impl Ledger {
         self.copy_mut(shard).stamp = Some(self.serial);
     }
 
-    /// Follows a change of the members.
-    pub(crate) fn adopt(&mut self, members: Vec<NodeId>, now_ms: i64) {
+    /// Returns the members among which the holders are chosen.
+    pub(crate) fn hosts(&self) -> &[NodeId] {
+        self.hosts.as_deref().unwrap_or(&self.members)
+    }
+
+    /// Returns whether another node has the same members, and the role in a shard that this one
+    /// expects of it.
+    fn agrees_with(&self, node_id: NodeId, other: &Self, shard: u16) -> bool {
+        other.members == self.members
+            && self.hosts.as_ref().is_none_or(|hosts| {
+                other.held.contains(shard) == holders(hosts, shard).contains(&node_id)
+            })
+    }
+
+    /// Follows a change of the members, or of those among them that may hold shards.
+    pub(crate) fn adopt(&mut self, members: Vec<NodeId>, hosts: Option<Vec<NodeId>>, now_ms: i64) {
+        let hosts_before = self.hosts().to_vec();
+        self.hosts = hosts;
         let before = std::mem::replace(&mut self.members, members);
         let removed: Vec<&NodeId> = before.iter().filter(|id| !self.members.contains(id)).collect();
         for (node_id, origin) in &mut self.origins {
@@ -214,9 +234,9 @@ impl Ledger {
                 origin.removed_ms = Some(now_ms);
             }
         }
-        self.held = ShardSet::held_by(self.node_id, &self.members);
+        self.held = ShardSet::held_by(self.node_id, self.hosts());
         for shard in 0..SHARDS {
-            let moved = holders(&before, shard) != holders(&self.members, shard);
+            let moved = holders(&hosts_before, shard) != holders(self.hosts(), shard);
             if self.copies.contains_key(&shard) && (moved || !removed.is_empty()) {
                 self.restamp(shard);
             } else if self.held.contains(shard) {
@@ -261,7 +281,7 @@ impl Ledger {
         copy.merged.extend(source.stamp.map(|stamp| (from, stamp)));
         copy.lost_ms = copy.lost_ms.max(source.lost_ms);
         // An earlier merge may have brought rows that the other holder can now get only from here.
-        if source.is_salvaged && !holders(&self.members, shard).contains(&from) {
+        if source.is_salvaged && !holders(self.hosts(), shard).contains(&from) {
             self.restamp(shard);
         }
         self.wrote(ShardSet::from_iter([shard]));
@@ -297,7 +317,15 @@ impl Ledger {
                 let known = self.origins.entry(*node_id).or_insert(*origin);
                 let removed_ms = known.removed_ms.into_iter().chain(origin.removed_ms).min();
                 let newest = if origin.sent_ms > known.sent_ms { *origin } else { *known };
-                *known = Origin { removed_ms, floor: known.floor.max(origin.floor), ..newest };
+                // A member outside the hosts gets no events, so it knows no rate.
+                let events_per_second = match newest.events_per_second {
+                    0 if self.hosts.is_some() => {
+                        known.events_per_second.max(origin.events_per_second)
+                    }
+                    rate => rate,
+                };
+                let floor = known.floor.max(origin.floor);
+                *known = Origin { removed_ms, floor, events_per_second, ..newest };
             }
         }
     }

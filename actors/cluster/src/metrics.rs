@@ -91,6 +91,8 @@ pub fn describe() {
         ("verdict_rows_shard_steps_total", "Copies of shards that were merged, dropped or lost."),
         ("verdict_suite_runs_total", "Runs of test suites on the leader, by result."),
         ("verdict_rows_gathers_total", "Summaries that this node gathered, by completeness."),
+        ("verdict_rows_withheld_total", "Reads of exposures that a flow kept in its regions."),
+        ("verdict_region_refusals_total", "Requests of members for data of other regions."),
         ("verdict_rows_single_copies_total", "Batches of outcomes that reached no second node."),
     ] {
         describe_counter!(name, Unit::Count, help);

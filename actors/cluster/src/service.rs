@@ -22,7 +22,7 @@ use crate::enrolment::OperatorRequest;
 use crate::erasures::ErasureRequest;
 use crate::evidence::EvidenceRequest;
 use crate::exports::ExportRequest;
-use crate::homes::RowRequest;
+use crate::homes::{RegionalRequest, RowRequest};
 use crate::learning::JobRequest;
 use crate::members::MemberRequest;
 use crate::monitoring::MonitoringRequest;
@@ -49,6 +49,7 @@ const TOPICS: &[TopicRow] = &[
     row::<MonitoringRequest>(),
     row::<OrderRequest>(),
     row::<OutcomeRequest>(),
+    row::<RegionalRequest>(),
     row::<RowRequest>(),
     row::<SetRequest>(),
     #[cfg(test)]

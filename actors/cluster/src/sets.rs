@@ -2,6 +2,7 @@
 //!
 //! Rows are personal data. A member serves them only to the node that its own catalogue names in a
 //! running job, for that job's flow, and with the columns that its own version of the flow allows.
+//! That node must be in one of the flow's regions.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,6 +11,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use verdict_actors::clock;
+use verdict_actors::placement::regions_of_flow;
 use verdict_actors::sets::{Journals, Page, PageRequest, SetError};
 use verdict_config::definition::{JobPhase, LearningDefinition, LearningJob, SetQuery};
 use verdict_config::model::ModelManifest;
@@ -49,7 +51,7 @@ pub fn plan_query(
     Ok(verdict_actors::sets::plan_query(catalogue, definition, champion, as_of)?)
 }
 
-/// Builds the set of a running job of this node from the journals of all members.
+/// Builds the set of a running job of this node from the journals of the members that serve its flow.
 ///
 /// # Errors
 /// A retryable error names a member that is away or behind. With `allow_gaps` the set is built
@@ -62,7 +64,11 @@ pub async fn gather(
 ) -> Result<TrainingSet, ClusterError> {
     let members = Members { agent, job_id };
     let placement = agent.cluster.placement();
-    let ids = placement.members().iter().filter_map(|member| member.node_id.try_into().ok());
+    let regions =
+        regions_of_flow(&agent.cluster.log().catalogue(), &query.flow).unwrap_or_default();
+    let subject = format!("the flow {}", query.flow);
+    agent.runtime.check_receiver(&subject, &regions, agent.cluster.node_id())?;
+    let ids = placement.serving(&regions).into_iter().filter_map(|id| id.try_into().ok());
     let (mut nodes, mut gaps): (Vec<u16>, Vec<u16>) = (ids.collect(), Vec::new());
     // Each further round has one node less, and never lacks this one.
     loop {
@@ -235,7 +241,10 @@ impl Topic for SetRequest {
         if matches!(self.step, Step::Prepare { .. }) {
             runtime.wait_for_revision(self.revision, WAIT).await?;
         }
-        check_job(&cluster.log().catalogue(), &self.job, from, &self.query.flow)?;
+        let (catalogue, flow) = (cluster.log().catalogue(), &self.query.flow);
+        let regions = regions_of_flow(&catalogue, flow).unwrap_or_default();
+        runtime.check_receiver(&format!("the flow {flow}"), &regions, from)?;
+        check_job(&catalogue, &self.job, from, flow)?;
         Ok(match self.step {
             Step::Page(request) => {
                 SetResponse::Page(runtime.read_set_page(self.query, request).await?)

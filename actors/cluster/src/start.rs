@@ -28,7 +28,7 @@ use verdict_rules::RuleLimits;
 
 use crate::alerts::Alerts;
 use crate::cluster::ClusterParts;
-use crate::home::Home;
+use crate::home::HomeSet;
 use crate::keys::KeyRing;
 use crate::proof::ForwardedRequestAuthoriser;
 use crate::provided_certificates::{ProvidedCertificatePaths, ProvidedCertificates};
@@ -250,9 +250,10 @@ async fn open_alerts(settings: &Settings) -> Result<Alerts, StartError> {
 }
 
 /// Opens the rows of units.
-async fn open_home(settings: &Settings, node_id: u64) -> Result<Home, StartError> {
+async fn open_home(settings: &Settings, node_id: u64) -> Result<HomeSet, StartError> {
     let (data_dir, limits) = (PathBuf::from(&settings.node.data_dir), settings.experiments.clone());
-    let opened = tokio::task::spawn_blocking(move || Home::open(&data_dir, node_id, &limits)).await;
+    let opened =
+        tokio::task::spawn_blocking(move || HomeSet::open(&data_dir, node_id, &limits)).await;
     opened
         .map_err(|error| StartError::Process(error.to_string()))?
         .map_err(|error| cluster_error(&error))

@@ -2,9 +2,10 @@
 //!
 //! Two states share the parts that did not change between them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
+use verdict_config::definition::{ExperimentDefinition, allows_region};
 use verdict_config::flags::FlagSet;
 use verdict_config::{EvaluationVersion, ObjectId, ObjectKind, OrderedMap, TimestampMs};
 use verdict_consensus::Object;
@@ -62,6 +63,32 @@ impl ServingState {
     #[must_use]
     pub fn regions_of_flow(&self, flow: &str) -> Option<&[String]> {
         Some(&self.flows.get(flow)?.flow.definition().regions)
+    }
+
+    /// Returns the regions to which the data of an experiment may go. Empty means all.
+    #[must_use]
+    pub fn regions_of_experiment(&self, experiment: &ExperimentDefinition) -> Vec<String> {
+        let of_flow = experiment.flow.as_ref().and_then(|flow| self.regions_of_flow(flow));
+        experiment.regions_within(of_flow.unwrap_or_default())
+    }
+
+    /// Returns the flows that nodes of a region serve, or those that they do not serve.
+    pub(crate) fn flows_in<'a>(
+        &'a self,
+        region: &'a str,
+        served: bool,
+    ) -> impl Iterator<Item = &'a String> {
+        let flows = self.flows.iter();
+        flows
+            .filter(move |(_, it)| allows_region(&it.flow.definition().regions, region) == served)
+            .map(|(name, _)| name)
+    }
+
+    /// Returns the content hashes of the models that only flows of other regions can call.
+    pub(crate) fn foreign_models(&self, region: &str) -> BTreeSet<Arc<str>> {
+        let models = |served| self.flows_in(region, served).flat_map(|it| self.called_models(it));
+        let foreign: BTreeSet<Arc<str>> = models(false).collect();
+        if foreign.is_empty() { foreign } else { &foreign - &models(true).collect::<BTreeSet<_>>() }
     }
 
     /// Returns a text that changes whenever a rollout gives other flags to some units.

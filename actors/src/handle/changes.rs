@@ -16,6 +16,7 @@ use verdict_consensus::{
 use verdict_decisions::{ModelCall, TestScorer};
 
 use super::Handle;
+use super::regions::{concerned_regions, region_findings};
 use crate::catalogue::{
     CatalogueObjects, CheckReport, CompileOptions, ObjectFault, ObjectFinding, check_rollouts,
     check_ways_back, compile, run_flow_tests, starts_rollout,
@@ -73,8 +74,23 @@ struct CheckedProposal {
     /// Whether it is not a retry, as far as this node knows.
     fresh: bool,
     check: CheckReport,
-    /// Content hashes of the models that it activates.
+    activation: Activation,
+}
+
+/// The models that a change activates, and the regions that must be ready for it.
+#[derive(Default)]
+struct Activation {
+    /// Content hashes.
     models: Vec<String>,
+    /// Empty for all regions.
+    regions: Vec<String>,
+}
+
+impl Activation {
+    fn new(models: Vec<String>, next: Option<&ServingState>, serving: &ServingState) -> Self {
+        let regions = next.map(|next| concerned_regions(next, serving, &models));
+        Self { models, regions: regions.unwrap_or_default() }
+    }
 }
 
 impl Handle {
@@ -105,17 +121,20 @@ impl Handle {
         proposal: Proposal,
     ) -> Result<(Proposal, CheckReport), RuntimeError> {
         let proposal = self.mark_large_values(proposal);
-        let CheckedProposal { fresh, check, mut models } =
+        let CheckedProposal { fresh, check, mut activation } =
             self.check_before_proposing(&proposal).await?;
         let Proposal { mut change_set, author } = proposal;
+        let proof = author.proof.as_ref();
         if fresh {
             if let Some(key) = advanced_rollout(&change_set.changes) {
-                let reading = move |core: &RuntimeCore| Ok(challenger_models(core, &key));
-                models = self.blocking("check", reading).await?;
+                let reading = move |core: &RuntimeCore| Ok(activation_of_challenger(core, &key));
+                activation = self.blocking("check", reading).await?;
             }
-            self.wait_for_models(&mut change_set, models, author.proof.as_ref()).await?;
+            let models = std::mem::take(&mut activation.models);
+            self.wait_for_models(&mut change_set, models, &activation.regions, proof).await?;
         }
-        let change_set = self.store_large_values(change_set, fresh, author.proof.as_ref()).await?;
+        let change_set =
+            self.store_large_values(change_set, fresh, &activation.regions, proof).await?;
         Ok((Proposal { change_set, author }, check))
     }
 
@@ -131,10 +150,10 @@ impl Handle {
         proposal: &Proposal,
     ) -> Result<CheckedProposal, RuntimeError> {
         let log = &self.core.log;
-        let checked = |(dry, check, models): (DryRun, _, _)| CheckedProposal {
+        let checked = |(dry, check, activation): (DryRun, _, _)| CheckedProposal {
             fresh: dry.repeated.is_none(),
             check,
-            models,
+            activation,
         };
         if log.time_since_contact() < CONTACT_AGE_MAX {
             let changes = &proposal.change_set.changes;
@@ -188,23 +207,23 @@ impl Handle {
     async fn check_proposal(
         &self,
         proposal: &Proposal,
-    ) -> Result<(DryRun, CheckReport, Vec<String>), RuntimeError> {
+    ) -> Result<(DryRun, CheckReport, Activation), RuntimeError> {
         let Proposal { change_set, author } = proposal.clone();
         let dry =
             self.core.log.dry_run(change_set.clone(), author).map_err(ProposeError::Refused)?;
         if dry.repeated.is_some() {
             // The change is applied already. A retry gets the same response, whatever a check finds
             // now.
-            return Ok((dry, CheckReport::default(), Vec::new()));
+            return Ok((dry, CheckReport::default(), Activation::default()));
         }
         if is_withdrawal(&change_set.changes) {
             // No test and no node may keep traffic on a bad challenger.
-            return Ok((dry, CheckReport::default(), Vec::new()));
+            return Ok((dry, CheckReport::default(), Activation::default()));
         }
         let checking = self.blocking("check", move |core| Ok(check_change(core, change_set)));
-        let (report, models) = checking.await?;
+        let (report, activation) = checking.await?;
         if report.is_clean() {
-            Ok((dry, report, models))
+            Ok((dry, report, activation))
         } else {
             Err(RuntimeError::Check(Box::new(report)))
         }
@@ -228,10 +247,10 @@ fn affects_tests(change: &Change) -> bool {
 
 /// Checks the resulting catalogue, and that this node can load every added model. Also returns the
 /// models that the change set activates.
-fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Vec<String>) {
+fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Activation) {
     let change_set = match change_set.normalised() {
         Ok(change_set) => change_set,
-        Err(_) => return (CheckReport::default(), Vec::new()),
+        Err(_) => return (CheckReport::default(), Activation::default()),
     };
     let catalogue = core.log.catalogue();
     let objects = CatalogueObjects::from(&*catalogue).changed(&change_set.changes);
@@ -244,12 +263,17 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Vec<
         let put = change_set.changes.iter().filter(|change| change.op == Op::Put);
         let put: Vec<ObjectId> = put.filter_map(|change| change.object().ok()).collect();
         report.refuse(&put);
+        if let Some(state) = &compilation.state {
+            report.findings.extend(region_findings(state, &core.placement(), &put));
+        }
         report.findings.extend(crate::suites::untested_models(&catalogue, &change_set.changes));
     }
     if !report.faults.is_empty() {
-        return (report, Vec::new());
+        return (report, Activation::default());
     }
     report.faults.extend(load_models(core, &change_set.changes));
+    let models = activated_models(&objects, &change_set.changes);
+    let activation = Activation::new(models, compilation.state.as_ref(), &serving);
     if let Some(state) = compilation.state.filter(|_| tested && report.faults.is_empty()) {
         report.findings.extend(young_windows(core, &state, &serving));
         // A rollback restores a state that passed its tests, and an emergency may require it.
@@ -265,8 +289,7 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Vec<
         report.faults = check_ways_back(&catalogue, &serving, &change_set.changes);
         report.faults.extend(super::learning_checks::check(&catalogue, &change_set));
     }
-    let models = activated_models(&objects, &change_set.changes);
-    (report, models)
+    (report, activation)
 }
 
 /// Loads every model that the changes add. Returns a fault for each that cannot be loaded here.
@@ -343,11 +366,17 @@ fn advanced_rollout(changes: &[Change]) -> Option<String> {
     is_forward.then(|| key.to_owned())
 }
 
-/// Returns the content hashes of the models that the challenger of a rollout activates.
-fn challenger_models(core: &RuntimeCore, key: &str) -> Vec<String> {
+/// Returns the models that the challenger of a rollout activates, and their regions.
+fn activation_of_challenger(core: &RuntimeCore, key: &str) -> Activation {
     let catalogue = core.log.catalogue();
     let changes = overlay(&catalogue, key).unwrap_or_default();
-    activated_models(&CatalogueObjects::from(&*catalogue).changed(&changes), &changes)
+    let objects = CatalogueObjects::from(&*catalogue).changed(&changes);
+    let (models, serving) = (activated_models(&objects, &changes), core.serving.state());
+    if serving.flows.values().all(|served| served.flow.definition().regions.is_empty()) {
+        return Activation::new(models, None, &serving);
+    }
+    let options = CompileOptions { limits: core.options.limits, check: false };
+    Activation::new(models, compile(&objects, Some(&serving), options).state.as_ref(), &serving)
 }
 
 /// Returns the content hashes of models that changes add, or to which they move an alias or a flow.

@@ -1,8 +1,11 @@
 //! The journal as the outbox of events, for their delivery to the homes of units.
 
+use std::collections::BTreeSet;
+
 use verdict_experiments::event::UnitId;
 
 use super::Handle;
+use super::regions::Router;
 use crate::error::RuntimeError;
 use crate::journal::{EventBatch, EventCursor};
 
@@ -13,18 +16,33 @@ impl Handle {
         self.core.log.unit_key().map(|key| UnitId::new(&key, unit))
     }
 
-    /// Returns about `max` events after `cursor`. They are durable, so the next cursor stays valid
-    /// after a power loss. Each call that finds new events may cost a sync.
+    /// Returns about `max` events after `cursor` that some homes may have: those of a run, or the
+    /// shared ones. They are durable, so the next cursor stays valid after a power loss. Each call
+    /// that finds new events may cost a sync.
     ///
     /// # Errors
-    /// An error of the journal.
+    /// The run has no homes of its own, or an error of the journal.
     pub async fn events_after(
         &self,
+        homes: Option<u64>,
+        known_runs: BTreeSet<u64>,
         cursor: EventCursor,
         max: usize,
     ) -> Result<EventBatch, RuntimeError> {
-        let reading = self
-            .blocking("events", move |core| Ok(core.recording.journal.read_events(cursor, max)?));
+        let reading = self.blocking("events", move |core| {
+            let journal = &core.recording.journal;
+            // A frame may be of a run that starts during the read, so each gets the newest limits.
+            let mut router = Router::new(core, known_runs);
+            let since_ms = router.first_relevant_ms(homes)?;
+            let mut failure = None;
+            let read = journal.read_selected(cursor, max, since_ms, &mut |frame| {
+                router.route_frame(homes, frame).unwrap_or_else(|error| {
+                    failure = Some(error);
+                    Vec::new()
+                })
+            })?;
+            failure.map_or(Ok(read), Err)
+        });
         let (batch, written) = reading.await?;
         self.core.recording.journal.synced(written).await?;
         Ok(batch)

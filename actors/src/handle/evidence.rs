@@ -82,7 +82,8 @@ impl Handle {
     #[must_use]
     pub fn label_outcome_names(&self) -> BTreeSet<TextHash> {
         let state = self.serving();
-        let labels = state.flows.keys().filter_map(|flow| label_of(&state, flow));
+        let flows = state.flows_in(self.core.region_in(&state).unwrap_or_default(), true);
+        let labels = flows.filter_map(|flow| label_of(&state, flow));
         labels.flat_map(|label| &label.outcomes).map(|rule| TextHash::new(&rule.outcome)).collect()
     }
 

@@ -1,5 +1,6 @@
 //! Export of the exposures and outcomes of one experiment from this node's journal.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -10,6 +11,7 @@ use verdict_experiments::design::Design;
 use verdict_experiments::event::{Event, EventKind, UnitId};
 use verdict_experiments::export::{ExportSelection, ExportedEvent};
 
+use super::regions::Router;
 use super::{Handle, NewOutcomeInput};
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
@@ -82,11 +84,19 @@ fn read_page(
 ) -> Result<EventPage, RuntimeError> {
     let (journal, selection) = (&core.recording.journal, ExportSelection::new(design));
     let (mut page, mut bytes) = (EventPage::default(), 0);
+    // An export has the same events as the rows of its experiment.
+    let router = Router::new(core, BTreeSet::new());
+    let homes = design.experiment.own_homes.then(|| design.experiment.run_id());
     let scan =
         journal.scan_events(query.cursor, &(query.since_ms..query.until_ms), &mut |frame| {
+            let flow = router.flow_of_frame(&frame);
             for event in &frame.events {
                 let Some(line) = selection.select(event) else { continue };
-                match complete_line(core, &frame, event, line, sees_units) {
+                let completed = match router.route(homes, event.clone(), flow.as_deref()) {
+                    Ok(Some(_)) => complete_line(core, &frame, event, line, sees_units),
+                    withheld => withheld.map(|_| None),
+                };
+                match completed {
                     Ok(Some(line)) => {
                         bytes += serde_json::to_vec(&line).map_or(0, |json| json.len());
                         page.lines.push(line);
@@ -106,7 +116,7 @@ fn read_page(
 }
 
 /// Returns the start of an experiment, less the longest window of its covariates.
-fn first_relevant_ms(design: &Design) -> i64 {
+pub(super) fn first_relevant_ms(design: &Design) -> i64 {
     let windows = design.metrics.iter().filter_map(|metric| metric.covariate.as_ref()?.window);
     let longest = windows.map(|window| window.0).max().unwrap_or(0);
     design.experiment.started_at.map_or(i64::MAX, |started| started.0.saturating_sub(longest))

@@ -29,6 +29,8 @@ const PREPARE_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct NodeReadiness {
     /// The node.
     pub node_id: u64,
+    /// The node's region.
+    pub region: String,
     /// Whether the node is a voter.
     pub voter: bool,
     /// Whether the node is reachable. A change does not wait for an unreachable node.
@@ -202,29 +204,33 @@ impl Handle {
         let needs = RequiredBlobs { models, objects: Vec::new(), proof: proof.cloned() };
         let members = self.members();
         let states = self.request_preparation(&members, &needs).await;
+        let placement = Placement::new(&members, &self.core.log.catalogue());
         let readiness_of = |member: &Member| {
             let state = states.get(&member.node_id);
             let reachable = !matches!(state, None | Some(PreparationState::Unreachable(_)));
             let reason = state.and_then(PreparationState::reason);
             let (node_id, voter) = (member.node_id, member.voter);
-            NodeReadiness { node_id, voter, reachable, ready: reason.is_none(), reason }
+            let region = placement.region_of(node_id).unwrap_or_default().to_owned();
+            NodeReadiness { node_id, region, voter, reachable, ready: reason.is_none(), reason }
         };
         members.iter().map(readiness_of).collect()
     }
 
-    /// Waits, within limits, until enough nodes have loaded the models of a change, and adds the
-    /// evidence to the change set.
+    /// Waits, within limits, until enough nodes of some regions have loaded the models of a change,
+    /// and adds the evidence to the change set.
     pub(super) async fn wait_for_models(
         &self,
         set: &mut ChangeSet,
         models: Vec<String>,
+        regions: &[String],
         proof: Option<&Proof>,
     ) -> Result<(), RuntimeError> {
         if models.is_empty() || self.core.log.command_version() < 2 {
             return Ok(());
         }
         let needs = RequiredBlobs { models, objects: Vec::new(), proof: proof.cloned() };
-        let states = self.wait_until_ready(&needs, || ReadinessQuorum::EveryLiveNode).await?;
+        let states =
+            self.wait_until_ready(&needs, regions, || ReadinessQuorum::EveryLiveNode).await?;
         set.evidence.clear();
         for (node_id, state) in &states {
             let PreparationState::Ready(since) = state else { continue };
@@ -245,6 +251,7 @@ impl Handle {
         &self,
         mut set: ChangeSet,
         new: bool,
+        regions: &[String],
         proof: Option<&Proof>,
     ) -> Result<ChangeSet, RuntimeError> {
         if set.changes.iter().all(|change| change.blob.is_none()) {
@@ -269,7 +276,7 @@ impl Handle {
         }
         let (count, log) = (self.core.options.blob_replicas, Arc::clone(&self.core.log));
         let replicas = || ReadinessQuorum::Replicas { count, leader: log.leader() };
-        self.wait_until_ready(&needs, replicas).await?;
+        self.wait_until_ready(&needs, regions, replicas).await?;
         Ok(set)
     }
 
@@ -305,17 +312,33 @@ impl Handle {
     async fn wait_until_ready(
         &self,
         needs: &RequiredBlobs,
+        regions: &[String],
         quorum: impl Fn() -> ReadinessQuorum,
     ) -> Result<BTreeMap<u64, PreparationState>, RuntimeError> {
         let until = tokio::time::Instant::now() + self.core.options.activation_wait;
         let mut pause = POLL_INTERVAL_MIN;
         loop {
-            let members = self.members();
-            let states = self.request_preparation(&members, needs).await;
+            let mut members = self.members();
             let placement = Placement::new(&members, &self.core.log.catalogue());
-            let progress = |id| states.get(&id).map_or(Progress::Away, PreparationState::progress);
-            if placement.is_ready(quorum(), progress) {
-                return Ok(states);
+            if needs.objects.is_empty() {
+                members.retain(|member| placement.may_receive(regions, member.node_id));
+            }
+            let mut polls = FuturesUnordered::new();
+            for member in members.chunks(1) {
+                polls.push(self.request_preparation(member, needs));
+            }
+            let mut states: BTreeMap<u64, PreparationState> = BTreeMap::new();
+            // A silent member of another region does not delay the change.
+            loop {
+                let has_responded =
+                    placement.serving(regions).iter().all(|id| states.contains_key(id));
+                let progress =
+                    |id| states.get(&id).map_or(Progress::Away, PreparationState::progress);
+                if has_responded && placement.is_ready_in(regions, quorum(), progress) {
+                    return Ok(states);
+                }
+                let Some(state) = polls.next().await else { break };
+                states.extend(state);
             }
             if tokio::time::Instant::now() >= until {
                 let unready = states

@@ -12,7 +12,8 @@ use verdict_experiments::event::Event;
 
 use super::core::JournalCore;
 use super::event_part::Parts;
-use super::frame::{FILE_HEAD_BYTES, HEADER_BYTES, Header, WITH_EVENTS};
+use super::frame::{FILE_HEAD_BYTES, HEADER_BYTES, Header, KIND_RECORD, WITH_EVENTS};
+use super::head::{RecordHead, read_head};
 use super::segment::Segment;
 use super::{Appended, Journal, JournalError, StoredOutcome};
 
@@ -58,6 +59,12 @@ pub(crate) struct EventFrame<'a> {
 }
 
 impl EventFrame<'_> {
+    /// Returns the flow if the frame is the record of a decision.
+    pub(crate) fn flow(&self) -> Option<String> {
+        let plain = (self.parts.kind == KIND_RECORD).then_some(self.parts.plain)?;
+        Some(read_head::<RecordHead>(plain).ok()?.0.flow.into_owned())
+    }
+
     /// Reads the frame as a reported outcome; `None` if its unit was erased.
     pub(crate) fn outcome(&self) -> Result<Option<StoredOutcome>, String> {
         self.core.read_outcome(&self.parts)
@@ -117,11 +124,23 @@ impl Journal {
         cursor: EventCursor,
         max: usize,
     ) -> Result<(EventBatch, Appended), JournalError> {
+        self.read_selected(cursor, max, i64::MIN, &mut |frame| frame.events)
+    }
+
+    /// Reads like [`Self::read_events`], but only what `select` takes from the frames of `since_ms`
+    /// or later.
+    pub(crate) fn read_selected(
+        &self,
+        cursor: EventCursor,
+        max: usize,
+        since_ms: i64,
+        select: &mut dyn FnMut(EventFrame<'_>) -> Vec<Event>,
+    ) -> Result<(EventBatch, Appended), JournalError> {
         let core = self.core();
         let (now, mut events, mut last) = (core.now(), Vec::new(), TimestampMs(0));
-        let scan = self.scan_events(cursor, &(i64::MIN..i64::MAX), &mut |frame| {
+        let scan = self.scan_events(cursor, &(since_ms..i64::MAX), &mut |frame| {
             last = frame.recorded_at;
-            events.extend(frame.events);
+            events.extend(select(frame));
             if events.len() < max { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
         let Scan { next, is_end, unreadable, .. } = scan;

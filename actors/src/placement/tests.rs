@@ -1,7 +1,5 @@
-use std::collections::BTreeSet;
-
 use proptest::prelude::*;
-use verdict_config::TimestampMs;
+use verdict_config::{ObjectKind, TimestampMs};
 use verdict_consensus::{
     Author, Change, ChangeSet, Command, DefinitionValidator, NodeAttributes, Propose, apply,
 };
@@ -56,18 +54,20 @@ proptest! {
     }
 
     #[test]
-    fn regions_change_no_answer_yet(
-        members in any_members(), progress in any_progress(), quorum in any_quorum(), asking in 1..40u64,
+    fn one_region_changes_no_answer(
+        members in any_members(), progress in any_progress(), quorum in any_quorum(),
     ) {
-        let catalogue = Catalogue::default();
-        let here = Placement::new(&members, &catalogue);
-        let moved: Vec<Member> =
-            members.iter().map(|m| member(m.node_id, m.voter, "elsewhere")).collect();
-        let there = Placement::new(&moved, &catalogue);
+        let moved: Vec<Member> = members.iter().map(|m| member(m.node_id, m.voter, "eu")).collect();
+        let placement = Placement::new(&moved, &Catalogue::default());
         let found = |node_id: NodeId| progress[usize::try_from(node_id).unwrap()];
-        prop_assert_eq!(here.is_ready(quorum, found), there.is_ready(quorum, found));
-        prop_assert_eq!(here.holders_of_blob(asking), there.holders_of_blob(asking));
-        prop_assert_eq!(here.owners_of_unit("u"), there.owners_of_unit("u"));
+        prop_assert_eq!(placement.is_ready_in(&[], quorum, found), placement.is_ready(quorum, found));
+    }
+
+    #[test]
+    fn regions_of_members_move_no_shared_shard(members in any_members(), shard in 0..64u16) {
+        let moved: Vec<Member> = members.iter().map(|m| member(m.node_id, m.voter, "eu")).collect();
+        let holders = |members| Placement::new(members, &Catalogue::default()).holders_of_shard(shard);
+        prop_assert_eq!(holders(&members), holders(&moved));
     }
 
     #[test]
@@ -158,4 +158,44 @@ fn holders_of_shards_never_change_between_versions() {
     assert_eq!(holders[..4], [[3, 1], [3, 2], [3, 1], [1, 3]]);
     let share = |node_id| holders.iter().filter(|nodes| nodes.contains(&node_id)).count();
     assert_eq!([1, 2, 3].map(share), [45, 45, 38]);
+}
+
+/// Returns voters 1 to 3 in `us`, and learners 4 and 5 in `eu`.
+fn two_regions() -> Placement {
+    let members: Vec<Member> =
+        (1..=5).map(|id| member(id, id <= 3, if id <= 3 { "us" } else { "eu" })).collect();
+    Placement::new(&members, &Catalogue::default())
+}
+
+#[test]
+fn a_change_waits_for_the_regions_that_it_concerns_and_for_no_other() {
+    let is_ready = |regions: &[&str], quorum, states: &str| {
+        let regions: Vec<String> = regions.iter().map(|region| (*region).to_owned()).collect();
+        two_regions().is_ready_in(&regions, quorum, |id| match states.as_bytes()[id as usize - 1] {
+            b'r' => Progress::Ready,
+            b'b' => Progress::Behind,
+            _ => Progress::Away,
+        })
+    };
+    let models = ReadinessQuorum::EveryLiveNode;
+    assert!(is_ready(&["eu"], models, "bb-r-") && is_ready(&["us"], models, "rrrbb"));
+    assert!(!is_ready(&["eu"], models, "rrrrb") && !is_ready(&["eu"], models, "rrr--"));
+    assert!(is_ready(&[], models, "rrr--") && !is_ready(&[], models, "rrrrb"));
+    let values = ReadinessQuorum::Replicas { count: 3, leader: Some(1) };
+    assert!(is_ready(&["us"], values, "rrrbb") && is_ready(&["eu"], values, "rrbrb"));
+    assert!(!is_ready(&["eu"], values, "rrrbb") && !is_ready(&[], values, "rrrbb"));
+    assert!(!is_ready(&["eu"], values, "rbbrr"));
+}
+
+#[test]
+fn an_erasure_needs_a_majority_in_each_region() {
+    let placement = two_regions();
+    assert_eq!(placement.regions_without_majority(&[1, 2, 3, 4]), [("eu", 1, 2)]);
+    assert!(placement.regions_without_majority(&[1, 2, 4, 5]).is_empty());
+}
+
+#[test]
+fn a_node_asks_its_own_region_for_a_blob_first() {
+    assert_eq!(two_regions().holders_of_blob(5), [4, 1, 2, 3]);
+    assert_eq!(two_regions().holders_of_blob(3), [1, 2, 4, 5]);
 }

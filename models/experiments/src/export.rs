@@ -120,6 +120,12 @@ impl<'a> ExportSelection<'a> {
         }
     }
 
+    /// Returns the names of the outcomes that the experiment reads.
+    #[must_use]
+    pub const fn outcomes(&self) -> &BTreeSet<TextHash> {
+        &self.outcomes
+    }
+
     /// Returns the line of an event, or `None` if the experiment does not read it. The caller adds
     /// what only the record has: ids, texts, the unit and the time of recording.
     #[must_use]

@@ -25,6 +25,9 @@ pub struct ModelReadiness {
 pub struct NodeReadiness {
     /// Id of the node.
     pub node_id: u64,
+    /// The node's region. A change waits only for the regions of the flows that it concerns.
+    #[serde(default)]
+    pub region: String,
     /// Whether the node is a voter.
     pub voter: bool,
     /// Whether the node is reachable. A change does not wait for an unreachable node.

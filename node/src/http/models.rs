@@ -67,8 +67,8 @@ pub(super) async fn get_model(
         let hash = hash.to_ascii_lowercase();
         let nodes = services.runtime.model_readiness(&hash, caller.proof()).await;
         let nodes = nodes.into_iter().map(|node| {
-            let NodeReadiness { node_id, voter, reachable, ready, reason } = node;
-            api::NodeReadiness { node_id, voter, reachable, ready, reason }
+            let NodeReadiness { node_id, region, voter, reachable, ready, reason } = node;
+            api::NodeReadiness { node_id, region, voter, reachable, ready, reason }
         });
         return json(&api::ModelReadiness { content_hash: hash, nodes: nodes.collect() });
     }

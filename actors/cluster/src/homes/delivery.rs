@@ -4,7 +4,9 @@
 
 use std::time::Duration;
 
+use futures::StreamExt;
 use futures::future::join_all;
+use futures::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep};
 use verdict_actors::journal::{EventBatch, EventCursor};
 use verdict_consensus::NodeId;
@@ -39,26 +41,47 @@ impl Duty for DeliverEvents {
     }
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
-        let home = agent.cluster.home();
-        home.progress.send_modify(|progress| progress.clear());
-        let mut active = home.active.subscribe();
-        let _ = active.wait_for(|active| *active).await;
-        let mut watch = agent.cluster.log().watch_members();
-        let (log_index, members) = (watch.get().log_index, agent.cluster.member_ids());
-        home.progress.send_replace(members.iter().map(|id| (*id, Progress::default())).collect());
-        let deliveries = members.iter().map(|node_id| Delivery::new(*node_id, &members).run(agent));
+        let mut runs = agent.cluster.inner.home.of_runs.subscribe();
+        let agents = agent.for_each_home();
+        let deliveries = agents.iter().map(|agent| async move {
+            loop {
+                deliver_to_members(agent).await;
+                sleep(Self::PERIOD).await;
+            }
+        });
         tokio::select! {
             _ = join_all(deliveries) => {}
-            Some(_) = watch.changed(log_index) => {}
-            _ = active.changed() => {}
+            _ = runs.changed() => {}
         }
         Ok(Next::Period)
+    }
+}
+
+/// Delivers the events of one home until its members or its hosts change.
+async fn deliver_to_members(agent: &Agent) {
+    let Agent { cluster, runtime, .. } = agent;
+    let home = cluster.home();
+    home.progress.send_modify(|progress| progress.clear());
+    let mut active = home.active.subscribe();
+    let _ = active.wait_for(|active| *active).await;
+    let mut watch = cluster.log().watch_members();
+    let (log_index, members) = (watch.get().log_index, cluster.member_ids());
+    let hosts = cluster.hosts(runtime);
+    let deliveries: Vec<Delivery> = members.iter().map(|id| Delivery::new(*id, &hosts)).collect();
+    home.progress.send_replace(deliveries.iter().map(|one| (one.node_id, one.progress)).collect());
+    let mut running: FuturesUnordered<_> = deliveries.into_iter().map(|it| it.run(agent)).collect();
+    tokio::select! {
+        _ = running.next() => {}
+        Some(_) = watch.changed(log_index) => {}
+        _ = active.changed() => {}
     }
 }
 
 /// The delivery to one member.
 struct Delivery {
     node_id: NodeId,
+    /// The hosts from which `shards` is computed.
+    hosts: Vec<NodeId>,
     shards: ShardSet,
     progress: Progress,
     events_per_second: f64,
@@ -66,21 +89,27 @@ struct Delivery {
 }
 
 impl Delivery {
-    fn new(node_id: NodeId, members: &[NodeId]) -> Self {
+    fn new(node_id: NodeId, hosts: &[NodeId]) -> Self {
+        let shards = ShardSet::held_by(node_id, hosts);
         Self {
             node_id,
-            shards: ShardSet::held_by(node_id, members),
-            progress: Progress::default(),
+            hosts: hosts.to_vec(),
+            shards,
+            progress: Progress { is_idle: shards == ShardSet::default(), ..Progress::default() },
             events_per_second: 0.0,
             measured: Instant::now(),
         }
     }
 
+    /// Delivers until the hosts change.
     async fn run(mut self, agent: &Agent) {
         let home = agent.cluster.home();
         let mut flushed = home.flushed.subscribe();
         loop {
             let delivered = self.deliver(agent).await;
+            if agent.cluster.hosts(&agent.runtime) != self.hosts {
+                return;
+            }
             if let (Err(error), false) = (&delivered, self.progress.fails) {
                 tracing::info!(node_id = self.node_id, %error, "events wait for their holder");
             }
@@ -92,7 +121,7 @@ impl Delivery {
                 Ok(Some(cursor)) => {
                     sleep(BATCH_INTERVAL).await;
                     tokio::select! {
-                        () = agent.runtime.wait_for_events(cursor) => {}
+                        () = agent.runtime.wait_for_events(cursor), if !self.progress.is_idle => {}
                         () = sleep(IDLE_INTERVAL) => {}
                         _ = flushed.changed() => {}
                     }
@@ -109,8 +138,15 @@ impl Delivery {
         });
         let (released, dropped) = reading.await?;
         let (start, after) = released.start(self.progress.receipt.unwrap_or_default().resume);
-        let batch =
-            runtime.events_after(start, if self.progress.fails { 1 } else { BATCH_MAX }).await?;
+        // A member without shards only needs this node's floor.
+        let start = if self.progress.is_idle { runtime.events_end() } else { start };
+        let (run, known_runs) = (cluster.home().run_id(), cluster.inner.home.known_runs());
+        let max = if self.progress.fails { 1 } else { BATCH_MAX };
+        let batch = runtime.events_after(run, known_runs, start, max).await?;
+        // The batch may have events that only the new hosts may get.
+        if cluster.hosts(runtime) != self.hosts {
+            return Ok(None);
+        }
         let now_ms = verdict_actors::clock::now().0;
         if batch.dropped > dropped.events || batch.unreadable > 0 {
             // The loss must be durable before a mark passes it.

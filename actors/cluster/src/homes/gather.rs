@@ -57,6 +57,15 @@ impl Cluster {
     /// Returns the summary of an experiment, and what it covers. It takes at most 8 seconds.
     /// Whatever fails shows in the coverage, as a silent node or a missing shard.
     pub async fn gather(&self, runtime: &Handle, design: &Design) -> (Summary, Coverage) {
+        let own = match design.experiment.own_homes {
+            true => self.home_of_run(runtime, design.experiment.run_id()).await,
+            false => None,
+        };
+        // The shared homes know no run with homes of its own, so its shards are then missing.
+        own.as_ref().unwrap_or(self).gather_in_home(runtime, design).await
+    }
+
+    async fn gather_in_home(&self, runtime: &Handle, design: &Design) -> (Summary, Coverage) {
         let (at, deadline) = (verdict_actors::clock::now(), Instant::now() + GATHER_TIMEOUT);
         let members = self.member_ids();
         let surveyed = timeout_at(deadline, self.survey(runtime, &members)).await;
@@ -159,7 +168,8 @@ impl Cluster {
         let (at_ms, end) = (verdict_actors::clock::now().0, runtime.events_end());
         let mut progress = self.home().progress.subscribe();
         let delivered = progress.wait_for(|all| {
-            !all.is_empty() && all.values().all(|one| one.fails || one.has_reached(end))
+            !all.is_empty()
+                && all.values().all(|one| one.fails || one.is_idle || one.has_reached(end))
         });
         let _ = timeout(FLUSH_TIMEOUT, delivered).await;
         Flushed { end, at_ms, backlog }

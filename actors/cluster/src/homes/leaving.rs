@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 use verdict_actors::Handle;
 use verdict_actors::placement::SHARD_HOLDERS;
@@ -9,6 +10,7 @@ use verdict_config::Code;
 use verdict_consensus::NodeId;
 
 use super::requests::{RowRequest, RowResponse};
+use crate::ledger::holders;
 use crate::ledger::plan::count_sole_copies;
 use crate::{Cluster, ClusterError};
 
@@ -21,6 +23,12 @@ impl Cluster {
     /// Delivers this node's events before it stops or leaves. Returns whether other nodes have all
     /// of them. A removal then counts as no loss, unless the node records more.
     pub async fn deliver_last_events(&self, runtime: &Handle) -> bool {
+        let homes = self.all_homes();
+        let delivered = join_all(homes.iter().map(|one| one.deliver_last_of_home(runtime))).await;
+        !delivered.contains(&false)
+    }
+
+    async fn deliver_last_of_home(&self, runtime: &Handle) -> bool {
         let home = self.home();
         if !*home.active.borrow() {
             return true;
@@ -31,9 +39,10 @@ impl Cluster {
             *node_id != self.node_id()
                 && progress.get(node_id).is_some_and(|one| one.has_reached(flushed.end))
         };
-        let placement = self.placement();
+        // Without a host, nothing could take the events. Rows that stay here block a drain.
+        let hosts = self.hosts(runtime);
         let mut shards = 0..verdict_experiments::event::SHARDS;
-        if !shards.all(|shard| placement.holders_of_shard(shard).iter().any(has_all)) {
+        if !hosts.is_empty() && !shards.all(|shard| holders(&hosts, shard).iter().any(has_all)) {
             return false;
         }
         home.flushed.send_replace(Some((flushed.end, Instant::now())));
@@ -58,9 +67,12 @@ impl Cluster {
         if !self.deliver_last_events(runtime).await {
             return Ok(Some("events that no other holder has".to_owned()));
         }
-        let own = self.own_ledger(runtime).await?;
-        let ledgers = self.fetch_ledgers(runtime, &own.members).await;
-        Ok(match (count_sole_copies(&own, &ledgers), self.outbox().status().entries) {
+        let mut sole_copies = 0;
+        for one in self.all_homes() {
+            let own = one.own_ledger(runtime).await?;
+            sole_copies += count_sole_copies(&own, &one.fetch_ledgers(runtime, &own.members).await);
+        }
+        Ok(match (sole_copies, self.outbox().status().entries) {
             (0, 0) => None,
             (0, entries) => Some(format!("{entries} entries in its outbox")),
             (shards, _) => Some(format!("rows of {shards} shards that no other holder has")),
@@ -100,8 +112,8 @@ impl Cluster {
         let waited = timeout(PREPARATION_TIMEOUT, waiting).await;
         waited.map_err(|_| {
             let detail = format!(
-                "Node {node_id} still has {at_risk}. Start or remove members that are away, and \
-                 try again."
+                "Node {node_id} still has {at_risk}. Start or remove members that are away, move \
+                 flows that only this node serves to other regions, and try again."
             );
             ClusterError::new(Code::PeerUnreachable, detail, true)
         })

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::join_all;
 use verdict_consensus::NodeId;
 use verdict_experiments::event::SHARDS;
 
@@ -28,36 +29,55 @@ impl Duty for MoveShards {
     }
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
-        let Agent { cluster, runtime, .. } = agent;
-        if !*cluster.home().active.borrow() {
-            return Ok(Next::Period);
-        }
-        let own = cluster.own_ledger(runtime).await?;
-        let mut ledgers = cluster.fetch_ledgers(runtime, &own.members).await;
-        let all_respond = ledgers.len() == own.members.len();
-        let mut moving = 0;
-        for shard in 0..SHARDS {
-            let Some(step) = next_step(&own, &ledgers, shard) else { continue };
-            moving += 1;
-            let source = if let Step::Merge { from, .. } = step { Some(from) } else { None };
-            if let Err(error) = take_step(agent, shard, step).await {
-                tracing::debug!(shard, %error, "a shard moves later");
-                // One timeout is enough; other shards use other sources.
-                ledgers.retain(|node_id, _| Some(*node_id) != source);
-            }
-        }
+        let agents = agent.for_each_home();
+        let results = join_all(agents.iter().map(move_shards)).await;
+        let moving: u32 = results.iter().flatten().map(|moves| moves.shards).sum();
         metrics::gauge!("verdict_rows_shards_moving").set(f64::from(moving));
-        let learning = cluster.with_home(runtime, move |home| {
-            home.update(|own| ledgers.values().for_each(|other| own.learn_removals(other)))
-        });
-        learning.await?;
-        Ok(if moving > 0 && all_respond { Next::After(MOVING_INTERVAL) } else { Next::Period })
+        if results.iter().flatten().any(|moves| moves.shards > 0 && moves.can_continue) {
+            return Ok(Next::After(MOVING_INTERVAL));
+        }
+        results.into_iter().try_for_each(|result| result.map(drop))?;
+        Ok(Next::Period)
     }
 
     async fn woken(&mut self, agent: &Agent) {
         agent.cluster.home().moves_due.notified().await;
         tokio::time::sleep(MOVING_INTERVAL).await;
     }
+}
+
+/// The shards of one home that are not settled.
+#[derive(Default)]
+struct Moves {
+    shards: u32,
+    /// Whether the nodes that they wait for respond.
+    can_continue: bool,
+}
+
+async fn move_shards(agent: &Agent) -> Result<Moves, ClusterError> {
+    let Agent { cluster, runtime, .. } = agent;
+    if !*cluster.home().active.borrow() {
+        return Ok(Moves::default());
+    }
+    let own = cluster.own_ledger(runtime).await?;
+    let mut ledgers = cluster.fetch_ledgers(runtime, &own.members).await;
+    let all_respond = ledgers.len() == own.members.len();
+    let mut moving = 0;
+    for shard in 0..SHARDS {
+        let Some(step) = next_step(&own, &ledgers, shard) else { continue };
+        moving += 1;
+        let source = if let Step::Merge { from, .. } = step { Some(from) } else { None };
+        if let Err(error) = take_step(agent, shard, step).await {
+            tracing::debug!(shard, %error, "a shard moves later");
+            // One timeout is enough; other shards use other sources.
+            ledgers.retain(|node_id, _| Some(*node_id) != source);
+        }
+    }
+    let learning = cluster.with_home(runtime, move |home| {
+        home.update(|own| ledgers.values().for_each(|other| own.learn_removals(other)))
+    });
+    learning.await?;
+    Ok(Moves { shards: moving, can_continue: all_respond && !own.hosts().is_empty() })
 }
 
 async fn take_step(agent: &Agent, shard: u16, step: Step) -> Result<(), ClusterError> {

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
-use verdict_actors::Handle;
 use verdict_actors::journal::DecisionId;
 use verdict_actors::placement::{SHARD_HOLDERS, rank_for_shard};
+use verdict_actors::{Handle, HomesOfDecisions};
 use verdict_config::Code;
 use verdict_consensus::{Log, NodeId};
 use verdict_experiments::event::{Event, SHARDS, UnitId};
@@ -26,6 +26,9 @@ const DECISIONS_MAX: usize = 10_000;
 const TURN_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time between the id of a decision and its record is below this, in milliseconds.
 const RECORDING_MS_MAX: i64 = 1_000;
+
+/// Stands for the unit in a response to a member that may not have it.
+const HIDDEN_UNIT: UnitId = UnitId([0; 16]);
 
 /// One node's response to a search for decisions.
 #[derive(Serialize, Deserialize)]
@@ -49,6 +52,10 @@ pub(crate) struct DecisionUnits {
     pub(crate) units: BTreeMap<u128, Vec<UnitId>>,
     /// Decisions without units whose exposures may not have reached the nodes that responded.
     pub(crate) uncertain: BTreeSet<u128>,
+    /// The homes that have each decision.
+    pub(crate) homes: HomesOfDecisions,
+    /// Decisions with rows in regions whose units this node may not learn.
+    pub(crate) elsewhere: BTreeSet<u128>,
     /// Whether all members responded.
     pub(crate) is_final: bool,
 }
@@ -92,6 +99,7 @@ impl Cluster {
     pub(super) async fn search(
         &self,
         runtime: &Handle,
+        from: NodeId,
         ids: Vec<u128>,
     ) -> Result<Found, ClusterError> {
         let turn = tokio::time::timeout(TURN_TIMEOUT, Arc::clone(&self.home().search).lock_owned());
@@ -101,11 +109,49 @@ impl Cluster {
             let _turn = turn;
             Ok(find_decisions(home, ids))
         });
-        searching.await
+        let mut found = searching.await?;
+        if !self.hosts(runtime).contains(&from) {
+            found.units.iter_mut().for_each(|(_, unit)| *unit = HIDDEN_UNIT);
+        }
+        Ok(found)
     }
 
-    /// Searches the rows of all members for the units of decisions.
+    /// Searches all homes for the units of decisions.
     pub(crate) async fn find_units(&self, runtime: &Handle, ids: Vec<u128>) -> DecisionUnits {
+        let (members, homes) = (self.member_ids(), self.all_homes());
+        let searches = homes.iter().map(|one| {
+            // A member outside the regions of a run exposes no unit to it.
+            let hosts = one.hosts(runtime);
+            let can_have = |id: &u128| {
+                let origin = u64::from(DecisionId(*id).node());
+                hosts.contains(&origin) || !members.contains(&origin)
+            };
+            let ids: Vec<u128> = ids.iter().copied().filter(can_have).collect();
+            async move { (ids.is_empty(), one.find_in_home(runtime, ids).await) }
+        });
+        let mut total = DecisionUnits { is_final: !ids.is_empty(), ..DecisionUnits::default() };
+        for (one, (is_skipped, found)) in homes.iter().zip(join_all(searches).await) {
+            for (id, units) in found.units {
+                if units.contains(&HIDDEN_UNIT) {
+                    total.elsewhere.insert(id);
+                } else {
+                    total.homes.entry(id).or_default().insert(one.home().run_id());
+                    total.units.entry(id).or_default().extend(units);
+                }
+            }
+            total.uncertain.extend(found.uncertain);
+            total.is_final &= is_skipped || found.is_final;
+        }
+        total.uncertain.retain(|id| !total.units.contains_key(id) && !total.elsewhere.contains(id));
+        for units in total.units.values_mut() {
+            units.sort_unstable();
+            units.dedup();
+        }
+        total
+    }
+
+    /// Searches the rows of all members in one home.
+    async fn find_in_home(&self, runtime: &Handle, ids: Vec<u128>) -> DecisionUnits {
         let mut result = DecisionUnits::default();
         let (members, mut ledgers) = (self.member_ids(), Vec::new());
         let (suspects, others): (Vec<_>, Vec<_>) =
@@ -131,10 +177,6 @@ impl Cluster {
                 !result.units.contains_key(id) && Some(DecisionId(*id).at().0) > *until
             });
         }
-        for units in result.units.values_mut() {
-            units.sort_unstable();
-            units.dedup();
-        }
         let is_final = ledgers.len() == members.len();
         DecisionUnits { uncertain: open.into_iter().collect(), is_final, ..result }
     }
@@ -143,9 +185,10 @@ impl Cluster {
     pub(crate) async fn check_events(
         &self,
         runtime: &Handle,
+        found: &HomesOfDecisions,
         groups: &[Vec<Event>],
     ) -> Result<Vec<Admission>, ClusterError> {
-        Ok(self.spread(runtime, groups, RowRequest::Check).await?.0)
+        Ok(self.spread_to_homes(runtime, found, groups, RowRequest::Check).await?.0)
     }
 
     /// Makes groups of events durable on two nodes, or on one if no other can be reached. Returns
@@ -153,9 +196,11 @@ impl Cluster {
     pub(crate) async fn replicate_events(
         &self,
         runtime: &Handle,
+        found: &HomesOfDecisions,
         groups: &[Vec<Event>],
     ) -> Result<Vec<Admission>, ClusterError> {
-        let (admissions, has_all_copies) = self.spread(runtime, groups, RowRequest::Store).await?;
+        let (admissions, has_all_copies) =
+            self.spread_to_homes(runtime, found, groups, RowRequest::Store).await?;
         if !has_all_copies {
             if self.log().status().removed {
                 let detail =
@@ -167,6 +212,31 @@ impl Cluster {
         Ok(admissions)
     }
 
+    /// Spreads events in every home that may have them.
+    async fn spread_to_homes(
+        &self,
+        runtime: &Handle,
+        found: &HomesOfDecisions,
+        groups: &[Vec<Event>],
+        request: fn(Vec<u8>) -> RowRequest,
+    ) -> Result<(Vec<Admission>, bool), ClusterError> {
+        let homes = self.all_homes();
+        let runs = homes.iter().map(|one| one.home().run_id()).collect();
+        let routed =
+            runtime.route_events(runs, self.inner.home.known_runs(), found, groups).await?;
+        let mut spreading = Vec::new();
+        for (one, groups) in homes.iter().zip(&routed) {
+            spreading.push(one.spread(runtime, groups, request));
+        }
+        let (mut admissions, mut has_all_copies) = (vec![Admission::New; groups.len()], true);
+        for result in join_all(spreading).await {
+            let (own, has_copies) = result?;
+            admissions.iter_mut().zip(own).for_each(|(all, own)| *all = stronger(*all, own));
+            has_all_copies &= has_copies;
+        }
+        Ok((admissions, has_all_copies))
+    }
+
     /// Sends each event to the first two nodes in its shard's order that respond. So the next node
     /// stands in for a holder that is away. Also returns whether there were enough nodes.
     async fn spread(
@@ -175,7 +245,7 @@ impl Cluster {
         groups: &[Vec<Event>],
         request: fn(Vec<u8>) -> RowRequest,
     ) -> Result<(Vec<Admission>, bool), ClusterError> {
-        let members = self.member_ids();
+        let members = self.hosts(runtime);
         let mut shards: BTreeMap<u16, Candidates> = BTreeMap::new();
         let mut events: Vec<(usize, &Event)> = Vec::new();
         for (position, group) in groups.iter().enumerate() {

@@ -13,10 +13,11 @@ use verdict_experiments::table::Admission;
 use verdict_rows::ExportCursor;
 
 use super::gather::{Flushed, SummaryQuery};
+use super::regional::RegionalRequest;
 use super::replication::Found;
 use crate::home::Home;
 use crate::ledger::plan::Ledgers;
-use crate::ledger::{Ledger, Receipt, Span};
+use crate::ledger::{Ledger, Receipt, Span, holders};
 use crate::topic::{Incoming, OlderForm, Senders, Topic};
 use crate::{Cluster, ClusterError};
 
@@ -83,14 +84,14 @@ impl Topic for RowRequest {
     async fn handle(self, incoming: Incoming<'_>) -> Result<RowResponse, ClusterError> {
         let Incoming { from, cluster, runtime } = incoming;
         match self {
-            Self::Find(ids) => cluster.search(runtime, ids).await.map(RowResponse::Found),
+            Self::Find(ids) => cluster.search(runtime, from, ids).await.map(RowResponse::Found),
             Self::Flush => Ok(RowResponse::Flushed(cluster.flush(runtime).await)),
             Self::Summarise(query) => cluster.summarise(runtime, query).await,
             Self::PrepareRemoval(members) => {
                 cluster.prepare_removal(runtime, &members).await.map(RowResponse::AtRisk)
             }
             Self::Export { shard, .. }
-                if !cluster.placement().holders_of_shard(shard).contains(&from) =>
+                if !holders(&cluster.hosts(runtime), shard).contains(&from) =>
             {
                 Err(ClusterError::refused(format!("node {from} does not hold shard {shard}")))
             }
@@ -166,7 +167,11 @@ impl Cluster {
             if node_id == self.node_id() {
                 return request.handle(Incoming { from: node_id, cluster: self, runtime }).await;
             }
-            self.request(node_id, &request).await
+            let Some(run) = self.home().run_id() else {
+                return self.request(node_id, &request).await;
+            };
+            let revision = runtime.serving().revision;
+            self.request(node_id, &RegionalRequest { run, revision, request }).await
         })
     }
 

@@ -39,7 +39,7 @@ fn held_copy(ledgers: &Ledgers, node_id: NodeId, shard: u16) -> Option<&ShardCop
 /// `ledgers`: otherwise a floor could be newer than the marks that reach it.
 pub(crate) fn next_step(own: &Ledger, ledgers: &Ledgers, shard: u16) -> Option<Step> {
     let copy = own.copies.get(&shard)?;
-    let holders = holders(&own.members, shard);
+    let holders = holders(own.hosts(), shard);
     if !own.held.contains(shard) {
         let has_it = |holder: &NodeId| {
             held_copy(ledgers, *holder, shard)
@@ -62,7 +62,8 @@ pub(crate) fn next_step(own: &Ledger, ledgers: &Ledgers, shard: u16) -> Option<S
     if gaps.is_empty() {
         return None;
     }
-    let agrees = |id: &NodeId| ledgers.get(id).is_some_and(|other| other.members == own.members);
+    let agrees =
+        |id: &NodeId| ledgers.get(id).is_some_and(|other| own.agrees_with(*id, other, shard));
     Some(if own.members.iter().all(agrees) { Step::WriteOff(gaps) } else { Step::Wait })
 }
 
@@ -100,7 +101,7 @@ pub(crate) fn rank_copies<'a>(
         *cursor = mark.cursor.max(*cursor);
     }
     wanted.extend(ends);
-    let views_agree = ledgers.values().all(|ledger| ledger.members == own.members);
+    let views_agree = ledgers.iter().all(|(id, ledger)| own.agrees_with(*id, ledger, shard));
     let judge = |node_id: NodeId| {
         let ledger = ledgers.get(&node_id)?;
         let copy = ledger.copies.get(&shard).filter(|copy| !copy.marks.is_empty())?;

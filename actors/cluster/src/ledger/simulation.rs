@@ -17,6 +17,8 @@ const USED: u16 = 4;
 enum Faults {
     /// Nodes join, crash and leave in order.
     Orderly,
+    /// Also, the regions that may hold rows change.
+    Regions,
     /// Also, one disk or shard is lost at a time.
     Single,
     /// Disks and shards are lost at any time.
@@ -40,6 +42,8 @@ struct World {
     serial: u64,
     /// Events that the result must have.
     owed: BTreeSet<u64>,
+    /// One bit for each of three regions that may hold rows; `None` for shared homes.
+    regions: Option<u8>,
 }
 
 fn shard_of(event: u64) -> u16 {
@@ -53,6 +57,11 @@ fn cursor(length: usize) -> EventCursor {
 impl World {
     fn ids(&self) -> Vec<NodeId> {
         self.nodes.keys().copied().collect()
+    }
+
+    fn hosts(&self) -> Option<Vec<NodeId>> {
+        let regions = self.regions?;
+        Some(self.ids().into_iter().filter(|id| regions >> (id % 3) & 1 == 1).collect())
     }
 
     fn node(&mut self, id: NodeId) -> &mut Node {
@@ -89,9 +98,9 @@ impl World {
     }
 
     fn adopt(&mut self, id: NodeId) {
-        let (members, node) = (self.ids(), self.node(id));
-        if node.ledger.members != members {
-            node.ledger.adopt(members, 1);
+        let (members, hosts, node) = (self.ids(), self.hosts(), self.node(id));
+        if node.ledger.members != members || node.ledger.hosts != hosts {
+            node.ledger.adopt(members, hosts, 1);
             node.ledger.copies.retain(|shard, _| *shard < USED);
             node.receipts.clear();
             node.saved = node.ledger.clone();
@@ -100,7 +109,8 @@ impl World {
 
     fn save(&mut self, id: NodeId) {
         let Node { ledger, saved, receipts, .. } = self.node(id);
-        ledger.released.advance(ledger.members.iter().map(|to| receipts.get(to)?.saved));
+        let hosts = ledger.hosts().to_vec();
+        ledger.released.advance(hosts.iter().map(|to| receipts.get(to)?.saved));
         *saved = ledger.clone();
     }
 
@@ -113,7 +123,7 @@ impl World {
         self.serial += 1;
         let event = self.serial;
         self.node(id).journal.push(event);
-        let mut stores = rank_for_shard(&self.nodes[&id].ledger.members, shard_of(event));
+        let mut stores = rank_for_shard(self.nodes[&id].ledger.hosts(), shard_of(event));
         stores.retain(|to| is_outcome && self.connects(id, *to));
         stores.iter().take(2).for_each(|to| self.write(*to, &[event]));
         self.owed.extend((stores.len() >= 2).then_some(event));
@@ -125,7 +135,7 @@ impl World {
         }
         let Node { ledger, journal, receipts, .. } = &self.nodes[&from];
         let shards: ShardSet =
-            (0..USED).filter(|shard| holders(&ledger.members, *shard).contains(&to)).collect();
+            (0..USED).filter(|shard| holders(ledger.hosts(), *shard).contains(&to)).collect();
         let resume = receipts.get(&to).copied().unwrap_or_default().resume;
         let (start, after) = ledger.released.start(resume);
         let end = journal.len().min(start.offset as usize + count);
@@ -192,7 +202,8 @@ impl World {
     fn drain(&mut self, id: NodeId) {
         self.ids().repeat(2).into_iter().for_each(|to| self.deliver(id, to, 10_000, true));
         let (ledgers, node) = (self.ledgers(id), &self.nodes[&id]);
-        let agree = node.ledger.members == self.ids();
+        let agree = node.ledger.members == self.ids()
+            && (node.ledger.hosts.is_none() || node.ledger.hosts().iter().any(|host| *host != id));
         if agree
             && ledgers.len() == self.nodes.len()
             && count_sole_copies(&node.ledger, &ledgers) == 0
@@ -234,6 +245,9 @@ impl World {
                     self.settle();
                 }
             }
+            197..200 if faults == Faults::Regions => {
+                self.regions = Some(self.random.random_range(1..8));
+            }
             197 if ids.len() > 2 && faults != Faults::Orderly => self.lose(id, faults),
             _ => self.check_marks(),
         }
@@ -258,26 +272,31 @@ impl World {
 /// Runs one history, and returns the number of shards that report a loss.
 fn simulate(seed: u64, faults: Faults) -> usize {
     let random = StdRng::seed_from_u64(seed);
-    let mut world = World { random, nodes: BTreeMap::new(), serial: 0, owed: BTreeSet::new() };
+    let regions = (faults == Faults::Regions).then_some(0b111);
+    let mut world =
+        World { random, nodes: BTreeMap::new(), serial: 0, owed: BTreeSet::new(), regions };
     world.join();
     if faults == Faults::Single {
         world.join();
         world.settle();
     }
     (0..1_000).for_each(|_| world.step(faults));
+    if world.hosts().is_some_and(|hosts| hosts.is_empty()) {
+        world.regions = Some(0b111);
+    }
     world.settle();
     world.check_marks();
     let (ids, case) = (world.ids(), format!("seed {seed}, {faults:?}"));
     let ledgers = world.ledgers(ids[0]);
     let ends = world.nodes.iter().map(|(id, node)| (*id, cursor(node.journal.len()))).collect();
-    let mut lost = 0;
+    let (hosts, mut lost) = (world.hosts().unwrap_or_else(|| ids.clone()), 0);
     for shard in 0..USED {
         let choices = rank_copies(&ledgers[&ids[0]], &ledgers, &ends, shard);
         let with_copy = ledgers.values().filter(|ledger| ledger.copies.contains_key(&shard));
-        assert_eq!([choices.len(), with_copy.count()], [ids.len().min(2); 2], "{case}");
+        assert_eq!([choices.len(), with_copy.count()], [hosts.len().min(2); 2], "{case}");
         for choice in &choices {
             let rows = world.rows(choice.node_id, shard);
-            assert!(choice.is_whole, "{case}");
+            assert!(choice.is_whole && hosts.contains(&choice.node_id), "{case}");
             assert!(ends.iter().all(|(id, end)| choice.copy.cursor(*id) == Some(*end)), "{case}");
             assert_eq!(rows, world.rows(choices[0].node_id, shard), "{case}");
             let mut owed = world.owed.iter().filter(|event| shard_of(**event) == shard);
@@ -294,6 +313,11 @@ fn joins_crashes_and_drains_lose_no_event() {
     (0..20)
         .chain([570, 838])
         .for_each(|seed| assert_eq!(simulate(seed, Faults::Orderly), 0, "seed {seed}"));
+}
+
+#[test]
+fn changes_of_the_regions_lose_no_event_and_leave_no_copy_outside() {
+    (0..200).for_each(|seed| assert_eq!(simulate(seed, Faults::Regions), 0, "seed {seed}"));
 }
 
 #[test]

@@ -67,6 +67,24 @@ fn refuse_uncertain(
     refuse(code, decision_faults(outcomes, code, reason, |id| found.uncertain.contains(&id.0)))
 }
 
+/// Refuses outcomes of decisions whose records are gone, and whose units only other regions may know.
+fn refuse_elsewhere(
+    outcomes: &[NewOutcomeInput],
+    found: &DecisionUnits,
+    may_refuse: bool,
+) -> Result<(), ClusterError> {
+    let reason = "no longer has it, and its rows are in other regions: send the outcome there";
+    let is_elsewhere = |id: DecisionId| found.elsewhere.contains(&id.0);
+    let faults = decision_faults(outcomes, Code::WrongRegion, reason, is_elsewhere);
+    if may_refuse || faults.is_empty() {
+        return refuse(Code::OutcomeInvalid, faults);
+    }
+    let count = faults.len() as u64;
+    metrics::counter!("verdict_outcomes_uncounted_total", "reason" => "region").increment(count);
+    tracing::warn!(count, "outcomes of a removed node miss experiments of other regions");
+    Ok(())
+}
+
 fn refuse_over_limit(admissions: &[Admission]) -> Result<(), ClusterError> {
     let fault = |(position, admission): (usize, &Admission)| {
         let (code, message) = match admission {
@@ -133,6 +151,7 @@ impl Cluster {
         let may_refuse = arrival != Arrival::Outbox;
         let absent = runtime.absent_decisions(&read).await?;
         let mut found = self.find_units(runtime, absent.clone()).await;
+        refuse_elsewhere(&outcomes, &found, may_refuse)?;
         if !found.is_final {
             refuse_uncertain(&outcomes, &found)?;
         } else if may_refuse {
@@ -154,7 +173,7 @@ impl Cluster {
         let mut groups: Vec<Vec<Event>> = prepared.iter().map(|one| one.events.clone()).collect();
         // The exposures may not be delivered yet, and they give their units priority.
         groups.insert(0, prepared.iter().flat_map(|one| &one.decision_events).cloned().collect());
-        let admissions = self.check_events(runtime, &groups).await?.split_off(1);
+        let admissions = self.check_events(runtime, &found.homes, &groups).await?.split_off(1);
         if may_refuse {
             refuse_over_limit(&admissions)?;
         }
@@ -173,7 +192,7 @@ impl Cluster {
             }
         }
         clear_conflicts(&mut groups[1..], &receipts);
-        let stored = self.replicate_events(runtime, &groups).await?;
+        let stored = self.replicate_events(runtime, &found.homes, &groups).await?;
         if may_refuse {
             refuse_over_limit(&stored[1..])?;
         }
@@ -197,7 +216,7 @@ impl Cluster {
             units.map_or_else(Vec::new, |units| runtime.outcome_events(outcome, units))
         };
         let mut groups: Vec<Vec<Event>> = outcomes.iter().map(events).collect();
-        let admissions = self.check_events(runtime, &groups).await?;
+        let admissions = self.check_events(runtime, &found.homes, &groups).await?;
         refuse_over_limit(&admissions)?;
         let ids = outcomes.iter().map(|outcome| outcome.id.clone()).collect();
         let receipts = receipts_of(ids, &admissions, ReceiptState::Pending);
@@ -209,7 +228,7 @@ impl Cluster {
             self.store_for(vec![node_id], entries).await?;
         }
         clear_conflicts(&mut groups, &receipts);
-        refuse_over_limit(&self.replicate_events(runtime, &groups).await?)?;
+        refuse_over_limit(&self.replicate_events(runtime, &found.homes, &groups).await?)?;
         Ok(receipts)
     }
 }

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::{OptionFuture, join};
-use verdict_actors::placement::{Placement, Progress, ReadinessQuorum};
+use verdict_actors::placement::{Placement, Progress, ReadinessQuorum, regions_of_flow};
 use verdict_actors::rollouts::OverlayStatus;
 use verdict_actors::suites::{SuiteGate, gate};
 use verdict_actors::{Handle, clock};
 use verdict_config::definition::{
-    RolloutDefinition, RolloutGuardrail, RolloutMode, RolloutPhase, RolloutState,
+    RolloutDefinition, RolloutGuardrail, RolloutMode, RolloutPhase, RolloutState, allows_region,
 };
 use verdict_config::{ObjectKind, TimestampMs};
 use verdict_consensus::rollouts::{Rollout, changed_base, read_automation};
@@ -76,15 +76,20 @@ impl LiveRun {
     }
 
     /// Judges reports against the newest catalogue. It belongs on a blocking thread.
-    pub fn judge(&self, cluster: &Cluster, reports: Reports, was_clear: bool) -> Judgement {
+    pub fn judge(&self, cluster: &Cluster, mut reports: Reports, was_clear: bool) -> Judgement {
         let (catalogue, placement) = (cluster.log().catalogue(), cluster.placement());
+        // Members that do not serve the flow have no evidence, and must not hold the rollout.
+        let flow = self.definition.flow.as_ref();
+        let regions = flow.and_then(|flow| regions_of_flow(&catalogue, flow)).unwrap_or_default();
+        let serving = placement.serving(&regions);
+        reports.nodes.retain(|node_id, _| regions.is_empty() || serving.contains(node_id));
         let (automation, now) = (read_automation(&catalogue), clock::now());
         let suite = gate(&catalogue, self.key());
         let lacks_suite = matches!(suite, SuiteGate::NoSuite) && self.has_model();
-        let members = placement.members().iter().map(|member| member.node_id);
+        let members = serving.iter().copied();
         let evidence = Evidence {
             silent: members.filter(|node_id| !reports.nodes.contains_key(node_id)).collect(),
-            readiness: self.readiness(&placement, &reports),
+            readiness: self.readiness(&placement, &regions, &reports),
             suite: match suite {
                 SuiteGate::NoSuite | SuiteGate::Passed => Check::Passed,
                 SuiteGate::Pending(detail) => Check::Pending(detail),
@@ -145,7 +150,7 @@ impl LiveRun {
     }
 
     /// A failure on a minority may be a fault of these nodes, so it only holds the rollout.
-    fn readiness(&self, placement: &Placement, reports: &Reports) -> Check {
+    fn readiness(&self, placement: &Placement, regions: &[String], reports: &Reports) -> Check {
         let overlay = |node_id: u64| -> Option<&OverlayStatus> {
             reports.nodes.get(&node_id)?.overlay.as_ref().filter(|it| it.run == self.state.run)
         };
@@ -155,12 +160,13 @@ impl LiveRun {
             _ => Progress::Away,
         };
         if self.definition.experiment.is_some()
-            || placement.is_ready(ReadinessQuorum::EveryLiveNode, progress)
+            || placement.is_ready_in(regions, ReadinessQuorum::EveryLiveNode, progress)
         {
             return Check::Passed;
         }
         let failure = |node_id| overlay(node_id)?.failure.as_deref();
-        let voters = placement.members().iter().filter(|member| member.voter);
+        let serving = placement.members().iter().filter(|it| allows_region(regions, &it.region));
+        let voters = serving.clone().filter(|member| member.voter);
         let failures: Vec<&str> = voters.clone().filter_map(|it| failure(it.node_id)).collect();
         if let Some(reason) = failures.get(voters.count() / 2) {
             return Check::Failed((*reason).to_owned());
@@ -171,7 +177,7 @@ impl LiveRun {
             (_, Some(reason)) => Some(format!("node {node_id} failed: {reason}")),
             (_, None) => Some(format!("node {node_id} is loading")),
         };
-        let unready = placement.members().iter().filter_map(|member| describe(member.node_id));
+        let unready = serving.filter_map(|member| describe(member.node_id));
         Check::Pending(unready.collect::<Vec<_>>().join(", "))
     }
 }

@@ -6,7 +6,7 @@ use verdict_config::ObjectKind;
 use verdict_config::definition::{JobPhase, LearningJob, ValidationEntry};
 use verdict_consensus::learning::model_with_hash;
 
-use super::nodes::NO_NODE;
+use super::nodes::{NO_NODE, NO_NODE_IN_REGIONS};
 use super::{ControlJobs, Round};
 use crate::ClusterError;
 use crate::duty::LeaderDuty;
@@ -55,7 +55,7 @@ fn of_job(job: &LearningJob) -> Option<Alert> {
             ("learning_rejected", Info, "the challenger has not passed its gates")
         }
         JobPhase::Failed => ("learning_failed", Warning, "the job has failed"),
-        JobPhase::Queued if job.last.reason == NO_NODE => {
+        JobPhase::Queued if [NO_NODE, NO_NODE_IN_REGIONS].contains(&job.last.reason.as_str()) => {
             ("learning_failed", Warning, "no node may learn")
         }
         _ => return None,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::Instant;
 use verdict_actors::clock;
+use verdict_actors::placement::regions_of_flow;
 use verdict_config::Code;
 use verdict_config::definition::{JobPhase, JobResult, LearningJob};
 use verdict_config::model::ModelObject;
@@ -21,6 +22,10 @@ const ATTEMPTS_MAX: u32 = 5;
 /// The reason of a queued job for which no node is set up.
 pub(super) const NO_NODE: &str =
     "no node that responds may learn: set `node.learning`, or use `verdict dev --learning`";
+
+/// The same for a flow with regions.
+pub(super) const NO_NODE_IN_REGIONS: &str =
+    "no node that responds in the flow's regions may learn: set `node.learning` on one";
 
 /// The contacts of this leader with the nodes of running jobs.
 #[derive(Default)]
@@ -91,24 +96,30 @@ impl Watch {
     }
 }
 
-/// Gives a job to a free node that may learn. It avoids the node of the last attempt, then the leader,
-/// then voters, because their delays cost the most.
+/// Gives a job to a free node of its flow's regions that may learn. It avoids the node of the last
+/// attempt, then the leader, then voters, because their delays cost the most.
 async fn assign(
     round: &Round<'_>,
     job: &LearningJob,
     busy: &mut BTreeSet<u16>,
 ) -> Option<LearningJob> {
     let cluster = &round.leader.cluster;
+    let regions = regions_of_flow(round.catalogue(), &job.definition.flow).unwrap_or_default();
+    let serving = cluster.placement().serving(&regions);
     let members = round.leader.status.peers.iter().map(|peer| &peer.member);
-    let offers = join_all(members.map(async |member| {
+    let members: Vec<_> = members.filter(|member| serving.contains(&member.node_id)).collect();
+    let offers = join_all(members.into_iter().map(async |member| {
         let node = u16::try_from(member.node_id).ok()?;
         let rank = (job.node == Some(node), member.node_id == cluster.node_id(), member.voter);
         cluster.work_of(member.node_id).await?.may_learn.then_some((rank, node))
     }));
     let offers: Vec<_> = offers.await.into_iter().flatten().collect();
     let Some((_, node)) = offers.iter().filter(|(_, node)| !busy.contains(node)).min() else {
-        let reason =
-            if offers.is_empty() { NO_NODE } else { "every node that may learn has a job" };
+        let reason = match (offers.is_empty(), regions.is_empty()) {
+            (true, true) => NO_NODE,
+            (true, false) => NO_NODE_IN_REGIONS,
+            (false, _) => "every node that may learn has a job",
+        };
         return (job.last.reason != reason)
             .then(|| job.moved(JobPhase::Queued, reason, clock::now()));
     };
