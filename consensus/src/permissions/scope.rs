@@ -5,10 +5,11 @@
 //! rollouts belong to the regions that they are limited to. Objects without a flow are outside a
 //! scope that names flows; objects for all regions are outside a scope that names regions. An
 //! experiment also belongs to its flow, unless its arms set variants of flags. A rollout also
-//! belongs to its flow, and the scope must cover every object that it can change.
+//! belongs to its flow, and the scope must cover every object that it can change. A flow whose
+//! windows count other flows reads their data, so the scope must name them too.
 
 use serde::Deserialize;
-use verdict_config::definition::RolloutDefinition;
+use verdict_config::definition::{FlowDefinition, RolloutDefinition};
 use verdict_config::kinds::{FlowScope, Kind};
 use verdict_config::{ObjectKind, ObjectType};
 
@@ -85,6 +86,12 @@ impl Scope<'_> {
                 let what = format!("{}/{}", change.kind, change.name);
                 return Err(OutOfScope { what, limits: self.limits() });
             }
+            if change.kind == ObjectKind::Flow
+                && let Some(counted) = self.find_uncovered_counted_flow(body)
+            {
+                let what = format!("flow/{counted}, which a window of {} counts,", change.name);
+                return Err(OutOfScope { what, limits: self.limits() });
+            }
             // The leader refuses an invalid rollout, whose size has no bound.
             if change.kind == ObjectKind::Rollout
                 && let Ok(rollout) = serde_json::from_slice::<RolloutDefinition>(body)
@@ -95,6 +102,14 @@ impl Scope<'_> {
             }
         }
         Ok(())
+    }
+
+    fn find_uncovered_counted_flow(&self, body: &[u8]) -> Option<String> {
+        let allowed = self.flows?;
+        let json: serde_json::Value = serde_json::from_slice(body).ok()?;
+        // The leader refuses a flow that does not parse.
+        let flow = FlowDefinition::deserialize(&json).ok()?;
+        flow.other_counted_flows().find(|counted| !allowed.contains(counted)).cloned()
     }
 
     fn covers_object(&self, kind: ObjectKind, name: &str, body: &[u8]) -> bool {
@@ -197,6 +212,10 @@ mod tests {
         let (payment, europe) = (["payment".to_owned()], ["eu".to_owned(), "uk".to_owned()]);
         let flows = Scope { flows: Some(&payment), ..Scope::default() };
         check(flows, ObjectKind::Flow, "{}", true);
+        let counts_login = r#"{"flow":"payment","fields":{},
+            "windows":{"w":{"of":"count","over":"1h","key":"user","flow":"login"}}}"#;
+        check(flows, ObjectKind::Flow, counts_login, false);
+        check(flows, ObjectKind::Flow, &counts_login.replace("login", "payment"), true);
         check(flows, ObjectKind::RuleSet, r#"{"flow":"payment"}"#, true);
         check(flows, ObjectKind::RuleSet, r#"{"flow":"merchant"}"#, false);
         check(flows, ObjectKind::RuleSet, "{}", false);

@@ -138,6 +138,6 @@ fn the_counted_flow_changes(cluster: &Regions, old_payout: &Json) {
     changed["windows"]["received_7d"]["over"] = json!("1d");
     assert_eq!(cluster.put(1, "flow", "payout", &changed).status, 200);
     let path = format!("/v1/decisions/{}:replay", old_payout["decision_id"].as_str().unwrap());
-    let replayed = cluster.post(1, &path, &json!({}));
-    assert_eq!(replayed.body["differences"], json!([]), "{}", replayed.body);
+    let replayed = cluster.post(1, &path, &Json::Null);
+    assert_eq!(replayed.body["equal"], true, "{}", replayed.body);
 }
