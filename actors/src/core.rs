@@ -1,7 +1,7 @@
 //! Shared state of all request paths: the handles of the tree's members and the request options.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use ractor::ActorRef;
@@ -57,6 +57,8 @@ pub(crate) enum FlowSource {
 
 /// Everything that a request needs.
 pub(crate) struct RuntimeCore {
+    /// Whether the cluster refuses the region in this node's settings.
+    pub is_misplaced: AtomicBool,
     pub options: CoreOptions,
     pub serving: Serving,
     pub shadow: Arc<ShadowQueue>,
@@ -106,12 +108,15 @@ impl RuntimeCore {
         if regions.is_empty() {
             return Ok(());
         }
-        let region = self.region_in(state).unwrap_or_default();
+        let node_id = self.options.node_id.into();
+        let placement = self.is_misplaced.load(Ordering::Relaxed).then(|| self.placement());
+        let published = placement.as_ref().and_then(|placement| placement.region_of(node_id));
+        let region = published.or(self.region_in(state)).unwrap_or_default();
         if allows_region(regions, region) {
             return Ok(());
         }
         let subject = format!("the flow {}", served.flow.name());
-        Err(self.wrong_region(&subject, regions, (self.options.node_id.into(), region)))
+        Err(self.wrong_region(&subject, regions, (node_id, region)))
     }
 
     /// Returns the error for a node outside some regions. It names members that are inside.

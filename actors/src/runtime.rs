@@ -225,6 +225,7 @@ impl Runtime {
         let root =
             Supervisor::start_root(Arc::clone(&tree), children).await.map_err(StartError::Tree)?;
         let core = RuntimeCore {
+            is_misplaced: false.into(),
             options: CoreOptions {
                 node_id: options.node_id,
                 region: options.region,

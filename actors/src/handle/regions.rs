@@ -4,9 +4,10 @@ mod findings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
-use verdict_config::Code;
 use verdict_config::definition::{ExperimentDefinition, allows_region};
+use verdict_config::{Code, ObjectId, ObjectKind};
 use verdict_decisions::OpenRecord;
 use verdict_experiments::event::{Event, EventKind, TextHash};
 use verdict_experiments::export::ExposureRecord;
@@ -16,11 +17,12 @@ pub(super) use findings::{concerned_regions, region_findings};
 use super::Handle;
 use super::experiment_export::first_relevant_ms;
 use super::recorded_flow::flow_of;
+use crate::catalogue::ObjectFinding;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::journal::{DecisionId, EventFrame};
 use crate::placement::{RowRouting, is_within};
-use crate::serving::ServingState;
+use crate::serving::{FINDINGS_MAX, ServingState};
 
 /// The most that the clock of a node may be behind the one that started a run, in milliseconds.
 const CLOCK_BEHIND_MS_MAX: i64 = 3_600_000;
@@ -147,6 +149,24 @@ fn limit_of_record(
 }
 
 impl Handle {
+    /// Returns at most 100 findings about the regions of the served flows and experiments. The
+    /// removal of a member can cause one, without any change of these objects.
+    #[must_use]
+    pub fn region_findings(&self) -> Vec<ObjectFinding> {
+        let state = self.serving();
+        let objects = [ObjectKind::Flow, ObjectKind::Experiment].map(|kind| state.objects_of(kind));
+        let ids: Vec<ObjectId> = objects.into_iter().flatten().map(|it| it.id.clone()).collect();
+        let mut findings = region_findings(&state, &self.core.placement(), &ids);
+        findings.truncate(FINDINGS_MAX);
+        findings
+    }
+
+    /// Notes whether the cluster refuses the region in this node's settings. The node then serves the
+    /// flows of the region that the cluster knows.
+    pub fn set_misplaced(&self, is_misplaced: bool) {
+        self.core.is_misplaced.store(is_misplaced, Ordering::Relaxed);
+    }
+
     /// Checks that a member is in one of the regions of `subject`, such as `the flow payment`.
     ///
     /// # Errors

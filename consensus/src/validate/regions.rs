@@ -97,3 +97,40 @@ fn find_conflict(experiment: &ExperimentDefinition, regions: &[String]) -> Optio
     );
     Some(Fault::new(Code::ExperimentInvalid, "regions", message))
 }
+
+#[cfg(test)]
+mod tests {
+    use verdict_config::TimestampMs;
+
+    use super::*;
+    use crate::command::{Author, Change, ChangeSet, Command, Propose};
+    use crate::regions::check_move;
+    use crate::validate::DefinitionValidator;
+
+    const FLOW: &str = r#"{"flow":"pay","fields":{},"regions":["eu"]}"#;
+
+    fn put(catalogue: &Catalogue, kind: ObjectKind, name: &str, body: &str) -> Option<Catalogue> {
+        let change_set = ChangeSet::new(name, "w", vec![Change::put(kind, name, body)]);
+        let propose = Propose { change_set, author: Author::named("ann"), at: TimestampMs(1) };
+        let (command, index) = (Command::Propose(propose), catalogue.revision() + 1);
+        Some(crate::apply(catalogue, &command, index, &DefinitionValidator).ok()?.catalogue)
+    }
+
+    #[test]
+    fn regions_of_a_flow_wait_for_the_version_of_the_cluster() {
+        let at =
+            |version| put(&Catalogue::default().at_version(version), ObjectKind::Flow, "pay", FLOW);
+        assert!(at(REGIONS_SINCE - 1).is_none() && at(REGIONS_SINCE).is_some());
+    }
+
+    #[test]
+    fn only_an_operator_moves_a_member_once_a_flow_has_regions() {
+        let open = Catalogue::default().at_version(REGIONS_SINCE);
+        assert!(check_move(&open, 4, "us", "eu").is_ok());
+        let limited = put(&open, ObjectKind::Flow, "pay", FLOW).unwrap();
+        assert!(check_move(&limited, 4, "us", "eu").is_err());
+        assert!(check_move(&limited, 4, "us", "us").is_ok());
+        let assigned = put(&limited, ObjectKind::Member, "node-4", r#"{"region":"eu"}"#).unwrap();
+        assert!(check_move(&assigned, 4, "us", "eu").is_ok());
+    }
+}

@@ -89,7 +89,7 @@ pub struct Applied {
     /// The changes, in the order of the change set.
     pub applied: Vec<AppliedChange>,
     /// Imported models that the change adds or activates without verification, and findings about its
-    /// experiments; absent if there are none. A dry run lists the other kinds of findings.
+    /// experiments and regions; absent if there are none. A dry run lists the other kinds of findings.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<ObjectFinding>,
 }

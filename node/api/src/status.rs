@@ -112,7 +112,7 @@ pub struct PublisherStatus {
     pub models_unavailable: BTreeMap<String, String>,
     /// Findings that block the next change of served objects; at most 100. An older program
     /// accepted these objects. At most 100 keys that do not state the scope `labels` follow,
-    /// and then the findings about the regions of the voters.
+    /// and then the findings about the regions of the voters, flows and experiments.
     pub findings: Vec<FindingOfObject>,
     /// Duration of the last compilation in microseconds.
     pub compile_us_last: u64,

@@ -211,8 +211,9 @@ const FINDINGS_MAX: usize = 200;
 /// Kinds of findings that a change can cause in objects it does not touch.
 const INDIRECT_FINDINGS: [&str; 3] = ["windows_partial", "model_misfit", "ineffective"];
 
-/// Kinds of findings about models that also the response to an applied change has.
-const MODEL_FINDINGS: [&str; 3] = ["model_unverified", "model_untested", "model_failed_tests"];
+/// Kinds of findings that also the response to an applied change has.
+const APPLIED_FINDINGS: [&str; 4] =
+    ["model_unverified", "model_untested", "model_failed_tests", "regions"];
 
 fn dry_run_response(run: &DryRun, check: &CheckReport) -> api::DryRun {
     let is_relevant = |finding: &&ObjectFinding| {
@@ -246,7 +247,7 @@ fn applied_response(applied: &Applied, check: &CheckReport) -> api::Applied {
             && applied.applied.iter().any(|change| change.object == *id)
     };
     let findings = check.findings.iter().filter(|finding| {
-        MODEL_FINDINGS.contains(&finding.kind.as_str()) || is_changed_experiment(&finding.object)
+        APPLIED_FINDINGS.contains(&finding.kind.as_str()) || is_changed_experiment(&finding.object)
     });
     let findings = findings.take(FINDINGS_MAX).map(finding_response).collect();
     api::Applied { revision: applied.revision, applied: changes.collect(), findings }

@@ -37,6 +37,7 @@ pub(super) fn read(services: &Services, state_hash: Option<api::StateHash>) -> a
     let members = services.runtime.log().members().members;
     let of_voters = verdict_cluster::voter_regions::findings(&members, &catalogue);
     runtime.publisher.findings.extend(of_voters.iter().map(finding));
+    runtime.publisher.findings.extend(services.runtime.region_findings().iter().map(finding));
     api::NodeStatus {
         frozen: freeze.is_some(),
         version: env!("CARGO_PKG_VERSION").to_owned(),

@@ -2,6 +2,8 @@
 
 #[path = "regions/language.rs"]
 mod language;
+#[path = "regions/placement.rs"]
+mod placement;
 #[path = "regions/proof.rs"]
 mod proof;
 #[path = "regions/support.rs"]

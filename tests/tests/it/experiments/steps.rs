@@ -245,3 +245,29 @@ fn an_editor_changes_drafts_and_no_assignment() {
         .send(vec![put("flag/f", &with(named, json!({ "off": "off" })))])
         .unwrap();
 }
+
+#[test]
+fn an_experiment_stays_within_the_regions_of_its_flow() {
+    let limit = |leader: &mut Leader, regions: Json| {
+        let flow = with(leader.value("flow/pay"), json!({ "regions": regions }));
+        leader.send(vec![put("flow/pay", &flow)])
+    };
+    let mut shared = Leader::running(&draft("e"));
+    assert_eq!(limit(&mut shared, json!(["eu"])), refused(Code::ExperimentState, "regions"));
+    let late = shared.edit("e", json!({ "own_homes": true }));
+    assert_eq!(late, refused(Code::ExperimentState, "own_homes"));
+
+    let mut leader = Leader::with(vec![experiment(&draft("e"))]);
+    assert_eq!(limit(&mut leader, json!(["eu", "eu"])), refused(Code::DuplicateName, "regions[1]"));
+    limit(&mut leader, json!(["eu", "us"])).unwrap();
+    let outside = leader.edit("e", json!({ "regions": ["ap"] }));
+    assert_eq!(outside, refused(Code::ExperimentInvalid, "regions"));
+    leader.edit("e", json!({ "regions": ["us"] })).unwrap();
+    leader.verb("e", Running).unwrap();
+    // A file without the members that the cluster writes stays valid.
+    leader.send(vec![experiment(&with(draft("e"), json!({ "regions": ["us"] })))]).unwrap();
+    assert_eq!(leader.experiment("e")["own_homes"], true);
+    assert_eq!(limit(&mut leader, json!(["eu"])), refused(Code::ExperimentInvalid, "regions"));
+    leader.verb("e", Stopped).unwrap();
+    limit(&mut leader, json!(["eu"])).unwrap();
+}
