@@ -70,6 +70,7 @@ fn append(
             series: journal.series("payment", read, &key),
             value: Some(&amount),
             at,
+            settled: None,
         })
         .collect();
     let reasons: [Arc<str>; 2] = ["VELOCITY".into(), "NEW_DEVICE".into()];

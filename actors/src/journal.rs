@@ -55,6 +55,7 @@ mod sync;
 mod synced_length;
 mod tail;
 mod tombstones;
+mod window_events;
 mod windows;
 
 use std::path::Path;
@@ -68,6 +69,7 @@ use verdict_config::{TimestampMs, Value};
 use verdict_experiments::event::Event;
 use verdict_rules::WindowRead;
 use verdict_rules::window::WindowReading;
+use verdict_windows::Query;
 
 pub use error::JournalError;
 pub use id::DecisionId;
@@ -379,7 +381,7 @@ impl Journal {
         read: &WindowRead,
         as_of: TimestampMs,
     ) -> Option<WindowReading> {
-        self.core().windows.read(series, read, as_of)
+        Some(self.windows().read(Query::of(series, read, as_of)?))
     }
 
     /// Returns whether windows count an event of time `at` that arrived at `received`.
@@ -421,8 +423,8 @@ impl Journal {
             sync_lag_ms: sync.lag_ms,
             syncs: sync.syncs,
             sync_us_last: sync.sync_us_last,
-            window_series: core.windows.len(),
-            window_series_evicted: core.windows.evicted(),
+            window_series: core.windows.store.series_count(),
+            window_series_evicted: core.windows.store.evicted(),
             window_events_refused: core.counts.events_refused.load(Ordering::Relaxed),
             units: core.keys.units(),
             segments_dropped: core.counts.segments_dropped.load(Ordering::Relaxed),

@@ -223,6 +223,7 @@ impl Recording {
                 series: self.series_of(flow, event, &series),
                 value: event.value.as_ref(),
                 at: event.at,
+                settled: None,
             })
             .collect();
         let record = &sealed.record.open;

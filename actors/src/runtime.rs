@@ -147,6 +147,7 @@ impl RuntimeOptions {
                 sync_ms_max: journal.sync_interval_ms,
                 request_hours: journal.request_id_hours,
                 window_series_max: journal.window_keys_max,
+                window_requests_max: settings.windows.request_ids_max,
                 ..JournalOptions::default()
             },
             windows: settings.windows,

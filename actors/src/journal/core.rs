@@ -27,8 +27,11 @@ use super::segment::{Segment, SegmentIndex};
 use super::series_names::SeriesNames;
 use super::sync::GroupCommit;
 use super::tombstones::Tombstones;
-use super::windows::Windows;
-use super::{Appended, Clock, EventCursor, JournalError, JournalOptions, MayExpire, NewRecord};
+use super::windows::{Recorded, Windows};
+use super::{
+    Appended, Clock, EventCursor, JournalError, JournalOptions, MayExpire, NewRecord,
+    NewWindowEvent,
+};
 
 /// Shared state of the journal.
 pub struct JournalCore {
@@ -120,7 +123,7 @@ impl JournalCore {
             }
             None => (None, None),
         };
-        let events = self.window_events(&record);
+        let events = self.window_events_of(if record.test { &[] } else { record.window_events });
         let windows = events::encode(&self.keys, record.id.0, &events);
         let head = RecordHead {
             id: record.id.0,
@@ -143,20 +146,23 @@ impl JournalCore {
             },
             |index, offset| {
                 index.push_record(&head, offset);
-                self.windows.record_events(&events, self.now());
+                let request = head.request.map(|(request, _)| (request, head.id));
+                let recorded = Recorded { flow: record.flow, events: &events, request };
+                self.windows.record(&self.keys, recorded, self.now());
             },
         )?;
         self.counts.records.fetch_add(1, Ordering::Relaxed);
         Ok(Appended { position })
     }
 
-    fn window_events(&self, record: &NewRecord<'_>) -> Vec<SeriesEvent> {
-        if record.test || record.window_events.is_empty() {
+    /// Returns one event for each series, without those that are too far ahead of the clock.
+    pub fn window_events_of(&self, given: &[NewWindowEvent<'_>]) -> Vec<SeriesEvent> {
+        if given.is_empty() {
             return Vec::new();
         }
         let ahead = i64::try_from(self.options.window_ahead_ms_max).unwrap_or(i64::MAX);
         let latest = TimestampMs(self.now().0.saturating_add(ahead));
-        let (events, refused) = events::events_of(&self.keys, record.window_events, latest);
+        let (events, refused) = events::events_of(&self.keys, given, latest);
         self.counts.events_refused.fetch_add(refused, Ordering::Relaxed);
         events
     }
@@ -249,7 +255,7 @@ impl JournalCore {
         };
         self.sync.record_segment();
         self.segments.write().push(Arc::clone(&next));
-        self.windows.begin_checkpoint((number, FILE_HEAD_BYTES as u64));
+        self.windows.begin_checkpoint(&self.keys, (number, FILE_HEAD_BYTES as u64));
         let full = std::mem::replace(&mut writer.segment, next);
         (writer.offset, writer.sequence) = (FILE_HEAD_BYTES as u64, 0);
         self.maintenance.seal(full);
@@ -272,15 +278,14 @@ impl JournalCore {
             return;
         }
         {
-            let writer = self.writer.lock();
-            self.windows.begin_checkpoint((writer.segment.number, writer.offset));
+            let _writer = self.writer.lock();
             self.sync.close();
         }
         self.maintenance.close();
         for thread in self.threads.lock().drain(..) {
             let _ = thread.join();
         }
-        if let Err(error) = self.windows.finish_checkpoint(&self.folder) {
+        if let Err(error) = self.checkpoint_windows() {
             // The next start counts windows from the previous checkpoint and the records after it.
             tracing::warn!(
                 code = %error.code(),

@@ -6,13 +6,14 @@
 //! bytes separately would cost more than the rest of the journal's work for a decision.
 //!
 //! An event has 50 bytes, little-endian:
-//! `[series u128][measure u8][window ms u64][at ms i64][tag u8][masked value 16]`.
+//! `[series u128][measure u8][window ms u64][at ms i64][tag u8][masked value 16]`. A last value has
+//! its length in place of the value, and its masked bytes follow.
 
-use rust_decimal::Decimal;
 use smallvec::SmallVec;
 use verdict_config::{TimestampMs, Value};
 use verdict_rules::WindowRead;
 use verdict_rules::window::{WindowMeasure, WindowSpan};
+pub use verdict_windows::{Event as SeriesEvent, EventValue};
 
 use super::keys::Keys;
 use super::record::NewWindowEvent;
@@ -22,56 +23,40 @@ use super::record::NewWindowEvent;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct SeriesId(pub(crate) u128);
 
-#[derive(Debug, Clone, PartialEq)]
-pub struct SeriesEvent {
-    pub series: u128,
-    pub measure: WindowMeasure,
-    pub window_ms: u64,
-    pub at_ms: i64,
-    pub value: Option<EventValue>,
+impl SeriesId {
+    /// Returns the name of the series in the store of windows.
+    #[must_use]
+    pub const fn name(self) -> u128 {
+        self.0
+    }
 }
 
-/// The value that an event adds.
-#[derive(Debug, Clone, PartialEq)]
-pub enum EventValue {
-    Int(i64),
-    Decimal([u8; 16]),
-    /// The bits of a float.
-    Float(u64),
-    /// A keyed hash of a value that is only compared for equality.
-    Token(i64),
-}
-
-impl EventValue {
-    fn from_value(measure: WindowMeasure, value: &Value, keys: &Keys) -> Option<Self> {
-        match (measure, value) {
-            (WindowMeasure::Events | WindowMeasure::Last, _) => None,
-            (WindowMeasure::Amounts, Value::Int(number)) => Some(Self::Int(*number)),
-            (WindowMeasure::Amounts, Value::Decimal(number)) => {
-                Some(Self::Decimal(number.serialize()))
-            }
-            (WindowMeasure::Amounts, Value::Float(number)) => Some(Self::Float(number.to_bits())),
-            (WindowMeasure::Amounts, _) => None,
-            (WindowMeasure::Values, value) => {
-                let hash = keys.hash(b"window value", &[&canonical_bytes(value)]);
-                Some(Self::Token((hash as u64).cast_signed()))
-            }
-        }
+/// Returns the value that an event adds to a series. A distinct value becomes a keyed hash.
+pub fn event_value(keys: &Keys, measure: WindowMeasure, value: &Value) -> Option<EventValue> {
+    if measure != WindowMeasure::Values {
+        return EventValue::of(measure, value);
     }
-
-    /// Returns the value as series accept it.
-    pub fn value(&self) -> Value {
-        match self {
-            Self::Int(number) | Self::Token(number) => Value::Int(*number),
-            Self::Decimal(bytes) => Value::Decimal(Decimal::deserialize(*bytes)),
-            Self::Float(bits) => Value::Float(f64::from_bits(*bits)),
-        }
-    }
+    let hash = keys.window_hash(b"window value", &[&canonical_bytes(value)]);
+    Some(EventValue::Token((hash as u64).cast_signed()))
 }
 
 /// Returns the series of a flow's window for a key. Functions with the same measure of the same
 /// window, key and value field share a series.
 pub fn series_of(keys: &Keys, flow: &str, read: &WindowRead, key: &Value) -> SeriesId {
+    name_series(flow, read, key, |domain, parts| keys.window_hash(domain, parts))
+}
+
+/// Returns the name that a series had before the node received the cluster's window key.
+pub fn legacy_series_of(keys: &Keys, flow: &str, read: &WindowRead, key: &Value) -> SeriesId {
+    name_series(flow, read, key, |domain, parts| keys.hash(domain, parts))
+}
+
+fn name_series(
+    flow: &str,
+    read: &WindowRead,
+    key: &Value,
+    hash: impl FnOnce(&[u8], &[&[u8]]) -> u128,
+) -> SeriesId {
     let measure = match WindowMeasure::of(read.function) {
         WindowMeasure::Events => b"e",
         WindowMeasure::Amounts => b"a",
@@ -80,7 +65,7 @@ pub fn series_of(keys: &Keys, flow: &str, read: &WindowRead, key: &Value) -> Ser
     };
     let (flow, fields) = (read.counted_flow(flow), read.series_text());
     let parts = [flow.as_bytes(), measure.as_slice(), fields.as_bytes(), &canonical_bytes(key)];
-    SeriesId(keys.hash(b"window series", &parts))
+    SeriesId(hash(b"window series", &parts))
 }
 
 /// Returns a decision's events, one per series, and the number of ignored ones. Events after
@@ -106,15 +91,17 @@ pub fn events_of(
         events.push(SeriesEvent {
             series,
             measure,
-            window_ms: span.window_ms(),
-            at_ms: event.at.0,
-            value: event.value.and_then(|value| EventValue::from_value(measure, value, keys)),
+            span,
+            at: event.at,
+            value: event.value.and_then(|value| event_value(keys, measure, value)),
+            settled: event.settled.cloned().map(Box::new),
         });
     }
     (events, refused)
 }
 
 const EVENT_BYTES: usize = 50;
+const LAST_TAG: u8 = 5;
 
 pub fn encode(keys: &Keys, record: u128, events: &[SeriesEvent]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(events.len() * EVENT_BYTES);
@@ -126,18 +113,24 @@ pub fn encode(keys: &Keys, record: u128, events: &[SeriesEvent]) -> Vec<u8> {
             WindowMeasure::Values => 2,
             WindowMeasure::Last => 3,
         });
-        bytes.extend_from_slice(&event.window_ms.to_le_bytes());
-        bytes.extend_from_slice(&event.at_ms.to_le_bytes());
+        bytes.extend_from_slice(&event.span.window_ms().to_le_bytes());
+        bytes.extend_from_slice(&event.at.0.to_le_bytes());
         let (tag, mut value) = match &event.value {
             None => (0, [0; 16]),
             Some(EventValue::Int(number)) => (1, i128::from(*number).to_le_bytes()),
             Some(EventValue::Decimal(bytes)) => (2, *bytes),
             Some(EventValue::Float(bits)) => (3, u128::from(*bits).to_le_bytes()),
             Some(EventValue::Token(hash)) => (4, i128::from(*hash).to_le_bytes()),
+            Some(EventValue::Last(last)) => (LAST_TAG, (last.len() as u128).to_le_bytes()),
         };
         mask(keys, record, event.series, tag, &mut value);
         bytes.push(tag);
         bytes.extend_from_slice(&value);
+        if let Some(EventValue::Last(last)) = &event.value {
+            let start = bytes.len();
+            bytes.extend_from_slice(last);
+            mask_last(keys, record, event.series, &mut bytes[start..]);
+        }
     }
     bytes
 }
@@ -151,16 +144,23 @@ fn mask(keys: &Keys, record: u128, series: u128, tag: u8, value: &mut [u8; 16]) 
     }
 }
 
-/// Decodes the events of a record. Returns `None` for invalid bytes.
-pub fn decode(keys: &Keys, record: u128, bytes: &[u8]) -> Option<Vec<SeriesEvent>> {
-    let (events, rest) = bytes.as_chunks::<EVENT_BYTES>();
-    if !rest.is_empty() {
-        return None;
-    }
-    events.iter().map(|event| decode_one(keys, record, event)).collect()
+/// Masks or unmasks the bytes of a last value.
+fn mask_last(keys: &Keys, record: u128, series: u128, bytes: &mut [u8]) {
+    let nonce = keys.hash(b"window last", &[&record.to_le_bytes(), &series.to_le_bytes()]);
+    keys.mask((nonce as u64).to_le_bytes(), bytes);
 }
 
-fn decode_one(keys: &Keys, record: u128, bytes: &[u8; EVENT_BYTES]) -> Option<SeriesEvent> {
+/// Decodes the events of a record. Returns `None` for invalid bytes.
+pub fn decode(keys: &Keys, record: u128, mut bytes: &[u8]) -> Option<Vec<SeriesEvent>> {
+    let mut events = Vec::with_capacity(bytes.len() / EVENT_BYTES);
+    while !bytes.is_empty() {
+        events.push(decode_next(keys, record, &mut bytes)?);
+    }
+    Some(events)
+}
+
+fn decode_next(keys: &Keys, record: u128, rest: &mut &[u8]) -> Option<SeriesEvent> {
+    let bytes = rest.split_off(..EVENT_BYTES)?;
     let series = u128::from_le_bytes(bytes[..16].try_into().ok()?);
     let measure = match bytes[16] {
         0 => WindowMeasure::Events,
@@ -178,14 +178,20 @@ fn decode_one(keys: &Keys, record: u128, bytes: &[u8; EVENT_BYTES]) -> Option<Se
         2 => Some(EventValue::Decimal(value)),
         3 => Some(EventValue::Float(u64::try_from(u128::from_le_bytes(value)).ok()?)),
         4 => Some(EventValue::Token(whole.ok()?)),
+        LAST_TAG => {
+            let mut last: Box<[u8]> = rest.split_off(..usize::try_from(whole.ok()?).ok()?)?.into();
+            mask_last(keys, record, series, &mut last);
+            Some(EventValue::Last(last))
+        }
         _ => return None,
     };
     Some(SeriesEvent {
         series,
         measure,
-        window_ms: u64::from_le_bytes(bytes[17..25].try_into().ok()?),
-        at_ms: i64::from_le_bytes(bytes[25..33].try_into().ok()?),
+        span: WindowSpan::new(u64::from_le_bytes(bytes[17..25].try_into().ok()?))?,
+        at: TimestampMs(i64::from_le_bytes(bytes[25..33].try_into().ok()?)),
         value,
+        settled: None,
     })
 }
 

@@ -21,6 +21,8 @@ pub const KIND_ENCRYPTED_OUTCOME: u8 = 4;
 pub const KIND_SAMPLE: u8 = 5;
 /// Frame kind of the copy of an outcome that names a unit.
 pub const KIND_OUTCOME_COPY: u8 = 6;
+/// Frame kind of window events without a decision, which it adds or takes out.
+pub const KIND_WINDOW_EVENTS: u8 = 7;
 /// The bit of a kind whose payload begins with events of units.
 pub const WITH_EVENTS: u8 = 0x40;
 /// The bit of a kind whose payload ends with the sender of an outcome.

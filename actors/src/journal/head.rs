@@ -91,6 +91,28 @@ pub struct CopyHead {
     pub received_ms: i64,
 }
 
+/// Window events without a decision (kind 7).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WindowEventsHead {
+    /// The caller's id of the events, or the decision whose events leave. It masks their values.
+    pub id: u128,
+    /// Whether the events leave their buckets.
+    pub takes_out: bool,
+    pub received_ms: i64,
+    /// The flow that the windows count.
+    pub flow: String,
+    #[serde(with = "bytes")]
+    pub windows: Vec<u8>,
+}
+
+/// Returns the key of a frame of window events in the index of outcomes. The hashed bytes are not
+/// UTF-8, and begin otherwise than those of a sample.
+pub fn window_events_key(id: u128, takes_out: bool) -> u128 {
+    let mut bytes = [if takes_out { 0xfd } else { 0xfe }; 17];
+    bytes[1..].copy_from_slice(&id.to_le_bytes());
+    super::content_hash(&bytes)
+}
+
 /// An erased unit (kind 3).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErasureHead {

@@ -6,13 +6,20 @@ use super::RolloutSample;
 use super::columns::{Columns, Numbers};
 use super::event_part::Parts;
 use super::frame::{
-    HEADER_BYTES, KIND_ENCRYPTED_OUTCOME, KIND_OUTCOME, KIND_OUTCOME_COPY, KIND_RECORD, KIND_SAMPLE,
+    HEADER_BYTES, KIND_ENCRYPTED_OUTCOME, KIND_OUTCOME, KIND_OUTCOME_COPY, KIND_RECORD,
+    KIND_SAMPLE, KIND_WINDOW_EVENTS,
 };
-use super::head::{CopyHead, EncryptedOutcomeHead, OutcomeHead, RecordHead, read_head, sample_key};
+use super::head::{
+    CopyHead, EncryptedOutcomeHead, OutcomeHead, RecordHead, WindowEventsHead, read_head,
+    sample_key, window_events_key,
+};
 use super::series_names::HashedMap;
 
 /// The `body` in the row of a copy. A sample has its run there, which is less.
 pub const COPY_BODY: u128 = 1 << 64;
+
+/// The `body` in the row of window events. No run has this number.
+const WINDOW_EVENTS_BODY: u128 = COPY_BODY - 1;
 
 /// Index entry of one reported outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -108,6 +115,14 @@ impl Index {
         self.push_outcome(OutcomeRow { id, body: sample.run.into(), target, offset }, sample.at_ms);
     }
 
+    pub fn push_window_events(&mut self, head: &WindowEventsHead, offset: u32) {
+        let id = window_events_key(head.id, head.takes_out);
+        self.push_outcome(
+            OutcomeRow { id, body: WINDOW_EVENTS_BODY, target: id, offset },
+            head.received_ms,
+        );
+    }
+
     /// Adds the events of the frame that ends at `end`.
     pub fn push_events(&mut self, recorded_ms: i64, end: u64) {
         self.span.widen(recorded_ms, None);
@@ -150,6 +165,10 @@ impl Index {
             }
             KIND_SAMPLE => {
                 self.push_sample(&RolloutSample::decode(payload)?, offset);
+                Ok(None)
+            }
+            KIND_WINDOW_EVENTS => {
+                self.push_window_events(&read_head(payload)?.0, offset);
                 Ok(None)
             }
             // Frames of unknown kinds are from newer programs.

@@ -11,10 +11,13 @@
 //! separately, and no longer than erasure allows.
 
 mod slots;
+mod window_key;
 
 use std::collections::HashMap;
 use std::path::Path;
+use std::sync::atomic::AtomicU64;
 
+use arc_swap::ArcSwapOption;
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use parking_lot::Mutex;
@@ -28,6 +31,7 @@ use verdict_config::TimestampMs;
 use super::JournalError;
 use super::files;
 use slots::{Slot, SlotState, Slots};
+pub use window_key::WindowKey;
 
 const NONCE_BYTES: usize = 24;
 /// Slot number for the node's own key.
@@ -71,6 +75,10 @@ pub struct Keys {
     node: XChaCha20Poly1305,
     /// Secret for hashes of units and window keys. Without it, the hashes reveal nothing.
     hash_secret: [u8; 32],
+    /// The cluster's window key, once the node has it.
+    window_key: ArcSwapOption<WindowKey>,
+    /// Number of window keys that this process has stored.
+    window_key_changes: AtomicU64,
     mask: SipHasher13,
     slots: Mutex<Slots>,
     cached: Mutex<HashMap<u32, UnitKey>>,
@@ -97,24 +105,20 @@ impl Keys {
         let keys = Self {
             node: cipher(derived("node")),
             hash_secret: derived("hashes"),
+            window_key: ArcSwapOption::empty(),
+            window_key_changes: AtomicU64::new(0),
             mask: SipHasher13::new_with_key(&first_half(derived("events")).to_le_bytes()),
             slots: Mutex::new(slots),
             cached: Mutex::new(HashMap::new()),
             erased: Mutex::new(HashMap::new()),
         };
+        keys.load_window_key(&folder)?;
         Ok((keys, damaged))
     }
 
     /// Returns a keyed hash of the parts. Each part is hashed with its length.
     pub fn hash(&self, domain: &[u8], parts: &[&[u8]]) -> u128 {
-        // One digest over contiguous bytes costs less than many small updates.
-        let mut bytes: SmallVec<[u8; 256]> = SmallVec::new();
-        bytes.extend_from_slice(&self.hash_secret);
-        for part in std::iter::once(&domain).chain(parts) {
-            bytes.extend_from_slice(&(part.len() as u64).to_le_bytes());
-            bytes.extend_from_slice(part);
-        }
-        first_half(Sha256::digest(&bytes).into())
+        keyed_hash(&self.hash_secret, domain, parts)
     }
 
     /// Masks or unmasks bytes with keyed hashes of a nonce and a counter. It authenticates nothing.
@@ -291,6 +295,17 @@ impl UnitKey {
     pub fn open(&self, sealed: &[u8], context: &[u8]) -> Option<Vec<u8>> {
         open(&self.cipher, sealed, context)
     }
+}
+
+fn keyed_hash(secret: &[u8; 32], domain: &[u8], parts: &[&[u8]]) -> u128 {
+    // One digest over contiguous bytes costs less than many small updates.
+    let mut bytes: SmallVec<[u8; 256]> = SmallVec::new();
+    bytes.extend_from_slice(secret);
+    for part in std::iter::once(&domain).chain(parts) {
+        bytes.extend_from_slice(&(part.len() as u64).to_le_bytes());
+        bytes.extend_from_slice(part);
+    }
+    first_half(Sha256::digest(&bytes).into())
 }
 
 fn first_half(hash: [u8; 32]) -> u128 {

@@ -78,7 +78,8 @@ impl JournalCore {
         while let Some(full) = self.maintenance.next() {
             let maintained = full
                 .map_or(Ok(()), |segment| self.seal(&segment))
-                .and_then(|()| self.apply_retention());
+                .and_then(|()| self.apply_retention())
+                .and_then(|()| self.checkpoint_received_windows());
             if let Err(error) = maintained {
                 tracing::warn!(
                     code = %error.code(),
@@ -101,7 +102,7 @@ impl JournalCore {
         if let Some(sidecar) = Sidecar::open(&self.folder, segment.number, bytes) {
             *segment.index.write() = SegmentIndex::Sealed(sidecar);
         }
-        self.windows.finish_checkpoint(&self.folder)
+        self.finish_checkpoint()
     }
 
     /// Drops the oldest segments while the journal is too large or all their records are too old.

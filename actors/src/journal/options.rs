@@ -31,6 +31,8 @@ pub struct JournalOptions {
     pub request_hours: u32,
     /// Maximum window series, one per window and key. The longest inactive are dropped first.
     pub window_series_max: usize,
+    /// Number of own request ids, and of those of other nodes, that are kept for retries across nodes.
+    pub window_requests_max: usize,
     /// Maximum milliseconds that an event may be ahead of the clock. Windows ignore later events.
     pub window_ahead_ms_max: u64,
     /// Maximum rows that one search scans.
@@ -48,6 +50,7 @@ impl Default for JournalOptions {
             unsynced_bytes_max: 64 << 20,
             request_hours: 24,
             window_series_max: 100_000,
+            window_requests_max: 500_000,
             window_ahead_ms_max: 300_000,
             search_rows_max: 500_000,
         }

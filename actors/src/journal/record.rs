@@ -4,6 +4,7 @@ use verdict_config::definition::Outcome;
 use verdict_config::{TimestampMs, Value};
 use verdict_experiments::event::Event;
 use verdict_rules::WindowRead;
+use verdict_windows::Settled;
 
 pub use super::events::SeriesId;
 pub use super::requests::RequestGuard;
@@ -49,6 +50,8 @@ pub struct NewWindowEvent<'a> {
     pub value: Option<&'a Value>,
     /// The decision's `as_of`.
     pub at: TimestampMs,
+    /// The tickets of exact windows that end with this event. The journal does not store them.
+    pub settled: Option<&'a Settled>,
 }
 
 /// A written record. [`Journal::synced`](super::Journal::synced) waits until it is durable.

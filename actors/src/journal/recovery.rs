@@ -5,15 +5,14 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::events;
-use super::frame::{self, FILE_HEAD_BYTES, Frames, Step};
-use super::head::RecordHead;
+use super::frame::{self, FILE_HEAD_BYTES, Frames, KIND_WINDOW_EVENTS, Step};
+use super::head::{RecordHead, read_head};
 use super::index::Index;
 use super::keys::Keys;
 use super::options::{CorruptedRange, JournalRecovery};
 use super::segment::{self, Segment, SegmentIndex};
 use super::sidecar::{self, Sidecar};
-use super::windows::{Position, Windows};
+use super::windows::{Loaded, Position, Windows};
 use super::{Clock, JournalError, JournalOptions, files, synced_length};
 
 pub struct Recovered {
@@ -63,12 +62,12 @@ pub fn recover(
         }
     }
     let (keys, keys_damaged) = Keys::open(folder, newest)?;
-    let windows = Windows::new(options.window_series_max);
+    let Loaded { windows, from: windows_from, damage } = Windows::load(folder, options, &keys)?;
     let mut recovery = Recovery {
         folder,
         clock,
         windows,
-        windows_from: (0, 0),
+        windows_from,
         keys,
         newest,
         report: JournalRecovery::default(),
@@ -77,7 +76,10 @@ pub fn recover(
         let detail = format!("{keys_damaged} keys of units cannot be read");
         recovery.report_corruption("keys/units", 0, 0, None, detail);
     }
-    recovery.load_windows()?;
+    if let Some(detail) = damage {
+        let detail = format!("{detail}; windows are counted again from every record");
+        recovery.report_corruption("windows.checkpoint", 0, 0, None, detail);
+    }
     recovery.open_segments(&numbers)
 }
 
@@ -92,21 +94,6 @@ impl Recovery<'_> {
     ) {
         let file = file.to_owned();
         self.report.damage.push(CorruptedRange { file, offset, bytes, records, detail });
-    }
-
-    fn load_windows(&mut self) -> Result<(), JournalError> {
-        match self.windows.load(self.folder)? {
-            Ok(Some((position, series))) => {
-                self.windows_from = position;
-                self.report.window_series = series;
-            }
-            Ok(None) => {}
-            Err(detail) => {
-                let detail = format!("{detail}; windows are counted again from every record");
-                self.report_corruption("windows.checkpoint", 0, 0, None, detail);
-            }
-        }
-        Ok(())
     }
 
     fn open_segments(mut self, numbers: &[u64]) -> Result<Recovered, JournalError> {
@@ -133,7 +120,7 @@ impl Recovery<'_> {
         }
         files::sync_folder(self.folder)?;
         self.report.segments = segments.len() as u64;
-        self.report.window_series = self.windows.len();
+        self.report.window_series = self.windows.store.series_count();
         let Recovery { keys, windows, report, .. } = self;
         Ok(Recovered { keys, windows, segments, offset, sequence, report })
     }
@@ -244,8 +231,8 @@ impl Recovery<'_> {
                 let taken = scanned.index.push_frame(header.kind, payload, offset);
                 let bytes = (frame::HEADER_BYTES + payload.len()) as u64;
                 match taken {
-                    Ok(Some(head)) if (number, at as u64) >= self.windows_from => {
-                        self.count_windows(&head, &name, at as u64);
+                    Ok(head) if (number, at as u64) >= self.windows_from => {
+                        self.count_windows(head, (header.kind, payload), (number, at as u64));
                     }
                     Ok(_) => {}
                     Err(detail) => self.report_corruption(&name, at as u64, bytes, Some(1), detail),
@@ -269,17 +256,19 @@ impl Recovery<'_> {
         }
     }
 
-    /// Counts the window events of a record that no checkpoint has.
-    fn count_windows(&mut self, head: &RecordHead, name: &str, at: u64) {
-        if head.windows.is_empty() {
-            return;
-        }
-        match events::decode(&self.keys, head.id, &head.windows) {
-            Some(events) => self.windows.record_events(&events, (self.clock)()),
-            None => {
-                let detail = "window events of a record cannot be read";
-                self.report_corruption(name, at, 0, Some(0), detail.to_owned());
-            }
+    /// Counts the window events of a frame that no checkpoint has.
+    fn count_windows(&mut self, record: Option<RecordHead>, frame: (u8, &[u8]), at: Position) {
+        let now = (self.clock)();
+        let counted = match (record, frame) {
+            (Some(head), _) => self.windows.replay_record(&self.keys, &head, at, now),
+            (None, (KIND_WINDOW_EVENTS, payload)) => read_head(payload)
+                .ok()
+                .and_then(|(head, _)| self.windows.replay_events(&self.keys, &head, at, now)),
+            (None, _) => Some(()),
+        };
+        if counted.is_none() {
+            let detail = "window events of a record cannot be read";
+            self.report_corruption(&segment::name(at.0), at.1, 0, Some(0), detail.to_owned());
         }
     }
 }

@@ -6,7 +6,7 @@
 //! contain a secret of this node. Otherwise a client could find two cards that count as one.
 //!
 //! Names are made here only, and once for each key. They may therefore cost more than the hash that
-//! finds them, and may depend on another secret, for example one that all nodes share.
+//! finds them, and depend on the window key that all nodes share.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
@@ -81,7 +81,8 @@ impl SeriesNames {
     /// Returns the series of a key in all windows that it selects, in the order of the flow.
     pub fn of_key(&self, secrets: &Keys, of: KeyWindows<'_>, key: &Value) -> Arc<[SeriesId]> {
         let parts = [&of.flow_hash[..], &of.key_field.to_le_bytes(), &canonical_bytes(key)];
-        let hash = secrets.hash(b"window key", &parts);
+        // Names under an earlier window key must not be found.
+        let hash = secrets.hash(b"window key", &parts) ^ u128::from(secrets.window_key_changes());
         let shard = &self.shards[(hash >> 64) as usize % SHARDS];
         if let Some(names) = shard.lock().keys.get(&hash) {
             return Arc::clone(names);

@@ -1,283 +1,230 @@
-//! Velocity windows in memory: one series per window and key, bounded in number.
+//! Velocity windows of the journal: the store in memory, and its connection to frames and keys.
 //!
-//! Events are added in file order by the thread that holds the writer lock. A read locks one of 64
-//! shards. A checkpoint must contain the events of exactly the records before a position, while new
-//! events arrive. So the first writer to touch a shard after the checkpoint began copies it first,
-//! and the maintenance thread copies the untouched shards.
+//! The thread that holds the writer lock adds own events, in file order. So a checkpoint holds the
+//! events of exactly the frames before its position, and recovery adds those of the later frames.
+//! Until the node has the cluster's window key, its series have names that only it can compute.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+mod checkpoint;
+
+use std::time::Instant;
 
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
-use verdict_config::TimestampMs;
+use rand::Rng;
+use verdict_config::{TimestampMs, Value};
 use verdict_rules::WindowRead;
-use verdict_rules::window::{WindowMeasure, WindowReading, WindowSeries, WindowSpan};
+use verdict_rules::window::WindowMeasure;
+use verdict_windows::{
+    Applied, Batch, BatchError, Change, FirstDecision, NodeId, Request, Scope, WindowStore,
+};
 
-use super::events::SeriesEvent;
-use super::series_names::HashedMap;
-use super::{JournalError, files};
+pub use checkpoint::Loaded;
 
-const SHARDS: usize = 64;
-/// A full shard drops one series in this many.
-const EVICTED_SHARE: usize = 16;
-const FILE_NAME: &str = "windows.checkpoint";
-const MAGIC: [u8; 8] = *b"VERDICTW";
-const VERSION: u32 = 1;
+use super::core::JournalCore;
+use super::events::{self, SeriesEvent, SeriesId};
+use super::head::{RecordHead, WindowEventsHead};
+use super::keys::{Keys, WindowKey};
+use super::{Journal, JournalError, request_hash};
 
 /// A position in the journal: segment and offset.
 pub type Position = (u64, u64);
 
-type SeriesCopies = Vec<(u128, i64, WindowSeries)>;
+/// The position of a frame that is being written, which follows every change of the window key.
+const LIVE: Position = (u64::MAX, 0);
 
-#[derive(Debug)]
-struct Entry {
-    series: WindowSeries,
-    /// Time of its newest event.
-    last_ms: i64,
-}
-
-impl Entry {
-    fn add(&mut self, event: &SeriesEvent) {
-        let value = event.value.as_ref().map(super::events::EventValue::value);
-        self.series.add(TimestampMs(event.at_ms), value.as_ref());
-        self.last_ms = self.last_ms.max(event.at_ms);
-    }
-}
-
-#[derive(Debug, Default)]
-struct Shard {
-    series: HashedMap<Entry>,
-    /// Time of the newest event of all series that were evicted within their window. A series that is
-    /// absent may have had events until then.
-    evicted_until: Option<TimestampMs>,
-    /// Number of the last checkpoint for which this shard was copied.
-    copied: u64,
-}
-
-#[derive(Debug)]
-struct PendingCheckpoint {
-    position: Position,
-    parts: Vec<SeriesCopies>,
+/// The window events of one frame.
+#[derive(Debug, Clone, Copy)]
+pub struct Recorded<'a> {
+    /// The flow that the windows count.
+    pub flow: &'a str,
+    pub events: &'a [SeriesEvent],
+    /// The plain hash of flow and request id, and the decision.
+    pub request: Option<(u128, u128)>,
 }
 
 #[derive(Debug)]
 pub struct Windows {
-    shards: Vec<Mutex<Shard>>,
-    shard_max: usize,
-    checkpoint: AtomicU64,
-    pending: Mutex<Option<PendingCheckpoint>>,
-    evicted: AtomicU64,
+    pub store: WindowStore,
+    /// The checkpoint that has begun.
+    pending: Mutex<Option<checkpoint::Header>>,
+    /// Time and received batches of the last checkpoint. Locked while one is written.
+    written: Mutex<(Instant, u64)>,
+    /// Lock for frames of events without a decision, so that each id is stored once.
+    pub frame_turn: Mutex<()>,
 }
 
-#[derive(Serialize, Deserialize)]
-struct CheckpointV1 {
-    position: Position,
-    series: SeriesCopies,
+fn new_epoch() -> u64 {
+    rand::rng().next_u64()
+}
+
+fn shared_request_hash(keys: &Keys, request: u128) -> u128 {
+    keys.window_hash(b"window request", &[&request.to_le_bytes()])
 }
 
 impl Windows {
-    /// Creates an empty store for at most `series_max` series.
-    pub fn new(series_max: usize) -> Self {
-        Self {
-            shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
-            shard_max: (series_max / SHARDS).max(1),
-            checkpoint: AtomicU64::new(0),
-            pending: Mutex::new(None),
-            evicted: AtomicU64::new(0),
-        }
+    /// Counts the events of a frame that is being written. The caller holds the writer lock.
+    pub fn record(&self, keys: &Keys, recorded: Recorded<'_>, now: TimestampMs) {
+        self.record_at(keys, recorded, LIVE, now);
     }
 
-    fn shard(&self, series: u128) -> &Mutex<Shard> {
-        // Series ids are hashes, so any of their bits will do.
-        &self.shards[(series >> 64) as usize % SHARDS]
-    }
-
-    /// Counts the events of one record. Records must come in file order.
-    pub fn record_events(&self, events: &[SeriesEvent], now: TimestampMs) {
-        let checkpoint = self.checkpoint.load(Ordering::Acquire);
-        for event in events {
-            let Some(span) = WindowSpan::new(event.window_ms) else { continue };
-            let mut shard = self.shard(event.series).lock();
-            self.copy_if_due(&mut shard, checkpoint);
-            if let Some(entry) = shard.series.get_mut(&event.series) {
-                entry.add(event);
-                continue;
-            }
-            if shard.series.len() >= self.shard_max {
-                self.make_room(&mut shard, now);
-            }
-            let series = WindowSeries::after_eviction(span, event.measure, shard.evicted_until);
-            let mut entry = Entry { series, last_ms: i64::MIN };
-            entry.add(event);
-            shard.series.insert(event.series, entry);
-        }
-    }
-
-    /// Drops series whose window has ended. If that is not enough, drops the longest inactive ones.
-    fn make_room(&self, shard: &mut Shard, now: TimestampMs) {
-        shard.series.retain(|_, entry| !entry.series.is_expired(now));
-        let keep = self.series_after_eviction();
-        if shard.series.len() <= keep {
+    fn record_at(&self, keys: &Keys, recorded: Recorded<'_>, at: Position, now: TimestampMs) {
+        let Recorded { flow, events, request } = recorded;
+        if events.is_empty() && request.is_none() {
             return;
         }
-        let mut ages: Vec<(i64, u128)> =
-            shard.series.iter().map(|(series, entry)| (entry.last_ms, *series)).collect();
-        let surplus = ages.len() - keep;
-        let (_, (newest, _), _) = ages.select_nth_unstable(surplus - 1);
-        shard.evicted_until = shard.evicted_until.max(Some(TimestampMs(*newest)));
-        for (_, series) in &ages[..surplus] {
-            shard.series.remove(series);
-        }
-        self.evicted.fetch_add(surplus as u64, Ordering::Relaxed);
+        let change = match keys.window_key() {
+            Some(key) if at >= key.since => {
+                let request = request.filter(|_| key.is_shared).map(|(request, decision)| {
+                    Request { hash: shared_request_hash(keys, request), decision }
+                });
+                Change { scope: Scope::of_flow(flow), events, request }
+            }
+            Some(key) if key.replaces_key => return,
+            _ => Change { scope: Scope::LOCAL, events, request: None },
+        };
+        self.store.record(&change, now);
     }
 
-    /// Returns the number of series that a full shard keeps when it makes room.
-    fn series_after_eviction(&self) -> usize {
-        self.shard_max.saturating_sub((self.shard_max / EVICTED_SHARE).max(1))
-    }
-
-    /// Returns the value of a series at a time.
-    pub fn read(
+    /// Counts the events of a stored record. Returns `None` if they cannot be decoded.
+    pub fn replay_record(
         &self,
-        series: u128,
-        read: &WindowRead,
-        as_of: TimestampMs,
-    ) -> Option<WindowReading> {
-        let answer = |series: &WindowSeries| series.read(read.function, read.result, as_of);
-        let shard = self.shard(series).lock();
-        if let Some(entry) = shard.series.get(&series) {
-            return Some(answer(&entry.series));
-        }
-        let span = WindowSpan::new(read.window_ms)?;
-        Some(answer(&WindowSeries::after_eviction(
-            span,
-            WindowMeasure::of(read.function),
-            shard.evicted_until,
-        )))
+        keys: &Keys,
+        head: &RecordHead<'_>,
+        at: Position,
+        now: TimestampMs,
+    ) -> Option<()> {
+        let events = &events::decode(keys, head.id, &head.windows)?;
+        let request = head.request.map(|(request, _)| (request, head.id));
+        self.record_at(keys, Recorded { flow: &head.flow, events, request }, at, now);
+        Some(())
     }
 
-    pub fn len(&self) -> u64 {
-        self.shards.iter().map(|shard| shard.lock().series.len() as u64).sum()
+    /// Adds or takes out stored events without a decision. Returns `None` if they cannot be decoded.
+    pub fn replay_events(
+        &self,
+        keys: &Keys,
+        head: &WindowEventsHead,
+        at: Position,
+        now: TimestampMs,
+    ) -> Option<()> {
+        let events = &events::decode(keys, head.id, &head.windows)?;
+        if head.takes_out {
+            self.store.take_out(head.id, events);
+        } else {
+            self.record_at(keys, Recorded { flow: &head.flow, events, request: None }, at, now);
+        }
+        Some(())
+    }
+}
+
+impl JournalCore {
+    /// Counts events of a flow in memory, without a frame. The caller holds the writer lock.
+    pub fn count_events_of(&self, flow: &str, events: &[SeriesEvent]) {
+        self.windows.record(&self.keys, Recorded { flow, events, request: None }, self.now());
+    }
+}
+
+impl Journal {
+    /// Returns the store of windows, for reads and batches. Own events enter it through the journal.
+    #[must_use]
+    pub fn windows(&self) -> &WindowStore {
+        &self.core().windows.store
     }
 
-    /// Returns how many series were dropped before their window ended.
-    pub fn evicted(&self) -> u64 {
-        self.evicted.load(Ordering::Relaxed)
+    /// Returns the cluster's window key, if the node has it.
+    #[must_use]
+    pub fn window_key(&self) -> Option<[u8; 32]> {
+        self.core().keys.window_key().map(|key| key.secret)
     }
 
-    /// Begins a checkpoint of everything before a position. No event may be added during the call.
-    /// An earlier checkpoint that is not finished continues instead.
-    pub fn begin_checkpoint(&self, position: Position) {
-        let mut pending = self.pending.lock();
-        if pending.is_none() {
-            *pending = Some(PendingCheckpoint { position, parts: Vec::with_capacity(SHARDS) });
-            self.checkpoint.fetch_add(1, Ordering::Release);
-        }
-    }
-
-    fn copy_if_due(&self, shard: &mut Shard, checkpoint: u64) {
-        if shard.copied == checkpoint {
-            return;
-        }
-        shard.copied = checkpoint;
-        let part = shard
-            .series
-            .iter()
-            .map(|(series, entry)| (*series, entry.last_ms, entry.series.clone()))
-            .collect();
-        if let Some(pending) = self.pending.lock().as_mut() {
-            pending.parts.push(part);
-        }
-    }
-
-    /// Finishes a checkpoint: copies the remaining shards and writes the file.
-    pub fn finish_checkpoint(&self, folder: &std::path::Path) -> Result<(), JournalError> {
-        if self.pending.lock().is_none() {
-            return Ok(());
-        }
-        let checkpoint = self.checkpoint.load(Ordering::Acquire);
-        for shard in &self.shards {
-            self.copy_if_due(&mut shard.lock(), checkpoint);
-        }
-        let Some(pending) = self.pending.lock().take() else { return Ok(()) };
-        let series = pending.parts.into_iter().flatten().collect();
-        let bytes = encode(&CheckpointV1 { position: pending.position, series })
-            .map_err(|detail| JournalError::Io { file: FILE_NAME.to_owned(), detail })?;
-        files::replace_file(folder, FILE_NAME, &bytes)
-    }
-
-    /// Loads the checkpoint of a folder. Returns its position and number of series, `None` if there
-    /// is none, or a description if it is corrupted.
+    /// Stores the cluster's window key durably, and names all further series with it. Blocking.
+    ///
+    /// Series from before the first key stay under their old names until they are carried over. A
+    /// key that replaces another drops all series. From now on checkpoints have version 2, which a
+    /// program before cluster version 10 refuses.
     ///
     /// # Errors
-    /// A newer program wrote the checkpoint. The next checkpoint would overwrite it.
-    pub fn load(
-        &self,
-        folder: &std::path::Path,
-    ) -> Result<Result<Option<(Position, u64)>, String>, JournalError> {
-        let path = folder.join(FILE_NAME);
-        let bytes = match std::fs::read(&path) {
-            Ok(bytes) => bytes,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Ok(None)),
-            Err(error) => return Ok(Err(verdict_config::error_messages::plain_io_error(&error))),
+    /// The journal is closed, or the disk fails. The journal then keeps its key.
+    pub fn install_window_key(&self, secret: [u8; 32]) -> Result<(), JournalError> {
+        let core = self.core();
+        let writer = core.writer.lock();
+        let old = core.keys.window_key();
+        if old.is_some_and(|old| old.secret == secret) {
+            return Ok(());
+        }
+        core.sync.admit()?;
+        // After a power loss, no frame with the new names may get a position before `since`.
+        let segment = &writer.segment;
+        segment.file.sync_data().map_err(|error| JournalError::io(&segment.path, &error))?;
+        super::files::sync_folder(&core.folder)?;
+        let key = WindowKey {
+            secret,
+            since: (segment.number, writer.offset),
+            replaces_key: old.is_some(),
+            is_shared: old.is_some_and(|old| old.is_shared),
         };
-        if let Some(found) = version(&bytes).filter(|found| *found > VERSION) {
-            let folder = path.display().to_string();
-            return Err(JournalError::Newer { folder, found, known: VERSION });
+        core.keys.store_window_key(&core.folder, key)?;
+        if key.replaces_key {
+            core.windows.store.clear(new_epoch());
         }
-        Ok(decode(&bytes).map(|checkpoint| Some(self.take(checkpoint))))
+        Ok(())
     }
 
-    /// Adds the series of a checkpoint. Returns its position and its number of series.
-    fn take(&self, checkpoint: CheckpointV1) -> (Position, u64) {
-        let count = checkpoint.series.len() as u64;
-        for (id, last_ms, series) in checkpoint.series {
-            self.shard(id).lock().series.insert(id, Entry { series, last_ms });
+    /// Sets durably whether other members read this node's windows. Only then does the journal
+    /// announce request ids. Without a window key it does nothing. Blocking if the setting changes.
+    ///
+    /// # Errors
+    /// The journal is closed, or the disk fails.
+    pub fn share_windows(&self, is_shared: bool) -> Result<(), JournalError> {
+        let core = self.core();
+        let changed_key = || core.keys.window_key().filter(|key| key.is_shared != is_shared);
+        if changed_key().is_none() {
+            return Ok(());
         }
-        // The file does not contain `evicted_until`. A shard that is as full as after an eviction may
-        // have lost every series that is older than those it has.
-        for shard in &self.shards {
-            let mut shard = shard.lock();
-            if shard.series.len() >= self.series_after_eviction() {
-                let oldest = shard.series.values().map(|entry| entry.last_ms).min();
-                shard.evicted_until = oldest.map(TimestampMs);
-            }
+        let _writer = core.writer.lock();
+        let Some(key) = changed_key() else { return Ok(()) };
+        core.sync.admit()?;
+        core.keys.store_window_key(&core.folder, WindowKey { is_shared, ..key })?;
+        core.windows.store.set_shared(is_shared);
+        Ok(())
+    }
+
+    /// Applies a batch of another node. The caller has checked that both have one window key.
+    ///
+    /// # Errors
+    /// The errors of [`WindowStore::apply`].
+    pub fn apply_window_batch(&self, origin: NodeId, batch: &Batch) -> Result<Applied, BatchError> {
+        self.windows().apply(origin, batch, self.core().now())
+    }
+
+    /// Returns the first decision that another node has announced for a request id.
+    #[must_use]
+    pub fn decided_elsewhere(&self, flow: &str, request_id: &str) -> Option<FirstDecision> {
+        let core = self.core();
+        core.keys.window_key().filter(|key| key.is_shared)?;
+        let request = shared_request_hash(&core.keys, request_hash(flow, request_id));
+        self.windows().first_decision(request, core.now())
+    }
+
+    /// Returns the value that an event adds to a window: an amount, a token or a last value.
+    #[must_use]
+    pub fn window_value(&self, read: &WindowRead, value: &Value) -> Option<Value> {
+        events::event_value(&self.core().keys, WindowMeasure::of(read.function), value)?.value()
+    }
+
+    /// Returns the name that a series had before the node received the cluster's window key.
+    #[must_use]
+    pub fn legacy_series(&self, flow: &str, read: &WindowRead, key: &Value) -> SeriesId {
+        events::legacy_series_of(&self.core().keys, flow, read, key)
+    }
+
+    /// Writes a checkpoint of the windows as they are now. Blocking.
+    ///
+    /// # Errors
+    /// The journal is closed, or the disk fails.
+    pub fn checkpoint_windows(&self) -> Result<(), JournalError> {
+        if self.core().closed.load(std::sync::atomic::Ordering::Acquire) {
+            return Err(JournalError::Closed);
         }
-        (checkpoint.position, count)
+        self.core().checkpoint_windows()
     }
-}
-
-/// Returns the version of an intact checkpoint.
-fn version(bytes: &[u8]) -> Option<u32> {
-    let (body, checksum) = bytes.split_last_chunk::<4>()?;
-    let rest = body.strip_prefix(&MAGIC)?;
-    let whole = crc32fast::hash(body) == u32::from_le_bytes(*checksum);
-    whole.then(|| rest.first_chunk().map(|version| u32::from_le_bytes(*version)))?
-}
-
-fn encode(checkpoint: &CheckpointV1) -> Result<Vec<u8>, String> {
-    let mut bytes = MAGIC.to_vec();
-    bytes.extend_from_slice(&VERSION.to_le_bytes());
-    bincode::serde::encode_into_std_write(checkpoint, &mut bytes, bincode::config::standard())
-        .map_err(|error| verdict_config::error_messages::plain_library_error(&error))?;
-    bytes.extend_from_slice(&crc32fast::hash(&bytes).to_le_bytes());
-    Ok(bytes)
-}
-
-fn decode(bytes: &[u8]) -> Result<CheckpointV1, String> {
-    let (body, checksum) = bytes.split_last_chunk::<4>().ok_or("cut off")?;
-    if crc32fast::hash(body) != u32::from_le_bytes(*checksum) {
-        return Err("the checksum does not fit".to_owned());
-    }
-    let payload = body
-        .strip_prefix(&MAGIC)
-        .and_then(|rest| rest.strip_prefix(&VERSION.to_le_bytes()))
-        .ok_or("another magic or version")?;
-    let config = bincode::config::standard().with_limit::<{ 1 << 30 }>();
-    let (checkpoint, consumed) = bincode::serde::decode_from_slice(payload, config).map_err(
-        |error: bincode::error::DecodeError| {
-            verdict_config::error_messages::plain_library_error(&error)
-        },
-    )?;
-    if consumed == payload.len() { Ok(checkpoint) } else { Err("bytes too many".to_owned()) }
 }

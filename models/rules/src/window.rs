@@ -35,7 +35,7 @@ pub use amounts::{AMOUNT_ABS_MAX, AMOUNT_DECIMALS, Amounts};
 pub use bucket::Bucket;
 pub use distinct::{DISTINCT_EXACT_MAX, Distinct};
 pub use last::{LAST_BYTES_MAX, LAST_TEXT_BYTES_MAX, Last};
-pub use series::{AddResult, MergeMismatch, WindowSeries, aggregate, read_merged};
+pub use series::{AddResult, MergeMismatch, WindowSeries, aggregate, read_buckets, read_merged};
 
 /// Number of buckets of a window.
 pub const BUCKETS: i64 = 60;

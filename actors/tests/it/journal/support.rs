@@ -76,6 +76,7 @@ impl Bench {
             series: journal.series(values.flow, &read, &key),
             value: None,
             at: self.at(),
+            settled: None,
         };
         let appended = journal.append(NewRecord {
             id,

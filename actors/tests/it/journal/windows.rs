@@ -73,6 +73,7 @@ fn amounts_and_values_are_restored_exactly() {
             series: journal.series(FLOW, read, &key),
             value: Some(&amount),
             at: bench.at(),
+            settled: None,
         };
         let events: Vec<_> = reads.iter().map(event).collect();
         let record = NewRecord {
@@ -149,6 +150,7 @@ fn times_far_ahead_are_not_counted() {
         series: journal.series(FLOW, &window, &key),
         value: None,
         at: TimestampMs(now.0 + 600_000),
+        settled: None,
     };
     let record = NewRecord {
         id: journal.next_id(),

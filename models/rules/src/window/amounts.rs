@@ -41,6 +41,18 @@ impl Amounts {
         true
     }
 
+    /// Takes an added amount out of the count and the sum.
+    pub(super) fn remove(&mut self, value: &Value) {
+        match scaled(value) {
+            Some(None) if self.beyond > 0 => self.beyond -= 1,
+            Some(Some(amount)) if self.count > self.beyond => {
+                self.sum = self.sum.wrapping_sub(amount);
+            }
+            _ => return,
+        }
+        self.count = self.count.saturating_sub(1);
+    }
+
     /// Adds the events of another value.
     pub fn merge(&mut self, other: &Self) {
         let has_amounts = |amounts: &Self| amounts.count > amounts.beyond;

@@ -81,7 +81,25 @@ impl Bucket {
         true
     }
 
-    pub(super) fn is_consistent(&self) -> bool {
+    /// Takes an added event out of the count and the sum. Minimum, maximum, distinct values and last
+    /// value cannot forget it, and keep its value until the bucket is empty.
+    pub fn remove(&mut self, value: Option<&Value>) {
+        match (&mut *self, value) {
+            (Self::Events(count), _) | (Self::Values(count, _), Some(_)) => {
+                *count = count.saturating_sub(1);
+            }
+            (Self::Amounts(amounts), Some(value)) => amounts.remove(value),
+            (Self::Last(last), Some(_)) => last.remove(),
+            (Self::Amounts(_) | Self::Values(..) | Self::Last(_), None) => {}
+        }
+        if self.count() == 0 {
+            *self = Self::empty(self.measure());
+        }
+    }
+
+    /// Checks that a decoded bucket has events, and that its parts agree.
+    #[must_use]
+    pub fn is_consistent(&self) -> bool {
         match self {
             Self::Events(count) | Self::Values(count, _) => *count > 0,
             Self::Amounts(amounts) => amounts.count() > 0 && amounts.is_consistent(),

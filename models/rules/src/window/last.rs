@@ -81,6 +81,10 @@ impl Last {
         self.merge(&Self { count: 1, at_ms: at.0, value: Self::encode(value) });
     }
 
+    pub(super) const fn remove(&mut self) {
+        self.count = self.count.saturating_sub(1);
+    }
+
     pub(super) fn merge(&mut self, other: &Self) {
         if other.is_newer_than(self) {
             self.at_ms = other.at_ms;

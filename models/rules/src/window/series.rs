@@ -96,6 +96,27 @@ impl WindowSeries {
         AddResult::Counted
     }
 
+    /// Adds the events of a bucket at a place since the epoch. Ignores a bucket that is empty or of
+    /// another measure.
+    pub fn add_bucket(&mut self, place: i64, bucket: Bucket) {
+        if bucket.count() == 0 || bucket.measure() != self.measure {
+            return;
+        }
+        match self.buckets.binary_search_by_key(&place, |(place, _)| *place) {
+            Ok(index) => {
+                self.buckets[index].1.merge(&bucket);
+            }
+            Err(index) => self.buckets.insert(index, (place, bucket)),
+        }
+        self.drop_old();
+    }
+
+    /// Returns the newest place from which events may be missing.
+    #[must_use]
+    pub const fn dropped_through(&self) -> Option<i64> {
+        self.dropped_through
+    }
+
     /// Adds the events of another series. The operation is not idempotent: merge each node's events
     /// once.
     ///
@@ -175,44 +196,83 @@ pub fn read_merged<'s>(
     result: FieldType,
     as_of: TimestampMs,
 ) -> WindowReading {
-    let mut complete = true;
-    let mut count: u64 = 0;
-    let mut amounts = Amounts::default();
-    let mut values: Vec<&Distinct> = Vec::new();
-    let mut newest: Option<&Last> = None;
-    let mut is_supported = true;
+    let (mut complete, mut totals) = (true, Totals::default());
     for series in series {
         let first = series.span.first_bucket(as_of);
         complete &= series.is_complete(first);
-        is_supported &=
-            function == WindowFunction::Count || series.measure == WindowMeasure::of(function);
-        for bucket in series.buckets_between(first, series.span.bucket_of(as_of)) {
-            count = count.saturating_add(bucket.count());
+        let buckets = series.buckets_between(first, series.span.bucket_of(as_of));
+        totals.add(buckets, series.measure, function);
+    }
+    WindowReading { complete, ..totals.read(function, result) }
+}
+
+/// Computes a function over buckets of one measure, for stores that select a window's buckets
+/// themselves. The reading is complete.
+#[must_use]
+pub fn read_buckets<'b>(
+    buckets: impl Iterator<Item = &'b Bucket>,
+    measure: WindowMeasure,
+    function: WindowFunction,
+    result: FieldType,
+) -> WindowReading {
+    let mut totals = Totals::default();
+    totals.add(buckets, measure, function);
+    totals.read(function, result)
+}
+
+/// The merged buckets of a read.
+#[derive(Default)]
+struct Totals<'b> {
+    count: u64,
+    amounts: Amounts,
+    values: Vec<&'b Distinct>,
+    newest: Option<&'b Last>,
+    is_unsupported: bool,
+}
+
+impl<'b> Totals<'b> {
+    fn add(
+        &mut self,
+        buckets: impl Iterator<Item = &'b Bucket>,
+        measure: WindowMeasure,
+        function: WindowFunction,
+    ) {
+        self.is_unsupported |=
+            function != WindowFunction::Count && measure != WindowMeasure::of(function);
+        for bucket in buckets {
+            self.count = self.count.saturating_add(bucket.count());
             match bucket {
                 Bucket::Events(_) => {}
-                Bucket::Amounts(more) => amounts.merge(more),
-                Bucket::Values(_, more) => values.push(more),
+                Bucket::Amounts(more) => self.amounts.merge(more),
+                Bucket::Values(_, more) => self.values.push(more),
                 Bucket::Last(last) => {
-                    newest = newest.filter(|newest| newest.is_newer_than(last)).or(Some(last));
+                    let newest = self.newest.filter(|newest| newest.is_newer_than(last));
+                    self.newest = newest.or(Some(last));
                 }
             }
         }
     }
-    let mut exact = true;
-    let value = match function {
-        _ if !is_supported => Err(WindowUnknown::Unsupported),
-        WindowFunction::Count => convert_count(count, result),
-        WindowFunction::Distinct => {
-            let (distinct, is_exact) = Distinct::count_of(values.into_iter());
-            exact = is_exact;
-            convert_count(distinct, result)
-        }
-        WindowFunction::Last => newest.map_or(Err(WindowUnknown::Empty), |last| last.read(result)),
-        WindowFunction::Sum | WindowFunction::Min | WindowFunction::Max | WindowFunction::Mean => {
-            amounts.read(function, result)
-        }
-    };
-    WindowReading { value, exact, complete }
+
+    fn read(self, function: WindowFunction, result: FieldType) -> WindowReading {
+        let mut exact = true;
+        let value = match function {
+            _ if self.is_unsupported => Err(WindowUnknown::Unsupported),
+            WindowFunction::Count => convert_count(self.count, result),
+            WindowFunction::Distinct => {
+                let (distinct, is_exact) = Distinct::count_of(self.values.into_iter());
+                exact = is_exact;
+                convert_count(distinct, result)
+            }
+            WindowFunction::Last => {
+                self.newest.map_or(Err(WindowUnknown::Empty), |last| last.read(result))
+            }
+            WindowFunction::Sum
+            | WindowFunction::Min
+            | WindowFunction::Max
+            | WindowFunction::Mean => self.amounts.read(function, result),
+        };
+        WindowReading { value, exact, complete: true }
+    }
 }
 
 fn convert_count(count: u64, result: FieldType) -> Result<Value, WindowUnknown> {

@@ -1,0 +1,171 @@
+//! Frames of window events without a decision: those of later labels, and the removal of a double.
+//!
+//! Each frame has an id and counts once. It uses the index of reported outcomes, under a key that no
+//! client can send, so the id is known for as long as the frame is retained.
+
+use super::core::JournalCore;
+use super::event_part::{NewEvents, Parts};
+use super::events::{self, SeriesId};
+use super::frame::KIND_WINDOW_EVENTS;
+use super::head::{RecordHead, WindowEventsHead, read_head, window_events_key};
+use super::{Appended, DecisionId, Journal, JournalError, NewWindowEvent};
+
+/// Maximum doubles that one call takes out.
+const DOUBLES_MAX: usize = 4_096;
+/// Maximum events of one frame.
+const EVENTS_MAX: usize = 16_384;
+
+impl Journal {
+    /// Writes and counts events of windows that count `flow`, one for each series. Returns `None` and
+    /// adds nothing if a frame with the id `once` exists. When this returns, the events survive a
+    /// process crash. Blocking.
+    ///
+    /// # Errors
+    /// The errors of [`Self::append`], more than 16,384 events, or an unreadable index.
+    pub fn append_window_events(
+        &self,
+        once: u128,
+        flow: &str,
+        events: &[NewWindowEvent<'_>],
+    ) -> Result<Option<Appended>, JournalError> {
+        if events.len() > EVENTS_MAX {
+            let (bytes, limit) = (size_of_val(events), size_of_val(&events[..EVENTS_MAX]));
+            return Err(JournalError::TooLarge { what: "a set of window events", bytes, limit });
+        }
+        let core = self.core();
+        let _turn = core.windows.frame_turn.lock();
+        if core.has_window_events(once, false)? {
+            return Ok(None);
+        }
+        let events = core.window_events_of(events);
+        let head = WindowEventsHead {
+            id: once,
+            takes_out: false,
+            received_ms: core.now().0,
+            flow: flow.to_owned(),
+            windows: events::encode(&core.keys, once, &events),
+        };
+        core.write_window_events(&head, || core.count_events_of(flow, &events)).map(Some)
+    }
+
+    /// Returns the series that the frame with the id `once` counted; `None` without one. Blocking.
+    ///
+    /// # Errors
+    /// An index or the frame cannot be read.
+    pub fn window_events_once(&self, once: u128) -> Result<Option<Vec<SeriesId>>, JournalError> {
+        let core = self.core();
+        for segment in core.newest_first() {
+            let Some(row) = segment.find_outcome(window_events_key(once, false))? else { continue };
+            let events = read_head::<WindowEventsHead>(&segment.frame(row.offset)?.1)
+                .ok()
+                .and_then(|(head, _)| events::decode(&core.keys, once, &head.windows));
+            let events = events.ok_or_else(|| {
+                let detail = "its window events cannot be read";
+                JournalError::corrupted(&segment.path, row.offset.into(), detail)
+            })?;
+            return Ok(Some(events.iter().map(|event| SeriesId(event.series)).collect()));
+        }
+        Ok(None)
+    }
+
+    /// Takes the events of own decisions that another node made first out of their windows, up to
+    /// 4,096 decisions a call. Returns how many had events. The removal survives a process crash, and
+    /// happens once. Blocking.
+    ///
+    /// # Errors
+    /// The errors of [`Self::append`], or an unreadable index. The next call tries again.
+    pub fn take_out_doubles(&self) -> Result<u64, JournalError> {
+        let mut count = 0;
+        for decision in self.windows().doubles(DOUBLES_MAX) {
+            match self.core().take_out(DecisionId(decision)) {
+                Ok(had_events) => count += u64::from(had_events),
+                Err(error) if count == 0 => return Err(error),
+                // The caller counts the removals so far, and meets the error at its next call.
+                Err(_) => break,
+            }
+        }
+        Ok(count)
+    }
+
+    /// Returns whether the events of a decision were taken out as a double. Blocking.
+    ///
+    /// # Errors
+    /// An index cannot be read.
+    pub fn is_taken_out(&self, id: DecisionId) -> Result<bool, JournalError> {
+        self.core().has_window_events(id.0, true)
+    }
+}
+
+impl JournalCore {
+    fn has_window_events(&self, id: u128, takes_out: bool) -> Result<bool, JournalError> {
+        let key = window_events_key(id, takes_out);
+        for segment in self.newest_first() {
+            if segment.find_outcome(key)?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Writes a frame, and runs `count` before another frame is written.
+    fn write_window_events(
+        &self,
+        head: &WindowEventsHead,
+        count: impl FnOnce(),
+    ) -> Result<Appended, JournalError> {
+        let none = NewEvents { received_ms: head.received_ms, events: &[] };
+        let position = self.write(
+            KIND_WINDOW_EVENTS,
+            none,
+            head,
+            |_| {},
+            |index, offset| {
+                index.push_window_events(head, offset);
+                count();
+            },
+        )?;
+        Ok(Appended { position })
+    }
+
+    /// Takes out the events of a double, and returns whether it had any. A double without events gets
+    /// its frame too, so that a window that is filled later does not count it.
+    fn take_out(&self, id: DecisionId) -> Result<bool, JournalError> {
+        let _turn = self.windows.frame_turn.lock();
+        let store = &self.windows.store;
+        let record = if self.has_window_events(id.0, true)? { None } else { self.record_head(id)? };
+        let Some(RecordHead { flow, windows, .. }) = record else {
+            store.take_out(id.0, &[]);
+            return Ok(false);
+        };
+        let events = events::decode(&self.keys, id.0, &windows).unwrap_or_default();
+        let (received_ms, flow) = (self.now().0, flow.into_owned());
+        let head = WindowEventsHead { id: id.0, takes_out: true, received_ms, flow, windows };
+        self.write_window_events(&head, || store.take_out(id.0, &events))?;
+        Ok(!events.is_empty())
+    }
+
+    /// Returns the head of a record; `None` if it is gone. A corrupted record is reported and counts
+    /// as gone, because it would otherwise block all later doubles.
+    fn record_head(&self, id: DecisionId) -> Result<Option<RecordHead<'static>>, JournalError> {
+        for segment in self.newest_first() {
+            let Some(row) = segment.find_id(id)? else { continue };
+            let head = segment.frame(row.offset).and_then(|(kind, payload)| {
+                let head = Parts::split(kind, &payload).and_then(|parts| read_head(parts.plain));
+                head.map(|(head, _)| head).map_err(|detail| {
+                    JournalError::corrupted(&segment.path, row.offset.into(), detail)
+                })
+            });
+            if let Err(error @ JournalError::Corrupted { .. }) = &head {
+                tracing::warn!(
+                    code = %error.code(),
+                    %error,
+                    decision = %id,
+                    "a request that was decided twice stays counted twice: check the disk"
+                );
+                return Ok(None);
+            }
+            return head.map(Some);
+        }
+        Ok(None)
+    }
+}

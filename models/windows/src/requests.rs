@@ -1,0 +1,180 @@
+//! The newest request ids of all nodes, which show where a request was decided and whether twice.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use verdict_config::TimestampMs;
+
+use crate::shard::HashedMap;
+use crate::{NodeId, Request, Scope, StoreOptions};
+
+/// Entries of a chunk. A snapshot shares full chunks instead of copying them.
+const CHUNK_ENTRIES: usize = 1_024;
+
+/// The first decision that another node made for a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FirstDecision {
+    /// The node that made it.
+    pub origin: NodeId,
+    /// Its id.
+    pub decision: u128,
+}
+
+/// The data of an own request beside its hash and decision.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct Announcement {
+    pub sequence: u64,
+    pub scope: Scope,
+}
+
+/// Requests in the order of their arrival. The oldest leave first.
+#[derive(Debug, Serialize, Deserialize)]
+struct Log<T> {
+    /// All chunks but the last are full.
+    chunks: VecDeque<Arc<Vec<(Request, T)>>>,
+    /// The position of the first entry of the first chunk.
+    start: u64,
+    /// The position of the newest entry by the low half of its hash.
+    #[serde(skip)]
+    positions: HashedMap<u64, u64>,
+}
+
+impl<T> Default for Log<T> {
+    fn default() -> Self {
+        Self { chunks: VecDeque::new(), start: 0, positions: HashedMap::default() }
+    }
+}
+
+impl<T: Copy> Log<T> {
+    fn len(&self) -> usize {
+        self.chunks.back().map_or(0, |last| (self.chunks.len() - 1) * CHUNK_ENTRIES + last.len())
+    }
+
+    fn get(&self, hash: u128) -> Option<(Request, T)> {
+        let index = self.positions.get(&(hash as u64))?.checked_sub(self.start)? as usize;
+        let entry = self.chunks.get(index / CHUNK_ENTRIES)?.get(index % CHUNK_ENTRIES)?;
+        (entry.0.hash == hash).then_some(*entry)
+    }
+
+    /// Appends an entry, and drops the oldest chunk if `entries_max` remain without it.
+    fn push(&mut self, request: Request, data: T, entries_max: usize) {
+        self.positions.insert(request.hash as u64, self.start + self.len() as u64);
+        match self.chunks.back_mut().filter(|last| last.len() < CHUNK_ENTRIES) {
+            Some(last) => Arc::make_mut(last).push((request, data)),
+            None => self.chunks.push_back(Arc::new(vec![(request, data)])),
+        }
+        while self.len() >= entries_max.saturating_add(CHUNK_ENTRIES) {
+            let Some(oldest) = self.chunks.pop_front() else { break };
+            for (position, (request, _)) in (self.start..).zip(oldest.iter()) {
+                if self.positions.get(&(request.hash as u64)) == Some(&position) {
+                    self.positions.remove(&(request.hash as u64));
+                }
+            }
+            self.start += CHUNK_ENTRIES as u64;
+        }
+    }
+
+    fn without_positions(&self) -> Self {
+        Self { chunks: self.chunks.clone(), start: self.start, positions: HashedMap::default() }
+    }
+
+    fn find_positions(&mut self) {
+        let hashes = self.chunks.iter().flat_map(|chunk| chunk.iter()).map(|(one, _)| one.hash);
+        self.positions = hashes.map(|hash| hash as u64).zip(self.start..).collect();
+    }
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Requests {
+    own: Log<Announcement>,
+    others: Log<NodeId>,
+    /// Own decisions that another node made first, until their events are taken out.
+    pub doubles: BTreeSet<u128>,
+}
+
+const fn time_ms(decision: u128) -> u64 {
+    (decision >> 80) as u64
+}
+
+/// Returns whether two decisions with one request id belong to one request. A client may use an id
+/// again after the time for which nodes remember it.
+const fn is_one_request(one: Request, other: Request, options: &StoreOptions) -> bool {
+    time_ms(one.decision).abs_diff(time_ms(other.decision)) <= options.request_ms
+}
+
+impl Requests {
+    /// Adds an own request. One without events that another node has decided is a marked repetition,
+    /// and must not make that node take its events out.
+    pub fn add_own(
+        &mut self,
+        request: Request,
+        announcement: Announcement,
+        has_events: bool,
+        options: &StoreOptions,
+    ) {
+        let other = self.others.get(request.hash).map(|(other, _)| other);
+        if let Some(other) = other.filter(|other| is_one_request(request, *other, options)) {
+            if !has_events {
+                return;
+            }
+            self.compare(request, other, options);
+        }
+        self.own.push(request, announcement, options.requests_max);
+    }
+
+    pub fn add_other(&mut self, request: Request, origin: NodeId, options: &StoreOptions) {
+        if let Some((own, _)) = self.own.get(request.hash)
+            && is_one_request(own, request, options)
+        {
+            self.compare(own, request, options);
+        }
+        let is_first = self.others.get(request.hash).is_none_or(|(known, _)| {
+            if is_one_request(known, request, options) {
+                request.decision < known.decision
+            } else {
+                request.decision > known.decision
+            }
+        });
+        if is_first {
+            self.others.push(request, origin, options.requests_max);
+        }
+    }
+
+    fn compare(&mut self, own: Request, other: Request, options: &StoreOptions) {
+        let has_room = self.doubles.len() < options.requests_max.saturating_add(CHUNK_ENTRIES);
+        if other.decision < own.decision && has_room {
+            self.doubles.insert(own.decision);
+        }
+    }
+
+    pub fn first(&self, hash: u128, now: TimestampMs, request_ms: u64) -> Option<FirstDecision> {
+        let (Request { decision, .. }, origin) = self.others.get(hash)?;
+        let until_ms = time_ms(decision).saturating_add(request_ms);
+        (now.0 <= i64::try_from(until_ms).unwrap_or(i64::MAX))
+            .then_some(FirstDecision { origin, decision })
+    }
+
+    /// Returns the own requests after a sequence number, ascending.
+    pub fn own_after(&self, sequence: u64) -> impl Iterator<Item = (Request, Announcement)> {
+        let is_sent = move |entry: &(Request, Announcement)| entry.1.sequence <= sequence;
+        let chunks = &self.own.chunks;
+        let first = chunks.partition_point(|chunk| chunk.last().is_none_or(is_sent));
+        chunks
+            .range(first..)
+            .flat_map(move |chunk| &chunk[chunk.partition_point(is_sent)..])
+            .copied()
+    }
+
+    /// Returns a copy for a snapshot, which cannot look requests up.
+    pub fn to_saved(&self) -> Self {
+        let (own, others) = (self.own.without_positions(), self.others.without_positions());
+        Self { own, others, doubles: self.doubles.clone() }
+    }
+
+    /// Makes the requests of a snapshot ready for lookups.
+    pub fn restore(&mut self) {
+        self.own.find_positions();
+        self.others.find_positions();
+    }
+}

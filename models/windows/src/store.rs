@@ -1,0 +1,299 @@
+//! The series of one node, with its own events and those of the other origins.
+//!
+//! A read locks one of 64 shards. Every change first takes one lock for the whole store, so that
+//! batches and snapshots see whole changes in one order. The journal writes one record at a time
+//! anyway, and a page of a batch is small.
+
+mod exchange;
+mod own;
+mod snapshot;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::{Mutex, MutexGuard};
+use serde::{Deserialize, Serialize};
+use verdict_config::{TimestampMs, Value};
+use verdict_rules::window::{Bucket, WindowReading};
+
+pub use snapshot::{OwnSeries, Snapshot, SnapshotError};
+
+use crate::marks::{Mark, Marks};
+use crate::recent::RecentEvents;
+use crate::requests::Requests;
+use crate::series::{Kind, OWN, Part, Series, View};
+use crate::shard::{Dropped, SHARDS, Shard, kept_after_eviction, shard_of};
+use crate::{Cursor, NodeId, Origin, Query, Scope, Settled};
+
+/// Maximum size of an origin's coverage in bytes.
+pub const COVERAGE_BYTES_MAX: usize = 256 << 10;
+
+/// A lookup of the settled tickets in an origin's part of one series.
+pub type SettledOf<'a> = &'a dyn Fn(Origin) -> Option<&'a Settled>;
+
+/// The bounds of a store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StoreOptions {
+    /// Maximum series of all origins together, at least 64. A series with several parts counts once.
+    pub series_max: usize,
+    /// Number of own requests, and of the others' requests, that the store remembers at least. It
+    /// holds up to 1,024 more of each.
+    pub requests_max: usize,
+    /// Milliseconds for which a request id names one request.
+    pub request_ms: u64,
+}
+
+impl Default for StoreOptions {
+    fn default() -> Self {
+        Self { series_max: 1_000_000, requests_max: 500_000, request_ms: 24 * 3_600_000 }
+    }
+}
+
+/// The state that a store has of another origin.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+struct Peer {
+    /// The number of its slots in all series.
+    part: Part,
+    cursor: Cursor,
+    /// Number of transfers of all its parts that have begun.
+    transfers: u64,
+    is_rebuilding: bool,
+    /// The end of its newest bucket by scope, in milliseconds since the epoch.
+    newest_ms: BTreeMap<Scope, i64>,
+    coverage: Option<Arc<[u8]>>,
+}
+
+/// The state beside series and requests that a snapshot holds.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+struct Progress {
+    epoch: u64,
+    /// The sequence number of the last own change.
+    sequence: u64,
+    /// Earlier epochs, each with the sequence number through which this one continues it.
+    ancestors: Vec<(u64, u64)>,
+    /// Own parts that were evicted.
+    evicted: Marks,
+    peers: BTreeMap<NodeId, Peer>,
+    /// The own coverage, with the sequence number of its last change.
+    coverage: Option<(u64, Arc<[u8]>)>,
+    note: Vec<u8>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    progress: Progress,
+    requests: Requests,
+    /// The series by the sequence number of their own part; `None` while the store is not shared.
+    changed: Option<BTreeMap<u64, u128>>,
+    recent: RecentEvents,
+    /// The state at the instant of the snapshot in progress.
+    saved: Option<(Progress, Requests)>,
+}
+
+impl State {
+    const fn next_sequence(&mut self) -> u64 {
+        self.progress.sequence += 1;
+        self.progress.sequence
+    }
+
+    /// Gives the own part of a series the next sequence number.
+    #[inline]
+    fn advance(&mut self, name: u128, series: &mut Series) {
+        let sequence = self.next_sequence();
+        if let Some(changed) = &mut self.changed
+            && series.scope != Scope::LOCAL
+        {
+            changed.remove(&series.sequence);
+            changed.insert(sequence, name);
+        }
+        series.sequence = sequence;
+    }
+}
+
+/// The velocity windows of one node: a bounded set of series, each with one part for each origin.
+///
+/// A full store evicts the longest inactive series. A reading that may lack evicted events, of this
+/// node or of their origin, has `complete: false`.
+#[derive(Debug)]
+pub struct WindowStore {
+    options: StoreOptions,
+    shard_max: usize,
+    /// Locked before any shard.
+    state: Mutex<State>,
+    shards: Vec<Mutex<Shard>>,
+    /// Held while a snapshot copies the shards.
+    snapshot_turn: Mutex<()>,
+    evicted: AtomicU64,
+    received: AtomicU64,
+    coverage_version: AtomicU64,
+}
+
+impl WindowStore {
+    /// Creates an empty store that is not shared. `epoch` must differ from that of every earlier
+    /// store of this node: use a random number.
+    #[must_use]
+    pub fn new(options: StoreOptions, epoch: u64) -> Self {
+        let progress = Progress { epoch: epoch.max(1), ..Progress::default() };
+        Self {
+            options,
+            shard_max: (options.series_max / SHARDS).max(1),
+            state: Mutex::new(State { progress, ..State::default() }),
+            shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
+            snapshot_turn: Mutex::new(()),
+            evicted: AtomicU64::new(0),
+            received: AtomicU64::new(0),
+            coverage_version: AtomicU64::new(0),
+        }
+    }
+
+    fn shard(&self, series: u128) -> MutexGuard<'_, Shard> {
+        self.shards[shard_of(series)].lock()
+    }
+
+    /// Returns a series for a change. Creates it if it is absent, and first makes room for it.
+    fn series_in<'s>(
+        &self,
+        state: &mut State,
+        shard: &'s mut Shard,
+        (name, kind): (u128, Kind),
+        now: TimestampMs,
+    ) -> &'s mut Series {
+        if shard.len() >= self.shard_max && shard.get(name).is_none() {
+            self.make_room(state, shard, shard_of(name), now);
+        }
+        shard.get_or_create(name, kind)
+    }
+
+    #[cold]
+    fn make_room(&self, state: &mut State, shard: &mut Shard, number: usize, now: TimestampMs) {
+        let mut local = Marks::default();
+        shard.make_room(kept_after_eviction(self.shard_max), now, |dropped| {
+            let Dropped { mark, is_evicted, scope } = dropped;
+            if let Some(changed) = &mut state.changed {
+                changed.remove(&mark.sequence);
+            }
+            self.evicted.fetch_add(u64::from(is_evicted), Ordering::Relaxed);
+            if is_evicted && mark.sequence > 0 {
+                state.progress.evicted.raise(mark);
+            }
+            if is_evicted && scope == Scope::LOCAL {
+                local.raise(Mark { sequence: 0, ..mark });
+            }
+        });
+        // A local series will get another name, in any shard. Only the holder of the store's lock
+        // takes two shards.
+        for other in (0..SHARDS).filter(|other| *other != number && local.len() > 0) {
+            let mut other = self.shards[other].lock();
+            local.iter().for_each(|mark| other.evicted.raise(mark));
+        }
+    }
+
+    /// Returns the value of a window over the events of all origins.
+    #[must_use]
+    pub fn read(&self, query: Query) -> WindowReading {
+        self.shard(query.series).view(query).read(query, &[])
+    }
+
+    /// Reads a window with further events, which the store does not keep. `more` chooses them by the
+    /// settled tickets, and no change happens in between. It must not call the store.
+    pub fn read_with(
+        &self,
+        query: Query,
+        more: impl FnOnce(SettledOf<'_>) -> Vec<(TimestampMs, Option<Value>)>,
+    ) -> WindowReading {
+        let state = self.state.lock();
+        let shard = self.shard(query.series);
+        let series = shard.get(query.series);
+        let settled = |origin| match origin {
+            Origin::Own => series?.settled(OWN),
+            Origin::Member(node) => series?.settled(state.progress.peers.get(&node)?.part),
+        };
+        let view = shard.view(query);
+        let bucket_of = |(at, value): (TimestampMs, Option<Value>)| {
+            let mut bucket = Bucket::empty(view.measure);
+            (query.span.holds(query.as_of, at) && bucket.add(at, value.as_ref())).then_some(bucket)
+        };
+        let buckets: Vec<Bucket> = more(&settled).into_iter().filter_map(bucket_of).collect();
+        view.read(query, &buckets)
+    }
+
+    /// Returns the value of a window for each origin that has a part, the own one first.
+    #[must_use]
+    pub fn read_by_origin(&self, query: Query) -> Vec<(Origin, WindowReading)> {
+        let state = self.state.lock();
+        let shard = self.shard(query.series);
+        let Some(series) = shard.get(query.series) else { return Vec::new() };
+        let whole = shard.view(query);
+        let others = state.progress.peers.iter();
+        let others = others.map(|(node, peer)| (Origin::Member(*node), peer.part));
+        std::iter::once((Origin::Own, OWN))
+            .chain(others)
+            .map(|(origin, part)| (origin, View { slots: series.part(part), ..whole }))
+            .filter(|(_, view)| !view.slots.is_empty())
+            .map(|(origin, view)| (origin, view.read(query, &[])))
+            .collect()
+    }
+
+    /// Returns the sequence number of the last own change. A receiver whose cursor has it lacks
+    /// nothing.
+    #[must_use]
+    pub fn sequence(&self) -> u64 {
+        self.state.lock().progress.sequence
+    }
+
+    /// Returns the number of series.
+    #[must_use]
+    pub fn series_count(&self) -> u64 {
+        self.shards.iter().map(|shard| shard.lock().len() as u64).sum()
+    }
+
+    /// Returns how many series this process has evicted before their window ended.
+    #[must_use]
+    pub fn evicted(&self) -> u64 {
+        self.evicted.load(Ordering::Relaxed)
+    }
+
+    /// Returns how many batches with content this process has applied.
+    #[must_use]
+    pub fn received(&self) -> u64 {
+        self.received.load(Ordering::Relaxed)
+    }
+
+    /// Sets whether other nodes read this store. Only a shared store orders its series by their last
+    /// change, remembers own requests, and keeps recent events apart. The first batch shares it too.
+    pub fn set_shared(&self, is_shared: bool) {
+        let mut state = self.state.lock();
+        if is_shared {
+            self.share(&mut state);
+        } else {
+            (state.changed, state.recent) = (None, RecentEvents::default());
+        }
+    }
+
+    fn share(&self, state: &mut State) {
+        if state.changed.is_some() {
+            return;
+        }
+        let mut changed = Vec::new();
+        for shard in &self.shards {
+            let shard = shard.lock();
+            let own = shard.iter().filter(|(_, one)| one.sequence > 0 && one.scope != Scope::LOCAL);
+            changed.extend(own.map(|(name, series)| (series.sequence, name)));
+        }
+        state.changed = Some(changed.into_iter().collect());
+    }
+
+    /// Removes everything and begins a new epoch, because the names of all series have changed.
+    pub fn clear(&self, epoch: u64) {
+        let mut state = self.state.lock();
+        *state = State {
+            progress: Progress { epoch: epoch.max(1), ..Progress::default() },
+            changed: state.changed.is_some().then(BTreeMap::new),
+            saved: state.saved.take(),
+            ..State::default()
+        };
+        self.shards.iter().for_each(|shard| shard.lock().clear());
+        self.coverage_version.fetch_add(1, Ordering::Release);
+    }
+}
