@@ -27,6 +27,7 @@ const COUNTERS: &[(&str, &str)] = &[
     ("verdict_model_failures_total", "Model calls that failed, by reason."),
     ("verdict_model_loads_total", "Models loaded from the store."),
     ("verdict_observations_dropped_total", "Observations that a subscriber had no room for."),
+    ("verdict_windows_labels_uncounted_total", "Labels that count in no window, by reason."),
     ("verdict_outcomes_uncounted_total", "Outcomes that count in no experiment, by reason."),
     ("verdict_overlay_failures_total", "Attempts to compile and load a challenger that failed."),
     ("verdict_publish_failures_total", "Catalogues that could not be compiled or loaded."),

@@ -1,5 +1,6 @@
 //! Reported outcomes of decisions and units, and the erasure of units.
 
+mod labels;
 mod meaning;
 mod preparation;
 

@@ -6,9 +6,10 @@ use std::collections::BTreeMap;
 use verdict_config::{Code, Fault, Faults, TimestampMs};
 use verdict_experiments::event::{Event, EventKind, OutcomeEvent, OutcomeValue, TextHash, UnitId};
 
-use super::{Handle, NewOutcomeInput, OUTCOMES_MAX, check_outcome, too_many_outcomes};
+use super::{Handle, NewOutcomeInput, OUTCOMES_MAX, check_outcome, labels, too_many_outcomes};
 use crate::error::RuntimeError;
 use crate::journal::{DecisionId, KnownOutcome, NewOutcome, OutcomeState};
+use crate::window_labels::TimedOutcome;
 
 /// A valid outcome that is ready for [`Handle::record_prepared`].
 #[derive(Debug, Clone)]
@@ -21,6 +22,8 @@ pub struct PreparedOutcome {
     /// The events of its decision, if this node has the record and the outcome is read.
     pub decision_events: Vec<Event>,
     outcome: NewOutcome,
+    /// The outcome as labels read it.
+    timed: Option<TimedOutcome>,
 }
 
 impl Handle {
@@ -105,6 +108,11 @@ impl Handle {
         outcomes: Vec<PreparedOutcome>,
     ) -> Result<Vec<OutcomeState>, RuntimeError> {
         let _admitted = self.admit()?;
+        let new = outcomes.iter().filter(|one| one.state == OutcomeState::Recorded);
+        let counted = labels::select_counted(&self.serving(), new.filter_map(|one| one.timed));
+        if !counted.is_empty() {
+            self.blocking("outcomes", move |core| labels::count_labels(core, counted)).await?;
+        }
         let outcomes =
             outcomes.into_iter().map(|one| NewOutcome { events: one.events, ..one.outcome });
         Ok(self.core.recording.journal.record_outcomes(outcomes.collect()).await?)
@@ -150,7 +158,8 @@ impl Handle {
                 (OutcomeState::Repeated, events_of(input, &units, received))
             }
         };
-        Ok(PreparedOutcome { state, events, decision_events, outcome })
+        let timed = timed_outcome(input, crate::clock::now());
+        Ok(PreparedOutcome { state, events, decision_events, outcome, timed })
     }
 
     /// Returns the units that a decision exposed and its own unit, and the decision's events.
@@ -194,8 +203,8 @@ fn mark_repeats(outcomes: &mut [PreparedOutcome]) {
     }
 }
 
-fn events_of(input: &NewOutcomeInput, units: &[UnitId], received: TimestampMs) -> Vec<Event> {
-    let Some(value) = OutcomeValue::from_json(&input.value) else { return Vec::new() };
+fn timed_outcome(input: &NewOutcomeInput, received: TimestampMs) -> Option<TimedOutcome> {
+    let value = OutcomeValue::from_json(&input.value)?;
     let outcome = OutcomeEvent {
         id: TextHash::new(&input.id),
         name: TextHash::new(&input.metric),
@@ -203,6 +212,12 @@ fn events_of(input: &NewOutcomeInput, units: &[UnitId], received: TimestampMs) -
         decision: input.decision().map(|id| id.0),
         received_ms: received.0,
     };
-    let at_ms = input.at.unwrap_or(received).0;
+    Some((input.at.unwrap_or(received), outcome))
+}
+
+fn events_of(input: &NewOutcomeInput, units: &[UnitId], received: TimestampMs) -> Vec<Event> {
+    let Some((TimestampMs(at_ms), outcome)) = timed_outcome(input, received) else {
+        return Vec::new();
+    };
     units.iter().map(|&unit| Event { unit, at_ms, kind: EventKind::Outcome(outcome) }).collect()
 }

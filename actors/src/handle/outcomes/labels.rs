@@ -1,0 +1,95 @@
+//! The events that new outcomes add to windows.
+//!
+//! The journal gets them before their outcomes. After a crash between the two, the sender repeats
+//! the outcome, and the id of the events prevents a second count. So a stored outcome never lacks
+//! its events, and a repeated outcome needs no work.
+
+use std::collections::BTreeMap;
+
+use verdict_config::Code;
+use verdict_experiments::event::TextHash;
+
+use crate::core::RuntimeCore;
+use crate::error::RuntimeError;
+use crate::journal::{DecisionId, NewWindowEvent};
+use crate::serving::ServingState;
+use crate::window_labels::{TimedOutcome, label_events, stored_outcomes};
+
+/// New outcomes that may change a label, by decision and in the order of their request.
+pub(super) type NewOutcomes = BTreeMap<DecisionId, Vec<TimedOutcome>>;
+
+/// Selects the outcomes that name a decision, and whose label a window counts.
+pub(super) fn select_counted(
+    state: &ServingState,
+    outcomes: impl Iterator<Item = TimedOutcome>,
+) -> NewOutcomes {
+    let names: Vec<TextHash> =
+        state.outcomes_of_windows().keys().map(|it| TextHash::new(it)).collect();
+    let mut selected = NewOutcomes::new();
+    for (at, outcome) in outcomes.filter(|(_, outcome)| names.contains(&outcome.name)) {
+        if let Some(id) = outcome.decision {
+            selected.entry(DecisionId(id)).or_default().push((at, outcome));
+        }
+    }
+    selected
+}
+
+/// Writes the window events of the labels that new outcomes bring. They become durable together
+/// with the outcomes. Blocking.
+pub(super) fn count_labels(core: &RuntimeCore, outcomes: NewOutcomes) -> Result<(), RuntimeError> {
+    let state = core.serving.state();
+    for (id, new) in outcomes {
+        match count_label(core, &state, id, new) {
+            // No retry would repair the record, and an error would block the sender's outbox.
+            Err(error) if error.code() == Code::StateDamaged => count_uncounted("corrupted"),
+            result => result?,
+        }
+    }
+    Ok(())
+}
+
+fn count_label(
+    core: &RuntimeCore,
+    state: &ServingState,
+    id: DecisionId,
+    new: Vec<TimedOutcome>,
+) -> Result<(), RuntimeError> {
+    let journal = &core.recording.journal;
+    let Some(stored) = journal.get(id)? else {
+        count_uncounted("record_absent");
+        return Ok(());
+    };
+    let readers = state.window_readers(&stored.flow);
+    let counts_labels = readers.iter().any(|it| it.counted_label(&stored.flow).is_some());
+    if !counts_labels || stored.test || stored.is_exposure() {
+        return Ok(());
+    }
+    let record = core.recording.decode(&stored)?;
+    if record.is_erased() {
+        count_uncounted("erased");
+        return Ok(());
+    }
+    let mut outcomes = stored_outcomes(journal, id)?;
+    let first_new = outcomes.len();
+    outcomes.extend(new);
+    let labels = label_events(&readers, id, &record, &outcomes);
+    for label in labels.iter().filter(|label| label.outcome >= first_new) {
+        let events: Vec<NewWindowEvent<'_>> = label
+            .events
+            .iter()
+            .map(|event| NewWindowEvent {
+                read: &event.read,
+                series: journal.series(&stored.flow, &event.read, &event.key),
+                value: event.value.as_ref(),
+                at: event.at,
+                settled: None,
+            })
+            .collect();
+        journal.append_window_events(label.once, &stored.flow, &events)?;
+    }
+    Ok(())
+}
+
+fn count_uncounted(reason: &'static str) {
+    metrics::counter!("verdict_windows_labels_uncounted_total", "reason" => reason).increment(1);
+}
