@@ -30,6 +30,7 @@ use crate::spawn::Spawner;
 use crate::supervisor::{SupervisorMessage, TreeEntry};
 use crate::tallies::Tallies;
 use crate::window_ages::WindowAges;
+use crate::window_peers::WindowPeers;
 
 /// Options that requests read.
 #[derive(Debug, Clone)]
@@ -69,6 +70,7 @@ pub(crate) struct RuntimeCore {
     pub recording: Recording,
     pub tallies: Tallies,
     pub ages: Arc<WindowAges>,
+    pub window_peers: Arc<WindowPeers>,
     pub log: Arc<dyn Log>,
     pub blobs: BlobStore,
     pub staging: Staging,

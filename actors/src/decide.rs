@@ -18,6 +18,7 @@
 
 mod attempt;
 mod models;
+mod retry;
 mod rollout;
 mod shadow;
 
@@ -28,6 +29,7 @@ use std::time::Instant;
 use futures::FutureExt;
 use tracing::Instrument;
 use verdict_config::TimestampMs;
+use verdict_decisions::decision::DECIDED_AGAIN;
 use verdict_decisions::{
     BeginOptions, CompletedDecision, DecideRequest, Features, ModelCall, RulesError, RulesFailure,
     SerializedDecision, Session,
@@ -170,7 +172,14 @@ impl<'a> Decision<'a> {
         };
         let name = self.served.flow.name();
         let body_sha256 = request.body_sha256();
-        let turn = self.core.recording.reserve_request(name, request_id, &body_sha256);
+        let turn = async {
+            match self.core.recording.reserve_request(name, request_id, &body_sha256).await? {
+                RequestTurn::Reserved(guard) if !self.core.window_peers.is_alone() => {
+                    self.find_elsewhere(guard, request_id, body_sha256).await
+                }
+                turn => Ok(turn),
+            }
+        };
         match tokio::time::timeout_at(self.timing.deadline.into(), turn).await {
             Err(_) => Err(RuntimeError::DeadlineExceeded),
             Ok(Err(error)) => Err(error),
@@ -258,7 +267,18 @@ impl<'a> Decision<'a> {
     ) -> Result<DecisionResponse, RuntimeError> {
         self.state.add_windows_of_readers(&mut decided);
         self.core.complete_reasons(&mut decided, self.timing.deadline).await;
+        if origin.request.as_ref().is_some_and(RequestGuard::is_repeat) {
+            decided.window_events.clear();
+            decided.decision.degraded.push(DECIDED_AGAIN.into());
+        }
+        let is_announced = origin.request.is_some() || !decided.window_events.is_empty();
         let recorded = self.record(id, *decided, &features, origin).await?;
+        if is_announced {
+            self.core.window_peers.notify_record();
+        }
+        if recorded.record.open.windows_partial {
+            metrics::counter!("verdict_windows_partial_total").increment(1);
+        }
         Ok(self.finish(recorded, features))
     }
 
@@ -267,11 +287,14 @@ impl<'a> Decision<'a> {
             return ReadSeries::new();
         }
         let started = Instant::now();
+        let peers = &self.core.window_peers;
+        let horizon = peers.horizon(self.state, &self.served.flow, session.as_of());
         let ReadWindows { values, series, complete } = self.core.recording.read_windows(session);
-        session.set_windows(values, 0);
+        let (lag_ms, lacks_member) = horizon.map_or((0, false), |horizon| peers.judge(horizon));
+        session.set_windows(values, lag_ms);
         let has_new_window =
             self.served.windows.get().is_some_and(|windows| windows.is_partial(session));
-        if has_new_window || !complete {
+        if has_new_window || lacks_member || !complete {
             session.mark_windows_partial();
         }
         self.durations.windows = Some(started.elapsed());

@@ -37,6 +37,10 @@ const COUNTERS: &[(&str, &str)] = &[
     ("verdict_shed_total", "Work refused because a queue was full."),
     ("verdict_task_panics_total", "Panics in tasks; each cost one request or one restart."),
     ("verdict_test_decisions_total", "Decisions marked as tests, by flow."),
+    ("verdict_window_doubles_total", "Requests decided twice that this node took out of windows."),
+    ("verdict_windows_bytes_sent_total", "Bytes of batches and heartbeats sent to other members."),
+    ("verdict_windows_evicted_total", "Series dropped because of journal.window_keys_max."),
+    ("verdict_windows_partial_total", "Decisions that said windows_partial."),
 ];
 
 const GAUGES: &[(&str, Unit, &str)] = &[
@@ -61,6 +65,7 @@ const GAUGES: &[(&str, Unit, &str)] = &[
     ("verdict_queue_limit", Unit::Count, "Most work that a queue takes, by member."),
     ("verdict_serving_revision", Unit::Count, "Revision that decisions are made under."),
     ("verdict_window_series", Unit::Count, "Keys of velocity windows that are remembered."),
+    ("verdict_windows_lag_seconds", Unit::Seconds, "Age of the last complete batch, by member."),
 ];
 
 const HISTOGRAMS: &[(&str, Unit, &str)] = &[
@@ -75,6 +80,9 @@ const HISTOGRAMS: &[(&str, Unit, &str)] = &[
 pub fn describe_metrics() {
     // Prometheus sees the first increase only of a series that existed before.
     metrics::counter!("verdict_canary_trips_total").increment(0);
+    for (name, _) in COUNTERS.iter().filter(|(name, _)| name.starts_with("verdict_window")) {
+        metrics::counter!(*name).increment(0);
+    }
     crate::monitor::describe_metrics();
     for (name, text) in COUNTERS {
         describe_counter!(*name, Unit::Count, *text);

@@ -22,6 +22,16 @@ pub enum RuntimeError {
     /// An earlier request used this `request_id` with another body.
     #[error("request_id {0:?} was used with another body")]
     RequestIdConflict(String),
+    /// The flow is `durable`, and the node with the first decision of this `request_id` is away.
+    #[error(
+        "node {node_id} has the first decision of this request_id and cannot be asked: {detail}"
+    )]
+    FirstDecisionAway {
+        /// The node.
+        node_id: u64,
+        /// Why it gave no response.
+        detail: String,
+    },
     /// A queue is full.
     #[error("too much waits at {0}: try again later")]
     Overloaded(&'static str),
@@ -109,6 +119,7 @@ impl RuntimeError {
             Self::WrongRegion(_) => Code::WrongRegion,
             Self::Rejected(rejected) => rejected.code(),
             Self::RequestIdConflict(_) => Code::RequestIdConflict,
+            Self::FirstDecisionAway { .. } => Code::PeerUnreachable,
             Self::Overloaded(_) => Code::Overloaded,
             Self::DeadlineExceeded => Code::DeadlineExceeded,
             Self::RevisionNotReached { .. } => Code::RevisionNotReached,
@@ -132,6 +143,7 @@ impl RuntimeError {
         match self {
             Self::Overloaded(_)
             | Self::DeadlineExceeded
+            | Self::FirstDecisionAway { .. }
             | Self::RevisionNotReached { .. }
             | Self::NotReady(_)
             | Self::Draining => true,

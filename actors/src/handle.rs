@@ -23,6 +23,7 @@ pub mod sets;
 mod staging;
 mod status;
 mod suites;
+mod window_exchange;
 
 use std::sync::Arc;
 use std::time::Duration;

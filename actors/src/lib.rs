@@ -44,6 +44,7 @@ pub mod supervisor;
 pub mod tallies;
 mod window_ages;
 mod window_labels;
+pub mod window_peers;
 
 pub use decide::Timing;
 pub use descriptions::describe_metrics;

@@ -30,6 +30,7 @@ use crate::serving::Serving;
 use crate::spawn::Spawner;
 use crate::supervisor::{Supervisor, TreeEntry};
 use crate::window_ages::WindowAges;
+use crate::window_peers::WindowPeers;
 
 /// Maximum cached states that were rebuilt for replay.
 const REBUILT_STATES_MAX: u64 = 4;
@@ -193,6 +194,8 @@ impl Runtime {
             workers: workers_or_cores(options.rules_workers),
             jobs_max: options.rules_queue_max.max(1),
         });
+        let folder = options.data_dir.join("journal");
+        let window_peers = Arc::new(WindowPeers::open(&folder, options.windows));
         let staging = Staging::default();
         let publisher = Publisher {
             staging: staging.clone(),
@@ -248,6 +251,7 @@ impl Runtime {
             inference,
             recording: Recording { journal },
             ages,
+            window_peers,
             log: options.log,
             blobs,
             gate: Gate::default(),

@@ -28,6 +28,7 @@ use verdict_cluster::keys::{CatalogueKeys, KeyEntry, KeyRing};
 use verdict_cluster::outbox::fetch_erasures;
 use verdict_cluster::service::ClusterService;
 use verdict_cluster::start::{self, OpenedNode};
+use verdict_cluster::windows::wait_for_windows;
 use verdict_cluster::{Agent, Cluster, enrolment};
 use verdict_config::settings::Settings;
 use verdict_consensus::Log;
@@ -209,6 +210,7 @@ async fn join_cluster(
     } else {
         fetch_erasures(&cluster, &runtime).await;
     }
+    wait_for_windows(&cluster, &runtime, stop).await;
     Ok(Member { cluster, runtime, leave })
 }
 

@@ -61,6 +61,8 @@ pub(crate) struct Inner {
     pub(crate) trip_notices: watch::Sender<BTreeMap<u64, u64>>,
     /// This node's share in learning.
     pub(crate) jobs: JobBoard,
+    /// The exchange of windows.
+    pub(crate) windows: crate::windows::Exchange,
     /// The rows of units.
     pub(crate) home: HomeSet,
     /// Authorisation of forwarded requests.
@@ -128,6 +130,7 @@ impl Cluster {
             rollout_interval: parts.rollout_interval,
             trip_notices: watch::Sender::default(),
             jobs: parts.jobs,
+            windows: crate::windows::Exchange::new(),
             home: parts.home,
             authoriser: parts.authoriser,
             may_read: AtomicBool::new(false),

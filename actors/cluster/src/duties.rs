@@ -39,6 +39,8 @@ pub(crate) const DUTIES: &[DutyRow] = &[
     always::<addresses::PublishAddresses>(),
     always::<outbox::DeliverOutbox>(),
     always::<crate::rollouts::trips::ReportTrips>(),
+    always::<crate::windows::KeepWindowKey>(),
+    always::<crate::windows::ExchangeWindows>(),
     always::<homes::DeliverEvents>(),
     always::<homes::SaveLedger>(),
     always::<homes::MoveShards>(),

@@ -61,6 +61,7 @@ mod test_node;
 pub mod token;
 pub mod topic;
 pub mod voter_regions;
+pub mod windows;
 pub mod wire;
 
 pub use cluster::Cluster;

@@ -31,6 +31,7 @@ use crate::outcomes::OutcomeRequest;
 use crate::rollouts::trips::ControllerRequest;
 use crate::sets::SetRequest;
 use crate::topic::{Incoming, Senders, Topic};
+use crate::windows::{RetryRequest, WindowRequest};
 use crate::wire::{self, RawRequest};
 use crate::{Cluster, ClusterError, legacy};
 
@@ -50,8 +51,10 @@ const TOPICS: &[TopicRow] = &[
     row::<OrderRequest>(),
     row::<OutcomeRequest>(),
     row::<RegionalRequest>(),
+    row::<RetryRequest>(),
     row::<RowRequest>(),
     row::<SetRequest>(),
+    row::<WindowRequest>(),
     #[cfg(test)]
     row::<tests::DummyRequest>(),
 ];
@@ -120,8 +123,12 @@ impl PeerService for ClusterService {
                 PeerChannel::Raft | PeerChannel::Snapshot | PeerChannel::Forward => {
                     self.cluster.log().peer_handler().handle(from, &request).await
                 }
-                PeerChannel::Blob | PeerChannel::Windows | PeerChannel::Exact => {
-                    self.handle_request(from, &request).await
+                PeerChannel::Blob | PeerChannel::Exact => self.handle_request(from, &request).await,
+                PeerChannel::Windows => {
+                    let response = self.handle_request(from, &request).await;
+                    let bytes = response.len() as u64;
+                    metrics::counter!("verdict_windows_bytes_sent_total").increment(bytes);
+                    response
                 }
             }
         })

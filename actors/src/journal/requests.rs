@@ -41,6 +41,7 @@ impl InFlight {
 pub struct RequestGuard {
     pub(super) request: u128,
     pub(super) body: u128,
+    is_repeat: bool,
     in_flight: Arc<InFlight>,
 }
 
@@ -48,7 +49,17 @@ impl RequestGuard {
     /// Reserves a request in its locked shard.
     pub fn take(in_flight: &Arc<InFlight>, shard: &mut Shard, request: u128, body: u128) -> Self {
         shard.insert(request, PendingRequest { body, ended: watch::Sender::new(()) });
-        Self { request, body, in_flight: Arc::clone(in_flight) }
+        Self { request, body, is_repeat: false, in_flight: Arc::clone(in_flight) }
+    }
+
+    /// Marks that another member has decided and counted this request, and cannot be asked.
+    pub(crate) const fn mark_repeat(&mut self) {
+        self.is_repeat = true;
+    }
+
+    /// Returns whether the decision must add nothing to windows.
+    pub(crate) const fn is_repeat(&self) -> bool {
+        self.is_repeat
     }
 }
 

@@ -26,6 +26,9 @@ pub use members::Members;
 /// The start of the entry in `degraded` with which a node marks that the champion decided for a unit
 /// of the canary.
 pub const CHALLENGER_PREFIX: &str = "challenger_";
+/// The entry in `degraded` of a retry that was decided again, because the node of its first decision
+/// was away. Such a decision adds nothing to windows.
+pub const DECIDED_AGAIN: &str = "decided_again";
 
 /// Codes of one label, each with the name of its scheme.
 pub type CodePairs = Arc<Members<Arc<str>>>;
@@ -99,10 +102,11 @@ pub struct ControlGroup {
 /// Quality of the window values of a decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WindowsReport {
-    /// Maximum age of the data from other nodes in milliseconds. It is 0, because each node counts
-    /// its own requests; `null` if no window was read.
+    /// Maximum age of the data from other nodes in milliseconds. It is 0 on a single node,
+    /// 4294967295 while a member has sent nothing since this node's start, and `null` if no window
+    /// was read.
     pub lag_ms: Option<u64>,
-    /// Whether a window was read that has counted for less than its full length.
+    /// Whether a window may lack events: it is new, a member is silent, or a series was evicted.
     pub partial: bool,
 }
 

@@ -28,6 +28,8 @@
 
 mod batch;
 mod event;
+pub mod lag;
+pub mod link;
 mod marks;
 mod recent;
 mod requests;

@@ -65,6 +65,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "rows",
             "rules",
             "suites",
+            "windows",
         ],
     ),
     ("verdict-jobs", &["config", "learning", "neural"]),

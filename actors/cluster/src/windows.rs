@@ -1,0 +1,197 @@
+//! The exchange of velocity windows between members: the topic `windows`, and its duties.
+//!
+//! ```text
+//!  receiver                                    origin
+//!  Batch { my cursor } ──────────────────────> holds it until a change or the heartbeat
+//!  applies it, renews the lag <─────────────── what changed after the cursor, and how long it held
+//!  Batch { the next cursor } ────────────────> ...
+//! ```
+//!
+//! Each member pulls from each other one, on a connection of its own. The receiver owns the cursor,
+//! so a restart, a healed partition and a join are the same request, and no origin keeps a queue.
+
+mod departures;
+mod key;
+mod origin;
+mod receiver;
+mod retries;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio_util::sync::CancellationToken;
+use verdict_actors::{Handle, RuntimeError};
+use verdict_config::Code;
+use verdict_consensus::{Log, PeerChannel, REGIONS_SINCE};
+
+use crate::topic::{Incoming, OlderForm, Senders, Topic};
+use crate::{Cluster, ClusterError};
+pub(crate) use key::KeepWindowKey;
+pub(crate) use receiver::ExchangeWindows;
+pub(crate) use retries::RetryRequest;
+
+/// The longest time that a starting node waits for the key and for the first batches.
+const START_WAIT: Duration = Duration::from_secs(3);
+const START_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// The requests of the topic `windows`.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum WindowRequest {
+    /// Asks for the window key with this fingerprint.
+    Key(key::Fingerprint),
+    /// Asks for the next batch.
+    Batch(origin::BatchRequest),
+}
+
+/// The responses of the topic `windows`.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum WindowResponse {
+    /// The key, if the member has it.
+    Key(Option<[u8; 32]>),
+    /// The next batch.
+    Batch(Box<origin::BatchResponse>),
+}
+
+impl Topic for WindowRequest {
+    const NAME: &'static str = "windows";
+    const VERSION: u16 = 1;
+    const SINCE: u16 = REGIONS_SINCE;
+    const CHANNEL: PeerChannel = PeerChannel::Windows;
+    type Response = WindowResponse;
+
+    fn senders(&self) -> Senders {
+        Senders::Members
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<WindowResponse, ClusterError> {
+        Ok(match self {
+            Self::Key(fingerprint) => {
+                WindowResponse::Key(key::find(incoming.cluster, incoming.runtime, fingerprint))
+            }
+            Self::Batch(request) => {
+                let Incoming { from, cluster, runtime } = incoming;
+                let responding = origin::respond(cluster.clone(), runtime.clone(), from, request);
+                let response = cluster.inner.windows.threads.spawn(responding).await;
+                WindowResponse::Batch(Box::new(response.map_err(task_error)??))
+            }
+        })
+    }
+}
+
+impl OlderForm for WindowRequest {}
+
+/// The state that the duties and handlers of the exchange share.
+pub(crate) struct Exchange {
+    /// The threads of requests. Handlers begin on those of the log, which must wait for no lock of the
+    /// windows and no disk.
+    threads: tokio::runtime::Handle,
+    /// A key that this node has proposed, or is about to install.
+    proposed_key: Mutex<Option<[u8; 32]>>,
+    /// Whether the journal keeps track of its changes for other members.
+    is_sharing: AtomicBool,
+    links: Mutex<BTreeMap<u64, Link>>,
+    /// Ends the pause of this node's links after a failure, when a member is back.
+    member_returned: tokio::sync::Notify,
+}
+
+/// Both directions between this node and one member.
+#[derive(Debug, Default, Clone)]
+struct Link {
+    pace: verdict_windows::link::Pace,
+    /// The flows that the member may get.
+    flows: Arc<origin::RegionFlows>,
+    /// Whether the member has got a complete batch since this node's start.
+    is_served: bool,
+    /// Whether this node's last request did not reach the member.
+    is_unreachable: bool,
+}
+
+impl Exchange {
+    /// Creates the state, on the threads that serve requests.
+    pub(crate) fn new() -> Self {
+        Self {
+            threads: tokio::runtime::Handle::current(),
+            proposed_key: Mutex::default(),
+            is_sharing: AtomicBool::new(false),
+            links: Mutex::default(),
+            member_returned: tokio::sync::Notify::new(),
+        }
+    }
+
+    /// Reads or changes the link with a member.
+    fn link<T>(&self, node_id: u64, access: impl FnOnce(&mut Link) -> T) -> T {
+        access(self.links.lock().entry(node_id).or_default())
+    }
+
+    /// Makes the journal keep track of its changes. A node that was always alone saves that work.
+    async fn start_sharing(&self, runtime: &Handle) -> Result<(), ClusterError> {
+        if !self.is_sharing.load(Ordering::Acquire) {
+            let journal = runtime.window_journal().clone();
+            let shared = self.run_blocking(move || journal.share_windows(true)).await?;
+            shared.map_err(RuntimeError::from)?;
+            self.is_sharing.store(true, Ordering::Release);
+        }
+        Ok(())
+    }
+
+    /// Runs work that may wait for a lock or for the disk.
+    async fn run_blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, ClusterError> {
+        self.threads.spawn_blocking(work).await.map_err(task_error)
+    }
+}
+
+/// Passes a panic on to the supervisor of the caller. Any other end of a task is a shutdown.
+fn task_error(error: tokio::task::JoinError) -> ClusterError {
+    match error.try_into_panic() {
+        Ok(panic) => std::panic::resume_unwind(panic),
+        Err(_) => ClusterError::new(Code::Draining, "the node is shutting down", true),
+    }
+}
+
+/// Waits until this node has the window key and has exchanged windows with every member that it can
+/// reach. After a timeout the node serves nevertheless, and its responses say `windows_partial`.
+pub async fn wait_for_windows(cluster: &Cluster, runtime: &Handle, stop: &CancellationToken) {
+    let waiting = async {
+        while !has_started(cluster, runtime) {
+            tokio::time::sleep(START_POLL_INTERVAL).await;
+        }
+    };
+    if stop
+        .run_until_cancelled(tokio::time::timeout(START_WAIT, waiting))
+        .await
+        .is_some_and(|waited| waited.is_err())
+    {
+        tracing::info!(
+            "the windows of some members have not arrived yet: decisions say windows_partial"
+        );
+    }
+}
+
+fn has_started(cluster: &Cluster, runtime: &Handle) -> bool {
+    let (log, peers) = (cluster.log(), runtime.window_peers());
+    let (members, roster) = (log.members().members, peers.roster());
+    let mut others = members.iter().map(|it| it.node_id).filter(|id| *id != cluster.node_id());
+    if !others.all(|id| roster.iter().any(|peer| peer.node_id == id)) {
+        return false;
+    }
+    if log.command_version() < REGIONS_SINCE {
+        return true;
+    }
+    if key::in_use(cluster, runtime).is_none() {
+        // Without a leader, no key is agreed soon.
+        return log.leader().is_none() && !roster.is_empty();
+    }
+    let has_windows = runtime.serving().flows.values().any(|it| !it.flow.windows().is_empty());
+    roster.iter().all(|peer| {
+        let link = cluster.inner.windows.link(peer.node_id, |link| link.clone());
+        let has_batch = peers.complete_at(peer.node_id).is_some();
+        link.is_unreachable || (has_batch && (link.is_served || !has_windows))
+    })
+}

@@ -1,0 +1,199 @@
+//! Windows that count across nodes: lag, silent and removed members, retries, and the key.
+
+use std::time::{Duration, Instant};
+
+use serde_json::{Value as Json, json};
+
+use super::support::{Layout, Place, Regions};
+use crate::process::eventually;
+
+const PLACES: [Place; 3] =
+    [Place::voter("eu", "a"), Place::voter("eu", "b"), Place::voter("eu", "c")];
+
+/// Applies flows that count a card: `hour`, the durable `ledger`, and `moment` with a short window.
+fn apply_flows(cluster: &Regions) {
+    let flows = [("hour", "1h", "async"), ("ledger", "1h", "durable"), ("moment", "3s", "async")];
+    let files = flows.map(|(name, length, record)| {
+        let flow = format!(
+            "flow: {name}\nfields:\n  card: {{ type: symbol, need: required }}\n  \
+             note: {{ type: string }}\nrules: [{name}]\nrecord: {record}\n"
+        );
+        let rules = format!(
+            "rule_set: {name}\nflow: {name}\nrules:\n  - id: often\n    \
+             when: window_count(\"{length}\", card) >= 6\n    then: {{ points: 1, reason: OFTEN }}\n"
+        );
+        [(format!("flows/{name}.yaml"), flow), (format!("rules/{name}.yaml"), rules)]
+    });
+    let files = files.as_flattened().iter().map(|(path, text)| (path.as_str(), text.as_str()));
+    cluster.apply(&files.collect::<Vec<_>>());
+}
+
+fn probe(cluster: &Regions, id: u64, flow: &str, card: &str) -> Json {
+    cluster.decide(id, flow, &json!({ "input": { "card": card }, "test": true }))
+}
+
+/// Waits until a node says that it has everything from before this call, and returns its count. So
+/// each count also tests that the lag is not below the truth.
+fn count(cluster: &Regions, id: u64, flow: &str, card: &str) -> Json {
+    let since = Instant::now();
+    let read = || (since.elapsed(), probe(cluster, id, flow, card));
+    let (_, decision) = eventually(read, |(waited, decision)| lag(decision) < *waited);
+    cluster.record(id, &decision)["windows"][0]["value"].clone()
+}
+
+fn lag(decision: &Json) -> Duration {
+    Duration::from_millis(decision["windows"]["lag_ms"].as_u64().unwrap())
+}
+
+fn wait_partial(cluster: &Regions, id: u64, flow: &str, is_partial: bool) -> Json {
+    let decision =
+        eventually(|| probe(cluster, id, flow, "any"), |it| it["windows"]["partial"] == is_partial);
+    let degraded = if is_partial { json!(["windows_partial"]) } else { json!([]) };
+    assert_eq!(decision["degraded"], degraded, "{decision}");
+    decision
+}
+
+fn assert_replays(cluster: &Regions, id: u64, decision: &Json) {
+    let path = format!("/v1/decisions/{}:replay", decision["decision_id"].as_str().unwrap());
+    let replayed = cluster.post(id, &path, &json!({})).body;
+    assert_eq!(replayed["equal"], true, "{replayed}");
+    assert_eq!(replayed["decision"]["windows"], decision["windows"]);
+}
+
+fn request(card: &str) -> Json {
+    json!({ "input": { "card": card }, "request_id": format!("request-{card}") })
+}
+
+#[test]
+fn the_demo_stops_a_card_at_its_seventh_payment_on_three_nodes() {
+    let cluster = Regions::start(Layout::near(&PLACES));
+    cluster.run(1, &["apply", concat!(env!("CARGO_MANIFEST_DIR"), "/../node/demo")]);
+    cluster.wait_served(cluster.get(1, "/v1/status").revision.unwrap());
+    let input = json!({ "amount": 60, "currency": "EUR", "card_id": "tok", "account_id": "acc" });
+    let test = json!({ "input": input, "test": true });
+    let is_stopped = |id: &u64| {
+        let since = Instant::now();
+        let read = || (since.elapsed(), cluster.decide(*id, "payment", &test));
+        eventually(read, |(waited, decision)| lag(decision) < *waited);
+        let decision = cluster.decide(*id, "payment", &json!({ "input": input }));
+        decision["reasons"].to_string().contains("CARD_VELOCITY")
+    };
+    let stopped = [1, 2, 3].iter().cycle().take(19).position(is_stopped);
+    assert_eq!(stopped, Some(6));
+    assert!(cluster.metric(1, "verdict_windows_bytes_sent_total") > 0.0);
+}
+
+#[test]
+fn counts_and_retries_hold_through_a_partition_a_restart_a_join_and_a_removal() {
+    let layout = Layout::near(&PLACES).with("VERDICT_WINDOWS_PARTIAL_AFTER_MS", "1000");
+    let cluster = Regions::start(layout);
+    apply_flows(&cluster);
+    retries_get_the_first_decision(&cluster);
+    a_partition_is_marked_and_heals(&cluster);
+
+    cluster.kill(2);
+    cluster.decide(1, "hour", &json!({ "input": { "card": "both" } }));
+    cluster.start_again(2);
+    let joined = cluster.add(Place::learner("eu", "a"));
+    for id in [1, 2, 3, joined] {
+        assert_eq!(count(&cluster, id, "hour", "both"), 3, "node {id}");
+    }
+    let first = cluster.decide(1, "hour", &request("first"));
+    assert_eq!(cluster.decide(joined, "hour", &request("first")), first);
+
+    a_silent_member_leaves_a_gap_for_one_window(&cluster, joined);
+}
+
+fn retries_get_the_first_decision(cluster: &Regions) {
+    let first = cluster.decide(1, "hour", &request("first"));
+    assert_eq!(count(cluster, 2, "hour", "first"), 1);
+    assert_eq!(cluster.decide(2, "hour", &request("first")), first);
+    let mut other = request("first");
+    other["input"]["note"] = json!("another body");
+    assert_eq!(cluster.post(2, "/v1/decisions/hour", &other).status, 409);
+    assert_eq!(count(cluster, 3, "hour", "first"), 1);
+    assert_replays(cluster, 1, &first);
+}
+
+fn a_partition_is_marked_and_heals(cluster: &Regions) {
+    let away = cluster.decide(3, "hour", &request("away"));
+    cluster.decide(3, "ledger", &request("away"));
+    assert_eq!(count(cluster, 1, "ledger", "away"), 1);
+    cluster.cut_off(&[3]);
+    let cut = Instant::now();
+    for id in [1, 3] {
+        cluster.decide(id, "hour", &json!({ "input": { "card": "both" } }));
+    }
+    // The first decision at node 3 is unknown at node 1.
+    let doubles = [3, 1].map(|id| cluster.decide(id, "hour", &request("double")));
+    assert_ne!(doubles[0]["decision_id"], doubles[1]["decision_id"]);
+
+    let refused = cluster.post(1, "/v1/decisions/ledger", &request("away"));
+    assert_eq!((refused.status, &refused.body["code"]), (503, &json!("VD0609")));
+    let again = cluster.decide(1, "hour", &request("away"));
+    assert_ne!(again["decision_id"], away["decision_id"]);
+    assert!(again["degraded"].as_array().unwrap().contains(&json!("decided_again")), "{again}");
+    assert_replays(cluster, 1, &again);
+
+    wait_partial(cluster, 3, "hour", true);
+    wait_partial(cluster, 1, "hour", true);
+    let (silence, partial) = (cut.elapsed(), probe(cluster, 1, "hour", "any"));
+    // A batch may have passed while the links were being cut.
+    assert!(lag(&partial) + Duration::from_millis(250) >= silence, "{partial} after {silence:?}");
+    assert_replays(cluster, 1, &partial);
+    assert!(cluster.metric(1, "verdict_windows_partial_total") > 0.0);
+
+    cluster.links.heal();
+    eventually(|| cluster.metric(1, "verdict_window_doubles_total"), |doubles| *doubles > 0.0);
+    for id in [1, 2, 3] {
+        let counts = ["both", "double", "away"].map(|card| count(cluster, id, "hour", card));
+        assert_eq!(counts, [2, 1, 1], "node {id}");
+        wait_partial(cluster, id, "hour", false);
+    }
+    assert_eq!([1, 3].map(|id| cluster.metric(id, "verdict_window_doubles_total") as u64), [1, 0]);
+}
+
+fn a_silent_member_leaves_a_gap_for_one_window(cluster: &Regions, silent: u64) {
+    for flow in ["hour", "moment"] {
+        cluster.decide(silent, flow, &request("last"));
+    }
+    assert_eq!(count(cluster, 1, "hour", "last"), 1);
+    cluster.kill(silent);
+    wait_partial(cluster, 1, "ledger", true);
+    cluster.runtime.block_on(cluster.change_member(silent, "remove")).unwrap();
+    wait_partial(cluster, 1, "ledger", false);
+    wait_partial(cluster, 1, "moment", false);
+    // Its node never returns, so even a retry is decided.
+    let again = cluster.decide(1, "hour", &request("last"));
+    assert_eq!(again["degraded"], json!(["windows_partial", "decided_again"]));
+
+    cluster.kill(1);
+    cluster.start_again(1);
+    assert_eq!(count(cluster, 1, "hour", "last"), 1);
+    assert_eq!(probe(cluster, 1, "hour", "any")["windows"]["partial"], true);
+    let joined = cluster.add(Place::learner("eu", "b"));
+    wait_partial(cluster, joined, "ledger", false);
+    assert_eq!(probe(cluster, joined, "hour", "any")["windows"]["partial"], true);
+}
+
+#[test]
+fn older_members_are_partial_and_count_together_after_the_upgrade() {
+    let layout = Layout::near(&PLACES[..1]).with("UNDER_TEST_VERSION", "9");
+    let cluster = Regions::start(layout);
+    apply_flows(&cluster);
+    let alone = cluster.decide(1, "hour", &request("early"));
+    assert_eq!(alone["windows"], json!({ "lag_ms": 0, "partial": false }));
+    let joined = cluster.add(Place::learner("eu", "b"));
+    wait_partial(&cluster, 1, "hour", true);
+    cluster.decide(joined, "hour", &json!({ "input": { "card": "early" } }));
+
+    cluster.set_variable("UNDER_TEST_VERSION", None);
+    for id in [joined, 1] {
+        cluster.stop(id);
+        cluster.start_again(id);
+    }
+    for id in [1, joined] {
+        wait_partial(&cluster, id, "hour", false);
+        assert_eq!(count(&cluster, id, "hour", "early"), 2, "node {id}");
+    }
+}
