@@ -252,7 +252,7 @@ async fn both_ends_agree_on_the_highest_common_version() {
         certificate: None,
         is_removed: &|_| false,
     };
-    for (highest, common) in [(1u16, 1), (2, 2), (9, handshake::VERSIONS.1)] {
+    for (highest, common) in [(1u16, 1), (2, 2), (u16::MAX, handshake::VERSIONS.1)] {
         let mut hello = b"VDPH\0\x01".to_vec();
         hello.extend(highest.to_be_bytes());
         // The node requests to join.

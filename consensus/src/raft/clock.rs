@@ -284,7 +284,7 @@ impl RaftCore {
         }
         // A former leader leads again at its start. If its clock is in doubt, it sends no
         // heartbeats, so that the others elect another leader.
-        self.raft.runtime_config().heartbeat(trust != Trust::Doubted);
+        self.network.set_heartbeats(trust != Trust::Doubted);
     }
 
     fn clock_facts(&self, agreeing: usize) -> ClockFacts {

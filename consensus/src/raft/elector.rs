@@ -57,8 +57,10 @@ pub fn grants_pre_vote(core: &RaftCore, last: Option<LogIdV1>) -> bool {
 fn election_state(core: &RaftCore) -> ElectionState {
     let is_voter = || core.network.voters().contains(&core.node_id);
     let role = match core.leadership() {
-        Leadership::Local(_) => Role::Leader { quorum_age: core.network.quorum_age() },
-        Leadership::Stopped(_) => Role::Bystander,
+        Leadership::Local(_) if core.network.sends_heartbeats() => {
+            Role::Leader { quorum_age: core.network.quorum_age() }
+        }
+        Leadership::Local(_) | Leadership::Stopped(_) => Role::Bystander,
         _ if is_voter() && core.reason_not_to_lead().is_none() => Role::Voter,
         _ => Role::Bystander,
     };

@@ -49,6 +49,8 @@ pub struct PeerNetwork {
     /// The timeouts of the settings. Measurements only lengthen them.
     configured: Timeouts,
     started: Instant,
+    /// Whether this node sends heartbeats while it leads.
+    sends_heartbeats: AtomicBool,
     /// The time when this node was asked to take over the leadership.
     nominated: Mutex<Option<Instant>>,
     /// The time of the last response of each peer.
@@ -127,6 +129,7 @@ impl PeerNetwork {
             links: Mutex::default(),
             configured,
             started: Instant::now(),
+            sends_heartbeats: AtomicBool::new(true),
             nominated: Mutex::new(None),
             last_responses: Mutex::new(BTreeMap::new()),
             leader_contact: Mutex::new(None),

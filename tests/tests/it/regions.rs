@@ -8,5 +8,7 @@ mod language;
 mod placement;
 #[path = "regions/proof.rs"]
 mod proof;
+#[path = "regions/raft.rs"]
+mod raft;
 #[path = "regions/support.rs"]
 mod support;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::super::messages::{Request, RequestBody, Response};
@@ -66,6 +67,16 @@ impl PeerNetwork {
         *self.nominated.lock() = is_nominated.then(Instant::now);
     }
 
+    /// Sets whether this node sends heartbeats while it leads.
+    pub fn set_heartbeats(&self, are_sent: bool) {
+        self.sends_heartbeats.store(are_sent, Ordering::Relaxed);
+    }
+
+    /// Returns whether this node sends heartbeats while it leads. Without them it wants to be replaced.
+    pub fn sends_heartbeats(&self) -> bool {
+        self.sends_heartbeats.load(Ordering::Relaxed)
+    }
+
     /// Returns whether this node, as a leader without a majority, must send nothing to a peer.
     pub fn withholds_heartbeat(&self, peer: NodeId) -> bool {
         let now = self.now();
@@ -82,7 +93,7 @@ impl PeerNetwork {
     pub async fn send_bare_heartbeats(&self, peer: &Peer, vote: Vote) -> Infallible {
         loop {
             tokio::time::sleep(self.configured.heartbeat).await;
-            if self.withholds_heartbeat(peer.node_id) {
+            if !self.sends_heartbeats() || self.withholds_heartbeat(peer.node_id) {
                 continue;
             }
             let (vote, entries) = ((&vote).into(), Vec::new());

@@ -127,7 +127,10 @@ pub(super) async fn send_heartbeats(core: Arc<RaftCore>) {
     loop {
         tokio::time::sleep(core.network.timeouts().heartbeat).await;
         let leads = matches!(core.leadership(), Leadership::Local(_));
-        if leads && core.raft.trigger().heartbeat().await.is_err() {
+        if leads
+            && core.network.sends_heartbeats()
+            && core.raft.trigger().heartbeat().await.is_err()
+        {
             // Raft has ended. Other code reports it.
             return;
         }
