@@ -68,6 +68,7 @@ pub(crate) struct RuntimeCore {
     pub rules: Pool<Scratch>,
     pub inference: Inference,
     pub recording: Recording,
+    pub exact: Arc<crate::exact::ExactWindows>,
     pub tallies: Tallies,
     pub ages: Arc<WindowAges>,
     pub window_peers: Arc<WindowPeers>,

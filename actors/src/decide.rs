@@ -4,6 +4,7 @@
 //! admission, deadline, pinned state
 //!   -> request id known? return its first response (concurrent requests with one id: one decides)
 //!   -> begin: facts, flags -> windows (a read of shared memory)
+//!   -> homes of exact windows, if the flow has any                               one round trip
 //!   -> rules pool: rules, and the conclusion if no model is needed
 //!   -> models: all calls at once, then the fallbacks of failed ones              one hop per batch
 //!   -> rules pool: late rules and the conclusion, if models ran
@@ -17,6 +18,7 @@
 //! catches the rest.
 
 mod attempt;
+mod exact;
 mod models;
 mod retry;
 mod rollout;
@@ -29,7 +31,7 @@ use std::time::Instant;
 use futures::FutureExt;
 use tracing::Instrument;
 use verdict_config::TimestampMs;
-use verdict_decisions::decision::DECIDED_AGAIN;
+use verdict_decisions::decision::{DECIDED_AGAIN, WINDOWS_INEXACT};
 use verdict_decisions::{
     BeginOptions, CompletedDecision, DecideRequest, Features, ModelCall, RulesError, RulesFailure,
     SerializedDecision, Session,
@@ -142,6 +144,8 @@ struct Decision<'a> {
     risk: Option<f64>,
     /// The classes that a positive label confirms in a rollout.
     positive_labels: &'a [String],
+    /// Whether an exact window lacks a confirmed value of its home.
+    is_inexact: bool,
 }
 
 impl<'a> Decision<'a> {
@@ -163,6 +167,7 @@ impl<'a> Decision<'a> {
             score: None,
             risk: None,
             positive_labels: &[],
+            is_inexact: false,
         }
     }
 
@@ -206,8 +211,10 @@ impl<'a> Decision<'a> {
         let mut session = self.begin(id, request)?;
         let features = session.features();
         let series = self.read_windows(&mut session);
+        let mut origin = RecordOrigin { request: guard, series, tickets: None };
+        self.read_exact(&mut session, &mut origin).await;
         let decided = self.evaluate(session).await?;
-        self.respond(id, decided, features, RecordOrigin { request: guard, series }).await
+        self.respond(id, decided, features, origin).await
     }
 
     fn is_shadow(&self) -> bool {
@@ -272,6 +279,9 @@ impl<'a> Decision<'a> {
             decided.decision.degraded.push(DECIDED_AGAIN.into());
         }
         let is_announced = origin.request.is_some() || !decided.window_events.is_empty();
+        if self.is_inexact {
+            decided.decision.degraded.push(WINDOWS_INEXACT.into());
+        }
         let recorded = self.record(id, *decided, &features, origin).await?;
         if is_announced {
             self.core.window_peers.notify_record();

@@ -41,6 +41,7 @@ const COUNTERS: &[(&str, &str)] = &[
     ("verdict_windows_bytes_sent_total", "Bytes of batches and heartbeats sent to other members."),
     ("verdict_windows_evicted_total", "Series dropped because of journal.window_keys_max."),
     ("verdict_windows_partial_total", "Decisions that said windows_partial."),
+    ("verdict_windows_exact_total", "Decisions with exact windows, by the result of their homes."),
 ];
 
 const GAUGES: &[(&str, Unit, &str)] = &[
@@ -66,6 +67,7 @@ const GAUGES: &[(&str, Unit, &str)] = &[
     ("verdict_serving_revision", Unit::Count, "Revision that decisions are made under."),
     ("verdict_window_series", Unit::Count, "Keys of velocity windows that are remembered."),
     ("verdict_windows_lag_seconds", Unit::Seconds, "Age of the last complete batch, by member."),
+    ("verdict_windows_provisional_events", Unit::Count, "Reservations that this home holds."),
 ];
 
 const HISTOGRAMS: &[(&str, Unit, &str)] = &[

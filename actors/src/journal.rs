@@ -72,6 +72,7 @@ use verdict_rules::window::WindowReading;
 use verdict_windows::Query;
 
 pub use error::JournalError;
+pub(crate) use events::slot_of_key;
 pub use id::DecisionId;
 pub(crate) use label_outcomes::{LabelTarget, PlacedOutcome};
 pub use label_outcomes::{UnitOutcome, UnitOutcomePage};

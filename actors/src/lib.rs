@@ -20,6 +20,7 @@ mod core;
 mod decide;
 mod descriptions;
 mod error;
+pub mod exact;
 mod handle;
 pub mod inference;
 pub mod journal;
@@ -53,7 +54,7 @@ pub use handle::{
     CopyProgress, DecideOptions, EventPage, EventQuery, Explained, ExportPage, ExportedRecord,
     ExposurePage, Handle, HomesOfDecisions, Inferred, ModelContributions, NewOutcomeInput,
     NodeBlobs, NodeReadiness, PreparedOutcome, Proposal, Proposed, Readiness, ReplayReport,
-    Rollback, RowError, RuntimeStatus, Snapshot, sets,
+    Rollback, RowError, RuntimeStatus, Snapshot, WindowParts, sets,
 };
 pub use recording::DecisionResponse;
 pub use runtime::{Runtime, RuntimeOptions, StartReport};

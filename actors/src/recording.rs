@@ -74,6 +74,8 @@ pub(crate) struct RecordOrigin {
     pub request: Option<RequestGuard>,
     /// Series that were read for the request.
     pub series: ReadSeries,
+    /// Tickets of the request's exact windows.
+    pub tickets: Option<crate::exact::Tickets>,
 }
 
 /// Result of waiting for a request id.
@@ -205,7 +207,7 @@ impl Recording {
         options: RecordOptions<'_>,
     ) -> Result<SerializedDecision, RuntimeError> {
         let RecordOptions { took_us, stale, mode, lease, cluster_version, unit_events } = options;
-        let RecordOrigin { request, series } = origin;
+        let RecordOrigin { request, series, tickets } = origin;
         let unit = decided.unit.take();
         let window_events = std::mem::take(&mut decided.window_events);
         let sealed = decided.seal(took_us, stale).map_err(record_error)?;
@@ -216,14 +218,14 @@ impl Recording {
         let open = open.map_err(record_error)?;
         let sensitive = sealed.record.encode_sensitive().map_err(record_error)?;
         let flow = &sealed.record.open.flow;
+        let marks = tickets.as_ref().map(crate::exact::Tickets::marks).unwrap_or_default();
         let events: Vec<NewWindowEvent<'_>> = window_events
             .iter()
-            .map(|event| NewWindowEvent {
-                read: &event.read,
-                series: self.series_of(flow, event, &series),
-                value: event.value.as_ref(),
-                at: event.at,
-                settled: None,
+            .map(|event| {
+                let series = self.series_of(flow, event, &series);
+                let mark = marks.iter().find(|(marked, _)| *marked == series.name());
+                let (value, settled) = (event.value.as_ref(), mark.map(|(_, mark)| mark));
+                NewWindowEvent { read: &event.read, series, value, at: event.at, settled }
             })
             .collect();
         let record = &sealed.record.open;
@@ -241,6 +243,9 @@ impl Recording {
             window_events: &events,
         };
         let appended = self.journal.append_with_events(record, unit_events)?;
+        if let Some(tickets) = tickets {
+            tickets.settle(|series| events.iter().any(|event| event.series.name() == series));
+        }
         if let Some(lease) = lease {
             self.journal.retain_flow(lease);
         }

@@ -13,6 +13,7 @@ use crate::blobs::BlobStore;
 use crate::catalogue::LastCompiled;
 use crate::core::{CoreOptions, RuntimeCore, StaleCheck};
 use crate::error::StartError;
+use crate::exact::ExactWindows;
 use crate::handle::Handle;
 use crate::inference::{
     BlobLoader, BreakerOptions, Inference, InferenceOptions, LaneOptions, ModelLoader,
@@ -228,8 +229,12 @@ impl Runtime {
         children.extend(options.monitoring.enabled.then(|| monitor.child()));
         let root =
             Supervisor::start_root(Arc::clone(&tree), children).await.map_err(StartError::Tree)?;
+        let is_alone = options.log.members().members.len() <= 1;
+        let exact =
+            ExactWindows::new(options.node_id.into(), is_alone, options.windows, spawner.clone());
         let core = RuntimeCore {
             is_misplaced: false.into(),
+            exact: Arc::new(exact),
             options: CoreOptions {
                 node_id: options.node_id,
                 region: options.region,

@@ -61,3 +61,36 @@ async fn a_panic_in_a_rule_costs_one_request_a_coded_error_and_a_counted_restart
     let failed = tree.children[0].children.iter().find(|worker| worker.restarts > 0).unwrap();
     assert_eq!(failed.last_panic.as_deref(), Some("deliberate"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failed_decisions_and_tests_leave_nothing_in_an_exact_window() {
+    let folder = tempfile::tempdir().unwrap();
+    let log = MemoryLog::new(Catalogue::default(), crate::clock::now);
+    let options = RuntimeOptions::new(folder.path(), Arc::new(log));
+    let (handle, _) = Runtime::start(options).await.unwrap();
+    let flow = json!({"flow": "pay", "fields": {"card": {"type": "int"}}, "rules": ["limits"]});
+    let when = "window_count(\"1h\", card, exact) >= 3";
+    let rule = json!({"id": "tries", "when": when, "then": {"outcome": "decline", "reason": "R"}});
+    let rules = json!({"rule_set": "limits", "flow": "pay", "rules": [rule]});
+    let changes =
+        vec![change(ObjectKind::Flow, "pay", &flow), change(ObjectKind::RuleSet, "limits", &rules)];
+    let change_set = ChangeSet::new("first", "a test", changes);
+    handle.propose(Proposal { change_set, author: Author::named("test") }).await.unwrap();
+    let ask = |unit: &str, test: bool| {
+        let (input, unit) =
+            ([("card".to_owned(), json!(1))].into_iter().collect(), unit.to_owned());
+        let request = DecideRequest { input, unit: Some(unit), test, ..DecideRequest::default() };
+        handle.decide("pay", request, DecideOptions::within(Duration::from_secs(20)))
+    };
+    for _ in 0..3 {
+        ask("panic-in-rules", false).await.unwrap_err();
+        ask("calm", true).await.unwrap();
+    }
+    let mut approved = 0;
+    for response in futures::future::join_all((0..16).map(|_| ask("calm", false))).await {
+        let decision: serde_json::Value = serde_json::from_slice(&response.unwrap().json).unwrap();
+        assert_eq!(decision["degraded"], json!([]));
+        approved += u32::from(decision["outcome"] == "approve");
+    }
+    assert_eq!(approved, 3);
+}

@@ -75,6 +75,7 @@ mod router;
 pub(crate) mod streams;
 mod triggers;
 mod watch;
+mod windows;
 
 pub(crate) use verdict_actors::clock::now;
 

@@ -29,7 +29,7 @@ use verdict_cluster::outbox::fetch_erasures;
 use verdict_cluster::service::ClusterService;
 use verdict_cluster::start::{self, OpenedNode};
 use verdict_cluster::windows::wait_for_windows;
-use verdict_cluster::{Agent, Cluster, enrolment};
+use verdict_cluster::{Agent, Cluster, enrolment, exact};
 use verdict_config::settings::Settings;
 use verdict_consensus::Log;
 
@@ -149,17 +149,27 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
     enrol_first_operator(&settings, &member).await?;
     supervise(runtime, maintain_metrics(prometheus)).await?;
 
+    exact::take_homes(runtime).await;
     gateway.set_ready();
     on_event(ready_event(runtime, server.address(), !settings.http.tls_certificate.is_empty()));
-    if !server.run(Arc::clone(&gateway), stop.clone()).await {
+    let serving = async {
+        let is_in_time = server.run(Arc::clone(&gateway), stop.clone()).await;
+        stop.cancel();
+        is_in_time
+    };
+    let moving = async {
+        stop.cancelled().await;
+        exact::move_homes(runtime).await;
+    };
+    if !tokio::join!(serving, moving).0 {
         tracing::warn!(
             "requests were still running at the end of node.drain_timeout_ms and were cut off"
         );
     }
-    stop.cancel();
     if let Some(operators) = operators {
         operators.stop().await;
     }
+    exact::leave_homes(runtime).await;
     cluster.deliver_last_events(runtime).await;
     cluster.step_down().await;
     leave.cancel();

@@ -23,6 +23,7 @@ pub mod enrolment;
 pub mod erasures;
 mod error;
 pub mod evidence;
+pub mod exact;
 mod experiment_checkpoint;
 pub mod experiment_results;
 pub mod exports;
@@ -61,6 +62,7 @@ mod test_node;
 pub mod token;
 pub mod topic;
 pub mod voter_regions;
+mod window_reports;
 pub mod windows;
 pub mod wire;
 

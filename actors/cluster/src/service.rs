@@ -21,6 +21,7 @@ use crate::decisions::DecisionRequest;
 use crate::enrolment::OperatorRequest;
 use crate::erasures::ErasureRequest;
 use crate::evidence::EvidenceRequest;
+use crate::exact::ExactRequest;
 use crate::exports::ExportRequest;
 use crate::homes::{RegionalRequest, RowRequest};
 use crate::learning::JobRequest;
@@ -44,6 +45,7 @@ const TOPICS: &[TopicRow] = &[
     row::<OperatorRequest>(),
     row::<ErasureRequest>(),
     row::<EvidenceRequest>(),
+    row::<ExactRequest>(),
     row::<ExportRequest>(),
     row::<JobRequest>(),
     row::<MemberRequest>(),

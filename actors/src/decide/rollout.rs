@@ -145,7 +145,8 @@ impl<'a> RolloutRequest<'a> {
         let mut pending = self.begin_sample(RolloutArm::Canary);
         challenger.timing.deadline = self.half_time();
         let begun = begin(&mut challenger, self.id, request.clone(), self.exposure.clone());
-        let first = challenger.attempt(self.keep_series(begun)).await;
+        let session = reserve(&mut challenger, &mut self.origin, begun).await;
+        let first = challenger.attempt(session).await;
         pending.result = Some(first.result.clone());
         if !first.result.error {
             if counts {
@@ -193,7 +194,7 @@ impl<'a> RolloutRequest<'a> {
         // The record of this request changes the windows, so the other flow reads them before it.
         let mut session = begin(&mut other, self.id, request.clone(), None).ok().map(|it| it.0);
         let begun = begin(&mut self.own, self.id, request, self.exposure.clone());
-        let own = self.keep_series(begun);
+        let own = reserve(&mut self.own, &mut self.origin, begun).await;
         if let (Some(session), Ok(own)) = (&mut session, &own) {
             session.share_windows(own);
         }
@@ -240,15 +241,9 @@ impl<'a> RolloutRequest<'a> {
         PendingSample { core, rollout, sample, arm, result: None, started: Instant::now() }
     }
 
-    fn keep_series(&mut self, begun: Begun) -> Result<Session, RuntimeError> {
-        let (session, series) = begun?;
-        self.origin.series = series;
-        Ok(session)
-    }
-
     async fn attempt_own(&mut self, request: DecideRequest) -> Attempt {
         let begun = begin(&mut self.own, self.id, request, self.exposure.clone());
-        let session = self.keep_series(begun);
+        let session = reserve(&mut self.own, &mut self.origin, begun).await;
         self.own.attempt(session).await
     }
 
@@ -285,4 +280,16 @@ fn begin(
     }
     let series = decision.read_windows(&mut session);
     Ok((session, series))
+}
+
+/// Keeps the series of a session whose decision may be recorded, and reserves its exact windows.
+async fn reserve(
+    decision: &mut Decision<'_>,
+    origin: &mut RecordOrigin,
+    begun: Begun,
+) -> Result<Session, RuntimeError> {
+    let (mut session, series) = begun?;
+    origin.series = series;
+    decision.read_exact(&mut session, origin).await;
+    Ok(session)
 }

@@ -155,14 +155,18 @@ impl JournalCore {
         Ok(Appended { position })
     }
 
+    /// Returns the latest time of an event that windows accept now.
+    pub fn latest_event_time(&self) -> TimestampMs {
+        let ahead = i64::try_from(self.options.window_ahead_ms_max).unwrap_or(i64::MAX);
+        TimestampMs(self.now().0.saturating_add(ahead))
+    }
+
     /// Returns one event for each series, without those that are too far ahead of the clock.
     pub fn window_events_of(&self, given: &[NewWindowEvent<'_>]) -> Vec<SeriesEvent> {
         if given.is_empty() {
             return Vec::new();
         }
-        let ahead = i64::try_from(self.options.window_ahead_ms_max).unwrap_or(i64::MAX);
-        let latest = TimestampMs(self.now().0.saturating_add(ahead));
-        let (events, refused) = events::events_of(&self.keys, given, latest);
+        let (events, refused) = events::events_of(&self.keys, given, self.latest_event_time());
         self.counts.events_refused.fetch_add(refused, Ordering::Relaxed);
         events
     }

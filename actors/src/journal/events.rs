@@ -198,6 +198,11 @@ fn decode_next(keys: &Keys, record: u128, rest: &mut &[u8]) -> Option<SeriesEven
 /// Bytes of a short value, without an allocation.
 pub type ValueBytes = SmallVec<[u8; 64]>;
 
+/// Returns the slot of a window's key, which determines its home.
+pub fn slot_of_key(key: &Value) -> verdict_windows::exact::Slot {
+    verdict_windows::exact::Slot::of_key(&canonical_bytes(key))
+}
+
 /// Returns equal bytes for equal values, however they are written: 1.50 is 1.5, and -0.0 is 0.0.
 pub fn canonical_bytes(value: &Value) -> ValueBytes {
     let mut bytes = ValueBytes::new();

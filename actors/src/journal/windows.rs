@@ -211,6 +211,12 @@ impl Journal {
         events::event_value(&self.core().keys, WindowMeasure::of(read.function), value)?.value()
     }
 
+    /// Returns the latest time of an event that windows accept now.
+    #[must_use]
+    pub fn latest_event_time(&self) -> TimestampMs {
+        self.core().latest_event_time()
+    }
+
     /// Returns the name that a series had before the node received the cluster's window key.
     #[must_use]
     pub fn legacy_series(&self, flow: &str, read: &WindowRead, key: &Value) -> SeriesId {

@@ -30,6 +30,10 @@ pub const CHALLENGER_PREFIX: &str = "challenger_";
 /// was away. Such a decision adds nothing to windows.
 pub const DECIDED_AGAIN: &str = "decided_again";
 
+/// The entry in `degraded` with which a node marks that an exact window had no confirmed value of its
+/// home.
+pub const WINDOWS_INEXACT: &str = "windows_inexact";
+
 /// Codes of one label, each with the name of its scheme.
 pub type CodePairs = Arc<Members<Arc<str>>>;
 

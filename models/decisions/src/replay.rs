@@ -17,7 +17,7 @@ use verdict_config::model::ModelScores;
 use verdict_config::{Code, Faults};
 use verdict_rules::Scratch;
 
-use crate::decision::{CHALLENGER_PREFIX, DECIDED_AGAIN, Decision, Detail};
+use crate::decision::{CHALLENGER_PREFIX, DECIDED_AGAIN, Decision, Detail, WINDOWS_INEXACT};
 use crate::flow::CompiledFlow;
 use crate::record::{DecisionRecord, StoredCall};
 use crate::session::{DecisionInputs, ModelCall, Session, Windows};
@@ -216,8 +216,9 @@ pub fn replay(
     decision.took_us = recorded["took_us"].as_u64().unwrap_or(0);
     decision.stale = recorded["stale"].as_bool().unwrap_or(false);
     let degraded = recorded["degraded"].as_array().into_iter().flatten().filter_map(Json::as_str);
-    let of_node =
-        degraded.filter(|entry| entry.starts_with(CHALLENGER_PREFIX) || *entry == DECIDED_AGAIN);
+    let of_node = degraded.filter(|entry| {
+        entry.starts_with(CHALLENGER_PREFIX) || [DECIDED_AGAIN, WINDOWS_INEXACT].contains(entry)
+    });
     decision.degraded.extend(of_node.map(Arc::from));
     let text =
         serde_json::to_vec(&decision).map_err(|error| ReplayError::Corrupted(error.to_string()))?;

@@ -19,6 +19,7 @@ mod conclude;
 mod control_group;
 mod ensembles;
 pub(crate) mod evidence;
+mod exact;
 mod exposures;
 mod features;
 mod hits;

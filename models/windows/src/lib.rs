@@ -28,6 +28,7 @@
 
 mod batch;
 mod event;
+pub mod exact;
 pub mod lag;
 pub mod link;
 mod marks;

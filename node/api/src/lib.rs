@@ -40,6 +40,7 @@ mod route;
 mod status;
 mod transfers;
 mod triggers;
+mod windows;
 
 pub use alerts::*;
 pub use authority::*;
@@ -66,6 +67,7 @@ pub use route::*;
 pub use status::*;
 pub use transfers::*;
 pub use triggers::*;
+pub use windows::*;
 
 /// Returns whether a flag of a request is off, so that it can be left out.
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "the signature that serde calls")]

@@ -59,6 +59,38 @@ pub struct MembersResponse {
     pub cluster: ClusterStatus,
     /// The rotation that replaces the key of a removed voter, until it is complete.
     pub rotation: Option<PendingRotation>,
+    /// Place, lag and homes of each member.
+    #[serde(default)]
+    pub members: Vec<MemberSummary>,
+}
+
+/// Place, lag and homes of a member.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MemberSummary {
+    /// Id of the node.
+    pub node_id: u64,
+    /// The region in effect: from the catalogue, or else from the node's settings.
+    pub region: String,
+    /// The zone in the region.
+    pub zone: String,
+    /// Entries of the log that the member lacks; `null` if that is unknown.
+    pub lag: Option<u64>,
+    /// Age of the member's windows on the responding node, in milliseconds; `null` if that node has
+    /// not caught up with the member since its start.
+    pub windows_lag_ms: Option<u64>,
+    /// The data whose home the member is.
+    pub homes: MemberHomes,
+}
+
+/// The data whose home a member is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MemberHomes {
+    /// Slots of exact windows, of 256 in each region; `null` if the member did not respond.
+    pub window_slots: Option<u32>,
+    /// Those of them whose decisions are exact now.
+    pub window_slots_exact: Option<u32>,
+    /// Shards of the units of experiments that name no regions.
+    pub unit_shards: u32,
 }
 
 /// A clock that differs from the newest time known to the node.
@@ -319,7 +351,7 @@ pub struct MemberParameters {
 pub const MEMBERS: Route = Route::get(
     "/v1/admin/members",
     "members",
-    "Lists the members and the state of each member's log, as seen by this node.",
+    "Lists the members with their place, lag and homes, as seen by this node.",
 )
 .role(Role::Viewer)
 .counted_as("/v1/admin")

@@ -32,6 +32,7 @@ pub mod rules;
 mod snooze;
 mod triggers;
 mod version;
+mod windows;
 
 /// Arguments of `admin`.
 #[derive(Debug, Args)]
@@ -109,9 +110,15 @@ enum AdminCommand {
     /// Manage the certificate authority that signs the certificates of nodes and operators.
     #[command(subcommand)]
     Authority(authority::AuthorityCommand),
-    /// Manage members of the cluster.
-    #[command(subcommand)]
-    Members(members::MembersCommand),
+    /// Show the members with region, zone, lag and homes, or manage them.
+    #[command(after_help = "Example: verdict admin members")]
+    Members {
+        #[command(subcommand)]
+        command: Option<members::MembersCommand>,
+    },
+    /// Show the windows of a key: the value by node with its lag, and the total.
+    #[command(after_help = "Example: verdict admin windows card-1 --flow payment")]
+    Windows(windows::WindowsArgs),
     /// Show the cluster's version, which rises after an upgrade of all members, or hold it.
     #[command(after_help = "Example: verdict admin version hold --why \"upgrade of Tuesday\"")]
     Version(version::VersionArgs),
@@ -211,7 +218,10 @@ pub fn run(arguments: &AdminArgs, output: &Output) -> CommandResult {
         C::Rollback(rollback) => history::rollback(rollback, client, output),
         C::Keys(command) => keys::run(command, client, output),
         C::Authority(command) => authority::run(command, client, output),
-        C::Members(command) => members::run(command, client, output),
+        C::Members { command } => {
+            members::run(command.as_ref().unwrap_or(&members::MembersCommand::List), client, output)
+        }
+        C::Windows(arguments) => windows::run(arguments, client, output),
         C::Version(asked) => version::run(asked, client, output),
         C::Drain { dry_run } => operations::drain(*dry_run, client, output),
         C::Restore(restore) => recovery::restore(restore, output),

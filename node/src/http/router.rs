@@ -63,6 +63,7 @@ pub(super) fn table() -> RouteTable {
         .add(&api::BACKUP, admin::backup)
         .add(&api::DIFFERENCES, admin::diff)
         .add(&api::RECOUNT, super::recounts::post)
+        .add(&api::KEY_WINDOWS, super::windows::post)
         .add(&api::ACTORS, admin::actors)
         .add(&api::BLOBS, admin::blobs)
         .add(&api::REFUSALS, admin::refusals)

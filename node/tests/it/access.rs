@@ -70,6 +70,7 @@ const MATRIX: &[(&str, &str, Access)] = &[
     ("post", "/v1/admin/tokens", WholeScope(Operator)),
     ("get", "/v1/admin/diff", role(Viewer)),
     ("post", "/v1/admin/recount", WholeScope(Viewer)),
+    ("post", "/v1/admin/windows", WholeScope(Operator)),
     ("get", "/v1/admin/actors", role(Viewer)),
     ("get", "/v1/admin/blobs", role(Viewer)),
     ("get", "/v1/admin/refusals", WholeScope(Operator)),

@@ -1,5 +1,7 @@
 //! Windows, placement and elections across nodes and regions, on real processes.
 
+#[path = "regions/exact.rs"]
+mod exact;
 #[path = "regions/exchange.rs"]
 mod exchange;
 #[path = "regions/language.rs"]

@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use serde::Deserialize;
 use verdict_admin::{MemberRequest, Request};
-use verdict_api::{IssuedToken, MemberSet, MembersResponse};
+use verdict_api::{IssuedToken, MemberHomes, MemberSet, MembersResponse};
 
 use super::changes::{self, WriteArgs};
 use super::operations;
@@ -14,7 +14,7 @@ use crate::output::{BAD, FAINT, GOOD, Output, as_text};
 /// Commands for the members of the cluster.
 #[derive(Debug, Subcommand)]
 pub enum MembersCommand {
-    /// List the members with the state of each member's log.
+    /// List the members with region, zone, lag of log and windows, and homes.
     #[command(after_help = "Example: verdict admin members list")]
     List,
     /// Issue a one-time token that lets a node join.
@@ -182,9 +182,41 @@ fn show_token(response: &Response, output: &Output) -> CommandResult {
 }
 
 fn list(client: &mut dyn Client, output: &Output) -> CommandResult {
-    client.call(&Request::Members {})?.show(output, |members: MembersResponse| {
-        operations::show_members(&members.cluster, output);
-    })
+    client.call(&Request::Members {})?.show(output, |members| show_members(&members, output))
+}
+
+fn show_members(MembersResponse { cluster, members, .. }: &MembersResponse, output: &Output) {
+    let unknown = || "-".to_owned();
+    let rows = cluster.peers.iter().map(|peer| {
+        let (member, attributes) = (&peer.member, &peer.member.attributes);
+        let role = if member.voter { "voter" } else { "learner" };
+        let leads = Some(member.node_id) == cluster.leader;
+        // An older node sends no summaries.
+        let summary = members.iter().find(|summary| summary.node_id == member.node_id);
+        let windows_lag_ms = summary.and_then(|summary| summary.windows_lag_ms);
+        vec![
+            member.node_id.to_string(),
+            if leads { output.styled(GOOD, "leader") } else { role.to_owned() },
+            summary.map_or(&attributes.region, |summary| &summary.region).clone(),
+            attributes.zone.clone(),
+            summary.and_then(|summary| summary.lag).map_or_else(unknown, |lag| lag.to_string()),
+            windows_lag_ms.map_or_else(unknown, |lag_ms| format!("{lag_ms} ms")),
+            summary.map_or_else(unknown, |summary| describe_homes(&summary.homes)),
+            attributes.http_address.clone(),
+            attributes.admin_address.clone(),
+        ]
+    });
+    let head = ["node", "role", "region", "zone", "lag", "windows lag", "homes", "http", "admin"];
+    output.table(&head, rows.collect());
+}
+
+fn describe_homes(homes: &MemberHomes) -> String {
+    let slots = match homes.window_slots.zip(homes.window_slots_exact) {
+        None => String::new(),
+        Some((all, exact)) if exact >= all => format!("{all} slots, "),
+        Some((all, exact)) => format!("{all} slots ({} inexact), ", all - exact),
+    };
+    format!("{slots}{} shards", homes.unit_shards)
 }
 
 #[cfg(test)]

@@ -2,8 +2,8 @@
 
 use verdict_admin::{Request, ResetTimeRequest};
 use verdict_api::{
-    Actor, ActorState, BlobDistribution, ClockStatus, ClusterStatus, DrainDryRun, LogLevelDryRun,
-    NodeStatus, RejectionReport, TimeResetResponse,
+    Actor, ActorState, BlobDistribution, ClockStatus, DrainDryRun, LogLevelDryRun, NodeStatus,
+    RejectionReport, TimeResetResponse,
 };
 
 use super::changes;
@@ -34,24 +34,6 @@ pub fn status(client: &mut dyn Client, output: &Output) -> CommandResult {
     let response = client.call(&Request::Status {})?;
     let title = node_name(&response);
     response.show(output, |status: NodeStatus| node_status::show(&title, &status, output))
-}
-
-/// Shows the members of a cluster.
-pub fn show_members(cluster: &ClusterStatus, output: &Output) {
-    let rows = cluster.peers.iter().map(|peer| {
-        let (member, attributes) = (&peer.member, &peer.member.attributes);
-        let role = if member.voter { "voter" } else { "learner" };
-        let leads = Some(member.node_id) == cluster.leader;
-        vec![
-            member.node_id.to_string(),
-            if leads { output.styled(GOOD, "leader") } else { role.to_owned() },
-            attributes.region.clone(),
-            attributes.http_address.clone(),
-            attributes.admin_address.clone(),
-            as_text(&peer.matched_index),
-        ]
-    });
-    output.table(&["node", "role", "region", "http", "admin", "log index"], rows.collect());
 }
 
 /// Drains and stops the node, or shows the effect.

@@ -34,7 +34,7 @@ fn action_of(verb: &str) -> HandlerResult<MemberAction> {
     })
 }
 
-/// Lists the members and the state of each member's log, as seen by this node.
+/// Lists the members with their place, lag and homes, as seen by this node.
 pub(in crate::http) async fn members(
     State(services): SharedServices,
     request: Request,
@@ -42,8 +42,9 @@ pub(in crate::http) async fn members(
     Query::read(&request).finish()?;
     let cluster = cluster(&services)?;
     let status = cluster.log().cluster().ok_or_else(|| Problem::of(Code::NotReady))?;
+    let members = cluster.member_summaries(&services.runtime, &status).await;
     let status = node_status::cluster_status(status);
-    json(&api::MembersResponse { cluster: status, rotation: cluster.current_rotation() })
+    json(&api::MembersResponse { cluster: status, rotation: cluster.current_rotation(), members })
 }
 
 /// Issues a one-time token that lets a node join.
@@ -168,6 +169,7 @@ async fn change_member(
             cluster.remove(node_id, origin).await?;
         }
         MemberAction::Drain => {
+            cluster.move_homes_of(runtime, node_id).await;
             cluster.secure_rows_of(runtime, node_id).await?;
             cluster.drain(node_id, origin).await?;
         }

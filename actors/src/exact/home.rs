@@ -1,0 +1,125 @@
+//! The home's side of exact windows: reading and adding in one step, and the claims of members.
+
+use std::time::Instant;
+
+use verdict_config::TimestampMs;
+use verdict_decisions::record::StoredValue;
+use verdict_rules::window::WindowReading;
+use verdict_windows::exact::{Claim, ClaimResponse, Provisional};
+use verdict_windows::{EventValue, Origin, Query, Ticket, WindowStore};
+
+use super::{ExactRead, ExactValues, ExactWindows, HomeState, Reservation};
+
+/// The most by which a home moves the end of a window past its own clock, in milliseconds.
+const CLOCK_SKEW_MS_MAX: i64 = 1_000;
+
+impl ExactWindows {
+    /// Reads the windows of a reservation and adds its events, in one step. The result has the lag 0
+    /// and knows nothing of silent members in other regions: the caller adds both.
+    pub(crate) fn read_and_add(
+        &self,
+        store: &WindowStore,
+        from: u64,
+        reservation: &Reservation,
+        now: TimestampMs,
+    ) -> ExactValues {
+        let home = &mut *self.home.lock();
+        let end = home.window_end(reservation, now);
+        let exact = home.claims.exact_slots(self.now_ms());
+        let mut found = ExactValues {
+            values: Vec::with_capacity(reservation.reads.len()),
+            is_exact: home.claims.is_member(from),
+            is_partial: false,
+            lag_ms: 0,
+        };
+        for read in &reservation.reads {
+            let reading = self.read(home, store, from, read, end);
+            found.is_exact &= exact.contains(read.slot);
+            found.is_partial |= !reading.complete;
+            found.values.push(reading.value.ok().as_ref().map(StoredValue::from));
+        }
+        for read in &reservation.reads {
+            let Some(addition) = &read.addition else { continue };
+            let (ticket, event) = (addition.ticket, (reservation.as_of, addition.value.clone()));
+            // A member in a new run may have recorded events that this home has not received.
+            let is_known_run = home.claims.run_of(from) == Some(ticket.run);
+            let is_added =
+                home.events.add(read.series, Provisional { origin: from, ticket, event });
+            if !(is_added && is_known_run) {
+                home.claims.withdraw(from);
+                found.is_exact = false;
+            }
+        }
+        found
+    }
+
+    /// Reads the parts of a series with the provisional events that they do not include yet.
+    fn read(
+        &self,
+        home: &mut HomeState,
+        store: &WindowStore,
+        from: u64,
+        read: &ExactRead,
+        as_of: TimestampMs,
+    ) -> WindowReading {
+        let ExactRead { series, span, function, result, .. } = *read;
+        let own = read.addition.as_ref().map(|addition| (from, addition.ticket));
+        store.read_with(Query { series, span, function, result, as_of }, |settled| {
+            home.events.remove(series, |origin, ticket| {
+                let origin = if origin == self.node { Origin::Own } else { Origin::Member(origin) };
+                settled(origin).is_some_and(|settled| settled.includes(ticket))
+            });
+            let events = home.events.of_series(series).iter();
+            events
+                .filter(|it| Some((it.origin, it.ticket)) != own && span.holds(as_of, it.event.0))
+                .map(|it| (it.event.0, it.event.1.as_ref().and_then(EventValue::value)))
+                .collect()
+        })
+    }
+
+    /// Takes a member's claim. This node has all events that the member recorded before `complete_at`.
+    pub fn receive_claim(
+        &self,
+        from: u64,
+        claim: Claim,
+        complete_at: Option<Instant>,
+    ) -> ClaimResponse {
+        let presence = self.router.lock().presence();
+        let (home, now_ms) = (&mut *self.home.lock(), self.now_ms());
+        let is_accepted = home.claims.receive(from, claim, now_ms);
+        // Times are rounded down, so only the millisecond before is surely complete.
+        let through_ms = complete_at.and_then(|at| self.milliseconds_at(at).checked_sub(1));
+        let through_ms = if from == self.node { Some(now_ms) } else { through_ms };
+        if let Some(oldest) =
+            through_ms.and_then(|through_ms| home.claims.confirm(from, through_ms))
+        {
+            home.events.remove_everywhere(|origin, ticket| {
+                origin == from && (ticket.run != oldest.run || ticket.number < oldest.number)
+            });
+        }
+        let is_confirmed = is_accepted && home.claims.is_confirmed(from);
+        ClaimResponse { run: self.run, now_ms, presence, is_confirmed }
+    }
+
+    /// Removes the provisional events of a member's failed decision.
+    pub fn receive_release(&self, from: u64, tickets: &[(u128, Ticket)]) {
+        let mut home = self.home.lock();
+        for (series, released) in tickets {
+            home.events.remove(*series, |origin, ticket| origin == from && ticket == *released);
+        }
+    }
+}
+
+impl HomeState {
+    /// Returns the time at which the windows of a reservation end. Requests overtake each other, and
+    /// clocks differ. A window that ended at the request's own time would miss events that the home has
+    /// already counted in the next bucket.
+    fn window_end(&mut self, reservation: &Reservation, now: TimestampMs) -> TimestampMs {
+        if !reservation.is_present {
+            return reservation.as_of;
+        }
+        let latest = TimestampMs(now.0.saturating_add(CLOCK_SKEW_MS_MAX));
+        self.newest = self.newest.max(reservation.as_of).min(latest);
+        self.newest.max(now).max(reservation.as_of)
+    }
+}

@@ -1,0 +1,61 @@
+//! The round trip to a home. It carries names of series, and never a key.
+
+use serde::{Deserialize, Serialize};
+use verdict_config::{FieldType, TimestampMs};
+use verdict_decisions::record::StoredValue;
+use verdict_rules::WindowFunction;
+use verdict_rules::window::WindowSpan;
+use verdict_windows::exact::Slot;
+use verdict_windows::{EventValue, Ticket};
+
+/// All exact windows of one request that have one home.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Reservation {
+    /// The flow.
+    pub flow: String,
+    /// The time of the decision.
+    pub as_of: TimestampMs,
+    /// Whether that is the time of the request's arrival, and not one that the client chose.
+    pub is_present: bool,
+    /// The windows.
+    pub reads: Vec<ExactRead>,
+}
+
+/// One window of a reservation.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ExactRead {
+    /// The slot of the key.
+    pub slot: Slot,
+    /// The name of the series.
+    pub series: u128,
+    /// The length of the window.
+    pub span: WindowSpan,
+    /// The function.
+    pub function: WindowFunction,
+    /// The type of the value.
+    pub result: FieldType,
+    /// The decision's own event. Reads of one series have the same. A test has none.
+    pub addition: Option<Addition>,
+}
+
+/// The event that a reservation adds.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Addition {
+    /// The origin's ticket.
+    pub ticket: Ticket,
+    /// The amount, token or last value; `None` for a count.
+    pub value: Option<EventValue>,
+}
+
+/// A home's response to a reservation.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ExactValues {
+    /// The values without the decision's own events, in the order of the reads.
+    pub values: Vec<Option<StoredValue>>,
+    /// Whether the home knows every event of its region in these windows.
+    pub is_exact: bool,
+    /// Whether a decision at the home would say `windows_partial`.
+    pub is_partial: bool,
+    /// The home's lag for the flow.
+    pub lag_ms: u64,
+}
