@@ -56,6 +56,7 @@ mod experiment_results;
 mod experiments;
 mod exposures;
 mod flag_events;
+mod imports;
 mod infer;
 mod models;
 mod monitoring;

@@ -29,6 +29,7 @@ pub mod experiment_results;
 pub mod exports;
 pub mod home;
 mod homes;
+mod imports;
 mod job_board;
 pub mod join;
 pub mod keys;

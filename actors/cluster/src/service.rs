@@ -24,6 +24,8 @@ use crate::evidence::EvidenceRequest;
 use crate::exact::ExactRequest;
 use crate::exports::ExportRequest;
 use crate::homes::{RegionalRequest, RowRequest};
+use crate::homes::RowRequest;
+use crate::imports::ImportRequest;
 use crate::learning::JobRequest;
 use crate::members::MemberRequest;
 use crate::monitoring::MonitoringRequest;
@@ -47,6 +49,7 @@ const TOPICS: &[TopicRow] = &[
     row::<EvidenceRequest>(),
     row::<ExactRequest>(),
     row::<ExportRequest>(),
+    row::<ImportRequest>(),
     row::<JobRequest>(),
     row::<MemberRequest>(),
     row::<MonitoringRequest>(),

@@ -218,7 +218,7 @@ fn request(
 
 /// Converts a CSV cell to the field's type. Invalid values stay strings, so that the flow reports
 /// the error.
-fn typed_value(field: &Field, value: &Json) -> Json {
+pub(super) fn typed_value(field: &Field, value: &Json) -> Json {
     let Some(text) = value.as_str() else { return value.clone() };
     let plain = text.trim();
     let is_number =
@@ -325,10 +325,10 @@ pub(super) fn alternatives(definition: &FlowDefinition) -> usize {
 
 /// Maximum number of attempts while a node is busy, and the pause between them.
 const ATTEMPTS_MAX: u32 = 20;
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Returns the first response with a status other than 429, or the last one.
-fn retry_while_busy(
+pub(super) fn retry_while_busy(
     mut send: impl FnMut() -> Result<ApiResponse, Failure>,
     pause: Duration,
 ) -> Result<ApiResponse, Failure> {

@@ -1,4 +1,6 @@
-//! The command `verdict import`: converts files of other systems to catalogue objects.
+//! The command `verdict import`: converts files of other systems to catalogue objects and events.
+
+mod events;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -30,6 +32,9 @@ pub enum ImportCommand {
     /// Import a flagd file into a catalogue folder or a node.
     #[command(after_help = FLAGD_HELP)]
     Flagd(FlagdArgs),
+    /// Add past events from a CSV or JSON lines file to the velocity windows of a flow.
+    #[command(after_help = events::HELP)]
+    Events(events::EventsArgs),
 }
 
 /// Arguments of `import flagd`.
@@ -55,6 +60,7 @@ pub struct FlagdArgs {
 pub fn run(command: &ImportCommand, output: &Output) -> CommandResult {
     match command {
         ImportCommand::Flagd(arguments) => import_flagd(arguments, output),
+        ImportCommand::Events(arguments) => events::import(arguments, output),
     }
 }
 

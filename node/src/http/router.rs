@@ -25,6 +25,7 @@ pub(super) fn table() -> RouteTable {
         .add(&api::INFER, infer::post_model)
         .add(&api::REPORT_OUTCOMES, outcomes::post_outcomes)
         .add(&api::ERASE_UNIT, outcomes::delete_unit)
+        .add(&api::IMPORT_EVENTS, super::imports::post)
         .add(&api::EXPERIMENT_RESULTS, experiment_results::results)
         .add(&api::EXPERIMENT_CHART, experiment_results::chart)
         .add(&api::EXPERIMENT_REPORT, experiment_results::report)

@@ -31,6 +31,7 @@ const MATRIX: &[(&str, &str, Access)] = &[
     ("post", "/v1/decisions/{key}", role(Decider)),
     ("post", "/v1/outcomes", role(Decider)),
     ("delete", "/v1/units/{key}", WholeScope(Operator)),
+    ("post", "/v1/events/{key}", role(Releaser)),
     ("get", "/v1/monitoring", role(Viewer)),
     ("get", "/v1/models/{name}/monitoring", role(Viewer)),
     ("get", "/v1/flows/{name}/monitoring", role(Viewer)),
@@ -119,6 +120,7 @@ fn path_of(route: &str) -> String {
         "/v1/admin/members/{key}" => "/v1/admin/members/3:promote".to_owned(),
         "/v1/experiments/{key}" => "/v1/experiments/e:start".to_owned(),
         "/v1/flows/{name}/monitoring" => "/v1/flows/payment/monitoring".to_owned(),
+        "/v1/events/{key}" => "/v1/events/payment".to_owned(),
         "/v1/decisions/{key}" => "/v1/decisions/payment".to_owned(),
         _ => route.split('/').map(segment).collect::<Vec<_>>().join("/"),
     }
