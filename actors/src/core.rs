@@ -15,6 +15,7 @@ use crate::admission::Gate;
 use crate::blobs::BlobStore;
 use crate::catalogue::{Overlay, ServedRollout};
 use crate::error::RuntimeError;
+use crate::filling::Filling;
 use crate::inference::{BreakerOptions, Inference};
 use crate::monitor::Monitor;
 use crate::monitoring::Monitoring;
@@ -29,7 +30,6 @@ use crate::shadow_queue::ShadowQueue;
 use crate::spawn::Spawner;
 use crate::supervisor::{SupervisorMessage, TreeEntry};
 use crate::tallies::Tallies;
-use crate::window_ages::WindowAges;
 use crate::window_peers::WindowPeers;
 
 /// Options that requests read.
@@ -70,8 +70,8 @@ pub(crate) struct RuntimeCore {
     pub recording: Recording,
     pub exact: Arc<crate::exact::ExactWindows>,
     pub tallies: Tallies,
-    pub ages: Arc<WindowAges>,
     pub window_peers: Arc<WindowPeers>,
+    pub filling: Arc<Filling>,
     pub log: Arc<dyn Log>,
     pub blobs: BlobStore,
     pub staging: Staging,

@@ -31,6 +31,7 @@ use std::time::Instant;
 use futures::FutureExt;
 use tracing::Instrument;
 use verdict_config::TimestampMs;
+use verdict_config::definition::RecordMode;
 use verdict_decisions::decision::{DECIDED_AGAIN, WINDOWS_INEXACT};
 use verdict_decisions::{
     BeginOptions, CompletedDecision, DecideRequest, Features, ModelCall, RulesError, RulesFailure,
@@ -299,12 +300,11 @@ impl<'a> Decision<'a> {
         let started = Instant::now();
         let peers = &self.core.window_peers;
         let horizon = peers.horizon(self.state, &self.served.flow, session.as_of());
+        let before = self.core.filling.before_read(self.state, self.served, session);
         let ReadWindows { values, series, complete } = self.core.recording.read_windows(session);
         let (lag_ms, lacks_member) = horizon.map_or((0, false), |horizon| peers.judge(horizon));
         session.set_windows(values, lag_ms);
-        let has_new_window =
-            self.served.windows.get().is_some_and(|windows| windows.is_partial(session));
-        if has_new_window || lacks_member || !complete {
+        if self.core.filling.is_partial(before) || lacks_member || !complete {
             session.mark_windows_partial();
         }
         self.durations.windows = Some(started.elapsed());
@@ -371,9 +371,9 @@ impl<'a> Decision<'a> {
     async fn record(
         &mut self,
         id: DecisionId,
-        decided: CompletedDecision,
+        mut decided: CompletedDecision,
         features: &Features,
-        origin: RecordOrigin,
+        mut origin: RecordOrigin,
     ) -> Result<SerializedDecision, RuntimeError> {
         let started = Instant::now();
         let took_us = self.timing.microseconds_until(started);
@@ -381,11 +381,22 @@ impl<'a> Decision<'a> {
             took_us,
             unit_events: &self.unit_events(id, &decided, features, took_us),
             stale: self.core.is_stale(),
-            mode: self.served.flow.record_mode(),
             lease: self.served.lease.get().map(Arc::as_ref),
             cluster_version: self.core.log.catalogue().version(),
         };
-        let recorded = self.core.recording.append(id, decided, origin, options).await?;
+        let (recorded, appended) = {
+            let plan = self.core.filling.plan();
+            if !origin.request.as_ref().is_some_and(RequestGuard::is_repeat) {
+                plan.complete_events(&decided.record, &mut decided.window_events);
+            }
+            if plan.has_renamed_since(self.timing.received) {
+                origin.series.clear();
+            }
+            self.core.recording.append(id, decided, origin, options)?
+        };
+        if self.served.flow.record_mode() == RecordMode::Durable {
+            self.core.recording.journal.synced(appended).await?;
+        }
         let ended = Instant::now();
         self.durations.journal = ended - started;
         self.durations.total = ended - self.timing.received;

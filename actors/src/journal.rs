@@ -38,6 +38,7 @@ mod lookup;
 mod maintenance;
 mod options;
 mod outcomes;
+mod past;
 mod places;
 mod query;
 mod record;
@@ -80,7 +81,9 @@ pub use options::{
     Clock, CorruptedRange, JournalOptions, JournalRecovery, JournalStatus, MayExpire,
 };
 pub(crate) use outcomes::KnownOutcome;
+pub(crate) use past::PastEvents;
 pub use places::{PAGE_ROWS_MAX, Place};
+pub(crate) use query::IMPORT_PREFIX;
 pub use query::{FLAG_PREFIX, Hit, Page, SearchQuery};
 pub use record::{
     Appended, NewOutcome, NewRecord, NewWindowEvent, OutcomeState, OutcomeTarget, RequestGuard,
@@ -119,7 +122,7 @@ pub(crate) fn content_hash(bytes: &[u8]) -> u128 {
     u128::from_le_bytes(half)
 }
 
-fn request_hash(flow: &str, request_id: &str) -> u128 {
+pub(crate) fn request_hash(flow: &str, request_id: &str) -> u128 {
     let parts = [&(flow.len() as u64).to_le_bytes(), flow.as_bytes(), request_id.as_bytes()];
     content_hash(&parts.concat())
 }

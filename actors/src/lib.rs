@@ -21,6 +21,7 @@ mod decide;
 mod descriptions;
 mod error;
 pub mod exact;
+mod filling;
 mod handle;
 pub mod inference;
 pub mod journal;
@@ -30,6 +31,7 @@ pub mod monitor;
 pub mod monitoring;
 pub mod observation;
 pub mod outbox;
+mod pace;
 pub mod placement;
 pub mod pool;
 pub mod publisher;
@@ -51,10 +53,11 @@ pub use decide::Timing;
 pub use descriptions::describe_metrics;
 pub use error::{RuntimeError, StartError};
 pub use handle::{
-    CopyProgress, DecideOptions, EventPage, EventQuery, Explained, ExportPage, ExportedRecord,
-    ExposurePage, Handle, HomesOfDecisions, Inferred, ModelContributions, NewOutcomeInput,
-    NodeBlobs, NodeReadiness, PreparedOutcome, Proposal, Proposed, Readiness, ReplayReport,
-    Rollback, RowError, RuntimeStatus, Snapshot, WindowParts, sets,
+    CopyProgress, DecideOptions, EventImport, EventMark, EventPage, EventQuery, Explained,
+    ExportPage, ExportedRecord, ExposurePage, Handle, HomesOfDecisions, ImportResult, Inferred,
+    KnownEvents, ModelContributions, NewOutcomeInput, NodeBlobs, NodeReadiness, PastEvent,
+    PreparedOutcome, Proposal, Proposed, Readiness, ReplayReport, Rollback, RowError,
+    RuntimeStatus, Snapshot, WindowParts, sets,
 };
 pub use recording::DecisionResponse;
 pub use runtime::{Runtime, RuntimeOptions, StartReport};

@@ -33,13 +33,13 @@ use crate::catalogue::{
     CatalogueObjects, CompileOptions, LastCompiled, ObjectFault, ObjectFinding, ServedRollouts,
     compile, is_compiled,
 };
+use crate::filling::Filling;
 use crate::inference::Inference;
 use crate::readiness::Staging;
 use crate::recording::Recording;
 use crate::serving::{FINDINGS_MAX, PublisherStatus, Serving, ServingState};
 use crate::spawn::{Spawner, catch_panic};
 use crate::supervisor::{ChildSpec, LoopResult, RestartPolicy, TreeEntry};
-use crate::window_ages::WindowAges;
 
 /// Interval between garbage collections of the blob store.
 const GARBAGE_INTERVAL: Duration = Duration::from_secs(300);
@@ -66,8 +66,8 @@ pub struct Publisher {
     pub blobs: BlobStore,
     /// Models that are loaded for future changes.
     pub staging: Staging,
-    /// Start times of the windows.
-    pub(crate) ages: Arc<WindowAges>,
+    /// The filling of new windows.
+    pub(crate) filling: Arc<Filling>,
     /// The journal, which stores each flow before it is served.
     pub(crate) recording: Recording,
     /// The log. Its range limits garbage collection.
@@ -239,10 +239,11 @@ impl Publisher {
             catalogue_revision: catalogue.revision(),
             ..(*self.serving.status()).clone()
         };
-        self.serving.set_status(PublisherStatus {
+        let unfinished = PublisherStatus {
             faults: vec![fault_of_publisher("the publication did not come to an end")],
             ..status.clone()
-        });
+        };
+        self.serving.set_status(unfinished.clone());
         // A leader compiled this catalogue before it was committed.
         let last = self.compiled.get().filter(|last| last.revision >= before.revision);
         let last = before.rollouts.find_adopted(&objects).or(last);
@@ -279,7 +280,15 @@ impl Publisher {
         self.staging.release(&retained);
         retained.extend(self.staging.retained(Instant::now()));
         self.compiled.record_served(&state);
-        self.ages.observe(&state, crate::clock::now());
+        if self.filling.prepare(&state) && !is_urgent(catalogue, before.revision) {
+            // The node is ready while it waits.
+            self.serving.set_status(PublisherStatus { faults: Vec::new(), ..status.clone() });
+            // A later change may be a rollback or a kill switch.
+            let is_overtaken = || self.catalogue.borrow().revision() > catalogue.revision();
+            self.filling.wait_for_members(&state, &before, is_overtaken);
+            self.serving.set_status(unfinished);
+        }
+        self.filling.observe(&state);
         // A change of flags alone stores nothing and has no findings.
         if !Arc::ptr_eq(&state.flows, &before.flows) {
             self.recording.store_flows(&state);
@@ -360,6 +369,15 @@ fn warm<'a>(
         }
     }
     unavailable
+}
+
+/// Returns whether the changes after a revision must not wait for new windows: a rollback, a step of
+/// a rollout, or several changes at once, of which the later ones would wait for the first.
+fn is_urgent(catalogue: &Catalogue, served: u64) -> bool {
+    let mut entries = catalogue.history_entries().take_while(|it| it.head.revision > served);
+    catalogue.revision() > served.saturating_add(1)
+        || entries
+            .any(|it| it.head.restores.is_some() || it.object.kind == ObjectKind::RolloutState)
 }
 
 /// Returns the findings that block changes of a state's objects, as many as fit into a status.

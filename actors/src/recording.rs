@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 use verdict_config::Value;
-use verdict_config::definition::RecordMode;
 use verdict_consensus::ContentHash;
 use verdict_decisions::{
     CompiledFlow, CompletedDecision, DecisionRecord, OpenRecord, SerializedDecision, Session,
@@ -23,8 +22,8 @@ use crate::catalogue::ServingState;
 use crate::error::RuntimeError;
 use crate::journal::flows::{FlowLease, NewFlow};
 use crate::journal::{
-    DecisionId, Journal, JournalError, KeyWindows, NewRecord, NewWindowEvent, RequestGuard,
-    Reservation, Sensitive, SeriesId, StoredRecord,
+    Appended, DecisionId, Journal, JournalError, KeyWindows, NewRecord, NewWindowEvent,
+    RequestGuard, Reservation, Sensitive, SeriesId, StoredRecord,
 };
 
 /// The first cluster version with compact records. Below it, a node may return to a program that
@@ -57,8 +56,6 @@ pub(crate) struct RecordOptions<'a> {
     pub took_us: u64,
     /// Whether the node may have missed newer changes.
     pub stale: bool,
-    /// Required durability of the record before the response.
-    pub mode: RecordMode,
     /// The flow in the journal's store; `None` if it could not be stored.
     pub lease: Option<&'a FlowLease>,
     /// The cluster's version, which limits the format of the record.
@@ -197,16 +194,16 @@ impl Recording {
         }
     }
 
-    /// Writes a decision's record and counts its window events once. Returns when the record is as
-    /// durable as the flow requires before the response.
-    pub(crate) async fn append(
+    /// Writes a decision's record and counts its window events once. The record then survives a
+    /// crash of the process.
+    pub(crate) fn append(
         &self,
         id: DecisionId,
         mut decided: CompletedDecision,
         origin: RecordOrigin,
         options: RecordOptions<'_>,
-    ) -> Result<SerializedDecision, RuntimeError> {
-        let RecordOptions { took_us, stale, mode, lease, cluster_version, unit_events } = options;
+    ) -> Result<(SerializedDecision, Appended), RuntimeError> {
+        let RecordOptions { took_us, stale, lease, cluster_version, unit_events } = options;
         let RecordOrigin { request, series, tickets } = origin;
         let unit = decided.unit.take();
         let window_events = std::mem::take(&mut decided.window_events);
@@ -249,10 +246,7 @@ impl Recording {
         if let Some(lease) = lease {
             self.journal.retain_flow(lease);
         }
-        if mode == RecordMode::Durable {
-            self.journal.synced(appended).await?;
-        }
-        Ok(sealed)
+        Ok((sealed, appended))
     }
 
     /// Reads a record by its id. Blocking.

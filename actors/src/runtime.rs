@@ -14,7 +14,8 @@ use crate::catalogue::LastCompiled;
 use crate::core::{CoreOptions, RuntimeCore, StaleCheck};
 use crate::error::StartError;
 use crate::exact::ExactWindows;
-use crate::handle::Handle;
+use crate::filling::Filling;
+use crate::handle::{Handle, filling_child};
 use crate::inference::{
     BlobLoader, BreakerOptions, Inference, InferenceOptions, LaneOptions, ModelLoader,
 };
@@ -30,7 +31,6 @@ use crate::recording::Recording;
 use crate::serving::Serving;
 use crate::spawn::Spawner;
 use crate::supervisor::{Supervisor, TreeEntry};
-use crate::window_ages::WindowAges;
 use crate::window_peers::WindowPeers;
 
 /// Maximum cached states that were rebuilt for replay.
@@ -188,15 +188,13 @@ impl Runtime {
                 ));
             }
         };
-        let Prepared { options, journal, recovery, blobs, inference, serving, ages, monitor } =
+        let Prepared { options, journal, recovery, blobs, inference, serving, filling, monitor } =
             prepared;
         let rules = Pool::new(PoolOptions {
             name: "rules",
             workers: workers_or_cores(options.rules_workers),
             jobs_max: options.rules_queue_max.max(1),
         });
-        let folder = options.data_dir.join("journal");
-        let window_peers = Arc::new(WindowPeers::open(&folder, options.windows));
         let staging = Staging::default();
         let publisher = Publisher {
             staging: staging.clone(),
@@ -204,7 +202,7 @@ impl Runtime {
             serving: serving.clone(),
             inference: inference.clone(),
             blobs: blobs.clone(),
-            ages: Arc::clone(&ages),
+            filling: Arc::clone(&filling),
             recording: Recording { journal: journal.clone() },
             node_id: options.node_id.into(),
             region: options.region.clone().unwrap_or_default(),
@@ -255,8 +253,8 @@ impl Runtime {
             rules,
             inference,
             recording: Recording { journal },
-            ages,
-            window_peers,
+            window_peers: Arc::clone(&filling.peers),
+            filling: Arc::clone(&filling),
             log: options.log,
             blobs,
             gate: Gate::default(),
@@ -274,9 +272,12 @@ impl Runtime {
         // A slow model in shadow leaves half of the cores to the champion.
         let workers = (workers_or_cores(options.inference.small.threads) / 2).max(1);
         let shadow = crate::decide::shadow_child(&core, workers);
+        let filler = filling_child(&core);
         let handle = Handle::new(core);
         // The supervisor retries a start that fails.
         drop(handle.supervise(shadow).await);
+        drop(handle.supervise(filler).await);
+        filling.wait_for_own_parts().await;
         Ok((handle, StartReport { journal: recovery }))
     }
 }
@@ -295,7 +296,7 @@ struct Prepared {
     blobs: BlobStore,
     inference: Inference,
     serving: Serving,
-    ages: Arc<WindowAges>,
+    filling: Arc<Filling>,
     monitor: Arc<Monitor>,
 }
 
@@ -321,8 +322,8 @@ fn prepare(options: RuntimeOptions) -> Result<Prepared, StartError> {
     let serving =
         Publisher::first_state(&catalogue, &inference, options.rule_limits, &options.compiled)
             .map_err(StartError::Catalogue)?;
-    let ages = Arc::new(WindowAges::open(&options.data_dir.join("journal"), journal.clone()));
-    ages.observe(&serving.state(), crate::clock::now());
+    let window_peers = Arc::new(WindowPeers::open(journal.folder(), options.windows));
+    let filling = Arc::new(Filling::open(journal.clone(), window_peers, &serving.state()));
     Recording { journal: journal.clone() }.store_first_flows(&serving.state());
     let sources = Sources {
         node_id: options.node_id,
@@ -331,7 +332,7 @@ fn prepare(options: RuntimeOptions) -> Result<Prepared, StartError> {
         log: Arc::clone(&options.log),
     };
     let monitor = Monitor::open(&options.data_dir.join("monitoring"), &options.monitoring, sources);
-    Ok(Prepared { options, journal, recovery, blobs, inference, serving, ages, monitor })
+    Ok(Prepared { options, journal, recovery, blobs, inference, serving, filling, monitor })
 }
 
 fn open_journal(

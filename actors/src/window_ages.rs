@@ -1,4 +1,4 @@
-//! Start times of this node's velocity windows.
+//! Start times of this node's velocity windows, until it has the cluster's window key and fills them.
 //!
 //! A window that a flow had from its start has counted all of the flow's decisions. A window that a
 //! change adds later has not. Until it has counted for its full length, responses say
@@ -198,8 +198,13 @@ impl WindowAges {
         if new.is_empty() || !self.has_decided(flow.name()) { Vec::new() } else { new }
     }
 
+    /// Returns the time since which a window has counted; `i64::MIN` if it has from the beginning.
+    pub(crate) fn counted_since(&self, flow: &CompiledFlow, read: &WindowRead) -> Option<i64> {
+        self.known.lock().since.get(flow.name().as_ref())?.get(&series_text(flow, read)).copied()
+    }
+
     /// Returns whether the journal has a decision of a flow that windows count.
-    fn has_decided(&self, flow: &str) -> bool {
+    pub(crate) fn has_decided(&self, flow: &str) -> bool {
         let mut query =
             SearchQuery { flow: Some(flow.to_owned()), limit: 1, ..SearchQuery::default() };
         for _ in 0..PAGES_MAX {

@@ -14,7 +14,7 @@ use verdict_decisions::{CompiledFlow, DecisionRecord, WindowEvent};
 use verdict_experiments::event::OutcomeEvent;
 use verdict_experiments::label::Label;
 
-use crate::journal::{DecisionId, Journal, JournalError, LabelTarget};
+use crate::journal::{DecisionId, Journal, JournalError, LabelTarget, NewWindowEvent};
 
 /// The events that one value of a decision's label adds to windows.
 #[derive(Debug)]
@@ -24,6 +24,16 @@ pub(crate) struct LabelEvents {
     /// The position of the outcome that brought the value.
     pub outcome: usize,
     pub events: Vec<WindowEvent>,
+}
+
+impl LabelEvents {
+    /// Writes and counts the events, unless the journal has a frame with their id. Blocking.
+    pub(crate) fn append(&self, journal: &Journal, flow: &str) -> Result<(), JournalError> {
+        let events: Vec<NewWindowEvent<'_>> = (self.events.iter())
+            .map(|event| NewWindowEvent::of(journal.series(flow, &event.read, &event.key), event))
+            .collect();
+        journal.append_window_events(self.once, flow, &events).map(drop)
+    }
 }
 
 /// An outcome of a decision, with the time of its observation.

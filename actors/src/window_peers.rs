@@ -87,6 +87,7 @@ pub struct WindowPeers {
     settings: WindowsSettings,
     started: Instant,
     roster: ArcSwap<Vec<WindowPeer>>,
+    roster_version: AtomicU64,
     departures: DepartureFile,
     /// Whether there is no other member, and no removed one.
     is_alone: AtomicBool,
@@ -108,6 +109,7 @@ impl WindowPeers {
             settings,
             started: Instant::now(),
             roster: ArcSwap::default(),
+            roster_version: AtomicU64::new(0),
             is_alone: AtomicBool::new(departures.list.load().is_empty()),
             departures,
             recorded: Notify::new(),
@@ -133,6 +135,11 @@ impl WindowPeers {
         self.roster.load_full()
     }
 
+    /// Returns a number that changes after the roster does.
+    pub(crate) fn roster_version(&self) -> u64 {
+        self.roster_version.load(Ordering::Acquire)
+    }
+
     /// Replaces the other members. Those that stay keep their lag.
     pub fn set_roster<'a>(&self, others: impl Iterator<Item = &'a PlacedMember>) {
         let known = self.roster.load();
@@ -147,6 +154,7 @@ impl WindowPeers {
         let roster: Vec<WindowPeer> = others.map(peer).collect();
         let is_alone = roster.is_empty() && self.departures.list.load().is_empty();
         self.roster.store(Arc::new(roster));
+        self.roster_version.fetch_add(1, Ordering::Release);
         self.is_alone.store(is_alone, Ordering::Release);
     }
 

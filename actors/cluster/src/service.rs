@@ -24,7 +24,6 @@ use crate::evidence::EvidenceRequest;
 use crate::exact::ExactRequest;
 use crate::exports::ExportRequest;
 use crate::homes::{RegionalRequest, RowRequest};
-use crate::homes::RowRequest;
 use crate::imports::ImportRequest;
 use crate::learning::JobRequest;
 use crate::members::MemberRequest;

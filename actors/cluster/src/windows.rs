@@ -172,6 +172,7 @@ pub async fn wait_for_windows(cluster: &Cluster, runtime: &Handle, stop: &Cancel
             "the windows of some members have not arrived yet: decisions say windows_partial"
         );
     }
+    stop.run_until_cancelled(runtime.wait_for_filling()).await;
 }
 
 fn has_started(cluster: &Cluster, runtime: &Handle) -> bool {

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
+use arc_swap::ArcSwapOption;
 use verdict_config::definition::{ExperimentDefinition, allows_region};
 use verdict_config::flags::FlagSet;
 use verdict_config::{EvaluationVersion, ObjectId, ObjectKind, OrderedMap, TimestampMs};
@@ -158,6 +159,8 @@ pub struct ServedFlow {
     pub(crate) tests: OnceLock<Arc<[RuleSetTests]>>,
     /// Times until which its windows are incomplete; set when the flow is first served.
     pub(crate) windows: OnceLock<FlowWindows>,
+    /// The same times once the node fills windows, with the versions that they were computed from.
+    pub(crate) coverage: ArcSwapOption<([u64; 3], FlowWindows)>,
     /// The objects that it was compiled from. They compile to the same flow without any other.
     pub(crate) sources: Vec<Arc<Object>>,
     /// Its lease in the journal's flow store; set once it is stored there.
@@ -172,7 +175,8 @@ impl ServedFlow {
         sources: Vec<Arc<Object>>,
     ) -> Self {
         let (tests, windows, lease) = (OnceLock::new(), OnceLock::new(), OnceLock::new());
-        Self { flow: Arc::new(flow), key, rule_set_keys, sources, tests, windows, lease }
+        let coverage = ArcSwapOption::empty();
+        Self { flow: Arc::new(flow), key, rule_set_keys, sources, tests, windows, coverage, lease }
     }
 
     /// Returns whether another version of the flow counts in the same series.

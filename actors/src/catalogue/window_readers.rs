@@ -21,12 +21,6 @@ pub(super) fn readers_of(flows: &BTreeMap<String, Arc<ServedFlow>>) -> WindowRea
 }
 
 impl ServingState {
-    /// Returns the flows with a window that counts `flow`, also those of live rollouts' overlays.
-    pub(crate) fn window_readers(&self, flow: &str) -> Vec<Arc<CompiledFlow>> {
-        let own = self.readers.get(flow).into_iter().flatten().cloned();
-        own.chain(self.overlay_readers(flow)).collect()
-    }
-
     fn overlay_readers(&self, flow: &str) -> impl Iterator<Item = Arc<CompiledFlow>> {
         let overlays = self.rollouts.live.iter().filter_map(|rollout| rollout.other_flow());
         let overlays =

@@ -26,8 +26,8 @@ use crate::error::RuntimeError;
 use crate::inference::Inference;
 use crate::serving::ServingState;
 
-/// Timeout until an applied change is served.
-const SERVED_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout until an applied change is served. It exceeds the default of `windows.fill_wait_ms`.
+const SERVED_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Maximum time since the last contact with a leader or a majority for which a change set is
 /// proposed without first asking for a leader.
@@ -334,12 +334,9 @@ fn young_windows(
         let is_unchanged =
             serving.flows.get(name).is_some_and(|before| Arc::ptr_eq(before, served));
         let Ok(object) = ObjectName::new(ObjectKind::Flow, name.as_str()) else { continue };
-        let young = if is_unchanged { Vec::new() } else { core.ages.young_windows(&served.flow) };
-        for text in young {
-            let message = format!(
-                "{text} is new to a flow that has decided before: it counts from the publication on, \
-                 and answers say windows_partial until it is as old as it is long"
-            );
+        let young =
+            if is_unchanged { Vec::new() } else { core.filling.findings(&served.flow, serving) };
+        for message in young {
             let object = ObjectId { kind: ObjectKind::Flow, name: object.clone() };
             findings.push(ObjectFinding::new(object, "windows_partial", "rules".into(), message));
         }

@@ -14,7 +14,6 @@ mod backfill;
 mod extraction;
 mod file;
 mod gathering;
-mod pace;
 mod pages;
 mod query;
 mod selection;

@@ -149,9 +149,10 @@ impl Handle {
     #[must_use]
     pub fn status(&self) -> RuntimeStatus {
         let journal = self.core.recording.journal.status();
+        let of_windows = self.core.filling.warnings(&self.serving());
         RuntimeStatus {
             readiness: self.readiness(),
-            warnings: journal.short_retention().into_iter().collect(),
+            warnings: journal.short_retention().into_iter().chain(of_windows).collect(),
             requests_running: self.core.gate.running(),
             publisher: (*self.core.serving.status()).clone(),
             log: self.core.log.status(),

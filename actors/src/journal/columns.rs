@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use verdict_config::TimestampMs;
 use verdict_config::definition::Outcome;
 
-use super::query::{FLAG_PREFIX, Hit, SearchQuery};
+use super::query::{FLAG_PREFIX, Hit, IMPORT_PREFIX, SearchQuery};
 use super::{DecisionId, head::RecordHead};
 
 /// Number of a name that did not fit into the segment's list of names.
@@ -88,8 +88,8 @@ impl Columns {
         self.names.get(usize::from(number)).cloned().unwrap_or_default()
     }
 
-    fn is_exposure(&self, row: &Row) -> bool {
-        self.names.get(usize::from(row.flow)).is_some_and(|name| name.starts_with(FLAG_PREFIX))
+    fn has_prefix(&self, row: &Row, prefix: &str) -> bool {
+        self.names.get(usize::from(row.flow)).is_some_and(|name| name.starts_with(prefix))
     }
 
     fn reasons_of(&self, row: &Row) -> &[u16] {
@@ -124,7 +124,8 @@ impl Columns {
                 && query.until.is_none_or(|until| row.at_ms < until.0)
                 && (query.include_test || !row.test)
                 && reason.is_none_or(|reason| self.reasons_of(row).contains(&reason))
-                && self.is_exposure(row) == query.exposures;
+                && self.has_prefix(row, FLAG_PREFIX) == query.exposures
+                && !self.has_prefix(row, IMPORT_PREFIX);
             if fits {
                 hits.push(self.hit(row));
             }

@@ -27,7 +27,7 @@ impl Place {
         Self(segment << 32 | offset as u64)
     }
 
-    const fn segment(self) -> u64 {
+    pub(super) const fn segment(self) -> u64 {
         self.0 >> 32
     }
 
@@ -81,7 +81,7 @@ impl Journal {
         Place::new(first.or(segments.first()).map_or(0, |segment| segment.number), 0)
     }
 
-    fn first_segment(&self, range: &Range<Place>) -> Option<Arc<Segment>> {
+    pub(super) fn first_segment(&self, range: &Range<Place>) -> Option<Arc<Segment>> {
         let segments = self.core().segments.read();
         let first = segments.partition_point(|segment| segment.number < range.start.segment());
         let is_inside = |segment: &&Arc<Segment>| segment.number <= range.end.segment();
@@ -103,13 +103,22 @@ impl Journal {
         flow: &str,
         range: &Range<Place>,
     ) -> Result<PlacePage<Row>, JournalError> {
+        self.records_in(&[flow], range)
+    }
+
+    /// Returns the first page of the records of some flows in a range, without tests.
+    pub(crate) fn records_in(
+        &self,
+        flows: &[&str],
+        range: &Range<Place>,
+    ) -> Result<PlacePage<Row>, JournalError> {
         let Some(segment) = self.first_segment(range) else {
             return Ok(PlacePage { rows: Vec::new(), next: range.end });
         };
         let page = |columns: &Columns| {
-            let flow = columns.number_of(flow);
+            let flows: Vec<_> = flows.iter().filter_map(|flow| columns.number_of(flow)).collect();
             PlacePage::of(segment.number, &columns.rows, |row| row.offset, range)
-                .select(|row| (Some(row.flow) == flow && !row.test).then_some(row))
+                .select(|row| (flows.contains(&row.flow) && !row.test).then_some(row))
         };
         Ok(match &*segment.index.read() {
             SegmentIndex::Live(index) => page(&index.columns),

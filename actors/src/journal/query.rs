@@ -7,6 +7,8 @@ use super::DecisionId;
 
 /// The start of the `flow` of an exposure record; the flag's key follows. No flow has such a name.
 pub const FLAG_PREFIX: &str = "flag:";
+/// The start of the flow's name in the record of an imported event. No search finds such a record.
+pub(crate) const IMPORT_PREFIX: &str = "import:";
 
 /// A search query. Absent parts match everything.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

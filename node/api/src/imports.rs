@@ -24,7 +24,8 @@ pub struct ImportRequest {
     #[schemars(length(max = 1_000))]
     pub events: Vec<ImportedEvent>,
     /// States that imports and journals together have every event of the flow from this time until
-    /// now. It ends `windows_partial` for the windows that count the flow now.
+    /// now. It ends `windows_partial` for the windows that count the flow now. It has no effect if
+    /// an event of the request is rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "TimestampMs")]
     pub complete_from: Option<TimestampMs>,
@@ -46,7 +47,7 @@ pub struct ImportedEvent {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Outcome")]
     pub outcome: Option<Outcome>,
-    /// The label that came later, as the `value` of a reported outcome.
+    /// The label that came later, `positive` or `negative`, a boolean, or 1 or 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<Json>,
     /// Time of the label; the time of the event if absent.
@@ -64,8 +65,6 @@ pub struct ImportResponse {
     pub uncounted: u64,
     /// Events that a member had already.
     pub repeated: u64,
-    /// Events that were left out, because they are older than the longest possible window.
-    pub too_old: u64,
     /// Stored events that are not older than a member's first recorded decision of the flow. If
     /// Verdict decided these requests too, they now count twice.
     pub overlapping: u64,

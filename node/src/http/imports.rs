@@ -46,7 +46,6 @@ pub(super) async fn post(
         imported: result.imported,
         uncounted: result.uncounted,
         repeated: result.repeated,
-        too_old: result.too_old,
         overlapping: result.overlapping,
         rejected: rejected.collect(),
     })

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::{Value as Json, json};
 
 use crate::fixture::FILES;
-use crate::process::{Node, eventually};
+use crate::process::Node;
 
 /// Copies a folder with all its contents.
 pub fn copy(from: &Path, to: &Path) {
@@ -79,7 +79,7 @@ fn each_flow_of_the_demo_uses_its_models() {
 }
 
 #[test]
-fn a_window_that_a_change_adds_is_partial_for_as_long_as_it_is() {
+fn a_window_that_a_change_adds_is_filled_before_it_is_served() {
     let node = Node::start(FILES);
     let pay = || {
         let body = json!({"input": {"card": "c-1", "amount": 5, "country": "DE"}});
@@ -97,16 +97,17 @@ fn a_window_that_a_change_adds_is_partial_for_as_long_as_it_is() {
     };
     let stored = node.get("/v1/objects/rule_set/payment").json();
     let mut set = stored["body"].clone();
-    set["rules"].as_array_mut().expect("rules").push(json!({"id": "sum_of_a_moment",
-        "when": "window_sum(\"2s\", card, amount) > 1000000", "then": {"points": 1}}));
+    set["rules"].as_array_mut().expect("rules").push(json!({"id": "sum_of_the_past",
+        "when": "window_sum(\"2h\", card, amount) == 30", "then": {"outcome": "block"}}));
     let mut change = body(&set.to_string());
     let dry = node.post("/v1/changes", &change);
     assert_eq!(dry.status, 200, "{dry:?}");
-    assert!(dry.text.contains("windows_partial"), "a dry run names the new window: {}", dry.text);
+    assert!(!dry.text.contains("windows_partial"), "the journal has everything: {}", dry.text);
     assert_eq!(pay(), complete, "a dry run changes nothing");
     change["dry_run"] = json!(false);
     let done = node.post("/v1/changes", &change);
     assert_eq!(done.status, 200, "{done:?}");
-    assert_eq!(pay(), (json!(["windows_partial"]), json!(true)));
-    eventually(pay, |seen| *seen == complete);
+    let body = json!({"input": {"card": "c-1", "amount": 5, "country": "DE"}});
+    let answer = node.post("/v1/decisions/payment", &body).json();
+    assert_eq!((&answer["outcome"], &answer["degraded"]), (&json!("block"), &json!([])));
 }

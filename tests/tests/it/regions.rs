@@ -4,6 +4,8 @@
 mod exact;
 #[path = "regions/exchange.rs"]
 mod exchange;
+#[path = "regions/fill.rs"]
+mod fill;
 #[path = "regions/language.rs"]
 mod language;
 #[path = "regions/placement.rs"]

@@ -10,7 +10,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use rand::Rng;
 use sha2::{Digest, Sha256};
-use verdict_actors::{Handle, RuntimeError};
+use verdict_actors::Handle;
 use verdict_consensus::{Log, REGIONS_SINCE};
 
 use super::{WindowRequest, WindowResponse};
@@ -133,12 +133,11 @@ impl Duty for KeepWindowKey {
             (Search::Lost, Some(term)) => create(cluster, term, agreed).await?,
             (Search::Lost | Search::Open, _) => return Ok(again),
         };
-        let (exchange, journal) = (&cluster.inner.windows, runtime.window_journal().clone());
+        let exchange = &cluster.inner.windows;
         *exchange.proposed_key.lock() = Some(key);
         // Batches under another key say nothing about the new series.
         runtime.window_peers().reset_lags();
-        let installed = exchange.run_blocking(move || journal.install_window_key(key)).await?;
-        installed.map_err(RuntimeError::from)?;
+        runtime.install_window_key(key).await?;
         *exchange.proposed_key.lock() = None;
         exchange.member_returned.notify_waiters();
         Ok(Next::Period)

@@ -11,8 +11,8 @@ use verdict_experiments::event::TextHash;
 
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
-use crate::journal::{DecisionId, NewWindowEvent};
-use crate::serving::ServingState;
+use crate::filling::Plan;
+use crate::journal::DecisionId;
 use crate::window_labels::{TimedOutcome, label_events, stored_outcomes};
 
 /// New outcomes that may change a label, by decision and in the order of their request.
@@ -20,11 +20,10 @@ pub(super) type NewOutcomes = BTreeMap<DecisionId, Vec<TimedOutcome>>;
 
 /// Selects the outcomes that name a decision, and whose label a window counts.
 pub(super) fn select_counted(
-    state: &ServingState,
+    plan: &Plan,
     outcomes: impl Iterator<Item = TimedOutcome>,
 ) -> NewOutcomes {
-    let names: Vec<TextHash> =
-        state.outcomes_of_windows().keys().map(|it| TextHash::new(it)).collect();
+    let names: Vec<TextHash> = plan.label_outcomes().map(TextHash::new).collect();
     let mut selected = NewOutcomes::new();
     for (at, outcome) in outcomes.filter(|(_, outcome)| names.contains(&outcome.name)) {
         if let Some(id) = outcome.decision {
@@ -37,9 +36,8 @@ pub(super) fn select_counted(
 /// Writes the window events of the labels that new outcomes bring. They become durable together
 /// with the outcomes. Blocking.
 pub(super) fn count_labels(core: &RuntimeCore, outcomes: NewOutcomes) -> Result<(), RuntimeError> {
-    let state = core.serving.state();
     for (id, new) in outcomes {
-        match count_label(core, &state, id, new) {
+        match count_label(core, id, new) {
             // No retry would repair the record, and an error would block the sender's outbox.
             Err(error) if error.code() == Code::StateDamaged => count_uncounted("corrupted"),
             result => result?,
@@ -50,7 +48,6 @@ pub(super) fn count_labels(core: &RuntimeCore, outcomes: NewOutcomes) -> Result<
 
 fn count_label(
     core: &RuntimeCore,
-    state: &ServingState,
     id: DecisionId,
     new: Vec<TimedOutcome>,
 ) -> Result<(), RuntimeError> {
@@ -59,7 +56,7 @@ fn count_label(
         count_uncounted("record_absent");
         return Ok(());
     };
-    let readers = state.window_readers(&stored.flow);
+    let readers = core.filling.plan().readers_of(&stored.flow);
     let counts_labels = readers.iter().any(|it| it.counted_label(&stored.flow).is_some());
     if !counts_labels || stored.test || stored.is_exposure() {
         return Ok(());
@@ -74,18 +71,9 @@ fn count_label(
     outcomes.extend(new);
     let labels = label_events(&readers, id, &record, &outcomes);
     for label in labels.iter().filter(|label| label.outcome >= first_new) {
-        let events: Vec<NewWindowEvent<'_>> = label
-            .events
-            .iter()
-            .map(|event| NewWindowEvent {
-                read: &event.read,
-                series: journal.series(&stored.flow, &event.read, &event.key),
-                value: event.value.as_ref(),
-                at: event.at,
-                settled: None,
-            })
-            .collect();
-        journal.append_window_events(label.once, &stored.flow, &events)?;
+        // The window key must not change between the naming of the series and their frame.
+        let _plan = core.filling.plan();
+        label.append(journal, &stored.flow)?;
     }
     Ok(())
 }

@@ -109,13 +109,23 @@ impl Handle {
     ) -> Result<Vec<OutcomeState>, RuntimeError> {
         let _admitted = self.admit()?;
         let new = outcomes.iter().filter(|one| one.state == OutcomeState::Recorded);
-        let counted = labels::select_counted(&self.serving(), new.filter_map(|one| one.timed));
+        let (filling, timed) = (&self.core.filling, new.filter_map(|one| one.timed));
+        let plan_version = filling.plan_version();
+        let counted = labels::select_counted(&filling.plan(), timed);
         if !counted.is_empty() {
             self.blocking("outcomes", move |core| labels::count_labels(core, counted)).await?;
         }
         let outcomes =
             outcomes.into_iter().map(|one| NewOutcome { events: one.events, ..one.outcome });
-        Ok(self.core.recording.journal.record_outcomes(outcomes.collect()).await?)
+        let states = self.core.recording.journal.record_outcomes(outcomes.collect()).await;
+        if filling.plan_version() != plan_version {
+            let refill = |core: &crate::core::RuntimeCore| {
+                core.filling.refill_labels();
+                Ok(())
+            };
+            self.blocking("outcomes", refill).await?;
+        }
+        Ok(states?)
     }
 
     fn prepare_outcome(

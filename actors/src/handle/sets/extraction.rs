@@ -15,7 +15,6 @@ use verdict_experiments::label::Label;
 use verdict_learning::set::SetRow;
 use verdict_rules::WindowRead;
 
-use super::pace::Pace;
 use super::pages::{DecisionEvents, DraftRow, Page, PageRequest};
 use super::query::{check_field, is_window};
 use super::{LeftOut, SetError};
@@ -24,6 +23,7 @@ use crate::error::RuntimeError;
 use crate::handle::recorded_flow::flow_of;
 use crate::journal::{DecisionId, Place, PlacedOutcome, StoredRecord};
 use crate::labels::{OutcomeReader, Outcomes, Subject, Truth};
+use crate::pace::Pace;
 use crate::recording::record_error;
 
 /// A page ends after this time, far below the timeout of a request between nodes.

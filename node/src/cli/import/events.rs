@@ -52,7 +52,7 @@ pub struct EventsArgs {
     /// Column with the outcome, such as approve or decline; default: outcome.
     #[arg(long, value_name = "COLUMN")]
     outcome: Option<String>,
-    /// Column with the label that came later; default: label.
+    /// Column with the label that came later, such as 1 or 0; default: label.
     #[arg(long, value_name = "COLUMN")]
     label: Option<String>,
     /// Column with the time of the label; default: labelled_at, else the time of the event.
@@ -73,7 +73,6 @@ struct Report {
     imported: u64,
     uncounted: u64,
     repeated: u64,
-    too_old: u64,
     overlapping: u64,
     rejected: u64,
     ignored_columns: BTreeSet<String>,
@@ -135,7 +134,6 @@ impl Import {
         self.report.imported += response.imported;
         self.report.uncounted += response.uncounted;
         self.report.repeated += response.repeated;
-        self.report.too_old += response.too_old;
         self.report.overlapping += response.overlapping;
         self.report.complete_from = complete_from;
         for rejected in response.rejected {
@@ -154,7 +152,9 @@ pub fn import(arguments: &EventsArgs, output: &Output) -> CommandResult {
     let mut reader = RowReader::open(&arguments.file)?;
     let flow = arguments.flow.clone().or_else(|| reader.first_text("flow"));
     let flow = flow.ok_or_else(|| {
-        Failure::new("the flow of the events is unknown: name it with --flow, or in a column `flow`")
+        Failure::new(
+            "the flow of the events is unknown: name it with --flow, or in a column `flow`",
+        )
     })?;
     let mut client = arguments.target.connect()?;
     let definition: FlowDefinition =
@@ -211,15 +211,15 @@ fn print_report(report: &Report, arguments: &EventsArgs, output: &Output) {
         output.json(report);
         return;
     }
-    let Report { flow, rows, imported, uncounted, repeated, too_old, rejected, .. } = report;
+    let Report { flow, rows, imported, uncounted, repeated, rejected, .. } = report;
     output.faults(&report.faults);
     output.print(format!(
-        "Rows: {rows}. Imported into {flow}: {imported}, imported before: {repeated}, older than 90 \
-         days: {too_old}, rejected: {rejected}."
+        "Rows: {rows}. Imported into {flow}: {imported}, imported before: {repeated}, rejected: {rejected}."
     ));
     if !report.ignored_columns.is_empty() {
         let names: Vec<&str> = report.ignored_columns.iter().map(String::as_str).collect();
-        output.warn(format!("ignored columns, which are no fields of {flow}: {}", names.join(", ")));
+        output
+            .warn(format!("ignored columns, which are no fields of {flow}: {}", names.join(", ")));
     }
     if *uncounted > 0 {
         output.note(format!(

@@ -190,9 +190,12 @@ impl Converter {
             None => Ok((!definition.fields.contains_key(default)).then(|| default.to_owned())),
         };
         let found = ["as_of", "at", "time", "timestamp"].into_iter().find(|name| has(name));
-        let time = arguments.time.clone().or_else(|| found.map(str::to_owned)).ok_or_else(|| {
-            Failure::new(format!("{file} has no column `as_of`: name one of {listed} with --time"))
-        })?;
+        let time =
+            arguments.time.clone().or_else(|| found.map(str::to_owned)).ok_or_else(|| {
+                Failure::new(format!(
+                    "{file} has no column `as_of`: name one of {listed} with --time"
+                ))
+            })?;
         choose(&arguments.time, "")?;
         if !definition.fields.keys().any(|name| has(name)) {
             let fields: Vec<&str> = definition.fields.keys().map(String::as_str).collect();
@@ -238,10 +241,11 @@ impl Converter {
         };
         let other_flow = row.get("flow").map(as_text).filter(|flow| *flow != self.flow);
         if let Some(other) = other_flow.filter(|_| !self.definition.fields.contains_key("flow")) {
-            let message = format!("the row is of the flow {}: import it apart", quote_excerpt(&other));
+            let message =
+                format!("the row is of the flow {}: import it apart", quote_excerpt(&other));
             return Err(Fault::new(Code::InvalidValue, "flow", message));
         }
-        let at = read_time((&self.time, row.get(&self.time).unwrap_or(&Json::from(""))))?;
+        let at = read_time((self.time.as_str(), row.get(&self.time).unwrap_or(&Json::from(""))))?;
         let outcome = cell(&self.outcome).map(|(name, value)| {
             serde_json::from_value(as_text(value).trim().to_lowercase().into()).map_err(|_| {
                 let message = format!(
@@ -253,7 +257,7 @@ impl Converter {
         });
         let (outcome, labelled_at) =
             (outcome.transpose()?, cell(&self.label_time).map(read_time).transpose()?);
-        let label = cell(&self.label).map(|(_, value)| read_label(value));
+        let label = cell(&self.label).map(|(_, value)| value.clone());
         let typed = self.definition.fields.iter().filter_map(|(name, field)| {
             Some((name.clone(), typed_value(field, row.get(name)?))).filter(|it| !it.1.is_null())
         });
@@ -283,10 +287,4 @@ impl Converter {
 fn read_time((column, value): (&str, &Json)) -> Result<TimestampMs, Fault> {
     let time = TimestampMs::parse(as_text(value).trim());
     time.map_err(|message| Fault::new(Code::InvalidValue, column, message))
-}
-
-/// Returns a cell as the value of a reported outcome: a boolean, a number, or else a text.
-fn read_label(value: &Json) -> Json {
-    let parsed = value.as_str().and_then(|text| serde_json::from_str::<Json>(text).ok());
-    parsed.filter(|it| it.is_boolean() || it.is_number()).unwrap_or_else(|| value.clone())
 }

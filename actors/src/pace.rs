@@ -15,7 +15,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(10);
 
 /// The current slice of a reader.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Pace {
+pub(crate) struct Pace {
     began: Instant,
     /// The journal's number of records at the end of the slice before.
     records: u64,
@@ -23,12 +23,12 @@ pub(super) struct Pace {
 
 impl Pace {
     /// Begins the first slice.
-    pub(super) const fn new(now: Instant, records: u64) -> Self {
+    pub(crate) const fn new(now: Instant, records: u64) -> Self {
         Self { began: now, records }
     }
 
     /// Returns the pause that is due. The caller must call [`Self::resume`] after it.
-    pub(super) fn pause_due(&mut self, now: Instant, records: u64) -> Option<Duration> {
+    pub(crate) fn pause_due(&mut self, now: Instant, records: u64) -> Option<Duration> {
         let worked = now.saturating_duration_since(self.began);
         if worked < SLICE {
             return None;
@@ -38,7 +38,7 @@ impl Pace {
     }
 
     /// Begins the slice after a pause. The decisions of the pause count for this slice.
-    pub(super) const fn resume(&mut self, now: Instant) {
+    pub(crate) const fn resume(&mut self, now: Instant) {
         self.began = now;
     }
 }

@@ -1,0 +1,87 @@
+//! The steps of the worker. Windows take turns, so that a long one does not hold up a short one.
+
+use std::sync::atomic::Ordering;
+
+use super::book::Book;
+use super::coverage::{self, coverage_of};
+use super::plan::Counter;
+use super::scan::{Job, Scan, Scanned, Sources};
+use super::{Filling, report};
+use crate::error::RuntimeError;
+
+impl Filling {
+    /// Adopts the statements of members. If `is_due`, also looks for old names. Blocking.
+    pub(crate) fn keep_up(&self, is_due: bool) {
+        let known = &mut *self.known.lock();
+        let Some(book) = &mut known.book else { return };
+        for peer in self.peers.roster().iter() {
+            for (id, part) in coverage_of(&self.journal, Some(peer.node_id)) {
+                part.statement.into_iter().for_each(|statement| book.adopt(id, statement));
+            }
+        }
+        if is_due {
+            self.find_old_names(book);
+        }
+        if is_due || !book.is_stored() {
+            self.announce(book);
+        }
+    }
+
+    fn find_old_names(&self, book: &mut Book) {
+        if self.has_old_names.load(Ordering::Acquire) || book.has_old_names() {
+            self.has_old_names.store(book.find_old_names(&self.journal), Ordering::Release);
+        }
+    }
+
+    /// Fills a part of one gap. Returns whether it has changed a series. Blocking.
+    pub(crate) fn step(&self, sources: Sources<'_>) -> Result<bool, RuntimeError> {
+        let mut turn = self.turn.lock();
+        let Some(job) = self.next_job(&mut turn) else { return Ok(false) };
+        let Scanned { past, next, losses, records } = Scan::new(sources, &job).run()?;
+        let known = &mut *self.known.lock();
+        let Some(book) = &mut known.book else { return Ok(false) };
+        for (counter, loss) in job.counters.iter().zip(losses) {
+            let cursor = book.progress.entry(counter.id).or_default();
+            cursor.filled = next;
+            loss.into_iter().for_each(|loss| loss.raise(&mut cursor.loss));
+            *book.records.entry(counter.id).or_default() += records;
+        }
+        let has_added = !past.is_empty();
+        self.journal.add_past(&job.flow, past, Some(coverage::encode(&book.progress)));
+        if next >= job.range.end {
+            self.find_old_names(book);
+            self.announce(book);
+            job.counters.iter().for_each(|counter| report::log_end(book, counter));
+        }
+        Ok(has_added)
+    }
+
+    /// Returns the gap of the window after `last`, with all windows that need the same records.
+    fn next_job(&self, last: &mut u64) -> Option<Job> {
+        let (known, plan) = (self.known.lock(), self.plan.read());
+        let job = known.book.as_ref().and_then(|book| {
+            let in_turn = plan.counters.range(last.saturating_add(1)..).chain(&plan.counters);
+            let mut open = in_turn.filter_map(|(id, it)| Some((it, book.next_gap(*id)?)));
+            let (first, range) = open.next()?;
+            *last = first.id;
+            let is_alike = |other: &&Counter| {
+                other.flow() == first.flow()
+                    && other.read.window_ms == first.read.window_ms
+                    && other.read.counts_labels() == first.read.counts_labels()
+                    && book.next_gap(other.id).as_ref() == Some(&range)
+            };
+            Some(Job {
+                flow: first.flow().to_owned(),
+                counters: plan.counters.values().filter(is_alike).cloned().collect(),
+                readers: plan.readers_of(first.flow()),
+                window_ms: first.read.window_ms,
+                counts_labels: first.read.counts_labels(),
+                flow_start: book.ledger.flows.get(first.flow()).map(|it| it.place),
+                carries: book.ledger.carries,
+                range,
+            })
+        });
+        self.is_busy.store(job.is_some(), Ordering::SeqCst);
+        job
+    }
+}

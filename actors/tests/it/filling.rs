@@ -1,0 +1,349 @@
+//! Tests of filling on one node: new windows, the seam with live counting, crashes, losses, imports
+//! and the carry-over to a window key.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use serde_json::{Value as Json, json};
+use tempfile::TempDir;
+use verdict_actors::journal::SearchQuery;
+use verdict_actors::{EventImport, Handle, PastEvent, Proposed, Runtime, RuntimeOptions};
+use verdict_config::{ObjectKind, TimestampMs, Value};
+use verdict_consensus::{Catalogue, MemoryLog};
+use verdict_decisions::DecideRequest;
+
+use crate::support::{TIMEOUT, decide, json_of, now, payment_flow, propose, put, request, until};
+
+const KEY: [u8; 32] = [7; 32];
+const COUNT: &str = r#"window_count("1h", card)"#;
+const DAY_COUNT: &str = r#"window_count("24h", card)"#;
+const SUM: &str = r#"window_sum("1h", card, amount)"#;
+const HOLDERS: &str = r#"window_distinct("1h", card, holder)"#;
+
+type Adjust = fn(&mut RuntimeOptions);
+
+/// A runtime with the flow `payment`.
+struct Node {
+    handle: Handle,
+    folder: TempDir,
+    adjust: Adjust,
+}
+
+fn defaults(_: &mut RuntimeOptions) {}
+
+fn without_waiting(options: &mut RuntimeOptions) {
+    options.windows.fill_wait_ms = 0;
+}
+
+fn short_journal(options: &mut RuntimeOptions) {
+    (options.journal.segment_bytes, options.journal.bytes_max) = (64 << 10, 128 << 10);
+}
+
+fn copy_folder(from: &Path, to: &Path) {
+    std::fs::create_dir_all(to).unwrap();
+    for entry in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
+        if entry.path().is_dir() {
+            copy_folder(&entry.path(), &to.join(entry.file_name()));
+        } else if let Ok(bytes) = std::fs::read(entry.path()) {
+            std::fs::write(to.join(entry.file_name()), bytes).unwrap();
+        }
+    }
+}
+
+impl Node {
+    async fn open(folder: TempDir, catalogue: Arc<Catalogue>, adjust: Adjust) -> Self {
+        let log = Arc::new(MemoryLog::new(catalogue, now));
+        let mut options = RuntimeOptions::new(folder.path(), log);
+        options.windows.fill_wait_ms = 60_000;
+        adjust(&mut options);
+        Self { handle: Runtime::start(options).await.unwrap().0, folder, adjust }
+    }
+
+    async fn without_key(adjust: Adjust, windows: &[&str]) -> Self {
+        let node = Self::open(tempfile::tempdir().unwrap(), Arc::default(), adjust).await;
+        node.change(&payment_flow(), windows).await;
+        node
+    }
+
+    async fn start(adjust: Adjust, windows: &[&str]) -> Self {
+        let node = Self::without_key(adjust, windows).await;
+        node.install(KEY).await;
+        node
+    }
+
+    async fn install(&self, key: [u8; 32]) {
+        self.handle.install_window_key(key).await.unwrap();
+        self.handle.wait_for_filling().await;
+    }
+
+    /// Starts a second node on the files as they are, which is what `kill -9` leaves.
+    async fn crashed(&self) -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        copy_folder(self.folder.path(), folder.path());
+        Self::open(folder, self.handle.log().catalogue(), self.adjust).await
+    }
+
+    async fn change(&self, flow: &Json, windows: &[&str]) -> Proposed {
+        let rules = windows.iter().enumerate().map(|(number, window)| {
+            json!({"id": format!("r{number}"), "when": format!("{window} > 1000000"), "then": {"points": 1}})
+        });
+        let set = json!({"rule_set": "payment_risk", "flow": "payment", "rules": rules.collect::<Vec<_>>()});
+        let changes = vec![
+            put(ObjectKind::Flow, "payment", flow),
+            put(ObjectKind::RuleSet, "payment_risk", &set),
+        ];
+        let id = format!("change-{}", self.handle.log().catalogue().revision());
+        propose(&self.handle, &id, changes).await.unwrap()
+    }
+
+    async fn read(&self, windows: &[&str]) -> Proposed {
+        self.change(&payment_flow(), windows).await
+    }
+
+    async fn pay(&self, card: &str, times: u32) {
+        for number in 0..times {
+            let input = json!({"card": card, "amount": 2, "holder": format!("h{}", number % 3)});
+            decide(&self.handle, "payment", request(input)).await.unwrap();
+        }
+    }
+
+    /// Makes a test decision, and returns whether its windows are partial.
+    async fn is_partial(&self, card: &str) -> bool {
+        let test = DecideRequest { test: true, ..request(json!({"card": card, "amount": 1})) };
+        json_of(&decide(&self.handle, "payment", test).await.unwrap())["windows"]["partial"] == true
+    }
+
+    fn value(&self, window: &str, card: &str) -> f64 {
+        let (state, journal) = (self.handle.serving(), self.handle.window_journal());
+        let read = state.flows["payment"].flow.find_window(window).unwrap();
+        let reading = journal.read_window("payment", read, &Value::Text(card.into()), now());
+        reading.unwrap().value.unwrap().as_f64().unwrap()
+    }
+
+    /// Returns the warnings of the status about windows.
+    fn warnings(&self) -> String {
+        let warnings = self.handle.status().warnings.into_iter();
+        warnings.filter(|warning| warning.starts_with("window_")).collect()
+    }
+
+    async fn wait_until_filled(&self) {
+        until("the fill ends", || !self.warnings().contains("being filled")).await;
+    }
+
+    /// Decides other cards until retention has dropped everything before.
+    async fn outlast_journal(&self) {
+        let dropped = || self.handle.status().journal.segments_dropped;
+        let enough = dropped() + self.handle.status().journal.segments;
+        while dropped() < enough {
+            self.pay("other", 20).await;
+        }
+    }
+
+    async fn import(&self, events: Vec<PastEvent>, complete_from: Option<TimestampMs>) -> [u64; 3] {
+        let import = EventImport { flow: "payment".to_owned(), events, complete_from };
+        let result = self.handle.import_events(import, Vec::new()).await.unwrap();
+        [result.imported, result.repeated, result.rejected.len() as u64]
+    }
+}
+
+fn past(id: &str, at: TimestampMs, input: Json) -> PastEvent {
+    PastEvent { id: id.to_owned(), at, input: request(input).input, ..PastEvent::default() }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_window_is_complete_when_its_change_takes_effect_and_when_it_returns() {
+    let node = Node::start(defaults, &[COUNT]).await;
+    node.pay("a", 300).await;
+    let added = node.read(&[COUNT, SUM, HOLDERS]).await;
+    assert!(added.check.findings.iter().all(|found| found.kind != "windows_partial"));
+    assert_eq!([COUNT, SUM, HOLDERS].map(|window| node.value(window, "a")), [300.0, 600.0, 3.0]);
+    assert!(!node.is_partial("a").await);
+
+    node.pay("a", 5).await;
+    node.read(&[DAY_COUNT]).await;
+    node.pay("a", 5).await;
+    node.read(&[COUNT, SUM]).await;
+    let crashed = node.crashed().await;
+    for node in [&node, &crashed] {
+        assert_eq!([COUNT, SUM].map(|window| node.value(window, "a")), [310.0, 620.0]);
+        assert!(!node.is_partial("a").await, "{}", node.warnings());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn decisions_in_flight_count_once_in_windows_that_come_and_go() {
+    let node = Node::start(without_waiting, &[COUNT]).await;
+    let (stop, handle) = (Arc::new(AtomicBool::new(false)), node.handle.clone());
+    let is_stopped = Arc::clone(&stop);
+    let mut payers = tokio::task::JoinSet::new();
+    // A batch keeps one serving state for all its requests.
+    payers.spawn(async move {
+        while !is_stopped.load(Ordering::Relaxed) {
+            let batch = (0..40).map(|_| Ok(request(json!({"card": "a", "amount": 2})))).collect();
+            let options = verdict_actors::DecideOptions::within(TIMEOUT);
+            let results = handle.decide_batch("payment", batch, options).await.unwrap();
+            assert!(results.iter().all(Result::is_ok));
+        }
+    });
+    for _ in 0..6 {
+        node.read(&[COUNT, DAY_COUNT]).await;
+        node.pay("b", 3).await;
+        node.read(&[COUNT, SUM]).await;
+        node.pay("b", 3).await;
+    }
+    node.read(&[COUNT, SUM, DAY_COUNT]).await;
+    stop.store(true, Ordering::Relaxed);
+    payers.join_all().await;
+    node.wait_until_filled().await;
+    let count = node.value(COUNT, "a");
+    assert!(count >= 40.0);
+    assert_eq!([DAY_COUNT, SUM].map(|window| node.value(window, "a")), [count, 2.0 * count]);
+    assert!(!node.is_partial("a").await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_crash_at_any_step_of_a_fill_loses_and_doubles_nothing() {
+    let node = Node::start(without_waiting, &[COUNT]).await;
+    node.pay("a", 1_500).await;
+    node.read(&[COUNT, SUM]).await;
+    let mut folders = Vec::new();
+    for with_checkpoint in [false, true, true, true] {
+        if with_checkpoint {
+            node.handle.window_journal().checkpoint_windows().unwrap();
+        }
+        let (is_partial, sum) = (node.is_partial("a").await, node.value(SUM, "a"));
+        assert!(is_partial || sum == 3_000.0, "{sum} is not marked");
+        folders.push(tempfile::tempdir().unwrap());
+        copy_folder(node.folder.path(), folders.last().unwrap().path());
+    }
+    // Also without the ledger, and with a corrupted checkpoint.
+    std::fs::write(folders[2].path().join("journal/windows.gaps"), "{").unwrap();
+    std::fs::write(folders[3].path().join("journal/windows.checkpoint"), "x").unwrap();
+    for folder in folders {
+        let crashed = Node::open(folder, node.handle.log().catalogue(), defaults).await;
+        assert_eq!([COUNT, SUM].map(|window| crashed.value(window, "a")), [1_500.0, 3_000.0]);
+        assert!(!crashed.is_partial("a").await);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_window_that_lacks_a_field_or_an_erased_value_stays_partial_and_is_reported() {
+    let node = Node::start(defaults, &[COUNT]).await;
+    node.pay("a", 3).await;
+    node.pay("b", 3).await;
+    node.handle.erase_unit("b").await.unwrap();
+    node.read(&[SUM]).await;
+    assert!(!node.is_partial("a").await, "the sum needs no sensitive field");
+    node.read(&[HOLDERS]).await;
+    assert!(node.is_partial("a").await);
+    assert!(node.warnings().contains("erased"), "{}", node.warnings());
+
+    let mut flow = payment_flow();
+    flow["fields"]["fee"] = json!({"type": "int"});
+    let added = node.change(&flow, &[r#"window_sum("1h", card, fee)"#]).await;
+    assert!(added.check.findings.iter().any(|found| found.message.contains("field fee")));
+    let crashed = node.crashed().await;
+    for node in [&node, &crashed] {
+        assert!(node.is_partial("a").await);
+        assert!(node.warnings().contains("the field fee did not exist"), "{}", node.warnings());
+    }
+    let as_of = Some(TimestampMs(now().0 + 3_600_000));
+    let later = DecideRequest { as_of, test: true, ..request(json!({"card": "a", "amount": 1})) };
+    let answer = json_of(&decide(&node.handle, "payment", later).await.unwrap());
+    assert_eq!(answer["windows"]["partial"], false, "the missing events have left the window");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_import_replaces_what_retention_has_dropped() {
+    let node = Node::start(short_journal, &[COUNT]).await;
+    node.pay("a", 2).await;
+    node.outlast_journal().await;
+    let added = node.read(&[COUNT, DAY_COUNT]).await;
+    assert!(added.check.findings.iter().any(|found| found.kind == "windows_partial"));
+    assert!(node.is_partial("a").await);
+    assert!(node.warnings().contains("does not reach back"), "{}", node.warnings());
+
+    let hours_ago = |hours: i64| TimestampMs(now().0 - hours * 3_600_000);
+    let events = vec![past("1", hours_ago(3), json!({"card": "a"}))];
+    assert_eq!(node.import(events.clone(), Some(hours_ago(5))).await, [1, 0, 0]);
+    assert!(node.is_partial("a").await, "five hours are not a day");
+    assert_eq!(node.import(events, Some(hours_ago(25))).await, [0, 1, 0]);
+    assert!(!node.is_partial("a").await);
+    assert_eq!(node.value(DAY_COUNT, "a"), 1.0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn imported_events_count_once_also_in_later_windows_and_can_be_erased() {
+    let node = Node::start(defaults, &[COUNT]).await;
+    let decided = DecideRequest {
+        request_id: Some("decided".to_owned()),
+        ..request(json!({"card": "a", "amount": 1}))
+    };
+    decide(&node.handle, "payment", decided).await.unwrap();
+    let (at, input) =
+        (TimestampMs(now().0 - 60_000), json!({"card": "a", "amount": "2.5", "holder": "Secret"}));
+    let events = vec![
+        past("1", at, input.clone()),
+        past("1", at, input.clone()),
+        past("2", at, input.clone()),
+        past("decided", at, input.clone()),
+        past("future", TimestampMs(now().0 + 3_600_000), input),
+        past("type", at, json!({"card": "a", "amount": true})),
+        past("unknown", at, json!({"card": "a", "colour": "red"})),
+    ];
+    assert_eq!(node.import(events.clone(), None).await, [2, 2, 3]);
+    let node = node.crashed().await;
+    assert_eq!(node.import(events, None).await, [0, 4, 3]);
+    node.read(&[COUNT, SUM, HOLDERS]).await;
+    assert_eq!([COUNT, SUM, HOLDERS].map(|window| node.value(window, "a")), [3.0, 6.0, 1.0]);
+
+    let found = node.handle.window_journal().search(&SearchQuery::default()).unwrap();
+    assert_eq!(found.hits.len(), 1, "an imported event is no decision");
+    let segment =
+        std::fs::read_dir(node.folder.path().join("journal")).unwrap().map(|it| it.unwrap().path());
+    let bytes: Vec<u8> = segment.filter_map(|path| std::fs::read(path).ok()).flatten().collect();
+    assert!(!bytes.windows(6).any(|part| part == b"Secret"));
+    node.handle.erase_unit("a").await.unwrap();
+    let later = r#"window_distinct("2h", card, holder)"#;
+    node.read(&[later]).await;
+    assert_eq!(node.value(later, "a"), 0.0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn windows_are_carried_over_to_the_first_key_and_filled_again_under_another() {
+    let node = Node::without_key(defaults, &[COUNT, HOLDERS]).await;
+    node.pay("a", 4).await;
+    node.read(&[COUNT, HOLDERS, SUM]).await;
+    assert!(node.is_partial("a").await, "without a key nothing is filled");
+    node.pay("a", 3).await;
+    for (key, count) in [(KEY, 8.0), ([8; 32], 9.0)] {
+        node.install(key).await;
+        node.pay("a", 1).await;
+        let crashed = node.crashed().await;
+        for node in [&node, &crashed] {
+            let values = [COUNT, SUM, HOLDERS].map(|window| node.value(window, "a"));
+            assert_eq!(values, [count, 2.0 * count, 3.0]);
+            assert!(!node.is_partial("a").await, "{}", node.warnings());
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn counts_whose_records_are_gone_survive_the_carry_over() {
+    let node = Node::without_key(short_journal, &[COUNT]).await;
+    node.pay("a", 5).await;
+    node.outlast_journal().await;
+    node.pay("a", 1).await;
+    node.install(KEY).await;
+    assert_eq!(node.value(COUNT, "a"), 6.0, "one record renames the whole series");
+    assert!(!node.is_partial("a").await, "{}", node.warnings());
+
+    let node = Node::without_key(short_journal, &[COUNT]).await;
+    node.pay("a", 5).await;
+    node.outlast_journal().await;
+    node.install(KEY).await;
+    assert!(node.warnings().contains("before the window key"), "{}", node.warnings());
+    assert!(node.is_partial("a").await, "other members lack this count");
+    assert_eq!(node.value(COUNT, "a"), 5.0, "the request has renamed the series");
+}
