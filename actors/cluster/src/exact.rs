@@ -111,7 +111,7 @@ struct ClusterHomes(Weak<Inner>);
 
 impl ClusterHomes {
     fn send(&self, home: u64, request: ExactRequest) -> BoxFuture<'static, Option<ExactResponse>> {
-        let cluster = self.0.upgrade().map(|inner| Cluster { inner, term: None });
+        let cluster = self.0.upgrade().map(|inner| Cluster { inner, term: None, rows: None });
         Box::pin(async move { cluster?.request(home, &request).await.ok() })
     }
 }
