@@ -247,7 +247,7 @@ pub fn schedule(seed: u64, only: &[Fault]) -> impl Iterator<Item = Step> {
             Fault::IsolateLeader | Fault::IsolateFollower | Fault::KillMajority => {
                 rng.random_range(5_000..7_000)
             }
-            Fault::CutRegion | Fault::CutLeaderRegion => rng.random_range(6_000..9_000),
+            Fault::CutRegion | Fault::CutLeaderRegion => rng.random_range(7_000..9_000),
             Fault::ColdStartAlone => rng.random_range(11_000..13_000),
             // Long enough for a few thousand records, which do not fit into any file.
             Fault::DiskFull => rng.random_range(4_000..7_000),

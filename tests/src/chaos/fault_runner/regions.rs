@@ -37,7 +37,7 @@ impl FaultRunner {
         Ok(())
     }
 
-    /// Lets a learner join, which takes over homes, and drains it by the steps of the guide.
+    /// Lets a learner join, which takes over homes, and retires it once it gets no more payments.
     pub(super) async fn churn(&self, step: Step, roles: &Roles) -> Result<()> {
         self.record_fault(step, &[]);
         let place = Place::learner(self.region_of(roles.follower)?, "c");

@@ -10,6 +10,10 @@ use crate::chaos::history::{Call, Kind, Record, Reply};
 /// progress.
 const STALE_LATE_MS: u64 = 1_500;
 
+/// Further tolerance in a region that is cut off. A leader there sends heartbeats to its neighbours
+/// for one more lease of the profile `wan`.
+const LEASE_MS: u64 = 3_000;
+
 pub fn check(calls: &[&Call], records: &[Record], checks: &mut CheckResult) {
     revisions(calls, checks);
     stale_marks(calls, records, checks);
@@ -102,7 +106,8 @@ fn stale_marks(calls: &[&Call], records: &[Record], checks: &mut CheckResult) {
             Record::Fault { isolated, at_us, .. } => since = Some((isolated, *at_us)),
             Record::Healed { at_us, .. } => {
                 let Some((isolated, begun)) = since.take() else { continue };
-                let due = begun + (STALE_AFTER_MS + STALE_LATE_MS) * 1_000;
+                let lease_ms = if isolated.len() > 1 { LEASE_MS } else { 0 };
+                let due = begun + (STALE_AFTER_MS + STALE_LATE_MS + lease_ms) * 1_000;
                 let cut_off = first.iter().filter(|call| {
                     let within = call.begin_us > due && call.end_us < *at_us;
                     isolated.contains(&call.node) && within
