@@ -125,3 +125,38 @@ async fn a_flow_that_cannot_be_stored_is_served_and_stored_later() {
     trim_history(&node.handle, response.revision).await;
     assert!(node.handle.replay(&response.decision_id, false).await.unwrap().replayed.equal);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reader_of_another_flow_follows_its_types_and_replays_without_it() {
+    let node = small_node().await;
+    let refund = |windows| {
+        let fields = json!({"card": {"type": "string"}});
+        put(
+            ObjectKind::Flow,
+            "refund",
+            &json!({"flow": "refund", "fields": fields, "windows": windows}),
+        )
+    };
+    let last = json!({"of": "last", "over": "1h", "key": "card", "flow": "payment",
+        "value": "amount", "where": "listed('blocked_cards', card)"});
+    propose(&node.handle, "reader", vec![refund(json!({"paid": last}))]).await.unwrap();
+    let read = async |handle: &Handle| {
+        let response = decide(handle, "refund", request(json!({"card": "stolen"}))).await.unwrap();
+        let explained = handle.explain(&response.decision_id, AS_OPERATOR).await.unwrap();
+        (response, json!(explained.explanation.windows[0].value))
+    };
+    pay(&node.handle, "first").await;
+    let (response, value) = read(&node.handle).await;
+    assert_eq!(value.to_string().trim_matches('"'), "2000");
+
+    let mut changed = crate::support::payment_flow();
+    changed["fields"]["amount"]["type"] = json!("float");
+    propose(&node.handle, "type", vec![put(ObjectKind::Flow, "payment", &changed)]).await.unwrap();
+    pay(&node.handle, "second").await;
+    assert_eq!(read(&node.handle).await.1, json!(2000.0));
+
+    propose(&node.handle, "no reader", vec![refund(json!({}))]).await.unwrap();
+    trim_history(&node.handle, response.revision).await;
+    let node = drain_and_restart(node).await;
+    assert!(node.handle.replay(&response.decision_id, false).await.unwrap().replayed.equal);
+}

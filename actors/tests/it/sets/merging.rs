@@ -87,3 +87,26 @@ async fn tables_add_columns_and_old_rows() {
     assert_eq!(error.code, Code::TrainingData);
     assert!(error.detail.starts_with("table history, row 1"), "{error}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_later_window_is_computed_from_the_decisions_of_all_nodes() {
+    let (first, second) = (shop(1).await, shop(2).await);
+    let nodes = [&first.handle, &second.handle];
+    for (position, amount) in [2, 1, 4, 8].into_iter().enumerate() {
+        pay_labelled(nodes[position % 2], json!({"card": "a", "amount": amount})).await;
+    }
+    let windows = json!({"windows": {
+        "large": {"of": "sum", "over": "1h", "key": "card", "value": "amount", "where": "amount > 1"},
+        "frauds": {"of": "count", "over": "1h", "key": "card", "where": "label == 'positive'"},
+    }});
+    for node in nodes {
+        node.install_window_key([7; 32]).await.unwrap();
+        publish(node, [flow(windows.clone())]).await;
+    }
+    let gather = async |slice: &str| {
+        let query = plan(nodes[0], json!({"gates": {"slices": [slice]}})).await.unwrap();
+        gather_from(&nodes, &[2, 1], &query).await
+    };
+    assert_eq!(column(&gather("windows.large").await.unwrap(), 1), json!([0, 2, 2, 6]));
+    assert_eq!(gather("windows.frauds").await.unwrap_err().code, Code::TrainingData);
+}
