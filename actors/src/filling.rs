@@ -41,7 +41,7 @@ use coverage::{Coverages, FILLING};
 use imported::FirstDecisions;
 use ledger::Statement;
 pub(crate) use plan::Plan;
-pub(crate) use scan::Sources;
+pub(crate) use scan::{Sources, is_decided_again};
 
 /// Interval between two looks at the coverage while a change waits.
 const WAIT_INTERVAL: Duration = Duration::from_millis(1);

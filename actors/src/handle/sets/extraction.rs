@@ -20,6 +20,7 @@ use super::query::{check_field, is_window};
 use super::{LeftOut, SetError};
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
+use crate::filling::is_decided_again;
 use crate::handle::recorded_flow::flow_of;
 use crate::journal::{DecisionId, Place, PlacedOutcome, StoredRecord};
 use crate::labels::{OutcomeReader, Outcomes, Subject, Truth};
@@ -360,8 +361,13 @@ impl Reader<'_> {
                         self.bytes += size_of::<DecisionEvents>()
                             + (record.open.input.len() + 64) * self.windows.len()
                             + record.sensitive.as_ref().map_or(0, |part| part.input.len());
-                        page.events
-                            .push(DecisionEvents { decision: id.0, ..self.events_of(&record) });
+                        let mut events =
+                            DecisionEvents { decision: id.0, ..self.events_of(&record) };
+                        // The first decision of a repeated request counts, on another node.
+                        if is_decided_again(&record.open) || journal.is_taken_out(id)? {
+                            events.events.clear();
+                        }
+                        page.events.push(events);
                     }
                 }
                 Err(Stop::LeftOut(_)) => {}
