@@ -333,7 +333,7 @@ impl Filling {
             let is_partial = served.windows.get().is_some_and(|it| it.is_partial(session));
             return BeforeRead { keys, is_partial };
         }
-        let is_partial = self.is_uncovered(state, served, session);
+        let is_partial = self.is_uncovered(state, served, |windows| windows.is_partial(session));
         if self.has_old_names.load(Ordering::Acquire) {
             self.rename_series(session);
         }
@@ -345,17 +345,41 @@ impl Filling {
         before.is_partial || before.keys != self.keys.load(Ordering::SeqCst)
     }
 
-    fn is_uncovered(&self, state: &ServingState, served: &ServedFlow, session: &Session) -> bool {
+    /// Returns whether one of the selected windows of a flow lacks events of the past. Call it before
+    /// a read that has no session.
+    pub(crate) fn lacks_past(
+        &self,
+        state: &ServingState,
+        served: &ServedFlow,
+        as_of: TimestampMs,
+        is_read: impl Fn(&verdict_rules::WindowRead) -> bool,
+    ) -> bool {
+        let lacks = |windows: &crate::catalogue::FlowWindows| {
+            let mut reads = served.flow.windows().iter().zip(&windows.until_ms);
+            reads.any(|(read, until_ms)| as_of.0 < *until_ms && is_read(read))
+        };
+        if self.keys.load(Ordering::SeqCst) == 0 {
+            return served.windows.get().is_some_and(lacks);
+        }
+        self.is_uncovered(state, served, lacks)
+    }
+
+    fn is_uncovered(
+        &self,
+        state: &ServingState,
+        served: &ServedFlow,
+        is_partial: impl Fn(&crate::catalogue::FlowWindows) -> bool,
+    ) -> bool {
         let coverage_version = self.journal.windows().coverage_version();
         let versions = [coverage_version, self.peers.roster_version(), state.revision];
         if let Some((known, windows)) = served.coverage.load().as_deref()
             && *known == versions
         {
-            return windows.is_partial(session);
+            return is_partial(windows);
         }
         let roster = self.peers.roster();
         let windows = Coverages::read(&self.journal, roster.iter()).of_flow(state, &served.flow);
-        let is_partial = windows.is_partial(session);
+        let is_partial = is_partial(&windows);
         served.coverage.store(Some(Arc::new((versions, windows))));
         is_partial
     }

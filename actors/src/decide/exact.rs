@@ -116,10 +116,13 @@ impl RuntimeCore {
         let served = state.flows.get(reservation.flow.as_str());
         let horizon =
             served.and_then(|it| self.window_peers.horizon(&state, &it.flow, reservation.as_of));
+        let lacks_past = served.is_some_and(|served| {
+            self.filling.lacks_past(&state, served, reservation.as_of, |read| read.exact)
+        });
         let mut found = self.exact.read_and_add(store, from, reservation, crate::clock::now());
         let (lag_ms, is_partial) = horizon.map_or((0, false), |it| self.window_peers.judge(it));
         found.lag_ms = lag_ms;
-        found.is_partial |= is_partial;
+        found.is_partial |= is_partial || lacks_past;
         found.is_exact &= served.is_some();
         found
     }

@@ -59,6 +59,7 @@ impl Handle {
     ) -> Option<WindowParts> {
         let (core, journal) = (&self.core, &self.core.recording.journal);
         let horizon = core.window_peers.horizon(state, &served.flow, as_of);
+        let lacks_past = core.filling.lacks_past(state, served, as_of, |it| it.text == read.text);
         let query = Query::of(journal.series(served.flow.name(), read, key).name(), read, as_of)?;
         let (total, parts) =
             (journal.windows().read(query), journal.windows().read_by_origin(query));
@@ -69,7 +70,9 @@ impl Handle {
         let empty = verdict_rules::window::read_merged([], read.function, read.result, as_of);
         Some(WindowParts {
             value: total.value.ok(),
-            is_partial: !total.complete || horizon.is_some_and(|it| core.window_peers.judge(it).1),
+            is_partial: lacks_past
+                || !total.complete
+                || horizon.is_some_and(|it| core.window_peers.judge(it).1),
             home: core.exact.home_of(slot_of_key(key)).filter(|_| read.exact),
             by_node: parts
                 .into_iter()
