@@ -5,6 +5,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use verdict_config::TimestampMs;
+
 use super::frame::{self, FILE_HEAD_BYTES, Frames, KIND_WINDOW_EVENTS, Step};
 use super::head::{RecordHead, read_head};
 use super::index::Index;
@@ -119,6 +121,12 @@ impl Recovery<'_> {
             segments.push(Arc::new(self.create_segment(1)?));
         }
         files::sync_folder(self.folder)?;
+        if let Some(oldest) = segments.first().filter(|one| one.number > self.windows_from.0.max(1))
+        {
+            // Retention has dropped records that no checkpoint holds.
+            let until = TimestampMs(oldest.span().at_min).min((self.clock)());
+            self.windows.store.mark_missing(until);
+        }
         self.report.segments = segments.len() as u64;
         self.report.window_series = self.windows.store.series_count();
         let Recovery { keys, windows, report, .. } = self;

@@ -16,6 +16,8 @@ mod records;
 mod retention;
 #[path = "journal/search.rs"]
 mod search;
+#[path = "journal/shared_windows.rs"]
+mod shared_windows;
 #[path = "journal/support.rs"]
 mod support;
 #[path = "journal/windows.rs"]

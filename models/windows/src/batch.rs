@@ -108,6 +108,20 @@ pub struct Batch {
 }
 
 impl Batch {
+    pub(crate) fn empty() -> Self {
+        Self {
+            from: Cursor::default(),
+            to: Cursor::default(),
+            is_end: false,
+            begins_transfer: false,
+            kinds: Vec::new(),
+            deltas: Vec::new(),
+            requests: Vec::new(),
+            lost: Marks::default(),
+            coverage: None,
+        }
+    }
+
     /// Returns whether the batch has no series, request, eviction or coverage.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -130,7 +144,8 @@ impl Batch {
     pub(crate) fn validate(&self) -> Result<(), BatchError> {
         let check = |holds: bool, fault| holds.then_some(()).ok_or(BatchError::Invalid(fault));
         check(self.to.is_valid() && self.to.epoch != 0, "its cursor is not valid")?;
-        check(self.begins_transfer || self.from.paged <= self.to.paged, "its cursor moves back")?;
+        let starts_again = self.begins_transfer || self.from.epoch != self.to.epoch;
+        check(starts_again || self.from.paged <= self.to.paged, "its cursor moves back")?;
         check(self.deltas.len() + self.requests.len() <= ITEMS_MAX, "it has too many entries")?;
         check(self.lost.is_bounded(), "it has too many marks of evictions")?;
         let coverage_bytes = self.coverage.as_ref().map_or(0, |coverage| coverage.len());

@@ -44,5 +44,6 @@ pub use event::{Change, Event, EventValue, NodeId, Origin, Query, Request, Scope
 pub use requests::FirstDecision;
 pub use settled::{Settled, Ticket};
 pub use store::{
-    COVERAGE_BYTES_MAX, OwnSeries, SettledOf, Snapshot, SnapshotError, StoreOptions, WindowStore,
+    COVERAGE_BYTES_MAX, OwnSeries, Relay, RelayCursor, SettledOf, Snapshot, SnapshotError,
+    StoreOptions, WindowStore,
 };

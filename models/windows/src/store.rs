@@ -6,6 +6,7 @@
 
 mod exchange;
 mod own;
+mod relay;
 mod snapshot;
 
 use std::collections::BTreeMap;
@@ -17,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::{TimestampMs, Value};
 use verdict_rules::window::{Bucket, WindowReading};
 
+pub use relay::{Relay, RelayCursor};
 pub use snapshot::{OwnSeries, Snapshot, SnapshotError};
 
 use crate::marks::{Mark, Marks};

@@ -24,15 +24,15 @@ enum Item {
 }
 
 /// A batch that is being built.
-struct Page<'a> {
-    batch: Batch,
-    allows: &'a dyn Fn(Scope) -> bool,
-    bytes: usize,
+pub(super) struct Page<'a> {
+    pub batch: Batch,
+    pub allows: &'a dyn Fn(Scope) -> bool,
+    pub bytes: usize,
 }
 
 impl Page<'_> {
     /// Returns whether the receiver gets a scope, and notes one that it does not get.
-    fn admits(&mut self, scope: Scope) -> bool {
+    pub fn admits(&mut self, scope: Scope) -> bool {
         let withheld = &mut self.batch.to.withheld;
         let Err(index) = withheld.binary_search(&scope) else { return false };
         let is_allowed = (self.allows)(scope);
@@ -42,7 +42,8 @@ impl Page<'_> {
         is_allowed
     }
 
-    fn push_series(&mut self, name: u128, series: &Series) {
+    /// Adds the buckets of a part whose version is beyond what the receiver has completely.
+    pub fn push_series(&mut self, name: u128, series: &Series, part: Part) {
         let kinds = &mut self.batch.kinds;
         let kind = kinds.iter().position(|kind| *kind == series.kind()).unwrap_or_else(|| {
             self.bytes += KIND_BYTES;
@@ -51,7 +52,7 @@ impl Page<'_> {
         });
         let (newest, complete) =
             (series.span.bucket_of(TimestampMs(series.last_ms)), self.batch.to.complete);
-        let changed = series.part(OWN).iter().filter(|slot| slot.stamp.version() > complete);
+        let changed = series.part(part).iter().filter(|slot| slot.stamp.version() > complete);
         let delta = Delta {
             name,
             // A batch has at most `ITEMS_MAX` kinds.
@@ -59,7 +60,7 @@ impl Page<'_> {
             last_ms: series.last_ms,
             missing_until_ms: Some(series.missing_until_ms).filter(|until| *until != NEVER),
             cells: changed.map(|slot| (newest.abs_diff(slot.place), slot.cell.clone())).collect(),
-            settled: series.settled(OWN).cloned().map(Box::new),
+            settled: series.settled(part).cloned().map(Box::new),
         };
         self.bytes += delta.size();
         self.batch.deltas.push(delta);
@@ -76,13 +77,14 @@ impl Progress {
     }
 
     /// Removes the state of an origin for a change, or creates it with the lowest free part.
-    fn take_peer(&mut self, origin: NodeId) -> Option<Peer> {
-        self.peers.remove(&origin).or_else(|| {
+    pub(super) fn take_peer(&mut self, origin: NodeId) -> Result<Peer, BatchError> {
+        let peer = self.peers.remove(&origin).or_else(|| {
             let mut used: Vec<Part> = self.peers.values().map(|peer| peer.part).collect();
             used.sort_unstable();
             let part = (OWN + 1..=Part::MAX).find(|part| used.binary_search(part).is_err())?;
             Some(Peer { part, ..Peer::default() })
-        })
+        });
+        peer.ok_or(BatchError::Invalid("this node has 65,535 other origins"))
     }
 }
 
@@ -119,18 +121,18 @@ impl WindowStore {
         self.share(state);
         let progress = &state.progress;
         let begins_transfer = !progress.continues(from, allows);
-        let start = if begins_transfer { Cursor::default() } else { from.clone() };
+        let mut start = if begins_transfer { Cursor::default() } else { from.clone() };
+        if start.epoch != progress.epoch {
+            // A crash can move a series back behind the last page, by losing its last change.
+            start.paged = start.complete;
+        }
         let (complete, paged) = (start.complete, start.paged);
         let batch = Batch {
             from: from.clone(),
             to: Cursor { epoch: progress.epoch, ..start },
-            is_end: false,
             begins_transfer,
-            kinds: Vec::new(),
-            deltas: Vec::new(),
-            requests: Vec::new(),
             lost: progress.evicted.after(complete),
-            coverage: None,
+            ..Batch::empty()
         };
         let mut page = Page { batch, allows, bytes: 0 };
         for (covered, (sequence, item)) in state.items_after(paged).enumerate() {
@@ -154,7 +156,7 @@ impl WindowStore {
                 if let Some(series) = self.shard(name).get(name)
                     && page.admits(series.scope)
                 {
-                    page.push_series(name, series);
+                    page.push_series(name, series, OWN);
                 }
             }
             Item::Request(request, scope) => {
@@ -193,8 +195,7 @@ impl WindowStore {
         if !is_next {
             return Err(BatchError::OutOfOrder);
         }
-        let peer = state.progress.take_peer(origin);
-        let mut peer = peer.ok_or(BatchError::Invalid("this node has 65,535 other origins"))?;
+        let mut peer = state.progress.take_peer(origin)?;
         if batch.begins_transfer {
             peer.transfers += 1;
             peer.is_rebuilding = true;
@@ -223,7 +224,7 @@ impl WindowStore {
         Ok(Applied { is_end: batch.is_end, is_rebuilding, series, doubles })
     }
 
-    fn apply_delta(
+    pub(super) fn apply_delta(
         &self,
         state: &mut State,
         peer: &mut Peer,
@@ -259,7 +260,7 @@ impl WindowStore {
         }
     }
 
-    fn mark_lost(&self, batch: &Batch) {
+    pub(super) fn mark_lost(&self, batch: &Batch) {
         if batch.lost.len() == 0 {
             return;
         }
@@ -273,7 +274,7 @@ impl WindowStore {
         self.shards.iter().for_each(|shard| shard.lock().remove_stale(current));
     }
 
-    fn replace_coverage(&self, peer: &mut Peer, coverage: Option<Arc<[u8]>>) {
+    pub(super) fn replace_coverage(&self, peer: &mut Peer, coverage: Option<Arc<[u8]>>) {
         if peer.coverage != coverage {
             peer.coverage = coverage;
             self.coverage_version.fetch_add(1, Ordering::Release);

@@ -6,7 +6,7 @@ use verdict_config::TimestampMs;
 use verdict_rules::window::{WindowMeasure, WindowSeries, WindowSpan};
 
 use super::{COVERAGE_BYTES_MAX, State, WindowStore};
-use crate::marks::NEVER;
+use crate::marks::{ALL_WINDOWS, Mark, NEVER};
 use crate::requests::Announcement;
 use crate::series::{Cell, Kind, OWN, Series, Slot, Stamp};
 use crate::{Change, Event, EventValue, FirstDecision, Scope};
@@ -111,6 +111,16 @@ impl WindowStore {
             found.extend(local.map(|(_, one)| (one.span, one.measure, TimestampMs(one.last_ms))));
         }
         found
+    }
+
+    /// Notes that own events until a time are gone for good. Every window that reaches so far back
+    /// is then incomplete, here and on the nodes that read this store.
+    pub fn mark_missing(&self, until: TimestampMs) {
+        let mut state = self.state.lock();
+        let mark = Mark { window_ms: ALL_WINDOWS, until_ms: until.0, sequence: 0 };
+        let sequence = state.next_sequence();
+        state.progress.evicted.raise(Mark { sequence, ..mark });
+        self.shards.iter().for_each(|shard| shard.lock().lost.raise(mark));
     }
 
     /// Stores bytes of the caller, which a snapshot holds together with the events before this call.

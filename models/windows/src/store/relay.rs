@@ -1,0 +1,124 @@
+//! Passing the parts of a removed origin to a node that joined later.
+//!
+//! Without it, a cluster whose nodes are replaced one by one would lose all counts. The parts of a
+//! removed origin no longer change, so pages follow the order of names and need no sequence numbers.
+
+use std::sync::atomic::Ordering;
+
+use serde::{Deserialize, Serialize};
+use verdict_config::TimestampMs;
+
+use super::WindowStore;
+use super::exchange::Page;
+use crate::batch::{ITEMS_MAX, WITHHELD_MAX};
+use crate::series::Series;
+use crate::shard::SHARDS;
+use crate::{Batch, BatchError, Cursor, NodeId, Scope};
+
+/// A position in the parts of a removed origin. The default is the start.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RelayCursor {
+    shard: u8,
+    /// The lowest name that the next page may have.
+    name: u128,
+}
+
+/// One page of the parts that a node holds of a removed origin.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Relay {
+    /// The start of the next page; `None` after the last.
+    pub next: Option<RelayCursor>,
+    batch: Batch,
+}
+
+impl Relay {
+    /// Returns the scopes that this page leaves out, because the sender never got them or may not
+    /// pass them on. The receiver has a scope completely only if no page names it.
+    #[must_use]
+    pub fn withheld(&self) -> &[Scope] {
+        &self.batch.to.withheld
+    }
+
+    /// Returns an estimate of the size in bytes in bincode's standard encoding.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        20 + self.batch.size()
+    }
+}
+
+impl WindowStore {
+    /// Builds a page of this store's copy of another origin's parts, with the scopes that `allows`
+    /// accepts. A page covers at most one of 64 shards, and ends as a batch does at `bytes_max`.
+    ///
+    /// Returns `None` if the store has nothing of the origin, or is in the middle of its transfer. The
+    /// caller must know that the origin is removed, and that this copy had all its events.
+    #[must_use]
+    pub fn relay(
+        &self,
+        origin: NodeId,
+        from: RelayCursor,
+        allows: &dyn Fn(Scope) -> bool,
+        bytes_max: usize,
+    ) -> Option<Relay> {
+        let state = self.state.lock();
+        let peer = state.progress.peers.get(&origin).filter(|peer| !peer.is_rebuilding)?;
+        let shard = self.shards.get(usize::from(from.shard))?.lock();
+        let to = Cursor { epoch: 1, withheld: peer.cursor.withheld.clone(), ..Cursor::default() };
+        let mut page = Page { batch: Batch { to, ..Batch::empty() }, allows, bytes: 0 };
+        // Any series that this node has evicted may have had a part of the origin.
+        shard.evicted.iter().chain(shard.lost.iter()).for_each(|mark| page.batch.lost.raise(mark));
+        let mut parts: Vec<(u128, &Series)> = shard
+            .iter()
+            .filter(|(name, series)| *name >= from.name && !series.part(peer.part).is_empty())
+            .collect();
+        parts.sort_unstable_by_key(|(name, _)| *name);
+        for (name, series) in parts {
+            if page.batch.deltas.len() == ITEMS_MAX || page.bytes >= bytes_max.max(1) {
+                return Some(Relay { next: Some(RelayCursor { name, ..from }), batch: page.batch });
+            }
+            if page.admits(series.scope) {
+                page.push_series(name, series, peer.part);
+            }
+        }
+        let next = Some(RelayCursor { shard: from.shard + 1, name: 0 })
+            .filter(|next| usize::from(next.shard) < SHARDS);
+        page.batch.coverage = peer.coverage.clone().filter(|_| next.is_none());
+        Some(Relay { next, batch: page.batch })
+    }
+
+    /// Applies a page of a removed origin's parts. Its buckets replace those that the store has, so
+    /// a page may repeat. The store relays the origin itself only after the last page.
+    ///
+    /// # Errors
+    /// [`BatchError::Invalid`].
+    pub fn apply_relay(
+        &self,
+        origin: NodeId,
+        Relay { batch, next }: &Relay,
+        now: TimestampMs,
+    ) -> Result<(), BatchError> {
+        batch.validate()?;
+        let state = &mut *self.state.lock();
+        let mut peer = state.progress.take_peer(origin)?;
+        peer.transfers = peer.transfers.max(1);
+        peer.is_rebuilding = next.is_some();
+        self.mark_lost(batch);
+        for delta in &batch.deltas {
+            if let Some(kind) = batch.kinds.get(usize::from(delta.kind)) {
+                self.apply_delta(state, &mut peer, delta, *kind, now);
+            }
+        }
+        if batch.coverage.is_some() {
+            self.replace_coverage(&mut peer, batch.coverage.clone());
+        }
+        // A relay from this node must not claim the scopes that it never got.
+        let withheld = &mut peer.cursor.withheld;
+        withheld.extend(&batch.to.withheld);
+        withheld.sort_unstable();
+        withheld.dedup();
+        withheld.truncate(WITHHELD_MAX);
+        state.progress.peers.insert(origin, peer);
+        self.received.fetch_add(1, Ordering::Relaxed);
+        Ok(())
+    }
+}

@@ -1,0 +1,14 @@
+//! Tests of the store through its public interface.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by a panic")]
+
+#[path = "it/batches.rs"]
+mod batches;
+#[path = "it/convergence.rs"]
+mod convergence;
+#[path = "it/doubles.rs"]
+mod doubles;
+#[path = "it/snapshots.rs"]
+mod snapshots;
+#[path = "it/support.rs"]
+mod support;

@@ -1,0 +1,94 @@
+//! Requests that several nodes decide, and taking their events out.
+
+use verdict_config::Value;
+use verdict_rules::window::WindowFunction;
+use verdict_windows::{FirstDecision, Request, StoreOptions, WindowStore};
+
+use crate::support::{NOW, PAGE_BYTES, after, catch_up, count, events, query, record, store};
+
+const DAY_MS: i64 = 86_400_000;
+
+fn request(hash: u128, ms: i64) -> Request {
+    Request { hash, decision: (after(ms).0 as u128) << 80 }
+}
+
+fn values(store: &WindowStore) -> [i64; 6] {
+    use WindowFunction::{Count, Distinct, Last, Max, Min, Sum};
+    [Count, Sum, Min, Max, Distinct, Last].map(|function| {
+        match store.read(query(0, function, NOW)).value {
+            Ok(Value::Int(number)) => number,
+            other => panic!("{function:?}: {other:?}"),
+        }
+    })
+}
+
+#[test]
+fn only_the_later_nodes_take_their_event_out() {
+    let nodes = [store(1), store(2), store(3)];
+    let exchange = || {
+        for (to, from) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 1), (2, 0)] {
+            catch_up(&nodes[to], from as u64, &nodes[from], PAGE_BYTES);
+        }
+    };
+    record(&nodes[1], &events(0, NOW, 5), None);
+    for (node, value) in [(0, 7), (1, 90), (2, -3)] {
+        record(&nodes[node], &events(0, after(node as i64), value), Some(request(1, node as i64)));
+    }
+    record(&nodes[1], &events(0, NOW, 6), None);
+    exchange();
+    let first = FirstDecision { origin: 0, decision: request(1, 0).decision };
+    assert_eq!(nodes[2].first_decision(1, NOW), Some(first));
+    assert_eq!(nodes[2].first_decision(1, after(DAY_MS + 1)), None);
+    assert!(nodes[0].doubles(9).is_empty());
+    for (node, value) in [(1, 90), (2, -3)] {
+        let decision = request(1, node as i64).decision;
+        assert_eq!(nodes[node].doubles(9), [decision]);
+        nodes[node].take_out(decision, &events(0, after(node as i64), value));
+        assert!(nodes[node].doubles(9).is_empty());
+    }
+    exchange();
+    assert!(nodes.iter().all(|node| values(node) == [3, 18, 5, 7, 3, 7]));
+}
+
+#[test]
+fn a_decision_that_ends_after_the_batch_is_a_double_too() {
+    let (one, two) = (store(1), store(2));
+    record(&one, &events(0, NOW, 1), Some(request(1, 0)));
+    catch_up(&two, 1, &one, PAGE_BYTES);
+    record(&two, &events(0, NOW, 1), Some(request(1, 5)));
+    assert_eq!(two.doubles(9), [request(1, 5).decision]);
+}
+
+#[test]
+fn a_marked_repetition_and_a_reused_id_are_no_doubles() {
+    let (one, two) = (store(1), store(2));
+    record(&one, &events(0, NOW, 1), Some(request(1, 0)));
+    record(&one, &events(0, NOW, 1), Some(request(2, 0)));
+    catch_up(&two, 1, &one, PAGE_BYTES);
+    // The second node's clock is behind, so its repetition has the lower id.
+    record(&two, &[], Some(request(1, -50)));
+    record(&two, &events(0, NOW, 1), Some(request(2, DAY_MS + 1)));
+    catch_up(&one, 2, &two, PAGE_BYTES);
+    assert!(one.doubles(9).is_empty() && two.doubles(9).is_empty());
+}
+
+#[test]
+fn an_old_event_still_leaves_count_and_sum() {
+    let one = store(1);
+    record(&one, &events(0, NOW, 9), Some(request(0, 0)));
+    record(&one, &events(0, NOW, 2), None);
+    (1..25_000).for_each(|hash| record(&one, &events(1, NOW, 1), Some(request(hash, 0))));
+    one.take_out(request(0, 0).decision, &events(0, NOW, 9));
+    assert_eq!(values(&one), [1, 2, 2, 9, 2, 9]);
+    assert_eq!(count(&one, 1, NOW), (24_999, true));
+}
+
+#[test]
+fn the_oldest_requests_are_forgotten_first() {
+    let one = store(1);
+    let two = WindowStore::new(StoreOptions { requests_max: 1_000, ..StoreOptions::default() }, 2);
+    (0..5_000).for_each(|hash| record(&one, &[], Some(request(hash, 0))));
+    catch_up(&two, 1, &one, PAGE_BYTES);
+    let is_known = |hash| two.first_decision(hash, NOW).is_some();
+    assert!((4_000..5_000).all(is_known) && !(0..2_976).any(is_known));
+}
