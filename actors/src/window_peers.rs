@@ -192,13 +192,13 @@ impl WindowPeers {
         self.departures.list.load_full()
     }
 
-    /// Adds a removed member or replaces its entry, and stores the list. Blocking.
+    /// Adds a removed member or merges its entry, and stores the list if it changes. Blocking.
     ///
     /// # Errors
     /// The disk fails. The entry then holds until the process ends.
-    pub fn set_departure(&self, departure: Departure) -> Result<(), JournalError> {
+    pub fn merge_departure(&self, departure: Departure) -> Result<(), JournalError> {
         self.is_alone.store(false, Ordering::Release);
-        self.departures.set(departure)
+        self.departures.merge(departure)
     }
 
     /// Returns a future that ends with the next record of this node, polled or not.

@@ -41,6 +41,7 @@ pub(crate) const DUTIES: &[DutyRow] = &[
     always::<crate::rollouts::trips::ReportTrips>(),
     always::<crate::windows::KeepWindowKey>(),
     always::<crate::windows::ExchangeWindows>(),
+    always::<crate::windows::FetchRemovedWindows>(),
     always::<crate::exact::ChooseHomes>(),
     always::<homes::DeliverEvents>(),
     always::<homes::SaveLedger>(),

@@ -14,6 +14,7 @@ mod departures;
 mod key;
 mod origin;
 mod receiver;
+mod relay;
 mod retries;
 
 use std::collections::BTreeMap;
@@ -32,6 +33,7 @@ use crate::topic::{Incoming, OlderForm, Senders, Topic};
 use crate::{Cluster, ClusterError};
 pub(crate) use key::KeepWindowKey;
 pub(crate) use receiver::ExchangeWindows;
+pub(crate) use relay::FetchRemovedWindows;
 pub(crate) use retries::RetryRequest;
 
 /// The longest time that a starting node waits for the key and for the first batches.
@@ -45,6 +47,8 @@ pub(crate) enum WindowRequest {
     Key(key::Fingerprint),
     /// Asks for the next batch.
     Batch(origin::BatchRequest),
+    /// Asks for a page of a removed member's parts.
+    Relay(relay::RelayRequest),
 }
 
 /// The responses of the topic `windows`.
@@ -54,6 +58,8 @@ pub(crate) enum WindowResponse {
     Key(Option<[u8; 32]>),
     /// The next batch.
     Batch(Box<origin::BatchResponse>),
+    /// The page, if the member has those parts.
+    Relay(Option<Box<relay::RelayResponse>>),
 }
 
 impl Topic for WindowRequest {
@@ -78,6 +84,12 @@ impl Topic for WindowRequest {
                 let response = cluster.inner.windows.threads.spawn(responding).await;
                 WindowResponse::Batch(Box::new(response.map_err(task_error)??))
             }
+            Self::Relay(request) => {
+                let Incoming { from, cluster, runtime } = incoming;
+                let responding = relay::respond(cluster.clone(), runtime.clone(), from, request);
+                let response = cluster.inner.windows.threads.spawn(responding).await;
+                WindowResponse::Relay(response.map_err(task_error)?.map(Box::new))
+            }
         })
     }
 }
@@ -96,6 +108,8 @@ pub(crate) struct Exchange {
     links: Mutex<BTreeMap<u64, Link>>,
     /// Ends the pause of this node's links after a failure, when a member is back.
     member_returned: tokio::sync::Notify,
+    /// Wakes the duty that fetches the counts of removed members.
+    departure_reported: tokio::sync::Notify,
 }
 
 /// Both directions between this node and one member.
@@ -119,6 +133,7 @@ impl Exchange {
             is_sharing: AtomicBool::new(false),
             links: Mutex::default(),
             member_returned: tokio::sync::Notify::new(),
+            departure_reported: tokio::sync::Notify::new(),
         }
     }
 

@@ -46,11 +46,16 @@ impl DepartureFile {
         }
     }
 
-    pub(super) fn set(&self, departure: Departure) -> Result<(), JournalError> {
+    pub(super) fn merge(&self, departure: Departure) -> Result<(), JournalError> {
         let _writing = self.writing.lock();
         let mut departures = Vec::clone(&self.list.load());
-        departures.retain(|known| known.node_id != departure.node_id);
-        departures.push(departure);
+        match departures.iter_mut().find(|known| known.node_id == departure.node_id) {
+            Some(known) => known.merge(departure),
+            None => departures.push(departure),
+        }
+        if departures == **self.list.load() {
+            return Ok(());
+        }
         self.list.store(Arc::new(departures.clone()));
         let text = serde_json::to_vec(&FileV1 { version: VERSION, departures }).unwrap_or_default();
         files::replace_file(&self.folder, FILE_NAME, &text)

@@ -3,7 +3,7 @@
 //! Lag uses only monotonic clocks, and never compares the clocks of two nodes. So it can be above
 //! the truth by the way of a request, but no wall clock can bring it below.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -32,7 +32,19 @@ pub fn lag_ms(complete_at: Option<Duration>, now: Duration) -> u64 {
     })
 }
 
-/// A member that was removed from the cluster. Nobody can fetch its events from it any more.
+/// The share of a removed member's events of one flow that this node has, from least to most.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Holding {
+    /// None yet. Another member may pass them on.
+    Absent,
+    /// Those from before the member fell silent.
+    Partial,
+    /// All.
+    Complete,
+}
+
+/// A member that was removed from the cluster. No node can fetch its events from it any more.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Departure {
     /// The node.
@@ -40,18 +52,23 @@ pub struct Departure {
     /// When a member noticed the removal. A silent node may have decided until then.
     pub removed_at: TimestampMs,
     /// The flows of which it had events in windows.
-    pub flows: BTreeSet<String>,
-    /// Whether this node has all those events.
-    pub is_complete: bool,
+    pub flows: BTreeMap<String, Holding>,
 }
 
 impl Departure {
     /// Returns whether a window over the flow, of this length and ending at `as_of`, may lack events.
     #[must_use]
     pub fn leaves_gap(&self, flow: &str, window_ms: u64, as_of: TimestampMs) -> bool {
-        !self.is_complete
-            && as_of.0 <= self.removed_at.0.saturating_add_unsigned(window_ms)
-            && self.flows.contains(flow)
+        as_of.0 <= self.removed_at.0.saturating_add_unsigned(window_ms)
+            && self.flows.get(flow).is_some_and(|holding| *holding != Holding::Complete)
+    }
+
+    /// Adds the flows of another entry of the same node. The greater holding of a flow stays.
+    pub fn merge(&mut self, other: Self) {
+        for (flow, holding) in other.flows {
+            let known = self.flows.entry(flow).or_insert(holding);
+            *known = holding.max(*known);
+        }
     }
 }
 
@@ -73,13 +90,17 @@ mod tests {
 
     #[test]
     fn a_gap_concerns_the_members_flows_until_it_leaves_the_window() {
-        let flows = BTreeSet::from(["payment".to_owned()]);
-        let silent =
-            Departure { node_id: 3, removed_at: TimestampMs(1_000), flows, is_complete: false };
-        assert!(silent.leaves_gap("payment", 500, TimestampMs(1_500)));
-        assert!(!silent.leaves_gap("payment", 500, TimestampMs(1_501)));
-        assert!(!silent.leaves_gap("login", 500, TimestampMs(1_000)));
-        let heard = Departure { is_complete: true, ..silent };
-        assert!(!heard.leaves_gap("payment", 500, TimestampMs(1_000)));
+        let departure = |holding| Departure {
+            node_id: 3,
+            removed_at: TimestampMs(1_000),
+            flows: BTreeMap::from([("payment".to_owned(), holding)]),
+        };
+        let mut gone = departure(Holding::Partial);
+        assert!(gone.leaves_gap("payment", 500, TimestampMs(1_500)));
+        assert!(!gone.leaves_gap("payment", 500, TimestampMs(1_501)));
+        assert!(!gone.leaves_gap("login", 500, TimestampMs(1_000)));
+        gone.merge(departure(Holding::Complete));
+        gone.merge(departure(Holding::Absent));
+        assert!(!gone.leaves_gap("payment", 500, TimestampMs(1_000)));
     }
 }

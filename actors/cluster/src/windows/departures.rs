@@ -1,13 +1,13 @@
 //! The judgement of removed members: whether this node has all their events.
 //!
-//! A member that was silent at its removal may have counted events that nobody got. A node that
-//! joins later hears of removed members from the others.
+//! A member that was silent at its removal may have counted events that no other member got. A node
+//! that joins later hears of removed members from the others.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use verdict_actors::{Handle, clock};
 use verdict_windows::Scope;
-use verdict_windows::lag::Departure;
+use verdict_windows::lag::{Departure, Holding};
 
 /// Returns a number that changes with a list of removed members, whose entries only grow.
 pub(super) fn digest(departures: &[Departure]) -> u64 {
@@ -18,39 +18,34 @@ pub(super) fn digest(departures: &[Departure]) -> u64 {
 pub(super) fn record_removal(runtime: &Handle, node_id: u64, is_current: bool) {
     let (journal, state) = (runtime.window_journal(), runtime.serving());
     let Ok(origin) = u16::try_from(node_id) else { return };
-    let has_events = |flow: &str| journal.windows().newest_event(origin, Scope::of_flow(flow));
-    let flows = state.flows.keys().filter(|flow| has_events(flow).is_some());
-    let flows: BTreeSet<String> = flows.map(ToString::to_string).collect();
-    // Its buckets cannot be fetched again, so they are complete only once they survive a crash.
+    // Its buckets cannot be fetched from it again, so they are complete only once they are stored.
     let is_complete = journal.checkpoint_windows().is_ok() && is_current;
+    let holding = if is_complete { Holding::Complete } else { Holding::Partial };
+    let newest_event = |flow: &str| journal.windows().newest_event(origin, Scope::of_flow(flow));
+    let flows = state.flows.keys().filter(|flow| newest_event(flow).is_some());
+    let flows: BTreeMap<String, Holding> = flows.map(|flow| (flow.clone(), holding)).collect();
     if !is_complete && !flows.is_empty() {
         tracing::warn!(
             node_id,
-            ?flows,
+            flows = ?flows.keys(),
             "a member was removed while it was silent: these flows say windows_partial until its \
              events have left their windows"
         );
     }
-    store(runtime, Departure { node_id, removed_at: clock::now(), flows, is_complete });
+    update(runtime, Departure { node_id, removed_at: clock::now(), flows });
 }
 
-/// Adds what another member knows about removed members. Blocking.
+/// Adds the removed members and their flows that only another member knows. Blocking.
 pub(super) fn merge(runtime: &Handle, reported: Vec<Departure>) {
-    let known = runtime.window_peers().departures();
     for mut departure in reported {
-        match known.iter().find(|known| known.node_id == departure.node_id) {
-            Some(known) if known.is_complete || known.flows.is_superset(&departure.flows) => {
-                continue;
-            }
-            Some(known) => departure.flows.extend(known.flows.iter().cloned()),
-            None => {}
-        }
-        store(runtime, Departure { is_complete: false, ..departure });
+        departure.flows.values_mut().for_each(|holding| *holding = Holding::Absent);
+        update(runtime, departure);
     }
 }
 
-fn store(runtime: &Handle, departure: Departure) {
-    if let Err(error) = runtime.window_peers().set_departure(departure) {
+/// Merges an entry into the stored list. Blocking.
+pub(super) fn update(runtime: &Handle, departure: Departure) {
+    if let Err(error) = runtime.window_peers().merge_departure(departure) {
         tracing::warn!(%error, "the list of removed members cannot be written: check the disk");
     }
 }

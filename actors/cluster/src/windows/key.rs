@@ -1,7 +1,7 @@
 //! The cluster's window key, which gives a series the same name on every member.
 //!
 //! A checkpoint of the log has the key's fingerprint. The key itself travels only between members,
-//! and stays in their journals' folders. So whoever reads a log, a snapshot or a backup cannot find
+//! and stays in their journals' folders. So the reader of a log, a snapshot or a backup cannot find
 //! the series of a card by trying.
 
 use std::time::Duration;

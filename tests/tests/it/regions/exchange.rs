@@ -173,6 +173,7 @@ fn a_silent_member_leaves_a_gap_for_one_window(cluster: &Regions, silent: u64) {
     assert_eq!(probe(cluster, 1, "hour", "any")["windows"]["partial"], true);
     let joined = cluster.add(Place::learner("eu", "b"));
     wait_partial(cluster, joined, "ledger", false);
+    eventually(|| count(cluster, joined, "hour", "last"), |count| *count == 1);
     assert_eq!(probe(cluster, joined, "hour", "any")["windows"]["partial"], true);
 }
 
@@ -195,5 +196,25 @@ fn older_members_are_partial_and_count_together_after_the_upgrade() {
     for id in [1, joined] {
         wait_partial(&cluster, id, "hour", false);
         assert_eq!(count(&cluster, id, "hour", "early"), 2, "node {id}");
+    }
+}
+
+#[test]
+fn a_restored_cluster_gets_a_new_key_and_keeps_the_counts_of_a_replaced_member() {
+    let old = Regions::start(Layout::near(&PLACES[..1]));
+    apply_flows(&old);
+    old.run(1, &["backup", "backup.tar"]);
+    let cluster = Regions::restore(&old.folder.path().join("backup.tar"));
+    drop(old);
+    let replaced = cluster.add(Place::learner("local", "a"));
+    cluster.decide(replaced, "hour", &request("kept"));
+    assert_eq!(count(&cluster, 1, "hour", "kept"), 1);
+
+    cluster.runtime.block_on(cluster.change_member(replaced, "remove")).unwrap();
+    cluster.kill(replaced);
+    let successor = cluster.add(Place::learner("local", "a"));
+    for id in [1, successor] {
+        wait_partial(&cluster, id, "hour", false);
+        assert_eq!(count(&cluster, id, "hour", "kept"), 1, "node {id}");
     }
 }

@@ -57,6 +57,13 @@ impl Regions {
         Self { cluster: runtime.block_on(starting).unwrap(), runtime, folder }
     }
 
+    /// Starts a cluster of one node from a backup.
+    pub fn restore(backup: &std::path::Path) -> Self {
+        let (runtime, folder) = (Runtime::new().unwrap(), tempfile::tempdir().unwrap());
+        let starting = Cluster::restored(VERDICT.as_ref(), folder.path(), backup);
+        Self { cluster: runtime.block_on(starting).unwrap(), runtime, folder }
+    }
+
     /// Sends a request that must get a response, of any status.
     pub fn send(&self, id: u64, request: ApiRequest<'_>) -> ApiResponse {
         let path = request.path;
