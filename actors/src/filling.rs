@@ -21,6 +21,7 @@ mod scan;
 mod step;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -33,7 +34,7 @@ use verdict_rules::window::WindowMeasure;
 
 use crate::catalogue::{ServedFlow, ServingState};
 use crate::clock;
-use crate::journal::{Journal, JournalError, PastEvents};
+use crate::journal::{Journal, JournalError, JournalRecovery, PastEvents, Place};
 use crate::window_ages::WindowAges;
 use crate::window_peers::{WindowPeer, WindowPeers};
 use book::Book;
@@ -57,6 +58,8 @@ pub(crate) struct Filling {
     journal: Journal,
     ages: WindowAges,
     pub peers: Arc<WindowPeers>,
+    /// The segments in which this start has found lost records.
+    corrupted: Vec<Range<Place>>,
     /// Number of window keys that this process has used.
     keys: AtomicU64,
     /// Number of plans that brought a window.
@@ -88,7 +91,12 @@ pub(crate) struct BeforeRead {
 
 impl Filling {
     /// Reads the ledger, and plans the windows of the first state. Blocking.
-    pub(crate) fn open(journal: Journal, peers: Arc<WindowPeers>, state: &ServingState) -> Self {
+    pub(crate) fn open(
+        journal: Journal,
+        recovery: &JournalRecovery,
+        peers: Arc<WindowPeers>,
+        state: &ServingState,
+    ) -> Self {
         let this = Self {
             import_turn: Mutex::default(),
             turn: Mutex::new(0),
@@ -96,6 +104,7 @@ impl Filling {
             plan: RwLock::default(),
             ages: WindowAges::open(journal.folder(), journal.clone()),
             keys: AtomicU64::new(journal.window_key().is_some().into()),
+            corrupted: journal.corrupted_segments(&recovery.damage),
             journal,
             peers,
             plans: AtomicU64::new(0),
@@ -138,6 +147,7 @@ impl Filling {
         let plan = self.plan.read();
         let book = known.book.insert(Book::open(&self.journal, &key, &plan, &self.ages));
         self.has_old_names.store(book.find_old_names(&self.journal), Ordering::Release);
+        book.add_corrupted(&self.corrupted, self.journal.places().start);
         book.add_flows(known.flows.keys(), self.journal.places().end);
         book.stop_others(&plan, self.journal.places().end);
         book.start(&plan, self.journal.places().end, None);

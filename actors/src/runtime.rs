@@ -323,7 +323,8 @@ fn prepare(options: RuntimeOptions) -> Result<Prepared, StartError> {
         Publisher::first_state(&catalogue, &inference, options.rule_limits, &options.compiled)
             .map_err(StartError::Catalogue)?;
     let window_peers = Arc::new(WindowPeers::open(journal.folder(), options.windows));
-    let filling = Arc::new(Filling::open(journal.clone(), window_peers, &serving.state()));
+    let filling =
+        Arc::new(Filling::open(journal.clone(), &recovery, window_peers, &serving.state()));
     Recording { journal: journal.clone() }.store_first_flows(&serving.state());
     let sources = Sources {
         node_id: options.node_id,

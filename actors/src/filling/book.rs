@@ -50,7 +50,9 @@ impl Book {
         let stored = found.clone().ok().flatten();
         let mut ledger = match stored.clone() {
             Some(ledger) if ledger.key == key => ledger,
-            Some(other) => Ledger { key, flows: other.flows, ..Ledger::default() },
+            Some(other) => {
+                Ledger { key, flows: other.flows, corrupted: other.corrupted, ..Ledger::default() }
+            }
             None => first_ledger(key, plan, found.is_ok().then_some(ages)),
         };
         let end = journal.places().end;
@@ -89,6 +91,13 @@ impl Book {
                 self.ledger.flows.insert(name.clone(), FlowStart { place, at_ms: clock::now().0 });
             }
         }
+    }
+
+    /// Records segments with lost records, and forgets those before the journal's `start`.
+    pub fn add_corrupted(&mut self, segments: &[Range<Place>], start: Place) {
+        let known = &mut self.ledger.corrupted;
+        known.retain(|segment| segment.end > start && !segments.contains(segment));
+        known.extend_from_slice(segments);
     }
 
     /// Stops the windows that a plan lacks.
@@ -189,7 +198,7 @@ fn first_ledger(key: u64, plan: &Plan, ages: Option<&WindowAges>) -> Ledger {
         };
         (*id, entry)
     });
-    Ledger { key, carries: true, flows: BTreeMap::new(), windows: entries.collect() }
+    Ledger { key, carries: true, windows: entries.collect(), ..Ledger::default() }
 }
 
 fn read(journal: &Journal) -> Result<Option<Ledger>, String> {

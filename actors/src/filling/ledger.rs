@@ -136,6 +136,8 @@ pub(super) struct Ledger {
     /// key to another they are not, because most have been renamed and dropped.
     pub carries: bool,
     pub flows: BTreeMap<String, FlowStart>,
+    /// The segments in which recovery has skipped records. No index has them, so no scan meets them.
+    pub corrupted: Vec<Range<Place>>,
     pub windows: BTreeMap<WindowId, Entry>,
 }
 

@@ -53,6 +53,8 @@ pub(super) struct Job {
     pub range: Range<Place>,
     /// The place before which no record is of the flow.
     pub flow_start: Option<Place>,
+    /// The segments with lost records.
+    pub corrupted: Vec<Range<Place>>,
     /// Whether series under the node's own names are renamed.
     pub carries: bool,
 }
@@ -108,6 +110,12 @@ impl<'a> Scan<'a> {
             self.read_outcomes(start..job.range.end)?;
         } else {
             self.read_records(start..job.range.end, &[&job.flow, &import_flow(&job.flow)])?;
+        }
+        let read = start.max(first_of_flow)..self.found.next;
+        for segment in
+            job.corrupted.iter().filter(|it| it.start.max(read.start) < it.end.min(read.end))
+        {
+            self.lose_all(journal.newest_time_at(segment.start).0, &Cause::Unreadable);
         }
         // Retention may have overtaken the scan.
         if let Some(since) = journal.dropped_after(first_of_flow) {

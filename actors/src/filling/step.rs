@@ -77,6 +77,7 @@ impl Filling {
                 window_ms: first.read.window_ms,
                 counts_labels: first.read.counts_labels(),
                 flow_start: book.ledger.flows.get(first.flow()).map(|it| it.place),
+                corrupted: book.ledger.corrupted.clone(),
                 carries: book.ledger.carries,
                 range,
             })

@@ -12,7 +12,9 @@ use verdict_windows::Scope;
 use super::event_part::Parts;
 use super::events::{self, SeriesEvent, SeriesId};
 use super::head::{RecordHead, read_head};
-use super::{DecisionId, EventCursor, Journal, JournalError, NewWindowEvent, Place};
+use super::{
+    CorruptedRange, DecisionId, EventCursor, Journal, JournalError, NewWindowEvent, Place, segment,
+};
 
 /// Changes of this node's series that old records ask for.
 #[derive(Debug, Default)]
@@ -85,6 +87,15 @@ impl Journal {
     pub(crate) fn newest_time_at(&self, place: Place) -> TimestampMs {
         let segment = self.first_segment(&(place..place.after()));
         segment.map_or_else(|| self.core().now(), |segment| TimestampMs(segment.span().at_max))
+    }
+
+    /// Returns the places of the segments in which recovery has skipped records.
+    pub(crate) fn corrupted_segments(&self, damage: &[CorruptedRange]) -> Vec<Range<Place>> {
+        let has_lost = |number: &u64| {
+            damage.iter().any(|it| it.records != Some(0) && it.file == segment::name(*number))
+        };
+        let numbers = self.core().newest_first().into_iter().map(|segment| segment.number);
+        numbers.filter(has_lost).map(|it| Place::new(it, 0)..Place::new(it + 1, 0)).collect()
     }
 
     /// Returns the number of retained segments that a range touches.

@@ -347,3 +347,24 @@ async fn counts_whose_records_are_gone_survive_the_carry_over() {
     assert!(node.is_partial("a").await, "other members lack this count");
     assert_eq!(node.value(COUNT, "a"), 5.0, "the request has renamed the series");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_corrupted_record_makes_a_later_window_partial() {
+    let node = Node::start(defaults, &[COUNT]).await;
+    node.pay("a", 20).await;
+    let files = std::fs::read_dir(node.folder.path().join("journal")).unwrap();
+    let mut paths = files.map(|entry| entry.unwrap().path());
+    let segment = paths.find(|path| path.extension().is_some_and(|it| it == "vj")).unwrap();
+    let mut bytes = std::fs::read(&segment).unwrap();
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
+    std::fs::write(segment, bytes).unwrap();
+    // The first node still has the record in its index, and the second one does not.
+    let crashed = node.crashed().await;
+    for node in [&node, &crashed] {
+        node.read(&[SUM]).await;
+        assert_eq!(node.value(SUM, "a"), 38.0);
+        assert!(node.is_partial("a").await);
+        assert!(node.warnings().contains("cannot be read"), "{}", node.warnings());
+    }
+}
