@@ -217,18 +217,18 @@ impl Filling {
     }
 
     /// Waits until this node and the members that are not silent have filled the new windows of a
-    /// state, at most `windows.fill_wait_ms` and until `is_overtaken`. Blocking.
+    /// state, at most `windows.fill_wait_ms` and until `is_urgent`. Blocking.
     pub(crate) fn wait_for_members(
         &self,
         state: &ServingState,
         before: &ServingState,
-        is_overtaken: impl Fn() -> bool,
+        is_urgent: impl Fn() -> bool,
     ) {
         let (windows, settings) = (Self::new_windows(state, before), self.peers.settings());
         let deadline = Instant::now() + Duration::from_millis(settings.fill_wait_ms);
         let silent_after = Duration::from_millis(settings.partial_after_ms);
         let mut seen = None;
-        while Instant::now() < deadline && !is_overtaken() {
+        while Instant::now() < deadline && !is_urgent() {
             let roster = self.peers.roster();
             let is_live = |peer: &&WindowPeer| {
                 self.peers.lag_of(peer.node_id).is_some_and(|lag| lag < silent_after)

@@ -48,6 +48,9 @@ const GARBAGE_INTERVAL: Duration = Duration::from_secs(300);
 /// needs only one more swap. A writer that waits for each change is not delayed.
 const SWAP_INTERVAL: Duration = Duration::from_millis(2);
 
+/// Maximum wait for new windows while another change waits too, which may be a kill switch.
+const SHARED_FILL_WAIT: Duration = Duration::from_millis(100);
+
 /// Limits for compiling on the async runtime: number of objects, and their size in bytes.
 const LIGHT_OBJECTS_MAX: usize = 8;
 const LIGHT_BYTES_MAX: usize = 16 << 10;
@@ -280,12 +283,14 @@ impl Publisher {
         self.staging.release(&retained);
         retained.extend(self.staging.retained(Instant::now()));
         self.compiled.record_served(&state);
-        if self.filling.prepare(&state) && !is_urgent(catalogue, before.revision) {
+        if self.filling.prepare(&state) {
             // The node is ready while it waits.
             self.serving.set_status(PublisherStatus { faults: Vec::new(), ..status.clone() });
-            // A later change may be a rollback or a kill switch.
-            let is_overtaken = || self.catalogue.borrow().revision() > catalogue.revision();
-            self.filling.wait_for_members(&state, &before, is_overtaken);
+            let waiting = Instant::now();
+            self.filling.wait_for_members(&state, &before, || {
+                let newest = Arc::clone(&self.catalogue.borrow());
+                is_urgent(&newest, before.revision, waiting.elapsed())
+            });
             self.serving.set_status(unfinished);
         }
         self.filling.observe(&state);
@@ -371,11 +376,11 @@ fn warm<'a>(
     unavailable
 }
 
-/// Returns whether the changes after a revision must not wait for new windows: a rollback, a step of
-/// a rollout, or several changes at once, of which the later ones would wait for the first.
-fn is_urgent(catalogue: &Catalogue, served: u64) -> bool {
-    let mut entries = catalogue.history_entries().take_while(|it| it.head.revision > served);
-    catalogue.revision() > served.saturating_add(1)
+/// Returns whether the changes after the `served` revision must wait no longer for new windows. A
+/// rollback or a step of a rollout never waits.
+fn is_urgent(newest: &Catalogue, served: u64, waited: Duration) -> bool {
+    let mut entries = newest.history_entries().take_while(|it| it.head.revision > served);
+    (newest.revision() > served.saturating_add(1) && waited >= SHARED_FILL_WAIT)
         || entries
             .any(|it| it.head.restores.is_some() || it.object.kind == ObjectKind::RolloutState)
 }

@@ -8,9 +8,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
 use verdict_actors::journal::SearchQuery;
-use verdict_actors::{EventImport, Handle, PastEvent, Proposed, Runtime, RuntimeOptions};
+use verdict_actors::placement::PlacedMember;
+use verdict_actors::{EventImport, Handle, PastEvent, Proposed, Rollback, Runtime, RuntimeOptions};
 use verdict_config::{ObjectKind, TimestampMs, Value};
-use verdict_consensus::{Catalogue, MemoryLog};
+use verdict_consensus::{Author, Catalogue, MemoryLog};
 use verdict_decisions::DecideRequest;
 
 use crate::support::{TIMEOUT, decide, json_of, now, payment_flow, propose, put, request, until};
@@ -367,4 +368,34 @@ async fn a_corrupted_record_makes_a_later_window_partial() {
         assert!(node.is_partial("a").await);
         assert!(node.warnings().contains("cannot be read"), "{}", node.warnings());
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_change_waits_for_a_member_and_a_rollback_does_not() {
+    let node = Node::start(|options| options.windows.partial_after_ms = 600_000, &[COUNT]).await;
+    let first = node.handle.serving().revision;
+    node.read(&[SUM]).await;
+    // This member is heard from, and never announces a window.
+    let (peers, region) = (node.handle.window_peers(), String::new());
+    peers.set_roster([PlacedMember { node_id: 2, voter: false, region }].iter());
+    peers.record_complete(2, peers.now());
+    assert!(node.is_partial("a").await);
+
+    let rolling_back = async {
+        until("the change is committed", || node.handle.log().catalogue().revision() > first + 1)
+            .await;
+        until("the node is ready", || {
+            let status = node.handle.publisher();
+            status.catalogue_revision == first + 2 && node.handle.readiness().ready
+        })
+        .await;
+        assert_eq!(node.handle.serving().revision, first + 1, "the change waits");
+        let (request_id, why, author) =
+            ("back".to_owned(), "a test".to_owned(), Author::named("test"));
+        let rollback =
+            Rollback { request_id, why, to_revision: first, objects: Vec::new(), author };
+        node.handle.rollback(rollback).await.unwrap()
+    };
+    let (_, rolled_back) = tokio::join!(node.read(&[DAY_COUNT]), rolling_back);
+    assert!(rolled_back.served, "it brings a window back, which the member has not filled either");
 }
