@@ -27,7 +27,7 @@ impl Decision<'_> {
         let (Some(first), Some(source)) = (first, peers.first_decisions()) else {
             return Ok(RequestTurn::Reserved(guard));
         };
-        let node_id = u64::from(first.origin);
+        let node_id = first.origin;
         let is_member = peers.roster().iter().any(|peer| peer.node_id == node_id);
         // A removed member never returns, so an error would only repeat itself.
         if is_member {

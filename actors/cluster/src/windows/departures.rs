@@ -17,11 +17,10 @@ pub(super) fn digest(departures: &[Departure]) -> u64 {
 /// Records the removal of a member that this node knew. Blocking.
 pub(super) fn record_removal(runtime: &Handle, node_id: u64, is_current: bool) {
     let (journal, state) = (runtime.window_journal(), runtime.serving());
-    let Ok(origin) = u16::try_from(node_id) else { return };
     // Its buckets cannot be fetched from it again, so they are complete only once they are stored.
     let is_complete = journal.checkpoint_windows().is_ok() && is_current;
     let holding = if is_complete { Holding::Complete } else { Holding::Partial };
-    let newest_event = |flow: &str| journal.windows().newest_event(origin, Scope::of_flow(flow));
+    let newest_event = |flow: &str| journal.windows().newest_event(node_id, Scope::of_flow(flow));
     let flows = state.flows.keys().filter(|flow| newest_event(flow).is_some());
     let flows: BTreeMap<String, Holding> = flows.map(|flow| (flow.clone(), holding)).collect();
     if !is_complete && !flows.is_empty() {

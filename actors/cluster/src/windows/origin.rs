@@ -137,7 +137,7 @@ pub(super) async fn respond(
         departures: if is_known { Vec::new() } else { Vec::clone(&known) },
     };
     if is_due && has_key() {
-        let allows = |scope| flows.served.contains(&scope);
+        let allows = |scope: Scope| flows.served.contains(&scope);
         let batch = journal.windows().batch(&request.cursor, &allows, pacing.page_bytes());
         exchange.link(from, |link| link.pace.record(&pacing, now, batch.size(), batch.is_end));
         response.batch = Some(batch);

@@ -85,10 +85,9 @@ impl ExchangeWindows {
         let placed = Some((log.members().log_index, log.catalogue().revision()));
         if placed != self.placed {
             let placement = cluster.placement();
-            let others = placement.members().iter().filter(|it| it.node_id != cluster.node_id());
             // A removed member stays in the roster until its gap is recorded.
             let (roster, gone) = (peers.roster(), peers.departures());
-            let stored = runtime.window_journal().windows().origins().into_iter().map(u64::from);
+            let stored = runtime.window_journal().windows().origins().into_iter();
             // After a start, the log may not have reached the entry that added a stored origin.
             let stored = stored.filter(|id| log.is_removed(*id));
             let known = roster.iter().map(|peer| peer.node_id).chain(stored);
@@ -103,6 +102,7 @@ impl ExchangeWindows {
                 let record = move || departures::record_removal(&runtime, node_id, is_current);
                 cluster.inner.windows.run_blocking(record).await?;
             }
+            let others = placement.members().iter().filter(|it| it.node_id != cluster.node_id());
             peers.set_roster(others);
             self.placed = placed;
         }
@@ -188,9 +188,7 @@ impl Receiver {
         let no_key = || ClusterError::new(Code::NotReady, "this node has no window key yet", true);
         let key = key::in_use(&cluster, &runtime).ok_or_else(no_key)?;
         cluster.inner.windows.start_sharing(&runtime).await?;
-        let origin =
-            u16::try_from(self.node_id).map_err(|_| ClusterError::unexpected_response())?;
-        let cursor = runtime.window_journal().windows().cursor(origin);
+        let cursor = runtime.window_journal().windows().cursor(self.node_id);
         let request =
             BatchRequest { key, cursor, is_current, departures_seen: self.departures_seen };
         let sent = peers.now();
@@ -205,7 +203,7 @@ impl Receiver {
         }
         self.merge_departures(departures).await?;
         let Some(batch) = batch else { return Ok(()) };
-        let is_end = self.apply(origin, batch).await?;
+        let is_end = self.apply(batch).await?;
         // An origin at an older revision may withhold a flow that this region already serves.
         let state = runtime.serving();
         let region = runtime.region_in(&state).unwrap_or_default();
@@ -223,8 +221,8 @@ impl Receiver {
     }
 
     /// Applies a batch, and returns whether it ends the origin's changes.
-    async fn apply(&self, origin: u16, batch: Batch) -> Result<bool, ClusterError> {
-        let journal = self.agent.runtime.window_journal().clone();
+    async fn apply(&self, batch: Batch) -> Result<bool, ClusterError> {
+        let (journal, origin) = (self.agent.runtime.window_journal().clone(), self.node_id);
         let is_heartbeat = batch.is_empty();
         let apply = move || journal.apply_window_batch(origin, &batch);
         let exchange = &self.agent.cluster.inner.windows;

@@ -25,7 +25,7 @@ const PAGES_MAX: usize = 1 << 20;
 #[derive(Serialize, Deserialize)]
 pub(crate) struct RelayRequest {
     key: Fingerprint,
-    removed: u16,
+    removed: u64,
     flows: BTreeSet<String>,
     from: RelayCursor,
 }
@@ -48,7 +48,7 @@ pub(super) async fn respond(
     let (peers, state) = (runtime.window_peers(), runtime.serving());
     let (roster, departures) = (peers.roster(), peers.departures());
     let region = &roster.iter().find(|peer| peer.node_id == from)?.region;
-    let departure = departures.iter().find(|gone| gone.node_id == u64::from(request.removed))?;
+    let departure = departures.iter().find(|gone| gone.node_id == request.removed)?;
     let mut flows = departure.flows.clone();
     flows.retain(|flow, holding| {
         *holding != Holding::Absent
@@ -59,7 +59,8 @@ pub(super) async fn respond(
         return None;
     }
     let scopes: BTreeSet<Scope> = flows.keys().map(|flow| Scope::of_flow(flow)).collect();
-    let (windows, allows) = (runtime.window_journal().windows(), |scope| scopes.contains(&scope));
+    let (windows, allows) =
+        (runtime.window_journal().windows(), |scope: Scope| scopes.contains(&scope));
     let page = windows.relay(request.removed, request.from, &allows, PAGE_BYTES)?;
     let micros = page.size() as u64 * 1_000_000 / peers.settings().bytes_per_second_max.max(1);
     tokio::time::sleep(Duration::from_micros(micros)).await;
@@ -118,11 +119,8 @@ async fn fetch(
     departure: &Departure,
     wanted: &BTreeSet<String>,
 ) -> Result<BTreeMap<String, Holding>, ClusterError> {
-    let (Some(key), Ok(removed)) =
-        (key::in_use(cluster, runtime), u16::try_from(departure.node_id))
-    else {
-        return Ok(BTreeMap::new());
-    };
+    let Some(key) = key::in_use(cluster, runtime) else { return Ok(BTreeMap::new()) };
+    let removed = departure.node_id;
     let (mut flows, mut from) = (wanted.clone(), RelayCursor::default());
     for _ in 0..PAGES_MAX {
         let request = RelayRequest { key, removed, flows: flows.clone(), from };
