@@ -71,8 +71,8 @@ pub use raft::{
     BackupInfo, BlobLoader, CLUSTER_VERSION, FolderIdentity, FolderStart, InProcessNetwork,
     LinkStatus, MemberPlan, MemberResponse, MembersWatch, MembershipError, PEER_FRAME_BYTES_MAX,
     PeerHandler, PlannedMember, Probe, RaftLog, RaftLogOptions, RaftLogRecovery, Seed, Step,
-    SurvivorReport, TRUST_VERSION, check_backup, create_raft_folder, read_backup, recover_survivor,
-    restore_backup, trust_leader, write_last_time,
+    SurvivorReport, TRUST_VERSION, WritePause, check_backup, create_raft_folder, read_backup,
+    recover_survivor, restore_backup, trust_leader, write_last_time,
 };
 pub use references::interface_hash;
 pub use rollback::plan_rollback;

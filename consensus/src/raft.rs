@@ -59,4 +59,4 @@ pub use members::{MemberPlan, MemberResponse, MembersWatch, MembershipError, Pla
 pub use messages::PEER_FRAME_BYTES_MAX;
 pub use options::{CLUSTER_VERSION, RaftLogOptions};
 pub use probe::{Probe, Step};
-pub use raft_log::{LinkStatus, RaftLog, RaftLogRecovery};
+pub use raft_log::{LinkStatus, RaftLog, RaftLogRecovery, WritePause};

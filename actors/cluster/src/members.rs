@@ -297,8 +297,15 @@ impl Cluster {
     /// Transfers leadership to the voter with the most replicated entries, before this node leaves.
     pub async fn step_down(&self) {
         let Some(node_id) = self.log().cluster().as_ref().and_then(next_leader) else { return };
+        // This node leaves in any case, so it also asks a voter that has not caught up.
+        let pause = self.log().pause_writes_for(node_id).await;
         match self.request(node_id, &MemberRequest::StandForElection).await {
-            Ok(()) => tracing::info!(node_id, "another node was asked to lead"),
+            Ok(()) => {
+                tracing::info!(node_id, "another node was asked to lead");
+                if let Some(pause) = pause {
+                    pause.end_with_term().await;
+                }
+            }
             Err(error) => tracing::debug!(node_id, %error, "nobody takes the lead at once"),
         }
     }

@@ -77,13 +77,26 @@ impl ElectionState {
         !self.has_leader() && !self.awaits_election() && candidate_log >= own_log
     }
 
+    /// Returns the state that judges the pre-vote of a nominee. The leader has asked for that
+    /// election, so only the configured timeouts apply, not those that its slow links have caused.
+    #[must_use]
+    pub const fn toward_nominee(self, configured: Timeouts) -> Self {
+        Self { timeouts: configured, ..self }
+    }
+
+    /// Returns whether the node was asked to take over, and is still trying.
+    #[must_use]
+    pub fn is_nominee(&self) -> bool {
+        self.nomination().is_some()
+    }
+
     /// Returns whether the node stands for election after a pre-vote that it has won. A leader may
     /// have appeared meanwhile.
     #[must_use]
     pub fn may_stand(&self) -> bool {
         self.role == Role::Voter
             && !self.awaits_election()
-            && (!self.has_leader() || self.nomination().is_some())
+            && (!self.has_leader() || self.is_nominee())
     }
 
     /// Returns whether an election in which this node has voted may still be running.

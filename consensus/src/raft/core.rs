@@ -70,6 +70,8 @@ pub struct RaftCore {
     pub waiting_bytes: AtomicUsize,
     /// `None` once the log is closing.
     pub proposals: Mutex<Option<mpsc::Sender<Proposal>>>,
+    /// Shared by the leader's writes, and taken alone by a leadership transfer.
+    pub write_gate: Arc<tokio::sync::RwLock<()>>,
     pub draining: AtomicBool,
     /// The membership view that decides which nodes may lead or be candidates.
     pub membership: MembershipView,

@@ -36,7 +36,7 @@ pub async fn run(core: Arc<RaftCore>) {
             continue;
         }
         core.network.forget_longer_log();
-        if core.knows_regions() && !wins_pre_vote(&core, state.timeouts.delay_max).await {
+        if core.knows_regions() && !wins_pre_vote(&core, &state).await {
             tracing::debug!("no election: a majority hears a leader, or cannot be reached");
             continue;
         }
@@ -50,8 +50,10 @@ pub async fn run(core: Arc<RaftCore>) {
 }
 
 /// Returns whether this node would vote for a candidate whose log ends with `last`.
-pub fn grants_pre_vote(core: &RaftCore, last: Option<LogIdV1>) -> bool {
-    election_state(core).grants_pre_vote(&core.store.last(), &last.map(LogId::from))
+pub fn grants_pre_vote(core: &RaftCore, last: Option<LogIdV1>, is_nominee: bool) -> bool {
+    let state = election_state(core);
+    let state = if is_nominee { state.toward_nominee(core.options.timeouts()) } else { state };
+    state.grants_pre_vote(&core.store.last(), &last.map(LogId::from))
 }
 
 fn election_state(core: &RaftCore) -> ElectionState {
@@ -68,7 +70,8 @@ fn election_state(core: &RaftCore) -> ElectionState {
 }
 
 /// Asks the voters whether they would elect this node. That changes no term and no vote.
-async fn wins_pre_vote(core: &RaftCore, timeout: Duration) -> bool {
+async fn wins_pre_vote(core: &RaftCore, state: &ElectionState) -> bool {
+    let (timeout, is_nominee) = (state.timeouts.delay_max, state.is_nominee());
     let sets = core.membership.facts().voters;
     let last = core.store.last().as_ref().map(LogIdV1::from);
     let mut requests = JoinSet::new();
@@ -77,7 +80,8 @@ async fn wins_pre_vote(core: &RaftCore, timeout: Duration) -> bool {
             let network = Arc::clone(&core.network);
             let peer = Peer { node_id: member.node_id, attributes: Arc::new(member.attributes) };
             requests.spawn(async move {
-                let response = network.call(&peer, RequestBody::PreVote { last }, PROBE_TIMEOUT);
+                let response =
+                    network.call(&peer, RequestBody::PreVote { last, is_nominee }, PROBE_TIMEOUT);
                 matches!(response.await, Ok(Response::PreVote { granted: true }))
                     .then_some(peer.node_id)
             });

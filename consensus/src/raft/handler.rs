@@ -154,9 +154,9 @@ impl PeerHandler {
             RequestBody::Clock => {
                 Response::Clock { now_ms: self.core.clock.shown(&self.core.options).0 }
             }
-            RequestBody::PreVote { last } => {
-                Response::PreVote { granted: elector::grants_pre_vote(&self.core, last) }
-            }
+            RequestBody::PreVote { last, is_nominee } => Response::PreVote {
+                granted: elector::grants_pre_vote(&self.core, last, is_nominee),
+            },
             RequestBody::Probe => {
                 let round_trip = self.core.network.quorum_round_trip();
                 let micros = round_trip.and_then(|time| u32::try_from(time.as_micros()).ok());

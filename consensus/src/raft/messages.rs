@@ -88,6 +88,8 @@ pub enum RequestBody {
     /// cluster version 10.
     PreVote {
         last: Option<LogIdV1>,
+        /// Whether the caller was asked to take over the leadership.
+        is_nominee: bool,
     },
     /// Measures the round trip. From cluster version 10.
     Probe,

@@ -165,7 +165,11 @@ impl Proposer {
                     self.wait_and_queue(core.wait_for_leader_change(until)).await;
                 }
                 Leadership::Local(term) if self.core.shared.applied_term() == term => {
-                    self.propose_here().await;
+                    let core = Arc::clone(&self.core);
+                    match core.write_gate.try_read() {
+                        Ok(_open) => self.propose_here().await,
+                        Err(_) => self.wait_and_queue(core.wait_for_leader_change(until)).await,
+                    };
                 }
                 Leadership::Remote(peer) => self.forward(peer).await,
                 Leadership::Stopped(failure) => self.fail_all(&failure),

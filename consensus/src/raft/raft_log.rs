@@ -14,6 +14,7 @@ use tokio::time::Instant;
 mod checkpoints;
 mod distance;
 mod tasks;
+mod transfer;
 mod trust_cleanup;
 
 pub use distance::LinkStatus;
@@ -21,6 +22,7 @@ use distance::{announce_commits, probe_links, send_heartbeats};
 use tasks::{
     detect_removal, fail_log_on_panic, lead_alone, maintain_log, sync_committed_periodically,
 };
+pub use transfer::WritePause;
 
 use super::admission::{Inquiry, MembershipView, TRUST_VERSION, TrustRoot};
 use super::backup::{BackupInfo, write_backup};
@@ -458,6 +460,7 @@ impl StartInput {
             counts: Mutex::new(ProposalCounts::default()),
             waiting_bytes: AtomicUsize::new(0),
             proposals: Mutex::new(Some(sender)),
+            write_gate: Arc::default(),
             draining: AtomicBool::new(false),
             membership,
             inquiry: Inquiry::default(),

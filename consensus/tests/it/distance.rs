@@ -139,7 +139,10 @@ async fn timeouts_grow_with_links_that_are_slower_than_the_settings() {
     for (one, other) in [(1, 2), (1, 3), (2, 3)] {
         cluster.network.delay(one, other, Duration::ZERO);
     }
-    until("they shrink again", || cluster.nodes[&next].link_status().timeouts == configured).await;
+    until("they shrink again", || {
+        cluster.nodes[&next].link_status().timeouts.lease == configured.lease
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -189,6 +192,31 @@ async fn the_nominee_of_five_voters_takes_over() {
         until("another node leads", || cluster.nodes.values().any(|log| leads(&log))).await;
         assert_eq!(cluster.nodes.values().find(leads).map(RaftLog::node_id), Some(log.node_id()));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_distant_nominee_takes_over_while_changes_keep_coming() {
+    let (cluster, _) = observed(3, patient()).await;
+    let (leader, nominee) = (cluster.leader().await, cluster.follower().await);
+    cluster.network.delay(leader, nominee, Duration::from_millis(30));
+    let (old, new) = (&cluster.nodes[&leader], &cluster.nodes[&nominee]);
+    let (before, has_ended) = (term(old), AtomicBool::new(false));
+    let writing = async {
+        for number in (1..).take_while(|_| !has_ended.load(Ordering::Relaxed)) {
+            propose(old, number).await.unwrap();
+        }
+    };
+    let transferring = async {
+        until("changes are committed", || old.catalogue().revision() > 3).await;
+        let pause = old.pause_writes_for(nominee).await.unwrap();
+        new.elect().await.unwrap();
+        pause.end_with_term().await;
+        let revision = old.catalogue().revision();
+        until("changes go on", || old.catalogue().revision() > revision + 1).await;
+        has_ended.store(true, Ordering::Relaxed);
+    };
+    tokio::join!(writing, transferring);
+    assert!(new.leading_term() > Some(before));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -109,6 +109,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "rules",
         ],
     ),
+    ("verdict-simulation", &["actors", "config", "consensus", "rules", "windows"]),
     ("verdict-harness", &["links"]),
     ("verdict-links", &[]),
 ];

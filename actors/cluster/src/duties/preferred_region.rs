@@ -13,6 +13,9 @@ use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
 use crate::members::MemberRequest;
 use crate::observation::{is_up_to_date, policy_of};
 
+/// The timeout of the request to the successor. Changes wait meanwhile.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Transfers leadership to an up-to-date voter in a better place.
 #[derive(Default)]
 pub(super) struct PreferRegion {
@@ -43,6 +46,10 @@ impl LeaderDuty for PreferRegion {
         let are_reports_due = status.version >= REGIONS_SINCE;
         let due = self.succession.step(measured.now, leader.since, &own, &others, are_reports_due);
         let Some(Transfer { to: node_id, reason }) = due else { return Ok(Next::Period) };
+        let Some(pause) = leader.cluster.log().pause_writes_for(node_id).await else {
+            tracing::warn!(node_id, ?reason, "leadership stays: the successor did not catch up");
+            return Ok(Next::Period);
+        };
         let label = match reason {
             TransferReason::PreferredRegion => {
                 tracing::info!(
@@ -64,7 +71,12 @@ impl LeaderDuty for PreferRegion {
             }
         };
         metrics::counter!("verdict_raft_transfers_total", "reason" => label).increment(1);
-        leader.cluster.request(node_id, &MemberRequest::StandForElection).await?;
+        let request = leader.cluster.request(node_id, &MemberRequest::StandForElection);
+        match tokio::time::timeout(REQUEST_TIMEOUT, request).await {
+            Ok(response) => response?,
+            Err(_) => tracing::warn!(node_id, "the successor does not respond"),
+        }
+        pause.end_with_term().await;
         Ok(Next::Period)
     }
 }

@@ -32,7 +32,7 @@ fn golden_requests() {
         (RequestBody::Confirm { node_id: 4, term: Some(3) }, "08 04 0103"),
         (RequestBody::Confirm { node_id: 4, term: None }, "08 04 00"),
         (RequestBody::Clock, "09"),
-        (RequestBody::PreVote { last: None }, "0c 00"),
+        (RequestBody::PreVote { last: None, is_nominee: true }, "0c 00 01"),
         (RequestBody::Probe, "0d"),
     ];
     for (body, text) in cases {

@@ -53,6 +53,8 @@ async fn write(
     let refusal = |code, detail: String| {
         ProposeError::from(ChangeRejected::Invalid(vec![Fault::new(code, "", detail)]))
     };
+    // A leadership transfer closes the gate for a bounded time.
+    let _open = core.write_gate.read().await;
     if core.leading_term() != Some(term) {
         return Err(ProposeError::NoLeader);
     }
