@@ -11,7 +11,7 @@ use verdict_rules::window::{WINDOW_MS_MAX, WindowMeasure, WindowSeries, WindowSp
 use super::own::own_part;
 use super::{Progress, StoreOptions, WindowStore};
 use crate::Scope;
-use crate::marks::{ALL_WINDOWS, Mark, Marks};
+use crate::marks::{ALL_WINDOWS, Mark, Marks, NEVER};
 use crate::requests::Requests;
 use crate::series::Series;
 use crate::shard::{SHARDS, encode_into, kept_after_eviction};
@@ -67,7 +67,10 @@ impl Snapshot {
     /// The snapshot cannot be decoded, which is a bug.
     pub fn into_own_series(self) -> Result<Vec<OwnSeries>, SnapshotError> {
         let mut all = Vec::new();
-        for Mark { window_ms, until_ms, .. } in self.saved.0.evicted.iter() {
+        // A file without any mark would make the next start presume evictions.
+        let mut marks = self.saved.0.evicted;
+        marks.raise(Mark { window_ms: ALL_WINDOWS, until_ms: NEVER, sequence: 0 });
+        for Mark { window_ms, until_ms, .. } in marks.iter() {
             let Some(span) = WindowSpan::new(window_ms.max(1)) else { continue };
             all.push((window_ms.into(), until_ms, WindowSeries::new(span, WindowMeasure::Events)));
         }
@@ -163,7 +166,7 @@ impl WindowStore {
         if marks.is_empty() {
             marks.extend(store.presume_eviction().map(|until_ms| (ALL_WINDOWS, until_ms)));
         }
-        for (window_ms, until_ms) in marks {
+        for (window_ms, until_ms) in marks.into_iter().filter(|(_, until_ms)| *until_ms != NEVER) {
             let mark = Mark { window_ms, until_ms, sequence: 0 };
             let mut state = store.state.lock();
             let sequence = state.next_sequence();

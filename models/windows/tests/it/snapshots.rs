@@ -92,3 +92,15 @@ fn local_series_keep_their_evictions_in_the_old_form_and_under_new_names() {
     assert_eq!((other.series_count(), count(&other, 7_000, at)), (1, (2, false)));
     assert_eq!(count(&other, 7_000, after(60_000)), (2, true));
 }
+
+#[test]
+fn only_a_full_file_without_marks_is_presumed_to_have_evictions() {
+    let options = StoreOptions { series_max: 4 * 64, ..StoreOptions::default() };
+    let full = bounded(options.series_max, 1);
+    (0..4).for_each(|key| count_one(&full, key, NOW));
+    full.begin_snapshot();
+    let mut series = full.finish_snapshot().unwrap().into_own_series().unwrap();
+    assert_eq!(count(&WindowStore::from_own_series(options, 2, series.clone()), 9, NOW), (0, true));
+    series.retain(|(_, _, series)| series.buckets().len() > 0);
+    assert_eq!(count(&WindowStore::from_own_series(options, 3, series), 9, NOW), (0, false));
+}
