@@ -41,7 +41,7 @@ fn probe(cluster: &Regions, id: u64, card: &str) -> Json {
 /// Returns the value that a decision read, from its explanation.
 fn value_in(cluster: &Regions, id: u64, decision: &Json, window: &str) -> Json {
     let record = cluster.record(id, decision);
-    let windows = record["explanation"]["windows"].as_array().unwrap_or_else(|| panic!("{record}"));
+    let windows = record["windows"].as_array().unwrap_or_else(|| panic!("{record}"));
     windows.iter().find(|it| it["name"] == window).unwrap()["value"].clone()
 }
 

@@ -126,6 +126,26 @@ fn each_arm_counts_in_the_windows_of_the_other() {
 }
 
 #[test]
+fn a_window_of_the_challenger_counts_another_flow() {
+    let cluster = with_rules("amount > 100");
+    let login = json!({ "flow": "login", "fields": { "card": flow()["fields"]["card"] } });
+    change(&cluster, &[put("flow", "login", &login)]);
+    let mut reader = flow();
+    reader["windows"] =
+        json!({ "logins": { "of": "count", "over": "1h", "key": "card", "flow": "login" } });
+    let mut rollout = rollout("windows.logins == 2", &json!([{ "share": 5 }]));
+    let changes = rollout["changes"].as_array_mut().unwrap();
+    changes.push(json!({ "kind": "flow", "name": "pay", "body": reader }));
+    let run = Run::begin(&cluster, &rollout);
+    run.wait_for_canary(&cluster, "pay", payment("c"));
+    let card = run.card("canary");
+    for outcome in ["approve", "decline", "approve"] {
+        run.decide(&cluster, "login", &json!({ "input": { "card": card } }));
+        assert_eq!(run.decide(&cluster, "pay", &payment(&card))["outcome"], outcome);
+    }
+}
+
+#[test]
 fn the_other_flow_runs_in_shadow_before_and_after_the_promotion() {
     let cluster = with_rules(r#"window_count("1h", card) > 1000"#);
     let steps = json!([{ "share": 100, "shadow": true }]);
