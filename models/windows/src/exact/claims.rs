@@ -100,6 +100,13 @@ impl Claims {
     /// Takes a member's claim. It takes slots away at once, and adds none before [`Self::confirm`].
     /// Returns whether the claim is accepted: the newest of a member, and meant for this run.
     pub fn receive(&mut self, from: u64, claim: Claim, now_ms: u64) -> bool {
+        // A member that has crashed has lost its marks, so its provisional events could count twice.
+        let has_crashed = self.known(from).is_some_and(|known| {
+            known.latest.claim.oldest.run != claim.oldest.run && !known.is_final
+        });
+        if has_crashed {
+            self.withdraw(from);
+        }
         let is_live = self.is_live(from, now_ms);
         let echo = claim.echo.filter(|(run, at_ms)| *run == self.run && *at_ms <= now_ms);
         let (Some(known), Some((_, lease_from_ms))) = (self.members.get_mut(&from), echo) else {

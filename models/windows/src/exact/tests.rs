@@ -13,7 +13,7 @@ const SERIES: u128 = 1;
 fn slots_spread_over_the_nodes_and_move_only_from_a_node_that_goes() {
     for node in 1..=3 {
         let share = Slot::all().filter(|slot| home_of(*slot, 1..=3) == Some(node)).count();
-        assert!((60..=110).contains(&share), "node {node}: {share}");
+        assert!((77..=93).contains(&share), "node {node}: {share}");
     }
     for slot in Slot::all().filter(|slot| home_of(*slot, 1..=4) != Some(2)) {
         assert_eq!(home_of(slot, [4, 3, 1]), home_of(slot, 1..=4));
