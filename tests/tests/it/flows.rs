@@ -48,7 +48,7 @@ fn each_flow_of_the_demo_uses_its_models() {
     let demo = Path::new(env!("CARGO_MANIFEST_DIR")).join("../node/demo");
     copy(&demo, &temporary.path().join("catalogue"));
     let node = Node::start_in(temporary.path());
-    eventually(
+    crate::process::eventually(
         || node.get("/v1/objects/flow").json(),
         |flows| flows.to_string().contains("payment"),
     );
