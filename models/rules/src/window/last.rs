@@ -1,7 +1,8 @@
 //! The newest value of a bucket.
 //!
-//! The event with the latest time wins. Of events in one millisecond, the one with the greatest
-//! encoded value wins. So every node gets the same result in any order of events and merges.
+//! The event with the latest time wins. Of one node's events with equal times, the one that
+//! it added last wins, because the requests of a batch share their time. Between nodes the greatest
+//! encoded value wins such a tie. So every node gets the same result in any order of merges.
 
 use rust_decimal::Decimal;
 use serde::{Deserialize, Serialize};
@@ -78,7 +79,10 @@ impl Last {
     }
 
     pub(super) fn add(&mut self, at: TimestampMs, value: &Value) {
-        self.merge(&Self { count: 1, at_ms: at.0, value: Self::encode(value) });
+        if self.count == 0 || at.0 >= self.at_ms {
+            (self.at_ms, self.value) = (at.0, Self::encode(value));
+        }
+        self.count = self.count.saturating_add(1);
     }
 
     pub(super) const fn remove(&mut self) {
@@ -153,7 +157,8 @@ mod tests {
             for (step, value, node) in &events {
                 nodes[*node].add(TimestampMs(step * 400), Some(&Value::Int(*value)));
             }
-            let newest = events.iter().map(|(step, value, _)| (*step, *value)).max().unwrap();
+            let last_of = |node| events.iter().filter(|it| it.2 == node).max_by_key(|it| it.0);
+            let newest = (0..3).filter_map(last_of).map(|it| (it.0, it.1)).max().unwrap();
             let (expected, as_of) = (Ok(Value::Int(newest.1)), TimestampMs(5_000));
             let apart = read_merged(&nodes, WindowFunction::Last, FieldType::Int, as_of);
             prop_assert_eq!(&apart.value, &expected);

@@ -3,7 +3,9 @@
 
 use proptest::prelude::*;
 use verdict_config::{FieldType, TimestampMs, Value};
-use verdict_rules::window::{WindowFunction, aggregate};
+use verdict_rules::window::{
+    WindowFunction, WindowMeasure, WindowSeries, WindowUnknown, aggregate, read_merged,
+};
 use verdict_windows::{Batch, Request, WindowStore};
 
 use crate::support::{
@@ -21,7 +23,7 @@ const FUNCTIONS: [WindowFunction; 6] = [
     WindowFunction::Last,
 ];
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 struct Decision {
     key: u64,
     at: TimestampMs,
@@ -138,6 +140,8 @@ impl Cluster {
 
     fn run(&mut self, step: &Step) {
         match *step {
+            // A store cannot tell which of two equal events is taken out, and their order may matter.
+            Step::Record(node, new) if self.nodes[node].decisions().any(|(_, old)| old == new) => {}
             Step::Record(node, decision) => self.nodes[node].write(Frame::Add(decision)),
             Step::TakeOut(node, which) => {
                 let node = &mut self.nodes[node];
@@ -183,6 +187,21 @@ impl Cluster {
         }
     }
 
+    /// Returns the newest value. Ties go by the order of a journal, and between nodes by the merge.
+    fn last_value(&self, key: u64, as_of: TimestampMs) -> Result<Value, WindowUnknown> {
+        let series_of = |node: &Node| {
+            let mut series = WindowSeries::new(MINUTE, WindowMeasure::Last);
+            for (_, one) in node.decisions() {
+                if one.key == key && MINUTE.holds(as_of, one.at) {
+                    series.add(one.at, Some(&Value::Int(one.value)));
+                }
+            }
+            series
+        };
+        let parts: Vec<WindowSeries> = self.nodes.iter().map(series_of).collect();
+        read_merged(&parts, WindowFunction::Last, FieldType::Int, as_of).value
+    }
+
     /// Heals the links and compares each complete reading. Returns the number of incomplete ones.
     fn check(&self, as_of: TimestampMs) -> usize {
         for (to, from) in (0..NODES).flat_map(|to| (0..NODES).map(move |from| (to, from))) {
@@ -196,7 +215,10 @@ impl Cluster {
             let all: Vec<_> = all.map(|(_, one)| (one.at, Value::Int(one.value))).collect();
             for &function in &FUNCTIONS[..if self.has_late_removal { 2 } else { FUNCTIONS.len() }] {
                 let all = all.iter().map(|(at, value)| (*at, Some(value)));
-                let expected = aggregate(MINUTE, all, function, FieldType::Int, as_of);
+                let mut expected = aggregate(MINUTE, all, function, FieldType::Int, as_of);
+                if function == WindowFunction::Last {
+                    expected.value = self.last_value(key, as_of);
+                }
                 for (number, node) in self.nodes.iter().enumerate() {
                     let reading = node.store.read(query(key, function, as_of));
                     if reading.complete {

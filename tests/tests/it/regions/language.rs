@@ -73,6 +73,13 @@ fn another_country_is_challenged(cluster: &Regions) {
     assert_eq!(pay_in(2, "DE"), "approve");
     assert_eq!(pay_in(2, "BR"), "challenge");
     assert_eq!(pay_in(1, "BR"), "approve");
+
+    // The requests of a batch share their time.
+    let items = ["DE", "BR", "BR", "US"]
+        .map(|country| json!({"input": {"card_id": "e", "amount": 1, "country": country}}));
+    let batch = cluster.decide(1, "payment:batch", &json!({ "items": items }));
+    let outcomes: Vec<&Json> = (0..4).map(|item| &batch["items"][item]["outcome"]).collect();
+    assert_eq!(outcomes, ["approve", "challenge", "approve", "challenge"]);
 }
 
 fn payout(cluster: &Regions, amount: u32) -> Json {
