@@ -197,7 +197,11 @@ impl Episode {
         report_progress: &mut impl FnMut(String),
     ) -> Result<()> {
         let until = Instant::now() + self.length;
-        for step in schedule(self.seed, kinds) {
+        // A short episode must have the faults that only regions have, so these come first.
+        let mut first = kinds.to_vec();
+        first.retain(|fault| !Fault::ALL.contains(fault));
+        for step in schedule(!self.seed, &first).take(first.len()).chain(schedule(self.seed, kinds))
+        {
             if Instant::now() >= until {
                 break;
             }

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 use verdict_harness::layout::Layout;
+use verdict_harness::setup::Setup;
 use verdict_harness::tally;
 use verdict_harness::topology::Topology;
 
@@ -133,9 +134,7 @@ fn is_permanent(node: u64) -> bool {
 #[must_use]
 pub fn layout(seed: u64) -> Layout {
     let mut layout = Layout { seed, stale_after_ms: STALE_AFTER_MS, ..Layout::of(TOPOLOGY) };
-    let seeded = setup(seed);
-    layout.setup.snapshot_entries = seeded.snapshot_entries;
-    layout.setup.entries_kept = seeded.entries_kept;
+    layout.setup = Setup { network: TOPOLOGY.network(), ..setup(seed) };
     // Six nodes share one machine. With the default of 10 ms, few responses would be exact.
     layout.with("VERDICT_WINDOWS_EXACT_TIMEOUT_MS", "200")
 }

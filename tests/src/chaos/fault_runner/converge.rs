@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use serde_json::json;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::{CHECK_TIMEOUT, CONVERGE_TIMEOUT, FaultRunner};
@@ -52,14 +53,20 @@ impl FaultRunner {
             }
         }
         let mut revision = self.shared.knowledge.revision();
-        for id in &ids {
+        // The changes go out together, because each takes several round trips between regions.
+        let mut probes = JoinSet::new();
+        for &id in &ids {
             self.probes += 1;
             let body = json!({
                 "request_id": format!("probe-{}-{:x}", self.probes, self.seed), "why": "probe",
                 "changes": [{ "kind": "setting", "name": "probe", "op": "put",
                     "body": { "n": self.probes } }],
             });
-            match self.client.try_change(Kind::Change, &body, *id).await {
+            let mut client = self.shared.client(format!("probe{id}"), self.seed ^ self.probes);
+            probes.spawn(async move { (id, client.try_change(Kind::Change, &body, id).await) });
+        }
+        for (id, reply) in probes.join_all().await {
+            match reply {
                 Reply::Ok { body, .. } => {
                     revision = revision.max(body["revision"].as_u64().unwrap_or(0));
                 }
