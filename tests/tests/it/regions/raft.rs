@@ -86,7 +86,7 @@ fn leadership_and_reads_follow_the_links() {
     for id in [1, 4] {
         eventually(|| cluster.get(id, "/v1/status").stale, |is_stale| *is_stale);
     }
-    assert_eq!(read_at_least(&cluster, 4, revision), Err(503));
+    assert_eq!(read_at_least(&cluster, 4, revision), Err(412));
     cluster.links.heal();
     assert_eq!(eventually(|| read_at_least(&cluster, 4, revision), Result::is_ok), Ok(2_000));
     eventually(|| cluster.get(4, "/v1/status").stale, |is_stale| !is_stale);
