@@ -116,6 +116,7 @@ fn a_limit_holds_across_a_region_and_every_doubt_is_marked() {
     operators_see_windows_and_members(&cluster);
     a_drain_keeps_the_region_exact(&cluster);
     a_dead_home_marks_decisions_and_loses_nothing(&cluster);
+    a_removal_moves_the_homes(&cluster);
 }
 
 fn exactly_the_limit_passes(cluster: &Regions) {
@@ -194,7 +195,7 @@ fn a_dead_home_marks_decisions_and_loses_nothing(cluster: &Regions) {
     let card = card_at(cluster, 2, "orphan");
     cluster.decide(2, "pay", &body(&card));
     eventually(|| windows_of(cluster, 1, &card)[0]["value"].clone(), |count| *count == 1);
-    cluster.signal(2, "STOP").unwrap();
+    cluster.signal(2, "-STOP").unwrap();
     let late = cluster.decide(1, "pay", &body(&card));
     assert!(is_inexact(&late), "{late}");
     assert_eq!(cluster.record(1, &late)["windows"][0]["value"], 1, "the exchanged value");
@@ -212,4 +213,15 @@ fn a_dead_home_marks_decisions_and_loses_nothing(cluster: &Regions) {
     for node in EU {
         assert_eq!(eventually(|| probe(cluster, node, &card), Option::is_some), Some((66, 660)));
     }
+}
+
+fn a_removal_moves_the_homes(cluster: &Regions) {
+    wait_exact(cluster, &EU);
+    let card = card_at(cluster, 3, "retired");
+    cluster.decide(3, "pay", &body(&card));
+    cluster.runtime.block_on(cluster.change_member(3, "drain")).unwrap();
+    wait_exact(cluster, &[1, 2]);
+    assert_eq!(probe(cluster, 1, &card), Some((1, 10)));
+    let part = &windows_of(cluster, 1, &card)[0]["nodes"][2];
+    assert_eq!(*part, json!({ "node_id": 3, "region": null, "value": 1, "lag_ms": null }));
 }

@@ -126,6 +126,20 @@ fn each_arm_counts_in_the_windows_of_the_other() {
 }
 
 #[test]
+fn every_arm_adds_once_to_an_exact_window() {
+    let cluster = with_rules(r#"window_count("1h", shop, exact) > 1000"#);
+    let when = r#"window_count("1h", shop, exact) > 2000"#;
+    let run = Run::begin(&cluster, &rollout(when, &json!([{ "share": 5 }])));
+    run.wait_for_canary(&cluster, "pay", payment("c"));
+    let cards = ["canary", "control", "rest", "canary"].map(|arm| run.card(arm));
+    for (earlier, decision) in batch(&cluster, &run, &cards).iter().enumerate() {
+        let path = format!("/v1/decisions/{}", decision["decision_id"].as_str().unwrap());
+        assert_eq!(cluster.get(0, &path, 0).unwrap().body["windows"][0]["value"], earlier);
+        assert_eq!(decision["degraded"], json!([]));
+    }
+}
+
+#[test]
 fn a_window_of_the_challenger_counts_another_flow() {
     let cluster = with_rules("amount > 100");
     let login = json!({ "flow": "login", "fields": { "card": flow()["fields"]["card"] } });
