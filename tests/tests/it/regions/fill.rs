@@ -65,7 +65,7 @@ fn read(cluster: &Regions, id: u64, card: &str, names: &[&str]) -> (bool, Json) 
     let body = json!({"input": {"card_id": card, "amount": 1}, "test": true});
     let decision = cluster.decide(id, "payment", &body);
     let record = cluster.record(id, &decision);
-    let windows = record["explanation"]["windows"].as_array().unwrap();
+    let windows = record["windows"].as_array().unwrap();
     let value =
         |name: &&str| windows.iter().find(|it| it["name"] == **name).unwrap()["value"].clone();
     (decision["windows"]["partial"] == true, names.iter().map(value).collect())
