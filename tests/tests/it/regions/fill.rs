@@ -106,7 +106,8 @@ fn a_change_is_served_with_filled_windows(cluster: &Regions) {
 fn a_challenger_has_its_windows_filled(cluster: &Regions) {
     let rule = json!({"id": "all", "when": r#"window_sum("2h", card_id, amount) == 13030"#,
         "then": {"outcome": "block"}});
-    let set = json!({"rule_set": "payment", "flow": "payment", "rules": [rule]});
+    let mut set = cluster.get(1, "/v1/objects/rule_set/payment").body["body"].clone();
+    set["rules"].as_array_mut().unwrap().push(rule);
     let rollout = json!({"rollout": "sum", "flow": "payment", "steps": [{"share": 50, "duration_max": "90d"}],
         "changes": [{"kind": "rule_set", "name": "payment", "body": set}]});
     let response = cluster.put(1, "rollout", "sum", &rollout);
