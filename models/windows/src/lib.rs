@@ -27,6 +27,7 @@
 //! request: everything after a [`Cursor`], in pages. The price is that a changed bucket travels whole.
 
 mod batch;
+mod bounds;
 mod event;
 pub mod exact;
 pub mod lag;
@@ -40,10 +41,8 @@ mod shard;
 mod store;
 
 pub use batch::{Applied, Batch, BatchError, Cursor};
+pub use bounds::{COVERAGE_BYTES_MAX, StoreOptions};
 pub use event::{Change, Event, EventValue, NodeId, Origin, Query, Request, Scope};
 pub use requests::FirstDecision;
 pub use settled::{Settled, Ticket};
-pub use store::{
-    COVERAGE_BYTES_MAX, OwnSeries, Relay, RelayCursor, SettledOf, Snapshot, SnapshotError,
-    StoreOptions, WindowStore,
-};
+pub use store::{OwnSeries, Relay, RelayCursor, SettledOf, Snapshot, SnapshotError, WindowStore};

@@ -5,11 +5,11 @@ use std::sync::atomic::Ordering;
 use verdict_config::TimestampMs;
 use verdict_rules::window::{WindowMeasure, WindowSeries, WindowSpan};
 
-use super::{COVERAGE_BYTES_MAX, State, WindowStore};
+use super::{State, WindowStore};
 use crate::marks::{ALL_WINDOWS, Mark, NEVER};
 use crate::requests::Announcement;
 use crate::series::{Cell, Kind, OWN, Series, Slot, Stamp};
-use crate::{Change, Event, EventValue, FirstDecision, Scope};
+use crate::{COVERAGE_BYTES_MAX, Change, Event, EventValue, FirstDecision, Scope};
 
 impl WindowStore {
     /// Adds own events. `now` is the wall time, by which a full store finds ended windows.

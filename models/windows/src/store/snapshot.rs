@@ -9,12 +9,12 @@ use verdict_config::TimestampMs;
 use verdict_rules::window::{WINDOW_MS_MAX, WindowMeasure, WindowSeries, WindowSpan};
 
 use super::own::own_part;
-use super::{Progress, StoreOptions, WindowStore};
-use crate::Scope;
+use super::{Progress, WindowStore};
 use crate::marks::{ALL_WINDOWS, Mark, Marks, NEVER};
 use crate::requests::Requests;
 use crate::series::Series;
 use crate::shard::{SHARDS, encode_into, kept_after_eviction};
+use crate::{Scope, StoreOptions};
 
 /// Maximum earlier epochs that a store continues.
 const ANCESTORS_MAX: usize = 16;

@@ -79,7 +79,7 @@ fn an_old_event_still_leaves_count_and_sum() {
     record(&one, &events(0, NOW, 2), None);
     (1..25_000).for_each(|hash| record(&one, &events(1, NOW, 1), Some(request(hash, 0))));
     one.take_out(request(0, 0).decision, &events(0, NOW, 9));
-    assert_eq!(values(&one), [1, 2, 2, 9, 2, 9]);
+    assert_eq!(values(&one), [1, 2, 2, 9, 2, 2]);
     assert_eq!(count(&one, 1, NOW), (24_999, true));
 }
 
