@@ -62,7 +62,7 @@ pub(crate) struct Inner {
     /// This node's share in learning.
     pub(crate) jobs: JobBoard,
     /// The exchange of windows.
-    pub(crate) windows: crate::windows::Exchange,
+    pub(crate) windows: crate::window_links::Exchange,
     /// The rows of units.
     pub(crate) home: HomeSet,
     /// Authorisation of forwarded requests.
@@ -130,7 +130,7 @@ impl Cluster {
             rollout_interval: parts.rollout_interval,
             trip_notices: watch::Sender::default(),
             jobs: parts.jobs,
-            windows: crate::windows::Exchange::new(),
+            windows: crate::window_links::Exchange::new(),
             home: parts.home,
             authoriser: parts.authoriser,
             may_read: AtomicBool::new(false),

@@ -63,6 +63,7 @@ mod test_node;
 pub mod token;
 pub mod topic;
 pub mod voter_regions;
+mod window_links;
 mod window_reports;
 pub mod windows;
 pub mod wire;

@@ -17,19 +17,15 @@ mod receiver;
 mod relay;
 mod retries;
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
-use verdict_actors::{Handle, RuntimeError};
-use verdict_config::Code;
+use verdict_actors::Handle;
 use verdict_consensus::{Log, PeerChannel, REGIONS_SINCE};
 
 use crate::topic::{Incoming, OlderForm, Senders, Topic};
+use crate::window_links::task_error;
 use crate::{Cluster, ClusterError};
 pub(crate) use key::KeepWindowKey;
 pub(crate) use receiver::ExchangeWindows;
@@ -95,80 +91,6 @@ impl Topic for WindowRequest {
 }
 
 impl OlderForm for WindowRequest {}
-
-/// The state that the duties and handlers of the exchange share.
-pub(crate) struct Exchange {
-    /// The threads of requests. Handlers begin on those of the log, which must wait for no lock of the
-    /// windows and no disk.
-    threads: tokio::runtime::Handle,
-    /// A key that this node has proposed, or is about to install.
-    proposed_key: Mutex<Option<[u8; 32]>>,
-    /// Whether the journal keeps track of its changes for other members.
-    is_sharing: AtomicBool,
-    links: Mutex<BTreeMap<u64, Link>>,
-    /// Ends the pause of this node's links after a failure, when a member is back.
-    member_returned: tokio::sync::Notify,
-    /// Wakes the duty that fetches the counts of removed members.
-    departure_reported: tokio::sync::Notify,
-}
-
-/// Both directions between this node and one member.
-#[derive(Debug, Default, Clone)]
-struct Link {
-    pace: verdict_windows::link::Pace,
-    /// The flows that the member may get.
-    flows: Arc<origin::RegionFlows>,
-    /// Whether the member has got a complete batch since this node's start.
-    is_served: bool,
-    /// Whether this node's last request did not reach the member.
-    is_unreachable: bool,
-}
-
-impl Exchange {
-    /// Creates the state, on the threads that serve requests.
-    pub(crate) fn new() -> Self {
-        Self {
-            threads: tokio::runtime::Handle::current(),
-            proposed_key: Mutex::default(),
-            is_sharing: AtomicBool::new(false),
-            links: Mutex::default(),
-            member_returned: tokio::sync::Notify::new(),
-            departure_reported: tokio::sync::Notify::new(),
-        }
-    }
-
-    /// Reads or changes the link with a member.
-    fn link<T>(&self, node_id: u64, access: impl FnOnce(&mut Link) -> T) -> T {
-        access(self.links.lock().entry(node_id).or_default())
-    }
-
-    /// Makes the journal keep track of its changes. A node that was always alone saves that work.
-    async fn start_sharing(&self, runtime: &Handle) -> Result<(), ClusterError> {
-        if !self.is_sharing.load(Ordering::Acquire) {
-            let journal = runtime.window_journal().clone();
-            let shared = self.run_blocking(move || journal.share_windows(true)).await?;
-            shared.map_err(RuntimeError::from)?;
-            self.is_sharing.store(true, Ordering::Release);
-        }
-        Ok(())
-    }
-
-    /// Runs work that may wait for a lock or for the disk.
-    async fn run_blocking<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, ClusterError> {
-        self.threads.spawn_blocking(work).await.map_err(task_error)
-    }
-}
-
-/// Passes a panic on to the supervisor of the caller. Any other end of a task is a shutdown.
-fn task_error(error: tokio::task::JoinError) -> ClusterError {
-    match error.try_into_panic() {
-        Ok(panic) => std::panic::resume_unwind(panic),
-        Err(_) => ClusterError::new(Code::Draining, "the node is shutting down", true),
-    }
-}
 
 /// Waits until this node has the window key and has exchanged windows with every member that it can
 /// reach. After a timeout the node serves nevertheless, and its responses say `windows_partial`.

@@ -1,16 +1,13 @@
 //! The origin's side of a link: when a batch leaves, and which flows it may contain.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
-use verdict_actors::serving::ServingState;
 use verdict_actors::window_peers::WindowPeers;
 use verdict_config::Code;
-use verdict_config::definition::allows_region;
 use verdict_config::settings::WindowsSettings;
 use verdict_windows::lag::Departure;
 use verdict_windows::link::{Pace, Pacing};
@@ -18,6 +15,7 @@ use verdict_windows::{Batch, Cursor, Scope};
 
 use super::departures;
 use super::key::{self, Fingerprint};
+use crate::window_links::RegionFlows;
 use crate::{Cluster, ClusterError};
 
 /// The longest time that a request waits here. It is well below the timeout of requests.
@@ -50,36 +48,6 @@ pub(crate) struct BatchResponse {
     pub(super) newest_member: u64,
     /// The origin's removed members, if the member has not seen this list.
     pub(super) departures: Vec<Departure>,
-}
-
-/// The flows that a region serves at one revision.
-#[derive(Debug, Default)]
-pub(super) struct RegionFlows {
-    revision: u64,
-    region: String,
-    pub(super) served: BTreeSet<Scope>,
-    pub(super) withheld: Vec<Scope>,
-    has_windows: bool,
-}
-
-impl RegionFlows {
-    /// Returns the flows of a region, which are `known` unless the revision or the region differs.
-    pub(super) fn renew(known: &Arc<Self>, state: &ServingState, region: &str) -> Arc<Self> {
-        if known.revision == state.revision && known.region == region {
-            return Arc::clone(known);
-        }
-        let mut flows =
-            Self { revision: state.revision, region: region.to_owned(), ..Self::default() };
-        for (name, served) in state.flows.iter() {
-            if allows_region(&served.flow.definition().regions, region) {
-                flows.served.insert(Scope::of_flow(name));
-                flows.has_windows |= !served.flow.windows().is_empty();
-            } else {
-                flows.withheld.push(Scope::of_flow(name));
-            }
-        }
-        Arc::new(flows)
-    }
 }
 
 fn pacing(settings: &WindowsSettings, is_near: bool, has_windows: bool) -> Pacing {

@@ -14,10 +14,11 @@ use verdict_config::Code;
 use verdict_consensus::Log;
 use verdict_windows::{Batch, lag};
 
-use super::origin::{BatchRequest, BatchResponse, RegionFlows};
-use super::{WindowRequest, WindowResponse, departures, key, task_error};
+use super::origin::{BatchRequest, BatchResponse};
+use super::{WindowRequest, WindowResponse, departures, key};
 use crate::ClusterError;
 use crate::duty::{Agent, Duty, DutyResult, Next};
+use crate::window_links::{RegionFlows, task_error};
 
 /// The first and the longest pause after a failed request.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -171,7 +172,9 @@ async fn pull(agent: Agent, node_id: u64) {
             (pause, reported) = (PAUSE_MIN, None);
             continue;
         };
-        if reported != code && error.code != Code::NotReady {
+        // A member that has just joined has neither the members nor the key yet.
+        let is_starting = matches!(error.code, Code::NotReady | Code::MembershipRefused);
+        if reported != code && !is_starting {
             tracing::info!(node_id, code = %error.code, %error, "the windows of a member do not arrive");
             reported = code;
         }

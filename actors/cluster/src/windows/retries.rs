@@ -10,8 +10,8 @@ use verdict_config::Code;
 use verdict_config::definition::Outcome;
 use verdict_consensus::{Log, PeerChannel, REGIONS_SINCE};
 
-use super::task_error;
 use crate::topic::{Incoming, OlderForm, Senders, Topic};
+use crate::window_links::task_error;
 use crate::{Cluster, ClusterError};
 
 /// The requests of the topic `retries`.
