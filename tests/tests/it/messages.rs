@@ -354,6 +354,7 @@ const ELSEWHERE: &[(Code, &str)] = &[
     (Code::KeyNotInCatalogue, "needs a node that forwards: see attacks_proof.rs"),
     (Code::ProofInvalid, "needs a node that forwards: see attacks_proof.rs"),
     (Code::ResponseUnreadable, "needs a node of another version: see client.rs of node"),
+    (Code::WrongRegion, "needs nodes in two regions: see regions/placement.rs"),
     (Code::Internal, "needs a fault of the program"),
 ];
 
