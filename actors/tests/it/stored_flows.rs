@@ -151,11 +151,15 @@ async fn a_reader_of_another_flow_follows_its_types_and_replays_without_it() {
 
     let mut changed = crate::support::payment_flow();
     changed["fields"]["amount"]["type"] = json!("float");
-    propose(&node.handle, "type", vec![put(ObjectKind::Flow, "payment", &changed)]).await.unwrap();
+    let no_rules = json!({"rule_set": "payment_risk", "flow": "payment", "rules": []});
+    let no_rules = put(ObjectKind::RuleSet, "payment_risk", &no_rules);
+    let changes = vec![put(ObjectKind::Flow, "payment", &changed), no_rules];
+    propose(&node.handle, "type", changes).await.unwrap();
     pay(&node.handle, "second").await;
     assert_eq!(read(&node.handle).await.1, json!(2000.0));
 
-    propose(&node.handle, "no reader", vec![refund(json!({}))]).await.unwrap();
+    let changes = payment().into_iter().chain([refund(json!({}))]).collect();
+    propose(&node.handle, "no reader", changes).await.unwrap();
     trim_history(&node.handle, response.revision).await;
     let node = drain_and_restart(node).await;
     assert!(node.handle.replay(&response.decision_id, false).await.unwrap().replayed.equal);
