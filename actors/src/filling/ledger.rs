@@ -109,6 +109,9 @@ impl Entry {
     /// Returns the loss that lasts longest. `of_fill` is the one that the fill met, and `left_ms` the
     /// newest event of the series that may be this window's and still have an old name.
     pub fn loss(&self, of_fill: Option<&Loss>, left_ms: Option<i64>) -> Option<Loss> {
+        // A series of this window is left only if the fill lacked its records. Others are of
+        // another window of the same length.
+        let left_ms = left_ms.zip(of_fill).map(|(left_ms, loss)| left_ms.min(loss.until_ms));
         // Renamed series say nothing about a later gap.
         let renamed_ms = self.renamed_since_ms.filter(|_| self.gaps.len() <= 1).unwrap_or(i64::MAX);
         let of_fill =
@@ -235,5 +238,6 @@ mod tests {
         assert_eq!(entry.loss(Some(&expired), None).unwrap().until_ms, 5);
         let left = Loss { until_ms: 60, cause: Cause::NotCarried };
         assert_eq!(entry.loss(Some(&expired), Some(60)), Some(left));
+        assert_eq!(entry.loss(None, Some(60)), None, "the series is of another window");
     }
 }

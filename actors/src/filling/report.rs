@@ -50,7 +50,10 @@ pub(super) fn log_end(book: &mut Book, counter: &Counter) {
     }
     let (flow, window) = (&**counter.reader.name(), &counter.read.text);
     let records = book.records.remove(&counter.id).unwrap_or(0);
-    match describe_loss(book, counter) {
+    // The fill of another window may still rename the series that are left.
+    let is_open =
+        book.has_gap() && book.loss(counter.id).is_some_and(|it| it.cause == Cause::NotCarried);
+    match describe_loss(book, counter).filter(|_| !is_open) {
         Some(loss) => tracing::warn!(flow, window, records, loss, "a window is filled in part"),
         None if records > 0 => tracing::info!(flow, window, records, "a window is filled"),
         None => {}

@@ -76,6 +76,8 @@ impl Windows {
                 let request = request.filter(|_| key.is_shared).map(|(request, decision)| {
                     Request { hash: shared_request_hash(keys, request), decision }
                 });
+                // An imported event counts for the flow that it was imported into.
+                let flow = flow.strip_prefix(super::IMPORT_PREFIX).unwrap_or(flow);
                 Change { scope: Scope::of_flow(flow), events, request }
             }
             Some(key) if key.replaces_key => return,

@@ -399,3 +399,13 @@ async fn a_change_waits_for_a_member_and_a_rollback_does_not() {
     let (_, rolled_back) = tokio::join!(node.read(&[DAY_COUNT]), rolling_back);
     assert!(rolled_back.served, "it brings a window back, which the member has not filled either");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn old_series_of_another_window_make_none_partial() {
+    let node = Node::without_key(defaults, &[COUNT, r#"window_count("1h", amount)"#]).await;
+    node.pay("a", 3).await;
+    node.read(&[COUNT]).await;
+    node.install(KEY).await;
+    assert_eq!(node.value(COUNT, "a"), 3.0);
+    assert!(!node.is_partial("a").await, "{}", node.warnings());
+}
