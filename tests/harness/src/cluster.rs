@@ -431,10 +431,10 @@ impl Cluster {
         let mut votes: BTreeMap<u64, usize> = BTreeMap::new();
         let ids = self.ids();
         for id in &ids {
-            let members_request =
-                ApiRequest::get("/v1/admin/members").within(Duration::from_secs(1));
-            let Ok(answer) = self.ask(*id, members_request).await else { continue };
-            if let Some(leader) = answer.body["leader"].as_u64() {
+            // The list of members would wait for other nodes.
+            let request = ApiRequest::get("/v1/status").within(Duration::from_secs(2));
+            let Ok(answer) = self.ask(*id, request).await else { continue };
+            if let Some(leader) = answer.body["cluster"]["leader"].as_u64() {
                 *votes.entry(leader).or_default() += 1;
             }
         }
