@@ -14,7 +14,7 @@ use verdict_harness::story::payments::{EXAMPLE, Payment, champion_commands};
 
 use super::support::{Layout, Place, Regions};
 use crate::attacks::Attacker;
-use crate::experiments::support::{draft, flow_and_metric};
+use crate::experiments::support::{draft, flow_and_metric, put};
 use crate::process::eventually;
 
 const KEY: &str = "levels";
@@ -90,6 +90,7 @@ fn wait_for_rows<const N: usize>(cluster: &Regions, nodes: [u64; N], rows: [u64;
 fn a_flow_and_its_data_stay_in_their_regions_while_regions_come_and_go() {
     let places = [Place::voter("eu", "a"), Place::learner("eu", "b"), Place::learner("us", "a")];
     let cluster = Regions::start(Layout::near(&places));
+    count_in_two_flows(&cluster);
     let objects = flow_and_metric();
     applied(&cluster, cluster.put(1, "flow", "pay", &objects[0]["body"]));
     applied(&cluster, cluster.put(1, "metric", "converted", &objects[1]["body"]));
@@ -143,6 +144,26 @@ fn a_flow_and_its_data_stay_in_their_regions_while_regions_come_and_go() {
     applied(&cluster, cluster.post(1, "/v1/changes", &deletion));
     assert_refused(&cluster.get(3, &format!("/v1/decisions/{id}")), 421, &[WRONG_REGION]);
     assert_eq!(cluster.get(1, &format!("/v1/decisions/{id}")).status, 200);
+}
+
+/// Node 3 gets the series of a flow without regions, but not the earlier one of a limited flow.
+fn count_in_two_flows(cluster: &Regions) {
+    for (name, regions) in [("near", json!(["eu"])), ("everywhere", json!([]))] {
+        let flow = json!({ "flow": name, "regions": regions, "rules": [name],
+            "fields": { "card": { "type": "symbol" }, "amount": { "type": "int" } } });
+        let rules = json!({ "rule_set": name, "flow": name, "rules": [{ "id": "often",
+            "when": r#"window_count("1h", card) > 5"#, "then": { "points": 1, "reason": "OFTEN" } }] });
+        let changes = [put("flow", name, &flow), put("rule_set", name, &rules)];
+        let change = json!({ "request_id": name, "why": "a test", "changes": changes });
+        applied(cluster, cluster.post(1, "/v1/changes", &change));
+        cluster.decide(2, name, &payment(1));
+    }
+    let series =
+        |node| cluster.get(node, "/v1/status").body["runtime"]["journal"]["window_series"].as_u64();
+    let seen = eventually(|| [1, 3].map(series), |seen| seen[0] >= Some(2) && seen[1] >= Some(1));
+    assert_eq!(seen, [Some(2), Some(1)]);
+    let query = json!({ "flow": "near", "key": "card-1" });
+    assert_refused(&cluster.post(3, "/v1/admin/windows", &query), 421, &[WRONG_REGION]);
 }
 
 fn ask_as_a_client_outside(cluster: &Regions, id: &str) {
