@@ -458,10 +458,17 @@ impl Cluster {
         let path = format!("/v1/admin/members/{id}:{verb}");
         let until = Instant::now() + Duration::from_secs(30);
         let mut last = String::new();
+        // An earlier attempt may have removed the member although it failed for its client.
+        let is_removal = matches!(verb, "remove" | "drain");
+        let is_gone =
+            |answer: &ApiResponse| answer.body["detail"] == format!("node {id} is no member");
         while Instant::now() < until {
             for at in self.ids().into_iter().filter(|at| *at != id && self.is_running(*at)) {
                 match self.ask(at, ApiRequest::post(&path, &Json::Null)).await {
                     Ok(answer) if answer.status == 200 => return Ok(()),
+                    Ok(answer) if is_removal && !last.is_empty() && is_gone(&answer) => {
+                        return Ok(());
+                    }
                     Ok(answer) => last = answer.body.to_string(),
                     Err(error) => last = format!("{error:?}"),
                 }
