@@ -63,7 +63,16 @@ impl FaultRunner {
                     "body": { "n": self.probes } }],
             });
             let mut client = self.shared.client(format!("probe{id}"), self.seed ^ self.probes);
-            probes.spawn(async move { (id, client.try_change(Kind::Change, &body, id).await) });
+            probes.spawn(async move {
+                // Some attempts get a timeout that is too short for the distance.
+                for _ in 0..2 {
+                    let reply = client.try_change(Kind::Change, &body, id).await;
+                    if !matches!(reply, Reply::Unknown { .. }) {
+                        return (id, reply);
+                    }
+                }
+                (id, client.try_change(Kind::Change, &body, id).await)
+            });
         }
         for (id, reply) in probes.join_all().await {
             match reply {
