@@ -35,7 +35,10 @@ pub fn spawn(dir: &Path, words: &[&str], path: &Path, log: &Path) -> Result<Chil
         writeln!(started, "{}", child.id()).inspect_err(|_| kill(&mut child))?;
         Ok(child)
     };
-    Ok(start().map_err(anyhow::Error::from)?)
+    start().map_err(|error| {
+        let (log, reason) = (log.display(), crate::error_text::io(&error));
+        Failure::new(format!("this program cannot start itself with the log {log}: {reason}"))
+    })
 }
 
 /// Returns the processes that were started since the last [`forget_started`].
