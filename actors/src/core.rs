@@ -154,11 +154,13 @@ impl RuntimeCore {
         rollout: &'a ServedRollout,
         deadline: Instant,
     ) -> Result<&'a Arc<Overlay>, Fallback> {
+        // In this order: a node that has just become fresh has the rollback in its catalogue.
+        let is_stale = self.is_stale();
         let is_withdrawn = {
             let applied = self.log.catalogue();
             applied.revision() > state.revision && rollout.is_withdrawn_in(&applied)
         };
-        if is_withdrawn || self.is_stale() {
+        if is_stale || is_withdrawn {
             return Err(Fallback::Stale);
         }
         rollout.overlay.wait(deadline).await.ok_or(Fallback::Unready)

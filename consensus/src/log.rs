@@ -100,9 +100,10 @@ pub trait Log: Send + Sync {
         false
     }
 
-    /// Returns how long this node may have missed committed changes. That is the time since its
-    /// last contact with a leader, or as leader with a majority. It is [`NO_CONTACT`] if there was
-    /// none since the start, and zero without a cluster.
+    /// Returns how long this node may have missed committed changes. That is the time since the
+    /// last message of a leader whose commit index it has applied, or as leader since a majority
+    /// accepted it. It is [`NO_CONTACT`] if there was none since the start, and zero without a
+    /// cluster.
     fn time_since_contact(&self) -> Duration {
         Duration::ZERO
     }

@@ -18,6 +18,7 @@ use super::messages::{
     AppendResponseV1, FORWARD_MAX, FailureV1, ProvedV1, Request, RequestBody, Response,
     SnapshotChunkV1, results,
 };
+use super::network::complete_commit;
 use super::proposer::{Proposal, Submission};
 use super::snapshot_file::{FILE_BYTES_MAX, SnapshotFile};
 use super::types::{Entry, LogId, StoredMembership, TypeConfig, Vote};
@@ -214,6 +215,10 @@ impl PeerHandler {
             match is_bare {
                 true => self.core.network.record_bare_heartbeat(),
                 false => self.core.network.record_leader_contact(),
+            }
+            if let Some(committed) = complete_commit(vote, committed) {
+                let applied = *self.core.shared.applied().borrow();
+                self.core.network.record_commit(committed, applied);
             }
         }
         match response {

@@ -1,6 +1,7 @@
 //! The network of openraft on a [`PeerTransport`], with one client for each peer.
 
 mod client;
+mod freshness;
 mod timing;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,6 +12,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 pub use client::RaftClients;
+use freshness::Freshness;
+pub use freshness::complete_commit;
 
 use super::admission::MembershipView;
 use super::messages::{FailureV1, Request, RequestBody, Response};
@@ -38,6 +41,7 @@ pub struct PeerNetwork {
     last_responses: Mutex<BTreeMap<NodeId, Instant>>,
     /// The time of the last contact with a leader.
     leader_contact: Mutex<Option<Instant>>,
+    freshness: Mutex<Freshness>,
     /// The time of the last heartbeat without a place in the log.
     bare_heartbeat: Mutex<Option<Instant>>,
     /// The time when this node last voted for another.
@@ -114,6 +118,7 @@ impl PeerNetwork {
             nominated: Mutex::new(None),
             last_responses: Mutex::new(BTreeMap::new()),
             leader_contact: Mutex::new(None),
+            freshness: Mutex::default(),
             bare_heartbeat: Mutex::new(None),
             voted: Mutex::new(None),
             longer_log: AtomicBool::new(false),
@@ -256,6 +261,7 @@ impl PeerNetwork {
     pub fn retain_members(&self, members: impl Fn(NodeId) -> bool) {
         self.last_responses.lock().retain(|id, _| members(*id));
         self.links.lock().retain(&members);
+        self.freshness.lock().retain(&members);
         self.silent.lock().retain(|id, _| members(*id));
         self.forwarding.lock().retain(|id, _| members(*id));
         self.rejected_by.lock().retain(|_, refused| refused.at.elapsed() < REJECTION_CACHE_TIME);

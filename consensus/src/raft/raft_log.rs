@@ -540,7 +540,8 @@ impl Log for RaftLog {
     fn time_since_contact(&self) -> Duration {
         let core = &self.core;
         let leads = core.raft.metrics().borrow().current_leader == Some(core.node_id);
-        if leads { core.network.quorum_age() } else { core.network.leader_contact_age() }
+        let applied = *core.shared.applied().borrow();
+        core.network.freshness_age(applied, leads)
     }
 
     fn trusts_clock(&self) -> bool {

@@ -26,6 +26,9 @@ struct Traffic {
     pre_votes: AtomicU64,
     /// The node whose responses to entries are lost.
     unacknowledged: AtomicU64,
+    /// The node that gets one request with entries, and no further one.
+    starved: AtomicU64,
+    has_starved_node_entries: AtomicBool,
     are_snapshots_stuck: AtomicBool,
     stuck_snapshots: AtomicU64,
     appends_to_four: AtomicU64,
@@ -54,7 +57,14 @@ impl PeerTransport for Observed {
                 return std::future::pending().await;
             }
             let has_entries = kind == APPEND && request.len() > 60;
+            let is_rationed = has_entries && traffic.starved.load(Ordering::Relaxed) == to;
+            if is_rationed && traffic.has_starved_node_entries.load(Ordering::Relaxed) {
+                return Err(PeerError::NoAnswer("lost".to_owned()));
+            }
             let response = self.0.call(peer, on, request, wait).await;
+            if is_rationed && response.is_ok() {
+                traffic.has_starved_node_entries.store(true, Ordering::Relaxed);
+            }
             if has_entries && traffic.unacknowledged.load(Ordering::Relaxed) == to {
                 return Err(PeerError::NoAnswer("lost".to_owned()));
             }
@@ -174,6 +184,35 @@ async fn the_minority_of_a_cut_off_leader_loses_contact() {
     until("the learner hears no leader", || age() > Duration::from_secs(2)).await;
     cluster.network.heal();
     cluster.agree(propose(&cluster.nodes[&learner], 2).await.unwrap().revision).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_former_leader_is_out_of_touch_until_it_has_what_it_missed() {
+    let (cluster, traffic) = observed(3, patient()).await;
+    let lost = cluster.leader().await;
+    cluster.agree(propose(&cluster.nodes[&lost], 1).await.unwrap().revision).await;
+    cluster.network.isolate(lost);
+    let age = || cluster.nodes[&lost].time_since_contact();
+    let successor =
+        || cluster.nodes.values().find(|log| log.node_id() != lost && log.leading_term().is_some());
+    until("another node leads", || age() > Duration::from_secs(1) && successor().is_some()).await;
+    // One request carries at most 300 entries.
+    let (leader, mut revision) = (successor().unwrap(), 0);
+    for number in 2..=310 {
+        revision = propose(leader, number).await.unwrap().revision;
+    }
+
+    let before = age();
+    traffic.starved.store(lost, Ordering::Relaxed);
+    cluster.network.heal();
+    let has_heard = || traffic.has_starved_node_entries.load(Ordering::Relaxed);
+    until("it hears the new leader", has_heard).await;
+    assert!(age() >= before, "contact alone made it fresh");
+    assert!(cluster.nodes[&lost].catalogue().revision() < revision);
+
+    traffic.starved.store(0, Ordering::Relaxed);
+    until("it is in touch", || age() < before).await;
+    assert_eq!(cluster.nodes[&lost].catalogue().revision(), revision);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -20,7 +20,7 @@ use super::super::messages::{
 };
 use super::super::types::{LogId, NodeAttributes, NodeId, TypeConfig, Vote};
 use super::super::wire::{EntryV1, LogIdV1};
-use super::PeerNetwork;
+use super::{PeerNetwork, complete_commit};
 use crate::catalogue::Bytes;
 use crate::transport::{Peer, PeerChannel, PeerError};
 
@@ -79,11 +79,12 @@ impl RaftNetwork<TypeConfig> for RaftClient {
             let detail = "this leader has lost its majority".to_owned();
             return Err(rpc_error(&PeerError::Unreachable(detail)));
         }
+        let (vote, committed) = ((&rpc.vote).into(), rpc.leader_commit.as_ref().map(LogIdV1::from));
         let body = RequestBody::Append {
-            vote: (&rpc.vote).into(),
+            vote,
             previous: rpc.prev_log_id.as_ref().map(LogIdV1::from),
             entries: rpc.entries.iter().map(EntryV1::from).collect(),
-            committed: rpc.leader_commit.as_ref().map(LogIdV1::from),
+            committed,
         };
         let round_trip = self.network.links.lock().round_trip(self.peer.node_id);
         let timeout = self.network.configured.append_timeout(round_trip, self.last_append);
@@ -91,7 +92,13 @@ impl RaftNetwork<TypeConfig> for RaftClient {
         let response =
             self.network.send_request(&self.peer, PeerChannel::Raft, body, timeout).await;
         self.last_append = sent.elapsed();
-        match response.map_err(|error| rpc_error(&error))? {
+        let response = response.map_err(|error| rpc_error(&error))?;
+        if matches!(&response, Response::Append(it) if !matches!(it, AppendResponseV1::HigherVote(_)))
+            && complete_commit(vote, committed).is_some()
+        {
+            self.network.record_acceptance(self.peer.node_id);
+        }
+        match response {
             Response::Append(AppendResponseV1::Success) => Ok(AppendEntriesResponse::Success),
             Response::Append(AppendResponseV1::PartialSuccess(upto)) => {
                 Ok(AppendEntriesResponse::PartialSuccess(upto.map(LogId::from)))
