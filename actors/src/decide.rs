@@ -23,6 +23,7 @@ mod models;
 mod retry;
 mod rollout;
 mod shadow;
+mod timing;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -30,7 +31,6 @@ use std::time::Instant;
 
 use futures::FutureExt;
 use tracing::Instrument;
-use verdict_config::TimestampMs;
 use verdict_config::definition::RecordMode;
 use verdict_decisions::decision::{DECIDED_AGAIN, WINDOWS_INEXACT};
 use verdict_decisions::{
@@ -52,30 +52,7 @@ use crate::recording::{
 use crate::serving::{ServedFlow, ServingState};
 use crate::spawn::panic_text;
 pub(crate) use shadow::shadow_child;
-
-/// Arrival time and deadline of a request.
-#[derive(Debug, Clone, Copy)]
-pub struct Timing {
-    /// Wall-clock arrival time, for the record.
-    pub received_at: TimestampMs,
-    /// Monotonic arrival time, for `took_us`.
-    pub received: Instant,
-    /// Time by which the response must be ready.
-    pub deadline: Instant,
-}
-
-impl Timing {
-    /// Creates the timing of a request that arrives now.
-    #[must_use]
-    pub fn starting_now(limit: std::time::Duration) -> Self {
-        let received = Instant::now();
-        Self { received_at: crate::clock::now(), received, deadline: received + limit }
-    }
-
-    fn microseconds_until(&self, now: Instant) -> u64 {
-        u64::try_from((now - self.received).as_micros()).unwrap_or(u64::MAX)
-    }
-}
+pub use timing::Timing;
 
 /// Runs a request and turns a panic in it into an internal error of that request.
 pub(crate) async fn catch_panic<T>(

@@ -16,8 +16,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use axum::body::{Body, HttpBody};
-use axum::http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Version, header};
+use axum::body::Body;
+use axum::http::{HeaderMap, HeaderValue, Method, Request, Response, Version, header};
 use axum::response::IntoResponse;
 use futures::FutureExt;
 use metrics_exporter_prometheus::PrometheusHandle;
@@ -69,6 +69,7 @@ mod origin;
 mod outcomes;
 mod records;
 mod recounts;
+mod responses;
 mod rollout_reports;
 mod rollout_verbs;
 mod route_table;
@@ -83,12 +84,14 @@ pub(crate) use verdict_actors::clock::now;
 pub(crate) use access::caller;
 pub(crate) use decisions::problem_of;
 pub(crate) use models::pack_folder;
+pub(crate) use responses::{json, json_with_revision, json_with_status};
 pub use router::declarations;
 
 use access::{RequestContext, check_access};
 use keys::{Caller, CatalogueKeys, KeyRing};
 use origin::Origins;
 use problem::{HandlerResult, Problem};
+use responses::remove_body;
 use route_table::{Resolution, RouteTable};
 
 /// Maximum time that a request waits for its requested revision.
@@ -472,50 +475,9 @@ fn request_id(headers: &HeaderMap) -> HeaderValue {
     HeaderValue::from_str(text).unwrap_or(HeaderValue::from_static("none"))
 }
 
-/// Removes the body of a response to `HEAD`, but keeps its length.
-fn remove_body(response: &mut Response<Body>) {
-    let length = response.body().size_hint().exact();
-    if let Some(length) = length {
-        response.headers_mut().entry(header::CONTENT_LENGTH).or_insert_with(|| length.into());
-    }
-    *response.body_mut() = Body::empty();
-}
-
 /// Returns the last segment of a path, decoded.
 pub(crate) fn last_segment(uri: &axum::http::Uri) -> HandlerResult<String> {
     let segment = uri.path().rsplit('/').next().unwrap_or_default();
     query::decode_segment(segment)
         .ok_or_else(|| Problem::parameter("path", "it is not percent-encoded UTF-8"))
-}
-
-/// Returns JSON for a revision that may differ from the one served when the response is sent.
-pub(crate) fn json_with_revision<T: serde::Serialize>(
-    value: &T,
-    revision: u64,
-) -> HandlerResult<Response<Body>> {
-    let mut response = json(value)?;
-    response.headers_mut().insert(REVISION_HEADER, revision.into());
-    Ok(response)
-}
-
-/// Returns a JSON response with status 200.
-pub(crate) fn json<T: serde::Serialize>(value: &T) -> HandlerResult<Response<Body>> {
-    json_with_status(StatusCode::OK, value)
-}
-
-/// Returns a JSON response with the given status.
-pub(crate) fn json_with_status<T: serde::Serialize>(
-    status: StatusCode,
-    value: &T,
-) -> HandlerResult<Response<Body>> {
-    let bytes = serde_json::to_vec(value).map_err(|error| {
-        tracing::error!(%error, "a response cannot be written as JSON: report these lines");
-        Problem::of(Code::Internal)
-    })?;
-    let mut response = Response::new(Body::from(bytes));
-    *response.status_mut() = status;
-    response
-        .headers_mut()
-        .insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    Ok(response)
 }

@@ -22,12 +22,11 @@ pub use transfer::WritePause;
 
 use super::backup::{BackupInfo, write_backup};
 use super::core::RaftCore;
-use super::elector;
 use super::handler::PeerHandler;
 use super::members::{
     MemberCommand, MemberPlan, MemberResponse, Members, MembersWatch, MembershipError,
 };
-use super::proposer::{Submission, proposal_without_time};
+use super::proposer::{Proposal, Submission, proposal_without_time};
 use super::status::{cluster_status, log_status};
 use super::types::{NodeId, plain_fatal};
 use crate::apply::{Applied, DryRun};

@@ -5,6 +5,7 @@
 //! machines. Each node has its own folder, settings file and log, which are kept for the next
 //! start.
 
+mod description;
 mod links;
 mod plan;
 mod processes;
@@ -14,12 +15,14 @@ use std::process::Child;
 
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value as Json};
+use serde_json::Map;
 use verdict_admin::{AdminAddress, KeyFile, Request};
 use verdict_api::{IssuedToken, MembersResponse};
 use verdict_config::settings::Role;
 use verdict_links::topology::Topology;
 
+use self::description::write;
+pub use self::description::{ClusterDescription, NodeDescription, read_description};
 use self::plan::Plan;
 use self::processes::wait_until;
 use super::client::{Client, HttpClient};
@@ -123,52 +126,6 @@ impl Member {
             others: Map::new(),
         }
     }
-}
-
-/// Description of a cluster, stored as `cluster.json` in its folder.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct ClusterDescription {
-    /// The nodes.
-    pub nodes: Vec<NodeDescription>,
-    /// An API key with the role operator.
-    pub api_key: Option<String>,
-    /// Key file of the operator.
-    #[serde(default)]
-    pub operator_key: Option<PathBuf>,
-    /// Certificate of the certificate authority that signed the nodes' certificates.
-    pub ca: Option<PathBuf>,
-    /// Name of the topology.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    topology: Option<String>,
-    /// Process id of the links between the regions, while they run.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    links_pid: Option<u32>,
-    /// Members that other programs added.
-    #[serde(flatten)]
-    others: Map<String, Json>,
-}
-
-/// A node of a cluster in its description.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct NodeDescription {
-    /// Id of the node.
-    #[serde(default)]
-    id: u16,
-    /// URL of the HTTP port.
-    #[serde(default)]
-    pub http: String,
-    /// Address for other nodes.
-    peer: Option<String>,
-    /// Address for operators.
-    pub admin: Option<String>,
-    /// Process id; absent if the node is stopped.
-    pid: Option<u32>,
-    dir: Option<PathBuf>,
-    region: Option<String>,
-    zone: Option<String>,
-    voter: Option<bool>,
-    #[serde(flatten)]
-    others: Map<String, Json>,
 }
 
 struct ClusterStart<'a> {
@@ -465,31 +422,6 @@ fn down(dir: &Path, output: &Output) -> CommandResult {
         output.print(format!("{} {} nodes", output.styled(GOOD, "Stopped"), nodes.len()));
     }
     Ok(EXIT_OK)
-}
-
-/// Reads the description of the cluster in a folder, if there is one.
-///
-/// # Errors
-/// The file cannot be read.
-pub fn read_description(dir: &Path) -> Result<Option<ClusterDescription>, Failure> {
-    let file = dir.join("cluster.json");
-    if !file.is_file() {
-        return Ok(None);
-    }
-    let parsed = serde_json::from_slice(&data::read_bytes(&file)?);
-    parsed.map(Some).map_err(|error| {
-        Failure::new(format!("{}: {}", file.display(), crate::error_text::json(&error)))
-    })
-}
-
-/// Writes `cluster.json`. Only the owner can read it, because it contains the API key.
-fn write(dir: &Path, cluster: &ClusterDescription) -> Result<(), Failure> {
-    use std::os::unix::fs::PermissionsExt;
-    let file = dir.join("cluster.json");
-    let text = serde_json::to_vec_pretty(cluster).map_err(anyhow::Error::from)?;
-    data::write_bytes(&file, &text)?;
-    std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600))
-        .map_err(|error| anyhow::Error::from(error).into())
 }
 
 /// Returns the running processes of the cluster in a folder.

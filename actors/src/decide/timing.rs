@@ -1,0 +1,29 @@
+//! The arrival time and the deadline of a request.
+
+use std::time::Instant;
+
+use verdict_config::TimestampMs;
+
+/// Arrival time and deadline of a request.
+#[derive(Debug, Clone, Copy)]
+pub struct Timing {
+    /// Wall-clock arrival time, for the record.
+    pub received_at: TimestampMs,
+    /// Monotonic arrival time, for `took_us`.
+    pub received: Instant,
+    /// Time by which the response must be ready.
+    pub deadline: Instant,
+}
+
+impl Timing {
+    /// Creates the timing of a request that arrives now.
+    #[must_use]
+    pub fn starting_now(limit: std::time::Duration) -> Self {
+        let received = Instant::now();
+        Self { received_at: crate::clock::now(), received, deadline: received + limit }
+    }
+
+    pub(super) fn microseconds_until(&self, now: Instant) -> u64 {
+        u64::try_from((now - self.received).as_micros()).unwrap_or(u64::MAX)
+    }
+}
