@@ -183,7 +183,7 @@ impl Duty for ChooseHomes {
 impl Cluster {
     /// Lets a member move its homes before its removal. A member that is away has none to move.
     pub async fn move_homes_of(&self, runtime: &Handle, node_id: u64) {
-        if !runtime.has_exact_window() {
+        if !runtime.has_exact_window() || self.log().members().get(node_id).is_none() {
             return;
         }
         if node_id == self.node_id() {

@@ -179,8 +179,7 @@ fn a_drain_keeps_the_region_exact(cluster: &Regions) {
     for node in EU {
         cluster.decide(node, "pay", &body(&card));
     }
-    cluster.stop(3);
-    wait_exact(cluster, &[1, 2]);
+    drain_under_traffic(cluster);
     assert_eq!(probe(cluster, 1, &card), Some((3, 30)));
     let decisions = try_in_parallel(cluster, &[1, 2], &card);
     assert!(!decisions.iter().any(is_inexact));
@@ -189,6 +188,30 @@ fn a_drain_keeps_the_region_exact(cluster: &Regions) {
     let first = eventually(|| probe(cluster, 3, &card), Option::is_some);
     assert_eq!(first, Some((67, 670)));
     wait_exact(cluster, &EU);
+}
+
+/// Stops node 3 while the others decide about a card whose home it is.
+fn drain_under_traffic(cluster: &Regions) {
+    let (card, is_done) = (card_at(cluster, 3, "moving"), AtomicBool::new(false));
+    let decisions: Vec<(u64, Json)> = std::thread::scope(|scope| {
+        let client = scope.spawn(|| {
+            let nodes = [1, 2].into_iter().cycle().take(5_000);
+            let nodes = nodes.take_while(|_| !is_done.load(Ordering::Relaxed));
+            nodes.map(|node| (node, cluster.decide(node, "pay", &body(&card)))).collect()
+        });
+        eventually(|| windows_of(cluster, 1, &card)[0]["value"].as_u64(), |seen| *seen >= Some(2));
+        cluster.stop(3);
+        wait_exact(cluster, &[1, 2]);
+        is_done.store(true, Ordering::Relaxed);
+        client.join().unwrap()
+    });
+    for (earlier, (node, decision)) in decisions.iter().enumerate() {
+        if !is_inexact(decision) {
+            assert_eq!(cluster.record(*node, decision)["windows"][0]["value"], earlier);
+        }
+    }
+    let count = decisions.len() as u64;
+    assert_eq!(probe(cluster, 2, &card), Some((count, count * 10)));
 }
 
 fn a_dead_home_marks_decisions_and_loses_nothing(cluster: &Regions) {
