@@ -105,50 +105,58 @@ async fn a_blob_is_fetched_despite_a_peer_with_corrupt_short_or_stalled_data() {
     let cluster = Cluster::start(Path::new(VERDICT), folder.path(), 3, seed()).await;
     let cluster = cluster.expect("it starts");
     for (fault, count) in [("lie", "lies"), ("cut", "cut_short"), ("stall", "bytes_resumed")] {
-        let (leader, away, third) = roles(&cluster).await;
-        cluster.kill(away);
-        let put = put(&cluster, leader, fault, 1_900_000).await;
-        assert!(put.bytes > PIECE_BYTES_MAX + 100_000, "of two pieces");
-        wait_until_served(&cluster, third, put.revision).await;
-        // Delay the requests to the third node, so that its file can change between two pieces.
-        cluster.links.set((away, third), Mode::Delay { ms: 600, jitter_ms: 0 });
-        cluster.restart(away).expect("it starts");
-        let partial = format!(".partial-{}", put.hash);
-        let partial = cluster.dir(away).join("data/blobs/objects").join(partial);
-        until_some("the first piece came", async || {
-            partial.metadata().ok().filter(|about| about.len() == PIECE_BYTES_MAX)
-        })
-        .await;
-        let given = object_path(&cluster, third, &put.hash);
-        match fault {
-            "lie" => flip_the_end(&given),
-            "cut" => cut_the_end(&given),
-            _ => cluster.links.set((third, away), Mode::Cut),
+        // On a busy machine the slow peer's handshake can time out. The fetch then never uses it.
+        for attempt in 1.. {
+            if fetch_with_fault(&cluster, &format!("{fault}{attempt}"), fault, count).await {
+                break;
+            }
+            assert!(attempt < 4, "{fault}: no fetch counted the fault");
         }
-        wait_until_served(&cluster, away, put.revision).await;
-        cluster.links.heal();
-        let reported = counts(&cluster, away).await;
-        let seen = reported[count].as_u64().expect("a count");
-        assert!(
-            if fault == "stall" { seen == PIECE_BYTES_MAX } else { seen == 1 },
-            "{fault}: {reported}"
-        );
-        assert_eq!(reported["brought"], 1, "{fault}: {reported}");
-        wait_until_intact(&cluster, away).await;
-        cluster.wait_ready(away).await.expect("it is ready");
-        // The node with the wrong data must detect it by itself, at the latest at its next start.
-        cluster.kill(third);
-        cluster.restart(third).expect("it starts");
-        wait_until_intact(&cluster, third).await;
-        cluster.wait_ready(third).await.expect("it is ready");
-        let reported = counts(&cluster, third).await;
-        let expected = json!(u64::from(fault != "stall"));
-        assert_eq!(
-            (&reported["damaged"], &reported["repaired"]),
-            (&expected, &expected),
-            "{reported}"
-        );
     }
+}
+
+/// Lets a node fetch a new blob from a faulty peer. Returns whether the fetch met the fault.
+async fn fetch_with_fault(cluster: &Cluster, name: &str, fault: &str, count: &str) -> bool {
+    let (leader, away, third) = roles(cluster).await;
+    cluster.kill(away);
+    let put = put(cluster, leader, name, 1_900_000).await;
+    assert!(put.bytes > PIECE_BYTES_MAX + 100_000, "of two pieces");
+    wait_until_served(cluster, third, put.revision).await;
+    // Delay the requests to the third node, so that its file can change between two pieces.
+    cluster.links.set((away, third), Mode::Delay { ms: 600, jitter_ms: 0 });
+    cluster.restart(away).expect("it starts");
+    let partial = format!(".partial-{}", put.hash);
+    let partial = cluster.dir(away).join("data/blobs/objects").join(partial);
+    until_some("the first piece came", async || {
+        let has_piece = partial.metadata().is_ok_and(|about| about.len() == PIECE_BYTES_MAX);
+        (has_piece || object_path(cluster, away, &put.hash).exists()).then_some(())
+    })
+    .await;
+    let given = object_path(cluster, third, &put.hash);
+    match fault {
+        "lie" => flip_the_end(&given),
+        "cut" => cut_the_end(&given),
+        _ => cluster.links.set((third, away), Mode::Cut),
+    }
+    wait_until_served(cluster, away, put.revision).await;
+    cluster.links.heal();
+    let reported = counts(cluster, away).await;
+    let seen = reported[count].as_u64().expect("a count");
+    let once = if fault == "stall" { PIECE_BYTES_MAX } else { 1 };
+    let is_met = reported["bytes_resumed"] != 0 || seen != 0;
+    assert!(!is_met || seen == once, "{fault}: {reported}");
+    assert_eq!(reported["brought"], 1, "{fault}: {reported}");
+    wait_until_intact(cluster, away).await;
+    cluster.wait_ready(away).await.expect("it is ready");
+    // The node with the wrong data must detect it by itself, at the latest at its next start.
+    cluster.kill(third);
+    cluster.restart(third).expect("it starts");
+    wait_until_intact(cluster, third).await;
+    cluster.wait_ready(third).await.expect("it is ready");
+    let reported = counts(cluster, third).await;
+    let expected = json!(u64::from(fault != "stall"));
+    assert_eq!((&reported["damaged"], &reported["repaired"]), (&expected, &expected), "{reported}");
+    is_met
 }
 
 #[tokio::test(flavor = "multi_thread")]

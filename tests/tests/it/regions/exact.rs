@@ -217,7 +217,9 @@ fn drain_under_traffic(cluster: &Regions) {
 fn a_dead_home_marks_decisions_and_loses_nothing(cluster: &Regions) {
     let card = card_at(cluster, 2, "orphan");
     cluster.decide(2, "pay", &body(&card));
-    eventually(|| windows_of(cluster, 1, &card)[0]["value"].clone(), |count| *count == 1);
+    for node in [1, 3] {
+        eventually(|| windows_of(cluster, node, &card)[0]["value"].clone(), |count| *count == 1);
+    }
     cluster.signal(2, "-STOP").unwrap();
     let late = cluster.decide(1, "pay", &body(&card));
     assert!(is_inexact(&late), "{late}");
