@@ -1,5 +1,6 @@
 //! The program behind `scripts/bench-regions`.
 
+mod bursts;
 mod changes;
 mod decisions;
 
@@ -42,6 +43,9 @@ struct Arguments {
     #[arg(long, value_name = "N", default_value_t = 60)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
     changes: u32,
+    /// The nodes' `windows.exact_timeout_ms`; default: that of the program.
+    #[arg(long, value_name = "MS")]
+    exact_timeout_ms: Option<u64>,
     /// Measure each figure for a moment only, to see that everything works.
     #[arg(long)]
     short: bool,
@@ -68,13 +72,19 @@ async fn main() -> Result<()> {
 
 async fn measure(arguments: &Arguments, topology: Topology) -> Result<Json> {
     let folder = tempfile::tempdir()?;
-    let layout = Layout { is_direct: true, ..Layout::of(topology) };
+    let mut layout = Layout { is_direct: true, ..Layout::of(topology) };
+    if let Some(timeout) = arguments.exact_timeout_ms {
+        layout = layout.with("VERDICT_WINDOWS_EXACT_TIMEOUT_MS", &timeout.to_string());
+    }
     let cluster = Arc::new(Cluster::start_in(&arguments.verdict, folder.path(), layout).await?);
     let nodes = prepare(&cluster, topology).await?;
     let length = |seconds| Duration::from_secs(if arguments.short { 1 } else { seconds });
     let quiet = Load { nodes: &nodes, is_exact: false, rate: QUIET_RATE, length: length(4) };
     let exchanged = quiet.run(&cluster).await?;
     let exact = Load { is_exact: true, ..quiet }.run(&cluster).await?;
+    let region = cluster.ids_in(cluster.place(1).context("a place")?.region);
+    let bursts =
+        bursts::measure(&cluster, Load { nodes: &region, is_exact: true, ..quiet }).await?;
 
     let before = (bytes_sent(&cluster).await?, cluster.links.carried());
     let busy = Load { rate: arguments.rate, length: length(8), ..quiet }.run(&cluster).await?;
@@ -86,6 +96,7 @@ async fn measure(arguments: &Arguments, topology: Topology) -> Result<Json> {
         "topology": topology.name,
         "exchanged": exchanged,
         "exact": exact,
+        "bursts": bursts,
         "busy": busy,
         "bytes_a_decision": {
             "batches": after.0.saturating_sub(before.0) / count,
@@ -165,10 +176,21 @@ fn describe(figures: &Json) -> String {
         format!("{} ({count} at {rate} a second, {marks})", pair(&load["took_ms"]))
     };
     let (bytes, changes) = (&figures["bytes_a_decision"], &figures["changes"]);
+    let bursts = &figures["bursts"];
     [
         format!("== {}", figures["topology"].as_str().unwrap_or_default()),
         format!("decisions, exchanged windows  {}", load("exchanged")),
         format!("decisions, exact windows      {}", load("exact")),
+        format!(
+            "bursts of 64 tries            {}; exactly 7 passed in {} of {}, at most {} \
+             ({} of {} tries inexact)",
+            pair(&bursts["took_ms"]),
+            bursts["held"],
+            bursts["count"],
+            bursts["passed_max"],
+            bursts["inexact"],
+            bursts["tries"]
+        ),
         format!("decisions under load          {}", load("busy")),
         format!("windows lag under load        {}", pair(&figures["busy"]["lag_ms"])),
         format!(
