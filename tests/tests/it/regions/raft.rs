@@ -69,9 +69,17 @@ fn leadership_and_reads_follow_the_links() {
     eventually(|| cluster.wait_leader(), |leader| *leader == 1);
 
     // The leader leaves although its region is preferred, and returns when its links have recovered.
-    for pair in distant.iter().filter(|(one, other)| *one == 1 || *other == 1) {
-        cluster.links.set(*pair, Mode::Delay { ms: 220, jitter_ms: 0 });
+    let slow_down = |ms| {
+        for pair in distant.iter().filter(|(one, other)| *one == 1 || *other == 1) {
+            cluster.links.set(*pair, Mode::Delay { ms, jitter_ms: 0 });
+        }
+    };
+    // The timeouts must follow the links. After a single large step, an election could come first.
+    slow_down(80);
+    for id in 1..=3 {
+        eventually(|| cluster.metric(id, "verdict_raft_lease_seconds"), |lease| *lease > 2.0);
     }
+    slow_down(220);
     let transfers = || cluster.metric(1, "verdict_raft_transfers_total{reason=\"slow_links\"}");
     eventually(
         || (transfers(), cluster.wait_leader()),
