@@ -205,6 +205,7 @@ fn drain_under_traffic(cluster: &Regions) {
         is_done.store(true, Ordering::Relaxed);
         client.join().unwrap()
     });
+    assert!(decisions.iter().any(|(_, decision)| !is_inexact(decision)), "all are marked");
     for (earlier, (node, decision)) in decisions.iter().enumerate() {
         if !is_inexact(decision) {
             assert_eq!(cluster.record(*node, decision)["windows"][0]["value"], earlier);
