@@ -289,7 +289,6 @@ impl RaftCore {
 
     fn clock_facts(&self, agreeing: usize) -> ClockFacts {
         let millis = |bound: Duration| i64::try_from(bound.as_millis()).unwrap_or(i64::MAX);
-        // The metrics of Raft may not contain the members yet when it has just started.
         let voters = self.shared.committed_voters();
         ClockFacts {
             shown: self.clock.shown(&self.options),

@@ -187,6 +187,16 @@ async fn the_minority_of_a_cut_off_leader_loses_contact() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_first_node_leads_when_its_log_is_open() {
+    // The start races with openraft's task. With these timeouts, no timer makes up for a lost race.
+    for start in 0..20 {
+        let mut cluster = Cluster::alone(options().for_round_trip(Duration::from_secs(1)));
+        assert!(cluster.nodes[&1].leading_term().is_some(), "start {start}");
+        cluster.stop_all().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_former_leader_is_out_of_touch_until_it_has_what_it_missed() {
     let (cluster, traffic) = observed(3, patient()).await;
     let lost = cluster.leader().await;

@@ -187,7 +187,11 @@ impl StartInput {
             Arc::new(PeerNetwork::new(node_id, cluster_id, transport, options.timeouts()));
         let clients = RaftClients(Arc::clone(&network));
         let raft = Raft::new(node_id, config, clients, store.clone(), state_machine).await;
-        let raft = raft.map_err(|fatal| LogError::Start(plain_fatal(&fatal).to_owned()))?;
+        let not_started = |fatal| LogError::Start(plain_fatal(&fatal).to_owned());
+        let raft = raft.map_err(not_started)?;
+        // openraft's task publishes the members before it takes its first request. Until then the
+        // metrics show none, and a single voter would not know that it may lead at once.
+        raft.with_raft_state(|_| ()).await.map_err(not_started)?;
         let (sender, queue) = mpsc::channel(options.queue_max.max(1));
         let membership = MembershipView {
             own: node_id,
