@@ -236,9 +236,9 @@ async fn enrol_first_operator(settings: &Settings, member: &Member) -> Result<()
         return Ok(());
     }
     let (cluster, path) = (member.cluster.clone(), PathBuf::from(&settings.admin.first_key_file));
-    enrolment::enrol_first(&cluster, &path).await;
+    let is_due = enrolment::enrol_first(&cluster, &path).await;
     let following = ChildSpec::background("first_operator", move || {
-        enrolment::follow_first_operator(cluster.clone(), path.clone())
+        enrolment::follow_first_operator(cluster.clone(), path.clone(), is_due)
     });
     supervise(&member.runtime, following).await
 }

@@ -1,6 +1,7 @@
 //! The first operator's key, and certificates for all operators.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -19,6 +20,8 @@ use crate::{Cluster, ClusterError};
 const FIRST_OPERATOR: &str = "operator";
 /// The author of the first operator's enrolment.
 pub const FIRST_START: &str = "first start";
+/// The pause after an attempt at the first enrolment that the cluster could not serve.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Result of enrolling the first operator.
 enum FirstEnrolment {
@@ -39,45 +42,73 @@ fn failed(error: &dyn std::fmt::Display) -> ClusterError {
     }
 }
 
+/// Enrols the first operator, or continues an interrupted enrolment.
+///
+/// The key is on the disk before the catalogue names it. Otherwise a crash, a timeout or a bad path
+/// would leave the cluster with an operator whose key nobody has.
 async fn enrol_first_operator(
     cluster: &Cluster,
     path: &Path,
 ) -> Result<FirstEnrolment, ClusterError> {
     let catalogue = cluster.log().linearizable().await?;
     let keys = catalogue.of_kind(ObjectKind::Key);
-    let enrolled: Vec<Vec<u8>> = keys.filter_map(|object| public_key_of(object)).collect();
-    let existing = KeyFile::load(path).ok();
-    if let Some(existing) = &existing
-        && enrolled.iter().any(|key| hex::encode(key) == existing.public_key)
+    let enrolled: Vec<String> =
+        keys.filter_map(|object| public_key_of(object)).map(hex::encode).collect();
+    if let Ok(existing) = KeyFile::load(path)
+        && enrolled.contains(&existing.public_key)
         && !existing.chain.is_empty()
     {
-        refresh_key_file(cluster, existing, path).await?;
+        refresh_key_file(cluster, &existing, path).await?;
         return Ok(FirstEnrolment::AlreadyEnrolled);
     }
-    if !enrolled.is_empty() {
-        return Ok(FirstEnrolment::OtherOperators);
-    }
+    let pending = path.with_extension("key.pending");
+    let file = match KeyFile::load(&pending) {
+        Ok(file) if enrolled.contains(&file.public_key) => Some(file),
+        _ if !enrolled.is_empty() => None,
+        earlier => {
+            let file = earlier.or_else(|_| generate_key(&pending))?;
+            propose_first_key(cluster, &file.public_key).await?.then_some(file)
+        }
+    };
+    let Some(file) = file else { return Ok(FirstEnrolment::OtherOperators) };
     keep_older_file(path).map_err(|error| failed(&error))?;
-    let mut key = KeyFile::generate(FIRST_OPERATOR, None).map_err(|error| failed(&error))?;
-    let public_key = key.file.public_key.clone();
+    save_certified(cluster, file, path).await?;
+    std::fs::remove_file(&pending).map_err(|error| failed(&error))?;
+    Ok(FirstEnrolment::Created)
+}
+
+fn generate_key(path: &Path) -> Result<KeyFile, ClusterError> {
+    let key = KeyFile::generate(FIRST_OPERATOR, None).map_err(|error| failed(&error))?;
+    key.file.save(path).map_err(|error| failed(&error))?;
+    Ok(key.file)
+}
+
+/// Adds the first operator's key to the catalogue. Returns false if another node came first.
+async fn propose_first_key(cluster: &Cluster, public_key: &str) -> Result<bool, ClusterError> {
     let body = json!({ "role": "operator", "public_key": public_key,
         "comment": "made at the first start" });
     let mut change = Change::put(ObjectKind::Key, FIRST_OPERATOR, body.to_string());
     // The first enrolment wins: two nodes cannot both enrol an operator.
     change.expected_revision = Some(0);
-    let request_id = format!("first-operator-{}", &public_key[..16]);
+    let request_id = format!("first-operator-{public_key:.16}");
     let set = ChangeSet::new(request_id, "the first operator".to_owned(), vec![change]);
     match cluster.propose(set, Author::named(FIRST_START)).await {
-        Err(ProposeError::Refused(ChangeRejected::Conflict(_))) => {
-            return Ok(FirstEnrolment::OtherOperators);
-        }
-        proposed => drop(proposed?),
+        Ok(_) => Ok(true),
+        Err(ProposeError::Refused(ChangeRejected::Conflict(_))) => Ok(false),
+        Err(error) => Err(error.into()),
     }
-    let public = hex::decode(&public_key).map_err(|error| failed(&error))?;
-    let enrolment = cluster.certify(FIRST_OPERATOR, &public, None).await?;
-    key.file.complete(enrolment).map_err(|error| failed(&error))?;
-    key.file.save(path).map_err(|error| failed(&error))?;
-    Ok(FirstEnrolment::Created)
+}
+
+/// Writes a key file with a new certificate and the current certificate authorities.
+async fn save_certified(
+    cluster: &Cluster,
+    mut file: KeyFile,
+    path: &Path,
+) -> Result<(), ClusterError> {
+    let public = hex::decode(&file.public_key).map_err(|error| failed(&error))?;
+    let enrolment = cluster.certify(&file.name, &public, None).await?;
+    file.complete(enrolment).map_err(|error| failed(&error))?;
+    file.save(path).map_err(|error| failed(&error))
 }
 
 /// Updates the key file after a change of the cluster's certificate authorities, even if nobody
@@ -92,11 +123,7 @@ async fn refresh_key_file(
     if trusted.iter().map(hex::encode).eq(existing.authorities.iter().cloned()) {
         return Ok(());
     }
-    let public = hex::decode(&existing.public_key).map_err(|error| failed(&error))?;
-    let mut file = existing.clone();
-    let enrolment = cluster.certify(&existing.name, &public, None).await?;
-    file.complete(enrolment).map_err(|error| failed(&error))?;
-    file.save(path).map_err(|error| failed(&error))?;
+    save_certified(cluster, existing.clone(), path).await?;
     tracing::info!(file = %path.display(), "the key file of the first operator was renewed");
     Ok(())
 }
@@ -110,16 +137,21 @@ fn keep_older_file(path: &Path) -> std::io::Result<()> {
 }
 
 /// Updates the first operator's key file whenever the cluster's certificate authorities change. The
-/// removal of a voter changes them automatically.
-pub async fn follow_first_operator(cluster: Cluster, path: PathBuf) {
+/// removal of a voter changes them automatically. `is_due` is the result of [`enrol_first`].
+pub async fn follow_first_operator(cluster: Cluster, path: PathBuf, mut is_due: bool) {
     let mut changes = cluster.identity_changes();
-    while changes.changed().await.is_ok() {
-        enrol_first(&cluster, &path).await;
+    while is_due || changes.changed().await.is_ok() {
+        if is_due {
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+        is_due = enrol_first(&cluster, &path).await;
     }
 }
 
-/// Enrols the cluster's first operator once, and writes the key to a file.
-pub async fn enrol_first(cluster: &Cluster, path: &Path) {
+/// Enrols the cluster's first operator once, and writes the key to a file. Returns whether another
+/// attempt is due, because the cluster could not serve this one.
+#[must_use]
+pub async fn enrol_first(cluster: &Cluster, path: &Path) -> bool {
     match enrol_first_operator(cluster, path).await {
         Ok(FirstEnrolment::Created) => {
             tracing::info!(file = %path.display(), "the key of the first operator was written");
@@ -132,14 +164,19 @@ pub async fn enrol_first(cluster: &Cluster, path: &Path) {
                      can enrol more"
             );
         }
+        Err(error) if error.retryable => {
+            tracing::debug!(%error, "the key of the first operator waits for the cluster");
+            return true;
+        }
         Err(error) => {
             tracing::warn!(
                 %error,
                 "no operator was enrolled: operators connect once this is corrected and the \
                  node restarted"
-            )
+            );
         }
     }
+    false
 }
 
 impl Cluster {
@@ -278,6 +315,58 @@ impl Topic for OperatorRequest {
                 let signed = cluster.sign_operator(&name, &public_key);
                 signed.unwrap_or_else(|| Err(failed(&"this node has no key of the authority")))
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_node::start_node;
+
+    fn enrolled_key(cluster: &Cluster) -> Option<String> {
+        operator_key(&cluster.log().catalogue(), FIRST_OPERATOR)
+            .map(|key| hex::encode(key.public_key))
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_key_that_cannot_be_written_is_not_enrolled() {
+        let folder = tempfile::tempdir().unwrap();
+        let (cluster, _runtime) = start_node(folder.path()).await;
+        let path = folder.path().join("keys/operator.key");
+        assert!(!enrol_first(&cluster, &path).await, "a person must correct the path");
+        assert_eq!(enrolled_key(&cluster), None);
+
+        std::fs::create_dir(folder.path().join("keys")).unwrap();
+        assert!(!enrol_first(&cluster, &path).await);
+        assert_eq!(enrolled_key(&cluster), Some(KeyFile::load(&path).unwrap().public_key));
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn an_interrupted_enrolment_continues_with_its_key() {
+        for was_committed in [false, true] {
+            let folder = tempfile::tempdir().unwrap();
+            let (cluster, _runtime) = start_node(folder.path()).await;
+            let pending = folder.path().join("operator.key.pending");
+            let public_key = generate_key(&pending).unwrap().public_key;
+            if was_committed {
+                assert!(propose_first_key(&cluster, &public_key).await.unwrap());
+            }
+
+            let path = folder.path().join("operator.key");
+            follow_until_written(&cluster, &path).await;
+            let file = KeyFile::load(&path).unwrap();
+            assert!(file.public_key == public_key && !file.chain.is_empty());
+            assert_eq!(enrolled_key(&cluster), Some(public_key));
+            assert!(!pending.exists());
+        }
+    }
+
+    /// Continues as a node does whose first attempt found no leader.
+    async fn follow_until_written(cluster: &Cluster, path: &Path) {
+        tokio::select! {
+            () = follow_first_operator(cluster.clone(), path.to_owned(), true) => {}
+            () = verdict_test_support::until("the key is written", || path.exists()) => {}
         }
     }
 }

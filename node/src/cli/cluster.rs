@@ -212,6 +212,8 @@ impl ClusterStart<'_> {
         members.push(self.spawn(1)?);
         if fresh {
             self.wait_ready(&mut members[0])?;
+            let key = self.dir.join("operator.key");
+            wait_until("node 1 has not written the operator's key", || Ok(key.is_file()))?;
         }
         for id in self.plan.ids().skip(1) {
             let joins = !self.node_dir(id).join("data/identity/identity.json").exists();
