@@ -236,6 +236,12 @@ impl RaftCore {
         }
     }
 
+    /// Records the read index that a request got, which this node sent at the time `sent`.
+    pub fn record_read(&self, sent: Duration, index: u64) {
+        let applied = *self.shared.applied().borrow();
+        self.network.record_read(sent, index, applied);
+    }
+
     /// Returns the time to wait for a leader. It is short if the leader has been missing for
     /// several election timeouts, so that callers get an error soon.
     fn leader_timeout(&self) -> Duration {
@@ -250,6 +256,7 @@ impl RaftCore {
     pub async fn linearizable(&self) -> Result<Arc<Catalogue>, ReadError> {
         let until = Instant::now() + self.leader_timeout();
         while Instant::now() < until {
+            let sent = self.network.now();
             let index = match self.leadership() {
                 Leadership::Local(_) => self.read_index().await.ok(),
                 Leadership::Remote(peer) => {
@@ -272,6 +279,7 @@ impl RaftCore {
                 self.wait_for_leader_change(until).await;
                 continue;
             };
+            self.record_read(sent, index);
             let mut applied = self.shared.applied();
             let reached = applied.wait_for(|applied| *applied >= index);
             if let Ok(Ok(_)) = tokio::time::timeout_at(until, reached).await {

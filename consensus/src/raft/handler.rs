@@ -218,7 +218,7 @@ impl PeerHandler {
             }
             if let Some(committed) = complete_commit(vote, committed) {
                 let applied = *self.core.shared.applied().borrow();
-                self.core.network.record_commit(committed, applied);
+                self.core.network.record_commit(vote.node_id, committed, applied);
             }
         }
         match response {

@@ -10,6 +10,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 pub use client::RaftClients;
 use freshness::Freshness;
@@ -42,6 +43,8 @@ pub struct PeerNetwork {
     /// The time of the last contact with a leader.
     leader_contact: Mutex<Option<Instant>>,
     freshness: Mutex<Freshness>,
+    /// Signals a leader's message that may be old.
+    doubted_message: Notify,
     /// The time of the last heartbeat without a place in the log.
     bare_heartbeat: Mutex<Option<Instant>>,
     /// The time when this node last voted for another.
@@ -119,6 +122,7 @@ impl PeerNetwork {
             last_responses: Mutex::new(BTreeMap::new()),
             leader_contact: Mutex::new(None),
             freshness: Mutex::default(),
+            doubted_message: Notify::new(),
             bare_heartbeat: Mutex::new(None),
             voted: Mutex::new(None),
             longer_log: AtomicBool::new(false),

@@ -29,6 +29,9 @@ struct Traffic {
     /// The node that gets one request with entries, and no further one.
     starved: AtomicU64,
     has_starved_node_entries: AtomicBool,
+    /// The node whose requests to append do not arrive. The first of them waits in `held`.
+    paused: AtomicU64,
+    held: Mutex<Option<(Peer, Vec<u8>)>>,
     are_snapshots_stuck: AtomicBool,
     stuck_snapshots: AtomicU64,
     appends_to_four: AtomicU64,
@@ -55,6 +58,10 @@ impl PeerTransport for Observed {
             if on == PeerChannel::Snapshot && traffic.are_snapshots_stuck.load(Ordering::Relaxed) {
                 traffic.stuck_snapshots.fetch_add(1, Ordering::Relaxed);
                 return std::future::pending().await;
+            }
+            if kind == APPEND && traffic.paused.load(Ordering::Relaxed) == to {
+                traffic.held.lock().get_or_insert((peer, request));
+                return Err(PeerError::NoAnswer("held".to_owned()));
             }
             let has_entries = kind == APPEND && request.len() > 60;
             let is_rationed = has_entries && traffic.starved.load(Ordering::Relaxed) == to;
@@ -184,6 +191,32 @@ async fn the_minority_of_a_cut_off_leader_loses_contact() {
     until("the learner hears no leader", || age() > Duration::from_secs(2)).await;
     cluster.network.heal();
     cluster.agree(propose(&cluster.nodes[&learner], 2).await.unwrap().revision).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn heartbeats_that_waited_through_a_pause_do_not_make_a_node_fresh() {
+    let (mut cluster, traffic) = observed(1, options()).await;
+    let paused = cluster.add_learner().await;
+    cluster.agree(propose(&cluster.nodes[&1], 1).await.unwrap().revision).await;
+    let age = || cluster.nodes[&paused].time_since_contact();
+    until("it is in touch", || age() < Duration::from_secs(1)).await;
+    traffic.paused.store(paused, Ordering::Relaxed);
+    until("a heartbeat waits", || traffic.held.lock().is_some()).await;
+    let revision = propose(&cluster.nodes[&1], 2).await.unwrap().revision;
+    until("it is out of touch", || age() > Duration::from_secs(1)).await;
+
+    let (before, (peer, heartbeat)) = (age(), traffic.held.lock().clone().unwrap());
+    let leader = cluster.network.transport(1);
+    for _ in 0..3 {
+        let wait = Duration::from_secs(30);
+        leader.call(peer.clone(), PeerChannel::Raft, heartbeat.clone(), wait).await.unwrap();
+        assert!(age() >= before, "an old heartbeat made it fresh");
+    }
+    assert!(cluster.nodes[&paused].catalogue().revision() < revision);
+
+    traffic.paused.store(0, Ordering::Relaxed);
+    until("it is in touch again", || age() < Duration::from_secs(1)).await;
+    assert_eq!(cluster.nodes[&paused].catalogue().revision(), revision);
 }
 
 #[tokio::test(flavor = "multi_thread")]

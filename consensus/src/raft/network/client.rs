@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use openraft::error::{
     Fatal, NetworkError, RPCError, RaftError, RemoteError, ReplicationClosed, StreamingError,
@@ -88,15 +88,15 @@ impl RaftNetwork<TypeConfig> for RaftClient {
         };
         let round_trip = self.network.links.lock().round_trip(self.peer.node_id);
         let timeout = self.network.configured.append_timeout(round_trip, self.last_append);
-        let sent = Instant::now();
+        let sent = self.network.now();
         let response =
             self.network.send_request(&self.peer, PeerChannel::Raft, body, timeout).await;
-        self.last_append = sent.elapsed();
+        self.last_append = self.network.now().saturating_sub(sent);
         let response = response.map_err(|error| rpc_error(&error))?;
         if matches!(&response, Response::Append(it) if !matches!(it, AppendResponseV1::HigherVote(_)))
             && complete_commit(vote, committed).is_some()
         {
-            self.network.record_acceptance(self.peer.node_id);
+            self.network.record_acceptance(self.peer.node_id, sent);
         }
         match response {
             Response::Append(AppendResponseV1::Success) => Ok(AppendEntriesResponse::Success),

@@ -1,4 +1,5 @@
-//! The tasks that adapt the log to distance: probes, heartbeats and notices of commits.
+//! The tasks that adapt the log to distance: probes, heartbeats, notices of commits, and reads after a
+//! silence.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -133,6 +134,21 @@ pub(super) async fn send_heartbeats(core: Arc<RaftCore>) {
         {
             // Raft has ended. Other code reports it.
             return;
+        }
+    }
+}
+
+/// Asks the leader for its commit index, whenever its messages follow a silence and so may be old.
+pub(super) async fn read_after_silence(core: Arc<RaftCore>) {
+    // This task ends with the runtime. After a failure, the leader's next message causes a retry.
+    loop {
+        let node_id = core.network.next_doubted_leader().await;
+        let Some(leader) = core.members().get(node_id).cloned() else { continue };
+        let peer = Peer { node_id, attributes: Arc::new(leader.attributes) };
+        let (sent, timeout) = (core.network.now(), core.network.timeouts().lease);
+        let response = core.network.call(&peer, RequestBody::ReadIndex, timeout.max(PROBE_TIMEOUT));
+        if let Ok(Response::ReadIndex { index }) = response.await {
+            core.record_read(sent, index);
         }
     }
 }

@@ -23,7 +23,7 @@ use super::super::state_machine::{self, StateMachine};
 use super::super::types::{Raft, plain_fatal};
 use super::super::{blobs, elector};
 use super::RaftLog;
-use super::distance::{announce_commits, probe_links, send_heartbeats};
+use super::distance::{announce_commits, probe_links, read_after_silence, send_heartbeats};
 use super::tasks::{
     detect_removal, fail_log_on_panic, lead_alone, maintain_log, sync_committed_periodically,
 };
@@ -240,6 +240,7 @@ fn start_tasks(
 ) -> Vec<JoinHandle<()>> {
     let watch_task = |name, task| runtime.spawn(fail_log_on_panic(name, task, Arc::clone(core)));
     drop(watch_task("the heartbeat timer", runtime.spawn(send_heartbeats(Arc::clone(core)))));
+    drop(watch_task("the freshness check", runtime.spawn(read_after_silence(Arc::clone(core)))));
     vec![
         watch_task("the proposer", runtime.spawn(Proposer::new(Arc::clone(core), queue).run())),
         watch_task("the maintenance", runtime.spawn(maintain_log(Arc::clone(core)))),
