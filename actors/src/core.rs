@@ -1,7 +1,7 @@
 //! Shared state of all request paths: the handles of the tree's members and the request options.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use ractor::ActorRef;
@@ -28,6 +28,7 @@ use crate::rollouts::Fallback;
 use crate::serving::{ServedFlow, Serving, ServingState};
 use crate::shadow_queue::ShadowQueue;
 use crate::spawn::Spawner;
+use crate::stale_check::StaleCheck;
 use crate::supervisor::{SupervisorMessage, TreeEntry};
 use crate::tallies::Tallies;
 use crate::window_peers::WindowPeers;
@@ -86,6 +87,8 @@ pub(crate) struct RuntimeCore {
     pub tree: Arc<TreeEntry>,
     pub root: ActorRef<SupervisorMessage>,
     pub stale: StaleCheck,
+    /// The start of the times of `stale`.
+    pub started: Instant,
 }
 
 impl RuntimeCore {
@@ -155,7 +158,7 @@ impl RuntimeCore {
         deadline: Instant,
     ) -> Result<&'a Arc<Overlay>, Fallback> {
         // In this order: a node that has just become fresh has the rollback in its catalogue.
-        let is_stale = self.is_stale();
+        let is_stale = self.is_stale_at(state.revision);
         let is_withdrawn = {
             let applied = self.log.catalogue();
             applied.revision() > state.revision && rollout.is_withdrawn_in(&applied)
@@ -166,35 +169,10 @@ impl RuntimeCore {
         rollout.overlay.wait(deadline).await.ok_or(Fallback::Unready)
     }
 
-    /// Returns whether the node has been disconnected from its cluster for too long.
-    pub(crate) fn is_stale(&self) -> bool {
-        self.stale.get(|| self.log.time_since_contact() >= self.options.stale_after)
-    }
-}
-
-/// How long the cached staleness check is reused. Checking on every request would be wasteful.
-const STALE_CHECK_INTERVAL_MS: u64 = 20;
-
-/// Cached staleness check, renewed every [`STALE_CHECK_INTERVAL_MS`].
-pub(crate) struct StaleCheck {
-    started: Instant,
-    /// Milliseconds since the start, times two, plus one if stale.
-    seen: AtomicU64,
-}
-
-impl StaleCheck {
-    pub(crate) fn new() -> Self {
-        Self { started: Instant::now(), seen: AtomicU64::new(u64::MAX) }
-    }
-
-    fn get(&self, look: impl FnOnce() -> bool) -> bool {
-        let now_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX >> 1);
-        let seen = self.seen.load(Ordering::Relaxed);
-        if seen != u64::MAX && now_ms.saturating_sub(seen >> 1) < STALE_CHECK_INTERVAL_MS {
-            return seen & 1 == 1;
-        }
-        let stale = look();
-        self.seen.store((now_ms << 1) | u64::from(stale), Ordering::Relaxed);
-        stale
+    /// Returns whether a response from a revision is stale: the node is out of touch with its
+    /// cluster, or was so at that revision.
+    pub(crate) fn is_stale_at(&self, revision: u64) -> bool {
+        let look = || (self.log.time_since_contact(), self.log.catalogue().revision());
+        self.stale.is_stale(self.started.elapsed(), revision, self.options.stale_after, look)
     }
 }

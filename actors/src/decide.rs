@@ -357,7 +357,7 @@ impl<'a> Decision<'a> {
         let options = RecordOptions {
             took_us,
             unit_events: &self.unit_events(id, &decided, features, took_us),
-            stale: self.core.is_stale(),
+            stale: self.core.is_stale_at(self.state.revision),
             lease: self.served.lease.get().map(Arc::as_ref),
             cluster_version: self.core.log.catalogue().version(),
         };

@@ -42,6 +42,7 @@ mod runtime;
 pub mod serving;
 mod shadow_queue;
 pub mod spawn;
+mod stale_check;
 pub mod suites;
 pub mod supervisor;
 pub mod tallies;

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use verdict_config::settings::{MonitoringSettings, Settings, WindowsSettings};
 use verdict_consensus::Log;
@@ -11,7 +11,7 @@ use verdict_rules::RuleLimits;
 use crate::admission::Gate;
 use crate::blobs::BlobStore;
 use crate::catalogue::LastCompiled;
-use crate::core::{CoreOptions, RuntimeCore, StaleCheck};
+use crate::core::{CoreOptions, RuntimeCore};
 use crate::error::StartError;
 use crate::exact::ExactWindows;
 use crate::filling::Filling;
@@ -30,6 +30,7 @@ use crate::readiness::{ReadyPeers, Staging};
 use crate::recording::Recording;
 use crate::serving::Serving;
 use crate::spawn::Spawner;
+use crate::stale_check::StaleCheck;
 use crate::supervisor::{Supervisor, TreeEntry};
 use crate::window_peers::WindowPeers;
 
@@ -266,7 +267,8 @@ impl Runtime {
             rebuilt: moka::sync::Cache::new(REBUILT_STATES_MAX),
             tree,
             root,
-            stale: StaleCheck::new(),
+            stale: StaleCheck::default(),
+            started: Instant::now(),
         };
         let core = Arc::new(core);
         // A slow model in shadow leaves half of the cores to the champion.

@@ -120,10 +120,16 @@ impl Handle {
     }
 
     /// Returns whether the node has been disconnected from its cluster for longer than the settings
-    /// allow. Its responses may then be stale.
+    /// allow, or does not serve the revision of its return yet. Its responses may then be stale.
     #[must_use]
     pub fn is_stale(&self) -> bool {
-        self.core.is_stale()
+        self.is_stale_at(self.serving().revision)
+    }
+
+    /// Like [`Self::is_stale`], for a response from a revision that was served earlier.
+    #[must_use]
+    pub fn is_stale_at(&self, revision: u64) -> bool {
+        self.core.is_stale_at(revision)
     }
 
     /// Returns the publisher's status.

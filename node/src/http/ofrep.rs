@@ -31,7 +31,7 @@ pub(super) async fn post_flag(
         Ok(context) => context,
         Err(error) => return Ok(answer(ofrep::error_response(&key, &error))),
     };
-    let stale = services.runtime.is_stale();
+    let stale = services.runtime.is_stale_at(state.revision);
     let flags = services.runtime.flags_for(&state, &context, at).await;
     let evaluated = ofrep::evaluate_one(&flags, &key, &context, at, stale);
     if let Some(intake) = services.runtime.monitor().intake().filter(|_| flags.contains(&key)) {
@@ -95,7 +95,7 @@ async fn evaluate_all(services: &Services, request: Request) -> HandlerResult<Re
         if_none_match: if_none_match.as_ref().and_then(|tag| tag.to_str().ok()),
         flag_config_etag: flag_config_etag.as_deref(),
         event_streams: Some(&streams),
-        stale: services.runtime.is_stale(),
+        stale: services.runtime.is_stale_at(state.revision),
     };
     let evaluated = ofrep::evaluate_all(&flags, &context, at, &options);
     if let Some(intake) = services.runtime.monitor().intake() {

@@ -18,6 +18,8 @@ impl Duty for RecordMetrics {
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         metrics::record(&agent.cluster);
+        // Without this check, a long time without requests would count as an absence.
+        let _ = agent.runtime.is_stale();
         Ok(Next::Period)
     }
 }
