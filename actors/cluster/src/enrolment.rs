@@ -1,5 +1,6 @@
 //! The first operator's key, and certificates for all operators.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -62,11 +63,12 @@ async fn enrol_first_operator(
         return Ok(FirstEnrolment::AlreadyEnrolled);
     }
     let pending = path.with_extension("key.pending");
-    let file = match KeyFile::load(&pending) {
-        Ok(file) if enrolled.contains(&file.public_key) => Some(file),
+    let state_folder = std::fs::metadata(&cluster.inner.folder).map_err(|error| failed(&error))?;
+    let file = match load_own_key(&pending, state_folder.uid()) {
+        Some(file) if enrolled.contains(&file.public_key) => Some(file),
         _ if !enrolled.is_empty() => None,
         earlier => {
-            let file = earlier.or_else(|_| generate_key(&pending))?;
+            let file = earlier.map_or_else(|| generate_key(&pending), Ok)?;
             propose_first_key(cluster, &file.public_key).await?.then_some(file)
         }
     };
@@ -75,6 +77,17 @@ async fn enrol_first_operator(
     save_certified(cluster, file, path).await?;
     std::fs::remove_file(&pending).map_err(|error| failed(&error))?;
     Ok(FirstEnrolment::Created)
+}
+
+/// Reads a key file, if it belongs to this user. Another user who can write to its folder could
+/// otherwise place a key there, and become the operator.
+fn load_own_key(path: &Path, user: u32) -> Option<KeyFile> {
+    let owner = std::fs::symlink_metadata(path).ok()?.uid();
+    if owner != user {
+        tracing::warn!(file = %path.display(), owner, "a key file of another user is ignored");
+        return None;
+    }
+    KeyFile::load(path).ok()
 }
 
 fn generate_key(path: &Path) -> Result<KeyFile, ClusterError> {
@@ -140,6 +153,13 @@ fn keep_older_file(path: &Path) -> std::io::Result<()> {
 /// removal of a voter changes them automatically. `is_due` is the result of [`enrol_first`].
 pub async fn follow_first_operator(cluster: Cluster, path: PathBuf, mut is_due: bool) {
     let mut changes = cluster.identity_changes();
+    if is_due {
+        tracing::warn!(
+            file = %path.display(),
+            "the key of the first operator is not checked or written yet: the node tries again \
+             until the cluster responds"
+        );
+    }
     while is_due || changes.changed().await.is_ok() {
         if is_due {
             tokio::time::sleep(RETRY_INTERVAL).await;
@@ -360,6 +380,16 @@ mod tests {
             assert_eq!(enrolled_key(&cluster), Some(public_key));
             assert!(!pending.exists());
         }
+    }
+
+    #[test]
+    fn a_pending_key_of_another_user_is_ignored() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("operator.key.pending");
+        let key = generate_key(&path).unwrap();
+        let owner = std::fs::metadata(&path).unwrap().uid();
+        assert_eq!(load_own_key(&path, owner), Some(key));
+        assert_eq!(load_own_key(&path, owner + 1), None);
     }
 
     /// Continues as a node does whose first attempt found no leader.

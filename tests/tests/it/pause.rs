@@ -1,4 +1,4 @@
-//! A node whose process is paused, as in the migration of a virtual machine.
+//! A node whose process is paused while its clock goes on.
 
 use std::time::{Duration, Instant};
 
