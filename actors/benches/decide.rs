@@ -83,7 +83,11 @@ fn experiments() -> [Json; 5] {
 async fn roll_out(handle: &Handle, log: &MemoryLog, flow: &str, step: Json) {
     let propose = async |verb: &str, changes| {
         let change_set = ChangeSet::new(format!("{verb}-{flow}"), "a bench", changes);
-        handle.propose(Proposal { change_set, author: Author::named("bench") }).await.expect(verb);
+        handle
+            .changes()
+            .propose(Proposal { change_set, author: Author::named("bench") })
+            .await
+            .expect(verb);
     };
     let levels = json!({"medium": 310, "high": 610, "critical": 860});
     let body = json!({"rollout": flow, "flow": flow, "levels": levels, "steps": [step]});
@@ -121,7 +125,7 @@ async fn start(folder: &std::path::Path) -> Handle {
     }
     let change_set = ChangeSet::new("bench", "a bench", changes);
     let proposal = Proposal { change_set, author: Author::named("bench") };
-    handle.propose(proposal).await.expect("a catalogue");
+    handle.changes().propose(proposal).await.expect("a catalogue");
     roll_out(&handle, &log, "canary", json!({"share": 50})).await;
     roll_out(&handle, &log, "shadow", json!({"share": 100, "shadow": true})).await;
     handle
@@ -175,9 +179,13 @@ fn compare(runtime: &tokio::runtime::Runtime, handle: &Handle, blocks: u64) -> [
     let mut all = FLOWS.map(|_| Vec::new());
     for block in 0..blocks {
         for (flow, all) in FLOWS.into_iter().zip(&mut all) {
-            let events = handle.events_end();
+            let events = handle.experiments().events_end();
             all.extend(times(runtime, handle, flow, block * BLOCK..(block + 1) * BLOCK));
-            assert_eq!(handle.events_end() > events, flow == "exposed", "events of {flow}");
+            assert_eq!(
+                handle.experiments().events_end() > events,
+                flow == "exposed",
+                "events of {flow}"
+            );
         }
     }
     all
@@ -206,7 +214,8 @@ fn main() {
     let [shadow, canary, none, five] = compare(&runtime, &handle, blocks);
     for (flow, times) in [("shadow", shadow), ("canary", canary)] {
         report(flow, times);
-        let status = handle.overlay_status(flow).filter(|it| it.ready).expect("an overlay");
+        let status =
+            handle.rollouts().overlay_status(flow).filter(|it| it.ready).expect("an overlay");
         eprintln!("  {} fallbacks, {} dropped runs", status.fallbacks, status.shadow_dropped);
     }
     let (none, five) = (report("payment", none), report("exposed", five));

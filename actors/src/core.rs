@@ -5,33 +5,33 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use ractor::ActorRef;
+use verdict_blobs::BlobStore;
+use verdict_compiler::rollouts::health::Fallback;
+use verdict_compiler::{Overlay, ServedRollout};
 use verdict_config::EvaluationVersion;
 use verdict_config::definition::allows_region;
 use verdict_consensus::{ContentHash, Log};
 use verdict_decisions::CompiledFlow;
+use verdict_inference::{BreakerOptions, Inference};
 use verdict_rules::{RuleLimits, Scratch};
+use verdict_supervision::admission::Gate;
+use verdict_supervision::pool::Pool;
+use verdict_supervision::spawn::Spawner;
+use verdict_supervision::supervisor::{SupervisorMessage, TreeEntry};
 
-use crate::admission::Gate;
-use crate::blobs::BlobStore;
-use crate::catalogue::{Overlay, ServedRollout};
 use crate::error::RuntimeError;
-use crate::filling::Filling;
-use crate::inference::{BreakerOptions, Inference};
-use crate::monitor::Monitor;
-use crate::monitoring::Monitoring;
+use crate::monitoring::counts::Monitoring;
+use crate::monitoring::monitor::Monitor;
 use crate::observation::Subscribers;
 use crate::placement::Placement;
-use crate::pool::Pool;
 use crate::readiness::{ReadyPeers, Staging};
 use crate::recording::Recording;
-use crate::rollouts::Fallback;
+use crate::rollouts::shadow_queue::ShadowQueue;
+use crate::rollouts::tallies::Tallies;
 use crate::serving::{ServedFlow, Serving, ServingState};
-use crate::shadow_queue::ShadowQueue;
-use crate::spawn::Spawner;
 use crate::stale_check::StaleCheck;
-use crate::supervisor::{SupervisorMessage, TreeEntry};
-use crate::tallies::Tallies;
-use crate::window_peers::WindowPeers;
+use crate::windows::filling::Filling;
+use crate::windows::peers::WindowPeers;
 
 /// Options that requests read.
 #[derive(Debug, Clone)]
@@ -69,7 +69,7 @@ pub(crate) struct RuntimeCore {
     pub rules: Pool<Scratch>,
     pub inference: Inference,
     pub recording: Recording,
-    pub exact: Arc<crate::exact::ExactWindows>,
+    pub exact: Arc<crate::windows::exact::ExactWindows>,
     pub tallies: Tallies,
     pub window_peers: Arc<WindowPeers>,
     pub filling: Arc<Filling>,

@@ -38,19 +38,19 @@ use verdict_decisions::{
     SerializedDecision, Session,
 };
 use verdict_experiments::event::DecisionEvent;
+use verdict_journal::{DecisionId, RequestGuard};
 use verdict_rules::Scratch;
+use verdict_supervision::pool::{JobResult, PoolError};
+use verdict_supervision::spawn::panic_text;
 
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
-use crate::journal::{DecisionId, RequestGuard};
 use crate::observation::{Durations, Observation, ObservedArm};
-use crate::pool::{JobResult, PoolError};
 use crate::recording::{
     DecisionResponse, ReadSeries, ReadWindows, RecordOptions, RecordOrigin, RequestTurn,
     UnitEvents, exposure_events,
 };
 use crate::serving::{ServedFlow, ServingState};
-use crate::spawn::panic_text;
 pub(crate) use shadow::shadow_child;
 pub use timing::Timing;
 

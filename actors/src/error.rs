@@ -1,10 +1,9 @@
 //! Errors of this crate's public interface.
 
+use verdict_compiler::{CheckReport, ObjectFault};
 use verdict_config::{Code, Faults};
 use verdict_consensus::{ChangeRejected, ProposeError, ReadError};
 use verdict_decisions::RequestRejected;
-
-use crate::catalogue::{CheckReport, ObjectFault};
 
 /// An error of the runtime. Every variant has a stable code, and `is_retryable` returns whether the
 /// same request may succeed later.
@@ -187,7 +186,7 @@ pub enum StartError {
     },
     /// The blob store cannot be opened.
     #[error(transparent)]
-    Blobs(#[from] crate::blobs::BlobError),
+    Blobs(#[from] verdict_blobs::BlobError),
     /// The supervision tree cannot be started.
     #[error("the supervision tree cannot be started: {0}")]
     Tree(String),

@@ -4,64 +4,55 @@
 
 mod batch;
 mod changes;
-mod events;
-mod evidence;
-mod exact;
-mod experiment_export;
-mod export;
-mod exposures;
-mod filling;
-mod imports;
-mod infer;
-mod inventory;
-mod learning_checks;
+mod experiments;
+mod health;
+mod learning;
+mod models;
 mod outcomes;
-mod overlays;
-mod plan;
-mod recorded_flow;
+mod parts;
+mod records;
 mod regions;
-mod repair;
-mod replay;
-pub mod sets;
-mod staging;
-mod status;
-mod suites;
-mod window_exchange;
+mod rollouts;
+mod windows;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
 use ractor::rpc::CallResult;
-use verdict_consensus::ProposeError;
+use verdict_consensus::{Log, ProposeError};
 use verdict_decisions::{DecideRequest, RequestRejected};
+use verdict_supervision::admission::AdmittedRequest;
+use verdict_supervision::supervisor::{ChildSpec, SupervisorMessage, TreeNode};
 
-use crate::admission::AdmittedRequest;
 use crate::core::RuntimeCore;
 use crate::decide::{Timing, catch_panic, decide};
 use crate::error::RuntimeError;
-use crate::monitor::Monitor;
+use crate::monitoring::monitor::Monitor;
 use crate::observation::Subscription;
 use crate::recording::DecisionResponse;
 use crate::serving::ServingState;
-use crate::supervisor::{ChildSpec, SupervisorMessage, TreeNode};
 
 use batch::BatchOrder;
 pub use changes::{Proposal, Proposed, Rollback};
-pub use evidence::CopyProgress;
-pub use exact::WindowParts;
-pub use experiment_export::{EventPage, EventQuery};
-pub use export::{ExportPage, ExportedRecord};
-pub use exposures::ExposurePage;
-pub(crate) use filling::filling_child;
-pub use imports::{EventImport, EventMark, ImportResult, KnownEvents, PastEvent};
-pub use infer::{Inferred, RowError};
-pub use inventory::NodeBlobs;
+pub use experiments::export::{EventPage, EventQuery};
+pub use experiments::exposures::ExposurePage;
+pub use health::{Readiness, RuntimeStatus};
+pub use learning::sets;
+pub use models::infer::{Inferred, RowError};
+pub use models::inventory::NodeBlobs;
+pub use models::staging::NodeReadiness;
 pub use outcomes::{NewOutcomeInput, PreparedOutcome};
+pub use parts::{
+    Changes, Experiments, Health, Learning, Models, Outcomes, Records, Regions, Rollouts, Windows,
+};
+pub use records::export::{ExportPage, ExportedRecord};
+pub use records::replay::{Explained, ModelContributions, ReplayReport, Snapshot};
 pub use regions::HomesOfDecisions;
-pub use replay::{Explained, ModelContributions, ReplayReport, Snapshot};
-pub use staging::NodeReadiness;
-pub use status::{Readiness, RuntimeStatus};
+pub use rollouts::evidence::CopyProgress;
+pub use windows::exact::WindowParts;
+pub(crate) use windows::filling::filling_child;
+pub use windows::imports::{EventImport, EventMark, ImportResult, KnownEvents, PastEvent};
 
 /// Options of a decision request.
 #[derive(Debug, Clone, Copy)]
@@ -175,6 +166,13 @@ impl Handle {
         let _admitted = self.admit()?;
         let subscription = self.core.subscribers.add(name, capacity);
         subscription.ok_or(RuntimeError::Overloaded("the list of subscribers"))
+    }
+
+    /// Returns the log of change sets, for reading and watching. Changes go through
+    /// [`crate::Changes::propose`].
+    #[must_use]
+    pub fn log(&self) -> &Arc<dyn Log> {
+        &self.core.log
     }
 
     /// Returns this node's monitoring.

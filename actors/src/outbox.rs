@@ -20,9 +20,9 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use verdict_config::{Code, TimestampMs};
+use verdict_journal::JournalError;
 
 use crate::handle::NewOutcomeInput;
-use crate::journal::JournalError;
 use file::{OutboxFile, Row};
 
 /// An entry for another node.

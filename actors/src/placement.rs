@@ -12,10 +12,9 @@ use verdict_config::definition::allows_region;
 use verdict_consensus::regions::assigned_region;
 pub use verdict_consensus::regions::regions_of_flow;
 use verdict_consensus::{Catalogue, Member, NodeId};
+use verdict_journal::DecisionId;
 
 pub use routing::{RowRouting, is_within};
-
-use crate::journal::DecisionId;
 
 /// The number of members that keep the rows of a shard.
 pub const SHARD_HOLDERS: usize = 2;

@@ -22,24 +22,24 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use verdict_blobs::{BlobStore, LogSpan};
+use verdict_compiler::{
+    CatalogueObjects, CompileOptions, LastCompiled, ObjectFault, ObjectFinding, ServedRollouts,
+    compile, is_compiled,
+};
 use verdict_config::ordered::Changed;
 use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::rollouts::embedded_models;
 use verdict_consensus::{Catalogue, Log, LogStatus, Object};
+use verdict_inference::Inference;
 use verdict_rules::RuleLimits;
+use verdict_supervision::spawn::{Spawner, catch_panic};
+use verdict_supervision::supervisor::{ChildSpec, LoopResult, RestartPolicy, TreeEntry};
 
-use crate::blobs::{BlobStore, LogSpan};
-use crate::catalogue::{
-    CatalogueObjects, CompileOptions, LastCompiled, ObjectFault, ObjectFinding, ServedRollouts,
-    compile, is_compiled,
-};
-use crate::filling::Filling;
-use crate::inference::Inference;
 use crate::readiness::Staging;
 use crate::recording::Recording;
 use crate::serving::{FINDINGS_MAX, PublisherStatus, Serving, ServingState};
-use crate::spawn::{Spawner, catch_panic};
-use crate::supervisor::{ChildSpec, LoopResult, RestartPolicy, TreeEntry};
+use crate::windows::filling::Filling;
 
 /// Interval between garbage collections of the blob store.
 const GARBAGE_INTERVAL: Duration = Duration::from_secs(300);

@@ -17,9 +17,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use verdict_blobs::UNREFERENCED_RETENTION;
 use verdict_consensus::{BlobRef, Proof};
 
-use crate::blobs::UNREFERENCED_RETENTION;
 use crate::placement::Progress;
 
 /// Maximum concurrent preparations. Further ones start when they are requested again.

@@ -6,6 +6,7 @@ mod response;
 use std::sync::Arc;
 
 use smallvec::SmallVec;
+use verdict_compiler::ServingState;
 use verdict_config::Value;
 use verdict_consensus::ContentHash;
 use verdict_decisions::{
@@ -13,18 +14,17 @@ use verdict_decisions::{
     WindowEvent, WindowQuery,
 };
 use verdict_experiments::event::Event;
+use verdict_journal::flows::{FlowLease, NewFlow};
+use verdict_journal::{
+    Appended, DecisionId, Journal, JournalError, KeyWindows, NewRecord, NewWindowEvent,
+    RequestGuard, Reservation, Sensitive, SeriesId, StoredRecord,
+};
 use verdict_rules::WindowRead;
 
 pub(crate) use events::{UnitEvents, exposure_events};
 pub use response::DecisionResponse;
 
-use crate::catalogue::ServingState;
 use crate::error::RuntimeError;
-use crate::journal::flows::{FlowLease, NewFlow};
-use crate::journal::{
-    Appended, DecisionId, Journal, JournalError, KeyWindows, NewRecord, NewWindowEvent,
-    RequestGuard, Reservation, Sensitive, SeriesId, StoredRecord,
-};
 
 /// The first cluster version with compact records. Below it, a node may return to a program that
 /// cannot read them.
@@ -72,7 +72,7 @@ pub(crate) struct RecordOrigin {
     /// Series that were read for the request.
     pub series: ReadSeries,
     /// Tickets of the request's exact windows.
-    pub tickets: Option<crate::exact::Tickets>,
+    pub tickets: Option<crate::windows::exact::Tickets>,
 }
 
 /// Result of waiting for a request id.
@@ -215,7 +215,7 @@ impl Recording {
         let open = open.map_err(record_error)?;
         let sensitive = sealed.record.encode_sensitive().map_err(record_error)?;
         let flow = &sealed.record.open.flow;
-        let marks = tickets.as_ref().map(crate::exact::Tickets::marks).unwrap_or_default();
+        let marks = tickets.as_ref().map(crate::windows::exact::Tickets::marks).unwrap_or_default();
         let events: Vec<NewWindowEvent<'_>> = window_events
             .iter()
             .map(|event| {

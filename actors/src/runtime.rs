@@ -4,35 +4,35 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use verdict_blobs::BlobStore;
+use verdict_compiler::LastCompiled;
 use verdict_config::settings::{MonitoringSettings, Settings, WindowsSettings};
 use verdict_consensus::Log;
-use verdict_rules::RuleLimits;
-
-use crate::admission::Gate;
-use crate::blobs::BlobStore;
-use crate::catalogue::LastCompiled;
-use crate::core::{CoreOptions, RuntimeCore};
-use crate::error::StartError;
-use crate::exact::ExactWindows;
-use crate::filling::Filling;
-use crate::handle::{Handle, filling_child};
-use crate::inference::{
+use verdict_inference::{
     BlobLoader, BreakerOptions, Inference, InferenceOptions, LaneOptions, ModelLoader,
 };
-use crate::journal::{Journal, JournalOptions, JournalRecovery};
-use crate::metrics_reporter::MetricsReporter;
-use crate::monitor::{Monitor, Sources};
-use crate::monitoring::Monitoring;
+use verdict_journal::{Journal, JournalOptions, JournalRecovery};
+use verdict_rules::RuleLimits;
+use verdict_supervision::admission::Gate;
+use verdict_supervision::pool::{Pool, PoolOptions};
+use verdict_supervision::spawn::Spawner;
+use verdict_supervision::supervisor::{Supervisor, TreeEntry};
+
+use crate::core::{CoreOptions, RuntimeCore};
+use crate::error::StartError;
+use crate::handle::{Handle, filling_child};
+use crate::monitoring::counts::Monitoring;
+use crate::monitoring::metrics_reporter::MetricsReporter;
+use crate::monitoring::monitor::{Monitor, Sources};
 use crate::observation::Subscribers;
-use crate::pool::{Pool, PoolOptions};
 use crate::publisher::Publisher;
 use crate::readiness::{ReadyPeers, Staging};
 use crate::recording::Recording;
 use crate::serving::Serving;
-use crate::spawn::Spawner;
 use crate::stale_check::StaleCheck;
-use crate::supervisor::{Supervisor, TreeEntry};
-use crate::window_peers::WindowPeers;
+use crate::windows::exact::ExactWindows;
+use crate::windows::filling::Filling;
+use crate::windows::peers::WindowPeers;
 
 /// Maximum cached states that were rebuilt for replay.
 const REBUILT_STATES_MAX: u64 = 4;
@@ -263,7 +263,7 @@ impl Runtime {
             monitor,
             subscribers: Subscribers::default(),
             spawner,
-            tallies: crate::tallies::Tallies::default(),
+            tallies: crate::rollouts::tallies::Tallies::default(),
             rebuilt: moka::sync::Cache::new(REBUILT_STATES_MAX),
             tree,
             root,
@@ -342,7 +342,7 @@ fn open_journal(
     folder: &Path,
     options: &RuntimeOptions,
 ) -> Result<(Journal, JournalRecovery), StartError> {
-    let clock = Arc::new(crate::clock::now);
+    let clock = Arc::new(verdict_supervision::clock::now);
     let log = Arc::clone(&options.log);
     Journal::open_expiring(
         folder,

@@ -10,9 +10,9 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use serde::Serialize;
 use tokio::sync::watch;
+use verdict_compiler::{ObjectFault, ObjectFinding};
 
-use crate::catalogue::{ObjectFault, ObjectFinding};
-pub use crate::catalogue::{ServedFlow, ServingState};
+pub use verdict_compiler::{ServedFlow, ServingState};
 
 /// Maximum findings in a status.
 pub(crate) const FINDINGS_MAX: usize = 100;

@@ -9,13 +9,13 @@ mod scorer;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use verdict_compiler::{CatalogueObjects, ObjectFinding};
 use verdict_config::definition::{RolloutPhase, SuiteDefinition, TestResultValue};
 use verdict_config::model::sha256_hex;
 use verdict_config::{ObjectId, ObjectKind};
 use verdict_consensus::{Catalogue, Change, Object, rollouts};
 use verdict_suites::{suite_hash, summary};
 
-use crate::catalogue::{CatalogueObjects, ObjectFinding};
 use replacement::{Objects, find, occupant, replacements, resolve};
 
 pub use replacement::ModelVersion;

@@ -23,7 +23,7 @@ fn change(kind: ObjectKind, name: &str, body: &serde_json::Value) -> Change {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_panic_in_a_rule_costs_one_request_a_coded_error_and_a_counted_restart() {
     let folder = tempfile::tempdir().unwrap();
-    let log = MemoryLog::new(Catalogue::default(), crate::clock::now);
+    let log = MemoryLog::new(Catalogue::default(), verdict_supervision::clock::now);
     let options = RuntimeOptions::new(folder.path(), Arc::new(log));
     let (handle, _) = Runtime::start(options).await.unwrap();
     let fields = json!({"x": {"type": "int"}});
@@ -37,7 +37,7 @@ async fn a_panic_in_a_rule_costs_one_request_a_coded_error_and_a_counted_restart
         ),
     ];
     let change_set = ChangeSet::new("first", "a test", changes);
-    handle.propose(Proposal { change_set, author: Author::named("test") }).await.unwrap();
+    handle.changes().propose(Proposal { change_set, author: Author::named("test") }).await.unwrap();
     let ask = |flow: &'static str, unit: &str| {
         let request = DecideRequest { unit: Some(unit.to_owned()), ..DecideRequest::default() };
         let handle = handle.clone();
@@ -65,7 +65,7 @@ async fn a_panic_in_a_rule_costs_one_request_a_coded_error_and_a_counted_restart
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failed_decisions_and_tests_leave_nothing_in_an_exact_window() {
     let folder = tempfile::tempdir().unwrap();
-    let log = MemoryLog::new(Catalogue::default(), crate::clock::now);
+    let log = MemoryLog::new(Catalogue::default(), verdict_supervision::clock::now);
     let options = RuntimeOptions::new(folder.path(), Arc::new(log));
     let (handle, _) = Runtime::start(options).await.unwrap();
     let flow = json!({"flow": "pay", "fields": {"card": {"type": "int"}}, "rules": ["limits"]});
@@ -75,7 +75,7 @@ async fn failed_decisions_and_tests_leave_nothing_in_an_exact_window() {
     let changes =
         vec![change(ObjectKind::Flow, "pay", &flow), change(ObjectKind::RuleSet, "limits", &rules)];
     let change_set = ChangeSet::new("first", "a test", changes);
-    handle.propose(Proposal { change_set, author: Author::named("test") }).await.unwrap();
+    handle.changes().propose(Proposal { change_set, author: Author::named("test") }).await.unwrap();
     let ask = |unit: &str, test: bool| {
         let (input, unit) =
             ([("card".to_owned(), json!(1))].into_iter().collect(), unit.to_owned());

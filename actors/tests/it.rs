@@ -17,8 +17,6 @@ mod filling;
 mod flow_guards;
 #[path = "it/incremental.rs"]
 mod incremental;
-#[path = "it/journal.rs"]
-mod journal;
 #[path = "it/models.rs"]
 mod models;
 #[path = "it/observations.rs"]

@@ -1,13 +1,13 @@
 //! A Hugging Face folder with a part of one file replaced.
 #![no_main]
 
-use verdict_neural::ModelFiles;
-use verdict_neural::import::{ImportOptions, import};
+use verdict_engines::ModelFiles;
+use verdict_training::import::{ImportOptions, import};
 
 macro_rules! fixture {
     ($($name:literal),+) => {
         [$(($name.to_owned(), include_bytes!(
-            concat!("../../models/neural/tests/fixtures/encoders/distilbert/", $name)
+            concat!("../../models/training/tests/fixtures/encoders/distilbert/", $name)
         ).to_vec())),+]
     };
 }

@@ -2,13 +2,13 @@
 //! An input replaces one file of a real folder, so the folder's files are a corpus to begin with.
 #![no_main]
 
-use verdict_neural::ModelFiles;
-use verdict_neural::import::{ImportOptions, import};
+use verdict_engines::ModelFiles;
+use verdict_training::import::{ImportOptions, import};
 
 const DESCRIPTION: &[u8] =
-    include_bytes!("../../models/neural/tests/fixtures/imports/mlflow_catboost/MLmodel");
+    include_bytes!("../../models/training/tests/fixtures/imports/mlflow_catboost/MLmodel");
 const MODEL: &[u8] =
-    include_bytes!("../../models/neural/tests/fixtures/imports/mlflow_catboost/model.cb");
+    include_bytes!("../../models/training/tests/fixtures/imports/mlflow_catboost/model.cb");
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let (description, model) =

@@ -1,7 +1,7 @@
 //! Fuzz target of network files: no bytes cause a panic, and an accepted network is bounded.
 #![no_main]
 
-use verdict_neural::{DataSizes, NetworkFile};
+use verdict_engines::{DataSizes, NetworkFile};
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let Ok(file) = NetworkFile::parse("network.txt", bytes) else { return };

@@ -24,14 +24,14 @@ use serde_json::Value as Json;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use verdict_actors::{Handle, Proposal, RuntimeError};
+use verdict_cli::catalogue_dir;
+use verdict_cli::catalogue_dir::{FolderError, batches, write};
 use verdict_config::catalogue::{CatalogueText, plan_files, relax_flag_files};
 use verdict_config::model::{ModelObject, sha256_hex};
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 use verdict_consensus::experiments::Intent;
 use verdict_consensus::{Catalogue, Change, ChangeSet, Op};
 
-use crate::catalogue_dir;
-use crate::catalogue_dir::{FolderError, batches, write};
 use contents::{FolderContents, KnownHashes, agreed_source};
 use disk::{Retries, remove, wait_until_quiet, watch};
 use mass_deletes::reject_mass_deletes;
@@ -263,11 +263,12 @@ impl FolderSync {
             faults: located_faults(text, &touched, &error),
             retryable: error.is_retryable(),
         };
-        let (set, catalogue) = self.runtime.plan(Intent::Changes(set)).await.map_err(locate)?;
+        let (set, catalogue) =
+            self.runtime.changes().plan(Intent::Changes(set)).await.map_err(locate)?;
         let author = self.key.author(&**self.runtime.log(), &set, &catalogue);
         let author = author.map_err(|fault| ApplyError::from(vec![fault]))?;
         let proposal = Proposal { change_set: set, author };
-        Ok(self.runtime.propose(proposal).await.map_err(locate)?.applied.revision)
+        Ok(self.runtime.changes().propose(proposal).await.map_err(locate)?.applied.revision)
     }
 
     /// Returns changes for files that differ from the last agreed state and from the catalogue.
@@ -311,7 +312,7 @@ impl FolderSync {
             ApplyError { faults: vec![fault], retryable }
         };
         let (folder, store, body) =
-            (self.dir.join(&place), self.runtime.blobs().clone(), change.body.clone());
+            (self.dir.join(&place), self.runtime.models().blobs().clone(), change.body.clone());
         let copy = move || -> anyhow::Result<_> {
             let model: ModelObject = serde_json::from_slice(body.as_deref().unwrap_or_default())?;
             let mut writer = store.writer()?;
@@ -323,7 +324,7 @@ impl FolderSync {
         let copied = blocking(copy).await.unwrap_or_else(|error| Err(error.into()));
         let writer =
             copied.map_err(|error| reject(Code::ModelInvalid, error.to_string(), false))?;
-        let Err(error) = self.runtime.stage_written(writer).await else { return Ok(()) };
+        let Err(error) = self.runtime.models().stage_written(writer).await else { return Ok(()) };
         let retryable = error.is_retryable();
         let code = if retryable { error.code() } else { Code::ModelInvalid };
         Err(reject(code, error.to_string(), retryable))
@@ -369,7 +370,7 @@ impl FolderSync {
     }
 
     async fn write_model(&self, name: &str, hash: &str) -> Result<(), FolderError> {
-        match self.runtime.model_files(hash.to_owned()).await {
+        match self.runtime.models().model_files(hash.to_owned()).await {
             Ok(files) => {
                 let folder = self.dir.join("models").join(name);
                 blocking(move || {

@@ -1,34 +1,16 @@
-//! The Verdict process: the binary, HTTP, command line, TLS, metrics and drain.
+//! The Verdict process: the program, the list of its commands, and the commands that start a node.
 //!
 //! ```text
-//! main -> cli (argument parsing) -> process (settings, state folder, listener)
-//!                                       server: connections, TLS, drain
-//!                                       http: gateway -> routes -> verdict_actors::Handle
-//!                                       folder_sync: catalogue folder <-> catalogue
+//! main -> commands ─┬─> process (settings, state folder, drain) ─> verdict_server, folder_sync
+//!                   └─> verdict_cli
 //! ```
-//!
-//! This crate makes no decisions: handlers translate between HTTP and [`verdict_actors::Handle`].
 
-pub mod admin;
-pub mod catalogue_dir;
-pub mod cli;
+pub mod commands;
 pub mod demo;
 pub mod demo_files;
-mod error_text;
 pub mod folder_sync;
-pub mod http;
-pub mod logging;
-pub mod metrics;
 mod node_error;
-pub mod output;
 pub mod process;
-pub mod rejections;
-pub mod server;
-pub mod settings;
-pub mod telemetry;
-mod transfers;
-
-pub(crate) use verdict_cluster as cluster;
 
 /// A decision allocates and frees a few hundred small pieces on one thread. The system's allocator
 /// needs several times as long for that (`benches/RESULTS.md`).
@@ -38,7 +20,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// Runs the program with the process's own arguments.
 #[must_use]
 pub fn main() -> std::process::ExitCode {
-    cli::run(std::env::args_os())
+    commands::run(std::env::args_os())
 }
 
 /// Runs the program like [`main`], with another clock than the system's. Tests use it for nodes
@@ -47,6 +29,6 @@ pub fn main() -> std::process::ExitCode {
 pub fn main_with_clock(
     clock: impl Fn() -> verdict_config::TimestampMs + Send + Sync + 'static,
 ) -> std::process::ExitCode {
-    verdict_actors::clock::set_clock(clock);
+    verdict_supervision::clock::set_clock(clock);
     main()
 }

@@ -1,10 +1,9 @@
 //! Reasons that a node does not start.
 
+use verdict_cli::catalogue_dir::FolderError;
 use verdict_cluster::start::StartError as ClusterStartError;
 use verdict_config::{Code, Faults};
-
-use crate::catalogue_dir::FolderError;
-use crate::server::ServerError;
+use verdict_server::listener::ServerError;
 
 /// Reason that a node does not start.
 #[derive(Debug, thiserror::Error)]

@@ -19,27 +19,29 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use verdict_actors::Handle;
-use verdict_actors::blobs::BlobSource;
 use verdict_actors::readiness::ReadyPeers;
-use verdict_actors::supervisor::ChildSpec;
+use verdict_blobs::BlobSource;
 use verdict_cluster::blobs::ClusterBlobs;
 use verdict_cluster::catch_up::catch_up;
 use verdict_cluster::keys::{CatalogueKeys, KeyEntry, KeyRing};
+use verdict_cluster::membership::enrolment;
 use verdict_cluster::outbox::fetch_erasures;
 use verdict_cluster::service::ClusterService;
 use verdict_cluster::start::{self, OpenedNode};
-use verdict_cluster::windows::wait_for_windows;
-use verdict_cluster::{Agent, Cluster, enrolment, exact};
+use verdict_cluster::windows::exact;
+use verdict_cluster::windows::exchange::wait_for_windows;
+use verdict_cluster::{Agent, Cluster};
 use verdict_config::settings::Settings;
 use verdict_consensus::Log;
+use verdict_server::admin::{self, AdminParts};
+use verdict_server::http::{Gateway, GatewayOptions};
+use verdict_server::listener::{Server, ServerOptions, tls};
+use verdict_server::metrics;
+use verdict_server::rejections::RecentRejections;
+use verdict_server::telemetry::Telemetry;
+use verdict_supervision::supervisor::ChildSpec;
 
-use crate::admin::{self, AdminParts};
 use crate::folder_sync::FolderKey;
-use crate::http::{Gateway, GatewayOptions};
-use crate::metrics;
-use crate::rejections::RecentRejections;
-use crate::server::{Server, ServerOptions, tls};
-use crate::telemetry::Telemetry;
 
 pub use crate::node_error::NodeError;
 pub use events::NodeEvent;
@@ -71,7 +73,7 @@ pub fn run(
     start: NodeStart,
     on_event: impl Fn(NodeEvent) + Send + Sync + 'static,
 ) -> Result<(), NodeError> {
-    verdict_neural::Backend::select(start.settings.inference.device).map_err(|reason| {
+    verdict_engines::Backend::select(start.settings.inference.device).map_err(|reason| {
         NodeError::Settings(vec![verdict_config::Fault::new(
             verdict_config::Code::SettingsInvalid,
             "inference.device",

@@ -5,8 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use verdict_actors::clock;
-use verdict_actors::spawn::Spawner;
 use verdict_alerts::{
     Alert, AlertSeverity, AlertState, AlertStatus, DeliveryError, Notification, Webhook,
 };
@@ -14,6 +12,8 @@ use verdict_config::definition::SilenceDefinition;
 use verdict_config::settings::AlertsSettings;
 use verdict_config::{Fault, ObjectKind};
 use verdict_consensus::{Catalogue, Log, ProposeError, ROLLOUTS_SINCE, RaftLog};
+use verdict_supervision::clock;
+use verdict_supervision::spawn::Spawner;
 
 use crate::error::ClusterError;
 

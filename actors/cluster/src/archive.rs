@@ -75,3 +75,13 @@ pub fn each_file<E: From<io::Error>>(
     }
     Ok(())
 }
+
+/// Writes a folder's files from disk as a tar stream.
+///
+/// # Errors
+/// A read or write error.
+pub fn pack_folder(to: impl Write, files: &[(String, std::path::PathBuf)]) -> io::Result<()> {
+    let mut tar = tar::Builder::new(to);
+    files.iter().try_for_each(|(path, place)| append_file(&mut tar, path, place))?;
+    tar.finish()
+}

@@ -6,8 +6,8 @@
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 use verdict_actors::NodeBlobs;
-use verdict_actors::blobs::{BlobInventory, BlobSource, SourceError, StoredBlob};
 use verdict_actors::readiness::{Preparation, PreparedFuture, ReadyPeers, RequiredBlobs};
+use verdict_blobs::{BlobInventory, BlobSource, SourceError, StoredBlob};
 use verdict_config::model::ModelFile;
 use verdict_consensus::{BlobRef, ContentHash, ProofV1};
 
@@ -206,28 +206,28 @@ impl Topic for BlobRequest {
             let object = |(hash, bytes)| BlobRef { hash: ContentHash(hash), bytes };
             let objects = objects.into_iter().map(object).collect();
             let needs = RequiredBlobs { models, objects, proof: None };
-            BlobResponse::Prepared(runtime.prepare(&needs, Some(from)))
+            BlobResponse::Prepared(runtime.models().prepare(&needs, Some(from)))
         };
         Ok(match self {
             Self::DescribeFolder { hash } => {
-                let files = runtime.describe_model(hash).await?.into_iter();
+                let files = runtime.models().describe_model(hash).await?.into_iter();
                 BlobResponse::Folder(
                     files.map(|file| (file.path, file.sha256, file.size)).collect(),
                 )
             }
             Self::FolderChunk { hash, path, offset } => BlobResponse::Chunk(
-                runtime.model_piece(hash, path, (offset, BLOB_CHUNK_BYTES)).await?,
+                runtime.models().model_piece(hash, path, (offset, BLOB_CHUNK_BYTES)).await?,
             ),
-            Self::ObjectChunk { hash, offset } => {
-                BlobResponse::Chunk(runtime.object_piece(hash, (offset, BLOB_CHUNK_BYTES)).await?)
-            }
+            Self::ObjectChunk { hash, offset } => BlobResponse::Chunk(
+                runtime.models().object_piece(hash, (offset, BLOB_CHUNK_BYTES)).await?,
+            ),
             Self::Prepare { models, objects } => prepare(models, objects),
             Self::PrepareProved { models, objects, proof } => {
                 cluster.require_known_person(from, &proof.into())?;
                 prepare(models, objects)
             }
             Self::ListBlobs => {
-                let NodeBlobs { held, loaded } = runtime.list_blobs().await?;
+                let NodeBlobs { held, loaded } = runtime.models().list_blobs().await?;
                 let folder =
                     |StoredBlob { hash, bytes }| (hash.clone(), bytes, loaded.contains(&hash));
                 BlobResponse::Blobs {

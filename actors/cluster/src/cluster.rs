@@ -20,10 +20,10 @@ use verdict_consensus::{
 
 use crate::ClusterError;
 use crate::alerts::Alerts;
-use crate::home::{Home, HomeSet};
-use crate::job_board::JobBoard;
+use crate::experiments::home::{Home, HomeSet};
+use crate::learning::job_board::JobBoard;
+use crate::membership::provided_certificates::ProvidedCertificatePaths;
 use crate::proof::ForwardedRequestAuthoriser;
-use crate::provided_certificates::ProvidedCertificatePaths;
 
 /// Timeout for requests between members, apart from those of the log.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -62,7 +62,7 @@ pub(crate) struct Inner {
     /// This node's share in learning.
     pub(crate) jobs: JobBoard,
     /// The exchange of windows.
-    pub(crate) windows: crate::window_links::Exchange,
+    pub(crate) windows: crate::windows::links::Exchange,
     /// The rows of units.
     pub(crate) home: HomeSet,
     /// Authorisation of forwarded requests.
@@ -130,7 +130,7 @@ impl Cluster {
             rollout_interval: parts.rollout_interval,
             trip_notices: watch::Sender::default(),
             jobs: parts.jobs,
-            windows: crate::window_links::Exchange::new(),
+            windows: crate::windows::links::Exchange::new(),
             home: parts.home,
             authoriser: parts.authoriser,
             may_read: AtomicBool::new(false),
@@ -167,7 +167,7 @@ impl Cluster {
     /// # Errors
     /// This handle is not that of the leader's term, or the write failed.
     pub async fn set_alerts(&self, scope: &str, firing: Vec<Alert>) -> Result<(), ClusterError> {
-        let now = verdict_actors::clock::now();
+        let now = verdict_supervision::clock::now();
         self.alerts().update(self.log(), self.term, |state| state.set(scope, firing, now)).await
     }
 

@@ -27,14 +27,15 @@ pub async fn read_here(
     let body = match read {
         DecisionRead::Explain { sees_sensitive } => {
             let options = ExplainOptions { may_see_sensitive: sees_sensitive };
-            serde_json::to_vec(&explained_decision(runtime.explain(id, options).await?))
+            serde_json::to_vec(&explained_decision(runtime.records().explain(id, options).await?))
         }
         DecisionRead::Replay { recompute } => {
-            let ReplayReport { revision, replayed } = runtime.replay(id, recompute).await?;
+            let ReplayReport { revision, replayed } =
+                runtime.records().replay(id, recompute).await?;
             serde_json::to_vec(&ReplayedDecision { revision, replayed })
         }
         DecisionRead::Exposure { sees_sensitive } => {
-            serde_json::to_vec(&runtime.exposure(id, sees_sensitive).await?)
+            serde_json::to_vec(&runtime.experiments().exposure(id, sees_sensitive).await?)
         }
     };
     body.map_err(|_| ClusterError::new(Code::Internal, Code::Internal.advice(), false))
@@ -185,7 +186,7 @@ impl Topic for DecisionRequest {
             },
             Self::ReadUnsigned { id, read } => (id, read),
         };
-        runtime.check_record_receiver(&id, from).await?;
+        runtime.regions().check_record_receiver(&id, from).await?;
         cluster.read_for_peer(runtime, &id, read).await
     }
 }

@@ -27,10 +27,10 @@ mod tests;
 mod trusted_authorities;
 mod webhooks;
 
-use verdict_actors::supervisor::{ChildSpec, RestartPolicy, TreeEntry};
+use verdict_supervision::supervisor::{ChildSpec, RestartPolicy, TreeEntry};
 
 use crate::duty::{Agent, DutyRow, always, leading};
-use crate::homes;
+use crate::experiments::homes;
 
 /// Every duty, with when it runs.
 pub(crate) const DUTIES: &[DutyRow] = &[
@@ -39,10 +39,10 @@ pub(crate) const DUTIES: &[DutyRow] = &[
     always::<addresses::PublishAddresses>(),
     always::<outbox::DeliverOutbox>(),
     always::<crate::rollouts::trips::ReportTrips>(),
-    always::<crate::windows::KeepWindowKey>(),
-    always::<crate::windows::ExchangeWindows>(),
-    always::<crate::windows::FetchRemovedWindows>(),
-    always::<crate::exact::ChooseHomes>(),
+    always::<crate::windows::exchange::KeepWindowKey>(),
+    always::<crate::windows::exchange::ExchangeWindows>(),
+    always::<crate::windows::exchange::FetchRemovedWindows>(),
+    always::<crate::windows::exact::ChooseHomes>(),
     always::<homes::DeliverEvents>(),
     always::<homes::SaveLedger>(),
     always::<homes::MoveShards>(),

@@ -17,8 +17,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use verdict_actors::Handle;
-use verdict_actors::supervisor::{ChildSpec, LoopResult, RestartPolicy, TreeEntry};
 use verdict_consensus::{Catalogue, ClusterStatus, Log};
+use verdict_supervision::supervisor::{ChildSpec, LoopResult, RestartPolicy, TreeEntry};
 
 use crate::{Cluster, ClusterError};
 

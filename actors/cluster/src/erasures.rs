@@ -54,7 +54,7 @@ impl Cluster {
         } else {
             None
         };
-        let found_here = runtime.erase_unit(unit).await?;
+        let found_here = runtime.outcomes().erase_unit(unit).await?;
         let placement = self.placement();
         let owners = placement.owners_of_unit(unit);
         let request = match &order {

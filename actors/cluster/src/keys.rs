@@ -274,7 +274,9 @@ impl KeyRing {
                 found = Some(Arc::clone(key));
             }
         }
-        found.filter(|key| key.expires.is_none() || key.is_valid_at(verdict_actors::clock::now()))
+        found.filter(|key| {
+            key.expires.is_none() || key.is_valid_at(verdict_supervision::clock::now())
+        })
     }
 }
 

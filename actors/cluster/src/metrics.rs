@@ -130,7 +130,7 @@ fn record_rollouts(catalogue: &Catalogue) {
     for action in [RolloutAction::Rollback, RolloutAction::Fail].map(RolloutAction::as_str) {
         metrics::counter!("verdict_rollout_transitions_total", "action" => action).increment(0);
     }
-    let (automation, now) = (read_automation(catalogue), verdict_actors::clock::now());
+    let (automation, now) = (read_automation(catalogue), verdict_supervision::clock::now());
     gauge!("verdict_automation_frozen").set(f64::from(automation.is_frozen()));
     gauge!("verdict_automation_budget_left").set(automation.budget_left(now));
 }
@@ -183,8 +183,9 @@ pub fn record(cluster: &Cluster) {
     let outbox = cluster.outbox().status();
     set("verdict_outbox_entries", outbox.entries as f64);
     set("verdict_outbox_bytes", outbox.bytes as f64);
-    let age_ms =
-        outbox.oldest.map_or(0, |oldest| verdict_actors::clock::now().0.saturating_sub(oldest.0));
+    let age_ms = outbox
+        .oldest
+        .map_or(0, |oldest| verdict_supervision::clock::now().0.saturating_sub(oldest.0));
     set("verdict_outbox_oldest_seconds", age_ms.max(0) as f64 / 1e3);
     let counts = cluster.clients().counts();
     let current = |count: &std::sync::atomic::AtomicU64| count.load(Ordering::Relaxed) as f64;

@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
-use verdict_actors::monitor::Monitor;
-use verdict_actors::spawn::Spawner;
-use verdict_actors::{Handle, clock};
+use verdict_actors::Handle;
+use verdict_actors::monitoring::monitor::Monitor;
 use verdict_config::definition::{ProfileSource, ProfileValue};
 use verdict_config::{Code, ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::ROLLOUTS_SINCE;
 use verdict_monitoring::report::{FlowMonitoring, ModelMonitoring, MonitoringOverview};
 use verdict_monitoring::{Gathered, Query, ReportScope, ReportedModel, Subject, Summary};
+use verdict_supervision::clock;
+use verdict_supervision::spawn::Spawner;
 
 use crate::topic::{Incoming, OlderForm, Senders, Topic};
 use crate::{Cluster, ClusterError};
@@ -51,7 +52,7 @@ impl MonitoringRequest {
         let Self::Summary { query, revision } = self;
         let reached = runtime.wait_for_revision(revision, REVISION_WAIT).await;
         let state = reached.unwrap_or_else(|_| runtime.serving());
-        let region = runtime.region_in(&state).map(str::to_owned);
+        let region = runtime.regions().region_in(&state).map(str::to_owned);
         let summary = blocking(runtime, move |monitor| monitor.summary(&query, region.as_deref()));
         summary
             .await?
@@ -126,7 +127,8 @@ impl Cluster {
         let model = find_model(runtime, name).await?;
         // Records have figures of all flows and regions.
         let is_whole = scope.flows.is_none() && scope.regions.is_none();
-        let retraining = crate::retraining::read(&self.log().checkpoints(), model.key.split().0)?;
+        let retraining =
+            crate::learning::triggers::read(&self.log().checkpoints(), model.key.split().0)?;
         self.gather_monitoring(runtime, model.subject(), scope, move |monitor, gathered| {
             let mut report = gathered.model(&model);
             report.retraining =

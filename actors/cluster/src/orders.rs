@@ -40,12 +40,16 @@ pub(crate) fn invalid_proof(error: impl std::fmt::Display) -> ClusterError {
 /// the future.
 pub(crate) fn with_local_times(runtime: &Handle, mut order: Order) -> Order {
     match &mut order {
-        Order::EraseUnit { unit, issued_ms } => *issued_ms = runtime.next_erasure_time(unit).0,
+        Order::EraseUnit { unit, issued_ms } => {
+            *issued_ms = runtime.outcomes().next_erasure_time(unit).0
+        }
         Order::ReadDecision { expires_ms, .. } => {
-            *expires_ms = verdict_actors::clock::now().0.saturating_add(READ_ORDER_VALIDITY_MS);
+            *expires_ms =
+                verdict_supervision::clock::now().0.saturating_add(READ_ORDER_VALIDITY_MS);
         }
         Order::ExportExperiment { expires_ms, .. } => {
-            *expires_ms = verdict_actors::clock::now().0.saturating_add(EXPORT_ORDER_VALIDITY_MS);
+            *expires_ms =
+                verdict_supervision::clock::now().0.saturating_add(EXPORT_ORDER_VALIDITY_MS);
         }
     }
     order
@@ -64,7 +68,7 @@ impl Erasure {
     /// # Errors
     /// An error of the journal.
     pub(crate) async fn perform(&self, runtime: &Handle) -> Result<bool, RuntimeError> {
-        runtime.erase_unit_before(&self.unit, self.issued_ms.map(TimestampMs)).await
+        runtime.outcomes().erase_unit_before(&self.unit, self.issued_ms.map(TimestampMs)).await
     }
 }
 
@@ -151,7 +155,7 @@ impl Cluster {
         match self.read_order(self.node_id(), sealed) {
             Ok(Order::EraseUnit { issued_ms, .. }) => issued_ms,
             Ok(Order::ReadDecision { .. } | Order::ExportExperiment { .. }) | Err(_) => {
-                verdict_actors::clock::now().0
+                verdict_supervision::clock::now().0
             }
         }
     }
@@ -199,7 +203,7 @@ impl Cluster {
     /// The signer is not a voter, the order has expired, or it is for a node other than `from`.
     pub(crate) fn read_order(&self, from: u64, sealed: &[u8]) -> Result<Order, Denied> {
         let parts = self.tls_identity();
-        let now = verdict_actors::clock::now();
+        let now = verdict_supervision::clock::now();
         let trust = Trust { cluster_id: &parts.cluster_id, authorities: &parts.authorities, now };
         let statement = trust.read_statement(sealed);
         let statement = statement.map_err(|fault| Denied::new(Code::ProofInvalid, fault.detail))?;

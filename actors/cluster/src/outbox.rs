@@ -41,7 +41,7 @@ impl Cluster {
         nodes: Vec<u64>,
         entries: Vec<OutboxEntry>,
     ) -> Result<(), ClusterError> {
-        let (outbox, at) = (Arc::clone(self.outbox()), verdict_actors::clock::now());
+        let (outbox, at) = (Arc::clone(self.outbox()), verdict_supervision::clock::now());
         let put =
             move || nodes.into_iter().try_for_each(|node_id| outbox.put(node_id, &entries, at));
         let put = tokio::task::spawn_blocking(put).await;

@@ -9,9 +9,9 @@ mod rows;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use verdict_actors::journal::OutcomeState;
 use verdict_actors::{Handle, NewOutcomeInput};
 use verdict_config::{Code, Faults};
+use verdict_journal::OutcomeState;
 
 pub(crate) use rows::Arrival;
 
@@ -65,10 +65,10 @@ pub async fn record_here(
     outcomes: Vec<NewOutcomeInput>,
 ) -> Result<Vec<OutcomeReceipt>, ClusterError> {
     if let Some(flows) = flows {
-        runtime.check_outcome_flows(&outcomes, flows).await?;
+        runtime.outcomes().check_outcome_flows(&outcomes, flows).await?;
     }
     let ids: Vec<String> = outcomes.iter().map(|outcome| outcome.id.clone()).collect();
-    let states = runtime.record_outcomes(outcomes).await?;
+    let states = runtime.outcomes().record_outcomes(outcomes).await?;
     let receipt = |(id, state): (String, OutcomeState)| OutcomeReceipt { id, state: state.into() };
     Ok(ids.into_iter().zip(states).map(receipt).collect())
 }
@@ -85,7 +85,7 @@ impl Cluster {
         flows: Option<&[String]>,
         outcomes: Vec<NewOutcomeInput>,
     ) -> Result<Vec<OutcomeReceipt>, ClusterError> {
-        runtime.check_outcomes(&outcomes)?;
+        runtime.outcomes().check_outcomes(&outcomes)?;
         self.check_deciding_nodes(runtime, &outcomes)?;
         let placement = self.placement();
         let mut groups: BTreeMap<Option<u64>, NodeOutcomes> = BTreeMap::new();

@@ -24,8 +24,7 @@ use verdict_consensus::{
     Author, Catalogue, ChangeSet, ContentHash, Denied, Forwarded, MemberCommand, Proof, ProofCheck,
 };
 
-use crate::keys::operator_key;
-use crate::keys::{Caller, KeyRing};
+use crate::keys::{Caller, KeyRing, operator_key};
 use crate::order_format::{DecisionRead, Order};
 use crate::request_ids::signed_request_name;
 
@@ -90,7 +89,7 @@ impl ForwardedRequestAuthoriser {
     }
 
     fn identify(&self, from: u64, proof: &Proof, catalogue: &Catalogue) -> Result<Person, Denied> {
-        let now = verdict_actors::clock::now();
+        let now = verdict_supervision::clock::now();
         match proof {
             Proof::ApiKey(key) => {
                 let caller = self.keys.caller_in(key, catalogue, now);

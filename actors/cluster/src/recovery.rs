@@ -13,21 +13,19 @@ use std::io::{BufReader, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use verdict_actors::blobs::{BlobStore, FolderWriter};
-use verdict_actors::clock::now;
+use verdict_blobs::{BlobStore, FolderWriter};
 use verdict_config::ObjectKind;
 use verdict_config::error_messages::{plain_io_error, plain_json_error_at};
 use verdict_config::settings::Settings;
 use verdict_consensus::peers::{CertificateAuthority, NodeKey, StoredIdentity};
-use verdict_consensus::rollouts;
 use verdict_consensus::{
     BackupInfo, FolderIdentity, Log, NodeAttributes, RaftLogOptions, SurvivorReport, read_backup,
-    recover_survivor, restore_backup,
+    recover_survivor, restore_backup, rollouts,
 };
+use verdict_supervision::clock::now;
 
-use crate::Cluster;
-use crate::archive;
-use crate::provided_certificates::ProvidedCertificatePaths;
+use crate::membership::provided_certificates::ProvidedCertificatePaths;
+use crate::{Cluster, archive};
 
 pub use rows::{ExperimentRows, RowsReport};
 
@@ -416,7 +414,7 @@ pub fn recover(settings: &Settings) -> Result<(SurvivorReport, RowsReport, PathB
             rows = RowsReport::of_survivor(
                 catalogue,
                 checkpoints,
-                &crate::home::held_shards(&data_dir),
+                &crate::experiments::home::held_shards(&data_dir),
             );
         },
     )

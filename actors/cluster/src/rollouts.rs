@@ -4,13 +4,14 @@
 //! report shows what the leader would decide.
 
 pub(crate) mod alerts;
+pub mod evidence;
 pub(crate) mod facts;
 mod ramp;
 pub mod report;
 pub(crate) mod trips;
 
-use verdict_actors::spawn::Spawner;
 use verdict_config::Code;
+use verdict_supervision::spawn::Spawner;
 
 use crate::ClusterError;
 

@@ -16,24 +16,24 @@ use verdict_consensus::peers::{
 };
 
 use crate::blobs::BlobRequest;
-use crate::certificate_authority::CertificateRequest;
 use crate::decisions::DecisionRequest;
-use crate::enrolment::OperatorRequest;
 use crate::erasures::ErasureRequest;
-use crate::evidence::EvidenceRequest;
-use crate::exact::ExactRequest;
-use crate::exports::ExportRequest;
-use crate::homes::{RegionalRequest, RowRequest};
-use crate::imports::ImportRequest;
-use crate::learning::JobRequest;
-use crate::members::MemberRequest;
+use crate::experiments::exports::ExportRequest;
+use crate::experiments::homes::{RegionalRequest, RowRequest};
+use crate::learning::jobs::JobRequest;
+use crate::learning::sets::SetRequest;
+use crate::membership::certificate_authority::CertificateRequest;
+use crate::membership::enrolment::OperatorRequest;
+use crate::membership::members::MemberRequest;
 use crate::monitoring::MonitoringRequest;
 use crate::orders::OrderRequest;
 use crate::outcomes::OutcomeRequest;
+use crate::rollouts::evidence::EvidenceRequest;
 use crate::rollouts::trips::ControllerRequest;
-use crate::sets::SetRequest;
 use crate::topic::{Incoming, Senders, Topic};
-use crate::windows::{RetryRequest, WindowRequest};
+use crate::windows::exact::ExactRequest;
+use crate::windows::exchange::{RetryRequest, WindowRequest};
+use crate::windows::imports::ImportRequest;
 use crate::wire::{self, RawRequest};
 use crate::{Cluster, ClusterError, legacy};
 

@@ -5,11 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use verdict_actors::blobs::BlobStore;
-use verdict_actors::catalogue::{CompilingValidator, LastCompiled};
 use verdict_actors::outbox::{Outbox, OutboxLimits};
-use verdict_actors::spawn::panic_text;
-use verdict_actors::supervisor::{ChildSpec, RestartPolicy, TreeEntry};
+use verdict_blobs::BlobStore;
+use verdict_compiler::{CompilingValidator, LastCompiled};
 use verdict_config::model::sha256_hex;
 use verdict_config::settings::{NetworkProfile, Settings};
 use verdict_config::{Code, TimestampMs};
@@ -21,6 +19,8 @@ use verdict_consensus::{
     Catalogue, FolderIdentity, FolderStart, LogError, NodeAttributes, PeerTransport, ProofCheck,
     RaftLog, RaftLogOptions, Seed, check_state_folder, create_raft_folder,
 };
+use verdict_supervision::spawn::panic_text;
+use verdict_supervision::supervisor::{ChildSpec, RestartPolicy, TreeEntry};
 
 use tokio_util::sync::CancellationToken;
 
@@ -28,11 +28,12 @@ use verdict_rules::RuleLimits;
 
 use crate::alerts::Alerts;
 use crate::cluster::ClusterParts;
-use crate::home::HomeSet;
+use crate::experiments::home::HomeSet;
 use crate::keys::KeyRing;
+use crate::membership::join;
+use crate::membership::provided_certificates::{ProvidedCertificatePaths, ProvidedCertificates};
 use crate::proof::ForwardedRequestAuthoriser;
-use crate::provided_certificates::{ProvidedCertificatePaths, ProvidedCertificates};
-use crate::{Cluster, ClusterError, join};
+use crate::{Cluster, ClusterError};
 
 /// Assumed round-trip time of the network profile `wan`.
 const WAN_ROUND_TRIP: Duration = Duration::from_millis(150);
@@ -151,7 +152,8 @@ pub async fn open(
     let alerts = open_alerts(settings).await?;
     let attributes = attributes(settings, http, bound, admin);
     let files = ProvidedCertificatePaths::from_settings(&settings.cluster);
-    let provided = files.as_ref().map(|files| files.load(verdict_actors::clock::now())).transpose();
+    let provided =
+        files.as_ref().map(|files| files.load(verdict_supervision::clock::now())).transpose();
     let provided = provided.map_err(|error| cluster_error(&error))?;
     let stored_identity = StoredIdentity::load(&folder).map_err(|error| log_error(&error))?;
     let (stored_identity, joined) = match stored_identity
@@ -230,7 +232,7 @@ pub async fn open(
         outbox,
         alerts,
         rollout_interval: Duration::from_millis(settings.rollouts.interval_ms),
-        jobs: crate::job_board::JobBoard::new(settings),
+        jobs: crate::learning::job_board::JobBoard::new(settings),
         home,
         authoriser,
     });
@@ -312,7 +314,7 @@ fn attributes(
 }
 
 fn log_options(settings: &Settings, blobs: &BlobStore, compiled: LastCompiled) -> RaftLogOptions {
-    let mut options = RaftLogOptions::new(verdict_actors::clock::now);
+    let mut options = RaftLogOptions::new(verdict_supervision::clock::now);
     let limits =
         RuleLimits { cost_units_max: settings.rules.cost_units_max, ..RuleLimits::default() };
     options.validator = Arc::new(CompilingValidator::new(limits, compiled));
@@ -348,7 +350,7 @@ fn create_identity(
         code: error.code(),
         message: error.to_string(),
     };
-    let (now, node_id) = (verdict_actors::clock::now(), u64::from(settings.node.id));
+    let (now, node_id) = (verdict_supervision::clock::now(), u64::from(settings.node.id));
     let cluster_id = match provided {
         Some(provided) => {
             provided.cluster_id_for(node_id).map_err(|error| cluster_error(&error))?

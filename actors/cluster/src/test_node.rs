@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use verdict_actors::blobs::BlobStore;
 use verdict_actors::{Handle, Runtime, RuntimeOptions};
+use verdict_blobs::BlobStore;
 use verdict_config::settings::Settings;
 use verdict_consensus::Log;
 

@@ -12,8 +12,8 @@
 use std::io::{self, Read};
 
 use serde::{Deserialize, Serialize};
+use verdict_engines::ModelFiles;
 use verdict_learning::set::SetRow;
-use verdict_neural::ModelFiles;
 
 use crate::order::{Event, Order};
 

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::definition::{LearningMethod, LearningReport};
+use verdict_engines::ModelFiles;
 use verdict_learning::Task;
 use verdict_learning::set::TrainingSet;
-use verdict_neural::ModelFiles;
 
 /// The limits of one process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::unix::pipe;
 use tokio::time::Instant;
 use verdict_config::Code;
-use verdict_neural::ModelFiles;
+use verdict_engines::ModelFiles;
 
 use crate::error::{JobError, Resource};
 use crate::frames::{self, Message, Tag};

@@ -9,9 +9,10 @@ use std::panic::AssertUnwindSafe;
 use std::process::ExitCode;
 use std::sync::OnceLock;
 
+use verdict_engines::{Model, ModelFiles};
 use verdict_learning::Task;
 use verdict_learning::set::TrainingSet;
-use verdict_neural::{Model, ModelFiles, TrainHost};
+use verdict_training::TrainHost;
 
 use crate::error::JobError;
 use crate::frames::{self, Message, Tag};

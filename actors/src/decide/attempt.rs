@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use verdict_compiler::ServedRollout;
+use verdict_compiler::rollouts::health::{Admission, TripCause};
 use verdict_config::flags::RolloutArm;
 use verdict_decisions::{CompletedDecision, Features, ModelFailure, SerializedDecision, Session};
+use verdict_journal::{ArmResult, RolloutSample};
 
 use super::{Decision, catch_panic};
-use crate::catalogue::ServedRollout;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
-use crate::journal::{ArmResult, RolloutSample};
-use crate::rollouts::{Admission, TripCause};
 
 /// A decision that is not recorded yet.
 pub(super) struct Attempt {
@@ -145,7 +145,8 @@ impl RuntimeCore {
         } else {
             TripCause::Errors
         };
-        let (options, now, at) = (self.options.breaker, Instant::now(), crate::clock::now());
+        let (options, now, at) =
+            (self.options.breaker, Instant::now(), verdict_supervision::clock::now());
         if rollout.health.breaker.lock().record_failure(admission, cause, options, now, at) {
             metrics::counter!("verdict_canary_trips_total").increment(1);
             tracing::warn!(

@@ -7,14 +7,14 @@ use std::time::Instant;
 use futures::future::join_all;
 use verdict_config::Value;
 use verdict_decisions::{Session, WindowEvent, WindowQuery};
+use verdict_journal::{RequestGuard, slot_of_key};
 use verdict_rules::window::{WindowMeasure, WindowSpan};
 use verdict_windows::EventValue;
 
 use super::Decision;
 use crate::core::RuntimeCore;
-use crate::exact::{Addition, ExactRead, ExactValues, Reservation, Tickets};
-use crate::journal::{RequestGuard, slot_of_key};
 use crate::recording::RecordOrigin;
+use crate::windows::exact::{Addition, ExactRead, ExactValues, Reservation, Tickets};
 
 /// The reads for each home, each with the index of its query. `None` has those without a home.
 type ReadsByHome = BTreeMap<Option<u64>, (Vec<usize>, Vec<ExactRead>)>;
@@ -119,7 +119,8 @@ impl RuntimeCore {
         let lacks_past = served.is_some_and(|served| {
             self.filling.lacks_past(&state, served, reservation.as_of, |read| read.exact)
         });
-        let mut found = self.exact.read_and_add(store, from, reservation, crate::clock::now());
+        let mut found =
+            self.exact.read_and_add(store, from, reservation, verdict_supervision::clock::now());
         let (lag_ms, is_partial) = horizon.map_or((0, false), |it| self.window_peers.judge(it));
         found.lag_ms = lag_ms;
         found.is_partial |= is_partial || lacks_past;

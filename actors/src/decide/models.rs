@@ -6,10 +6,10 @@ use verdict_config::Code;
 use verdict_config::model::ModelScores;
 use verdict_consensus::ROLLOUTS_SINCE;
 use verdict_decisions::{CompletedDecision, ModelCall, ModelFailure, Session};
-use verdict_neural::NeuralError;
+use verdict_engines::NeuralError;
+use verdict_inference::{InferenceError, ModelError, TimedOutput, scores};
 
 use crate::core::RuntimeCore;
-use crate::inference::{InferenceError, ModelError, TimedOutput, scores};
 use crate::observation::CallTimes;
 
 /// Maximum rounds of calls: selected models, then fallbacks. More are never needed.

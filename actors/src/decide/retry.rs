@@ -7,12 +7,12 @@
 use std::time::{Duration, Instant};
 
 use verdict_config::definition::RecordMode;
+use verdict_journal::RequestGuard;
 
 use super::Decision;
 use crate::error::RuntimeError;
-use crate::journal::RequestGuard;
 use crate::recording::RequestTurn;
-use crate::window_peers::{FirstResponse, Retry};
+use crate::windows::peers::{FirstResponse, Retry};
 
 impl Decision<'_> {
     /// Returns the first decision if another member made one, and else the reservation.

@@ -13,20 +13,20 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use verdict_compiler::rollouts::health::{Admission, Fallback};
+use verdict_compiler::{Overlay, ServedRollout};
 use verdict_config::flags::{EvaluationContext, RolloutArm};
 use verdict_decisions::decision::{CHALLENGER_PREFIX, Exposure, ExposureKind};
 use verdict_decisions::{DecideRequest, Session};
 use verdict_experiments::event::UnitId;
+use verdict_journal::{DecisionId, RequestGuard, RolloutSample};
 
 use super::Decision;
 use super::attempt::{Attempt, PendingSample, result_of};
-use crate::catalogue::{Overlay, ServedRollout};
 use crate::error::RuntimeError;
-use crate::journal::{DecisionId, RequestGuard, RolloutSample};
 use crate::observation::ObservedArm;
 use crate::recording::{DecisionResponse, RecordOrigin};
-use crate::rollouts::{Admission, Fallback};
-use crate::shadow_queue::ShadowRun;
+use crate::rollouts::shadow_queue::ShadowRun;
 
 type DecisionResult = Result<DecisionResponse, RuntimeError>;
 

@@ -4,17 +4,17 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use futures::StreamExt;
+use verdict_compiler::rollouts::health::Admission;
 use verdict_config::TimestampMs;
 use verdict_config::flags::RolloutArm;
+use verdict_supervision::supervisor::{ChildSpec, Gauge, RestartPolicy, TreeEntry};
 
 use super::attempt::{failed_result, result_of};
 use super::{Decision, Timing};
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::observation::ObservedArm;
-use crate::rollouts::Admission;
-use crate::shadow_queue::{ShadowQueue, ShadowRun};
-use crate::supervisor::{ChildSpec, Gauge, RestartPolicy, TreeEntry};
+use crate::rollouts::shadow_queue::{ShadowQueue, ShadowRun};
 
 /// The longest time of a run. Each model also has its own timeout.
 const RUN_TIMEOUT: Duration = Duration::from_secs(10);

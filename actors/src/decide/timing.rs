@@ -20,7 +20,11 @@ impl Timing {
     #[must_use]
     pub fn starting_now(limit: std::time::Duration) -> Self {
         let received = Instant::now();
-        Self { received_at: crate::clock::now(), received, deadline: received + limit }
+        Self {
+            received_at: verdict_supervision::clock::now(),
+            received,
+            deadline: received + limit,
+        }
     }
 
     pub(super) fn microseconds_until(&self, now: Instant) -> u64 {

@@ -5,8 +5,7 @@ use std::collections::HashMap;
 
 use tokio::sync::watch;
 use verdict_decisions::{CompiledFlow, DecideRequest};
-
-use crate::journal::{Journal, SeriesId};
+use verdict_journal::{Journal, SeriesId};
 
 /// Order in which the requests of a batch run. Requests are added in the order of the batch.
 pub(super) struct BatchOrder<'a> {

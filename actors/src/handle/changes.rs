@@ -1,5 +1,7 @@
 //! Catalogue changes: checked as a whole, proposed, and awaited until they are served.
 
+pub(crate) mod plan;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,17 +15,17 @@ use verdict_consensus::{
     Applied, Author, Change, ChangeRejected, ChangeSet, DryRun, Op, ProposeError, plan_rollback,
 };
 
-use verdict_decisions::{ModelCall, TestScorer};
-
-use super::Handle;
-use super::regions::{concerned_regions, region_findings};
-use crate::catalogue::{
+use verdict_compiler::{
     CatalogueObjects, CheckReport, CompileOptions, ObjectFault, ObjectFinding, check_rollouts,
     check_ways_back, compile, run_flow_tests, starts_rollout,
 };
+use verdict_decisions::{ModelCall, TestScorer};
+use verdict_inference::Inference;
+
+use super::regions::{concerned_regions, region_findings};
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
-use crate::inference::Inference;
+use crate::handle::parts::Changes;
 use crate::serving::ServingState;
 
 /// Timeout until an applied change is served. It exceeds the default of `windows.fill_wait_ms`.
@@ -93,7 +95,7 @@ impl Activation {
     }
 }
 
-impl Handle {
+impl Changes<'_> {
     /// Checks, proposes and awaits a change set. In the resulting catalogue everything must
     /// compile, models must load and rule tests must pass. Every reachable node must have loaded
     /// the activated models. The call returns when the change is served.
@@ -101,8 +103,8 @@ impl Handle {
     /// # Errors
     /// `Change` for conflicts and rejections, `Check` with every fault, `NotReady` with the nodes
     /// that did not load a model in time.
-    pub async fn propose(&self, proposal: Proposal) -> Result<Proposed, RuntimeError> {
-        let _admitted = self.admit()?;
+    pub async fn propose(self, proposal: Proposal) -> Result<Proposed, RuntimeError> {
+        let _admitted = self.handle.admit()?;
         let (Proposal { change_set, author }, check) = self.prepare_proposal(proposal).await?;
         let applied = self.core.log.propose(change_set, author).await?;
         // A retry waits too: the change may have been applied a moment ago through another node.
@@ -111,13 +113,13 @@ impl Handle {
         Ok(Proposed { applied, check, served })
     }
 
-    /// Does all of [`Handle::propose`] that comes before the log. A duty of the leader then proposes
+    /// Does all of [`crate::Changes::propose`] that comes before the log. A duty of the leader then proposes
     /// the result in its own term.
     ///
     /// # Errors
-    /// The errors of [`Handle::propose`].
+    /// The errors of [`crate::Changes::propose`].
     pub async fn prepare_proposal(
-        &self,
+        self,
         proposal: Proposal,
     ) -> Result<(Proposal, CheckReport), RuntimeError> {
         let proposal = self.mark_large_values(proposal);
@@ -128,13 +130,19 @@ impl Handle {
         if fresh {
             if let Some(key) = advanced_rollout(&change_set.changes) {
                 let reading = move |core: &RuntimeCore| Ok(activation_of_challenger(core, &key));
-                activation = self.blocking("check", reading).await?;
+                activation = self.handle.blocking("check", reading).await?;
             }
             let models = std::mem::take(&mut activation.models);
-            self.wait_for_models(&mut change_set, models, &activation.regions, proof).await?;
+            self.handle
+                .models()
+                .wait_for_models(&mut change_set, models, &activation.regions, proof)
+                .await?;
         }
-        let change_set =
-            self.store_large_values(change_set, fresh, &activation.regions, proof).await?;
+        let change_set = self
+            .handle
+            .models()
+            .store_large_values(change_set, fresh, &activation.regions, proof)
+            .await?;
         Ok((Proposal { change_set, author }, check))
     }
 
@@ -146,7 +154,7 @@ impl Handle {
     /// because the local catalogue may be outdated. A disconnected node proposes nothing that may
     /// hang.
     async fn check_before_proposing(
-        &self,
+        self,
         proposal: &Proposal,
     ) -> Result<CheckedProposal, RuntimeError> {
         let log = &self.core.log;
@@ -176,12 +184,9 @@ impl Handle {
     /// Returns what a change set would do and what its check finds, without applying it.
     ///
     /// # Errors
-    /// The errors of [`Handle::propose`].
-    pub async fn dry_run(
-        &self,
-        proposal: &Proposal,
-    ) -> Result<(DryRun, CheckReport), RuntimeError> {
-        let _admitted = self.admit()?;
+    /// The errors of [`crate::Changes::propose`].
+    pub async fn dry_run(self, proposal: &Proposal) -> Result<(DryRun, CheckReport), RuntimeError> {
+        let _admitted = self.handle.admit()?;
         let proposal = self.mark_large_values(proposal.clone());
         self.check_proposal(&proposal).await.map(|(dry, check, _)| (dry, check))
     }
@@ -189,13 +194,13 @@ impl Handle {
     /// Restores objects to their state at a revision, as a new change.
     ///
     /// # Errors
-    /// The errors of [`Handle::propose`], or a revision that is not retained.
-    pub async fn rollback(&self, rollback: Rollback) -> Result<Proposed, RuntimeError> {
+    /// The errors of [`crate::Changes::propose`], or a revision that is not retained.
+    pub async fn rollback(self, rollback: Rollback) -> Result<Proposed, RuntimeError> {
         self.core.log.linearizable().await?;
         self.propose(self.build_rollback(rollback)?).await
     }
 
-    fn build_rollback(&self, rollback: Rollback) -> Result<Proposal, RuntimeError> {
+    fn build_rollback(self, rollback: Rollback) -> Result<Proposal, RuntimeError> {
         let Rollback { request_id, why, to_revision, objects, author } = rollback;
         let catalogue = self.core.log.catalogue();
         let change_set = plan_rollback(&catalogue, request_id, why, to_revision, &objects)
@@ -205,7 +210,7 @@ impl Handle {
 
     /// Checks a change set, and returns the models that it activates as well.
     async fn check_proposal(
-        &self,
+        self,
         proposal: &Proposal,
     ) -> Result<(DryRun, CheckReport, Activation), RuntimeError> {
         let Proposal { change_set, author } = proposal.clone();
@@ -220,7 +225,8 @@ impl Handle {
             // No test and no node may keep traffic on a bad challenger.
             return Ok((dry, CheckReport::default(), Activation::default()));
         }
-        let checking = self.blocking("check", move |core| Ok(check_change(core, change_set)));
+        let checking =
+            self.handle.blocking("check", move |core| Ok(check_change(core, change_set)));
         let (report, activation) = checking.await?;
         if report.is_clean() {
             Ok((dry, report, activation))
@@ -230,7 +236,7 @@ impl Handle {
     }
 
     /// Marks large values for storage outside the log, if the log supports it.
-    fn mark_large_values(&self, mut proposal: Proposal) -> Proposal {
+    fn mark_large_values(self, mut proposal: Proposal) -> Proposal {
         if self.core.log.supports_blobs() {
             proposal.change_set = proposal.change_set.with_large_values_as_blobs();
         }
@@ -287,7 +293,7 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
     }
     if change_set.restores.is_none() && report.faults.is_empty() {
         report.faults = check_ways_back(&catalogue, &serving, &change_set.changes);
-        report.faults.extend(super::learning_checks::check(&catalogue, &change_set));
+        report.faults.extend(crate::handle::learning::checks::check(&catalogue, &change_set));
     }
     (report, activation)
 }
@@ -307,7 +313,7 @@ fn load_models(core: &RuntimeCore, changes: &[Change]) -> Vec<ObjectFault> {
             Ok(()) => {
                 core.staging.record_result(
                     &hash,
-                    Ok(crate::clock::now().0),
+                    Ok(verdict_supervision::clock::now().0),
                     std::time::Instant::now(),
                 );
             }

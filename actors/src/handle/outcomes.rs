@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use verdict_config::{Code, Fault, Faults, TimestampMs};
 use verdict_consensus::LEARNING_SINCE;
+use verdict_journal::{DecisionId, NewOutcome, OutcomeState, Sender};
 
 pub use preparation::PreparedOutcome;
 
-use super::Handle;
 use crate::error::RuntimeError;
-use crate::journal::{DecisionId, NewOutcome, OutcomeState, Sender};
+use crate::handle::parts::Outcomes;
 
 /// Maximum outcomes in a request.
 pub const OUTCOMES_MAX: usize = 10_000;
@@ -45,7 +45,7 @@ pub struct NewOutcomeInput {
     /// The system or team that observed it, 1 to 64 characters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    /// The name of the key that sent it. The node sets it, by [`Handle::sender_key`].
+    /// The name of the key that sent it. The node sets it, by [`crate::Outcomes::sender_key`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
 }
@@ -58,14 +58,14 @@ impl NewOutcomeInput {
     }
 }
 
-impl Handle {
+impl Outcomes<'_> {
     /// Returns the key's name for its outcomes, or `None` while a member may be unable to read it.
     #[must_use]
-    pub fn sender_key(&self, name: &str) -> Option<String> {
+    pub fn sender_key(self, name: &str) -> Option<String> {
         self.records_senders().then(|| name.to_owned())
     }
 
-    fn records_senders(&self) -> bool {
+    fn records_senders(self) -> bool {
         self.core.log.command_version() >= LEARNING_SINCE
     }
 
@@ -74,12 +74,12 @@ impl Handle {
     ///
     /// # Errors
     /// `OutcomeInvalid` with every fault.
-    pub fn check_outcomes(&self, outcomes: &[NewOutcomeInput]) -> Result<(), RuntimeError> {
+    pub fn check_outcomes(self, outcomes: &[NewOutcomeInput]) -> Result<(), RuntimeError> {
         if outcomes.len() > OUTCOMES_MAX {
             return Err(too_many_outcomes());
         }
         let mut faults = Faults::new();
-        let (state, now) = (self.serving(), crate::clock::now());
+        let (state, now) = (self.handle.serving(), verdict_supervision::clock::now());
         let readers = meaning::Readers::new(&state);
         let of_windows = state.outcomes_of_windows();
         for (position, outcome) in outcomes.iter().enumerate() {
@@ -106,26 +106,27 @@ impl Handle {
     /// # Errors
     /// `OutcomeInvalid` with every fault, or an error of the journal.
     pub async fn check_outcome_flows(
-        &self,
+        self,
         outcomes: &[NewOutcomeInput],
         flows: &[String],
     ) -> Result<(), RuntimeError> {
         let ids: Vec<Option<DecisionId>> = outcomes.iter().map(NewOutcomeInput::decision).collect();
         let flows = flows.to_vec();
-        self.blocking("outcomes", move |core| {
-            let mut faults = Faults::new();
-            for (position, id) in ids.into_iter().enumerate() {
-                let Some(id) = id else { continue };
-                let record = core.recording.journal.get(id)?;
-                if record.is_some_and(|record| !flows.contains(&record.flow)) {
-                    let message = format!("decision {id} is of a flow that the key is not for");
-                    let path = format!("outcomes[{position}].decision_id");
-                    faults.push(Fault::new(Code::Forbidden, path, message));
+        self.handle
+            .blocking("outcomes", move |core| {
+                let mut faults = Faults::new();
+                for (position, id) in ids.into_iter().enumerate() {
+                    let Some(id) = id else { continue };
+                    let record = core.recording.journal.get(id)?;
+                    if record.is_some_and(|record| !flows.contains(&record.flow)) {
+                        let message = format!("decision {id} is of a flow that the key is not for");
+                        let path = format!("outcomes[{position}].decision_id");
+                        faults.push(Fault::new(Code::Forbidden, path, message));
+                    }
                 }
-            }
-            if faults.is_empty() { Ok(()) } else { Err(RuntimeError::OutcomeInvalid(faults)) }
-        })
-        .await
+                if faults.is_empty() { Ok(()) } else { Err(RuntimeError::OutcomeInvalid(faults)) }
+            })
+            .await
     }
 
     /// Records outcomes. Returns when they are durable, so an acknowledged outcome survives a power
@@ -134,7 +135,7 @@ impl Handle {
     /// # Errors
     /// `OutcomeInvalid` with every fault (then nothing is recorded), or an error of the journal.
     pub async fn record_outcomes(
-        &self,
+        self,
         outcomes: Vec<NewOutcomeInput>,
     ) -> Result<Vec<OutcomeState>, RuntimeError> {
         self.record_prepared(self.prepare_outcomes(outcomes, BTreeMap::new()).await?).await
@@ -145,14 +146,14 @@ impl Handle {
     ///
     /// # Errors
     /// An error of the journal.
-    pub async fn erase_unit(&self, unit: &str) -> Result<bool, RuntimeError> {
+    pub async fn erase_unit(self, unit: &str) -> Result<bool, RuntimeError> {
         self.erase_unit_before(unit, None).await
     }
 
     /// Returns the time for a new order to erase a unit. It is later than that of every earlier
     /// order, whatever the clocks of the nodes that issued them.
     #[must_use]
-    pub fn next_erasure_time(&self, unit: &str) -> TimestampMs {
+    pub fn next_erasure_time(self, unit: &str) -> TimestampMs {
         self.core.recording.journal.next_erasure_time(unit)
     }
 
@@ -162,18 +163,18 @@ impl Handle {
     /// # Errors
     /// An error of the journal.
     pub async fn erase_unit_before(
-        &self,
+        self,
         unit: &str,
         ordered: Option<TimestampMs>,
     ) -> Result<bool, RuntimeError> {
-        let _admitted = self.admit()?;
+        let _admitted = self.handle.admit()?;
         check_unit(unit)?;
         let journal = &self.core.recording.journal;
         // The key goes first, because its erasure needs no free space on the disk.
         let found = journal.erase_unit_before(unit, ordered).await?;
-        if let Some(id) = self.unit_id(unit) {
+        if let Some(id) = self.handle.experiments().unit_id(unit) {
             let unit = unit.to_owned();
-            let erasing = self.blocking("erasure", move |core| {
+            let erasing = self.handle.blocking("erasure", move |core| {
                 let journal = &core.recording.journal;
                 let hidden = journal.erase_events(&unit, id, ordered);
                 // A set that is being stored checks the tombstones after it has made its keys. So

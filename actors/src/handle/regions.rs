@@ -6,21 +6,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use verdict_compiler::ObjectFinding;
 use verdict_config::definition::{ExperimentDefinition, allows_region};
 use verdict_config::{Code, ObjectId, ObjectKind};
 use verdict_decisions::OpenRecord;
 use verdict_experiments::event::{Event, EventKind, TextHash};
 use verdict_experiments::export::ExposureRecord;
+use verdict_journal::{DecisionId, EventFrame};
 
 pub(super) use findings::{concerned_regions, region_findings};
 
-use super::Handle;
-use super::experiment_export::first_relevant_ms;
-use super::recorded_flow::flow_of;
-use crate::catalogue::ObjectFinding;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
-use crate::journal::{DecisionId, EventFrame};
+use crate::handle::experiments::export::first_relevant_ms;
+use crate::handle::parts::Regions;
+use crate::handle::records::recorded_flow::flow_of;
 use crate::placement::{RowRouting, is_within};
 use crate::serving::{FINDINGS_MAX, ServingState};
 
@@ -148,12 +148,18 @@ fn limit_of_record(
     Ok(Some((format!("the flow {}", stored.flow), regions)))
 }
 
-impl Handle {
+impl<'a> Regions<'a> {
+    /// Returns this node's region at the revision of a state.
+    #[must_use]
+    pub fn region_in(self, state: &'a crate::serving::ServingState) -> Option<&'a str> {
+        self.core.region_in(state)
+    }
+
     /// Returns at most 100 findings about the regions of the served flows and experiments. The
     /// removal of a member can cause one, without any change of these objects.
     #[must_use]
-    pub fn region_findings(&self) -> Vec<ObjectFinding> {
-        let state = self.serving();
+    pub fn region_findings(self) -> Vec<ObjectFinding> {
+        let state = self.handle.serving();
         let objects = [ObjectKind::Flow, ObjectKind::Experiment].map(|kind| state.objects_of(kind));
         let ids: Vec<ObjectId> = objects.into_iter().flatten().map(|it| it.id.clone()).collect();
         let mut findings = region_findings(&state, &self.core.placement(), &ids);
@@ -163,7 +169,7 @@ impl Handle {
 
     /// Notes whether the cluster refuses the region in this node's settings. The node then serves the
     /// flows of the region that the cluster knows.
-    pub fn set_misplaced(&self, is_misplaced: bool) {
+    pub fn set_misplaced(self, is_misplaced: bool) {
         self.core.is_misplaced.store(is_misplaced, Ordering::Relaxed);
     }
 
@@ -172,7 +178,7 @@ impl Handle {
     /// # Errors
     /// `WrongRegion`, which names members that are.
     pub fn check_receiver(
-        &self,
+        self,
         subject: &str,
         regions: &[String],
         node_id: u64,
@@ -180,7 +186,7 @@ impl Handle {
         if regions.is_empty() {
             return Ok(());
         }
-        let (placement, state) = (self.core.placement(), self.serving());
+        let (placement, state) = (self.core.placement(), self.handle.serving());
         // A node without a cluster has no members.
         let is_own = node_id == u64::from(self.core.options.node_id);
         let own = self.core.region_in(&state).filter(|_| is_own);
@@ -199,11 +205,11 @@ impl Handle {
     /// # Errors
     /// `WrongRegion`.
     pub fn check_experiment_receiver(
-        &self,
+        self,
         experiment: &ExperimentDefinition,
         node_id: u64,
     ) -> Result<(), RuntimeError> {
-        let regions = self.serving().regions_of_experiment(experiment);
+        let regions = self.handle.serving().regions_of_experiment(experiment);
         self.check_receiver(&format!("the experiment {}", experiment.experiment), &regions, node_id)
     }
 
@@ -211,9 +217,10 @@ impl Handle {
     ///
     /// # Errors
     /// `WrongRegion`, or the record cannot be read.
-    pub async fn check_record_receiver(&self, id: &str, node_id: u64) -> Result<(), RuntimeError> {
+    pub async fn check_record_receiver(self, id: &str, node_id: u64) -> Result<(), RuntimeError> {
         let Ok(id) = id.parse() else { return Ok(()) };
-        let limit = self.blocking("read record", move |core| limit_of_record(core, id)).await?;
+        let limit =
+            self.handle.blocking("read record", move |core| limit_of_record(core, id)).await?;
         limit.map_or(Ok(()), |(owner, regions)| self.check_receiver(&owner, &regions, node_id))
     }
 
@@ -222,11 +229,11 @@ impl Handle {
     /// # Errors
     /// `WrongRegion` if only flows and experiments of other regions read one of them.
     pub fn check_outcome_receiver(
-        &self,
+        self,
         names: &BTreeSet<TextHash>,
         node_id: u64,
     ) -> Result<(), RuntimeError> {
-        let routing = RowRouting::new(&self.serving(), BTreeSet::new());
+        let routing = RowRouting::new(&self.handle.serving(), BTreeSet::new());
         let placement = self.core.placement();
         let region = placement.region_of(node_id).unwrap_or_default();
         if names.iter().all(|name| routing.allows_outcomes(*name, region)) {
@@ -243,35 +250,38 @@ impl Handle {
     /// # Errors
     /// An error of the journal.
     pub async fn route_events(
-        &self,
+        self,
         homes: Vec<Option<u64>>,
         known_runs: BTreeSet<u64>,
         found: &HomesOfDecisions,
         groups: &[Vec<Event>],
     ) -> Result<Vec<Vec<Vec<Event>>>, RuntimeError> {
         let groups = groups.to_vec();
-        if homes == [None] && RowRouting::new(&self.serving(), known_runs.clone()).is_unlimited() {
+        if homes == [None]
+            && RowRouting::new(&self.handle.serving(), known_runs.clone()).is_unlimited()
+        {
             return Ok(vec![groups]);
         }
         let found = found.clone();
-        self.blocking("events", move |core| {
-            let router = Router::new(core, known_runs);
-            let route = |homes: Option<u64>, event: &Event| {
-                // The run may have ended since the caller listed it.
-                router.routing.regions_of(homes)?;
-                match decision_of(event).and_then(|id| found.get(&id)) {
-                    Some(holding) => holding.contains(&homes).then(|| Ok(event.clone())),
-                    None => router.route(homes, event.clone(), None).transpose(),
-                }
-            };
-            let route_groups = |homes: Option<u64>| -> Result<Vec<Vec<Event>>, RuntimeError> {
-                let route_group = |group: &Vec<Event>| -> Result<Vec<Event>, RuntimeError> {
-                    group.iter().filter_map(|event| route(homes, event)).collect()
+        self.handle
+            .blocking("events", move |core| {
+                let router = Router::new(core, known_runs);
+                let route = |homes: Option<u64>, event: &Event| {
+                    // The run may have ended since the caller listed it.
+                    router.routing.regions_of(homes)?;
+                    match decision_of(event).and_then(|id| found.get(&id)) {
+                        Some(holding) => holding.contains(&homes).then(|| Ok(event.clone())),
+                        None => router.route(homes, event.clone(), None).transpose(),
+                    }
                 };
-                groups.iter().map(route_group).collect()
-            };
-            homes.into_iter().map(route_groups).collect()
-        })
-        .await
+                let route_groups = |homes: Option<u64>| -> Result<Vec<Vec<Event>>, RuntimeError> {
+                    let route_group = |group: &Vec<Event>| -> Result<Vec<Event>, RuntimeError> {
+                        group.iter().filter_map(|event| route(homes, event)).collect()
+                    };
+                    groups.iter().map(route_group).collect()
+                };
+                homes.into_iter().map(route_groups).collect()
+            })
+            .await
     }
 }

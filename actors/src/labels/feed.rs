@@ -5,17 +5,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use verdict_compiler::ServingState;
 use verdict_config::definition::LabelDefinition;
 use verdict_config::{Code, TimestampMs};
 use verdict_decisions::OpenRecord;
 use verdict_experiments::event::UnitId;
 use verdict_experiments::label::Label;
+use verdict_journal::{DecisionId, LabelTarget, Place};
 
 use super::sampler::{Sampler, is_sampled};
 use super::{OutcomeReader, Outcomes, Subject, Truth, is_mature, label_of};
-use crate::catalogue::ServingState;
 use crate::error::RuntimeError;
-use crate::journal::{DecisionId, LabelTarget, Place};
 use crate::recording::Recording;
 
 /// The most records that one call reads for a flow.
@@ -67,7 +67,7 @@ pub struct LabelFeed {
 impl LabelFeed {
     /// Creates a feed of about `per_second` labels for each flow and second of traffic.
     pub(crate) fn new(recording: Recording, per_second: u32) -> Self {
-        let previous = (recording.journal.places().end, crate::clock::now());
+        let previous = (recording.journal.places().end, verdict_supervision::clock::now());
         Self { recording, per_second, flows: BTreeMap::new(), previous }
     }
 

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use crate::journal::{DecisionId, Place};
+use verdict_journal::{DecisionId, Place};
 
 /// The time over which decisions are counted.
 const WINDOW_SECONDS: u32 = 10;

@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
+use verdict_journal::frame::{self, Frames, HEADER_BYTES, Step};
+use verdict_journal::{JournalError, content_hash, files};
 
 use super::OutboxEntry;
-use crate::journal::frame::{self, Frames, HEADER_BYTES, Step};
-use crate::journal::{JournalError, content_hash, files};
 
 const NAME: &str = "outbox";
 /// The payload format of a kind never changes. A new format gets a new kind.

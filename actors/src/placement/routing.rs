@@ -6,11 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use verdict_compiler::ServingState;
 use verdict_config::definition::{ExperimentState, allows_region};
 use verdict_experiments::event::{Event, EventKind, TextHash};
 use verdict_experiments::export::ExportSelection;
-
-use crate::catalogue::ServingState;
 
 /// Returns whether every region of `inner` is one of `outer`. An empty list means all regions.
 #[must_use]

@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use verdict_compiler::{Overlay, ServedRollout, ServingState};
+use verdict_supervision::spawn::Spawner;
+use verdict_supervision::supervisor::ChildSpec;
 
 use super::{Publisher, RETRY_INTERVAL, panic_reason};
-use crate::catalogue::{Overlay, ServedRollout, ServingState};
-use crate::spawn::Spawner;
-use crate::supervisor::ChildSpec;
 
 impl Publisher {
     /// Returns the child of the supervision tree that prepares overlays.

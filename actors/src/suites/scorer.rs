@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use verdict_config::model::{ColumnKind, ModelManifest, ModelOutput, ModelRow, ModelValue};
-use verdict_neural::{Model, NeuralError};
+use verdict_engines::{Model, NeuralError};
 use verdict_suites::Scorer;
 
 /// Rows in one batch. A run can end between two batches.
@@ -29,7 +29,7 @@ impl Scorer for ModelScorer<'_> {
     }
 
     fn read_cell(&self, text: &str, kind: ColumnKind) -> Result<ModelValue, String> {
-        verdict_neural::read_cell(text, kind)
+        verdict_engines::read_cell(text, kind)
     }
 
     fn score(&self, rows: &[ModelRow]) -> Result<Vec<Vec<f32>>, String> {
@@ -54,5 +54,5 @@ impl Scorer for ModelScorer<'_> {
 }
 
 fn describe(error: NeuralError) -> String {
-    crate::inference::ModelError::from(error).detail
+    verdict_inference::ModelError::from(error).detail
 }

@@ -25,7 +25,7 @@ async fn a_change_is_served_rolled_back_and_old_decisions_replay() {
     assert!(applied.served);
     let test = || verdict_decisions::DecideRequest { test: true, ..pay() };
     assert_eq!(decide(handle, "payment", test()).await.unwrap().outcome, Outcome::Review);
-    let replayed = handle.replay(&before.decision_id, false).await.unwrap();
+    let replayed = handle.records().replay(&before.decision_id, false).await.unwrap();
     assert!(replayed.replayed.equal && replayed.revision < applied.applied.revision);
     let repeated = propose(handle, "stricter", vec![rules]).await.unwrap();
     assert_eq!(repeated.applied.revision, applied.applied.revision);
@@ -36,7 +36,7 @@ async fn a_change_is_served_rolled_back_and_old_decisions_replay() {
         objects: Vec::new(),
         author: Author::named("test"),
     };
-    handle.rollback(rollback).await.unwrap();
+    handle.changes().rollback(rollback).await.unwrap();
     assert_eq!(decide(handle, "payment", test()).await.unwrap().outcome, Outcome::Approve);
 }
 
@@ -57,7 +57,7 @@ async fn a_catalogue_that_does_not_compile_or_fails_its_tests_is_rejected() {
     }
     assert_eq!(node.handle.serving().revision, revision);
     assert_eq!(node.handle.log().catalogue().revision(), revision);
-    assert!(node.handle.readiness().ready);
+    assert!(node.handle.health().readiness().ready);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -68,7 +68,7 @@ async fn unchanged_objects_are_shared_and_a_dry_run_changes_nothing() {
     let change_set = ChangeSet::new("dry", "a test", vec![change.clone()]);
     let proposal = Proposal { change_set, author: Author::named("test") };
     let before = node.handle.serving();
-    let (dry, report) = node.handle.dry_run(&proposal).await.unwrap();
+    let (dry, report) = node.handle.changes().dry_run(&proposal).await.unwrap();
     assert_eq!(dry.revision, before.revision + 1);
     assert_eq!((report.tests_run(), report.tests_failed()), (2, 0));
     assert_eq!(report.never_hit(), ["payment_risk/velocity", "payment_risk/blocked"]);

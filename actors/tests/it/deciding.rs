@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use serde_json::json;
-use verdict_actors::journal::{OutcomeState, SearchQuery};
 use verdict_actors::{DecideOptions, NewOutcomeInput, RuntimeError};
 use verdict_config::Code;
 use verdict_config::definition::Outcome;
 use verdict_decisions::{DecideRequest, ExplainOptions, RequestRejected};
+use verdict_journal::{OutcomeState, SearchQuery};
 
 use crate::support::{TIMEOUT, decide, json_of, payment_node, request, restart};
 
@@ -24,14 +24,19 @@ async fn a_decision_is_answered_recorded_explained_and_replayed() {
     assert_eq!(json["reasons"][0]["code"], "LARGE");
     assert_eq!(json["decision_id"], *answer.decision_id);
     assert_eq!(json["revision"], answer.revision);
-    let explained =
-        node.handle.explain(&answer.decision_id, ExplainOptions::default()).await.unwrap();
+    let explained = node
+        .handle
+        .records()
+        .explain(&answer.decision_id, ExplainOptions::default())
+        .await
+        .unwrap();
     assert_eq!(serde_json::to_vec(&explained.decision).unwrap(), answer.json, "byte for byte");
     assert_eq!(explained.explanation.hits.len(), 1);
     assert_eq!(explained.explanation.misses.len(), 2);
-    let replayed = node.handle.replay(&answer.decision_id, true).await.unwrap();
+    let replayed = node.handle.records().replay(&answer.decision_id, true).await.unwrap();
     assert!(replayed.replayed.equal, "{:?}", replayed.replayed.differences);
-    let unknown = node.handle.replay("01ARZ3NDEKTSV4RRFFQ69G5FAV", false).await.unwrap_err();
+    let unknown =
+        node.handle.records().replay("01ARZ3NDEKTSV4RRFFQ69G5FAV", false).await.unwrap_err();
     assert_eq!(unknown.code(), Code::DecisionNotFound);
 }
 
@@ -99,7 +104,9 @@ async fn searches_find_what_was_decided_and_not_tests() {
     decide(&node.handle, "payment", of("b", 1)).await.unwrap();
     let test = DecideRequest { test: true, ..of("c", 5_000) };
     decide(&node.handle, "payment", test).await.unwrap();
-    let find = |query: SearchQuery| async { node.handle.search(query).await.unwrap().hits.len() };
+    let find = |query: SearchQuery| async {
+        node.handle.records().search(query).await.unwrap().hits.len()
+    };
     assert_eq!(find(SearchQuery::default()).await, 2);
     assert_eq!(find(SearchQuery { include_test: true, ..Default::default() }).await, 3);
     assert_eq!(find(SearchQuery { reason: Some("LARGE".into()), ..Default::default() }).await, 1);
@@ -107,7 +114,7 @@ async fn searches_find_what_was_decided_and_not_tests() {
         find(SearchQuery { outcome: Some(Outcome::Approve), ..Default::default() }).await,
         1
     );
-    let counts = node.handle.counts(Duration::from_secs(3_600));
+    let counts = node.handle.health().counts(Duration::from_secs(3_600));
     assert_eq!(counts["payment"].decisions, 2);
 }
 
@@ -126,15 +133,22 @@ async fn outcomes_are_checked_recorded_once_and_explained() {
         key: None,
     };
     let sent = vec![outcome("o1", &answer.decision_id)];
-    let states = node.handle.record_outcomes(sent.clone()).await.unwrap();
+    let states = node.handle.outcomes().record_outcomes(sent.clone()).await.unwrap();
     assert_eq!(states, [OutcomeState::Recorded]);
-    assert_eq!(node.handle.record_outcomes(sent).await.unwrap(), [OutcomeState::Repeated]);
+    assert_eq!(
+        node.handle.outcomes().record_outcomes(sent).await.unwrap(),
+        [OutcomeState::Repeated]
+    );
     let bad = vec![outcome("", &answer.decision_id), outcome("o2", "nothing")];
-    let error = node.handle.record_outcomes(bad).await.unwrap_err();
+    let error = node.handle.outcomes().record_outcomes(bad).await.unwrap_err();
     let paths: Vec<String> = error.faults().into_iter().map(|fault| fault.path).collect();
     assert_eq!(paths, ["outcomes[0].id", "outcomes[1].decision_id"]);
-    let explained =
-        node.handle.explain(&answer.decision_id, ExplainOptions::default()).await.unwrap();
+    let explained = node
+        .handle
+        .records()
+        .explain(&answer.decision_id, ExplainOptions::default())
+        .await
+        .unwrap();
     assert_eq!(explained.observed[0]["metric"], "chargeback");
 }
 
@@ -143,9 +157,9 @@ async fn an_erased_unit_cannot_be_read() {
     let node = payment_node().await;
     let input = json!({"card": "erased", "amount": 1, "holder": "Jane Doe"});
     let answer = decide(&node.handle, "payment", request(input)).await.unwrap();
-    assert!(node.handle.replay(&answer.decision_id, false).await.unwrap().replayed.equal);
-    assert!(node.handle.erase_unit("erased").await.unwrap());
-    let gone = node.handle.replay(&answer.decision_id, false).await.unwrap_err();
+    assert!(node.handle.records().replay(&answer.decision_id, false).await.unwrap().replayed.equal);
+    assert!(node.handle.outcomes().erase_unit("erased").await.unwrap());
+    let gone = node.handle.records().replay(&answer.decision_id, false).await.unwrap_err();
     assert_eq!(gone.code(), Code::UnitErased);
 }
 
@@ -157,7 +171,7 @@ async fn a_drain_rejects_new_requests_finishes_running_ones_and_stores_all_data(
     assert!(node.handle.drain(TIMEOUT).await);
     let refused = decide(&node.handle, "payment", of("d", 1)).await.unwrap_err();
     assert!(matches!(refused, RuntimeError::Draining));
-    assert!(!node.handle.readiness().ready);
+    assert!(!node.handle.health().readiness().ready);
     let restarted = restart(node).await;
     let again = &restarted.handle;
     assert!(again.replay(&first.decision_id, false).await.unwrap().replayed.equal);

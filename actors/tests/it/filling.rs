@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
-use verdict_actors::journal::SearchQuery;
 use verdict_actors::placement::PlacedMember;
 use verdict_actors::{EventImport, Handle, PastEvent, Proposed, Rollback, Runtime, RuntimeOptions};
 use verdict_config::{ObjectKind, TimestampMs, Value};
 use verdict_consensus::{Author, Catalogue, MemoryLog};
 use verdict_decisions::DecideRequest;
+use verdict_journal::SearchQuery;
 
 use crate::support::{TIMEOUT, decide, json_of, now, payment_flow, propose, put, request, until};
 
@@ -74,8 +74,8 @@ impl Node {
     }
 
     async fn install(&self, key: [u8; 32]) {
-        self.handle.install_window_key(key).await.unwrap();
-        self.handle.wait_for_filling().await;
+        self.handle.windows().install_window_key(key).await.unwrap();
+        self.handle.windows().wait_for_filling().await;
     }
 
     /// Starts a second node on the files as they are, which is what `kill -9` leaves.
@@ -116,7 +116,7 @@ impl Node {
     }
 
     fn value(&self, window: &str, card: &str) -> f64 {
-        let (state, journal) = (self.handle.serving(), self.handle.window_journal());
+        let (state, journal) = (self.handle.serving(), self.handle.windows().window_journal());
         let read = state.flows["payment"].flow.find_window(window).unwrap();
         let reading = journal.read_window("payment", read, &Value::Text(card.into()), now());
         reading.unwrap().value.unwrap().as_f64().unwrap()
@@ -124,7 +124,7 @@ impl Node {
 
     /// Returns the warnings of the status about windows.
     fn warnings(&self) -> String {
-        let warnings = self.handle.status().warnings.into_iter();
+        let warnings = self.handle.health().status().warnings.into_iter();
         warnings.filter(|warning| warning.starts_with("window_")).collect()
     }
 
@@ -134,8 +134,8 @@ impl Node {
 
     /// Decides other cards until retention has dropped everything before.
     async fn outlast_journal(&self) {
-        let dropped = || self.handle.status().journal.segments_dropped;
-        let enough = dropped() + self.handle.status().journal.segments;
+        let dropped = || self.handle.health().status().journal.segments_dropped;
+        let enough = dropped() + self.handle.health().status().journal.segments;
         while dropped() < enough {
             self.pay("other", 20).await;
         }
@@ -143,7 +143,7 @@ impl Node {
 
     async fn import(&self, events: Vec<PastEvent>, complete_from: Option<TimestampMs>) -> [u64; 3] {
         let import = EventImport { flow: "payment".to_owned(), events, complete_from };
-        let result = self.handle.import_events(import, Vec::new()).await.unwrap();
+        let result = self.handle.windows().import_events(import, Vec::new()).await.unwrap();
         [result.imported, result.repeated, result.rejected.len() as u64]
     }
 }
@@ -211,7 +211,7 @@ async fn a_crash_at_any_step_of_a_fill_loses_and_doubles_nothing() {
     let mut folders = Vec::new();
     for with_checkpoint in [false, true, true, true] {
         if with_checkpoint {
-            node.handle.window_journal().checkpoint_windows().unwrap();
+            node.handle.windows().window_journal().checkpoint_windows().unwrap();
         }
         let (is_partial, sum) = (node.is_partial("a").await, node.value(SUM, "a"));
         assert!(is_partial || sum == 3_000.0, "{sum} is not marked");
@@ -233,7 +233,7 @@ async fn a_window_that_lacks_a_field_or_an_erased_value_stays_partial_and_is_rep
     let node = Node::start(defaults, &[COUNT]).await;
     node.pay("a", 3).await;
     node.pay("b", 3).await;
-    node.handle.erase_unit("b").await.unwrap();
+    node.handle.outcomes().erase_unit("b").await.unwrap();
     node.read(&[SUM]).await;
     assert!(!node.is_partial("a").await, "the sum needs no sensitive field");
     node.read(&[HOLDERS]).await;
@@ -299,13 +299,13 @@ async fn imported_events_count_once_also_in_later_windows_and_can_be_erased() {
     node.read(&[COUNT, SUM, HOLDERS]).await;
     assert_eq!([COUNT, SUM, HOLDERS].map(|window| node.value(window, "a")), [3.0, 6.0, 1.0]);
 
-    let found = node.handle.window_journal().search(&SearchQuery::default()).unwrap();
+    let found = node.handle.windows().window_journal().search(&SearchQuery::default()).unwrap();
     assert_eq!(found.hits.len(), 1, "an imported event is no decision");
     let segment =
         std::fs::read_dir(node.folder.path().join("journal")).unwrap().map(|it| it.unwrap().path());
     let bytes: Vec<u8> = segment.filter_map(|path| std::fs::read(path).ok()).flatten().collect();
     assert!(!bytes.windows(6).any(|part| part == b"Secret"));
-    node.handle.erase_unit("a").await.unwrap();
+    node.handle.outcomes().erase_unit("a").await.unwrap();
     let later = r#"window_distinct("2h", card, holder)"#;
     node.read(&[later]).await;
     assert_eq!(node.value(later, "a"), 0.0);
@@ -376,7 +376,7 @@ async fn a_change_waits_for_a_member_and_a_rollback_does_not() {
     let first = node.handle.serving().revision;
     node.read(&[SUM]).await;
     // This member is heard from, and never announces a window.
-    let (peers, region) = (node.handle.window_peers(), String::new());
+    let (peers, region) = (node.handle.windows().window_peers(), String::new());
     peers.set_roster([PlacedMember { node_id: 2, voter: false, region }].iter());
     peers.record_complete(2, peers.now());
     assert!(node.is_partial("a").await);
@@ -385,8 +385,8 @@ async fn a_change_waits_for_a_member_and_a_rollback_does_not() {
         until("the change is committed", || node.handle.log().catalogue().revision() > first + 1)
             .await;
         until("the node is ready", || {
-            let status = node.handle.publisher();
-            status.catalogue_revision == first + 2 && node.handle.readiness().ready
+            let status = node.handle.health().publisher();
+            status.catalogue_revision == first + 2 && node.handle.health().readiness().ready
         })
         .await;
         assert_eq!(node.handle.serving().revision, first + 1, "the change waits");
@@ -394,7 +394,7 @@ async fn a_change_waits_for_a_member_and_a_rollback_does_not() {
             ("back".to_owned(), "a test".to_owned(), Author::named("test"));
         let rollback =
             Rollback { request_id, why, to_revision: first, objects: Vec::new(), author };
-        node.handle.rollback(rollback).await.unwrap()
+        node.handle.changes().rollback(rollback).await.unwrap()
     };
     let (_, rolled_back) = tokio::join!(node.read(&[DAY_COUNT]), rolling_back);
     assert!(rolled_back.served, "it brings a window back, which the member has not filled either");

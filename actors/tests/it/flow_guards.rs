@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
 use verdict_actors::RuntimeError;
-use verdict_actors::inference::ModelLoader;
 use verdict_config::model::{ColumnKind, ModelColumn};
 use verdict_config::{Code, Fault, ObjectKind};
 use verdict_consensus::Change;
 use verdict_decisions::ExplainOptions;
+use verdict_inference::ModelLoader;
 
 use crate::models::{TestLoader, model_object};
 use crate::support::{Node, decide, json_of, node, propose, put, request, restart, until};
@@ -177,7 +177,8 @@ async fn a_window_that_a_change_adds_is_partial_until_it_is_as_old_as_it_is_long
     assert!(findings.iter().any(|found| found.kind == "windows_partial"), "{findings:?}");
     assert_eq!(windows_of(&node.handle, 0).await, partial);
     let recorded = decide(&node.handle, "cards", request(json!({"card": "c1"}))).await.unwrap();
-    let replayed = node.handle.replay(&recorded.decision_id, false).await.unwrap().replayed;
+    let replayed =
+        node.handle.records().replay(&recorded.decision_id, false).await.unwrap().replayed;
     assert!(replayed.equal, "{:?}", replayed.differences);
     assert_eq!(windows_of(&node.handle, 3_600_001).await, complete, "an hour later");
     // The maximum uses the same series as the sum, so it has the same age.
@@ -204,8 +205,12 @@ async fn a_past_window_is_partial_after_newer_requests_replaced_its_events() {
         let mut request = request(json!({"card": card}));
         request.as_of = Some(verdict_config::TimestampMs(now.0 - hours_ago * 3_600_000));
         let answer = decide(&node.handle, "cards", request).await.unwrap();
-        let explained =
-            node.handle.explain(&answer.decision_id, ExplainOptions::default()).await.unwrap();
+        let explained = node
+            .handle
+            .records()
+            .explain(&answer.decision_id, ExplainOptions::default())
+            .await
+            .unwrap();
         let answer = json_of(&answer);
         let value = serde_json::to_value(&explained.explanation.windows[0].value).unwrap();
         (value, answer["degraded"].clone())
@@ -251,7 +256,7 @@ async fn a_batch_request_counts_earlier_requests_with_the_same_key() {
     assert_eq!(answers.len(), 120);
     for (item, answer) in answers.iter().enumerate() {
         let id = &answer.as_ref().unwrap().decision_id;
-        let explained = node.handle.explain(id, ExplainOptions::default()).await.unwrap();
+        let explained = node.handle.records().explain(id, ExplainOptions::default()).await.unwrap();
         let value = serde_json::to_value(&explained.explanation.windows[0].value).unwrap();
         assert_eq!(value, json!(item / 3), "item {item}");
     }

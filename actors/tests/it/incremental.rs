@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use serde_json::{Value as Json, json};
-use verdict_actors::catalogue::{CatalogueObjects, Compilation, CompileOptions, compile};
 use verdict_actors::serving::ServingState;
+use verdict_compiler::{CatalogueObjects, Compilation, CompileOptions, compile};
 use verdict_config::{ObjectKind, TimestampMs};
 use verdict_consensus::{
     Author, Catalogue, Change, ChangeSet, Command, Limits, NoValidation, Propose, apply,

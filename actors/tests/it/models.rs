@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use indexmap::IndexMap;
 use serde_json::{Value as Json, json};
-use verdict_actors::inference::{ModelError, ModelLoader};
 use verdict_config::definition::Outcome;
 use verdict_config::model::{
     ColumnKind, Contribution, ModelColumn, ModelFile, ModelManifest, ModelObject, ModelOutput,
@@ -13,7 +12,8 @@ use verdict_config::model::{
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::{Author, Change, ChangeSet};
 use verdict_decisions::ExplainOptions;
-use verdict_neural::{Engine, Model, NeuralError};
+use verdict_engines::{Engine, Model, NeuralError};
+use verdict_inference::{ModelError, ModelLoader};
 
 use crate::support::{Node, decide, json_of, node, propose, put, request, until};
 
@@ -148,10 +148,10 @@ async fn scores_become_facts_of_late_rules_and_replay_with_bits() {
     let (outcome, json) = outcome_of(&node, 950.0).await;
     assert_eq!(outcome, Outcome::Decline);
     let id = json["decision_id"].as_str().unwrap();
-    let replayed = node.handle.replay(id, true).await.unwrap().replayed;
+    let replayed = node.handle.records().replay(id, true).await.unwrap().replayed;
     assert!(replayed.equal, "{replayed:?}");
     assert_eq!(replayed.scores.len(), 1);
-    let explained = node.handle.explain(id, ExplainOptions::default()).await.unwrap();
+    let explained = node.handle.records().explain(id, ExplainOptions::default()).await.unwrap();
     assert_eq!(explained.models[0].label.as_deref(), Some("bad"));
     assert_eq!(explained.models[0].contributions[0].column, "amount");
 }
@@ -190,7 +190,7 @@ async fn models_that_are_swapped_out_leave_no_memory_behind() {
         propose(&node.handle, &format!("swap-{number}"), vec![change]).await.unwrap();
         outcome_of(&node, 100.0).await;
         // The previous version is unloaded a moment after the new one is served.
-        let resident = || node.handle.status().inference.resident_bytes;
+        let resident = || node.handle.health().status().inference.resident_bytes;
         until("the version before to go", || resident() <= 2_000).await;
     }
 }
@@ -225,7 +225,7 @@ async fn a_panic_before_the_swap_is_tried_again() {
     assert!(node.handle.tree().restarts_total() > 0, "it did panic");
     let scored = decide(&node.handle, "scored", request(json!({"amount": 500.0}))).await.unwrap();
     assert_eq!(json_of(&scored)["degraded"], json!([]));
-    assert!(node.handle.publisher().faults.is_empty());
+    assert!(node.handle.health().publisher().faults.is_empty());
 }
 
 /// Tests a panic while a model gets its final name. Only the caller's request fails. The node keeps
@@ -236,7 +236,7 @@ async fn a_panic_at_the_renaming_of_a_model_costs_one_try() {
     let node = node(Some(Arc::new(TestLoader)), crate::support::payment()).await;
     let left = Arc::new(AtomicUsize::new(2));
     let trap = Arc::clone(&left);
-    node.handle.blobs().set_probe(Arc::new(move |step| {
+    node.handle.models().blobs().set_probe(Arc::new(move |step| {
         let springs =
             trap.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1));
         assert!(springs.is_err(), "deliberate, at {step:?}");
@@ -244,14 +244,17 @@ async fn a_panic_at_the_renaming_of_a_model_costs_one_try() {
     let bytes = serde_json::to_vec(&manifest("risk")).unwrap();
     let files = std::collections::BTreeMap::from([("model.json".to_owned(), bytes)]);
     for _ in 0..2 {
-        let refused = node.handle.stage_model(files.clone()).await.unwrap_err();
+        let refused = node.handle.models().stage_model(files.clone()).await.unwrap_err();
         assert_eq!(refused.code(), Code::Internal);
-        assert!(node.handle.blobs().hashes().unwrap().is_empty());
+        assert!(node.handle.models().blobs().hashes().unwrap().is_empty());
         let pay = decide(&node.handle, "payment", request(json!({"card": "a", "amount": "1"})));
         assert_eq!(json_of(&pay.await.unwrap())["outcome"], "approve");
     }
-    let staged = node.handle.stage_model(files).await.unwrap();
-    assert_eq!(node.handle.describe_model(staged.content_hash).await.unwrap(), staged.files);
+    let staged = node.handle.models().stage_model(files).await.unwrap();
+    assert_eq!(
+        node.handle.models().describe_model(staged.content_hash).await.unwrap(),
+        staged.files
+    );
 }
 
 /// Tests two versions of a model with the same manifest name. The response must show which one

@@ -53,7 +53,7 @@ async fn a_full_queue_affects_only_its_subscriber() {
         assert_eq!(fast.next().await.unwrap().decision.decision_id, response.decision_id);
     }
     assert_eq!((slow.missed(), fast.missed()), (8, 0));
-    assert_eq!(node.handle.counts(TIMEOUT * 100)["payment"].decisions, 10);
+    assert_eq!(node.handle.health().counts(TIMEOUT * 100)["payment"].decisions, 10);
 
     let subscribe = || node.handle.subscribe("other", 1);
     let _others: Vec<_> = (2..SUBSCRIBERS_MAX).map(|_| subscribe().unwrap()).collect();

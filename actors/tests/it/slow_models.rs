@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use serde_json::json;
 use verdict_actors::DecideOptions;
-use verdict_actors::inference::{ModelError, ModelLoader};
 use verdict_config::ObjectKind;
 use verdict_config::model::{
     ColumnKind, Contribution, ModelColumn, ModelManifest, ModelObject, ModelOutput, ModelRow,
     ModelScores,
 };
 use verdict_decisions::ExplainOptions;
-use verdict_neural::{Engine, Lane, Model, NeuralError};
+use verdict_engines::{Engine, Lane, Model, NeuralError};
+use verdict_inference::{ModelError, ModelLoader};
 
 use crate::models::model_object;
 use crate::support::{Node, decide, json_of, node, propose, put, request, until};
@@ -108,9 +108,15 @@ async fn a_blocked_explanation_costs_only_the_columns_among_the_reasons() {
     assert_eq!(engine.explanations.load(Ordering::SeqCst), 1, "the lane has one permit");
     for answer in answers.into_iter().map(Result::unwrap) {
         assert_eq!(json_of(&answer)["degraded"], json!(["device_lost:slow", "reasons_partial"]));
-        assert!(node.handle.replay(&answer.decision_id, true).await.unwrap().replayed.equal);
-        let explained =
-            node.handle.explain(&answer.decision_id, ExplainOptions::default()).await.unwrap();
+        assert!(
+            node.handle.records().replay(&answer.decision_id, true).await.unwrap().replayed.equal
+        );
+        let explained = node
+            .handle
+            .records()
+            .explain(&answer.decision_id, ExplainOptions::default())
+            .await
+            .unwrap();
         let part = &explained.models[0].contributions[0];
         assert!(part.feature != "71" && part.span.is_none(), "the field is sensitive: {part:?}");
     }
@@ -121,7 +127,8 @@ async fn infer_names_the_fallback_and_other_changes_do_not_run_the_model() {
     let engine = SlowEngine::default();
     let node = start(&engine).await;
     let options = DecideOptions::within(Duration::from_secs(20));
-    let inferred = node.handle.infer("slow", vec![json!({"amount": 1})], options).await.unwrap();
+    let inferred =
+        node.handle.models().infer("slow", vec![json!({"amount": 1})], options).await.unwrap();
     assert_eq!(inferred.engine, "cpu+fallback");
     let batches = engine.batches.load(Ordering::SeqCst);
     let list = put(ObjectKind::List, "other", &json!({"entries": []}));

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use serde_json::json;
-use verdict_actors::journal::SearchQuery;
 use verdict_actors::{DecisionResponse, Handle, Runtime, RuntimeOptions};
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::{Catalogue, Limits, MemoryLog};
 use verdict_decisions::{DecideRequest, ExplainOptions};
+use verdict_journal::SearchQuery;
 
 use crate::support::{
     Node, TIMEOUT, decide, json_of, now, payment, payment_rules, propose, put, request, restart,
@@ -66,13 +66,13 @@ async fn a_record_is_read_explained_replayed_and_exported_without_its_history() 
     let response = pay(&node.handle, "first").await;
     let id = &response.decision_id;
     assert_eq!(json_of(&response)["rules"]["hits"], json!(["blocked", "large"]));
-    let explained = node.handle.explain(id, AS_OPERATOR).await.unwrap();
+    let explained = node.handle.records().explain(id, AS_OPERATOR).await.unwrap();
     trim_history(&node.handle, response.revision).await;
     for _ in 0..3 {
         assert_eq!(pay(&node.handle, "first").await.json, response.json);
-        assert_eq!(node.handle.explain(id, AS_OPERATOR).await.unwrap(), explained);
-        assert!(node.handle.replay(id, false).await.unwrap().replayed.equal);
-        let page = node.handle.export(SearchQuery::default(), AS_OPERATOR).await.unwrap();
+        assert_eq!(node.handle.records().explain(id, AS_OPERATOR).await.unwrap(), explained);
+        assert!(node.handle.records().replay(id, false).await.unwrap().replayed.equal);
+        let page = node.handle.records().export(SearchQuery::default(), AS_OPERATOR).await.unwrap();
         let [(_, Ok(record))] = &page.records[..] else { panic!("{page:?}") };
         assert_eq!(serde_json::to_vec(&record.decision).unwrap(), response.json);
         assert_eq!(record.input["holder"], "Ada");
@@ -92,9 +92,9 @@ async fn retention_drops_a_flow_with_its_last_record() {
     let last = pay(&node.handle, "last").await;
     let node = drain_and_restart(node).await;
     assert_eq!((stored_files(&node, "flow").len(), stored_files(&node, "chunk").len()), (1, 3));
-    let error = node.handle.replay(&first.decision_id, false).await.unwrap_err();
+    let error = node.handle.records().replay(&first.decision_id, false).await.unwrap_err();
     assert_eq!(error.code(), Code::DecisionNotFound);
-    assert!(node.handle.replay(&last.decision_id, false).await.unwrap().replayed.equal);
+    assert!(node.handle.records().replay(&last.decision_id, false).await.unwrap().replayed.equal);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -105,10 +105,12 @@ async fn the_history_replaces_a_corrupted_flow_for_as_long_as_it_can() {
     for path in stored_files(&node, "chunk") {
         std::fs::write(path, "corrupted").unwrap();
     }
-    assert!(node.handle.replay(&response.decision_id, false).await.unwrap().replayed.equal);
+    assert!(
+        node.handle.records().replay(&response.decision_id, false).await.unwrap().replayed.equal
+    );
     trim_history(&node.handle, response.revision).await;
     let node = drain_and_restart(node).await;
-    let error = node.handle.replay(&response.decision_id, false).await.unwrap_err();
+    let error = node.handle.records().replay(&response.decision_id, false).await.unwrap_err();
     assert_eq!(error.code(), Code::StateDamaged);
     assert_eq!(pay(&node.handle, "first").await.json, response.json);
 }
@@ -123,7 +125,9 @@ async fn a_flow_that_cannot_be_stored_is_served_and_stored_later() {
     // This record is not compact, like those of older programs.
     let node = drain_and_restart(node).await;
     trim_history(&node.handle, response.revision).await;
-    assert!(node.handle.replay(&response.decision_id, false).await.unwrap().replayed.equal);
+    assert!(
+        node.handle.records().replay(&response.decision_id, false).await.unwrap().replayed.equal
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -142,7 +146,7 @@ async fn a_reader_of_another_flow_follows_its_types_and_replays_without_it() {
     propose(&node.handle, "reader", vec![refund(json!({"paid": last}))]).await.unwrap();
     let read = async |handle: &Handle| {
         let response = decide(handle, "refund", request(json!({"card": "stolen"}))).await.unwrap();
-        let explained = handle.explain(&response.decision_id, AS_OPERATOR).await.unwrap();
+        let explained = handle.records().explain(&response.decision_id, AS_OPERATOR).await.unwrap();
         (response, json!(explained.explanation.windows[0].value))
     };
     pay(&node.handle, "first").await;
@@ -162,5 +166,7 @@ async fn a_reader_of_another_flow_follows_its_types_and_replays_without_it() {
     propose(&node.handle, "no reader", changes).await.unwrap();
     trim_history(&node.handle, response.revision).await;
     let node = drain_and_restart(node).await;
-    assert!(node.handle.replay(&response.decision_id, false).await.unwrap().replayed.equal);
+    assert!(
+        node.handle.records().replay(&response.decision_id, false).await.unwrap().replayed.equal
+    );
 }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
-use verdict_actors::inference::ModelLoader;
 use verdict_actors::{
     DecideOptions, DecisionResponse, Handle, Proposal, Proposed, Runtime, RuntimeError,
     RuntimeOptions,
@@ -13,6 +12,7 @@ use verdict_actors::{
 use verdict_config::{ObjectKind, TimestampMs};
 use verdict_consensus::{Author, Catalogue, Change, ChangeSet, MemoryLog};
 use verdict_decisions::DecideRequest;
+use verdict_inference::ModelLoader;
 pub use verdict_test_support::until;
 
 pub const TIMEOUT: Duration = Duration::from_secs(20);
@@ -121,7 +121,7 @@ pub async fn propose(
     changes: Vec<Change>,
 ) -> Result<Proposed, RuntimeError> {
     let change_set = ChangeSet::new(request_id, "a test", changes);
-    handle.propose(Proposal { change_set, author: Author::named("test") }).await
+    handle.changes().propose(Proposal { change_set, author: Author::named("test") }).await
 }
 
 pub fn request(input: Json) -> DecideRequest {

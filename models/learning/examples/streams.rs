@@ -14,7 +14,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use stream::{Pace, adapt, failures, first_champion, risks, task};
-use verdict_neural::{Dataset, DatasetOptions};
+use verdict_engines::{Dataset, DatasetOptions};
 use verdict_stats::metrics::{auc, brier_binary};
 
 /// Warm-up and batch are those of `scripts/fixtures/learning_streams.py`.

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use verdict_config::definition::{GateResult, LearningGates};
 use verdict_drift::measures::total_variation;
 use verdict_drift::{Accumulator, Profile, Reference, Thresholds, compare};
-use verdict_neural::{Dataset, find_leaks, row_hash};
+use verdict_engines::Dataset;
+use verdict_training::{find_leaks, row_hash};
 
 use crate::report::{list, measured, result};
 use crate::rows::{Row, Table, thin};

@@ -1,7 +1,7 @@
 //! Errors of a job's work. A failed check or gate is a result, and no error.
 
 use verdict_config::Code;
-use verdict_neural::NeuralError;
+use verdict_engines::NeuralError;
 
 /// The reason why a job has no result. The same inputs fail again, except after an interruption.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -7,9 +7,10 @@ mod slices;
 use std::collections::BTreeSet;
 
 use verdict_config::definition::{GateResult, LearningGates};
-use verdict_neural::{Model, NeuralError, row_hash};
+use verdict_engines::{Model, NeuralError};
 use verdict_stats::testing::normal_critical;
 use verdict_suites::paired::NormalEstimate;
+use verdict_training::row_hash;
 
 use crate::error::LearningError;
 use crate::report::{measured, result};

@@ -3,9 +3,8 @@
 use serde::{Deserialize, Serialize};
 use verdict_config::definition::{GateResult, LearningDefinition, LearningMethod, LearningReport};
 use verdict_config::model::{ModelManifest, ModelTask};
-use verdict_neural::{
-    Model, NeuralError, Retrained, Retraining, TrainHost, resolve_method, retrain,
-};
+use verdict_engines::{Model, NeuralError};
+use verdict_training::{Retrained, Retraining, TrainHost, resolve_method, retrain};
 
 use crate::coverage::Coverage;
 use crate::error::LearningError;

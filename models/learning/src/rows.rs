@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use verdict_config::model::{ModelManifest, ModelRow};
-use verdict_neural::LabelledRows;
+use verdict_training::LabelledRows;
 
 use crate::error::LearningError;
 use crate::set::{SetRow, TrainingSet};

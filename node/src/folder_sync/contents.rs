@@ -9,11 +9,10 @@ use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use verdict_cli::catalogue_dir::{FolderError, list_dir, read_file};
 use verdict_config::catalogue::{CatalogueText, SourceObject, read_hashed_files};
 use verdict_config::model::{ModelFile, content_hash, sha256_hex};
 use verdict_config::{Faults, ObjectId};
-
-use crate::catalogue_dir::{FolderError, list_dir, read_file};
 
 /// Size in bytes from which only the hash of a model's file is kept.
 const LARGE_BYTES_MIN: u64 = 1 << 20;
@@ -57,7 +56,7 @@ impl FolderContents {
     /// Reads a folder. Also returns the hashes that the next call may reuse. Blocking.
     pub fn read(folder: &Path, mut known: KnownHashes) -> Result<(Self, KnownHashes), FolderError> {
         let (mut contents, mut reusable) = (Self::default(), KnownHashes::new());
-        let now_s = verdict_actors::clock::now().0 / 1_000;
+        let now_s = verdict_supervision::clock::now().0 / 1_000;
         for (relative, path) in list_dir(folder)? {
             let Some(stamp) = stamp_large_file(&relative, &path) else {
                 contents.files.extend(read_file(&path)?.map(|bytes| (relative, bytes)));

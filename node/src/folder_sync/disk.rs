@@ -7,8 +7,7 @@ use std::time::Duration;
 use notify::{RecommendedWatcher, RecursiveMode, Watcher};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
-
-use crate::catalogue_dir::FolderError;
+use verdict_cli::catalogue_dir::FolderError;
 
 /// Time without changes before the folder is read, because editors save in several steps.
 const QUIET_PERIOD: Duration = Duration::from_millis(80);

@@ -5,11 +5,10 @@
 
 use std::collections::BTreeMap;
 
+use verdict_cli::catalogue_dir::has_files;
 use verdict_config::catalogue::CatalogueText;
 use verdict_config::{Code, Fault, Faults, ObjectKind};
 use verdict_consensus::{Catalogue, Change, Op};
-
-use crate::catalogue_dir::has_files;
 
 /// A save with fewer deletes of a kind than this is always allowed.
 const DELETES_CHECKED_MIN: usize = 3;

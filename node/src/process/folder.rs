@@ -7,11 +7,11 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use verdict_actors::Handle;
-use verdict_actors::supervisor::{ChildSpec, RestartPolicy, TreeEntry};
+use verdict_cli::catalogue_dir::FolderError;
 use verdict_config::settings::Settings;
+use verdict_supervision::supervisor::{ChildSpec, RestartPolicy, TreeEntry};
 
 use super::events::{EventHandler, NodeEvent};
-use crate::catalogue_dir::FolderError;
 use crate::folder_sync::{FolderKey, FolderSync, Synced};
 use crate::node_error::NodeError;
 

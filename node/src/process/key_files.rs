@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use verdict_cli::catalogue_dir::FolderError;
 use verdict_cluster::keys::{KeyEntry, KeyRing, digest};
 use verdict_config::settings::{Role, Settings};
 
-use crate::catalogue_dir::FolderError;
 use crate::node_error::NodeError;
 
 /// Returns the keys that the node accepts.

@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use verdict_actors::blobs::BlobStore;
-use verdict_actors::catalogue::LastCompiled;
-use verdict_actors::journal::CorruptedRange;
 use verdict_actors::readiness::ReadyPeers;
 use verdict_actors::{Handle, Runtime, RuntimeOptions, StartError};
+use verdict_blobs::BlobStore;
+use verdict_compiler::LastCompiled;
 use verdict_config::settings::Settings;
 use verdict_consensus::Log;
+use verdict_journal::CorruptedRange;
 
 use crate::node_error::{NodeError, state_error};
 

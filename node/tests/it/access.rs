@@ -8,9 +8,9 @@ use axum::http::{Method, Request};
 use serde_json::json;
 use verdict_admin::every_request;
 use verdict_api::{Access, Route};
+use verdict_cluster::keys::digest;
 use verdict_config::settings::Role;
-use verdict_node::http::declarations;
-use verdict_node::http::keys::digest;
+use verdict_server::http::declarations;
 
 use crate::gateway::{World, payment};
 

@@ -6,7 +6,7 @@ use std::process::Command;
 use serde_json::Value as Json;
 
 const FIXTURES: &str =
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../models/neural/tests/fixtures/encoders");
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../models/training/tests/fixtures/encoders");
 
 /// Runs a command in a folder. The word `ENCODER` stands for a Hugging Face folder.
 fn run(folder: &Path, arguments: &str, status: i32) -> Json {

@@ -8,13 +8,15 @@ use axum::http::{Request, Response, StatusCode};
 use http_body_util::BodyExt;
 use serde_json::{Value as Json, json};
 use verdict_actors::Handle;
-use verdict_actors::catalogue::LastCompiled;
+use verdict_cluster::keys::digest;
+use verdict_compiler::LastCompiled;
 use verdict_config::settings::{Role, Settings};
 use verdict_consensus::{Catalogue, Limits, MemoryLog};
 use verdict_node::folder_sync::{FolderSync, Synced};
-use verdict_node::http::keys::{KeyEntry, KeyRing, digest};
-use verdict_node::http::{Gateway, GatewayOptions};
-use verdict_node::{metrics, process};
+use verdict_node::process;
+use verdict_server::http::keys::{KeyEntry, KeyRing};
+use verdict_server::http::{Gateway, GatewayOptions};
+use verdict_server::metrics;
 
 const FLOW: &str = "flow: payment
 unit: card

@@ -5,8 +5,10 @@ use std::process::Command;
 
 use serde_json::{Value as Json, json};
 
-const ENCODER: &str =
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../models/neural/tests/fixtures/encoders/bert_embedding");
+const ENCODER: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../models/training/tests/fixtures/encoders/bert_embedding"
+);
 
 /// Runs a command on `rows.csv`, and returns its JSON or its error.
 fn run(folder: &Path, arguments: &str) -> Result<Json, String> {

@@ -4,9 +4,9 @@ use axum::body::Body;
 use axum::http::Request;
 use http_body_util::BodyExt;
 use serde_json::{Value as Json, json};
+use verdict_cluster::keys::digest;
 use verdict_config::Code;
 use verdict_consensus::Limits;
-use verdict_node::http::keys::digest;
 
 use crate::flag_events::{Events, stream_address};
 use crate::gateway::{Reply, World, payment};

@@ -6,13 +6,13 @@ use std::process::Command;
 
 use serde_json::{Value as Json, json};
 use verdict_config::model::ModelObject;
-use verdict_neural::ModelFiles;
-use verdict_neural::import::{ImportOptions, import};
+use verdict_engines::ModelFiles;
+use verdict_training::import::{ImportOptions, import};
 
 use crate::gateway::World;
 
 const FIXTURES: &str =
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../models/neural/tests/fixtures/imports");
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../models/training/tests/fixtures/imports");
 
 fn fixture(name: &str) -> Vec<u8> {
     fs::read(Path::new(FIXTURES).join(name)).unwrap()
@@ -85,7 +85,7 @@ async fn the_activation_of_an_unverified_model_has_a_finding() {
     let files = import(&graph, &ImportOptions::default()).unwrap().model.to_files();
     let model = json!(ModelObject::describe(&files).unwrap());
     let world = World::start(|_| {}).await;
-    world.handle.stage_model(files).await.unwrap();
+    world.handle.models().stage_model(files).await.unwrap();
     for (kind, name, body) in
         [("model", "risk", model), ("alias", "live", json!({ "model": "risk" }))]
     {

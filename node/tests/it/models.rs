@@ -1,9 +1,10 @@
 //! Tests of requests to a model without a flow.
 
 use serde_json::{Value as Json, json};
+use verdict_cluster::keys::digest;
 use verdict_config::model::{ModelObject, ModelValue};
-use verdict_neural::{Dataset, DatasetOptions, Model, TrainOptions, train};
-use verdict_node::http::keys::digest;
+use verdict_engines::{Dataset, DatasetOptions, Model};
+use verdict_training::{TrainOptions, train};
 
 use crate::gateway::{Reply, World};
 
@@ -41,7 +42,7 @@ fn put(kind: &str, name: &str, body: Json) -> Json {
 async fn world_with(model: &Model) -> World {
     let world = World::start(|_| {}).await;
     let files = model.to_files();
-    world.handle.stage_model(files.clone()).await.unwrap();
+    world.handle.models().stage_model(files.clone()).await.unwrap();
     let object = serde_json::to_value(ModelObject::describe(&files).unwrap()).unwrap();
     let flow = json!({ "flow": "scored", "rules": [], "fields": {
         "amount": { "type": "float" }, "country": { "type": "symbol" } },

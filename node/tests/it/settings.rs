@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use serde_json::Value as Json;
+use verdict_cli::settings::{Sources, load};
 use verdict_config::settings::Settings;
-use verdict_node::settings::{Sources, load};
 
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../node.example.toml");
 

@@ -139,7 +139,7 @@ fn options_that_the_network_does_not_use_are_refused() {
 fn the_cache_stays_within_its_size_and_survives_corruption() {
     let folder = folder();
     let (here, cache) = (folder.path(), folder.path().join("cache"));
-    let encoder = "../models/neural/tests/fixtures/encoders/bert_embedding";
+    let encoder = "../models/training/tests/fixtures/encoders/bert_embedding";
     std::os::unix::fs::symlink(Path::new(env!("CARGO_MANIFEST_DIR")).join(encoder), here.join("e"))
         .unwrap();
     let rows: String = (0..80).map(|row| format!("shop {row},{}\n", row % 2)).collect();

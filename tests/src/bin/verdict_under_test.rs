@@ -8,8 +8,8 @@
 
 use std::path::PathBuf;
 
-use verdict_actors::clock::system_now;
 use verdict_config::TimestampMs;
+use verdict_supervision::clock::system_now;
 use verdict_tests::chaos::cluster::CLOCK_FILE;
 
 fn main() -> std::process::ExitCode {

@@ -145,7 +145,7 @@ impl Hostile {
 /// Returns a signed request of the cluster's operator for the node with this id.
 pub fn signed(folder: &Path, node_id: u64, body: &Json) -> Vec<u8> {
     let key = KeyFile::load(&folder.join("cluster/operator.key")).unwrap().open(None).unwrap();
-    let now = verdict_actors::clock::now();
+    let now = verdict_supervision::clock::now();
     let envelope = RequestEnvelope {
         cluster_id: key.file.cluster_id.clone(),
         node_id,

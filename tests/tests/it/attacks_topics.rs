@@ -3,12 +3,12 @@
 use verdict_actors::EventQuery;
 use verdict_admin::{CallMethod, GeneralCall, NodeSigner, Request};
 use verdict_cluster::blobs::BlobRequest;
-use verdict_cluster::certificate_authority::CertificateRequest;
 use verdict_cluster::decisions::DecisionRequest;
-use verdict_cluster::enrolment::OperatorRequest;
 use verdict_cluster::erasures::ErasureRequest;
-use verdict_cluster::exports::ExportRequest;
-use verdict_cluster::members::MemberRequest;
+use verdict_cluster::experiments::exports::ExportRequest;
+use verdict_cluster::membership::certificate_authority::CertificateRequest;
+use verdict_cluster::membership::enrolment::OperatorRequest;
+use verdict_cluster::membership::members::MemberRequest;
 use verdict_cluster::order_format::{DecisionRead, Order};
 use verdict_cluster::orders::OrderRequest;
 use verdict_cluster::topic::{OlderForm, Topic};

@@ -18,7 +18,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("verdict-stats", &[]),
     ("verdict-trees", &["stats"]),
     ("verdict-kernels", &[]),
-    ("verdict-neural", &["config", "drift", "kernels", "stats", "trees"]),
+    ("verdict-engines", &["config", "drift", "kernels", "stats", "trees"]),
     ("verdict-decisions", &["config", "rules", "stats"]),
     ("verdict-experiments", &["config", "stats"]),
     ("verdict-drift", &["config", "stats", "trees"]),

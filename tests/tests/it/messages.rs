@@ -13,10 +13,10 @@ use std::process::Command;
 
 use serde_json::{Value as Json, json};
 use verdict_actors::RuntimeError;
-use verdict_actors::journal::JournalError;
 use verdict_actors::outbox::OutboxError;
 use verdict_config::Code;
 use verdict_consensus::{ChangeRejected, LogError, ProposeError, disk_failure};
+use verdict_journal::JournalError;
 
 use crate::fixture::FILES;
 use crate::process::{KEY, Node, VERDICT, VIEWER_KEY, write_files};

@@ -82,7 +82,7 @@ fn a_text_beyond_the_tokens_of_a_model_is_reported() {
         "flow: f\nfields: { text: { type: string } }\nmodels: { m: { model: m, label: high } }\n";
     write_files(folder.path(), &[("catalogue/flows/f.yaml", flow)]);
     let encoder =
-        concat!(env!("CARGO_MANIFEST_DIR"), "/../models/neural/tests/fixtures/encoders/bert");
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../models/training/tests/fixtures/encoders/bert");
     let mut import = Command::new(VERDICT);
     import.args(["model", "import", encoder, "--out", "catalogue/models/m"]);
     assert!(import.current_dir(folder.path()).output().unwrap().status.success());
@@ -111,7 +111,7 @@ fn number_after(text: &str, prefix: &str) -> u64 {
 fn equal_models_are_shared_and_200_swaps_leave_the_resident_set_flat() {
     let node = Node::start(&[]);
     let demo = Path::new(env!("CARGO_MANIFEST_DIR")).join("../node/demo/models/payment-risk");
-    let files = verdict_node::catalogue_dir::read_dir(&demo).unwrap();
+    let files = verdict_cli::catalogue_dir::read_dir(&demo).unwrap();
     let folder = node.folder.join("pushed");
     std::fs::create_dir(&folder).unwrap();
     files.iter().for_each(|(path, bytes)| std::fs::write(folder.join(path), bytes).unwrap());

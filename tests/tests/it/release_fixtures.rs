@@ -56,7 +56,7 @@ fn write_settings(folder: &Path) -> String {
 /// the fixtures have the same age whenever the tests run.
 fn clock_after(folder: &Path, days: i64) -> PathBuf {
     let then = MADE_MS + days * DAY_MS;
-    let (file, ahead) = (folder.join("clock"), then - verdict_actors::clock::now().0);
+    let (file, ahead) = (folder.join("clock"), then - verdict_supervision::clock::now().0);
     std::fs::write(&file, ahead.to_string()).unwrap();
     file
 }

@@ -29,7 +29,7 @@ impl Duty for PublishAddresses {
         let Some(known) = members.get(node_id) else { return Ok(Next::Period) };
         let published = &known.attributes.region;
         let moved = check_move(&cluster.log().catalogue(), node_id, published, &attributes.region);
-        agent.runtime.set_misplaced(moved.is_err());
+        agent.runtime.regions().set_misplaced(moved.is_err());
         if let Err(reason) = moved {
             tracing::error!(reason, "the node's setting has another region than the cluster knows");
             attributes.region.clone_from(published);

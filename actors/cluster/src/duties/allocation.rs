@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use verdict_actors::{Handle, clock};
+use verdict_actors::Handle;
 use verdict_config::definition::{ExperimentDefinition, ExperimentState, Slice};
 use verdict_config::{ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::command::WHY_BYTES_MAX;
@@ -18,11 +18,12 @@ use verdict_consensus::{Author, Change, ChangeSet, Log};
 use verdict_experiments::design::Design;
 use verdict_experiments::result::ExperimentResult;
 use verdict_experiments::thompson::next_slice;
+use verdict_supervision::clock;
 
 use crate::ClusterError;
 use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
-use crate::experiment_checkpoint::{RunCheckpoint, Stage, name_of};
-use crate::experiment_results::GatheredRun;
+use crate::experiments::checkpoint::{RunCheckpoint, Stage, name_of};
+use crate::experiments::results::GatheredRun;
 
 /// The author of the changes in the history.
 const AUTHOR: &str = "duty:allocation";

@@ -22,7 +22,7 @@ impl Duty for CheckBlobs {
     }
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
-        match agent.runtime.check_blobs().await {
+        match agent.runtime.models().check_blobs().await {
             Ok(0) => {
                 self.repair_pause = REPAIR_PAUSE_MIN;
                 return Ok(Next::Period);

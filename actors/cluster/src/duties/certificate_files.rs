@@ -6,7 +6,9 @@ use verdict_config::Code;
 
 use crate::Cluster;
 use crate::duty::{Agent, Duty, DutyResult, Next};
-use crate::provided_certificates::{FileStamps, ProvidedCertificatePaths, ProvidedCertificates};
+use crate::membership::provided_certificates::{
+    FileStamps, ProvidedCertificatePaths, ProvidedCertificates,
+};
 
 /// Loads the operator's certificate files after each change. Without such files it does nothing.
 pub(super) struct ReloadCertificates {
@@ -52,7 +54,7 @@ impl Cluster {
             return;
         }
         seen.stamps = stamps;
-        match seen.paths.load(verdict_actors::clock::now()) {
+        match seen.paths.load(verdict_supervision::clock::now()) {
             Ok(ProvidedCertificates { cluster_id, node_id, identity })
                 if node_id == self.node_id() && cluster_id == self.cluster_id() =>
             {

@@ -12,17 +12,18 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::Instant;
-use verdict_actors::{Handle, clock};
+use verdict_actors::Handle;
 use verdict_config::TimestampMs;
 use verdict_config::definition::ExperimentState;
 use verdict_consensus::{Checkpoints, Log};
 use verdict_experiments::coverage::{Coverage, LossKind};
 use verdict_experiments::design::Design;
+use verdict_supervision::clock;
 
 use crate::ClusterError;
 use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
-use crate::experiment_checkpoint::{PREFIX, RunCheckpoint, Stage, keeps_rows, name_of};
-use crate::experiment_results::GatheredRun;
+use crate::experiments::checkpoint::{PREFIX, RunCheckpoint, Stage, keeps_rows, name_of};
+use crate::experiments::results::GatheredRun;
 
 /// The longest interval between two checks whether a look or a final checkpoint is possible.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);

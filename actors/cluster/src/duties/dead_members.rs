@@ -6,8 +6,8 @@ use verdict_consensus::ClusterStatus;
 use verdict_consensus::rollouts::{SILENT_MEMBER_REQUEST, is_frozen};
 
 use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
-use crate::membership_audit::ChangeOrigin;
-use crate::observation::policy_of;
+use crate::membership::audit::ChangeOrigin;
+use crate::membership::observation::policy_of;
 use crate::request_ids::result_name;
 
 /// Minimum number of voters that must remain when a silent voter is removed.
@@ -65,7 +65,7 @@ fn member_to_remove(status: &ClusterStatus, led_for: Duration, after: Duration) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::tests::{peer, status};
+    use crate::membership::observation::tests::{peer, status};
 
     #[test]
     fn silent_voters_are_removed_only_if_three_voters_remain() {

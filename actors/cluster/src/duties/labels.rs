@@ -9,8 +9,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::Instant;
 use verdict_actors::CopyProgress;
-use verdict_actors::journal::Place;
 use verdict_consensus::{Log, ROLLOUTS_SINCE};
+use verdict_journal::Place;
 
 use crate::duty::{Agent, Duty, DutyResult, Next};
 
@@ -36,30 +36,30 @@ impl Duty for CopyOutcomes {
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         let Agent { cluster, runtime, .. } = agent;
         self.report_retention(agent);
-        let names = runtime.label_outcome_names();
+        let names = runtime.rollouts().label_outcome_names();
         if names.is_empty() || cluster.log().command_version() < ROLLOUTS_SINCE {
             return Ok(Next::Period);
         }
         if self.saved.is_none() {
-            self.progress = runtime.copy_progress().await?;
+            self.progress = runtime.rollouts().copy_progress().await?;
             self.saved = Some((Instant::now(), self.progress.clone()));
         }
         if !names.is_subset(&self.progress.names) {
             self.progress.next.clear();
-            runtime.set_copied(std::iter::empty());
+            runtime.rollouts().set_copied(std::iter::empty());
         }
         self.progress.names = names;
         let nodes: Vec<u64> = cluster.placement().members().iter().map(|one| one.node_id).collect();
         let results = join_all(nodes.iter().map(|node| self.copy_from(agent, *node))).await;
         let by_node = || nodes.iter().copied().zip(&results);
         self.progress.next = by_node().map(|(node, (next, _))| (node, *next)).collect();
-        runtime.set_copied(by_node().map(|(node, (_, is_done))| (node, *is_done)));
+        runtime.rollouts().set_copied(by_node().map(|(node, (_, is_done))| (node, *is_done)));
         if let Some((at, saved)) = &mut self.saved
             && at.elapsed() >= SAVE_INTERVAL
             && *saved != self.progress
         {
             (*at, *saved) = (Instant::now(), self.progress.clone());
-            runtime.save_copy_progress(self.progress.clone()).await?;
+            runtime.rollouts().save_copy_progress(self.progress.clone()).await?;
         }
         Ok(Next::Period)
     }
@@ -73,7 +73,7 @@ impl CopyOutcomes {
     }
 
     fn report_retention(&mut self, agent: &Agent) {
-        let warnings = agent.runtime.label_warnings();
+        let warnings = agent.runtime.rollouts().label_warnings();
         for (flow, detail) in warnings.iter().filter(|(flow, _)| !self.warnings.contains_key(*flow))
         {
             tracing::warn!(flow, detail, "decisions are dropped before their labels count");

@@ -10,7 +10,7 @@ mod nodes;
 use std::sync::Arc;
 use std::time::Duration;
 
-use verdict_actors::{Handle, Proposal, RuntimeError, clock};
+use verdict_actors::{Handle, Proposal, RuntimeError};
 use verdict_config::definition::{JobPhase, LEARNING_AUTHOR, LearningDefinition, LearningJob};
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::command::WHY_BYTES_MAX;
@@ -19,10 +19,12 @@ use verdict_consensus::learning::{
 };
 use verdict_consensus::rollouts::is_frozen;
 use verdict_consensus::{Author, Catalogue, Change, ChangeSet, LEARNING_SINCE, Log};
+use verdict_supervision::clock;
 
+use crate::ClusterError;
 use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
+use crate::learning::triggers;
 use crate::rollouts::compute;
-use crate::{ClusterError, retraining};
 
 /// The phases in which a job ends.
 const ENDS: [JobPhase; 6] = [
@@ -158,7 +160,7 @@ impl Round<'_> {
             ChangeSet::new(format!("learning-{}", ulid::Ulid::generate()), why, changes);
         let proposal = Proposal { change_set, author: Author::named(LEARNING_AUTHOR) };
         let (Proposal { change_set, author }, _) =
-            self.runtime.prepare_proposal(proposal).await.map_err(describe_refusal)?;
+            self.runtime.changes().prepare_proposal(proposal).await.map_err(describe_refusal)?;
         let proposed = self.leader.cluster.propose(change_set, author).await;
         proposed.map(drop).map_err(|error| describe_refusal(error.into()))
     }
@@ -169,7 +171,7 @@ impl Round<'_> {
             let Some((model, _)) = champion(self.catalogue(), &definition.learning) else {
                 continue;
             };
-            let state = retraining::read(&checkpoints, &model)?.filter(|it| it.recommended);
+            let state = triggers::read(&checkpoints, &model)?.filter(|it| it.recommended);
             let causes = state.iter().flat_map(|it| &it.records).map(|record| Cause {
                 at: record.at,
                 content_hash: record.content_hash.clone(),

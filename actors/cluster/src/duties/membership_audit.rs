@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
-use crate::membership_audit::{AuditMismatches, DISAGREEMENT_TIME_MAX};
+use crate::membership::audit::{AuditMismatches, DISAGREEMENT_TIME_MAX};
 
 /// Corrects entries of the audit that have differed from the members for too long.
 pub(super) struct CorrectAudit {

@@ -19,8 +19,8 @@ use verdict_monitoring::triggers::{Situation, TriggerState};
 
 use crate::ClusterError;
 use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
-use crate::experiment_results::GatheredRun;
-use crate::retraining::{self, PREFIX};
+use crate::experiments::results::GatheredRun;
+use crate::learning::triggers::{self, PREFIX};
 
 /// The longest time between two rounds. Each asks every member about every model.
 const INTERVAL_MAX: Duration = Duration::from_secs(300);
@@ -54,7 +54,7 @@ impl LeaderDuty for JudgeModels {
         let window = Duration::from_millis(self.runtime.monitor().settings().window_ms);
         let interval = (window / 4).min(INTERVAL_MAX);
         let occasion =
-            (leader.term, rollouts::is_frozen(catalogue), retraining::definitions(catalogue).0);
+            (leader.term, rollouts::is_frozen(catalogue), triggers::definitions(catalogue).0);
         if self.last.as_ref().is_none_or(|(at, last)| at.elapsed() >= interval || *last != occasion)
         {
             self.judge_all(leader, &occasion.2).await?;
@@ -125,7 +125,7 @@ impl JudgeModels {
         let definition = &own.cloned().unwrap_or_default();
         let significant = &self.significant_runs(leader, definition).await?;
         let before: TriggerState =
-            stored.as_deref().map(retraining::parse).transpose()?.unwrap_or_default();
+            stored.as_deref().map(triggers::parse).transpose()?.unwrap_or_default();
         let (mut state, is_frozen) = (before.clone(), rollouts::is_frozen(&log.catalogue()));
         let record = state.update(&Situation { definition, report, significant, is_frozen });
         if state != before {

@@ -10,8 +10,8 @@ use verdict_consensus::rollouts::is_frozen;
 use verdict_consensus::{Catalogue, ClusterStatus, Member, NodeId, PeerStatus, REGIONS_SINCE};
 
 use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
-use crate::members::MemberRequest;
-use crate::observation::{is_up_to_date, policy_of};
+use crate::membership::members::MemberRequest;
+use crate::membership::observation::{is_up_to_date, policy_of};
 
 /// The timeout of the request to the successor. Changes wait meanwhile.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -110,7 +110,7 @@ fn voters(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observation::tests::{peer, status};
+    use crate::membership::observation::tests::{peer, status};
 
     fn successor_in(region: &str, peers: Vec<PeerStatus>) -> Option<NodeId> {
         let (own, others) = voters(&Catalogue::default(), &status(peers), region, |_| None)?;

@@ -5,9 +5,9 @@ use std::time::Duration;
 use verdict_consensus::{Catalogue, ClusterStatus};
 
 use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
-use crate::membership_audit::origin_from_token;
-use crate::observation::{is_up_to_date, tokens};
-use crate::token::StoredToken;
+use crate::membership::audit::origin_from_token;
+use crate::membership::observation::{is_up_to_date, tokens};
+use crate::membership::token::StoredToken;
 
 /// Promotes learners that have caught up. Normally the node that admitted a learner promotes it;
 /// the leader does so if that node is gone.
@@ -58,7 +58,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::observation::tests::{peer, status};
+    use crate::membership::observation::tests::{peer, status};
 
     #[test]
     fn learners_with_a_voter_token_are_promoted_once_they_have_caught_up() {

@@ -7,9 +7,9 @@ use verdict_consensus::{Catalogue, ClusterStatus};
 
 use crate::ClusterError;
 use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
-use crate::membership_audit::origin_from_token;
-use crate::observation::tokens;
-use crate::token::StoredToken;
+use crate::membership::audit::origin_from_token;
+use crate::membership::observation::tokens;
+use crate::membership::token::StoredToken;
 
 /// Removes each member that a new one replaces, once the new one has joined.
 pub(super) struct CompleteReplacements {

@@ -21,11 +21,12 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
-use verdict_actors::{Handle, clock};
+use verdict_actors::Handle;
 use verdict_config::ObjectKind;
 use verdict_config::definition::RolloutDefinition;
 use verdict_consensus::rollouts::{Rollout, begin, is_frozen, read};
 use verdict_consensus::{Catalogue, Log, ROLLOUTS_SINCE};
+use verdict_supervision::clock;
 
 use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
 use crate::rollouts::alerts::{Condition, Conditions, SCOPE};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
-use crate::rotation::SeenStep;
+use crate::membership::rotation::SeenStep;
 
 /// Takes the next step of a rotation that the removal of a voter began.
 pub(super) struct AdvanceRotation {

@@ -19,7 +19,7 @@ impl Duty for RecordMetrics {
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         metrics::record(&agent.cluster);
         // Without this check, a long time without requests would count as an absence.
-        let _ = agent.runtime.is_stale();
+        let _ = agent.runtime.health().is_stale();
         Ok(Next::Period)
     }
 }

@@ -80,7 +80,7 @@ impl RunSuites {
         run: &SuiteRun,
         mut changes: Vec<Change>,
     ) -> Result<(), ClusterError> {
-        let result = self.runtime.run_suite(run.clone()).await?;
+        let result = self.runtime.models().run_suite(run.clone()).await?;
         // The author of a newer suite would take this result for the one that they requested.
         if leader.cluster.log().catalogue().get(&run.suite.id) != Some(&run.suite) {
             return Ok(());

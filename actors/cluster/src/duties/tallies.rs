@@ -18,7 +18,7 @@ impl Duty for CountSamples {
     }
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
-        let is_behind = agent.runtime.advance_tallies().await?;
+        let is_behind = agent.runtime.rollouts().advance_tallies().await?;
         Ok(if is_behind { Next::After(BACKLOG_PAUSE) } else { Next::Period })
     }
 }

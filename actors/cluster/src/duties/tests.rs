@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
-use verdict_actors::supervisor::NodeState;
+use verdict_supervision::supervisor::NodeState;
 
 use super::DUTIES;
 use crate::duty::Agent;
@@ -43,7 +43,7 @@ async fn a_panic_in_any_duty_is_counted_and_restarts_this_duty_alone() {
     let tree = runtime.tree();
     let branch = tree.children.iter().find(|child| child.name == "cluster").unwrap();
     assert_eq!((branch.restarts, branch.children.len()), (0, DUTIES.len()));
-    let details = runtime.readiness().details;
+    let details = runtime.health().readiness().details;
     for (duty, row) in branch.children.iter().zip(DUTIES) {
         let found = (&*duty.name, duty.restarts, duty.last_panic.as_deref(), duty.state);
         assert_eq!(found, (row.name, 1, Some("deliberate"), NodeState::Running));
@@ -53,7 +53,7 @@ async fn a_panic_in_any_duty_is_counted_and_restarts_this_duty_alone() {
         let path = format!("cluster/{} ", row.name);
         assert!(details.iter().any(|detail| detail.starts_with(&path)), "{details:?}");
     }
-    assert!(runtime.readiness().ready, "the node serves nevertheless");
+    assert!(runtime.health().readiness().ready, "the node serves nevertheless");
     leave.cancel();
     assert!(runtime.drain(Duration::from_secs(20)).await);
 }

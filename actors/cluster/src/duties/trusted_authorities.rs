@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use verdict_consensus::{Catalogue, Log};
 
-use crate::certificate_authority::AppliedAuthorities;
 use crate::duty::{Agent, Duty, DutyResult, Next};
+use crate::membership::certificate_authority::AppliedAuthorities;
 
 /// Applies changes of the cluster's certificate authorities on this node.
 pub(super) struct FollowAuthorities {

@@ -3,7 +3,7 @@
 //! The sender of labels steers the next model. The node that receives a request checks the scope,
 //! before it records, forwards or queues any outcome of the request.
 
-use verdict_actors::catalogue::{ObjectFinding, ServingState};
+use verdict_compiler::{ObjectFinding, ServingState};
 use verdict_config::definition::{KeyDefinition, LabelDefinition};
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::{Catalogue, Denied, LEARNING_SINCE, Object};

@@ -6,7 +6,7 @@ use verdict_actors::readiness::Preparation;
 use verdict_consensus::ProofV1;
 use verdict_consensus::peers::Secret;
 
-use crate::certificate_authority::CaRotationState;
+use crate::membership::certificate_authority::CaRotationState;
 use crate::order_format::{DecisionRead, Order};
 use crate::{ClusterError, wire};
 

@@ -4,7 +4,7 @@ use verdict_actors::readiness::Preparation;
 use verdict_consensus::peers::Secret;
 
 use super::{NodeRequest, NodeResponse};
-use crate::certificate_authority::CaRotationState;
+use crate::membership::certificate_authority::CaRotationState;
 
 #[test]
 fn messages_of_an_older_release_are_encoded_unchanged() {

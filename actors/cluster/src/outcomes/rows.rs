@@ -3,16 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use verdict_actors::journal::DecisionId;
 use verdict_actors::outbox::OutboxEntry;
 use verdict_actors::{Handle, NewOutcomeInput};
 use verdict_config::{Code, Fault, Faults};
 use verdict_consensus::{EXPERIMENTS_SINCE, Log};
 use verdict_experiments::event::Event;
 use verdict_experiments::table::Admission;
+use verdict_journal::DecisionId;
 
 use super::{OutcomeReceipt, ReceiptState, record_here};
-use crate::homes::DecisionUnits;
+use crate::experiments::homes::DecisionUnits;
 use crate::{Cluster, ClusterError};
 
 /// Maximum faults in a refusal.
@@ -33,7 +33,11 @@ fn decision_of(outcome: &NewOutcomeInput) -> Option<DecisionId> {
 
 /// Returns the outcomes that a metric or a label reads.
 fn select_read(runtime: &Handle, outcomes: &[NewOutcomeInput]) -> Vec<NewOutcomeInput> {
-    outcomes.iter().filter(|outcome| runtime.reads_outcome(&outcome.metric)).cloned().collect()
+    outcomes
+        .iter()
+        .filter(|outcome| runtime.outcomes().reads_outcome(&outcome.metric))
+        .cloned()
+        .collect()
 }
 
 /// Returns a fault for each outcome whose decision meets a condition.
@@ -127,7 +131,7 @@ impl Cluster {
         let is_unknown = |id: DecisionId| {
             members.get(id.node().into()).is_none() && !log.is_removed(id.node().into())
         };
-        let (code, reason) = match runtime.is_stale() {
+        let (code, reason) = match runtime.health().is_stale() {
             true => (Code::PeerUnreachable, "may have joined while this node had no leader"),
             false => (Code::OutcomeInvalid, "never was a member"),
         };
@@ -142,14 +146,14 @@ impl Cluster {
         outcomes: Vec<NewOutcomeInput>,
     ) -> Result<Vec<OutcomeReceipt>, ClusterError> {
         if let Arrival::Request(Some(flows)) = arrival {
-            runtime.check_outcome_flows(&outcomes, flows).await?;
+            runtime.outcomes().check_outcome_flows(&outcomes, flows).await?;
         }
         let read = select_read(runtime, &outcomes);
         if read.is_empty() {
             return record_here(runtime, None, outcomes).await;
         }
         let may_refuse = arrival != Arrival::Outbox;
-        let absent = runtime.absent_decisions(&read).await?;
+        let absent = runtime.outcomes().absent_decisions(&read).await?;
         let mut found = self.find_units(runtime, absent.clone()).await;
         refuse_elsewhere(&outcomes, &found, may_refuse)?;
         if !found.is_final {
@@ -169,7 +173,7 @@ impl Cluster {
         };
         let belongs_here: Vec<bool> = outcomes.iter().map(belongs_here).collect();
         let ids = outcomes.iter().map(|outcome| outcome.id.clone()).collect();
-        let prepared = runtime.prepare_outcomes(outcomes, found.units).await?;
+        let prepared = runtime.outcomes().prepare_outcomes(outcomes, found.units).await?;
         let mut groups: Vec<Vec<Event>> = prepared.iter().map(|one| one.events.clone()).collect();
         // The exposures may not be delivered yet, and they give their units priority.
         groups.insert(0, prepared.iter().flat_map(|one| &one.decision_events).cloned().collect());
@@ -185,7 +189,8 @@ impl Cluster {
         };
         let (positions, prepared): (Vec<usize>, Vec<_>) =
             prepared.into_iter().enumerate().filter(is_recorded).unzip();
-        for (position, state) in positions.into_iter().zip(runtime.record_prepared(prepared).await?)
+        for (position, state) in
+            positions.into_iter().zip(runtime.outcomes().record_prepared(prepared).await?)
         {
             if ReceiptState::from(state) != ReceiptState::Recorded {
                 receipts[position].state = state.into();
@@ -213,7 +218,7 @@ impl Cluster {
         refuse_uncertain(&outcomes, &found)?;
         let events = |outcome: &NewOutcomeInput| {
             let units = decision_of(outcome).and_then(|id| found.units.get(&id.0));
-            units.map_or_else(Vec::new, |units| runtime.outcome_events(outcome, units))
+            units.map_or_else(Vec::new, |units| runtime.outcomes().outcome_events(outcome, units))
         };
         let mut groups: Vec<Vec<Event>> = outcomes.iter().map(events).collect();
         let admissions = self.check_events(runtime, &found.homes, &groups).await?;

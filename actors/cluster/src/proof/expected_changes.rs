@@ -13,7 +13,7 @@ use verdict_consensus::permissions::{cluster_objects, is_planned};
 use verdict_consensus::{Change, ChangeSet, Denied, Forwarded, MemberCommand, Op};
 
 use super::invalid;
-use crate::member_objects::{
+use crate::membership::member_objects::{
     authority_object, missing_entries, required_entries, start_rotation_change,
 };
 

@@ -12,8 +12,8 @@ use verdict_consensus::{
 
 use super::expected_changes::{CheckedCluster, check_rotation_step, check_time_reset};
 use super::{SignedRequest, invalid};
+use crate::membership::token::{StoredToken, token_object_name};
 use crate::request_ids::{TOKEN_REASON, audit_request_id, member_change_reason, token_request_id};
-use crate::token::{StoredToken, token_object_name};
 
 /// Maximum difference between the clocks of two nodes, in milliseconds.
 const CLOCK_DIFFERENCE_MS_MAX: i64 = 120_000;
@@ -139,7 +139,7 @@ impl SignedRequest {
         let token = single_member_put(set).filter(|(put, _)| *put == name);
         let token = token.and_then(|(_, body)| serde_json::from_slice::<StoredToken>(body).ok());
         let valid_ms = i64::try_from(valid_s.saturating_mul(1_000)).unwrap_or(i64::MAX);
-        let latest = verdict_actors::clock::now()
+        let latest = verdict_supervision::clock::now()
             .0
             .saturating_add(valid_ms)
             .saturating_add(CLOCK_DIFFERENCE_MS_MAX);

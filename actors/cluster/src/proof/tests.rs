@@ -11,8 +11,8 @@ use verdict_consensus::{
 
 use super::*;
 use crate::keys::{KeyEntry, digest};
+use crate::membership::token::{StoredToken, token_object_name};
 use crate::request_ids::{audit_request_id, signed_request_name, token_request_id};
-use crate::token::{StoredToken, token_object_name};
 
 const API_KEY: &str = "an operator's key";
 const LEARNER: u64 = 4;
@@ -34,7 +34,7 @@ fn member(node_id: u64, voter: bool) -> Member {
 fn apply_set(catalogue: &Catalogue, set: ChangeSet) -> Catalogue {
     let change_set = set.normalised().expect("a change set");
     let propose =
-        Propose { change_set, author: Author::named("a"), at: verdict_actors::clock::now() };
+        Propose { change_set, author: Author::named("a"), at: verdict_supervision::clock::now() };
     let index = catalogue.revision() + 1;
     apply(catalogue, &Command::Propose(propose), index, &NoValidation).expect("applied").catalogue
 }
@@ -99,7 +99,7 @@ impl TestLeader {
     }
 
     fn signed(&self, from: u64, nonce: u8, body: &Json) -> Proof {
-        let now = verdict_actors::clock::now();
+        let now = verdict_supervision::clock::now();
         let envelope = RequestEnvelope {
             cluster_id: "c".to_owned(),
             node_id: from,
@@ -241,7 +241,7 @@ fn a_signed_request_permits_one_change_set() {
     let propose = Propose {
         change_set: again.normalised().unwrap(),
         author: Author::named("ann"),
-        at: verdict_actors::clock::now(),
+        at: verdict_supervision::clock::now(),
     };
     let applied = apply(&leader.catalogue, &Command::Propose(propose), 9, &NoValidation);
     assert_eq!(applied.map(|_| ()).unwrap_err().code(), Code::RequestIdConflict);
@@ -250,7 +250,7 @@ fn a_signed_request_permits_one_change_set() {
 fn token(expires_in_s: i64) -> StoredToken {
     StoredToken {
         secret_sha256: "0".repeat(64),
-        expires: TimestampMs(verdict_actors::clock::now().0 + expires_in_s * 1_000),
+        expires: TimestampMs(verdict_supervision::clock::now().0 + expires_in_s * 1_000),
         voter: false,
         used_by: None,
         replaces: None,

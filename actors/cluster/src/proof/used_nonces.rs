@@ -30,7 +30,7 @@ impl UsedNonces {
         nonce: [u8; 16],
         content: ContentHash,
     ) -> Result<(), Denied> {
-        let now = verdict_actors::clock::now().0;
+        let now = verdict_supervision::clock::now().0;
         let mut used = self.0.lock();
         used.retain(|_, (until, _)| *until > now);
         let key = (key.to_owned(), nonce);

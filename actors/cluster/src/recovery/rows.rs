@@ -11,7 +11,7 @@ use verdict_experiments::coverage::LossKind;
 use verdict_experiments::event::SHARDS;
 use verdict_experiments::history::History;
 
-use crate::experiment_checkpoint::{RunCheckpoint, Stage, keeps_rows, name_of};
+use crate::experiments::checkpoint::{RunCheckpoint, Stage, keeps_rows, name_of};
 
 /// The rows that a new cluster has of the old one.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::{OptionFuture, join};
+use verdict_actors::Handle;
 use verdict_actors::placement::{Placement, Progress, ReadinessQuorum, regions_of_flow};
-use verdict_actors::rollouts::OverlayStatus;
 use verdict_actors::suites::{SuiteGate, gate};
-use verdict_actors::{Handle, clock};
+use verdict_compiler::rollouts::health::OverlayStatus;
 use verdict_config::definition::{
     RolloutDefinition, RolloutGuardrail, RolloutMode, RolloutPhase, RolloutState, allows_region,
 };
@@ -16,9 +16,10 @@ use verdict_consensus::rollouts::{Rollout, changed_base, read_automation};
 use verdict_consensus::{Catalogue, Log};
 use verdict_rollouts::evidence::{Check, Evidence, ExperimentEvidence, Limits};
 use verdict_rollouts::{StepVerdict, Wait, WaitKind, step};
+use verdict_supervision::clock;
 
 use crate::Cluster;
-use crate::evidence::NodeReport;
+use crate::rollouts::evidence::NodeReport;
 
 /// The time after which a node without a response counts as silent.
 pub(crate) const REPORT_TIMEOUT: Duration = Duration::from_secs(3);

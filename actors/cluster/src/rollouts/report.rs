@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use verdict_actors::{Handle, clock};
+use verdict_actors::Handle;
 use verdict_api::{
     RolloutEvent, RolloutHistory, RolloutList, RolloutNode, RolloutReport, RolloutSummary,
     ShadowComparison,
@@ -13,6 +13,7 @@ use verdict_consensus::rollouts::{Rollout, is_frozen, read, read_all, read_autom
 use verdict_consensus::{Catalogue, HistoryEntry, HistoryQuery};
 use verdict_rollouts::evidence::Counts;
 use verdict_rollouts::{Wait, WaitKind, findings};
+use verdict_supervision::clock;
 
 use super::facts::{LiveRun, Reports};
 use super::{alerts, compute};

@@ -52,7 +52,7 @@ impl Duty for ReportTrips {
     const PERIOD: Duration = Duration::from_secs(5);
 
     fn new(agent: &Agent) -> Self {
-        Self { trips: agent.runtime.watch_trips(), reported: 0 }
+        Self { trips: agent.runtime.rollouts().watch_trips(), reported: 0 }
     }
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {

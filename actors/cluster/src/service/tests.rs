@@ -10,8 +10,8 @@ use verdict_consensus::{CLUSTER_VERSION, ProofV1};
 
 use super::*;
 use crate::blobs::BlobResponse;
-use crate::certificate_authority::{CaRotationState, CertificateResponse};
 use crate::erasures::ErasureResponse;
+use crate::membership::certificate_authority::{CaRotationState, CertificateResponse};
 use crate::order_format::{DecisionRead, Order};
 use crate::outcomes::{OutcomeReceipt, ReceiptState};
 use crate::test_node::start_node;

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use sha2::{Digest, Sha256};
-use verdict_neural::Store;
+use verdict_training::Store;
 
 use crate::frames::{VERSION, invalid};
 use crate::order::Order;
@@ -40,7 +40,7 @@ impl Checkpoints {
             io::Error::other(format!("{} cannot be created: {error}", folder.display()))
         })?;
         drop(fs::remove_file(folder.join(PARTIAL)));
-        let champion = verdict_neural::content_hash(&order.champion);
+        let champion = verdict_engines::content_hash(&order.champion);
         let inputs = (VERSION, &order.task, champion, &order.set.manifest.content_hash);
         Ok(Self {
             job_folder: order.folder.clone(),

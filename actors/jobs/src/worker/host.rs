@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use verdict_neural::{Progress, Store, TrainHost};
+use verdict_training::{Progress, Store, TrainHost};
 
 use super::checkpoints::Checkpoints;
 use super::confinement::exit_exhausted;

@@ -2,10 +2,11 @@
 
 use verdict_config::Code;
 use verdict_config::definition::{LearningMethod, LearningReport};
+use verdict_engines::ModelFiles;
 use verdict_jobs::{JobError, Output};
 use verdict_learning::Task;
 use verdict_learning::set::TrainingSet;
-use verdict_neural::{ModelFiles, Progress, Store, TrainHost};
+use verdict_training::{Progress, Store, TrainHost};
 
 /// A text of every row, which no file and no error may contain.
 pub const PRIVATE: &str = "private-cell";

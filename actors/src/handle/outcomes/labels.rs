@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 
 use verdict_config::Code;
 use verdict_experiments::event::TextHash;
+use verdict_journal::DecisionId;
 
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
-use crate::filling::Plan;
-use crate::journal::DecisionId;
-use crate::window_labels::{TimedOutcome, label_events, stored_outcomes};
+use crate::windows::filling::Plan;
+use crate::windows::labels::{TimedOutcome, label_events, stored_outcomes};
 
 /// New outcomes that may change a label, by decision and in the order of their request.
 pub(super) type NewOutcomes = BTreeMap<DecisionId, Vec<TimedOutcome>>;

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 
 use verdict_config::{Code, Fault, Faults, TimestampMs};
 use verdict_experiments::event::{Event, EventKind, OutcomeEvent, OutcomeValue, TextHash, UnitId};
+use verdict_journal::{DecisionId, KnownOutcome, NewOutcome, OutcomeState};
 
-use super::{Handle, NewOutcomeInput, OUTCOMES_MAX, check_outcome, labels, too_many_outcomes};
+use super::{NewOutcomeInput, OUTCOMES_MAX, check_outcome, labels, too_many_outcomes};
 use crate::error::RuntimeError;
-use crate::journal::{DecisionId, KnownOutcome, NewOutcome, OutcomeState};
-use crate::window_labels::TimedOutcome;
+use crate::handle::parts::Outcomes;
+use crate::windows::labels::TimedOutcome;
 
-/// A valid outcome that is ready for [`Handle::record_prepared`].
+/// A valid outcome that is ready for [`crate::Outcomes::record_prepared`].
 #[derive(Debug, Clone)]
 pub struct PreparedOutcome {
     /// The state by the present content of the journal.
@@ -26,18 +27,18 @@ pub struct PreparedOutcome {
     timed: Option<TimedOutcome>,
 }
 
-impl Handle {
+impl Outcomes<'_> {
     /// Returns whether a metric or a label reads the outcomes with this `metric`.
     #[must_use]
-    pub fn reads_outcome(&self, name: &str) -> bool {
-        self.serving().experiments.outcome_names.contains(name)
+    pub fn reads_outcome(self, name: &str) -> bool {
+        self.handle.serving().experiments.outcome_names.contains(name)
     }
 
     /// Returns the events of an outcome that is received now, for the given units.
     #[must_use]
-    pub fn outcome_events(&self, input: &NewOutcomeInput, units: &[UnitId]) -> Vec<Event> {
+    pub fn outcome_events(self, input: &NewOutcomeInput, units: &[UnitId]) -> Vec<Event> {
         let units = if self.reads_outcome(&input.metric) { units } else { &[] };
-        events_of(input, units, crate::clock::now())
+        events_of(input, units, verdict_supervision::clock::now())
     }
 
     /// Returns the decisions that outcomes name and this node's journal lacks, ascending.
@@ -45,21 +46,22 @@ impl Handle {
     /// # Errors
     /// An error of the journal.
     pub async fn absent_decisions(
-        &self,
+        self,
         outcomes: &[NewOutcomeInput],
     ) -> Result<Vec<u128>, RuntimeError> {
         let mut ids: Vec<DecisionId> =
             outcomes.iter().filter_map(NewOutcomeInput::decision).collect();
         ids.sort_unstable();
         ids.dedup();
-        self.blocking("outcomes", move |core| {
-            let mut absent = Vec::new();
-            for id in ids {
-                absent.extend((!core.recording.journal.contains(id)?).then_some(id.0));
-            }
-            Ok(absent)
-        })
-        .await
+        self.handle
+            .blocking("outcomes", move |core| {
+                let mut absent = Vec::new();
+                for id in ids {
+                    absent.extend((!core.recording.journal.contains(id)?).then_some(id.0));
+                }
+                Ok(absent)
+            })
+            .await
     }
 
     /// Checks the format of outcomes and computes their events. `found` has the units of decisions
@@ -69,34 +71,36 @@ impl Handle {
     /// `OutcomeInvalid` with every fault, or an error of the journal. A decision of this node must
     /// be in the journal or in `found`; the caller checks those of other nodes.
     pub async fn prepare_outcomes(
-        &self,
+        self,
         outcomes: Vec<NewOutcomeInput>,
         found: BTreeMap<u128, Vec<UnitId>>,
     ) -> Result<Vec<PreparedOutcome>, RuntimeError> {
-        let _admitted = self.admit()?;
+        let _admitted = self.handle.admit()?;
         if outcomes.len() > OUTCOMES_MAX {
             return Err(too_many_outcomes());
         }
-        let handle = self.clone();
-        self.blocking("outcomes", move |_| {
-            let (mut prepared, mut faults) = (Vec::with_capacity(outcomes.len()), Faults::new());
-            for (position, input) in outcomes.iter().enumerate() {
-                match handle.prepare_outcome(input, &found) {
-                    Ok(outcome) => prepared.push(outcome),
-                    Err(RuntimeError::OutcomeInvalid(own)) => {
-                        let place = format!("outcomes[{position}]");
-                        faults.extend(own.into_iter().map(|fault| fault.under(&place)));
+        let handle = self.handle.clone();
+        self.handle
+            .blocking("outcomes", move |_| {
+                let (mut prepared, mut faults) =
+                    (Vec::with_capacity(outcomes.len()), Faults::new());
+                for (position, input) in outcomes.iter().enumerate() {
+                    match handle.outcomes().prepare_outcome(input, &found) {
+                        Ok(outcome) => prepared.push(outcome),
+                        Err(RuntimeError::OutcomeInvalid(own)) => {
+                            let place = format!("outcomes[{position}]");
+                            faults.extend(own.into_iter().map(|fault| fault.under(&place)));
+                        }
+                        Err(error) => return Err(error),
                     }
-                    Err(error) => return Err(error),
                 }
-            }
-            if !faults.is_empty() {
-                return Err(RuntimeError::OutcomeInvalid(faults));
-            }
-            mark_repeats(&mut prepared);
-            Ok(prepared)
-        })
-        .await
+                if !faults.is_empty() {
+                    return Err(RuntimeError::OutcomeInvalid(faults));
+                }
+                mark_repeats(&mut prepared);
+                Ok(prepared)
+            })
+            .await
     }
 
     /// Writes prepared outcomes with their events, and returns when they are durable.
@@ -104,16 +108,18 @@ impl Handle {
     /// # Errors
     /// An error of the journal.
     pub async fn record_prepared(
-        &self,
+        self,
         outcomes: Vec<PreparedOutcome>,
     ) -> Result<Vec<OutcomeState>, RuntimeError> {
-        let _admitted = self.admit()?;
+        let _admitted = self.handle.admit()?;
         let new = outcomes.iter().filter(|one| one.state == OutcomeState::Recorded);
         let (filling, timed) = (&self.core.filling, new.filter_map(|one| one.timed));
         let plan_version = filling.plan_version();
         let counted = labels::select_counted(&filling.plan(), timed);
         if !counted.is_empty() {
-            self.blocking("outcomes", move |core| labels::count_labels(core, counted)).await?;
+            self.handle
+                .blocking("outcomes", move |core| labels::count_labels(core, counted))
+                .await?;
         }
         let outcomes =
             outcomes.into_iter().map(|one| NewOutcome { events: one.events, ..one.outcome });
@@ -123,13 +129,13 @@ impl Handle {
                 core.filling.refill_labels();
                 Ok(())
             };
-            self.blocking("outcomes", refill).await?;
+            self.handle.blocking("outcomes", refill).await?;
         }
         Ok(states?)
     }
 
     fn prepare_outcome(
-        &self,
+        self,
         input: &NewOutcomeInput,
         found: &BTreeMap<u128, Vec<UnitId>>,
     ) -> Result<PreparedOutcome, RuntimeError> {
@@ -155,12 +161,20 @@ impl Handle {
                 Some(units) => (units.clone(), Vec::new()),
                 None => self.read_units(id).or_else(|error| skip_corrupted(id, error))?,
             },
-            None => (input.unit.iter().filter_map(|unit| self.unit_id(unit)).collect(), Vec::new()),
+            None => (
+                input
+                    .unit
+                    .iter()
+                    .filter_map(|unit| self.handle.experiments().unit_id(unit))
+                    .collect(),
+                Vec::new(),
+            ),
         };
         let (state, events) = match journal.known_outcome(&outcome)? {
-            KnownOutcome::Absent => {
-                (OutcomeState::Recorded, events_of(input, &units, crate::clock::now()))
-            }
+            KnownOutcome::Absent => (
+                OutcomeState::Recorded,
+                events_of(input, &units, verdict_supervision::clock::now()),
+            ),
             KnownOutcome::Other => (OutcomeState::Conflict, Vec::new()),
             KnownOutcome::Same(events) => (OutcomeState::Repeated, events),
             KnownOutcome::WithoutEvents(received) => {
@@ -168,18 +182,19 @@ impl Handle {
                 (OutcomeState::Repeated, events_of(input, &units, received))
             }
         };
-        let timed = timed_outcome(input, crate::clock::now());
+        let timed = timed_outcome(input, verdict_supervision::clock::now());
         Ok(PreparedOutcome { state, events, decision_events, outcome, timed })
     }
 
     /// Returns the units that a decision exposed and its own unit, and the decision's events.
-    fn read_units(&self, id: DecisionId) -> Result<(Vec<UnitId>, Vec<Event>), RuntimeError> {
+    fn read_units(self, id: DecisionId) -> Result<(Vec<UnitId>, Vec<Event>), RuntimeError> {
         let recording = &self.core.recording;
         let Some(stored) = recording.journal.get(id)?.filter(|stored| !stored.test) else {
             return Ok(Default::default());
         };
         let mut units: Vec<UnitId> = stored.events.iter().map(|event| event.unit).collect();
-        let own = recording.unit_of(&stored)?.and_then(|unit| self.unit_id(&unit));
+        let own =
+            recording.unit_of(&stored)?.and_then(|unit| self.handle.experiments().unit_id(&unit));
         units.extend(
             own.filter(|own| !units.contains(own) && !recording.journal.is_erased(*own, stored.at)),
         );

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use verdict_compiler::ObjectFinding;
 use verdict_config::definition::{ExperimentDefinition, ExperimentState};
 use verdict_config::{ObjectId, ObjectKind, ObjectName};
 
-use crate::catalogue::ObjectFinding;
 use crate::placement::{Placement, is_within};
 use crate::serving::ServingState;
 

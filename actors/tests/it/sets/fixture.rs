@@ -104,7 +104,7 @@ pub fn review(decision: &str, value: &str) -> NewOutcomeInput {
 }
 
 pub async fn report(handle: &Handle, outcome: NewOutcomeInput) {
-    handle.record_outcomes(vec![outcome]).await.unwrap();
+    handle.outcomes().record_outcomes(vec![outcome]).await.unwrap();
 }
 
 /// Makes a decision that a review finds fine.

@@ -37,7 +37,7 @@ async fn pages_and_segments_lose_and_repeat_no_decision() {
         let input = json!({"card": "a", "amount": amount, "note": "x".repeat(8_000)});
         decide(&node.handle, "shop", request(input)).await.unwrap();
     }
-    assert!(node.handle.status().journal.segments > 1);
+    assert!(node.handle.health().status().journal.segments > 1);
     let mut query = plan(&node.handle, json!({"gates": {"slices": ["note"]}})).await.unwrap();
     let set = gather(&node.handle, &query).await;
     assert_eq!((set.rows.len(), left_out(&set)), (400, json!({})));
@@ -46,8 +46,8 @@ async fn pages_and_segments_lose_and_repeat_no_decision() {
     assert!(newest.rows == set.rows[250..]);
     assert_eq!(left_out(&newest), json!({"beyond_rows_max": 250}));
     let folder = node.folder.path().join("job");
-    node.handle.store_set(&folder, set.clone().into(), u64::MAX).await.unwrap();
-    assert!(node.handle.load_set(&folder).await.unwrap() == Some(set));
+    node.handle.learning().store_set(&folder, set.clone().into(), u64::MAX).await.unwrap();
+    assert!(node.handle.learning().load_set(&folder).await.unwrap() == Some(set));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -64,7 +64,7 @@ async fn tables_add_columns_and_old_rows() {
         table("history", json!(["card", "amount", "truth"]), rows)
     };
     publish(handle, [shops("north"), history("bad")]).await;
-    handle.erase_unit("gone").await.unwrap();
+    handle.outcomes().erase_unit("gone").await.unwrap();
     pay_labelled(handle, json!({"card": "a", "shop": "s"})).await;
     pay_labelled(handle, json!({"card": "b", "shop": "unlisted", "amount": 2})).await;
     let files = json!([{"table": "shops", "key": "shop"}, {"table": "history", "label": "truth"}]);

@@ -79,9 +79,9 @@ async fn an_erasure_ends_a_stored_set_and_is_absent_from_the_next() {
     assert_eq!((column(&next, 0), left_out(&next)), (json!([3]), json!({"erased": 2})));
     trainer.handle.drain(TIMEOUT).await;
     let trainer = restart(trainer).await;
-    let erased = trainer.handle.erased_since(query.as_of);
+    let erased = trainer.handle.learning().erased_since(query.as_of);
     assert_eq!(erased.iter().map(|entry| Some(entry.0)).collect::<Vec<_>>(), [set.rows[0].unit]);
-    assert_eq!(trainer.handle.erased_since(boundary().await), []);
+    assert_eq!(trainer.handle.learning().erased_since(boundary().await), []);
 }
 
 fn copy_of(folder: &std::path::Path) -> std::path::PathBuf {
@@ -97,17 +97,17 @@ async fn a_file_is_bounded_and_never_read_in_part() {
     pay_labelled(&node.handle, json!({"card": "a", "amount": 1})).await;
     let set = Arc::new(build(&node.handle, json!({})).await);
     let (folder, handle) = (node.folder.path().join("job"), &node.handle);
-    assert_eq!(handle.load_set(&folder).await.unwrap(), None);
-    let error = handle.store_set(&folder, Arc::clone(&set), 100).await.unwrap_err();
+    assert_eq!(handle.learning().load_set(&folder).await.unwrap(), None);
+    let error = handle.learning().store_set(&folder, Arc::clone(&set), 100).await.unwrap_err();
     assert_eq!((error.code, folder.join("set").exists()), (Code::JobLimit, false));
-    handle.store_set(&folder, set, 1 << 20).await.unwrap();
+    handle.learning().store_set(&folder, set, 1 << 20).await.unwrap();
     let whole = std::fs::read(folder.join("set")).unwrap();
     for position in (0..whole.len()).step_by(7) {
         let mut flipped = whole.clone();
         flipped[position] ^= 0x80;
         for bytes in [&whole[..position], &flipped[..]] {
             std::fs::write(folder.join("set"), bytes).unwrap();
-            assert_eq!(handle.load_set(&folder).await.unwrap(), None);
+            assert_eq!(handle.learning().load_set(&folder).await.unwrap(), None);
         }
     }
 }

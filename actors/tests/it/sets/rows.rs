@@ -2,9 +2,9 @@
 
 use serde_json::json;
 use verdict_actors::NewOutcomeInput;
-use verdict_actors::journal::{OutcomeState, Place};
 use verdict_config::{Code, ObjectKind};
 use verdict_decisions::DecideRequest;
+use verdict_journal::{OutcomeState, Place};
 
 use super::fixture::*;
 use crate::models::model;
@@ -25,7 +25,7 @@ async fn a_query_gives_the_same_rows_whatever_happens_later() {
     assert_eq!((column(&set, 0), labels(&set)), (json!([10, null]), vec!["good", "bad"]));
     assert_eq!(left_out(&set), json!({"unlabelled": 1}));
     assert_eq!(json!(set.manifest.labels), json!({"bad": 1, "good": 1}));
-    assert_eq!(set.rows[0].unit, handle.unit_hash("a"));
+    assert_eq!(set.rows[0].unit, handle.learning().unit_hash("a"));
 
     report(handle, review(&first, "fraud")).await;
     report(handle, review(&late, "fine")).await;
@@ -92,7 +92,8 @@ async fn a_quarantine_takes_out_the_labels_of_a_sender() {
     publish(handle, [label("0s", "negative")]).await;
     let first = review(&pay(handle, json!({"card": "a", "amount": 1})).await, "fraud");
     report(handle, sent(first.clone(), "desk", Some("calls"))).await;
-    let again = handle.record_outcomes(vec![sent(first, "rotated", None)]).await.unwrap();
+    let again =
+        handle.outcomes().record_outcomes(vec![sent(first, "rotated", None)]).await.unwrap();
     assert_eq!(again, [OutcomeState::Repeated]);
     let since = boundary().await;
     let second = pay(handle, json!({"card": "b", "amount": 2})).await;
@@ -103,8 +104,13 @@ async fn a_quarantine_takes_out_the_labels_of_a_sender() {
     let of_unit =
         NewOutcomeInput { decision_id: None, unit: Some("c".into()), ..review("", "fraud") };
     report(&other.handle, sent(of_unit, "desk", Some("bank"))).await;
-    let page = other.handle.unit_outcomes(Place(0), handle.label_outcome_names()).await.unwrap();
-    handle.copy_outcomes(page).await.unwrap();
+    let page = other
+        .handle
+        .rollouts()
+        .unit_outcomes(Place(0), handle.rollouts().label_outcome_names())
+        .await
+        .unwrap();
+    handle.rollouts().copy_outcomes(page).await.unwrap();
 
     let flow_without_model = flow(json!({"models": {}}));
     publish(handle, [flow_without_model]).await;

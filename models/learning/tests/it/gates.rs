@@ -2,8 +2,8 @@
 
 use serde_json::json;
 use verdict_config::model::{ColumnKind, ModelColumn, ModelValue};
+use verdict_engines::Model;
 use verdict_learning::set::{SetRow, TrainingSet};
-use verdict_neural::Model;
 use verdict_stats::metrics::brier_binary;
 
 use crate::payments::*;

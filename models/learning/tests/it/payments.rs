@@ -5,9 +5,9 @@ use std::sync::LazyLock;
 use serde_json::json;
 use verdict_config::definition::GateResult;
 use verdict_config::model::{ColumnKind, ModelColumn, ModelValue};
+use verdict_engines::{Dataset, Model};
 use verdict_learning::set::{SetRow, TrainingSet};
 use verdict_learning::{Learned, Task};
-use verdict_neural::{Dataset, Model};
 use verdict_stats::random::SeededRandom;
 
 use crate::stream::{first_champion, set_row, task, training_set};

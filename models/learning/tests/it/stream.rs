@@ -4,10 +4,11 @@ use serde_json::json;
 use verdict_config::TimestampMs;
 use verdict_config::definition::{LearningDefinition, LearningMethod, MethodOptions};
 use verdict_config::model::{ModelColumn, ModelRow};
+use verdict_engines::{Dataset, Model};
 use verdict_learning::set::{SetRow, TrainingSet};
 use verdict_learning::{Learned, LearningError, Task, learn};
-use verdict_neural::{
-    Dataset, LabelledRows, Model, Network, Retraining, TrainHost, TrainOptions, retrain, train,
+use verdict_training::{
+    LabelledRows, Network, Retraining, TrainHost, TrainOptions, retrain, train,
 };
 
 /// 2026-01-01T00:00:00Z.

@@ -5,8 +5,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use tokio::time::Instant;
-use verdict_actors::clock::system_now;
 use verdict_config::TimestampMs;
+use verdict_supervision::clock::system_now;
 
 use super::{CONVERGE_TIMEOUT, FaultRunner};
 use crate::chaos::cluster::POLL_INTERVAL;

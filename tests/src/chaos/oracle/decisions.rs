@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use serde_json::Value as Json;
-use verdict_actors::catalogue::{CatalogueObjects, CompileOptions, compile};
 use verdict_actors::serving::ServingState;
+use verdict_compiler::{CatalogueObjects, CompileOptions, compile};
 use verdict_config::{TimestampMs, Value};
 use verdict_decisions::{BeginOptions, DecideRequest};
 use verdict_rules::{RuleLimits, Scratch};

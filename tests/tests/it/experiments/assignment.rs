@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
-use verdict_actors::catalogue::{CatalogueObjects, CompileOptions, check_catalogue, compile};
 use verdict_actors::{DecideOptions, Proposal, Runtime, RuntimeOptions};
+use verdict_compiler::{CatalogueObjects, CompileOptions, check_catalogue, compile};
 use verdict_consensus::{Author, Catalogue, Change, ChangeSet, MemoryLog};
 use verdict_decisions::{DecideRequest, ExplainOptions};
 use verdict_rules::RuleLimits;
@@ -159,12 +159,12 @@ fn a_change_compiles_to_the_same_state_as_a_restart_and_keeps_what_it_can() {
 async fn windows_count_all_arms_and_records_outlive_their_experiment() {
     let folder = tempfile::tempdir().unwrap();
     let start = async || {
-        let log = MemoryLog::new(Catalogue::default(), verdict_actors::clock::now);
+        let log = MemoryLog::new(Catalogue::default(), verdict_supervision::clock::now);
         Runtime::start(RuntimeOptions::new(folder.path(), Arc::new(log))).await.unwrap().0
     };
     let handle = start().await;
     let change_set = ChangeSet::new("first", "a test", changes_of(&catalogue()));
-    handle.propose(Proposal { change_set, author: Author::named("test") }).await.unwrap();
+    handle.changes().propose(Proposal { change_set, author: Author::named("test") }).await.unwrap();
     let (mut explanations, mut cases) = (Vec::new(), BTreeSet::new());
     for number in 0..20 {
         let input = json!({ "card": format!("card-{number}"), "shop": "s", "amount": 5 });
@@ -177,7 +177,8 @@ async fn windows_count_all_arms_and_records_outlive_their_experiment() {
         assert_eq!(decision["outcome"] == "review", is_new && number >= 10, "{decision}");
         cases.insert((is_new, number >= 10));
         let id = response.decision_id;
-        explanations.push((handle.explain(&id, ExplainOptions::default()).await.unwrap(), id));
+        explanations
+            .push((handle.records().explain(&id, ExplainOptions::default()).await.unwrap(), id));
     }
     assert_eq!(cases.len(), 4);
     handle.drain(TIMEOUT).await;
@@ -185,8 +186,11 @@ async fn windows_count_all_arms_and_records_outlive_their_experiment() {
     // The new log has neither objects nor history.
     let handle = start().await;
     for (explanation, id) in explanations {
-        assert_eq!(handle.explain(&id, ExplainOptions::default()).await.unwrap(), explanation);
-        assert_eq!(handle.replay(&id, false).await.unwrap().replayed.differences, []);
+        assert_eq!(
+            handle.records().explain(&id, ExplainOptions::default()).await.unwrap(),
+            explanation
+        );
+        assert_eq!(handle.records().replay(&id, false).await.unwrap().replayed.differences, []);
     }
     handle.drain(TIMEOUT).await;
 }

@@ -38,7 +38,7 @@ fn a_challenger_of_the_demo_s_model_is_tested_shipped_and_withdrawn() {
     let cluster = &operator.cluster;
     let demo = concat!(env!("CARGO_MANIFEST_DIR"), "/../node/demo/models/message-fraud");
     std::fs::create_dir(operator.path("next")).unwrap();
-    for (path, mut bytes) in verdict_node::catalogue_dir::read_dir(demo.as_ref()).unwrap() {
+    for (path, mut bytes) in verdict_cli::catalogue_dir::read_dir(demo.as_ref()).unwrap() {
         // One more byte gives the folder another hash.
         bytes.extend((path == "model.json").then_some(b' '));
         std::fs::write(operator.path("next").join(path), bytes).unwrap();

@@ -115,7 +115,7 @@ fn reject_wrong_outcomes(cluster: &Cluster) {
     let mut future = by_unit("wrong", "card-1", "converted", 1);
     future["at"] = "2999-01-01T00:00:00Z".into();
     let unknown = |node| {
-        let id = verdict_actors::journal::DecisionId::new(verdict_actors::clock::now(), node, 1);
+        let id = verdict_journal::DecisionId::new(verdict_supervision::clock::now(), node, 1);
         converted("wrong", &id.to_string().into())
     };
     for (outcome, member) in [

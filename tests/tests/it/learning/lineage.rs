@@ -94,7 +94,7 @@ fn the_policy_refuses_a_version_without_a_current_validation_but_no_rollback() {
         send(&cluster, 0, "/v1/validations", json!({ "model": "good", "until": until }))
     };
     assert_refused(&validate("2020-01-01T00:00:00Z"), "VD0507", "future");
-    let soon = || TimestampMs(verdict_actors::clock::now().0 + 500).to_string();
+    let soon = || TimestampMs(verdict_supervision::clock::now().0 + 500).to_string();
     eventually(|| validate(&soon()).status, |status| *status == 200);
     eventually(version, |version| version["overdue"] == true);
     assert_refused(&activate("good"), "VD0511", "ended at");

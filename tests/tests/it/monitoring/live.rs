@@ -178,7 +178,8 @@ fn arms_have_their_own_measures_and_embeddings_drift() {
     assert_eq!(arms["limit/strict"]["outcomes"], json!({ "review": strict }));
     assert_eq!(arms["limit/control"]["outcomes"], json!({ "approve": 60 - strict }));
 
-    let encoders = concat!(env!("CARGO_MANIFEST_DIR"), "/../models/neural/tests/fixtures/encoders");
+    let encoders =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../models/training/tests/fixtures/encoders");
     run(&cluster, &["model", "push", &format!("{encoders}/bert_embedding"), "--name", "text"]);
     let embed = |words: &str| {
         let rows: Json = (0..150).map(|at| json!({ "text": format!("{words} {at}") })).collect();

@@ -4,13 +4,13 @@ use std::ops::Range;
 
 use serde::Serialize;
 use serde_json::{Value as Json, json};
-use verdict_actors::journal::DecisionId;
 use verdict_cluster::wire;
 use verdict_config::Code;
 use verdict_config::definition::ExperimentDefinition;
 use verdict_consensus::PeerChannel;
 use verdict_harness::http::{ApiRequest, ApiResponse};
 use verdict_harness::story::payments::{EXAMPLE, Payment, champion_commands};
+use verdict_journal::DecisionId;
 
 use super::support::{Layout, Place, Regions};
 use crate::attacks::Attacker;

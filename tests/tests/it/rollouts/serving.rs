@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
-use verdict_actors::journal::{Journal, JournalOptions, RolloutSample};
 use verdict_config::flags::murmur3;
+use verdict_journal::{Journal, JournalOptions, RolloutSample};
 
 use crate::cluster::harness::Cluster;
 use crate::experiments::support::{change, put, revision_of, send};
@@ -93,7 +93,7 @@ fn assert_replays(cluster: &Cluster, decision: &Json) {
 fn samples<const N: usize>(cluster: &Cluster, of: [&Json; N]) -> [Option<RolloutSample>; N] {
     cluster.signal(0, "-KILL");
     let folder = cluster.nodes[0].dir.join("data/journal");
-    let clock = Arc::new(verdict_actors::clock::now);
+    let clock = Arc::new(verdict_supervision::clock::now);
     let (journal, _) = Journal::open(&folder, JournalOptions::default(), 1, clock).unwrap();
     of.map(|decision| {
         let id = decision["decision_id"].as_str().unwrap().parse().unwrap();

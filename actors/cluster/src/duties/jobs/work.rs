@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::time::Instant;
-use verdict_actors::blobs::Files;
+use verdict_blobs::Files;
 use verdict_config::Code;
 use verdict_config::definition::{JobPhase, JobResult, LearningJob, Lineage, SetQuery};
 use verdict_config::model::ModelManifest;
@@ -14,10 +14,11 @@ use verdict_jobs::{Event, JobError, JobProcess, Limits, Order, Output};
 use verdict_learning::Task;
 use verdict_learning::set::TrainingSet;
 
+use crate::ClusterError;
 use crate::duty::Agent;
-use crate::job_board::{JobBoard, JobOutcome};
-use crate::lineage::units::{UNITS_FILE, Units};
-use crate::{ClusterError, sets};
+use crate::learning::job_board::{JobBoard, JobOutcome};
+use crate::learning::lineage::units::{UNITS_FILE, Units};
+use crate::learning::sets;
 
 /// The most starts of the process in one attempt.
 const STARTS_MAX: u32 = 5;
@@ -157,7 +158,7 @@ impl Attempt<'_> {
     ) -> &'static str {
         let (as_of, mut checked) = (set.manifest.query.as_of, 0);
         loop {
-            let erased = self.agent.runtime.erased_since(as_of);
+            let erased = self.agent.runtime.learning().erased_since(as_of);
             if erased.iter().any(|(unit, at)| *at >= as_of && units.rows_of(*unit) > 0) {
                 return "a unit of the set was erased";
             }
@@ -172,7 +173,7 @@ impl Attempt<'_> {
 
     /// Runs the process, and starts it again if something else kills it.
     async fn train(&self, set: &TrainingSet) -> Result<Output, ClusterError> {
-        let champion = self.agent.runtime.model_files(self.job.parent.clone()).await?;
+        let champion = self.agent.runtime.models().model_files(self.job.parent.clone()).await?;
         let mut starts = 0;
         loop {
             starts += 1;
@@ -245,7 +246,7 @@ impl Attempt<'_> {
         if let Some(mut files) = model {
             self.board.stage("storing the challenger");
             files.insert(UNITS_FILE.to_owned(), units.to_bytes());
-            content_hash = Some(self.agent.runtime.stage_model(files).await?.content_hash);
+            content_hash = Some(self.agent.runtime.models().stage_model(files).await?.content_hash);
         }
         let (manifest, program) = (set.manifest.clone(), env!("CARGO_PKG_VERSION").to_owned());
         let result = JobResult { manifest, method, program, report, suspicions, content_hash };

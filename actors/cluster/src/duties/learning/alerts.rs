@@ -1,10 +1,10 @@
 //! Alerts for jobs that need a person, and for overdue validations.
 
-use verdict_actors::clock;
 use verdict_alerts::{Alert, AlertSeverity};
 use verdict_config::ObjectKind;
 use verdict_config::definition::{JobPhase, LearningJob, ValidationEntry};
 use verdict_consensus::learning::model_with_hash;
+use verdict_supervision::clock;
 
 use super::nodes::{NO_NODE, NO_NODE_IN_REGIONS};
 use super::{ControlJobs, Round};

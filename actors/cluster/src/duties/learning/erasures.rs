@@ -9,7 +9,7 @@ use verdict_consensus::learning::{model_with_hash, put, read_lineages};
 
 use super::Round;
 use crate::ClusterError;
-use crate::lineage::units::Units;
+use crate::learning::lineage::units::Units;
 use crate::rollouts::compute;
 
 /// The state of the last complete count.
@@ -30,14 +30,16 @@ impl Count {
         let state = |erased: &[(u128, TimestampMs)]| {
             Some((erased.len(), erased.iter().map(|(_, at)| *at).max(), changed))
         };
-        if changed.is_none() || self.seen == state(&round.runtime.erased_since(self.since)) {
+        if changed.is_none()
+            || self.seen == state(&round.runtime.learning().erased_since(self.since))
+        {
             return Ok(());
         }
         let catalogue = Arc::clone(&round.leader.catalogue);
         let lineages = compute(move || read_lineages(&catalogue).collect::<Vec<_>>()).await?;
         self.since =
             lineages.iter().map(|(_, it)| it.manifest.query.as_of).min().unwrap_or_default();
-        let erased = round.runtime.erased_since(self.since);
+        let erased = round.runtime.learning().erased_since(self.since);
         self.counted.retain(|hash, _| lineages.iter().any(|(known, _)| known == hash));
         let mut is_complete = true;
         for (hash, lineage) in lineages {

@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::Instant;
-use verdict_actors::clock;
 use verdict_actors::placement::regions_of_flow;
 use verdict_config::Code;
 use verdict_config::definition::{JobPhase, JobResult, LearningJob};
 use verdict_config::model::ModelObject;
 use verdict_consensus::learning::{Step, plan_result};
+use verdict_supervision::clock;
 
 use super::Round;
 use crate::ClusterError;
-use crate::job_board::{JobOutcome, JobWork, LOG_LINE_BYTES_MAX, LOG_LINES_MAX};
+use crate::learning::job_board::{JobOutcome, JobWork, LOG_LINE_BYTES_MAX, LOG_LINES_MAX};
 use crate::rollouts::compute;
 
 /// The most assignments of a job. A job that kills its nodes must not visit all of them.
@@ -156,7 +156,7 @@ async fn fetch_challenger(
     else {
         return Ok(None);
     };
-    let files = round.runtime.model_files(hash).await?;
+    let files = round.runtime.models().model_files(hash).await?;
     let model = compute(move || ModelObject::describe(&files)).await?;
     model.map(Some).map_err(|detail| ClusterError::new(Code::ModelInvalid, detail, false))
 }

@@ -96,7 +96,8 @@ impl Context {
 
     async fn propose(&self, change_set: ChangeSet) -> Result<(), StepError> {
         let proposal = Proposal { change_set, author: Author::named(ROLLOUT_AUTHOR) };
-        let (Proposal { change_set, author }, _) = self.runtime.prepare_proposal(proposal).await?;
+        let (Proposal { change_set, author }, _) =
+            self.runtime.changes().prepare_proposal(proposal).await?;
         self.cluster.propose(change_set, author).await.map_err(ClusterError::from)?;
         Ok(())
     }

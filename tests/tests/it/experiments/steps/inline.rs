@@ -1,7 +1,7 @@
 //! Inline experiments, and experiments that older programs stored.
 
 use serde_json::{Map, Value as Json, json};
-use verdict_actors::catalogue::{CatalogueObjects, Compilation, CompileOptions, compile};
+use verdict_compiler::{CatalogueObjects, Compilation, CompileOptions, compile};
 use verdict_config::definition::ExperimentState::{Running, Stopped};
 use verdict_config::flags::EvaluationContext;
 use verdict_config::settings::Role;

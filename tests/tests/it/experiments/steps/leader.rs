@@ -1,7 +1,7 @@
 //! A catalogue that takes requests as a leader does.
 
 use serde_json::{Value as Json, json};
-use verdict_actors::catalogue::{CompilingValidator, LastCompiled};
+use verdict_compiler::{CompilingValidator, LastCompiled};
 use verdict_config::definition::ExperimentState;
 use verdict_config::settings::Role;
 use verdict_config::{Code, TimestampMs};

@@ -1,0 +1,72 @@
+//! The HTTP interface as types.
+//!
+//! The node writes its responses from these types, and clients read them back. The OpenAPI document
+//! is generated from the same types, so that the three cannot differ.
+//!
+//! - A member of a response that does not apply is `null`, and not absent, unless its type says
+//!   otherwise.
+//! - A request with an unknown member is rejected, because it may be a misspelt one. A client
+//!   ignores unknown members of a response, which a newer node may send.
+//! - Times are texts in RFC 3339, in UTC. Durations and sizes have their unit in the name.
+//!
+//! Beside the types of a route is its declaration, a [`Route`]. A new route is a declaration here, a
+//! handler in `node/src/http`, and a line in `node/src/http/router.rs` that joins the two.
+//!
+//! The crate is a leaf: it knows the configuration's words and the decision, but no log, no actor
+//! and no HTTP library.
+
+mod alerts;
+mod authority;
+mod call;
+mod changes;
+mod decisions;
+mod experiments;
+mod flags;
+mod learning;
+mod members;
+mod models;
+mod monitoring;
+mod objects;
+mod operations;
+mod outcomes;
+mod problem;
+mod rollouts;
+mod route;
+mod status;
+mod transfers;
+mod triggers;
+mod windows;
+
+pub use alerts::*;
+pub use authority::*;
+pub use call::*;
+pub use changes::*;
+pub use decisions::*;
+pub use experiments::exposures::*;
+pub use experiments::results::*;
+pub use experiments::*;
+pub use flags::*;
+pub use learning::lineage::*;
+pub use learning::*;
+pub use members::*;
+pub use models::*;
+pub use monitoring::*;
+pub use objects::*;
+pub use operations::*;
+pub use outcomes::*;
+pub use problem::*;
+pub use rollouts::recounts::*;
+pub use rollouts::reports::*;
+pub use rollouts::*;
+pub use route::*;
+pub use status::*;
+pub use transfers::*;
+pub use triggers::*;
+pub use windows::imports::*;
+pub use windows::*;
+
+/// Returns whether a flag of a request is off, so that it can be left out.
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "the signature that serde calls")]
+const fn is_false(flag: &bool) -> bool {
+    !*flag
+}

@@ -1,0 +1,239 @@
+//! Export of an experiment's exposures and outcomes from the journals of all members.
+//!
+//! A page comes from one node. Its cursor has the whole state, so any node can serve the next page.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use verdict_actors::serving::ServingState;
+use verdict_actors::{EventPage, EventQuery, Handle};
+use verdict_api::{EXPORT_LINES_MAX, ExportGap, ExportPage, ExportParameters, GapReason};
+use verdict_config::definition::{MembershipAudit, MembershipState};
+use verdict_config::{Code, ObjectKind, TimestampMs};
+use verdict_consensus::{Catalogue, EXPERIMENTS_SINCE, HistoryQuery, Log, Proof};
+use verdict_experiments::design::Design;
+use verdict_journal::{EventCursor, JournalError};
+
+use crate::keys::Caller;
+use crate::order_format::Order;
+use crate::orders::{invalid_proof, with_local_times};
+use crate::topic::{Incoming, OlderForm, Senders, Topic};
+use crate::{Cluster, ClusterError};
+
+/// Maximum wait of a node for the revision of the node that asks.
+const REVISION_TIMEOUT: Duration = Duration::from_secs(2);
+/// Lines of a page if the client names no limit.
+const LINES_DEFAULT: u64 = 1_000;
+
+/// The start of a page.
+#[derive(Debug, Clone, Copy)]
+struct Position {
+    node_id: u64,
+    query: EventQuery,
+}
+
+impl Position {
+    fn read(parameters: &ExportParameters, first_node: u64) -> Result<Self, ClusterError> {
+        let limit = parameters.limit.unwrap_or(LINES_DEFAULT) as usize;
+        if let Some(text) = &parameters.cursor {
+            let invalid =
+                || ClusterError::new(Code::RequestInvalid, JournalError::Cursor.to_string(), false);
+            return Self::parse(text, limit).ok_or_else(invalid);
+        }
+        // The end is exclusive, and must include what was acknowledged in this millisecond.
+        let latest = verdict_supervision::clock::now().0.saturating_add(1);
+        let query = EventQuery {
+            since_ms: parameters.since.map_or(0, |since| since.0),
+            until_ms: parameters.until.map_or(latest, |until| until.0.min(latest)),
+            cursor: EventCursor::default(),
+            limit,
+        };
+        Ok(Self { node_id: first_node, query })
+    }
+
+    fn parse(text: &str, limit: usize) -> Option<Self> {
+        let parts: Vec<&str> = text.splitn(5, '.').collect();
+        let [since, until, node_id, segment, offset] = parts[..] else { return None };
+        let cursor = EventCursor { segment: segment.parse().ok()?, offset: offset.parse().ok()? };
+        let query = EventQuery {
+            since_ms: since.parse().ok()?,
+            until_ms: until.parse().ok()?,
+            cursor,
+            limit,
+        };
+        Some(Self { node_id: node_id.parse().ok()?, query })
+    }
+
+    /// Returns the cursor of another page of the same export.
+    fn cursor_at(&self, node_id: u64, cursor: EventCursor) -> String {
+        let EventQuery { since_ms, until_ms, .. } = self.query;
+        format!("{since_ms}.{until_ms}.{node_id}.{}.{}", cursor.segment, cursor.offset)
+    }
+
+    /// Builds the page from the response of its node. `members` are all nodes of the export.
+    fn page(&self, response: Result<EventPage, ClusterError>, members: &[u64]) -> ExportPage {
+        let (node_id, mut gaps) = (self.node_id, Vec::new());
+        let mut add_gap = |reason, detail| gaps.push(ExportGap { node_id, reason, detail });
+        let page = response.unwrap_or_else(|error| {
+            add_gap(GapReason::Unavailable, format!("{} {error}", error.code));
+            EventPage::default()
+        });
+        if let Some(time) = page.retained_since {
+            add_gap(
+                GapReason::Retention,
+                format!("retention has dropped its records before {time}"),
+            );
+        }
+        if page.unreadable > 0 {
+            let detail = format!("its journal is corrupted in {} places", page.unreadable);
+            add_gap(GapReason::Corrupted, detail);
+        }
+        let next_node = members.iter().filter(|other| **other > node_id).min();
+        let next = match page.next {
+            Some(cursor) => Some(self.cursor_at(node_id, cursor)),
+            None => next_node.map(|next| self.cursor_at(*next, EventCursor::default())),
+        };
+        // The next export must not begin earlier than this one, even if this node's clock is behind.
+        let until = TimestampMs(self.query.until_ms.max(self.query.since_ms));
+        ExportPage { lines: page.lines, gaps, until, next }
+    }
+}
+
+/// Returns a page of an export. A node that fails is a gap of its page.
+///
+/// # Errors
+/// The experiment or the cursor is unknown, or no voter confirms the person's permission.
+pub async fn export_page(
+    cluster: Option<&Cluster>,
+    runtime: &Handle,
+    caller: &Caller,
+    parameters: &ExportParameters,
+) -> Result<ExportPage, ClusterError> {
+    let (state, sees_units) = (runtime.serving(), caller.role >= verdict_api::Role::Operator);
+    let design = design_of(&state, &parameters.key)?;
+    if let Some(cluster) = cluster {
+        runtime.regions().check_experiment_receiver(&design.experiment, cluster.node_id())?;
+    }
+    let started = design.experiment.started_at;
+    let members = cluster.iter().flat_map(|cluster| cluster.log().members().members);
+    let members: Vec<u64> = members.map(|member| member.node_id).collect();
+    let position = Position::read(parameters, members.iter().copied().min().unwrap_or(1))?;
+    let Position { node_id, query } = position;
+    let response = match cluster.filter(|cluster| cluster.node_id() != node_id) {
+        None => runtime
+            .experiments()
+            .export_events(design, query, sees_units)
+            .await
+            .map_err(ClusterError::from),
+        Some(cluster) => {
+            let sealed =
+                cluster.order_export(runtime, caller.proof(), &parameters.key, sees_units).await?;
+            let request = ExportRequest::Read { sealed, revision: state.revision, query };
+            cluster.request(node_id, &request).await.and_then(|page| {
+                // A cursor that does not advance would make the export endless.
+                let advances = page.next.is_none_or(|next| next > query.cursor);
+                advances.then_some(page).ok_or_else(ClusterError::unexpected_response)
+            })
+        }
+    };
+    let mut page = position.page(response, &members);
+    // The last page also knows the nodes that were removed during the export.
+    if let (Some(cluster), Some(started), None) = (cluster, started, &page.next) {
+        let removed = removed_since(&cluster.log().catalogue(), started.0.max(query.since_ms));
+        page.gaps.extend(removed.into_iter().filter(|gap| !members.contains(&gap.node_id)));
+    }
+    Ok(page)
+}
+
+fn design_of(state: &ServingState, key: &str) -> Result<Arc<Design>, ClusterError> {
+    state.experiments.designs.get(key).cloned().ok_or_else(|| {
+        let key: String = key.chars().take(80).collect();
+        let detail = format!("There is no experiment {key:?}.");
+        ClusterError::new(Code::ObjectNotFound, detail, false)
+    })
+}
+
+/// Returns a gap for each removed node, unless the history shows that it left before a time.
+fn removed_since(catalogue: &Catalogue, since_ms: i64) -> Vec<ExportGap> {
+    let left_earlier = |node_id| {
+        let name = Some(MembershipAudit::name_of(node_id));
+        let query = HistoryQuery { kind: Some(ObjectKind::Member), name, limit: 1, cursor: None };
+        let entries = catalogue.history(&query).unwrap_or_default().entries;
+        entries.first().is_some_and(|entry| entry.head.at.0 < since_ms)
+    };
+    catalogue
+        .of_kind(ObjectKind::Member)
+        .filter_map(|object| object.parse::<MembershipAudit>().ok())
+        .filter(|audit| audit.standing == MembershipState::Removed && !left_earlier(audit.node_id))
+        .map(|audit| ExportGap {
+            node_id: audit.node_id,
+            reason: GapReason::Removed,
+            detail: "it was removed with its journal; results still count what it delivered".into(),
+        })
+        .collect()
+}
+
+impl Cluster {
+    /// Has a voter sign the order to export an experiment for a person.
+    async fn order_export(
+        &self,
+        runtime: &Handle,
+        proof: Option<&Proof>,
+        key: &str,
+        sees_units: bool,
+    ) -> Result<Vec<u8>, ClusterError> {
+        if self.log().command_version() < EXPERIMENTS_SINCE {
+            let detail = format!("An export needs version {EXPERIMENTS_SINCE} of the cluster.");
+            return Err(ClusterError::new(Code::PeerTopicUnknown, detail, false));
+        }
+        let (key, reader) = (key.to_owned(), self.node_id());
+        let order = Order::ExportExperiment { key, sees_units, reader, expires_ms: 0 };
+        self.request_signature(with_local_times(runtime, order), proof).await
+    }
+}
+
+/// The requests for events in the journal of the called node.
+#[derive(Clone, Serialize, Deserialize)]
+pub enum ExportRequest {
+    /// Reads a page by an order that a voter signed.
+    Read {
+        /// The signed order.
+        sealed: Vec<u8>,
+        /// The revision that the called node must serve, so that it knows the same metrics.
+        revision: u64,
+        /// The page.
+        query: EventQuery,
+    },
+}
+
+impl OlderForm for ExportRequest {}
+
+impl Topic for ExportRequest {
+    const NAME: &'static str = "exports";
+    const VERSION: u16 = 1;
+    const SINCE: u16 = EXPERIMENTS_SINCE;
+    type Response = EventPage;
+
+    fn senders(&self) -> Senders {
+        Senders::Members
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<EventPage, ClusterError> {
+        let Incoming { from, cluster, runtime } = incoming;
+        let Self::Read { sealed, revision, mut query } = self;
+        let Order::ExportExperiment { key, sees_units, .. } = cluster.read_order(from, &sealed)?
+        else {
+            return Err(invalid_proof("the order is not one to export"));
+        };
+        if !cluster.may_read() {
+            let detail = "The node is starting and may have missed erasures. Try again.";
+            return Err(ClusterError::new(Code::PeerUnreachable, detail, true));
+        }
+        let state = runtime.wait_for_revision(revision, REVISION_TIMEOUT).await?;
+        query.limit = query.limit.min(EXPORT_LINES_MAX as usize);
+        let design = design_of(&state, &key)?;
+        runtime.regions().check_experiment_receiver(&design.experiment, from)?;
+        Ok(runtime.experiments().export_events(design, query, sees_units).await?)
+    }
+}

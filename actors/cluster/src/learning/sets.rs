@@ -1,0 +1,335 @@
+//! Training sets across the cluster: the topic `sets`, and the functions for the duties of learning.
+//!
+//! Rows are personal data. A member serves them only to the node that its own catalogue names in a
+//! running job, for that job's flow, and with the columns that its own version of the flow allows.
+//! That node must be in one of the flow's regions.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use serde::{Deserialize, Serialize};
+use verdict_actors::placement::regions_of_flow;
+use verdict_actors::sets::{Journals, Page, PageRequest, SetError};
+use verdict_config::definition::{JobPhase, LearningDefinition, LearningJob, SetQuery};
+use verdict_config::model::ModelManifest;
+use verdict_config::{Code, ObjectId, ObjectKind, ObjectName, TimestampMs};
+use verdict_consensus::{Catalogue, LEARNING_SINCE, Log};
+use verdict_experiments::event::TextHash;
+use verdict_learning::set::TrainingSet;
+use verdict_supervision::clock;
+
+use crate::topic::{Incoming, OlderForm, Senders, Topic};
+use crate::{Agent, ClusterError};
+
+/// Time after `as_of` in which a member still writes what arrived before it.
+const SETTLE_MS: i64 = 200;
+/// The longest wait of a member for a revision, and for its clock.
+const WAIT: Duration = Duration::from_secs(1);
+/// The longest time in which a member copies outcomes of units for a set.
+const COPY_TIMEOUT: Duration = Duration::from_millis(2_500);
+
+impl From<SetError> for ClusterError {
+    fn from(SetError { code, detail, retryable, node }: SetError) -> Self {
+        let detail = node.map_or_else(|| detail.clone(), |node| format!("node {node}: {detail}"));
+        Self::new(code, detail, retryable)
+    }
+}
+
+/// Returns the query for a job that begins at `as_of`. Its columns are the champion's, then the
+/// slices of the gates.
+///
+/// # Errors
+/// [`Code::TrainingData`], with what to write.
+pub fn plan_query(
+    catalogue: &Catalogue,
+    definition: &LearningDefinition,
+    champion: &ModelManifest,
+    as_of: TimestampMs,
+) -> Result<SetQuery, ClusterError> {
+    Ok(verdict_actors::sets::plan_query(catalogue, definition, champion, as_of)?)
+}
+
+/// Builds the set of a running job of this node from the journals of the members that serve its flow.
+///
+/// # Errors
+/// A retryable error names a member that is away or behind. With `allow_gaps` the set is built
+/// without such members, and its manifest lists them. Other errors are final.
+pub async fn gather(
+    agent: &Agent,
+    job_id: &str,
+    query: &SetQuery,
+    allow_gaps: bool,
+) -> Result<TrainingSet, ClusterError> {
+    let members = Members { agent, job_id };
+    let placement = agent.cluster.placement();
+    let regions =
+        regions_of_flow(&agent.cluster.log().catalogue(), &query.flow).unwrap_or_default();
+    let subject = format!("the flow {}", query.flow);
+    agent.runtime.regions().check_receiver(&subject, &regions, agent.cluster.node_id())?;
+    let ids = placement.serving(&regions).into_iter().filter_map(|id| id.try_into().ok());
+    let (mut nodes, mut gaps): (Vec<u16>, Vec<u16>) = (ids.collect(), Vec::new());
+    // Each further round has one node less, and never lacks this one.
+    loop {
+        let error = match members.gather_from(query, &nodes).await {
+            Ok(mut set) => {
+                gaps.sort_unstable();
+                set.manifest.gaps = gaps;
+                return Ok(set);
+            }
+            Err(error) => error,
+        };
+        let is_other = |node: &u16| u64::from(*node) != agent.cluster.node_id();
+        let away = error.node.filter(|node| is_other(node) && nodes.contains(node));
+        let Some(node) = away.filter(|_| allow_gaps && error.retryable) else {
+            return Err(error.into());
+        };
+        tracing::warn!(job = job_id, node, %error, "a training set lacks the journal of a member");
+        nodes.retain(|other| *other != node);
+        gaps.push(node);
+    }
+}
+
+/// Writes a set into a folder as the encrypted file `set`.
+///
+/// # Errors
+/// [`Code::JobLimit`] beyond `bytes_max`; [`Code::UnitErased`], which is retryable with a new set, if
+/// one of its units was erased meanwhile; or the disk fails.
+pub async fn store(
+    agent: &Agent,
+    folder: &Path,
+    set: &TrainingSet,
+    bytes_max: u64,
+) -> Result<(), ClusterError> {
+    Ok(agent.runtime.learning().store_set(folder, Arc::new(set.clone()), bytes_max).await?)
+}
+
+/// Reads the set of a folder. Returns `None` if it is absent or corrupted, or if one of its units
+/// was erased meanwhile.
+///
+/// # Errors
+/// The disk fails, or this node has not yet fetched the erasures that it missed (retryable).
+pub async fn load(agent: &Agent, folder: &Path) -> Result<Option<TrainingSet>, ClusterError> {
+    if !agent.cluster.may_read() {
+        return Err(not_ready("the node is still starting"));
+    }
+    Ok(agent.runtime.learning().load_set(folder).await?)
+}
+
+/// Returns the key for the checkpoints of a job on this node. It is the same after a restart.
+#[must_use]
+pub fn checkpoint_key(agent: &Agent, job_id: &str) -> [u8; 32] {
+    agent.runtime.learning().checkpoint_key(job_id)
+}
+
+fn not_ready(reason: &str) -> ClusterError {
+    ClusterError::new(Code::PeerUnreachable, format!("{reason}: try again"), true)
+}
+
+/// The members, as the node that trains asks them.
+struct Members<'a> {
+    agent: &'a Agent,
+    job_id: &'a str,
+}
+
+impl Members<'_> {
+    async fn ask(&self, node: u16, query: &SetQuery, step: Step) -> Result<SetResponse, SetError> {
+        let Agent { cluster, runtime, .. } = self.agent;
+        let request = SetRequest {
+            job: self.job_id.to_owned(),
+            revision: cluster.log().catalogue().revision(),
+            query: query.clone(),
+            step,
+        };
+        let response = if u64::from(node) == cluster.node_id() {
+            request.handle(Incoming { from: node.into(), cluster, runtime }).await
+        } else {
+            cluster.request(node.into(), &request).await
+        };
+        response.map_err(|error| set_error(node, error))
+    }
+
+    async fn gather_from(&self, query: &SetQuery, nodes: &[u16]) -> Result<TrainingSet, SetError> {
+        let prepare = |node: &u16| self.ask(*node, query, Step::Prepare { nodes: nodes.to_vec() });
+        let responses = join_all(nodes.iter().map(prepare)).await;
+        // A member that is away also fails the copies of the others, so its own error comes first.
+        let responses = responses.into_iter().collect::<Result<Vec<_>, _>>()?;
+        for (node, response) in nodes.iter().zip(responses) {
+            match response {
+                SetResponse::Prepared { uncopied: None } => {}
+                SetResponse::Prepared { uncopied: Some(other) } => {
+                    let reason = format!("node {node} does not have its outcomes of units yet");
+                    return Err(set_error(other, not_ready(&reason)));
+                }
+                SetResponse::Page(_) => {
+                    return Err(set_error(*node, ClusterError::unexpected_response()));
+                }
+            }
+        }
+        self.agent.runtime.learning().gather_set(query, nodes, self).await
+    }
+}
+
+impl Journals for Members<'_> {
+    async fn read_page(
+        &self,
+        node: u16,
+        query: &SetQuery,
+        request: PageRequest,
+    ) -> Result<Page, SetError> {
+        match self.ask(node, query, Step::Page(request)).await? {
+            SetResponse::Page(page) => Ok(page),
+            SetResponse::Prepared { .. } => {
+                Err(set_error(node, ClusterError::unexpected_response()))
+            }
+        }
+    }
+}
+
+fn set_error(node: u16, ClusterError { code, detail, retryable, .. }: ClusterError) -> SetError {
+    SetError { code, detail, retryable, node: Some(node) }
+}
+
+/// A request of the node that trains.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct SetRequest {
+    job: String,
+    /// The sender's revision, at which the job runs on it.
+    revision: u64,
+    #[serde(with = "crate::wire::as_json")]
+    query: SetQuery,
+    step: Step,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Step {
+    /// Completes the journal up to the query's time, with the outcomes of units from these nodes.
+    Prepare {
+        nodes: Vec<u16>,
+    },
+    Page(PageRequest),
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum SetResponse {
+    /// `uncopied` is a node whose outcomes of units are still incomplete here.
+    Prepared {
+        uncopied: Option<u16>,
+    },
+    Page(Page),
+}
+
+impl OlderForm for SetRequest {}
+
+impl Topic for SetRequest {
+    const NAME: &'static str = "sets";
+    const VERSION: u16 = 1;
+    const SINCE: u16 = LEARNING_SINCE;
+    type Response = SetResponse;
+
+    fn senders(&self) -> Senders {
+        Senders::Members
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
+        let Incoming { from, cluster, runtime } = incoming;
+        // Such a node may have missed an erasure, or the end of the job.
+        if !cluster.may_read() || runtime.health().is_stale() {
+            return Err(not_ready("the node is starting or has no leader"));
+        }
+        if matches!(self.step, Step::Prepare { .. }) {
+            runtime.wait_for_revision(self.revision, WAIT).await?;
+        }
+        let (catalogue, flow) = (cluster.log().catalogue(), &self.query.flow);
+        let regions = regions_of_flow(&catalogue, flow).unwrap_or_default();
+        runtime.regions().check_receiver(&format!("the flow {flow}"), &regions, from)?;
+        check_job(&catalogue, &self.job, from, flow)?;
+        Ok(match self.step {
+            Step::Page(request) => {
+                SetResponse::Page(runtime.learning().read_set_page(self.query, request).await?)
+            }
+            Step::Prepare { nodes } => {
+                wait_until_settled(self.query.as_of).await?;
+                let uncopied = copy_outcomes(incoming, &self.query, &nodes).await?;
+                SetResponse::Prepared { uncopied }
+            }
+        })
+    }
+}
+
+/// Checks that a job of this flow runs on the node that asks.
+fn check_job(catalogue: &Catalogue, id: &str, from: u64, flow: &str) -> Result<(), ClusterError> {
+    let kind = ObjectKind::LearningJob;
+    let object =
+        ObjectName::new(kind, id).ok().and_then(|name| catalogue.get(&ObjectId { kind, name }));
+    let job = object.and_then(|object| object.parse::<LearningJob>().ok());
+    if job.is_some_and(|job| {
+        job.phase == JobPhase::Running
+            && job.node.map(u64::from) == Some(from)
+            && job.definition.flow == flow
+    }) {
+        return Ok(());
+    }
+    tracing::warn!(from, "a request for training rows is refused: no such job runs on that node");
+    let detail = format!("node {from} runs no such job of this flow, so it gets no rows");
+    Err(ClusterError::new(Code::JobState, detail, false))
+}
+
+/// Waits until this node's clock has passed a time. Later requests could still count before that.
+async fn wait_until_settled(as_of: TimestampMs) -> Result<(), ClusterError> {
+    let left_ms = as_of.0.saturating_add(SETTLE_MS).saturating_sub(clock::now().0);
+    let left = Duration::from_millis(left_ms.try_into().unwrap_or(0));
+    if left > WAIT {
+        return Err(not_ready("the node's clock is behind the time of the set"));
+    }
+    tokio::time::sleep(left).await;
+    Ok(())
+}
+
+/// Copies the newest outcomes of units, for which the duty `labels` may be a second behind. Returns
+/// a node from which that did not succeed.
+async fn copy_outcomes(
+    Incoming { cluster, runtime, .. }: Incoming<'_>,
+    query: &SetQuery,
+    nodes: &[u16],
+) -> Result<Option<u16>, ClusterError> {
+    let rules = query.label.iter().flat_map(|label| &label.definition.outcomes);
+    let names = &rules.map(|rule| TextHash::new(&rule.outcome)).collect();
+    let progress = &runtime.rollouts().copy_progress().await?;
+    let copy = |node: u16| async move {
+        let known = progress.next.get(&node.into()).filter(|_| progress.names.is_superset(names));
+        let from = known.copied().unwrap_or_default();
+        let copying = cluster.copy_unit_outcomes(runtime, node.into(), from, names);
+        let copied = tokio::time::timeout(COPY_TIMEOUT, copying).await;
+        (!matches!(copied, Ok((_, true)))).then_some(node)
+    };
+    let placement = cluster.placement();
+    let members = placement.members().iter().filter_map(|member| member.node_id.try_into().ok());
+    let wanted: Vec<u16> = members.filter(|node| nodes.contains(node)).collect();
+    Ok(join_all(wanted.into_iter().map(copy)).await.into_iter().flatten().next())
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+    use serde_json::json;
+    use tokio_util::sync::CancellationToken;
+
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_node_without_a_running_job_gets_no_rows() {
+        let folder = tempfile::tempdir().unwrap();
+        let (cluster, runtime) = crate::test_node::start_node(folder.path()).await;
+        cluster.allow_reads();
+        verdict_test_support::until("a leader", || !runtime.health().is_stale()).await;
+        let agent = Agent::new(cluster, runtime, CancellationToken::new());
+        let query = json!({"flow": "shop", "as_of": "2026-01-01", "data": {}, "training": {}});
+        let query: SetQuery = serde_json::from_value(query).unwrap();
+        // Duties need futures that can move between threads.
+        let error = gather(&agent, "job", &query, true).boxed().await.unwrap_err();
+        assert_eq!((error.code, error.retryable), (Code::JobState, false));
+        assert_eq!(load(&agent, folder.path()).boxed().await, Ok(None));
+    }
+}

@@ -1,0 +1,13 @@
+//! The members of the cluster: tokens, joining, certificates and their audit.
+
+pub mod audit;
+pub mod certificate_authority;
+pub mod enrolment;
+pub mod join;
+pub(crate) mod member_objects;
+pub mod members;
+pub(crate) mod observation;
+pub mod provided_certificates;
+pub mod rotation;
+pub mod token;
+pub mod voter_regions;

@@ -1,0 +1,402 @@
+//! The first operator's key, and certificates for all operators.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use verdict_admin::{AdminAddress, Enrolment, KeyFile};
+use verdict_config::{Code, ObjectKind};
+use verdict_consensus::{
+    Author, Change, ChangeRejected, ChangeSet, Log, Proof, ProofV1, ProposeError,
+};
+
+use crate::keys::{operator_key, public_key_of};
+use crate::proof::Sender;
+use crate::topic::{Incoming, Senders, TOPICS_VERSION, Topic};
+use crate::{Cluster, ClusterError};
+
+/// The name of the first operator's key.
+const FIRST_OPERATOR: &str = "operator";
+/// The author of the first operator's enrolment.
+pub const FIRST_START: &str = "first start";
+/// The pause after an attempt at the first enrolment that the cluster could not serve.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Result of enrolling the first operator.
+enum FirstEnrolment {
+    /// A key was created and enrolled.
+    Created,
+    /// The key in the file is already enrolled.
+    AlreadyEnrolled,
+    /// Other operators are enrolled; the file is missing or holds none of their keys.
+    OtherOperators,
+}
+
+fn failed(error: &dyn std::fmt::Display) -> ClusterError {
+    ClusterError {
+        code: Code::OperatorUnknown,
+        detail: error.to_string(),
+        retryable: false,
+        faults: Vec::new(),
+    }
+}
+
+/// Enrols the first operator, or continues an interrupted enrolment.
+///
+/// The key is on the disk before the catalogue names it. Otherwise a crash, a timeout or a bad path
+/// would leave the cluster with an operator whose key nobody has.
+async fn enrol_first_operator(
+    cluster: &Cluster,
+    path: &Path,
+) -> Result<FirstEnrolment, ClusterError> {
+    let catalogue = cluster.log().linearizable().await?;
+    let keys = catalogue.of_kind(ObjectKind::Key);
+    let enrolled: Vec<String> =
+        keys.filter_map(|object| public_key_of(object)).map(hex::encode).collect();
+    if let Ok(existing) = KeyFile::load(path)
+        && enrolled.contains(&existing.public_key)
+        && !existing.chain.is_empty()
+    {
+        refresh_key_file(cluster, &existing, path).await?;
+        return Ok(FirstEnrolment::AlreadyEnrolled);
+    }
+    let pending = path.with_extension("key.pending");
+    let state_folder = std::fs::metadata(&cluster.inner.folder).map_err(|error| failed(&error))?;
+    let file = match load_own_key(&pending, state_folder.uid()) {
+        Some(file) if enrolled.contains(&file.public_key) => Some(file),
+        _ if !enrolled.is_empty() => None,
+        earlier => {
+            let file = earlier.map_or_else(|| generate_key(&pending), Ok)?;
+            propose_first_key(cluster, &file.public_key).await?.then_some(file)
+        }
+    };
+    let Some(file) = file else { return Ok(FirstEnrolment::OtherOperators) };
+    keep_older_file(path).map_err(|error| failed(&error))?;
+    save_certified(cluster, file, path).await?;
+    std::fs::remove_file(&pending).map_err(|error| failed(&error))?;
+    Ok(FirstEnrolment::Created)
+}
+
+/// Reads a key file, if it belongs to this user. Another user who can write to its folder could
+/// otherwise place a key there, and become the operator.
+fn load_own_key(path: &Path, user: u32) -> Option<KeyFile> {
+    let owner = std::fs::symlink_metadata(path).ok()?.uid();
+    if owner != user {
+        tracing::warn!(file = %path.display(), owner, "a key file of another user is ignored");
+        return None;
+    }
+    KeyFile::load(path).ok()
+}
+
+fn generate_key(path: &Path) -> Result<KeyFile, ClusterError> {
+    let key = KeyFile::generate(FIRST_OPERATOR, None).map_err(|error| failed(&error))?;
+    key.file.save(path).map_err(|error| failed(&error))?;
+    Ok(key.file)
+}
+
+/// Adds the first operator's key to the catalogue. Returns false if another node came first.
+async fn propose_first_key(cluster: &Cluster, public_key: &str) -> Result<bool, ClusterError> {
+    let body = json!({ "role": "operator", "public_key": public_key,
+        "comment": "made at the first start" });
+    let mut change = Change::put(ObjectKind::Key, FIRST_OPERATOR, body.to_string());
+    // The first enrolment wins: two nodes cannot both enrol an operator.
+    change.expected_revision = Some(0);
+    let request_id = format!("first-operator-{public_key:.16}");
+    let set = ChangeSet::new(request_id, "the first operator".to_owned(), vec![change]);
+    match cluster.propose(set, Author::named(FIRST_START)).await {
+        Ok(_) => Ok(true),
+        Err(ProposeError::Refused(ChangeRejected::Conflict(_))) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Writes a key file with a new certificate and the current certificate authorities.
+async fn save_certified(
+    cluster: &Cluster,
+    mut file: KeyFile,
+    path: &Path,
+) -> Result<(), ClusterError> {
+    let public = hex::decode(&file.public_key).map_err(|error| failed(&error))?;
+    let enrolment = cluster.certify(&file.name, &public, None).await?;
+    file.complete(enrolment).map_err(|error| failed(&error))?;
+    file.save(path).map_err(|error| failed(&error))
+}
+
+/// Updates the key file after a change of the cluster's certificate authorities, even if nobody
+/// used the file meanwhile. This grants nothing new: a person who starts the node has its state
+/// folder, which permits more than the file.
+async fn refresh_key_file(
+    cluster: &Cluster,
+    existing: &KeyFile,
+    path: &Path,
+) -> Result<(), ClusterError> {
+    let trusted = cluster.tls_identity().authorities;
+    if trusted.iter().map(hex::encode).eq(existing.authorities.iter().cloned()) {
+        return Ok(());
+    }
+    save_certified(cluster, existing.clone(), path).await?;
+    tracing::info!(file = %path.display(), "the key file of the first operator was renewed");
+    Ok(())
+}
+
+/// Renames an older file at the path, from before operators signed requests.
+fn keep_older_file(path: &Path) -> std::io::Result<()> {
+    match std::fs::rename(path, path.with_extension("key.old")) {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Updates the first operator's key file whenever the cluster's certificate authorities change. The
+/// removal of a voter changes them automatically. `is_due` is the result of [`enrol_first`].
+pub async fn follow_first_operator(cluster: Cluster, path: PathBuf, mut is_due: bool) {
+    let mut changes = cluster.identity_changes();
+    if is_due {
+        tracing::warn!(
+            file = %path.display(),
+            "the key of the first operator is not checked or written yet: the node tries again \
+             until the cluster responds"
+        );
+    }
+    while is_due || changes.changed().await.is_ok() {
+        if is_due {
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+        is_due = enrol_first(&cluster, &path).await;
+    }
+}
+
+/// Enrols the cluster's first operator once, and writes the key to a file. Returns whether another
+/// attempt is due, because the cluster could not serve this one.
+#[must_use]
+pub async fn enrol_first(cluster: &Cluster, path: &Path) -> bool {
+    match enrol_first_operator(cluster, path).await {
+        Ok(FirstEnrolment::Created) => {
+            tracing::info!(file = %path.display(), "the key of the first operator was written");
+        }
+        Ok(FirstEnrolment::AlreadyEnrolled) => {}
+        Ok(FirstEnrolment::OtherOperators) => {
+            tracing::warn!(
+                file = %path.display(),
+                    "no operator's key was written: operators are enrolled already; one of them \
+                     can enrol more"
+            );
+        }
+        Err(error) if error.retryable => {
+            tracing::debug!(%error, "the key of the first operator waits for the cluster");
+            return true;
+        }
+        Err(error) => {
+            tracing::warn!(
+                %error,
+                "no operator was enrolled: operators connect once this is corrected and the \
+                 node restarted"
+            );
+        }
+    }
+    false
+}
+
+impl Cluster {
+    /// Has an operator's public key signed by this node, or by a voter that has the certificate
+    /// authority's key.
+    ///
+    /// # Errors
+    /// No voter with the key responds.
+    pub async fn certify(
+        &self,
+        name: &str,
+        public_key: &[u8],
+        proof: Option<&Proof>,
+    ) -> Result<Enrolment, ClusterError> {
+        let certificate = match self.sign_operator(name, public_key) {
+            Some(signed) => signed?,
+            None => self.request_operator_certificate(name, public_key, proof).await?,
+        };
+        let parts = self.tls_identity();
+        let members = self.log().members().members.into_iter();
+        let addresses =
+            members.filter(|member| !member.attributes.admin_address.is_empty()).map(|member| {
+                AdminAddress { node_id: member.node_id, address: member.attributes.admin_address }
+            });
+        Ok(Enrolment {
+            cluster_id: parts.cluster_id,
+            name: name.to_owned(),
+            chain: vec![hex::encode(certificate)],
+            authorities: parts.authorities.iter().map(hex::encode).collect(),
+            authority: self.agreed_authorities(&self.log().catalogue()).map(|(_, agreed)| agreed),
+            addresses: addresses.collect(),
+        })
+    }
+
+    /// Signs an operator's key for a person at another node. The catalogue must have the key under
+    /// this name, and the proof must show that the person may request the certificate.
+    ///
+    /// # Errors
+    /// The person lacks the permission, the catalogue has another key, or this node has no key of
+    /// the certificate authority.
+    pub(crate) fn certify_for(
+        &self,
+        from: u64,
+        name: &str,
+        public_key: &[u8],
+        proof: &Proof,
+    ) -> Result<Vec<u8>, ClusterError> {
+        let catalogue = &self.log().catalogue();
+        self.authoriser().check_certificate_request(Sender { from, proof, catalogue }, name)?;
+        let known = operator_key(catalogue, name);
+        if known.is_none_or(|known| known.public_key != public_key) {
+            return Err(failed(&"the catalogue has no such public key under this name"));
+        }
+        let signed = self.sign_operator(name, public_key);
+        signed.unwrap_or_else(|| Err(failed(&"this node has no key of the authority")))
+    }
+
+    /// Signs an operator's key. Returns `None` if this node has no key of the certificate
+    /// authority.
+    pub(crate) fn sign_operator(
+        &self,
+        name: &str,
+        public_key: &[u8],
+    ) -> Option<Result<Vec<u8>, ClusterError>> {
+        let authority = self.authority()?;
+        let signed = authority.issue_operator(name, public_key, verdict_supervision::clock::now());
+        Some(signed.map_err(|error| failed(&error)))
+    }
+
+    async fn request_operator_certificate(
+        &self,
+        name: &str,
+        public_key: &[u8],
+        proof: Option<&Proof>,
+    ) -> Result<Vec<u8>, ClusterError> {
+        let (name, public_key) = (name.to_owned(), public_key.to_vec());
+        let request = match proof {
+            Some(proof) if self.log().needs_proof() => {
+                OperatorRequest::Certify { name, public_key, proof: proof.into() }
+            }
+            _ => OperatorRequest::CertifyUnproved { name, public_key },
+        };
+        let voters = self.log().members().members.into_iter().filter(|member| member.voter);
+        let mut last = failed(&"no voter has the authority's key");
+        for voter in voters.filter(|voter| voter.node_id != self.node_id()) {
+            match self.request(voter.node_id, &request).await {
+                Ok(der) => return Ok(der),
+                Err(error) => last = error,
+            }
+        }
+        Err(last)
+    }
+}
+
+/// The requests for an operator's certificate. The response is the certificate, DER.
+#[derive(Clone, Serialize, Deserialize)]
+pub enum OperatorRequest {
+    /// Signs an operator's public key, on behalf of a person with this proof.
+    Certify {
+        /// The name of the operator's key object.
+        name: String,
+        /// The Ed25519 public key, 32 bytes, which must equal the one in the object.
+        public_key: Vec<u8>,
+        /// The person's proof.
+        proof: ProofV1,
+    },
+    /// Signs an operator's public key, because the calling node does not have the CA's key.
+    CertifyUnproved {
+        /// The name of the operator's key object.
+        name: String,
+        /// The Ed25519 public key, 32 bytes, which must equal the one in the object.
+        public_key: Vec<u8>,
+    },
+}
+
+impl Topic for OperatorRequest {
+    const NAME: &'static str = "operators";
+    const VERSION: u16 = 1;
+    const SINCE: u16 = TOPICS_VERSION;
+    type Response = Vec<u8>;
+
+    fn senders(&self) -> Senders {
+        match self {
+            Self::Certify { .. } => Senders::Members,
+            Self::CertifyUnproved { .. } => Senders::MembersUntilProofsApply,
+        }
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
+        let Incoming { from, cluster, .. } = incoming;
+        match self {
+            Self::Certify { name, public_key, proof } => {
+                cluster.certify_for(from, &name, &public_key, &proof.into())
+            }
+            Self::CertifyUnproved { name, public_key } => {
+                let signed = cluster.sign_operator(&name, &public_key);
+                signed.unwrap_or_else(|| Err(failed(&"this node has no key of the authority")))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_node::start_node;
+
+    fn enrolled_key(cluster: &Cluster) -> Option<String> {
+        operator_key(&cluster.log().catalogue(), FIRST_OPERATOR)
+            .map(|key| hex::encode(key.public_key))
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_key_that_cannot_be_written_is_not_enrolled() {
+        let folder = tempfile::tempdir().unwrap();
+        let (cluster, _runtime) = start_node(folder.path()).await;
+        let path = folder.path().join("keys/operator.key");
+        assert!(!enrol_first(&cluster, &path).await, "a person must correct the path");
+        assert_eq!(enrolled_key(&cluster), None);
+
+        std::fs::create_dir(folder.path().join("keys")).unwrap();
+        assert!(!enrol_first(&cluster, &path).await);
+        assert_eq!(enrolled_key(&cluster), Some(KeyFile::load(&path).unwrap().public_key));
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn an_interrupted_enrolment_continues_with_its_key() {
+        for was_committed in [false, true] {
+            let folder = tempfile::tempdir().unwrap();
+            let (cluster, _runtime) = start_node(folder.path()).await;
+            let pending = folder.path().join("operator.key.pending");
+            let public_key = generate_key(&pending).unwrap().public_key;
+            if was_committed {
+                assert!(propose_first_key(&cluster, &public_key).await.unwrap());
+            }
+
+            let path = folder.path().join("operator.key");
+            follow_until_written(&cluster, &path).await;
+            let file = KeyFile::load(&path).unwrap();
+            assert!(file.public_key == public_key && !file.chain.is_empty());
+            assert_eq!(enrolled_key(&cluster), Some(public_key));
+            assert!(!pending.exists());
+        }
+    }
+
+    #[test]
+    fn a_pending_key_of_another_user_is_ignored() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("operator.key.pending");
+        let key = generate_key(&path).unwrap();
+        let owner = std::fs::metadata(&path).unwrap().uid();
+        assert_eq!(load_own_key(&path, owner), Some(key));
+        assert_eq!(load_own_key(&path, owner + 1), None);
+    }
+
+    /// Continues as a node does whose first attempt found no leader.
+    async fn follow_until_written(cluster: &Cluster, path: &Path) {
+        tokio::select! {
+            () = follow_first_operator(cluster.clone(), path.to_owned(), true) => {}
+            () = verdict_test_support::until("the key is written", || path.exists()) => {}
+        }
+    }
+}

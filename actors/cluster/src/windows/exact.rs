@@ -1,0 +1,247 @@
+//! The topic `exact`: round trips to the homes of exact windows, and the claims that choose homes.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures::future::{BoxFuture, join_all};
+use serde::{Deserialize, Serialize};
+use tokio::time::{sleep, timeout};
+use verdict_actors::Handle;
+use verdict_actors::windows::exact::{ExactValues, HomeTransport, Reservation};
+use verdict_config::Code;
+use verdict_consensus::{Log, PeerChannel, REGIONS_SINCE};
+use verdict_windows::Ticket;
+use verdict_windows::exact::{Claim, ClaimResponse, Presence};
+
+use crate::cluster::Inner;
+use crate::duty::{Agent, Duty, DutyResult, Next};
+use crate::topic::{Incoming, OlderForm, Senders, Topic};
+use crate::{Cluster, ClusterError};
+
+/// The most windows or tickets in one request. A home handles them under one lock.
+const READS_MAX: usize = 4_096;
+/// Time between two rounds of claims while homes move.
+const MOVE_INTERVAL: Duration = Duration::from_millis(30);
+/// Rounds at that interval. A move that takes longer waits for a member's buckets.
+const MOVE_ROUNDS_MAX: u32 = 50;
+/// The longest wait of a starting or draining node for each step with its region.
+const STEP_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time after which a member takes its homes back if its removal has failed.
+const VACANCY: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// A request about exact windows.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum ExactRequest {
+    /// Reads windows at their home, and adds the decision's events.
+    Reserve(Reservation),
+    /// Ends the reservations of a failed decision.
+    Release(Vec<(u128, Ticket)>),
+    /// States the slots for which the sender uses this home.
+    Claim(Claim),
+    /// Asks for the member's progress and homes, for operators.
+    Status,
+    /// Asks a member to move its homes, because it is about to be removed.
+    Vacate,
+}
+
+/// The response to an [`ExactRequest`].
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum ExactResponse {
+    Values(ExactValues),
+    Done,
+    Claim(ClaimResponse),
+    Status(HomeStatus),
+}
+
+/// A member's report for operators.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct HomeStatus {
+    pub last_index: u64,
+    pub slots: u32,
+    pub slots_exact: u32,
+}
+
+impl Topic for ExactRequest {
+    const NAME: &'static str = "exact";
+    const VERSION: u16 = 1;
+    const SINCE: u16 = REGIONS_SINCE;
+    const CHANNEL: PeerChannel = PeerChannel::Exact;
+    type Response = ExactResponse;
+
+    fn senders(&self) -> Senders {
+        Senders::Members
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<ExactResponse, ClusterError> {
+        let Incoming { from, cluster, runtime } = incoming;
+        let exact = runtime.windows().exact_windows();
+        let refuse = |detail: &str| ClusterError::new(Code::PeerMessageInvalid, detail, false);
+        Ok(match self {
+            Self::Status => ExactResponse::Status(cluster.home_status(runtime)),
+            Self::Vacate => {
+                exact.vacate(VACANCY);
+                wait_for_move(runtime).await;
+                ExactResponse::Done
+            }
+            // Otherwise a member could read windows that must stay in this region.
+            _ if from == cluster.node_id() || !exact.is_in_region(from) => {
+                return Err(refuse("the sender is no other member of this node's region"));
+            }
+            Self::Reserve(reservation) if reservation.reads.len() <= READS_MAX => {
+                ExactResponse::Values(runtime.windows().reserve_exact(from, &reservation))
+            }
+            Self::Release(tickets) if tickets.len() <= READS_MAX => {
+                exact.receive_release(from, &tickets);
+                ExactResponse::Done
+            }
+            Self::Reserve(_) | Self::Release(_) => return Err(refuse("too many windows")),
+            Self::Claim(claim) => {
+                let complete_at = runtime.windows().window_peers().complete_at(from);
+                ExactResponse::Claim(exact.receive_claim(from, claim, complete_at))
+            }
+        })
+    }
+}
+
+impl OlderForm for ExactRequest {}
+
+/// The runtime's connection to other homes. It does not keep the cluster alive.
+struct ClusterHomes(Weak<Inner>);
+
+impl ClusterHomes {
+    fn send(&self, home: u64, request: ExactRequest) -> BoxFuture<'static, Option<ExactResponse>> {
+        let cluster = self.0.upgrade().map(|inner| Cluster { inner, term: None, rows: None });
+        Box::pin(async move { cluster?.request(home, &request).await.ok() })
+    }
+}
+
+impl HomeTransport for ClusterHomes {
+    fn reserve(
+        &self,
+        home: u64,
+        reservation: Reservation,
+    ) -> BoxFuture<'static, Option<ExactValues>> {
+        let response = self.send(home, ExactRequest::Reserve(reservation));
+        Box::pin(async move {
+            match response.await? {
+                ExactResponse::Values(values) => Some(values),
+                _ => None,
+            }
+        })
+    }
+
+    fn release(&self, home: u64, tickets: Vec<(u128, Ticket)>) -> BoxFuture<'static, ()> {
+        let response = self.send(home, ExactRequest::Release(tickets));
+        Box::pin(async move { drop(response.await) })
+    }
+}
+
+/// Sends claims to the members of this node's region, and chooses the homes among those that respond.
+/// It also runs while no flow has an exact window, so that the first one is exact at once.
+pub(crate) struct ChooseHomes {
+    /// Rounds since the homes were last steady.
+    unsteady_rounds: u32,
+}
+
+impl Duty for ChooseHomes {
+    const NAME: &'static str = "window_homes";
+    const PERIOD: Duration = Duration::from_millis(200);
+
+    fn new(agent: &Agent) -> Self {
+        let transport = ClusterHomes(Arc::downgrade(&agent.cluster.inner));
+        agent.runtime.windows().exact_windows().connect(Arc::new(transport));
+        Self { unsteady_rounds: 0 }
+    }
+
+    async fn run(&mut self, agent: &Agent) -> DutyResult {
+        let (cluster, exact) = (&agent.cluster, agent.runtime.windows().exact_windows());
+        let (own, placement) = (cluster.node_id(), cluster.placement());
+        let members = placement.region_of(own).map(|region| placement.in_region(region));
+        let members = members.unwrap_or_default();
+        exact.set_members(&members);
+        let is_spoken = cluster.log().command_version() >= REGIONS_SINCE;
+        let others = members.iter().copied().filter(|member| is_spoken && *member != own);
+        join_all(others.map(|member| async move {
+            let claim = exact.claim(member);
+            let request = ExactRequest::Claim(claim);
+            let response = timeout(exact.lease() / 2, cluster.request(member, &request)).await;
+            if let Ok(Ok(ExactResponse::Claim(response))) = response {
+                exact.receive_response(member, &claim, response);
+            }
+        }))
+        .await;
+        exact.end_round();
+        self.unsteady_rounds =
+            if exact.is_steady() { 0 } else { self.unsteady_rounds.saturating_add(1) };
+        let is_moving = (1..=MOVE_ROUNDS_MAX).contains(&self.unsteady_rounds);
+        let interval = if is_moving { MOVE_INTERVAL } else { Self::PERIOD };
+        Ok(Next::After(interval.min(exact.lease() / 5)))
+    }
+}
+
+impl Cluster {
+    /// Lets a member move its homes before its removal. A member that is away has none to move.
+    pub async fn move_homes_of(&self, runtime: &Handle, node_id: u64) {
+        if !runtime.windows().has_exact_window() || self.log().members().get(node_id).is_none() {
+            return;
+        }
+        if node_id == self.node_id() {
+            runtime.windows().exact_windows().vacate(VACANCY);
+            wait_for_move(runtime).await;
+        } else if let Err(error) = self.request(node_id, &ExactRequest::Vacate).await {
+            tracing::warn!(node_id, %error, "a member did not move its homes: the removal continues");
+        }
+    }
+
+    pub(crate) fn home_status(&self, runtime: &Handle) -> HomeStatus {
+        let (slots, slots_exact) = runtime.windows().exact_windows().own_slots();
+        HomeStatus { last_index: self.log().status().last_index, slots, slots_exact }
+    }
+}
+
+/// Waits briefly until a starting node has its homes, if a flow has an exact window.
+pub async fn take_homes(runtime: &Handle) {
+    if runtime.windows().has_exact_window() {
+        wait_until(|| runtime.windows().exact_windows().is_steady()).await;
+    }
+}
+
+/// Moves the homes of a draining node to the other members of its region, while it still decides.
+pub async fn move_homes(runtime: &Handle) {
+    runtime.windows().exact_windows().set_presence(Presence::Draining);
+    wait_for_move(runtime).await;
+}
+
+async fn wait_for_move(runtime: &Handle) {
+    let exact = runtime.windows().exact_windows();
+    if runtime.windows().has_exact_window()
+        && !wait_until(|| !exact.has_other_home() || exact.has_moved_homes()).await
+    {
+        tracing::warn!("the homes of exact windows did not move in time: the drain continues");
+    }
+}
+
+/// Reports that this node decides no more, and waits briefly until its region has its last events.
+/// The region's windows then stay exact while the node is away.
+pub async fn leave_homes(runtime: &Handle) {
+    let exact = runtime.windows().exact_windows();
+    exact.set_presence(Presence::Stopped);
+    if runtime.windows().has_exact_window()
+        && !wait_until(|| !exact.has_other_home() || exact.is_steady()).await
+    {
+        tracing::warn!(
+            "the region did not confirm this node's last events: its decisions say \
+             windows_inexact until this node is back or removed"
+        );
+    }
+}
+
+async fn wait_until(condition: impl Fn() -> bool) -> bool {
+    let waiting = async {
+        while !condition() {
+            sleep(POLL_INTERVAL).await;
+        }
+    };
+    timeout(STEP_TIMEOUT, waiting).await.is_ok()
+}

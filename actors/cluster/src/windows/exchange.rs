@@ -1,0 +1,135 @@
+//! The exchange of velocity windows between members: the topic `windows`, and its duties.
+//!
+//! ```text
+//!  receiver                                    origin
+//!  Batch { my cursor } ──────────────────────> holds it until a change or the heartbeat
+//!  applies it, renews the lag <─────────────── what changed after the cursor, and how long it held
+//!  Batch { the next cursor } ────────────────> ...
+//! ```
+//!
+//! Each member pulls from each other one, on a connection of its own. The receiver owns the cursor,
+//! so a restart, a healed partition and a join are the same request, and no origin keeps a queue.
+
+mod departures;
+mod key;
+mod origin;
+mod receiver;
+mod relay;
+mod retries;
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio_util::sync::CancellationToken;
+use verdict_actors::Handle;
+use verdict_consensus::{Log, PeerChannel, REGIONS_SINCE};
+
+use crate::topic::{Incoming, OlderForm, Senders, Topic};
+use crate::windows::links::task_error;
+use crate::{Cluster, ClusterError};
+pub(crate) use key::KeepWindowKey;
+pub(crate) use receiver::ExchangeWindows;
+pub(crate) use relay::FetchRemovedWindows;
+pub(crate) use retries::RetryRequest;
+
+/// The longest time that a starting node waits for the key and for the first batches.
+const START_WAIT: Duration = Duration::from_secs(3);
+const START_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// The requests of the topic `windows`.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum WindowRequest {
+    /// Asks for the window key with this fingerprint.
+    Key(key::Fingerprint),
+    /// Asks for the next batch.
+    Batch(origin::BatchRequest),
+    /// Asks for a page of a removed member's parts.
+    Relay(relay::RelayRequest),
+}
+
+/// The responses of the topic `windows`.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum WindowResponse {
+    /// The key, if the member has it.
+    Key(Option<[u8; 32]>),
+    /// The next batch.
+    Batch(Box<origin::BatchResponse>),
+    /// The page, if the member has those parts.
+    Relay(Option<Box<relay::RelayResponse>>),
+}
+
+impl Topic for WindowRequest {
+    const NAME: &'static str = "windows";
+    const VERSION: u16 = 1;
+    const SINCE: u16 = REGIONS_SINCE;
+    const CHANNEL: PeerChannel = PeerChannel::Windows;
+    type Response = WindowResponse;
+
+    fn senders(&self) -> Senders {
+        Senders::Members
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<WindowResponse, ClusterError> {
+        Ok(match self {
+            Self::Key(fingerprint) => {
+                WindowResponse::Key(key::find(incoming.cluster, incoming.runtime, fingerprint))
+            }
+            Self::Batch(request) => {
+                let Incoming { from, cluster, runtime } = incoming;
+                let responding = origin::respond(cluster.clone(), runtime.clone(), from, request);
+                let response = cluster.inner.windows.threads.spawn(responding).await;
+                WindowResponse::Batch(Box::new(response.map_err(task_error)??))
+            }
+            Self::Relay(request) => {
+                let Incoming { from, cluster, runtime } = incoming;
+                let responding = relay::respond(cluster.clone(), runtime.clone(), from, request);
+                let response = cluster.inner.windows.threads.spawn(responding).await;
+                WindowResponse::Relay(response.map_err(task_error)?.map(Box::new))
+            }
+        })
+    }
+}
+
+impl OlderForm for WindowRequest {}
+
+/// Waits until this node has the window key and has exchanged windows with every member that it can
+/// reach. After a timeout the node serves nevertheless, and its responses say `windows_partial`.
+pub async fn wait_for_windows(cluster: &Cluster, runtime: &Handle, stop: &CancellationToken) {
+    let waiting = async {
+        while !has_started(cluster, runtime) {
+            tokio::time::sleep(START_POLL_INTERVAL).await;
+        }
+    };
+    if stop
+        .run_until_cancelled(tokio::time::timeout(START_WAIT, waiting))
+        .await
+        .is_some_and(|waited| waited.is_err())
+    {
+        tracing::info!(
+            "the windows of some members have not arrived yet: decisions say windows_partial"
+        );
+    }
+    stop.run_until_cancelled(runtime.windows().wait_for_filling()).await;
+}
+
+fn has_started(cluster: &Cluster, runtime: &Handle) -> bool {
+    let (log, peers) = (cluster.log(), runtime.windows().window_peers());
+    let (members, roster) = (log.members().members, peers.roster());
+    let mut others = members.iter().map(|it| it.node_id).filter(|id| *id != cluster.node_id());
+    if !others.all(|id| roster.iter().any(|peer| peer.node_id == id)) {
+        return false;
+    }
+    if log.command_version() < REGIONS_SINCE {
+        return true;
+    }
+    if key::in_use(cluster, runtime).is_none() {
+        // Without a leader, no key is agreed soon.
+        return log.leader().is_none() && !roster.is_empty();
+    }
+    let has_windows = runtime.serving().flows.values().any(|it| !it.flow.windows().is_empty());
+    roster.iter().all(|peer| {
+        let link = cluster.inner.windows.link(peer.node_id, |link| link.clone());
+        let has_batch = peers.complete_at(peer.node_id).is_some();
+        link.is_unreachable || (has_batch && (link.is_served || !has_windows))
+    })
+}

@@ -1,0 +1,51 @@
+//! The judgement of removed members: whether this node has all their events.
+//!
+//! A member that was silent at its removal may have counted events that no other member got. A node
+//! that joins later hears of removed members from the others.
+
+use std::collections::BTreeMap;
+
+use verdict_actors::Handle;
+use verdict_supervision::clock;
+use verdict_windows::Scope;
+use verdict_windows::lag::{Departure, Holding};
+
+/// Returns a number that changes with a list of removed members, whose entries only grow.
+pub(super) fn digest(departures: &[Departure]) -> u64 {
+    departures.iter().map(|gone| (1 << 32) + gone.flows.len() as u64).sum()
+}
+
+/// Records the removal of a member that this node knew. Blocking.
+pub(super) fn record_removal(runtime: &Handle, node_id: u64, is_current: bool) {
+    let (journal, state) = (runtime.windows().window_journal(), runtime.serving());
+    // Its buckets cannot be fetched from it again, so they are complete only once they are stored.
+    let is_complete = journal.checkpoint_windows().is_ok() && is_current;
+    let holding = if is_complete { Holding::Complete } else { Holding::Partial };
+    let newest_event = |flow: &str| journal.windows().newest_event(node_id, Scope::of_flow(flow));
+    let flows = state.flows.keys().filter(|flow| newest_event(flow).is_some());
+    let flows: BTreeMap<String, Holding> = flows.map(|flow| (flow.clone(), holding)).collect();
+    if !is_complete && !flows.is_empty() {
+        tracing::warn!(
+            node_id,
+            flows = ?flows.keys(),
+            "a member was removed while it was silent: these flows say windows_partial until its \
+             events have left their windows"
+        );
+    }
+    update(runtime, Departure { node_id, removed_at: clock::now(), flows });
+}
+
+/// Adds the removed members and their flows that only another member knows. Blocking.
+pub(super) fn merge(runtime: &Handle, reported: Vec<Departure>) {
+    for mut departure in reported {
+        departure.flows.values_mut().for_each(|holding| *holding = Holding::Absent);
+        update(runtime, departure);
+    }
+}
+
+/// Merges an entry into the stored list. Blocking.
+pub(super) fn update(runtime: &Handle, departure: Departure) {
+    if let Err(error) = runtime.windows().window_peers().merge_departure(departure) {
+        tracing::warn!(%error, "the list of removed members cannot be written: check the disk");
+    }
+}

@@ -1,0 +1,267 @@
+//! The duty that pulls the windows of every other member.
+//!
+//! Each member has a task of its own, so a slow or silent one delays no other. The duty itself
+//! follows the members, and takes doubles out.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::task::{AbortHandle, JoinSet};
+use verdict_actors::RuntimeError;
+use verdict_config::Code;
+use verdict_consensus::Log;
+use verdict_windows::{Batch, lag};
+
+use super::origin::{BatchRequest, BatchResponse};
+use super::{WindowRequest, WindowResponse, departures, key};
+use crate::ClusterError;
+use crate::duty::{Agent, Duty, DutyResult, Next};
+use crate::windows::links::{RegionFlows, task_error};
+
+/// The first and the longest pause after a failed request.
+const PAUSE_MIN: Duration = Duration::from_millis(10);
+const PAUSE_MAX: Duration = Duration::from_millis(250);
+
+/// The duty that keeps one task for each other member.
+pub(crate) struct ExchangeWindows {
+    tasks: JoinSet<()>,
+    pulling: BTreeMap<u64, AbortHandle>,
+    /// The flows of this node's region.
+    flows: Arc<RegionFlows>,
+    /// The log index of the membership, and the revision, from which the roster was made.
+    placed: Option<(u64, u64)>,
+    revisions: watch::Receiver<u64>,
+}
+
+impl Duty for ExchangeWindows {
+    const NAME: &'static str = "windows";
+    const PERIOD: Duration = Duration::from_millis(500);
+
+    fn new(agent: &Agent) -> Self {
+        agent.runtime.windows().window_peers().set_first_decisions(Arc::new(agent.cluster.clone()));
+        Self {
+            tasks: JoinSet::new(),
+            pulling: BTreeMap::new(),
+            flows: Arc::default(),
+            placed: None,
+            revisions: agent.runtime.watch_revision(),
+        }
+    }
+
+    async fn run(&mut self, agent: &Agent) -> DutyResult {
+        while let Some(ended) = self.tasks.try_join_next() {
+            drop(ended.map_err(task_error));
+        }
+        self.follow_members(agent).await?;
+        self.follow_regions(agent);
+        let peers = agent.runtime.windows().window_peers();
+        for node_id in self.pulling.keys() {
+            let unknown = Duration::from_millis(lag::LAG_UNKNOWN_MS);
+            set_lag_metric(*node_id, peers.lag_of(*node_id).unwrap_or(unknown));
+        }
+        if !self.pulling.is_empty() {
+            take_out_doubles(agent).await?;
+        }
+        Ok(Next::Period)
+    }
+
+    async fn woken(&mut self, agent: &Agent) {
+        let (mut members, placed) = (agent.cluster.log().watch_members(), self.placed);
+        let Some((log_index, _)) = placed else { return std::future::pending().await };
+        tokio::select! {
+            Some(_) = members.changed(log_index) => {}
+            Ok(()) = self.revisions.changed() => {}
+            else => std::future::pending().await,
+        }
+    }
+}
+
+impl ExchangeWindows {
+    /// Renews the roster, records removals, and starts and ends tasks.
+    async fn follow_members(&mut self, agent: &Agent) -> Result<(), ClusterError> {
+        let Agent { cluster, runtime, .. } = agent;
+        let (log, peers) = (cluster.log(), runtime.windows().window_peers());
+        let placed = Some((log.members().log_index, log.catalogue().revision()));
+        if placed != self.placed {
+            let placement = cluster.placement();
+            // A removed member stays in the roster until its gap is recorded.
+            let (roster, gone) = (peers.roster(), peers.departures());
+            let stored = runtime.windows().window_journal().windows().origins().into_iter();
+            // After a start, the log may not have reached the entry that added a stored origin.
+            let stored = stored.filter(|id| log.is_removed(*id));
+            let known = roster.iter().map(|peer| peer.node_id).chain(stored);
+            let removed: BTreeSet<u64> = known
+                .filter(|id| placement.get(*id).is_none())
+                .filter(|id| gone.iter().all(|gone| gone.node_id != *id))
+                .collect();
+            let limit = Duration::from_millis(peers.settings().partial_after_ms);
+            for node_id in removed {
+                let is_current = peers.lag_of(node_id).is_some_and(|lag| lag < limit);
+                let runtime = runtime.clone();
+                let record = move || departures::record_removal(&runtime, node_id, is_current);
+                cluster.inner.windows.run_blocking(record).await?;
+            }
+            let others = placement.members().iter().filter(|it| it.node_id != cluster.node_id());
+            peers.set_roster(others);
+            self.placed = placed;
+        }
+        let roster = peers.roster();
+        self.pulling.retain(|node_id, task| {
+            let stays = roster.iter().any(|peer| peer.node_id == *node_id);
+            if !stays {
+                task.abort();
+                cluster.inner.windows.links.lock().remove(node_id);
+                set_lag_metric(*node_id, Duration::ZERO);
+            }
+            stays
+        });
+        for node_id in roster.iter().map(|peer| peer.node_id) {
+            let start = || self.tasks.spawn(pull(agent.clone(), node_id));
+            self.pulling.entry(node_id).or_insert_with(start);
+        }
+        Ok(())
+    }
+
+    /// Makes the lags unknown when this region gets a flow that earlier batches left out.
+    fn follow_regions(&mut self, Agent { runtime, .. }: &Agent) {
+        let state = runtime.serving();
+        let region = runtime.regions().region_in(&state).unwrap_or_default();
+        let flows = RegionFlows::renew(&self.flows, &state, region);
+        if self.flows.withheld.iter().any(|scope| flows.served.contains(scope)) {
+            runtime.windows().window_peers().reset_lags();
+        }
+        self.flows = flows;
+    }
+}
+
+fn set_lag_metric(node_id: u64, lag: Duration) {
+    metrics::gauge!("verdict_windows_lag_seconds", "node" => node_id.to_string()).set(lag);
+}
+
+async fn take_out_doubles(Agent { cluster, runtime, .. }: &Agent) -> Result<(), ClusterError> {
+    let journal = runtime.windows().window_journal().clone();
+    let taken = cluster.inner.windows.run_blocking(move || journal.take_out_doubles()).await?;
+    metrics::counter!("verdict_window_doubles_total").increment(taken.map_err(RuntimeError::from)?);
+    Ok(())
+}
+
+/// The receiver's side of a link.
+struct Receiver {
+    agent: Agent,
+    node_id: u64,
+    is_current: bool,
+    departures_seen: u64,
+    flows: Arc<RegionFlows>,
+}
+
+/// Asks a member for batches until the task is aborted.
+async fn pull(agent: Agent, node_id: u64) {
+    let cluster = agent.cluster.clone();
+    let exchange = &cluster.inner.windows;
+    let mut receiver =
+        Receiver { agent, node_id, is_current: false, departures_seen: 0, flows: Arc::default() };
+    let (mut pause, mut reported) = (PAUSE_MIN, None);
+    loop {
+        let returned = exchange.member_returned.notified();
+        let failure = receiver.pull_once().await.err();
+        let code = failure.as_ref().map(|error| error.code);
+        exchange.link(node_id, |link| link.is_unreachable = code == Some(Code::PeerUnreachable));
+        let Some(error) = failure else {
+            (pause, reported) = (PAUSE_MIN, None);
+            continue;
+        };
+        // A member that has just joined has neither the members nor the key yet.
+        let is_starting = matches!(error.code, Code::NotReady | Code::MembershipRefused);
+        if reported != code && !is_starting {
+            tracing::info!(node_id, code = %error.code, %error, "the windows of a member do not arrive");
+            reported = code;
+        }
+        tokio::time::sleep(PAUSE_MIN).await;
+        let _ = tokio::time::timeout(pause.saturating_sub(PAUSE_MIN), returned).await;
+        pause = (pause * 2).min(PAUSE_MAX);
+    }
+}
+
+impl Receiver {
+    async fn pull_once(&mut self) -> Result<(), ClusterError> {
+        let Agent { cluster, runtime, .. } = self.agent.clone();
+        let (peers, is_current) =
+            (runtime.windows().window_peers(), std::mem::take(&mut self.is_current));
+        let no_key = || ClusterError::new(Code::NotReady, "this node has no window key yet", true);
+        let key = key::in_use(&cluster, &runtime).ok_or_else(no_key)?;
+        cluster.inner.windows.start_sharing(&runtime).await?;
+        let cursor = runtime.windows().window_journal().windows().cursor(self.node_id);
+        let request =
+            BatchRequest { key, cursor, is_current, departures_seen: self.departures_seen };
+        let sent = peers.now();
+        let response = cluster.request(self.node_id, &WindowRequest::Batch(request)).await?;
+        let WindowResponse::Batch(response) = response else {
+            return Err(ClusterError::unexpected_response());
+        };
+        let BatchResponse { batch, held_us, withheld, newest_member, departures } = *response;
+        let complete_at = lag::complete_at(sent, Duration::from_micros(held_us), peers.now());
+        if key::in_use(&cluster, &runtime) != Some(key) {
+            return Err(no_key());
+        }
+        self.merge_departures(departures).await?;
+        let Some(batch) = batch else { return Ok(()) };
+        let is_end = self.apply(batch).await?;
+        // An origin at an older revision may withhold a flow that this region already serves.
+        let state = runtime.serving();
+        let region = runtime.regions().region_in(&state).unwrap_or_default();
+        self.flows = RegionFlows::renew(&self.flows, &state, region);
+        let lacks_flow = withheld.iter().any(|scope| self.flows.served.contains(scope));
+        // A node whose log is behind pulls nothing from a member that it has not heard of.
+        let knows_members = newest_member <= cluster.node_id()
+            || peers.roster().iter().any(|peer| peer.node_id >= newest_member)
+            || cluster.log().is_removed(newest_member);
+        if is_end && !lacks_flow && knows_members {
+            peers.record_complete(self.node_id, complete_at);
+            self.is_current = true;
+        }
+        Ok(())
+    }
+
+    /// Applies a batch, and returns whether it ends the origin's changes.
+    async fn apply(&self, batch: Batch) -> Result<bool, ClusterError> {
+        let (journal, origin) =
+            (self.agent.runtime.windows().window_journal().clone(), self.node_id);
+        let is_heartbeat = batch.is_empty();
+        let apply = move || journal.apply_window_batch(origin, &batch);
+        let exchange = &self.agent.cluster.inner.windows;
+        let applied = if is_heartbeat { apply() } else { exchange.run_blocking(apply).await? };
+        let invalid = |error| ClusterError::new(Code::PeerMessageInvalid, format!("{error}"), true);
+        let applied = applied.map_err(invalid)?;
+        if applied.doubles > 0 {
+            take_out_doubles(&self.agent).await?;
+        }
+        Ok(applied.is_end)
+    }
+
+    /// Stores the removed members that the origin reports.
+    async fn merge_departures(
+        &mut self,
+        mut reported: Vec<lag::Departure>,
+    ) -> Result<(), ClusterError> {
+        if reported.is_empty() {
+            return Ok(());
+        }
+        let Agent { cluster, runtime, .. } = self.agent.clone();
+        let (digest, count) = (departures::digest(&reported), reported.len());
+        // This node judges a member of its own roster itself, once its log has the removal.
+        let roster = runtime.windows().window_peers().roster();
+        reported.retain(|gone| {
+            cluster.log().is_removed(gone.node_id)
+                && roster.iter().all(|it| it.node_id != gone.node_id)
+        });
+        let has_all = reported.len() == count;
+        cluster.inner.windows.run_blocking(move || departures::merge(&runtime, reported)).await?;
+        cluster.inner.windows.departure_reported.notify_one();
+        if has_all {
+            self.departures_seen = digest;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,165 @@
+//! Findings for list entries that are valid but probably a mistake. Such an entry matches nothing,
+//! and no decision shows it.
+
+use verdict_config::catalogue::suggest_qualifier;
+use verdict_config::csv::describe_spreadsheet_error;
+use verdict_config::definition::{ListDefinition, ListEntry};
+use verdict_config::{ChangeRejection, Code, ObjectId};
+
+use super::Compiler;
+use super::unwritable_cells::{find_in_list, find_in_table};
+use crate::ObjectFinding;
+use crate::objects::TypedValue;
+
+/// Maximum reported entries per list.
+const NAMED_MAX: usize = 5;
+
+/// Returns why the text of an entry is probably a mistake.
+fn describe_suspicious_value(value: &str) -> Option<String> {
+    let value = value.trim();
+    if let Some(damage) = describe_spreadsheet_error(value) {
+        return Some(damage.to_owned());
+    }
+    let is_quoted =
+        |quote: char| value.len() > 2 && value.starts_with(quote) && value.ends_with(quote);
+    let advice = if value.contains(';') {
+        "it is one text: write a row for each value, and other spellings of a name into `aliases`"
+    } else if value.starts_with('*') || value.ends_with('*') {
+        "`*` stands for no other characters: write each text that is meant"
+    } else if is_quoted('\'') || is_quoted('"') {
+        "the quotes belong to the text: write it without them"
+    } else {
+        return None;
+    };
+    Some(advice.to_owned())
+}
+
+/// Returns the first unknown qualifier that resembles a known one, and the known one.
+fn find_misspelt_qualifier(entry: &ListEntry) -> Option<(&str, &'static str)> {
+    entry.qualifiers.keys().find_map(|name| Some((name.as_str(), suggest_qualifier(name)?)))
+}
+
+/// Returns the finding that blocks the next change of a list.
+fn find_refusal(id: &ObjectId, list: &ListDefinition) -> Option<ObjectFinding> {
+    find_misspelt(id, list).or_else(|| find_in_list(id, list))
+}
+
+/// Returns the finding for the first misspelt qualifier of a list.
+fn find_misspelt(id: &ObjectId, list: &ListDefinition) -> Option<ObjectFinding> {
+    let mut entries = list.entries.iter().enumerate();
+    let (at, (name, meant)) =
+        entries.find_map(|(at, entry)| Some((at, find_misspelt_qualifier(entry)?)))?;
+    let path = format!("entries[{at}].qualifiers.{name}");
+    let message = format!("nothing reads the qualifier {name:?}: name it `{meant}`");
+    Some(ObjectFinding {
+        refusal: Some(ChangeRejection::new(Code::UnknownKey)),
+        ..ObjectFinding::new(id.clone(), "list_suspect", path, message)
+    })
+}
+
+fn findings_of(id: &ObjectId, list: &ListDefinition) -> Vec<ObjectFinding> {
+    let mut findings: Vec<ObjectFinding> = find_refusal(id, list).into_iter().collect();
+    let doubted = list.entries.iter().enumerate();
+    let doubted = doubted
+        .filter_map(|(at, entry)| Some((at, entry, describe_suspicious_value(&entry.value)?)));
+    findings.extend(doubted.take(NAMED_MAX).map(|(at, entry, doubt)| {
+        let shown: String = entry.value.chars().take(40).collect();
+        let message = format!("the entry {shown:?} probably matches nothing: {doubt}");
+        ObjectFinding::new(id.clone(), "list_suspect", format!("entries[{at}].value"), message)
+    }));
+    findings
+}
+
+impl Compiler<'_> {
+    /// Finds the lists and tables whose next change is rejected because of their text. An older
+    /// program may have accepted them. Unchanged objects keep their findings.
+    pub(super) fn find_refused_texts(&mut self) {
+        let changed: Vec<&ObjectId> = self.changed.iter().map(|changed| changed.key).collect();
+        let before = self.previous.map(|state| &*state.refused_texts).unwrap_or_default();
+        let unchanged =
+            before.iter().filter(|finding| !changed.contains(&&finding.object)).cloned();
+        let found = changed.iter().filter_map(|id| match &self.typed.get(id)?.value {
+            TypedValue::List(list) => find_refusal(id, list),
+            TypedValue::Table(table) => find_in_table(id, table),
+            _ => None,
+        });
+        let mut refused: Vec<ObjectFinding> = unchanged.chain(found).collect();
+        refused.sort_by(|left, right| left.object.cmp(&right.object));
+        self.refused_texts = refused.into();
+    }
+
+    /// Reports suspicious entries of the changed lists, and texts that no file can hold.
+    pub(super) fn report_entries(&mut self) {
+        let changed = self.changed.iter();
+        let found = changed.filter_map(|changed| match &self.typed.get(changed.key)?.value {
+            TypedValue::List(list) => Some(findings_of(changed.key, list)),
+            TypedValue::Table(table) => {
+                Some(find_in_table(changed.key, table).into_iter().collect())
+            }
+            _ => None,
+        });
+        let found: Vec<ObjectFinding> = found.flatten().collect();
+        self.report.findings.extend(found);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use verdict_config::{ObjectKind, ObjectName};
+    use verdict_rules::RuleLimits;
+
+    use super::*;
+    use crate::{CatalogueObjects, CompileOptions, compile};
+
+    fn list_id(name: &str) -> ObjectId {
+        ObjectId { kind: ObjectKind::List, name: ObjectName::new(ObjectKind::List, name).unwrap() }
+    }
+
+    fn check(entry: &serde_json::Value, path: &str, refuses: bool) {
+        let id = list_id("x");
+        let list = serde_json::json!({ "entries": [{ "value": "Acme" }, entry] });
+        let found = findings_of(&id, &serde_json::from_value(list).unwrap());
+        let found: Vec<_> =
+            found.iter().map(|one| (one.path.as_str(), one.refusal.is_some())).collect();
+        let expected: &[(&str, bool)] = if path.is_empty() { &[] } else { &[(path, refuses)] };
+        assert_eq!(found, expected);
+    }
+
+    #[test]
+    fn entries_that_match_nothing_are_found() {
+        for value in ["Acme; ACME Ltd", "casino*", "*.example.com", "'KP'", "4.11111E+15", "#N/A"] {
+            check(&serde_json::json!({ "value": value }), "entries[1].value", false);
+        }
+        for value in ["Yahoo!", "f*ck", "O'Neill", "#crypto", "1E5", "a|b", "'"] {
+            check(&serde_json::json!({ "value": value }), "", false);
+        }
+    }
+
+    #[test]
+    fn a_misspelt_qualifier_refuses_the_change() {
+        let entry = |name: &str| serde_json::json!({ "value": "x", "qualifiers": { name: "y" } });
+        check(&entry("Aliases"), "entries[1].qualifiers.Aliases", true);
+        check(&entry("expiry"), "entries[1].qualifiers.expiry", true);
+        check(&entry("aliases"), "", false);
+        check(&entry("colour"), "", false);
+    }
+
+    #[test]
+    fn a_served_list_keeps_its_finding_until_it_is_corrected() {
+        let options = CompileOptions { limits: RuleLimits::default(), check: false };
+        let list = |qualifier: &str| {
+            let entry = serde_json::json!({ "value": "x", "qualifiers": { qualifier: "y" } });
+            serde_json::json!({ "entries": [entry] }).to_string().into_bytes()
+        };
+        let mut objects = CatalogueObjects::default();
+        objects.put(list_id("old"), list("alias"));
+        let served = compile(&objects, None, options).state.unwrap();
+        assert_eq!(served.refusals().len(), 1);
+        objects.put(list_id("other"), list("colour"));
+        let served = compile(&objects, Some(&served), options).state.unwrap();
+        assert_eq!(served.refusals().len(), 1);
+        objects.put(list_id("old"), list("aliases"));
+        let served = compile(&objects, Some(&served), options).state.unwrap();
+        assert!(served.refusals().is_empty());
+    }
+}

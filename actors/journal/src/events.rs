@@ -1,0 +1,232 @@
+//! Window events as stored in records: series, time and added value.
+//!
+//! Keys and distinct values are stored as keyed hashes. Amounts are masked with a keyed hash of
+//! record and series, which is different for every amount. So windows can be rebuilt from the
+//! records of an erased unit, while the file alone does not identify the unit. Encrypting these few
+//! bytes separately would cost more than the rest of the journal's work for a decision.
+//!
+//! An event has 50 bytes, little-endian:
+//! `[series u128][measure u8][window ms u64][at ms i64][tag u8][masked value 16]`. A last value has
+//! its length in place of the value, and its masked bytes follow.
+
+use smallvec::SmallVec;
+use verdict_config::{TimestampMs, Value};
+use verdict_rules::WindowRead;
+use verdict_rules::window::{WindowMeasure, WindowSpan};
+pub use verdict_windows::{Event as SeriesEvent, EventValue};
+
+use super::keys::Keys;
+use super::record::NewWindowEvent;
+
+/// Id of a series: a flow's window for one value of its key. It is a keyed hash that reveals
+/// neither.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct SeriesId(pub u128);
+
+impl SeriesId {
+    /// Returns the name of the series in the store of windows.
+    #[must_use]
+    pub const fn name(self) -> u128 {
+        self.0
+    }
+}
+
+/// Returns the value that an event adds to a series. A distinct value becomes a keyed hash.
+pub fn event_value(keys: &Keys, measure: WindowMeasure, value: &Value) -> Option<EventValue> {
+    if measure != WindowMeasure::Values {
+        return EventValue::of(measure, value);
+    }
+    let hash = keys.window_hash(b"window value", &[&canonical_bytes(value)]);
+    Some(EventValue::Token((hash as u64).cast_signed()))
+}
+
+/// Returns the series of a flow's window for a key. Functions with the same measure of the same
+/// window, key and value field share a series.
+pub fn series_of(keys: &Keys, flow: &str, read: &WindowRead, key: &Value) -> SeriesId {
+    name_series(flow, read, key, |domain, parts| keys.window_hash(domain, parts))
+}
+
+/// Returns the name that a series had before the node received the cluster's window key.
+pub fn legacy_series_of(keys: &Keys, flow: &str, read: &WindowRead, key: &Value) -> SeriesId {
+    name_series(flow, read, key, |domain, parts| keys.hash(domain, parts))
+}
+
+fn name_series(
+    flow: &str,
+    read: &WindowRead,
+    key: &Value,
+    hash: impl FnOnce(&[u8], &[&[u8]]) -> u128,
+) -> SeriesId {
+    let measure = match WindowMeasure::of(read.function) {
+        WindowMeasure::Events => b"e",
+        WindowMeasure::Amounts => b"a",
+        WindowMeasure::Values => b"v",
+        WindowMeasure::Last => b"l",
+    };
+    let (flow, fields) = (read.counted_flow(flow), read.series_text());
+    let parts = [flow.as_bytes(), measure.as_slice(), fields.as_bytes(), &canonical_bytes(key)];
+    SeriesId(hash(b"window series", &parts))
+}
+
+/// Returns a decision's events, one per series, and the number of ignored ones. Events after
+/// `latest` are ignored: one event of the year 2099 would make all others of its series expire.
+pub fn events_of(
+    keys: &Keys,
+    given: &[NewWindowEvent<'_>],
+    latest: TimestampMs,
+) -> (Vec<SeriesEvent>, u64) {
+    let mut events: Vec<SeriesEvent> = Vec::with_capacity(given.len());
+    let mut refused = 0;
+    for event in given {
+        let Some(span) = WindowSpan::new(event.read.window_ms) else { continue };
+        if event.at > latest {
+            refused += 1;
+            continue;
+        }
+        let SeriesId(series) = event.series;
+        if events.iter().any(|known| known.series == series) {
+            continue;
+        }
+        let measure = WindowMeasure::of(event.read.function);
+        events.push(SeriesEvent {
+            series,
+            measure,
+            span,
+            at: event.at,
+            value: event.value.and_then(|value| event_value(keys, measure, value)),
+            settled: event.settled.cloned().map(Box::new),
+        });
+    }
+    (events, refused)
+}
+
+const EVENT_BYTES: usize = 50;
+const LAST_TAG: u8 = 5;
+
+pub fn encode(keys: &Keys, record: u128, events: &[SeriesEvent]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(events.len() * EVENT_BYTES);
+    for event in events {
+        bytes.extend_from_slice(&event.series.to_le_bytes());
+        bytes.push(match event.measure {
+            WindowMeasure::Events => 0,
+            WindowMeasure::Amounts => 1,
+            WindowMeasure::Values => 2,
+            WindowMeasure::Last => 3,
+        });
+        bytes.extend_from_slice(&event.span.window_ms().to_le_bytes());
+        bytes.extend_from_slice(&event.at.0.to_le_bytes());
+        let (tag, mut value) = match &event.value {
+            None => (0, [0; 16]),
+            Some(EventValue::Int(number)) => (1, i128::from(*number).to_le_bytes()),
+            Some(EventValue::Decimal(bytes)) => (2, *bytes),
+            Some(EventValue::Float(bits)) => (3, u128::from(*bits).to_le_bytes()),
+            Some(EventValue::Token(hash)) => (4, i128::from(*hash).to_le_bytes()),
+            Some(EventValue::Last(last)) => (LAST_TAG, (last.len() as u128).to_le_bytes()),
+        };
+        mask(keys, record, event.series, tag, &mut value);
+        bytes.push(tag);
+        bytes.extend_from_slice(&value);
+        if let Some(EventValue::Last(last)) = &event.value {
+            let start = bytes.len();
+            bytes.extend_from_slice(last);
+            mask_last(keys, record, event.series, &mut bytes[start..]);
+        }
+    }
+    bytes
+}
+
+/// Masks or unmasks the value of an event. Hashes need no mask.
+fn mask(keys: &Keys, record: u128, series: u128, tag: u8, value: &mut [u8; 16]) {
+    if matches!(tag, 1..=3) {
+        let parts = [&record.to_le_bytes()[..], &series.to_le_bytes()];
+        let mask = keys.hash(b"window amount", &parts).to_le_bytes();
+        value.iter_mut().zip(mask).for_each(|(byte, mask)| *byte ^= mask);
+    }
+}
+
+/// Masks or unmasks the bytes of a last value.
+fn mask_last(keys: &Keys, record: u128, series: u128, bytes: &mut [u8]) {
+    let nonce = keys.hash(b"window last", &[&record.to_le_bytes(), &series.to_le_bytes()]);
+    keys.mask((nonce as u64).to_le_bytes(), bytes);
+}
+
+/// Decodes the events of a record. Returns `None` for invalid bytes.
+pub fn decode(keys: &Keys, record: u128, mut bytes: &[u8]) -> Option<Vec<SeriesEvent>> {
+    let mut events = Vec::with_capacity(bytes.len() / EVENT_BYTES);
+    while !bytes.is_empty() {
+        events.push(decode_next(keys, record, &mut bytes)?);
+    }
+    Some(events)
+}
+
+fn decode_next(keys: &Keys, record: u128, rest: &mut &[u8]) -> Option<SeriesEvent> {
+    let bytes = rest.split_off(..EVENT_BYTES)?;
+    let series = u128::from_le_bytes(bytes[..16].try_into().ok()?);
+    let measure = match bytes[16] {
+        0 => WindowMeasure::Events,
+        1 => WindowMeasure::Amounts,
+        2 => WindowMeasure::Values,
+        3 => WindowMeasure::Last,
+        _ => return None,
+    };
+    let mut value: [u8; 16] = bytes[34..].try_into().ok()?;
+    mask(keys, record, series, bytes[33], &mut value);
+    let whole = i64::try_from(i128::from_le_bytes(value));
+    let value = match bytes[33] {
+        0 => None,
+        1 => Some(EventValue::Int(whole.ok()?)),
+        2 => Some(EventValue::Decimal(value)),
+        3 => Some(EventValue::Float(u64::try_from(u128::from_le_bytes(value)).ok()?)),
+        4 => Some(EventValue::Token(whole.ok()?)),
+        LAST_TAG => {
+            let mut last: Box<[u8]> = rest.split_off(..usize::try_from(whole.ok()?).ok()?)?.into();
+            mask_last(keys, record, series, &mut last);
+            Some(EventValue::Last(last))
+        }
+        _ => return None,
+    };
+    Some(SeriesEvent {
+        series,
+        measure,
+        span: WindowSpan::new(u64::from_le_bytes(bytes[17..25].try_into().ok()?))?,
+        at: TimestampMs(i64::from_le_bytes(bytes[25..33].try_into().ok()?)),
+        value,
+        settled: None,
+    })
+}
+
+/// Bytes of a short value, without an allocation.
+pub type ValueBytes = SmallVec<[u8; 64]>;
+
+/// Returns the slot of a window's key, which determines its home.
+pub fn slot_of_key(key: &Value) -> verdict_windows::exact::Slot {
+    verdict_windows::exact::Slot::of_key(&canonical_bytes(key))
+}
+
+/// Returns equal bytes for equal values, however they are written: 1.50 is 1.5, and -0.0 is 0.0.
+pub fn canonical_bytes(value: &Value) -> ValueBytes {
+    let mut bytes = ValueBytes::new();
+    let mut write = |tag: u8, content: &[u8]| {
+        bytes.push(tag);
+        bytes.extend_from_slice(content);
+    };
+    match value {
+        Value::Bool(value) => write(b'b', &[u8::from(*value)]),
+        Value::Int(value) => write(b'i', &value.to_le_bytes()),
+        Value::Decimal(value) => write(b'd', &value.normalize().serialize()),
+        Value::Float(value) => {
+            let value = if *value == 0.0 { 0.0 } else { *value };
+            write(b'f', &value.to_bits().to_le_bytes());
+        }
+        Value::Text(text) => write(b't', text.as_bytes()),
+        Value::Time(at) => write(b'm', &at.0.to_le_bytes()),
+        Value::Set(items) => {
+            write(b's', &[]);
+            for item in items {
+                bytes.extend_from_slice(&(item.len() as u64).to_le_bytes());
+                bytes.extend_from_slice(item.as_bytes());
+            }
+        }
+    }
+    bytes
+}

@@ -1,0 +1,92 @@
+//! Values of objects as chunks, which the stored flows share.
+//!
+//! The content determines where a chunk ends (FastCDC; Xia et al., 2020). So one new entry in a long
+//! list adds about one chunk, and not another copy of the list.
+
+use std::collections::HashMap;
+use std::path::{Path, PathBuf};
+
+use fastcdc::v2020::FastCDC;
+use verdict_consensus::ContentHash;
+
+use super::manifest::{Chunk, Manifest, parse_hash};
+use crate::{JournalError, files};
+
+const CHUNK_BYTES_MIN: usize = 16 << 10;
+const CHUNK_BYTES_MEAN: usize = 64 << 10;
+const CHUNK_BYTES_MAX: usize = 256 << 10;
+
+fn file_name(hash: ContentHash) -> String {
+    format!("{hash}.chunk")
+}
+
+fn path_of(folder: &Path, chunk: &Chunk) -> PathBuf {
+    folder.join(file_name(chunk.hash))
+}
+
+/// Writes the chunks of a value that are absent or corrupted. The caller syncs the folder.
+pub fn write(folder: &Path, value: &[u8]) -> Result<Vec<Chunk>, JournalError> {
+    let mut chunks = Vec::new();
+    for cut in FastCDC::new(value, CHUNK_BYTES_MIN, CHUNK_BYTES_MEAN, CHUNK_BYTES_MAX) {
+        let bytes = &value[cut.offset..cut.offset + cut.length];
+        let chunk = Chunk { hash: ContentHash::of(bytes), bytes: bytes.len() as u64 };
+        files::ensure_file(folder, &file_name(chunk.hash), bytes)?;
+        chunks.push(chunk);
+    }
+    Ok(chunks)
+}
+
+/// Reads a value, and verifies each of its chunks.
+pub fn read(folder: &Path, chunks: &[Chunk]) -> Result<Vec<u8>, JournalError> {
+    let mut value = Vec::new();
+    for chunk in chunks {
+        let path = path_of(folder, chunk);
+        let bytes = std::fs::read(&path).map_err(|error| JournalError::io(&path, &error))?;
+        if ContentHash::of(&bytes) != chunk.hash {
+            return Err(JournalError::corrupted(&path, 0, "the content does not match its hash"));
+        }
+        value.extend_from_slice(&bytes);
+    }
+    Ok(value)
+}
+
+/// Reference counts of the chunks in a folder.
+#[derive(Debug, Default)]
+pub struct ChunkReferences(HashMap<ContentHash, u64>);
+
+impl ChunkReferences {
+    /// Counts the references of a manifest. Returns the bytes of the chunks that had none before.
+    pub fn add(&mut self, manifest: &Manifest) -> u64 {
+        let mut added = 0;
+        for chunk in manifest.chunks() {
+            let references = self.0.entry(chunk.hash).or_default();
+            *references += 1;
+            if *references == 1 {
+                added += chunk.bytes;
+            }
+        }
+        added
+    }
+
+    /// Deletes the chunks that only this manifest names. Returns their bytes.
+    pub fn remove(&mut self, folder: &Path, manifest: &Manifest) -> u64 {
+        let mut removed = 0;
+        for chunk in manifest.chunks() {
+            let Some(references) = self.0.get_mut(&chunk.hash) else { continue };
+            *references -= 1;
+            if *references == 0 {
+                self.0.remove(&chunk.hash);
+                // The next start deletes a chunk that is left.
+                let _ = std::fs::remove_file(path_of(folder, chunk));
+                removed += chunk.bytes;
+            }
+        }
+        removed
+    }
+
+    /// Returns whether a file is a chunk that no manifest names.
+    pub fn is_orphan(&self, file_name: &str) -> bool {
+        let hash = file_name.strip_suffix(".chunk").and_then(parse_hash);
+        hash.is_some_and(|hash| !self.0.contains_key(&hash))
+    }
+}

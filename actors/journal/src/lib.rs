@@ -1,0 +1,448 @@
+//! The journal: decision records, reported outcomes, unit keys and velocity windows of this node.
+//!
+//! ```text
+//!  append ──> one write() to the active segment ──> index, windows ──> response may be sent
+//!                         │                                            (durable: after fdatasync)
+//!                         └──> background threads: fdatasync in groups, sealing of full segments
+//!                              (sidecar index), checkpoint of windows, retention
+//! ```
+//!
+//! Written data survives a process crash immediately, and a machine crash after the next sync. For
+//! `async` flows the sync follows at most [`JournalOptions::sync_ms_max`] later; for `durable`
+//! flows and reported outcomes it precedes the response. After a failed write or sync the content
+//! of the file is unknown, so the journal accepts no more writes.
+//!
+//! The journal is also the outbox of experiments: a frame carries the events of its units, and
+//! [`Journal::read_events`] reads them in order.
+//!
+//! Sensitive parts are encrypted with a random key per unit. Erasing a unit overwrites its key,
+//! after which its data cannot be decrypted. Everything is bounded: segments by bytes and age,
+//! window series by number, searches by the rows they scan.
+
+mod bloom;
+mod columns;
+mod core;
+mod erasure;
+mod error;
+mod event_part;
+mod events;
+pub mod files;
+pub mod flows;
+pub mod frame;
+mod head;
+mod id;
+mod index;
+mod keys;
+mod label_outcomes;
+mod lookup;
+mod maintenance;
+mod options;
+mod outcomes;
+mod past;
+mod places;
+mod query;
+mod record;
+mod recovery;
+mod release;
+mod requests;
+mod retention_estimate;
+mod samples;
+mod sealing;
+mod segment;
+mod sender;
+mod series_names;
+mod sidecar;
+mod sync;
+mod synced_length;
+mod tail;
+mod tombstones;
+mod window_events;
+mod windows;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use parking_lot::{Mutex, RwLock};
+use rand::Rng;
+use sha2::{Digest, Sha256};
+use verdict_config::{TimestampMs, Value};
+use verdict_experiments::event::Event;
+use verdict_rules::WindowRead;
+use verdict_rules::window::WindowReading;
+use verdict_windows::Query;
+
+pub use error::JournalError;
+pub use events::slot_of_key;
+pub use id::DecisionId;
+pub use label_outcomes::{LabelTarget, PlacedOutcome};
+pub use label_outcomes::{UnitOutcome, UnitOutcomePage};
+pub use options::{
+    Clock, CorruptedRange, JournalOptions, JournalRecovery, JournalStatus, MayExpire,
+};
+pub use outcomes::KnownOutcome;
+pub use past::PastEvents;
+pub use places::{PAGE_ROWS_MAX, Place};
+pub use query::IMPORT_PREFIX;
+pub use query::{FLAG_PREFIX, Hit, Page, SearchQuery};
+pub use record::{
+    Appended, NewOutcome, NewRecord, NewWindowEvent, OutcomeState, OutcomeTarget, RequestGuard,
+    Reservation, Sensitive, SeriesId, StoredOutcome, StoredRecord,
+};
+pub use samples::{ArmResult, RolloutSample};
+pub use sender::Sender;
+pub use series_names::KeyWindows;
+pub use tail::EventFrame;
+pub use tail::{EventBatch, EventCursor};
+
+use self::core::{Counts, JournalCore, Writer};
+
+/// The journal of this node. Clones share it. Dropping the last clone closes the journal and waits
+/// for the disk; [`drain`](Journal::drain) does the same without blocking.
+#[derive(Clone)]
+pub struct Journal {
+    handle: Arc<JournalHandle>,
+}
+
+struct JournalHandle {
+    core: Arc<JournalCore>,
+}
+
+impl Drop for JournalHandle {
+    fn drop(&mut self) {
+        self.core.close();
+    }
+}
+
+/// Returns the first half of a SHA-256, which is enough to distinguish ids and bodies.
+pub fn content_hash(bytes: &[u8]) -> u128 {
+    let hash: [u8; 32] = Sha256::digest(bytes).into();
+    let mut half = [0; 16];
+    half.copy_from_slice(&hash[..16]);
+    u128::from_le_bytes(half)
+}
+
+/// Returns the hash under which a flow's request id is stored.
+pub fn request_hash(flow: &str, request_id: &str) -> u128 {
+    let parts = [&(flow.len() as u64).to_le_bytes(), flow.as_bytes(), request_id.as_bytes()];
+    content_hash(&parts.concat())
+}
+
+impl Journal {
+    /// Opens the journal in a folder, and creates the folder if it is absent. `node` is the node's
+    /// short id, a part of every decision id.
+    ///
+    /// # Errors
+    /// Another process uses the folder, its format is newer, a key file is invalid, or the disk
+    /// fails. Corrupted records are not an error: the report names them.
+    pub fn open(
+        folder: &Path,
+        options: JournalOptions,
+        node: u16,
+        clock: Clock,
+    ) -> Result<(Self, JournalRecovery), JournalError> {
+        Self::open_expiring(folder, options, node, clock, Arc::new(|| true))
+    }
+
+    /// Opens the journal as [`Self::open`] does, but drops records by age only while `may_expire`
+    /// returns true, so that a wrong clock deletes nothing.
+    ///
+    /// # Errors
+    /// The errors of [`Self::open`].
+    pub fn open_expiring(
+        folder: &Path,
+        options: JournalOptions,
+        node: u16,
+        clock: Clock,
+        may_expire: MayExpire,
+    ) -> Result<(Self, JournalRecovery), JournalError> {
+        let lock = files::lock_folder(folder)?;
+        let mut recovered = recovery::recover(folder, &options, &clock)?;
+        let newest = recovered.segments.last().cloned();
+        let segment =
+            newest.ok_or_else(|| JournalError::corrupted(folder, 0, "it has no segment file"))?;
+        let flows = flows::FlowStore::open(folder, segment.number, &mut recovered.report.damage)?;
+        let mut ends = recovered
+            .segments
+            .iter()
+            .map(|segment| EventCursor { segment: segment.number, offset: segment.events_end() });
+        let writer = Writer {
+            segment,
+            offset: recovered.offset,
+            sequence: recovered.sequence,
+            events_end: ends.rfind(|end| end.offset > 0).unwrap_or_default(),
+            events_position: 0,
+            recorded_min_ms: i64::MIN,
+        };
+        let core = Arc::new(JournalCore {
+            folder: folder.to_owned(),
+            node,
+            flows,
+            keys: recovered.keys,
+            tombstones: tombstones::Tombstones::open(folder, &mut recovered.report.damage)?,
+            release: release::Release::open(folder, &mut recovered.report.damage)?,
+            events_written: tokio::sync::Notify::new(),
+            windows: recovered.windows,
+            series_names: series_names::SeriesNames::new(options.window_series_max),
+            segments: RwLock::new(recovered.segments),
+            writer: Mutex::new(writer),
+            sync: sync::GroupCommit::new(&options),
+            maintenance: maintenance::MaintenanceQueue::default(),
+            in_flight: Arc::default(),
+            outcome_turn: Mutex::new(()),
+            columns: Mutex::new(Vec::new()),
+            counts: Counts::default(),
+            closed: AtomicBool::new(false),
+            threads: Mutex::new(Vec::new()),
+            lock: Mutex::new(Some(lock)),
+            options,
+            clock,
+            may_expire,
+        });
+        core.apply_retention()?;
+        core.seal_unsealed();
+        let journal = Self { handle: Arc::new(JournalHandle { core }) };
+        journal.start("verdict-sync", |core| core.sync.run(&core.folder, &core.keys))?;
+        journal.start("verdict-keeper", |core| core.run_maintenance())?;
+        Ok((journal, recovered.report))
+    }
+
+    fn start(&self, name: &str, work: fn(&JournalCore)) -> Result<(), JournalError> {
+        let core = Arc::clone(self.core());
+        let thread = std::thread::Builder::new()
+            .name(name.to_owned())
+            .spawn(move || work(&core))
+            .map_err(|error| JournalError::io(&self.core().folder, &error))?;
+        self.core().threads.lock().push(thread);
+        Ok(())
+    }
+
+    fn core(&self) -> &Arc<JournalCore> {
+        &self.handle.core
+    }
+
+    /// Returns the store of the flows that records name.
+    pub fn flows(&self) -> &flows::FlowStore {
+        &self.core().flows
+    }
+
+    /// Keeps a flow for as long as the records that have been written so far.
+    pub fn retain_flow(&self, lease: &flows::FlowLease) {
+        lease.extend_to(self.core().newest());
+    }
+
+    /// Returns a new decision id of this node.
+    #[must_use]
+    pub fn next_id(&self) -> DecisionId {
+        let core = self.core();
+        DecisionId::new(core.now(), core.node, rand::rng().next_u64())
+    }
+
+    /// Reserves a `request_id` for a decision, or returns the decision or request that has it.
+    ///
+    /// # Errors
+    /// The index of an older segment cannot be read.
+    pub fn reserve(
+        &self,
+        flow: &str,
+        request_id: &str,
+        body_sha256: &[u8; 32],
+    ) -> Result<Reservation, JournalError> {
+        self.core().reserve(request_hash(flow, request_id), body_sha256)
+    }
+
+    /// Writes a record, counts its window events and stores its request id. When this returns, the
+    /// record survives a process crash.
+    ///
+    /// # Errors
+    /// [`JournalError::Overloaded`] while the disk is too slow; [`JournalError::Failed`]
+    /// permanently after a disk error.
+    pub fn append(&self, record: NewRecord<'_>) -> Result<Appended, JournalError> {
+        self.append_with_events(record, &[])
+    }
+
+    /// Writes a record as [`Self::append`] does, with the events of its units in the same frame.
+    ///
+    /// # Errors
+    /// The errors of [`Self::append`].
+    pub fn append_with_events(
+        &self,
+        record: NewRecord<'_>,
+        events: &[Event],
+    ) -> Result<Appended, JournalError> {
+        self.core().append(record, events)
+    }
+
+    /// Waits until a record survives a machine crash, for `durable` flows.
+    ///
+    /// # Errors
+    /// [`JournalError::Failed`].
+    pub async fn synced(&self, appended: Appended) -> Result<(), JournalError> {
+        self.core().sync.wait(appended.position).await
+    }
+
+    /// Waits until everything written so far survives a machine crash. A retry does this before it
+    /// returns a stored record, because the first request may still be waiting for its sync.
+    ///
+    /// # Errors
+    /// [`JournalError::Failed`].
+    pub async fn sync_all_written(&self) -> Result<(), JournalError> {
+        self.core().sync.wait(self.core().sync.position()).await
+    }
+
+    /// Returns a record by its id.
+    ///
+    /// # Errors
+    /// [`JournalError::Corrupted`] if the record is corrupted.
+    pub fn get(&self, id: DecisionId) -> Result<Option<StoredRecord>, JournalError> {
+        self.core().get(id)
+    }
+
+    /// Returns whether a record exists.
+    ///
+    /// # Errors
+    /// An index cannot be read.
+    pub fn contains(&self, id: DecisionId) -> Result<bool, JournalError> {
+        self.core().contains(id)
+    }
+
+    /// Searches records by flow, outcome, reason and time, newest first.
+    ///
+    /// # Errors
+    /// An invalid cursor, or an unreadable index.
+    pub fn search(&self, query: &SearchQuery) -> Result<Page, JournalError> {
+        self.core().search(query)
+    }
+
+    /// Writes reported outcomes, and returns when they survive a machine crash. A reported outcome
+    /// with a known id is not written again.
+    ///
+    /// # Errors
+    /// [`JournalError::Failed`]. It is then unknown which of the reported outcomes were stored.
+    pub async fn record_outcomes(
+        &self,
+        outcomes: Vec<NewOutcome>,
+    ) -> Result<Vec<OutcomeState>, JournalError> {
+        let core = Arc::clone(self.core());
+        let states = tokio::task::spawn_blocking(move || core.append_outcomes(&outcomes)).await;
+        let states = states.map_err(|error| JournalError::Failed(error.to_string()))??;
+        // A repeated outcome may not be synced yet, so wait for everything that was written.
+        self.sync_all_written().await?;
+        Ok(states)
+    }
+
+    /// Returns the stored outcome with the same id. Blocking.
+    pub fn known_outcome(&self, outcome: &NewOutcome) -> Result<KnownOutcome, JournalError> {
+        self.core().known_outcome(outcome)
+    }
+
+    /// Returns the reported outcomes of a decision or unit, oldest first; at most 1,000.
+    ///
+    /// # Errors
+    /// An index or a record cannot be read.
+    pub fn outcomes_of(
+        &self,
+        target: OutcomeTarget<'_>,
+    ) -> Result<Vec<StoredOutcome>, JournalError> {
+        let target = match target {
+            OutcomeTarget::Decision(id) => id.0,
+            OutcomeTarget::Unit(unit) => self.core().keys.unit_hash(unit),
+        };
+        self.core().outcomes_of(target)
+    }
+
+    /// Returns the value of a flow's window for a key at a time; `None` if the window's length is
+    /// invalid.
+    #[must_use]
+    pub fn read_window(
+        &self,
+        flow: &str,
+        read: &WindowRead,
+        key: &Value,
+        as_of: TimestampMs,
+    ) -> Option<WindowReading> {
+        self.read_series(self.series(flow, read, key), read, as_of)
+    }
+
+    /// Returns the series of a key in all windows that it selects, in the order of the flow. For a
+    /// known key this costs one hash.
+    #[must_use]
+    pub fn series_of_key(&self, windows: KeyWindows<'_>, key: &Value) -> Arc<[SeriesId]> {
+        self.core().series_names.of_key(&self.core().keys, windows, key)
+    }
+
+    /// Returns the series of a flow's window for a key.
+    #[must_use]
+    pub fn series(&self, flow: &str, read: &WindowRead, key: &Value) -> SeriesId {
+        events::series_of(&self.core().keys, flow, read, key)
+    }
+
+    /// Returns the value of a window from its series at a time; `None` if the window's length is
+    /// invalid.
+    #[must_use]
+    pub fn read_series(
+        &self,
+        SeriesId(series): SeriesId,
+        read: &WindowRead,
+        as_of: TimestampMs,
+    ) -> Option<WindowReading> {
+        Some(self.windows().read(Query::of(series, read, as_of)?))
+    }
+
+    /// Returns whether windows count an event of time `at` that arrived at `received`.
+    pub fn counts_event(&self, at: TimestampMs, received: TimestampMs) -> bool {
+        let ahead = self.core().options.window_ahead_ms_max;
+        at.0 <= received.0.saturating_add_unsigned(ahead)
+    }
+
+    /// Returns the number of records that were written since the start.
+    pub fn records_written(&self) -> u64 {
+        self.core().counts.records.load(Ordering::Relaxed)
+    }
+
+    /// Returns the journal's status.
+    #[must_use]
+    pub fn status(&self) -> JournalStatus {
+        let core = self.core();
+        let pieces: Vec<retention_estimate::SegmentSize> = {
+            let segments = core.segments.read();
+            let piece = |segment: &Arc<segment::Segment>| retention_estimate::SegmentSize {
+                bytes: segment.length(),
+                first_ms: segment.span().at_min,
+            };
+            segments.iter().map(piece).collect()
+        };
+        let bytes_max = core.options.bytes_max.saturating_sub(core.flows.bytes());
+        let days_max = core.options.days_max;
+        let days_held =
+            retention_estimate::estimate_days(&pieces, core.now().0, bytes_max, days_max);
+        let sync = core.sync.status();
+        JournalStatus {
+            segments: pieces.len() as u64,
+            bytes: pieces.iter().map(|piece| piece.bytes).sum::<u64>() + core.flows.bytes(),
+            days_held,
+            retention_days: days_max,
+            records: core.counts.records.load(Ordering::Relaxed),
+            outcomes: core.counts.outcomes.load(Ordering::Relaxed),
+            unsynced_bytes: sync.unsynced_bytes,
+            sync_lag_ms: sync.lag_ms,
+            syncs: sync.syncs,
+            sync_us_last: sync.sync_us_last,
+            window_series: core.windows.store.series_count(),
+            window_series_evicted: core.windows.store.evicted(),
+            window_events_refused: core.counts.events_refused.load(Ordering::Relaxed),
+            units: core.keys.units(),
+            segments_dropped: core.counts.segments_dropped.load(Ordering::Relaxed),
+            failed: sync.failed,
+        }
+    }
+
+    /// Syncs all data, writes the windows' checkpoint, closes the journal and releases the folder.
+    pub async fn drain(&self) {
+        let core = Arc::clone(self.core());
+        let _ = tokio::task::spawn_blocking(move || core.close()).await;
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,124 @@
+//! Events of the past in windows, and the reads that find them.
+//!
+//! They get no frames of their own, because their records are in the journal already. A checkpoint
+//! has them together with the caller's note, so a crash loses both or neither.
+
+use std::ops::Range;
+
+use verdict_config::TimestampMs;
+use verdict_decisions::WindowEvent;
+use verdict_windows::Scope;
+
+use super::event_part::Parts;
+use super::events::{self, SeriesEvent, SeriesId};
+use super::head::{RecordHead, read_head};
+use super::{
+    CorruptedRange, DecisionId, EventCursor, Journal, JournalError, NewWindowEvent, Place, segment,
+};
+
+/// Changes of this node's series that old records ask for.
+#[derive(Debug, Default)]
+pub struct PastEvents {
+    events: Vec<SeriesEvent>,
+    /// Series under the node's own name, each with its new name unless it is dropped.
+    old_series: Vec<(SeriesId, Option<SeriesId>)>,
+}
+
+impl PastEvents {
+    /// Adds an event to a series.
+    pub fn add(&mut self, journal: &Journal, series: SeriesId, event: &WindowEvent) {
+        self.events.extend(journal.core().window_events_of(&[NewWindowEvent::of(series, event)]));
+    }
+
+    /// Moves what is left under an old name to a new one. A repetition changes nothing.
+    pub fn rename(&mut self, old: SeriesId, new: SeriesId) {
+        self.old_series.push((old, Some(new)));
+    }
+
+    /// Drops what is left under an old name.
+    pub fn drop_series(&mut self, old: Option<SeriesId>) {
+        self.old_series.extend(old.map(|old| (old, None)));
+    }
+
+    /// Returns whether there is nothing to store.
+    pub const fn is_empty(&self) -> bool {
+        self.events.is_empty() && self.old_series.is_empty()
+    }
+}
+
+impl<'a> NewWindowEvent<'a> {
+    /// Creates the event of a series that ends no ticket.
+    pub fn of(series: SeriesId, event: &'a WindowEvent) -> Self {
+        let WindowEvent { read, value, at, .. } = event;
+        Self { read, series, value: value.as_ref(), at: *at, settled: None }
+    }
+}
+
+impl Journal {
+    /// Changes series that count `flow` and replaces the note, with no checkpoint in between.
+    pub fn add_past(&self, flow: &str, past: PastEvents, note: Option<Vec<u8>>) {
+        let (core, store) = (self.core(), self.windows());
+        let _writer = core.writer.lock();
+        for (old, new) in past.old_series {
+            if let Some((series, new)) = store.take_own(old.0).zip(new) {
+                store.merge_own(new.0, Scope::of_flow(flow), &series, core.now());
+            }
+        }
+        core.count_events_of(flow, &past.events);
+        note.into_iter().for_each(|note| store.set_note(note));
+    }
+
+    /// Returns the series that the record at a place counted; `None` if it is dropped or corrupted.
+    pub fn counted_at(&self, place: Place) -> Result<Option<Vec<SeriesId>>, JournalError> {
+        let read = |(kind, payload): (u8, Vec<u8>)| {
+            let (head, _) =
+                read_head::<RecordHead>(Parts::split(kind, &payload).ok()?.plain).ok()?;
+            let events = events::decode(&self.core().keys, head.id, &head.windows)?;
+            Some(events.iter().map(|event| SeriesId(event.series)).collect())
+        };
+        Ok(self.frame_at(place)?.and_then(read))
+    }
+
+    /// Returns the time before which retention has dropped frames, if any were after a place.
+    pub fn dropped_after(&self, place: Place) -> Option<TimestampMs> {
+        self.retained_since(EventCursor { segment: place.segment(), offset: 0 })
+    }
+
+    /// Returns a time that is not before that of the frame at a place.
+    pub fn newest_time_at(&self, place: Place) -> TimestampMs {
+        let segment = self.first_segment(&(place..place.after()));
+        segment.map_or_else(|| self.core().now(), |segment| TimestampMs(segment.span().at_max))
+    }
+
+    /// Returns the places of the segments in which recovery has skipped records.
+    pub fn corrupted_segments(&self, damage: &[CorruptedRange]) -> Vec<Range<Place>> {
+        let has_lost = |number: &u64| {
+            damage.iter().any(|it| it.records != Some(0) && it.file == segment::name(*number))
+        };
+        let numbers = self.core().newest_first().into_iter().map(|segment| segment.number);
+        numbers.filter(has_lost).map(|it| Place::new(it, 0)..Place::new(it + 1, 0)).collect()
+    }
+
+    /// Returns the number of retained segments that a range touches.
+    pub fn segments_in(&self, range: &Range<Place>) -> usize {
+        let numbers = range.start.segment()..=range.end.segment();
+        self.core().segments.read().iter().filter(|it| numbers.contains(&it.number)).count()
+    }
+
+    /// Returns the id of an imported event's record. It is keyed, because the client's id may be a
+    /// hash of the input, which must not be guessed after an erasure.
+    pub fn import_id(&self, request: u128, at: TimestampMs) -> DecisionId {
+        let hash = self.core().keys.hash(b"imported event", &[&request.to_le_bytes()]);
+        DecisionId::new(at, self.core().node, hash as u64)
+    }
+
+    /// Returns whether any retained decision has a request's hash, however old it is.
+    pub fn has_request(&self, request: u128) -> Result<bool, JournalError> {
+        for segment in self.core().newest_first() {
+            if segment.find_request(request)?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}

@@ -1,0 +1,229 @@
+//! The checkpoint of windows: `[magic][version u32][payload][crc32]`.
+//!
+//! Version 1 holds the own series. A node writes it until it has the cluster's window key, so that it
+//! can return to an older program. Version 2 holds the whole store, with the other origins' parts and
+//! cursors: those have no frames in this journal.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use verdict_config::error_messages::{plain_io_error, plain_library_error};
+use verdict_windows::{OwnSeries, Snapshot, StoreOptions, WindowStore};
+
+use super::{Position, Windows, new_epoch};
+use crate::core::JournalCore;
+use crate::keys::Keys;
+use crate::{JournalError, JournalOptions, files};
+
+const FILE_NAME: &str = "windows.checkpoint";
+const MAGIC: [u8; 8] = *b"VERDICTW";
+const VERSION: u32 = 2;
+/// Interval between checkpoints while only batches change the store. An origin that is gone for good
+/// cannot send again what a crash of this node loses.
+const RECEIVED_INTERVAL: Duration = Duration::from_secs(120);
+
+/// The state of the journal when a checkpoint began.
+#[derive(Debug, Clone, Copy)]
+pub struct Header {
+    position: Position,
+    /// The fingerprint of the window key.
+    key: Option<u128>,
+    /// Number of batches that the store had applied.
+    received: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+struct CheckpointV1 {
+    position: Position,
+    series: Vec<OwnSeries>,
+}
+
+/// The start of version 2. The store's snapshot follows.
+#[derive(Serialize, Deserialize)]
+struct HeadV2 {
+    position: Position,
+    key: u128,
+}
+
+/// The windows at the start of a journal.
+pub struct Loaded {
+    pub windows: Windows,
+    /// The position from which recovery must count frames.
+    pub from: Position,
+    /// The reason why the checkpoint could not be used.
+    pub damage: Option<String>,
+}
+
+/// A checkpoint that was read, with the fingerprint of its window key.
+type Stored = (WindowStore, Position, Option<u128>);
+
+impl Windows {
+    /// Loads the checkpoint of a folder. A corrupted one gives an empty store.
+    ///
+    /// # Errors
+    /// A newer program wrote the checkpoint, which the next one would overwrite. Or the file of its
+    /// window key is gone, without which the names in the records have no meaning.
+    pub fn load(
+        folder: &Path,
+        options: &JournalOptions,
+        keys: &Keys,
+    ) -> Result<Loaded, JournalError> {
+        let options = StoreOptions {
+            series_max: options.window_series_max,
+            requests_max: options.window_requests_max,
+            request_ms: u64::from(options.request_hours) * 3_600_000,
+        };
+        let key = keys.window_key();
+        let (stored, damage) = match read(&folder.join(FILE_NAME), options)? {
+            Ok(stored) => (stored, None),
+            Err(detail) => (None, Some(detail)),
+        };
+        let kept = match (stored, key) {
+            (Some((.., Some(_))), None) => {
+                let detail = "the window key is absent, but windows under it are there";
+                return Err(JournalError::corrupted(&folder.join("keys/windows"), 0, detail));
+            }
+            (Some((.., Some(stored))), Some(key)) if stored != key.fingerprint() => None,
+            (Some((.., None)), Some(key)) if key.replaces_key => None,
+            (stored, _) => stored,
+        };
+        let (store, from, _) =
+            kept.unwrap_or_else(|| (WindowStore::new(options, new_epoch()), (0, 0), None));
+        store.set_shared(key.is_some_and(|key| key.is_shared));
+        let (pending, written) = (Mutex::new(None), Mutex::new((Instant::now(), 0)));
+        let windows = Self { store, pending, written, frame_turn: Mutex::new(()) };
+        Ok(Loaded { windows, from, damage })
+    }
+
+    /// Begins a checkpoint of everything before a position. The caller holds the writer lock. An
+    /// earlier checkpoint that is not finished continues instead.
+    pub fn begin_checkpoint(&self, keys: &Keys, position: Position) {
+        let mut pending = self.pending.lock();
+        let received = self.store.received();
+        if pending.is_none() && self.store.begin_snapshot() {
+            let key = keys.window_key().map(|key| key.fingerprint());
+            *pending = Some(Header { position, key, received });
+        }
+    }
+}
+
+impl JournalCore {
+    /// Writes a checkpoint of the present state.
+    pub fn checkpoint_windows(&self) -> Result<(), JournalError> {
+        let mut written = self.windows.written.lock();
+        // A checkpoint that the start of a segment began would continue in place of this one.
+        self.write_checkpoint(&mut written)?;
+        {
+            let writer = self.writer.lock();
+            self.windows.begin_checkpoint(&self.keys, (writer.segment.number, writer.offset));
+        }
+        self.write_checkpoint(&mut written)
+    }
+
+    /// Writes a checkpoint if batches have arrived and the last one is old.
+    pub fn checkpoint_received_windows(&self) -> Result<(), JournalError> {
+        let (at, received) = *self.windows.written.lock();
+        let is_due = received != self.windows.store.received() && at.elapsed() >= RECEIVED_INTERVAL;
+        if is_due { self.checkpoint_windows() } else { Ok(()) }
+    }
+
+    /// Writes the checkpoint that has begun, if any.
+    pub fn finish_checkpoint(&self) -> Result<(), JournalError> {
+        self.write_checkpoint(&mut self.windows.written.lock())
+    }
+
+    fn write_checkpoint(&self, written: &mut (Instant, u64)) -> Result<(), JournalError> {
+        let Some(snapshot) = self.windows.store.finish_snapshot() else { return Ok(()) };
+        let Some(header) = self.windows.pending.lock().take() else { return Ok(()) };
+        let bytes = encode(header, snapshot)
+            .map_err(|detail| JournalError::Io { file: FILE_NAME.to_owned(), detail })?;
+        // After a power loss, no new frame may get a position that the checkpoint covers.
+        let segments = self.newest_first();
+        if let Some(segment) = segments.iter().find(|one| one.number == header.position.0) {
+            segment.file.sync_data().map_err(|error| {
+                // The kernel reports a failed write once, so the sync thread would not see it.
+                self.sync.fail(&format!("{}: {error}", segment.path.display()));
+                JournalError::io(&segment.path, &error)
+            })?;
+        }
+        files::replace_file(&self.folder, FILE_NAME, &bytes)?;
+        *written = (Instant::now(), header.received);
+        Ok(())
+    }
+}
+
+fn encode(header: Header, snapshot: Snapshot) -> Result<Vec<u8>, String> {
+    fn start(version: u32, payload: &impl Serialize) -> Result<Vec<u8>, String> {
+        let mut bytes = [&MAGIC[..], &version.to_le_bytes()].concat();
+        bincode::serde::encode_into_std_write(payload, &mut bytes, bincode::config::standard())
+            .map_err(|error| plain_library_error(&error))?;
+        Ok(bytes)
+    }
+    let Header { position, key, .. } = header;
+    let mut bytes = match key {
+        None => {
+            let series = snapshot.into_own_series().map_err(|error| error.to_string())?;
+            start(1, &CheckpointV1 { position, series })?
+        }
+        Some(key) => {
+            let mut bytes = start(VERSION, &HeadV2 { position, key })?;
+            snapshot.encode_into(&mut bytes);
+            bytes
+        }
+    };
+    bytes.extend_from_slice(&crc32fast::hash(&bytes).to_le_bytes());
+    Ok(bytes)
+}
+
+/// Reads a checkpoint. Returns `None` if there is none, or a description if it is corrupted.
+fn read(
+    path: &Path,
+    options: StoreOptions,
+) -> Result<Result<Option<Stored>, String>, JournalError> {
+    let bytes = match std::fs::read(path) {
+        Ok(bytes) => bytes,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Ok(None)),
+        Err(error) => return Ok(Err(plain_io_error(&error))),
+    };
+    match split_version(&bytes) {
+        Ok((found, _)) if found > VERSION => {
+            Err(JournalError::Newer { folder: path.display().to_string(), found, known: VERSION })
+        }
+        Ok((version, payload)) => Ok(decode(version, payload, options).map(Some)),
+        Err(detail) => Ok(Err(detail.to_owned())),
+    }
+}
+
+/// Returns the version and the payload of an intact checkpoint.
+fn split_version(bytes: &[u8]) -> Result<(u32, &[u8]), &'static str> {
+    let (body, checksum) = bytes.split_last_chunk::<4>().ok_or("cut off")?;
+    if crc32fast::hash(body) != u32::from_le_bytes(*checksum) {
+        return Err("the checksum does not fit");
+    }
+    let versioned = body.strip_prefix(&MAGIC).and_then(|rest| rest.split_first_chunk());
+    let (version, payload) = versioned.ok_or("another magic or version")?;
+    Ok((u32::from_le_bytes(*version), payload))
+}
+
+fn decode(version: u32, payload: &[u8], options: StoreOptions) -> Result<Stored, String> {
+    fn split<T: DeserializeOwned>(payload: &[u8]) -> Result<(T, &[u8]), String> {
+        let config = bincode::config::standard().with_limit::<{ 1 << 30 }>();
+        let (value, consumed) = bincode::serde::decode_from_slice(payload, config)
+            .map_err(|error| plain_library_error(&error))?;
+        Ok((value, &payload[consumed..]))
+    }
+    if version == VERSION {
+        let (HeadV2 { position, key }, snapshot) = split(payload)?;
+        let store = WindowStore::restore(options, new_epoch(), snapshot);
+        return Ok((store.map_err(|error| error.to_string())?, position, Some(key)));
+    }
+    match split(payload)? {
+        (CheckpointV1 { position, series }, []) => {
+            Ok((WindowStore::from_own_series(options, new_epoch(), series), position, None))
+        }
+        _ => Err("bytes too many".to_owned()),
+    }
+}

@@ -1,0 +1,27 @@
+//! Tests of the journal on a real folder.
+
+#![allow(clippy::print_stdout, reason = "a child process reports to its test")]
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "helpers of tests are tests too")]
+
+#[path = "it/damage.rs"]
+mod damage;
+#[path = "it/erasure.rs"]
+mod erasure;
+#[path = "it/events.rs"]
+mod events;
+#[path = "it/kill.rs"]
+mod kill;
+#[path = "it/outcomes.rs"]
+mod outcomes;
+#[path = "it/records.rs"]
+mod records;
+#[path = "it/retention.rs"]
+mod retention;
+#[path = "it/search.rs"]
+mod search;
+#[path = "it/shared_windows.rs"]
+mod shared_windows;
+#[path = "it/support.rs"]
+mod support;
+#[path = "it/windows.rs"]
+mod windows;

@@ -1,0 +1,208 @@
+//! Tests of windows under the cluster's key: equal names, batches, doubles, and crashes.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use verdict_config::{FieldType, Value};
+use verdict_journal::{DecisionId, Journal, JournalError, KeyWindows, NewWindowEvent, Reservation};
+use verdict_rules::{WindowFunction, WindowRead};
+
+use super::support::{Bench, FLOW, RecordValues, count, counted, read};
+
+const KEY: [u8; 32] = [7; 32];
+
+fn open_shared(bench: &Bench) -> Journal {
+    let (journal, _) = bench.open();
+    journal.install_window_key(KEY).unwrap();
+    journal.share_windows(true).unwrap();
+    journal
+}
+
+fn copy_folder(from: &Path, to: &Path) {
+    std::fs::create_dir_all(to).unwrap();
+    for entry in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
+        let target = to.join(entry.file_name());
+        if entry.path().is_dir() {
+            copy_folder(&entry.path(), &target);
+        } else {
+            std::fs::copy(entry.path(), target).unwrap();
+        }
+    }
+}
+
+/// Opens a copy of an open journal's folder, which is what the end of its process would leave.
+fn crash(bench: &Bench) -> (Bench, Journal) {
+    let copy = Bench { now: Arc::clone(&bench.now), ..Bench::new() };
+    copy_folder(bench.path(), copy.path());
+    let (journal, report) = copy.open();
+    assert_eq!(report.damage, []);
+    (copy, journal)
+}
+
+/// Returns the number of series that travelled.
+fn pull(to: &Journal, origin: u64, from: &Journal) -> usize {
+    let batch = from.windows().batch(&to.windows().cursor(origin), &|_| true, 1 << 20);
+    let applied = to.apply_window_batch(origin, &batch).unwrap();
+    assert!(applied.is_end);
+    applied.series
+}
+
+fn pay(bench: &Bench, journal: &Journal, key: &str) {
+    bench.append(journal, RecordValues { key, ..RecordValues::default() });
+}
+
+fn pay_with_id(bench: &Bench, journal: &Journal, request_id: &str) -> DecisionId {
+    let Reservation::New(guard) = journal.reserve(FLOW, request_id, &[0; 32]).unwrap() else {
+        panic!("the request id is in use");
+    };
+    let values = RecordValues { key: "c", request: Some(guard), ..RecordValues::default() };
+    bench.append(journal, values).0
+}
+
+fn checkpoint_version(bench: &Bench) -> u8 {
+    std::fs::read(bench.path().join("windows.checkpoint")).unwrap()[8]
+}
+
+#[test]
+fn counts_add_up_across_journals_and_survive_stops_and_crashes() {
+    let (first, second) = (Bench::new(), Bench::new());
+    let (one, two) = (open_shared(&first), open_shared(&second));
+    ["a", "a", "b"].into_iter().for_each(|key| pay(&first, &one, key));
+    pay(&second, &two, "a");
+    assert_eq!(pull(&two, 1, &one), 2);
+    drop((one, two));
+    let (one, two) = (first.open().0, second.open().0);
+    assert_eq!(counted(&two, "a", second.at()), 3, "the checkpoint holds the other's part");
+    pay(&first, &one, "a");
+    assert_eq!(pull(&two, 1, &one), 1, "the exchange resumes");
+
+    let (first, one) = crash(&first);
+    pay(&first, &one, "a");
+    pull(&two, 1, &one);
+    assert_eq!(counted(&two, "a", second.at()), 5);
+    let (second, two) = crash(&second);
+    pull(&two, 1, &one);
+    pull(&one, 2, &two);
+    for journal in [&one, &two] {
+        assert_eq!(["a", "b"].map(|key| counted(journal, key, second.at())), [5, 1]);
+    }
+}
+
+#[test]
+fn old_names_and_the_old_checkpoint_last_until_the_key_arrives() {
+    let bench = Bench::new();
+    let (journal, _) = bench.open();
+    let (card, windows) = (Value::Text("c".into()), [Arc::new(count("1h"))]);
+    let of = KeyWindows { flow: FLOW, flow_hash: &[1; 32], windows: &windows, key_field: 0 };
+    let old = journal.series_of_key(of, &card)[0];
+    pay(&bench, &journal, "c");
+    journal.checkpoint_windows().unwrap();
+    assert_eq!((checkpoint_version(&bench), journal.window_key()), (1, None));
+    pay(&bench, &journal, "c");
+
+    journal.install_window_key(KEY).unwrap();
+    let other = Bench::new();
+    let peer = open_shared(&other);
+    assert_eq!(journal.series_of_key(of, &card)[0], peer.series(FLOW, &windows[0], &card));
+    assert_eq!(journal.legacy_series(FLOW, &windows[0], &card), old);
+    let distinct = read(WindowFunction::Distinct, "1h");
+    assert_eq!(journal.window_value(&distinct, &card), peer.window_value(&distinct, &card));
+    pay(&bench, &journal, "c");
+    let (bench, journal) = crash(&bench);
+    assert_eq!(pull(&peer, 1, &journal), 1, "the old name stays on its node");
+    let kept = journal.read_series(old, &windows[0], bench.at()).unwrap();
+    assert_eq!((kept.value, counted(&peer, "c", bench.at())), (Ok(Value::Int(2)), 1));
+    drop(journal);
+    assert_eq!(checkpoint_version(&bench), 2);
+
+    let path = bench.path().join("keys/windows");
+    assert!(!std::fs::read(&path).unwrap().windows(8).any(|bytes| bytes == &KEY[..8]));
+    std::fs::remove_file(path).unwrap();
+    assert!(matches!(bench.try_open(), Err(JournalError::Corrupted { .. })));
+}
+
+#[test]
+fn another_key_drops_the_series_of_the_first_also_after_a_crash() {
+    let bench = Bench::new();
+    let journal = open_shared(&bench);
+    pay(&bench, &journal, "a");
+    journal.checkpoint_windows().unwrap();
+    pay(&bench, &journal, "b");
+    journal.install_window_key([8; 32]).unwrap();
+    pay(&bench, &journal, "a");
+    for journal in [&journal, &crash(&bench).1] {
+        assert_eq!((journal.status().window_series, counted(journal, "a", bench.at())), (1, 1));
+    }
+}
+
+#[test]
+fn a_double_is_taken_out_once_and_stays_out() {
+    let (first, second) = (Bench::new(), Bench::new());
+    let (one, two) = (open_shared(&first), open_shared(&second));
+    second.pass(5);
+    let (early, late) = (pay_with_id(&first, &one, "r"), pay_with_id(&second, &two, "r"));
+    pay_with_id(&second, &two, "other");
+    pull(&one, 2, &two);
+    pull(&two, 1, &one);
+    assert_eq!(two.decided_elsewhere(FLOW, "r").map(|first| first.decision), Some(early.0));
+    assert_eq!(two.decided_elsewhere("login", "r"), None);
+    assert_eq!((one.take_out_doubles().unwrap(), two.take_out_doubles().unwrap()), (0, 1));
+
+    // The crash loses the cursor, so the first node's request arrives again.
+    let (second, two) = crash(&second);
+    pull(&two, 1, &one);
+    assert_eq!(two.take_out_doubles().unwrap(), 0);
+    assert!(two.is_taken_out(late).unwrap() && !one.is_taken_out(early).unwrap());
+    pull(&one, 2, &two);
+    assert_eq!([&one, &two].map(|journal| counted(journal, "c", second.at())), [2, 2]);
+}
+
+#[test]
+fn events_without_a_decision_count_once_and_keep_their_last_value() {
+    let bench = Bench::with(|options| options.segment_bytes = 4_096);
+    let journal = open_shared(&bench);
+    let last = WindowRead { result: FieldType::String, ..read(WindowFunction::Last, "1h") };
+    let (hourly, card) = (count("1h"), Value::Text("c".into()));
+    let country = Value::Text("Liechtenstein and its neighbours".into());
+    let append = |journal: &Journal, once| {
+        let events = [&last, &hourly].map(|read| NewWindowEvent {
+            read,
+            series: journal.series(FLOW, read, &card),
+            value: Some(&country),
+            at: bench.at(),
+            settled: None,
+        });
+        journal.append_window_events(once, FLOW, &events).unwrap().is_some()
+    };
+    assert!((0..60).all(|once| append(&journal, once)) && !append(&journal, 3));
+    assert!(journal.status().segments > 2);
+    drop(journal);
+    std::fs::remove_file(bench.path().join("windows.checkpoint")).unwrap();
+    let (journal, _) = bench.open();
+    assert!(!append(&journal, 0) && !append(&journal, 59));
+    assert_eq!(counted(&journal, "c", bench.at()), 60);
+    let reading = journal.read_window(FLOW, &last, &card, bench.at()).unwrap();
+    assert_eq!(reading.value, Ok(country.clone()));
+    assert_eq!(journal.window_events_once(0).unwrap().map(|series| series.len()), Some(2));
+    let segment = std::fs::read(bench.path().join("segment-0000000001.vj")).unwrap();
+    assert!(!segment.windows(13).any(|bytes| bytes == b"Liechtenstein"));
+}
+
+#[test]
+fn a_lost_checkpoint_of_dropped_records_makes_windows_incomplete_on_all_nodes() {
+    let bench = Bench::with(|options| (options.segment_bytes, options.bytes_max) = (4_096, 8_192));
+    let journal = open_shared(&bench);
+    (0..200).for_each(|_| pay(&bench, &journal, "c"));
+    drop(journal);
+    let reading = |journal: &Journal| {
+        journal.read_window(FLOW, &count("1h"), &Value::Text("c".into()), bench.at()).unwrap()
+    };
+    let kept = reading(&bench.open().0);
+    assert_eq!((kept.value, kept.complete), (Ok(Value::Int(200)), true));
+    std::fs::remove_file(bench.path().join("windows.checkpoint")).unwrap();
+    let other = Bench::new();
+    let (journal, peer) = (bench.open().0, open_shared(&other));
+    pull(&peer, 1, &journal);
+    assert!(counted(&journal, "c", bench.at()) < 200);
+    assert!(!reading(&journal).complete && !reading(&peer).complete);
+}

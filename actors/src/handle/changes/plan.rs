@@ -1,0 +1,67 @@
+//! The step from a request to its change set, with the check of power at an experiment's start.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use verdict_compiler::CatalogueObjects;
+use verdict_config::definition::ExperimentDefinition;
+use verdict_config::{Faults, ObjectId, ObjectKind, ObjectName, TimestampMs};
+use verdict_consensus::experiments::{Intent, PlanTime, find_experiment};
+use verdict_consensus::{Catalogue, Change, ChangeRejected, ChangeSet};
+use verdict_experiments::design::Design;
+use verdict_experiments::plan::check_power;
+
+use crate::error::RuntimeError;
+use crate::handle::parts::Changes;
+
+impl Changes<'_> {
+    /// Returns the change set for a request, and the catalogue on which it was planned. The caller
+    /// checks the permission for this change set, and then proposes it.
+    ///
+    /// # Errors
+    /// `Change` for a request that has no plan, and if a plan needs a leader and there is none.
+    pub async fn plan(self, intent: Intent) -> Result<(ChangeSet, Arc<Catalogue>), RuntimeError> {
+        let local = self.core.log.catalogue();
+        let needs_plan = intent.needs_plan(&local);
+        let intent = match intent {
+            Intent::Changes(set) if !needs_plan => return Ok((set, local)),
+            intent => intent,
+        };
+        let catalogue = self.core.log.linearizable().await?;
+        let planning = self.handle.blocking("plan", move |_| {
+            let now = verdict_supervision::clock::now();
+            let set = intent.plan(&catalogue, PlanTime::Now(now))?;
+            let faults = find_underpowered(&catalogue, &set, now);
+            if faults.is_empty() {
+                Ok((set, catalogue))
+            } else {
+                Err(ChangeRejected::Invalid(faults).into())
+            }
+        });
+        planning.await
+    }
+}
+
+/// Checks the power of the experiments that start now. One from an export started earlier, and can
+/// have gained metrics since. Like the tests of rules, this check runs on the receiving node.
+fn find_underpowered(catalogue: &Catalogue, set: &ChangeSet, now: TimestampMs) -> Faults {
+    let next = CatalogueObjects::from(catalogue).changed(&set.changes);
+    let read_metric = |name: &str| {
+        let kind = ObjectKind::Metric;
+        let object =
+            next.objects.get(&ObjectId { kind, name: ObjectName::new(kind, name).ok()? })?;
+        Some((name.to_owned(), Arc::new(object.parse().ok()?)))
+    };
+    let check = |(position, change): (usize, &Change)| {
+        let text = change.body.as_deref().filter(|_| change.kind == ObjectKind::Experiment)?;
+        let experiment: ExperimentDefinition = serde_json::from_slice(text).ok()?;
+        let before = find_experiment(catalogue, &change.name).and_then(|stored| stored.started_at);
+        if before.is_some() || experiment.started_at? < now {
+            return None;
+        }
+        let metrics = experiment.metric_names().into_iter().filter_map(read_metric).collect();
+        let fault = check_power(&Design::resolve(experiment, &metrics, &BTreeMap::new())).err()?;
+        Some(fault.under(&format!("changes[{position}].body")))
+    };
+    set.changes.iter().enumerate().filter_map(check).collect()
+}

@@ -1,0 +1,5 @@
+//! The handle for experiments.
+
+pub(crate) mod events;
+pub(crate) mod export;
+pub(crate) mod exposures;

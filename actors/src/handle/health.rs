@@ -1,0 +1,159 @@
+//! Status and readiness of the node.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Serialize;
+use verdict_blobs::BlobCounts;
+use verdict_config::Code;
+use verdict_consensus::LogStatus;
+use verdict_inference::InferenceStatus;
+use verdict_journal::JournalStatus;
+use verdict_supervision::supervisor::TreeNode;
+
+use crate::handle::parts::Health;
+use crate::monitoring::counts::FlowCounts;
+use crate::serving::PublisherStatus;
+
+/// Readiness of the node for requests.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Readiness {
+    /// Whether the node is ready.
+    pub ready: bool,
+    /// Reasons against it, each in a sentence.
+    pub reasons: Vec<String>,
+    /// Faults that do not stop the node from serving, each in a sentence.
+    pub details: Vec<String>,
+}
+
+/// Complete status of the node.
+#[derive(Debug, Clone, Serialize)]
+pub struct RuntimeStatus {
+    /// Readiness for requests.
+    pub readiness: Readiness,
+    /// Problems that an operator should correct, each in a sentence. The node serves nevertheless.
+    pub warnings: Vec<String>,
+    /// Running requests.
+    pub requests_running: usize,
+    /// Status of the publisher.
+    pub publisher: PublisherStatus,
+    /// Status of the log of change sets.
+    pub log: LogStatus,
+    /// Status of the journal.
+    pub journal: JournalStatus,
+    /// Counts of fetched and corrupted blobs.
+    pub blobs: BlobCounts,
+    /// Status of inference.
+    pub inference: InferenceStatus,
+    /// Decisions of the last hour, by flow.
+    pub flows: BTreeMap<String, FlowCounts>,
+    /// The supervision tree.
+    pub tree: TreeNode,
+}
+
+impl Health<'_> {
+    /// Returns whether the node is ready for requests. It is not while it drains, while the log or
+    /// journal accepts no writes, or while a catalogue cannot be served.
+    #[must_use]
+    pub fn readiness(self) -> Readiness {
+        let mut reasons = Vec::new();
+        if self.core.gate.is_closed() {
+            reasons.push("the node is shutting down".to_owned());
+        }
+        if let Some(failed) = self.core.recording.journal.status().failed {
+            reasons.push(format!("the journal takes no more: {failed}"));
+        }
+        let log = self.core.log.status();
+        if log.removed {
+            let (code, advice) = (Code::NodeRemoved, Code::NodeRemoved.advice());
+            let reason = match log.distrusted {
+                true => {
+                    "the voters do not share this node's certificate authority: this node was removed \
+                     from the cluster, or has other files of certificates"
+                }
+                false => "this node was removed from the cluster",
+            };
+            reasons.push(format!("{code} {reason}. {advice}"));
+        }
+        if let Some(leader) = log.unknown_leader {
+            let (code, advice) = (Code::LeaderUnknown, Code::LeaderUnknown.advice());
+            reasons.push(format!(
+                "{code} node {leader} leads, and the voters that this node knows do not confirm it. \
+                 {advice}"
+            ));
+        }
+        if let Some(failed) = log.failed {
+            reasons.push(format!("the log takes no more: {failed}"));
+        }
+        if let Some(waits_for) = log.missing_blob {
+            reasons.push(format!("what was agreed cannot be applied yet: {waits_for}"));
+        }
+        let publisher = self.core.serving.status();
+        if let Some(fault) = publisher.faults.first() {
+            reasons.push(format!(
+                "revision {} is not served, {} is: {} {}",
+                publisher.catalogue_revision, publisher.serving_revision, fault.object, fault.fault
+            ));
+        }
+        let restarted = self.handle.tree().restarted().into_iter().map(|(path, restarts)| {
+            format!(
+                "{path} failed and was restarted, {restarts} times since the start: see \
+                 `verdict admin actors`"
+            )
+        });
+        let details = log.forwarding.into_iter().chain(restarted).collect();
+        Readiness { ready: reasons.is_empty(), reasons, details }
+    }
+
+    /// Returns why the log or the journal accepts no writes until the next restart, if so.
+    #[must_use]
+    pub fn storage_failure(self) -> Option<String> {
+        let log = self.core.log.status().failed;
+        log.or_else(|| self.core.recording.journal.status().failed)
+    }
+
+    /// Returns whether the node has been disconnected from its cluster for longer than the settings
+    /// allow, or does not serve the revision of its return yet. Its responses may then be stale.
+    #[must_use]
+    pub fn is_stale(self) -> bool {
+        self.is_stale_at(self.handle.serving().revision)
+    }
+
+    /// Like [`Self::is_stale`], for a response from a revision that was served earlier.
+    #[must_use]
+    pub fn is_stale_at(self, revision: u64) -> bool {
+        self.core.is_stale_at(revision)
+    }
+
+    /// Returns the publisher's status.
+    #[must_use]
+    pub fn publisher(self) -> Arc<PublisherStatus> {
+        self.core.serving.status()
+    }
+
+    /// Returns counts of decisions in the last `span` (at most an hour), by flow.
+    #[must_use]
+    pub fn counts(self, span: Duration) -> BTreeMap<String, FlowCounts> {
+        self.core.monitoring.counts(verdict_supervision::clock::now(), span)
+    }
+
+    /// Returns the complete status of the node.
+    #[must_use]
+    pub fn status(self) -> RuntimeStatus {
+        let journal = self.core.recording.journal.status();
+        let of_windows = self.core.filling.warnings(&self.handle.serving());
+        RuntimeStatus {
+            readiness: self.readiness(),
+            warnings: journal.short_retention().into_iter().chain(of_windows).collect(),
+            requests_running: self.core.gate.running(),
+            publisher: (*self.core.serving.status()).clone(),
+            log: self.core.log.status(),
+            journal,
+            blobs: self.core.blobs.counts(),
+            inference: self.core.inference.status(),
+            flows: self.counts(Duration::from_secs(3_600)),
+            tree: self.handle.tree(),
+        }
+    }
+}

@@ -1,0 +1,4 @@
+//! The handle for learning jobs.
+
+pub(crate) mod checks;
+pub mod sets;

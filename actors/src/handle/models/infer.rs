@@ -1,0 +1,144 @@
+//! Questions to a model without a flow. They are not recorded and cause no exposure.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt;
+use serde_json::Value as Json;
+use verdict_config::model::{FALLBACK_KERNEL_SUFFIX, ModelOutput};
+use verdict_config::{Code, Faults};
+use verdict_decisions::ModelInterface;
+use verdict_inference::{InferenceError, read_row};
+
+use crate::error::RuntimeError;
+use crate::handle::DecideOptions;
+use crate::handle::parts::Models;
+
+/// Maximum number of rows of one request that wait or run at once. It leaves room in the model's
+/// queue for other requests, and is enough for full batches.
+const ROWS_AT_ONCE: usize = 128;
+
+/// Outputs of a model for the rows of a request.
+#[derive(Debug, Clone)]
+pub struct Inferred {
+    /// The model, under its own name also if the request named an alias.
+    pub model: Arc<ModelInterface>,
+    /// Name of the engine that runs the model, or of its fallback if that computed any row.
+    pub engine: String,
+    /// One output or error per row, in order.
+    pub outputs: Vec<Result<ModelOutput, RowError>>,
+    /// Longest time that a row waited for a compute thread.
+    pub queued: Duration,
+    /// Compute time of the rows: their shares of the batches that they were in.
+    pub computed: Duration,
+}
+
+/// Reason why a row has no output.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum RowError {
+    /// The row does not fit the model's columns, with every fault.
+    #[error(fmt = verdict_config::write_summary)]
+    Invalid(Faults),
+    /// The model gave no output.
+    #[error(transparent)]
+    Inference(#[from] InferenceError),
+}
+
+impl RowError {
+    /// Returns the stable error code.
+    #[must_use]
+    pub const fn code(&self) -> Code {
+        match self {
+            Self::Invalid(_) => Code::ModelInput,
+            Self::Inference(error) => error.code(),
+        }
+    }
+}
+
+impl Models<'_> {
+    /// Computes a model's outputs for rows. Each row is a JSON object with the model's columns. A row
+    /// that fails does not affect the others.
+    ///
+    /// # Errors
+    /// Errors of the request as a whole: draining, an unknown model, a model that cannot be loaded,
+    /// a revision not reached, or a node too busy for every row.
+    pub async fn infer(
+        self,
+        model: &str,
+        rows: Vec<Json>,
+        options: DecideOptions,
+    ) -> Result<Inferred, RuntimeError> {
+        let _admitted = self.handle.admit()?;
+        let state = self.handle.state_for(options).await?;
+        let Some(model) = state.models.get(model) else {
+            let name: String = model.chars().take(80).collect();
+            let detail = format!("there is no model {name:?}");
+            return Err(RuntimeError::Model { code: Code::ModelNotFound, detail });
+        };
+        let (inference, deadline) = (&self.core.inference, options.timing.deadline);
+        let engine = inference.engine(&model.content_hash, deadline).await;
+        let engine = engine.map_err(whole_error)?;
+        let outputs = rows.into_iter().enumerate().map(|(number, json)| async move {
+            let row = read_row(&model.columns, &json, &format!("rows[{number}]"));
+            let row = row.map_err(RowError::Invalid)?;
+            let call = |row| inference.infer(&model.content_hash, row, deadline);
+            Ok(match self.core.monitor.intake() {
+                Some(intake) => {
+                    intake.watch_call(model, row, options.timing.received_at, call).await?
+                }
+                None => call(row).await?,
+            })
+        });
+        let at_once = inference.rows_at_once(&model.content_hash).unwrap_or(ROWS_AT_ONCE);
+        let outputs: Vec<Result<_, RowError>> =
+            futures::stream::iter(outputs).buffered(at_once).collect().await;
+        if let Some(error) = shared_error(&outputs) {
+            return Err(whole_error(error));
+        }
+        let timed = || outputs.iter().flatten();
+        let computed = timed().count();
+        count_rows("output", computed);
+        count_rows("error", outputs.len() - computed);
+        let fallback = timed()
+            .map(|timed| timed.output.kernel())
+            .find(|kernel| kernel.ends_with(FALLBACK_KERNEL_SUFFIX));
+        Ok(Inferred {
+            model: Arc::clone(model),
+            engine: fallback.unwrap_or(engine).to_owned(),
+            queued: timed().map(|timed| timed.queued).max().unwrap_or_default(),
+            computed: timed().map(|timed| timed.computed).sum(),
+            outputs: outputs.into_iter().map(|output| output.map(|timed| timed.output)).collect(),
+        })
+    }
+}
+
+fn count_rows(result: &'static str, rows: usize) {
+    metrics::counter!("verdict_inferred_rows_total", "result" => result).increment(rows as u64);
+}
+
+/// Returns the error of the first row if the node's state prevented every row. The client should then
+/// repeat the whole request.
+fn shared_error<T>(outputs: &[Result<T, RowError>]) -> Option<InferenceError> {
+    let of_node = |output: &Result<T, RowError>| match output {
+        Err(RowError::Inference(error)) if error.is_retryable() => Some(error.clone()),
+        Ok(_) | Err(_) => None,
+    };
+    let errors: Option<Vec<InferenceError>> = outputs.iter().map(of_node).collect();
+    errors?.into_iter().next()
+}
+
+fn whole_error(error: InferenceError) -> RuntimeError {
+    match error {
+        InferenceError::Overloaded | InferenceError::CircuitOpen => {
+            RuntimeError::Overloaded("the model")
+        }
+        InferenceError::DeadlineExceeded => RuntimeError::DeadlineExceeded,
+        InferenceError::Stopped => RuntimeError::Draining,
+        InferenceError::Failed(error) => {
+            RuntimeError::Model { code: error.code, detail: error.detail }
+        }
+        InferenceError::Panicked(_) => {
+            RuntimeError::Internal("a fault of the program ended the model".to_owned())
+        }
+    }
+}

@@ -1,0 +1,5 @@
+//! The handle for stored decisions.
+
+pub(crate) mod export;
+pub(crate) mod recorded_flow;
+pub(crate) mod replay;

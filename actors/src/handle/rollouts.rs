@@ -1,0 +1,4 @@
+//! The handle for rollouts.
+
+pub(crate) mod evidence;
+pub(crate) mod overlays;

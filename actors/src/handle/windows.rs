@@ -1,0 +1,6 @@
+//! The handle for velocity windows.
+
+pub(crate) mod exact;
+pub(crate) mod exchange;
+pub(crate) mod filling;
+pub(crate) mod imports;

@@ -1,0 +1,84 @@
+//! Exact windows for other members, and the windows of one key for operators.
+
+use std::sync::Arc;
+
+use verdict_config::{TimestampMs, Value};
+use verdict_journal::slot_of_key;
+use verdict_rules::WindowRead;
+use verdict_windows::{Origin, Query};
+
+use crate::handle::parts::Windows;
+use crate::serving::{ServedFlow, ServingState};
+use crate::windows::exact::{ExactValues, ExactWindows, Reservation};
+
+/// One window of a key, as this node has it.
+#[derive(Debug, Clone, PartialEq)]
+pub struct WindowParts {
+    /// The value over all nodes, if it is known.
+    pub value: Option<Value>,
+    /// Whether a decision would say `windows_partial`.
+    pub is_partial: bool,
+    /// The home of an exact window.
+    pub home: Option<u64>,
+    /// The value over the events of each node that has any.
+    pub by_node: Vec<(u64, Option<Value>)>,
+    /// The value without events.
+    pub empty: Option<Value>,
+}
+
+impl<'a> Windows<'a> {
+    /// Returns this node's part in exact windows.
+    #[must_use]
+    pub fn exact_windows(self) -> &'a Arc<ExactWindows> {
+        &self.core.exact
+    }
+
+    /// Returns whether a served flow or a challenger has an exact window.
+    #[must_use]
+    pub fn has_exact_window(self) -> bool {
+        let state = self.handle.serving();
+        let others = state.rollouts.live.iter().filter_map(|rollout| rollout.other_flow());
+        let mut flows = state.flows.values().cloned().chain(others);
+        flows.any(|served| served.flow.windows().iter().any(|read| read.exact))
+    }
+
+    /// Reads the windows of a member's reservation and adds its events, in one step.
+    #[must_use]
+    pub fn reserve_exact(self, from: u64, reservation: &Reservation) -> ExactValues {
+        self.core.reserve_exact(from, reservation)
+    }
+
+    /// Returns a window of a flow for a key, by node. It counts nothing.
+    #[must_use]
+    pub fn window_parts(
+        self,
+        (state, served): (&ServingState, &ServedFlow),
+        read: &WindowRead,
+        key: &Value,
+        as_of: TimestampMs,
+    ) -> Option<WindowParts> {
+        let (core, journal) = (&self.core, &self.core.recording.journal);
+        let horizon = core.window_peers.horizon(state, &served.flow, as_of);
+        let lacks_past = core.filling.lacks_past(state, served, as_of, |it| it.text == read.text);
+        let query = Query::of(journal.series(served.flow.name(), read, key).name(), read, as_of)?;
+        let (total, parts) =
+            (journal.windows().read(query), journal.windows().read_by_origin(query));
+        let node_of = |origin| match origin {
+            Origin::Own => u64::from(core.options.node_id),
+            Origin::Member(node) => node,
+        };
+        let empty = verdict_rules::window::read_merged([], read.function, read.result, as_of);
+        Some(WindowParts {
+            value: total.value.ok(),
+            is_partial: lacks_past
+                || !total.complete
+                || horizon.is_some_and(|it| core.window_peers.judge(it).1),
+            home: core.exact.home_of(slot_of_key(key)).filter(|_| read.exact),
+            by_node: parts
+                .into_iter()
+                .map(|(origin, it)| (node_of(origin), it.value.ok()))
+                .collect(),
+            empty: empty.value.ok(),
+        })
+    }
+}

@@ -1,0 +1,100 @@
+//! The supervised worker that fills windows, and the installation of the window key.
+
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use verdict_decisions::OpenRecord;
+use verdict_journal::Journal;
+use verdict_supervision::spawn::Spawner;
+use verdict_supervision::supervisor::ChildSpec;
+
+use crate::core::RuntimeCore;
+use crate::error::RuntimeError;
+use crate::handle::parts::Windows;
+use crate::handle::records::recorded_flow::flow_of;
+use crate::windows::filling::{Filling, Sources};
+
+/// Interval between two looks for statements of other members.
+const IDLE_INTERVAL: Duration = Duration::from_millis(200);
+/// Interval between two looks for old names, and between two attempts to write the ledger.
+const UPKEEP_INTERVAL: Duration = Duration::from_secs(60);
+/// Pause after an error of the disk.
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+
+impl Windows<'_> {
+    /// Installs the cluster's window key, and begins to carry the windows over to it. Until that is
+    /// done, answers say `windows_partial`.
+    ///
+    /// # Errors
+    /// The node is shutting down, or the disk fails. The node then keeps its key.
+    pub async fn install_window_key(self, key: [u8; 32]) -> Result<(), RuntimeError> {
+        let _admitted = self.handle.admit()?;
+        self.handle.blocking("window key", move |core| Ok(core.filling.install_key(key)?)).await
+    }
+
+    /// Waits until this node has filled its own parts of all windows, at most `windows.fill_wait_ms`.
+    pub async fn wait_for_filling(self) {
+        self.core.filling.wait_for_own_parts().await;
+    }
+}
+
+/// Returns the child of the supervision tree that fills windows.
+pub(crate) fn filling_child(core: &Arc<RuntimeCore>) -> ChildSpec {
+    let (filling, journal) = (Arc::clone(&core.filling), core.recording.journal.clone());
+    let core = Arc::downgrade(core);
+    ChildSpec::background("filling", move || {
+        run(Arc::clone(&filling), journal.clone(), core.clone())
+    })
+}
+
+async fn run(filling: Arc<Filling>, journal: Journal, core: Weak<RuntimeCore>) {
+    let (mut seen, mut kept, mut has_added) = (0, Instant::now(), false);
+    loop {
+        let version = journal.windows().coverage_version();
+        let is_due = kept.elapsed() >= UPKEEP_INTERVAL;
+        if std::mem::replace(&mut seen, version) != version || is_due {
+            kept = if is_due { Instant::now() } else { kept };
+            let keep_up = move |core: &RuntimeCore| {
+                core.filling.keep_up(is_due);
+                Ok(())
+            };
+            blocking(&core, keep_up).await;
+        }
+        if filling.is_busy() {
+            match blocking(&core, step).await {
+                Some(added) => has_added |= added,
+                None => tokio::time::sleep(RETRY_INTERVAL).await,
+            }
+        } else if std::mem::take(&mut has_added) {
+            // Otherwise a crash would cost the same work again.
+            blocking(&core, |core| Ok(core.recording.journal.checkpoint_windows()?)).await;
+        } else {
+            drop(tokio::time::timeout(IDLE_INTERVAL, filling.wake.notified()).await);
+        }
+    }
+}
+
+/// Runs work on a blocking thread, unless the node stops. Logs an error.
+async fn blocking<T: Send + 'static>(
+    core: &Weak<RuntimeCore>,
+    work: impl FnOnce(&RuntimeCore) -> Result<T, RuntimeError> + Send + 'static,
+) -> Option<T> {
+    let core = core.upgrade()?;
+    // A drain closes the journal only after the work.
+    let admitted = core.gate.admit()?;
+    let running = Spawner::default().spawn_blocking("filling", move || {
+        let _admitted = admitted;
+        work(&core)
+    });
+    let logged = |error: &RuntimeError| {
+        let code = error.code();
+        tracing::warn!(%code, %error, "windows cannot be filled and stay partial: check the disk");
+    };
+    running.await.ok()??.inspect_err(logged).ok()
+}
+
+fn step(core: &RuntimeCore) -> Result<bool, RuntimeError> {
+    let compile = |record: &OpenRecord, stored| flow_of(core, record, stored).ok();
+    let state = core.serving.state();
+    core.filling.step(Sources { recording: &core.recording, state: &state, flow_of: &compile })
+}

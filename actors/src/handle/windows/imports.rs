@@ -1,0 +1,291 @@
+//! The import of past events: requests that another system decided, as events of windows.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value as Json};
+use verdict_config::definition::{LabelValue, Outcome};
+use verdict_config::schema::read_value;
+use verdict_config::{Code, Fault, Faults, TimestampMs};
+use verdict_decisions::{CompiledFlow, DecideRequest, WindowEvent};
+use verdict_journal::{NewRecord, NewWindowEvent, request_hash};
+use verdict_supervision::clock;
+
+use crate::core::RuntimeCore;
+use crate::error::RuntimeError;
+use crate::handle::parts::Windows;
+use crate::windows::filling::imported::{ImportedRow, import_flow};
+
+/// Maximum events of one import request.
+const EVENTS_MAX: usize = 1_000;
+const ID_CHARS_MAX: usize = 128;
+
+/// A request that another system decided.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct PastEvent {
+    /// The client's id, 1 to 128 characters. Id and time together identify the event.
+    pub id: String,
+    /// Time of the event, not in the future.
+    pub at: TimestampMs,
+    /// Fields of the flow. Required ones may be absent.
+    pub input: Map<String, Json>,
+    /// The outcome, if it is known.
+    pub outcome: Option<Outcome>,
+    /// The label: `positive` or `negative`, a boolean, or 1 or 0.
+    pub label: Option<Json>,
+    /// Time of the label; that of the event if absent.
+    pub labelled_at: Option<TimestampMs>,
+}
+
+/// Past events of one flow.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct EventImport {
+    /// The flow.
+    pub flow: String,
+    /// At most 1,000 events.
+    pub events: Vec<PastEvent>,
+    /// The time from which no event of the flow is missing after this import.
+    pub complete_from: Option<TimestampMs>,
+}
+
+/// The identity of a past event, without its content.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EventMark {
+    /// Hash of flow and id, as that of a `request_id`.
+    request: u128,
+    at_ms: i64,
+}
+
+impl EventImport {
+    /// Returns the mark of each event.
+    #[must_use]
+    pub fn marks(&self) -> Vec<EventMark> {
+        let mark = |event: &PastEvent| EventMark {
+            request: request_hash(&self.flow, &event.id),
+            at_ms: event.at.0,
+        };
+        self.events.iter().map(mark).collect()
+    }
+}
+
+/// What one node has of the events of an import.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownEvents {
+    /// For each event, whether the node has imported or decided it.
+    has: Vec<bool>,
+    /// Time of the node's oldest recorded decision of the flow.
+    first_decision_ms: Option<i64>,
+}
+
+/// The result of an import.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct ImportResult {
+    /// Events that were stored.
+    pub imported: u64,
+    /// Stored events that no window counts at present.
+    pub uncounted: u64,
+    /// Events that a node had already.
+    pub repeated: u64,
+    /// Stored events that are not older than a node's first recorded decision of the flow.
+    pub overlapping: u64,
+    /// Invalid events, by position.
+    pub rejected: Vec<(usize, Faults)>,
+}
+
+impl Windows<'_> {
+    /// Checks an import as a whole, without its events.
+    ///
+    /// # Errors
+    /// The flow does not exist, the import is too large, or the node has no window key yet.
+    pub fn check_import(self, import: &EventImport) -> Result<(), RuntimeError> {
+        if !self.handle.serving().flows.contains_key(&import.flow) {
+            return Err(RuntimeError::FlowNotFound(import.flow.chars().take(80).collect()));
+        }
+        check_size(import.events.len())?;
+        if import.complete_from.is_some_and(|from| from > clock::now()) {
+            return Err(RuntimeError::Invalid("complete_from is in the future".to_owned()));
+        }
+        self.core.recording.journal.window_key().map(drop).ok_or_else(|| {
+            RuntimeError::Invalid(format!(
+                "an import needs the window key, which nodes get at version {} of the cluster: \
+                 upgrade every node first",
+                verdict_consensus::REGIONS_SINCE
+            ))
+        })
+    }
+
+    /// Returns which events this node has imported or decided.
+    ///
+    /// # Errors
+    /// There are too many marks, or an index cannot be read.
+    pub async fn known_events(
+        self,
+        flow: String,
+        marks: Vec<EventMark>,
+    ) -> Result<KnownEvents, RuntimeError> {
+        let _admitted = self.handle.admit()?;
+        check_size(marks.len())?;
+        if !self.handle.serving().flows.contains_key(&flow) {
+            return Err(RuntimeError::FlowNotFound(flow.chars().take(80).collect()));
+        }
+        self.handle
+            .blocking("import", move |core| {
+                let journal = &core.recording.journal;
+                let has =
+                    marks.iter().map(|mark| has_event(core, *mark)).collect::<Result<_, _>>()?;
+                Ok(KnownEvents {
+                    has,
+                    first_decision_ms: core.filling.import_turn.lock().find(journal, &flow)?,
+                })
+            })
+            .await
+    }
+
+    /// Stores the valid events that neither this node nor one of `elsewhere` has, and counts them.
+    /// Returns when they are durable.
+    ///
+    /// # Errors
+    /// Those of [`Self::check_import`], or an error of the journal. A repeated import is harmless.
+    pub async fn import_events(
+        self,
+        import: EventImport,
+        elsewhere: Vec<KnownEvents>,
+    ) -> Result<ImportResult, RuntimeError> {
+        let _admitted = self.handle.admit()?;
+        self.check_import(&import)?;
+        let (flow, complete_from) = (import.flow.clone(), import.complete_from);
+        let result =
+            self.handle.blocking("import", move |core| store(core, import, &elsewhere)).await?;
+        self.core.window_peers.notify_record();
+        self.core.recording.journal.sync_all_written().await?;
+        if let Some(from) = complete_from.filter(|_| result.rejected.is_empty()) {
+            self.handle
+                .blocking("import", move |core| Ok(core.filling.state_complete(&flow, from)?))
+                .await?;
+        }
+        Ok(result)
+    }
+}
+
+fn check_size(events: usize) -> Result<(), RuntimeError> {
+    if events > EVENTS_MAX {
+        return Err(RuntimeError::Invalid(format!("at most {EVENTS_MAX} events a request")));
+    }
+    Ok(())
+}
+
+fn has_event(core: &RuntimeCore, mark: EventMark) -> Result<bool, RuntimeError> {
+    let journal = &core.recording.journal;
+    let id = journal.import_id(mark.request, TimestampMs(mark.at_ms));
+    Ok(journal.contains(id)? || journal.has_request(mark.request)?)
+}
+
+fn store(
+    core: &RuntimeCore,
+    import: EventImport,
+    elsewhere: &[KnownEvents],
+) -> Result<ImportResult, RuntimeError> {
+    // A client that repeats a request may overtake its first one.
+    let mut turn = core.filling.import_turn.lock();
+    let (state, marks) = (core.serving.state(), import.marks());
+    let served = state.flows.get(&import.flow);
+    let flow = &served.ok_or_else(|| RuntimeError::FlowNotFound(import.flow.clone()))?.flow;
+    let own_first_ms = turn.find(&core.recording.journal, &import.flow)?;
+    let first_ms = elsewhere.iter().filter_map(|it| it.first_decision_ms).chain(own_first_ms).min();
+    let mut result = ImportResult::default();
+    for (position, (event, mark)) in import.events.into_iter().zip(marks).enumerate() {
+        let is_elsewhere = elsewhere.iter().any(|known| known.has.get(position) == Some(&true));
+        match check_event(core, flow, event) {
+            Err(faults) => result.rejected.push((position, faults)),
+            Ok(_) if is_elsewhere || has_event(core, mark)? => result.repeated += 1,
+            Ok(row) => {
+                result.uncounted += u64::from(!append(core, flow, row, mark)?);
+                result.overlapping += u64::from(first_ms.is_some_and(|first| mark.at_ms >= first));
+                result.imported += 1;
+            }
+        }
+    }
+    Ok(result)
+}
+
+fn check_event(
+    core: &RuntimeCore,
+    flow: &CompiledFlow,
+    event: PastEvent,
+) -> Result<ImportedRow, Faults> {
+    let PastEvent { id, at, mut input, outcome, label, labelled_at } = event;
+    let (mut faults, mut hidden) = (Faults::new(), Vec::new());
+    let mut invalid =
+        |path, message: &str| faults.push(Fault::new(Code::InvalidValue, path, message));
+    if !(1..=ID_CHARS_MAX).contains(&id.chars().count()) {
+        invalid("id", &format!("an id has 1 to {ID_CHARS_MAX} characters"));
+    }
+    for (path, time) in [("at", Some(at)), ("labelled_at", labelled_at)] {
+        if time.is_some_and(|time| !core.recording.journal.counts_event(time, clock::now())) {
+            invalid(path, "the time is in the future: check its time zone");
+        }
+    }
+    let label = label.filter(|label| !label.is_null()).and_then(|label| {
+        let value = read_label(&label);
+        if value.is_none() {
+            invalid("label", "write positive or negative, true or false, or 1 or 0");
+        }
+        Some((value?, labelled_at.unwrap_or(at)))
+    });
+    input.retain(|_, value| !value.is_null());
+    for (name, value) in &input {
+        let field = flow.schema().slot(name).and_then(|slot| flow.schema().field(slot));
+        let unknown = || Err((Code::UnknownKey, "the flow has no such field".to_owned()));
+        if let Err((code, message)) = field.map_or_else(unknown, |it| read_value(it.1, value)) {
+            faults.push(Fault::new(code, name.chars().take(64).collect::<String>(), message));
+        }
+        hidden.extend(field.filter(|(_, field)| field.sensitive).map(|_| name.clone()));
+    }
+    if faults.is_empty() {
+        Ok(ImportedRow { at, outcome, label, input, hidden })
+    } else {
+        Err(faults)
+    }
+}
+
+fn read_label(label: &Json) -> Option<LabelValue> {
+    let text = label.as_str().map_or_else(|| label.to_string(), |it| it.trim().to_lowercase());
+    match text.as_str() {
+        "positive" | "true" | "yes" | "1" | "1.0" => Some(LabelValue::Positive),
+        "negative" | "false" | "no" | "0" | "0.0" => Some(LabelValue::Negative),
+        _ => None,
+    }
+}
+
+/// Writes the record of a row. Returns whether a window counts it at present.
+fn append(
+    core: &RuntimeCore,
+    flow: &CompiledFlow,
+    row: ImportedRow,
+    mark: EventMark,
+) -> Result<bool, RuntimeError> {
+    let (journal, name, now) = (&core.recording.journal, &**flow.name(), clock::now());
+    let request = DecideRequest { input: row.input.clone(), ..DecideRequest::default() };
+    let unit = flow.unit_in(&request).map(|(unit, _)| unit);
+    let (open, sensitive) = row.clone().encode().map_err(RuntimeError::internal)?;
+    let plan = core.filling.plan();
+    let readers = plan.readers_of(name);
+    let events: Vec<WindowEvent> = readers.iter().flat_map(|it| row.events(it, name)).collect();
+    let window_events: Vec<NewWindowEvent<'_>> = events
+        .iter()
+        .map(|event| NewWindowEvent::of(journal.series(name, &event.read, &event.key), event))
+        .collect();
+    journal.append(NewRecord {
+        id: journal.import_id(mark.request, row.at),
+        at: now,
+        flow: &import_flow(name),
+        // The index needs a value. No search finds an imported event.
+        outcome: Outcome::Approve,
+        reasons: &[],
+        test: false,
+        request: None,
+        unit: unit.as_deref(),
+        open: &open,
+        sensitive: sensitive.as_deref(),
+        window_events: &window_events,
+    })?;
+    Ok(events.iter().any(|event| event.at.0.saturating_add_unsigned(event.read.window_ms) > now.0))
+}

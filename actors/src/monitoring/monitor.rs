@@ -1,0 +1,139 @@
+//! The monitoring of one node: windows of models, flows, rules and flags.
+//!
+//! ```text
+//! request ──> intake: exact counts, a bounded sample ──┐  once a second,
+//! journal ──> labels ──────────────────────────────────┴─ and before a report ──> store ──> files
+//! ```
+//!
+//! A request takes one short lock and wakes no task. All analysis runs in batches on a blocking
+//! thread. The data lives outside the supervised task, so a restart of the task keeps it.
+
+mod files;
+mod intake;
+mod labelled;
+mod plans;
+mod prometheus;
+mod samples;
+mod store;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::MissedTickBehavior;
+use verdict_config::settings::MonitoringSettings;
+use verdict_monitoring::{Query, ReportedModel, Summary};
+use verdict_supervision::spawn::Spawner;
+use verdict_supervision::supervisor::{ChildSpec, RestartPolicy, TreeEntry};
+
+pub use intake::Intake;
+pub(crate) use prometheus::describe_metrics;
+pub(crate) use store::Sources;
+use store::Store;
+
+/// Interval between batches. The budgets of the samplers are for this time.
+const BATCH_INTERVAL: Duration = Duration::from_secs(1);
+/// The most blocking threads that work for reports.
+const READERS_MAX: usize = 2;
+
+/// The monitoring of one node.
+pub struct Monitor {
+    settings: MonitoringSettings,
+    intake: Intake,
+    store: Mutex<Store>,
+    readers: Arc<Semaphore>,
+}
+
+impl Monitor {
+    /// Loads the stored windows. A file that cannot be read is counted and stops nothing. Blocking.
+    pub(crate) fn open(
+        folder: &Path,
+        settings: &MonitoringSettings,
+        sources: Sources,
+    ) -> Arc<Self> {
+        let store = Mutex::new(Store::open(folder, settings, sources));
+        let readers = Arc::new(Semaphore::new(READERS_MAX));
+        Arc::new(Self { settings: settings.clone(), intake: Intake::new(settings), store, readers })
+    }
+
+    /// Returns the settings.
+    #[must_use]
+    pub const fn settings(&self) -> &MonitoringSettings {
+        &self.settings
+    }
+
+    /// Returns the part that requests use, unless monitoring is switched off.
+    #[must_use]
+    pub fn intake(&self) -> Option<&Intake> {
+        self.settings.enabled.then_some(&self.intake)
+    }
+
+    /// Waits for a turn to call the blocking methods.
+    pub async fn reader_turn(&self) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.readers).acquire_owned().await.ok()
+    }
+
+    /// Returns the version that a model's name or an alias means. Blocking.
+    #[must_use]
+    pub fn model(&self, name: &str) -> Option<Arc<ReportedModel>> {
+        let mut store = self.store.lock();
+        store.follow_catalogue();
+        store.plans.model_named(name)
+    }
+
+    /// Returns the limits of a flow's reports, in sentences. Blocking.
+    #[must_use]
+    pub fn notes_of_flow(&self, flow: &str) -> Vec<String> {
+        self.store.lock().notes_of_flow(flow)
+    }
+
+    /// Returns this node's summary with every request that has had its response, or `None` if
+    /// monitoring is switched off. Blocking.
+    #[must_use]
+    pub fn summary(&self, query: &Query, region: Option<&str>) -> Option<Summary> {
+        let mut store = self.store.lock();
+        store.absorb(self.intake()?);
+        Some(Summary::new(query, &store.windows, &store.usage, region))
+    }
+
+    /// Stores everything. `is_complete` says that no request is still running. Blocking.
+    pub(crate) fn close(&self, is_complete: bool) {
+        if let Some(intake) = self.intake() {
+            let mut store = self.store.lock();
+            store.absorb(intake);
+            store.close(is_complete);
+        }
+    }
+
+    pub(crate) fn child(self: &Arc<Self>) -> ChildSpec {
+        let monitor = Arc::clone(self);
+        ChildSpec::task(
+            TreeEntry::new("monitor", "service"),
+            RestartPolicy::branch(),
+            move |stop| {
+                let monitor = Arc::clone(&monitor);
+                async move {
+                    let mut interval = tokio::time::interval(BATCH_INTERVAL);
+                    interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+                    loop {
+                        tokio::select! {
+                            biased;
+                            () = stop.cancelled() => return Ok(()),
+                            _ = interval.tick() => monitor.intake.renew_samplers(),
+                            () = monitor.intake.filling.notified() => {}
+                        }
+                        let monitor = Arc::clone(&monitor);
+                        let batch = Spawner::default().spawn_blocking("monitor", move || {
+                            let mut store = monitor.store.lock();
+                            store.absorb(&monitor.intake);
+                            store.maintain();
+                        });
+                        batch.await.ok().flatten().ok_or("a batch of monitoring failed")?;
+                    }
+                }
+            },
+        )
+    }
+}

@@ -1,0 +1,244 @@
+//! This node's exact tally of each live rollout.
+//!
+//! ```text
+//! journal   ───── samples with labels ─────┬──── samples without ────┬── unread ──>
+//!                                        mature                   counted
+//! ```
+//!
+//! A tally is a function of the journal, a plan and a cursor. It depends on no clock, so a recount at
+//! the same cursor gives the same integers, whatever was written or changed later.
+
+mod counter;
+mod plan;
+mod recount;
+pub(crate) mod store;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use verdict_config::ObjectKind;
+use verdict_consensus::Catalogue;
+use verdict_journal::{Journal, JournalError, Place};
+use verdict_rollouts::evidence::Tally;
+use verdict_rollouts::proof::Proof;
+
+pub use recount::Recount;
+
+use self::counter::{Counter, Progress};
+use self::plan::{Cursor, Plan};
+use crate::error::RuntimeError;
+use crate::labels::retention_warning;
+
+/// The time for which a count works before it lets a report pass.
+const SLICE: Duration = Duration::from_millis(25);
+/// The time of one page of a recount.
+const RECOUNT_SLICE: Duration = Duration::from_millis(500);
+/// A count that has not reached the end of the journal for this time is behind.
+const LAG_MAX: Duration = Duration::from_secs(1);
+/// The same for the copies of other nodes' outcomes.
+const COPY_LAG_MAX: Duration = Duration::from_secs(10);
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// This node's evidence about one run.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct NodeTally {
+    /// The counts and sums.
+    pub tally: Tally,
+    /// The position for a recount: at most 118 characters.
+    pub position: String,
+    /// Why the tally lacks decisions or labels that will come.
+    pub incomplete: Option<String>,
+    /// Losses that waiting does not repair.
+    pub warnings: Vec<String>,
+}
+
+struct LiveCount {
+    id: u64,
+    counter: Counter,
+    caught_up: Option<Instant>,
+    /// The time and the cursor of the last checkpoint.
+    saved: (Instant, Cursor),
+}
+
+impl LiveCount {
+    fn open(journal: &Journal, plan: Plan) -> Self {
+        let id = plan.id();
+        store::write(journal, &store::plan_name(id), &plan);
+        let counter =
+            Counter::new(journal, plan, store::read(journal, &store::checkpoint_name(id)));
+        Self { id, saved: (Instant::now(), counter.progress.cursor), counter, caught_up: None }
+    }
+
+    fn advance(&mut self, journal: &Journal) -> Result<bool, JournalError> {
+        let start = Instant::now();
+        let is_done =
+            self.counter.advance(journal, verdict_supervision::clock::now(), &mut || {
+                start.elapsed() >= SLICE
+            })?;
+        self.caught_up = is_done.then(Instant::now).or(self.caught_up);
+        Ok(is_done)
+    }
+
+    fn warnings(&self, journal: &Journal) -> Vec<String> {
+        let Progress { unreadable, has_gap, .. } = self.counter.progress;
+        let label = self.counter.measurer.plan.label.as_ref();
+        let warnings = [
+            label.and_then(|label| retention_warning(journal, label)),
+            has_gap.then(|| {
+                "the journal dropped decisions before they were counted with their labels: raise \
+                 journal.retention_bytes"
+                    .to_owned()
+            }),
+            (unreadable > 0).then(|| {
+                format!(
+                    "{unreadable} reads of samples or outcomes failed: check the disk, and send at \
+                     most 10,000 outcomes for one decision or unit"
+                )
+            }),
+        ];
+        warnings.into_iter().flatten().collect()
+    }
+}
+
+/// The counts by run, each with the id of its plan.
+type Counts = BTreeMap<u64, (u64, Arc<Mutex<LiveCount>>)>;
+
+/// The result of one round of counting.
+#[derive(Default)]
+pub(crate) struct Round {
+    pub is_behind: bool,
+    checkpoints: Vec<(u64, Progress)>,
+}
+
+impl Round {
+    pub(crate) const fn has_checkpoints(&self) -> bool {
+        !self.checkpoints.is_empty()
+    }
+
+    /// Writes the checkpoints. The journal must be synced, or a power loss could cut it before them.
+    pub(crate) fn save(&self, journal: &Journal) {
+        for (id, progress) in &self.checkpoints {
+            store::write(journal, &store::checkpoint_name(*id), progress);
+        }
+    }
+}
+
+/// The counts of all live rollouts. All methods block.
+#[derive(Default)]
+pub(crate) struct Tallies {
+    /// The counts, and the revision that they belong to.
+    counts: Mutex<(u64, Counts)>,
+    /// The last time at which this node had the outcomes of units from each member.
+    pub copied: Mutex<BTreeMap<u64, Option<Instant>>>,
+    recount_turn: Mutex<()>,
+}
+
+impl Tallies {
+    /// Returns the counts of a catalogue. A run whose label has changed is counted again.
+    fn counts(&self, journal: &Journal, catalogue: &Catalogue) -> Counts {
+        let (revision, counts) = &mut *self.counts.lock();
+        if *revision < catalogue.revision() {
+            *revision = catalogue.revision();
+            let mut ended = std::mem::take(counts);
+            let states = catalogue.of_kind(ObjectKind::RolloutState);
+            for plan in states.filter_map(|state| Plan::of(catalogue, state.id.name.as_str())) {
+                let (run, id) = (plan.run, plan.id());
+                let known = ended.remove(&run).filter(|known| known.0 == id);
+                let open = || (id, Arc::new(Mutex::new(LiveCount::open(journal, plan))));
+                counts.insert(run, known.unwrap_or_else(open));
+            }
+            if !ended.is_empty() {
+                store::collect(journal, &counts.values().map(|count| count.0).collect::<Vec<_>>());
+            }
+        }
+        counts.clone()
+    }
+
+    /// Lets each count work for one slice.
+    pub(crate) fn advance(&self, journal: &Journal, catalogue: &Catalogue) -> Round {
+        let mut round = Round::default();
+        for (id, count) in self.counts(journal, catalogue).into_values() {
+            let mut count = count.lock();
+            // The next report has the error.
+            round.is_behind |= count.advance(journal).is_ok_and(|is_done| !is_done);
+            let cursor = count.counter.progress.cursor;
+            if count.saved.0.elapsed() >= CHECKPOINT_INTERVAL && count.saved.1 != cursor {
+                count.saved = (Instant::now(), cursor);
+                round.checkpoints.push((id, count.counter.progress.clone()));
+            }
+        }
+        round
+    }
+
+    /// Counts what is new, and returns the tally of a range of epochs.
+    pub(crate) fn report(
+        &self,
+        journal: &Journal,
+        catalogue: &Catalogue,
+        run: u64,
+        epochs: &RangeInclusive<u32>,
+    ) -> NodeTally {
+        let without =
+            |reason: &str| NodeTally { incomplete: Some(reason.into()), ..NodeTally::default() };
+        let Some((_, count)) = self.counts(journal, catalogue).remove(&run) else {
+            return without("the run is not live there");
+        };
+        let Some(mut count) = count.try_lock_for(LAG_MAX) else {
+            return without("its count is busy");
+        };
+        let incomplete = match count.advance(journal) {
+            Err(error) => Some(format!("its journal cannot be read: {error}")),
+            Ok(_) if count.caught_up.is_none_or(|at| at.elapsed() > LAG_MAX) => {
+                Some("its count is behind its journal".to_owned())
+            }
+            Ok(_) => count.counter.measurer.label.as_ref().and_then(|_| self.missing_copies()),
+        };
+        let progress = &count.counter.progress;
+        NodeTally {
+            tally: progress.tally.compacted(*epochs.start(), *epochs.end()),
+            position: progress.cursor.position(count.id),
+            incomplete,
+            warnings: count.warnings(journal),
+        }
+    }
+
+    fn missing_copies(&self) -> Option<String> {
+        let copied = self.copied.lock();
+        match copied.iter().find(|(_, at)| at.is_none_or(|at| at.elapsed() > COPY_LAG_MAX)) {
+            Some((node, _)) => Some(format!("it lacks the outcomes of units from node {node}")),
+            None => {
+                copied.is_empty().then(|| "it has not fetched the outcomes of units yet".into())
+            }
+        }
+    }
+
+    /// Returns a page of a node's sums in a proof; `None` if the journal lacks the position.
+    pub(crate) fn recount(
+        &self,
+        journal: &Journal,
+        proof: &Proof,
+        node_id: u64,
+        from: Place,
+    ) -> Result<Option<Recount>, RuntimeError> {
+        // Recounts never take more than one core from decisions.
+        let _turn = (self.recount_turn.try_lock_for(4 * RECOUNT_SLICE))
+            .ok_or(RuntimeError::Overloaded("recounts"))?;
+        let Some(node) = proof.nodes.iter().find(|node| node.node_id == node_id) else {
+            return Ok(None);
+        };
+        let (start, position) = (Instant::now(), (proof.window.run, node.position.as_str()));
+        let page =
+            recount::recount(journal, position, from, &mut || start.elapsed() >= RECOUNT_SLICE)?;
+        Ok(page.map(|Recount { sums, samples, samples_expected, next }| Recount {
+            sums: proof.recount(&sums),
+            samples,
+            samples_expected,
+            next,
+        }))
+    }
+}

@@ -1,0 +1,200 @@
+//! The inputs of a count besides the journal: what is counted, and up to where.
+
+use serde::{Deserialize, Serialize};
+use verdict_config::definition::{
+    FlowDefinition, LabelDefinition, Measure, Outcome, RolloutDefinition, RolloutGuardrail,
+    RolloutState,
+};
+use verdict_config::{ObjectId, ObjectKind, ObjectName, TimestampMs};
+use verdict_consensus::Catalogue;
+use verdict_experiments::label::Label;
+use verdict_journal::{
+    ArmResult, DecisionId, Journal, JournalError, Place, RolloutSample, content_hash,
+};
+use verdict_rollouts::evidence::{Action, Arm, Sample, needs_labels};
+
+use crate::labels::{OutcomeReader, Outcomes, Subject};
+
+/// The time by which this node's clock may be behind the one that dated the start of a run.
+const CLOCK_DIFFERENCE_MS: i64 = 86_400_000;
+
+/// The definition of a count. The node stores it, so that a recount needs no catalogue.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Plan {
+    pub run: u64,
+    pub started_at: TimestampMs,
+    pub guardrails: Vec<RolloutGuardrail>,
+    /// The flow's label, if a guardrail needs it.
+    pub label: Option<LabelDefinition>,
+}
+
+fn parse<T: serde::de::DeserializeOwned>(
+    catalogue: &Catalogue,
+    kind: ObjectKind,
+    name: &str,
+) -> Option<T> {
+    catalogue.get(&ObjectId { kind, name: ObjectName::new(kind, name).ok()? })?.parse().ok()
+}
+
+impl Plan {
+    /// Returns the plan of a rollout, if it is live.
+    pub(super) fn of(catalogue: &Catalogue, key: &str) -> Option<Self> {
+        let state = parse::<RolloutState>(catalogue, ObjectKind::RolloutState, key)
+            .filter(|state| !state.phase.is_terminal())?;
+        let definition: RolloutDefinition = parse(catalogue, ObjectKind::Rollout, key)?;
+        let guardrails = definition.guardrails(&state).into_owned();
+        let label = (definition.flow)
+            .filter(|_| guardrails.iter().any(|guardrail| needs_labels(&guardrail.measure)))
+            .and_then(|flow| parse::<FlowDefinition>(catalogue, ObjectKind::Flow, &flow)?.label)
+            .and_then(|label| parse(catalogue, ObjectKind::Label, &label))
+            // A new description must not start the count again.
+            .map(|label| LabelDefinition {
+                description: None,
+                owner: None,
+                purpose: None,
+                review_by: None,
+                ..label
+            });
+        Some(Self { run: state.run, started_at: state.started_at, guardrails, label })
+    }
+
+    pub(super) fn id(&self) -> u64 {
+        content_hash(&serde_json::to_vec(self).unwrap_or_default()) as u64
+    }
+
+    /// Returns a place before the first sample.
+    pub(super) fn start(&self, journal: &Journal) -> Place {
+        journal.place_before(self.started_at.0.saturating_sub(CLOCK_DIFFERENCE_MS))
+    }
+}
+
+/// The progress of a count. With the plan and the journal it determines the tally.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Cursor {
+    /// The number of samples before `counted`.
+    pub samples: u64,
+    /// The samples before this place count.
+    pub counted: Place,
+    /// The samples before this place are mature.
+    pub mature: Place,
+    /// The outcomes before this place apply to all samples.
+    pub applied: Place,
+    /// The outcomes before this place apply to the samples from `corrected` on.
+    pub applying: Place,
+    pub corrected: Place,
+}
+
+impl Cursor {
+    /// Returns the position as it appears in a log entry: seven hexadecimal numbers.
+    pub(super) fn position(&self, plan: u64) -> String {
+        let Self { samples, counted, mature, applied, applying, corrected } = *self;
+        let numbers = [plan, samples, counted.0, mature.0, applied.0, applying.0, corrected.0];
+        numbers.map(|number| format!("{number:x}")).join(".")
+    }
+
+    /// Reads a position into the id of its plan and its cursor.
+    pub(super) fn parse(position: &str) -> Option<(u64, Self)> {
+        let numbers = position.splitn(7, '.').map(|text| u64::from_str_radix(text, 16).ok());
+        let [plan, samples, places @ ..]: [u64; 7] =
+            numbers.collect::<Option<Vec<_>>>()?.try_into().ok()?;
+        let [counted, mature, applied, applying, corrected] = places.map(Place);
+        Some((plan, Self { samples, counted, mature, applied, applying, corrected }))
+    }
+}
+
+/// A compiled plan: the function from a stored sample to what the guardrails count.
+pub(super) struct Measurer {
+    pub plan: Plan,
+    pub label: Option<Label>,
+    /// The outcomes whose sums guardrails read.
+    pub sums: Vec<String>,
+}
+
+impl Measurer {
+    pub(super) fn new(plan: Plan) -> Self {
+        let mut sums = Vec::new();
+        for guardrail in &plan.guardrails {
+            if let Measure::Outcome(name) = &guardrail.measure
+                && !sums.contains(name)
+            {
+                sums.push(name.clone());
+            }
+        }
+        Self { label: plan.label.as_ref().map(Label::new), sums, plan }
+    }
+
+    /// Returns whether outcomes can change the sample at a place.
+    pub(super) fn reads_outcomes(&self, place: Place, cursor: &Cursor) -> bool {
+        !self.sums.is_empty() || (self.label.is_some() && place < cursor.mature)
+    }
+
+    /// Reads a sample of the run, with the outcomes that it needs at a cursor.
+    pub(super) fn read(
+        &self,
+        reader: &mut OutcomeReader<'_>,
+        place: Place,
+        cursor: &Cursor,
+    ) -> Result<Option<Joined>, JournalError> {
+        let stored = reader.journal.sample_at(place)?;
+        reader.unreadable += u64::from(stored.is_none());
+        let Some(stored) = stored.filter(|stored| stored.run == self.plan.run) else {
+            return Ok(None);
+        };
+        let subject =
+            Subject { id: DecisionId(stored.decision), at_ms: stored.at_ms, unit: stored.unit };
+        let is_read = self.reads_outcomes(place, cursor);
+        let outcomes = if is_read { reader.read(subject)? } else { Some(Outcomes::default()) };
+        Ok(Some(Joined { place, stored, outcomes }))
+    }
+
+    /// Returns what a sample counts at a cursor, for each arm that it has.
+    pub(super) fn measure(&self, joined: &Joined, cursor: &Cursor) -> [Option<Sample>; 2] {
+        let Joined { place, stored, outcomes } = joined;
+        let end = if *place < cursor.corrected { cursor.applied } else { cursor.applying };
+        let label = self.label.as_ref().filter(|_| *place < cursor.mature);
+        let truth = label.and_then(|label| Some(outcomes.as_ref()?.truth(label, end)?.0));
+        let sum = |name: &String| Some((name.clone(), outcomes.as_ref()?.sum(name, end)));
+        let pair = stored.canary.as_ref().zip(stored.control.as_ref());
+        let sample = |arm, result: &ArmResult| {
+            let class = result.class.as_ref().filter(|_| result.risk.is_none());
+            // A request without a decision gets no outcomes, so its silence means nothing.
+            let truth = truth.filter(|_| result.outcome.is_some());
+            Sample {
+                epoch: stored.epoch,
+                arm,
+                group: stored.group,
+                segments: stored.segments as u32,
+                failed: result.error,
+                nan: result.non_finite,
+                latency_us: result.latency_us.into(),
+                action: match result.outcome {
+                    Some(Outcome::Approve) | None => Action::Approve,
+                    Some(Outcome::Decline | Outcome::Block) => Action::Decline,
+                    Some(Outcome::Challenge | Outcome::Review) => Action::Review,
+                },
+                disagrees: pair.map(|(canary, control)| {
+                    let [new, old] =
+                        [canary, control].map(|arm| arm.class.as_ref().map(|it| &it.0));
+                    canary.outcome != control.outcome || new != old
+                }),
+                score: result.risk.or(class.map(|class| class.1)),
+                is_class: class.is_some(),
+                label: truth.and_then(|truth| match class {
+                    Some((name, _)) => truth.confirms(name, result.other_class.as_ref()),
+                    None => Some(truth.positive),
+                }),
+                outcomes: self.sums.iter().filter_map(sum).collect(),
+            }
+        };
+        [(Arm::Canary, &stored.canary), (Arm::Control, &stored.control)]
+            .map(|(arm, result)| result.as_ref().map(|result| sample(arm, result)))
+    }
+}
+
+/// A stored sample with its outcomes.
+pub(super) struct Joined {
+    place: Place,
+    pub stored: RolloutSample,
+    /// `None` if the unit is erased. No move of a cursor then changes the sample.
+    pub outcomes: Option<Outcomes>,
+}

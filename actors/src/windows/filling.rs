@@ -1,0 +1,409 @@
+//! Filling: a window that starts to count gets the past from this node's journal.
+//!
+//! ```text
+//! change ──> plan: every record counts the window from here on ──> ledger: the gap before it
+//!                                                                      │
+//! decisions <── coverage of all members <── batches <── own buckets <──┴── scan of the gap
+//! ```
+//!
+//! A record's head lists the series that it counted, and a scan adds only the others. The same scan
+//! carries windows over to the cluster's window key: it renames the series that a head lists under
+//! the node's own name. Without a window key nothing is filled, because the node may still return to
+//! an older program. [`WindowAges`] then applies.
+
+mod book;
+mod coverage;
+pub(crate) mod imported;
+mod ledger;
+mod plan;
+mod report;
+mod scan;
+mod step;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
+use tokio::sync::Notify;
+use verdict_compiler::{ServedFlow, ServingState};
+use verdict_config::TimestampMs;
+use verdict_decisions::Session;
+use verdict_journal::{Journal, JournalError, JournalRecovery, PastEvents, Place};
+use verdict_rules::window::WindowMeasure;
+use verdict_supervision::clock;
+
+use crate::windows::ages::WindowAges;
+use crate::windows::peers::{WindowPeer, WindowPeers};
+use book::Book;
+use coverage::{Coverages, FILLING};
+use imported::FirstDecisions;
+use ledger::Statement;
+pub(crate) use plan::Plan;
+pub(crate) use scan::{Sources, is_decided_again};
+
+/// Interval between two looks at the coverage while a change waits.
+const WAIT_INTERVAL: Duration = Duration::from_millis(1);
+
+/// The state of filling on this node. Locks are taken in the order of the fields.
+pub(crate) struct Filling {
+    /// Held while imported events are stored, so that each is stored once.
+    pub import_turn: Mutex<FirstDecisions>,
+    /// Held during a step of the scan, and during a change of the key. It has the last window's id.
+    turn: Mutex<u64>,
+    known: Mutex<Known>,
+    plan: RwLock<Plan>,
+    journal: Journal,
+    ages: WindowAges,
+    pub peers: Arc<WindowPeers>,
+    /// The segments in which this start has found lost records.
+    corrupted: Vec<Range<Place>>,
+    /// Number of window keys that this process has used.
+    keys: AtomicU64,
+    /// Number of plans that brought a window.
+    plans: AtomicU64,
+    /// Whether series under the node's own names are left.
+    has_old_names: AtomicBool,
+    /// Whether a gap may be open.
+    is_busy: AtomicBool,
+    /// Signal for the worker after a gap has opened.
+    pub wake: Notify,
+}
+
+#[derive(Default)]
+struct Known {
+    /// `None` without a window key.
+    book: Option<Book>,
+    /// The flows of the last observed state.
+    flows: Arc<BTreeMap<String, Arc<ServedFlow>>>,
+    /// Whether the plan may have flows of overlays, which can end without a change of any flow.
+    has_overlays: bool,
+}
+
+/// What a decision found before it read its windows.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct BeforeRead {
+    keys: u64,
+    is_partial: bool,
+}
+
+impl Filling {
+    /// Reads the ledger, and plans the windows of the first state. Blocking.
+    pub(crate) fn open(
+        journal: Journal,
+        recovery: &JournalRecovery,
+        peers: Arc<WindowPeers>,
+        state: &ServingState,
+    ) -> Self {
+        let this = Self {
+            import_turn: Mutex::default(),
+            turn: Mutex::new(0),
+            known: Mutex::default(),
+            plan: RwLock::default(),
+            ages: WindowAges::open(journal.folder(), journal.clone()),
+            keys: AtomicU64::new(journal.window_key().is_some().into()),
+            corrupted: journal.corrupted_segments(&recovery.damage),
+            journal,
+            peers,
+            plans: AtomicU64::new(0),
+            has_old_names: AtomicBool::new(false),
+            is_busy: AtomicBool::new(false),
+            wake: Notify::new(),
+        };
+        this.observe(state);
+        this.open_book(&mut this.known.lock());
+        this
+    }
+
+    /// Installs the cluster's window key, and begins to carry the windows over to it. Blocking.
+    pub(crate) fn install_key(&self, key: [u8; 32]) -> Result<(), JournalError> {
+        let (_turn, mut known) = (self.turn.lock(), self.known.lock());
+        if self.journal.window_key() == Some(key) {
+            return Ok(());
+        }
+        // Series under the new names are empty at first, and no decision may take them for complete.
+        self.journal.windows().set_coverage(Vec::new());
+        self.keys.fetch_add(1, Ordering::SeqCst);
+        self.is_busy.store(true, Ordering::SeqCst);
+        self.wake.notify_one();
+        let installed = {
+            // No record may name its series before this step and be written after it.
+            let mut plan = self.plan.write();
+            let installed = self.journal.install_window_key(key);
+            plan.renamed_at = Some(Instant::now());
+            installed
+        };
+        self.open_book(&mut known);
+        if known.book.is_none() {
+            self.keys.store(0, Ordering::SeqCst);
+        }
+        installed
+    }
+
+    fn open_book(&self, known: &mut Known) {
+        let Some(key) = self.journal.window_key() else { return };
+        let plan = self.plan.read();
+        let book = known.book.insert(Book::open(&self.journal, &key, &plan, &self.ages));
+        self.has_old_names.store(book.find_old_names(&self.journal), Ordering::Release);
+        book.add_corrupted(&self.corrupted, self.journal.places().start);
+        book.add_flows(known.flows.keys(), self.journal.places().end);
+        book.stop_others(&plan, self.journal.places().end);
+        book.start(&plan, self.journal.places().end, None);
+        self.announce(book);
+    }
+
+    /// Stores the ledger, gives decisions and members the coverage, and wakes the worker.
+    fn announce(&self, book: &mut Book) {
+        book.store(&self.journal);
+        if book.has_gap() {
+            self.is_busy.store(true, Ordering::SeqCst);
+            self.wake.notify_one();
+        }
+        if !self.journal.windows().set_coverage(coverage::encode(&book.coverage())) {
+            self.journal.windows().set_coverage(Vec::new());
+            tracing::error!("the flows have too many windows, so all are partial: remove some");
+        }
+        self.peers.notify_record();
+    }
+
+    /// Replaces the plan. The ledger has the end of a window before records can lack it, and the
+    /// start of a window only after they all have it.
+    fn replace_plan(&self, known: &mut Known, next: Plan) {
+        let Some(book) = &mut known.book else {
+            *self.plan.write() = next;
+            return;
+        };
+        book.stop_others(&next, self.journal.places().end);
+        book.store(&self.journal);
+        let end = {
+            let mut plan = self.plan.write();
+            let is_wider = next.counters.keys().any(|id| !plan.counters.contains_key(id));
+            self.plans.fetch_add(is_wider.into(), Ordering::SeqCst);
+            *plan = next;
+            self.journal.places().end
+        };
+        let removal = self.peers.departures().iter().map(|gone| gone.removed_at).max();
+        book.start(&self.plan.read(), end, removal);
+        self.announce(book);
+    }
+
+    /// Lets the new windows of a state count, although it is not served yet. Returns whether there
+    /// are any to fill. Blocking.
+    pub(crate) fn prepare(&self, state: &ServingState) -> bool {
+        let known = &mut *self.known.lock();
+        let is_changed = !Arc::ptr_eq(&known.flows, &state.flows);
+        let Some(book) = known.book.as_mut().filter(|_| is_changed) else { return false };
+        book.add_flows(state.flows.keys(), self.journal.places().end);
+        let mut next = Plan { revision: state.revision, ..self.plan.read().clone() };
+        let new = state.flows.values().filter(|served| next.add(&served.flow)).count();
+        if new > 0 {
+            self.replace_plan(known, next);
+        }
+        new > 0
+    }
+
+    /// Returns the windows of `state` that `before` lacks, each with its regions.
+    fn new_windows<'a>(
+        state: &'a ServingState,
+        before: &ServingState,
+    ) -> Vec<(ledger::WindowId, &'a [String])> {
+        let (mut old, mut new) = (Plan::default(), Plan::default());
+        before.flows.values().for_each(|served| _ = old.add(&served.flow));
+        state.flows.values().for_each(|served| _ = new.add(&served.flow));
+        let added = new.counters.values().filter(|it| !old.counters.contains_key(&it.id));
+        added.map(|it| (it.id, state.regions_of_flow(it.flow()).unwrap_or_default())).collect()
+    }
+
+    /// Waits until this node and the members that are not silent have filled the new windows of a
+    /// state, at most `windows.fill_wait_ms` and until `is_urgent`. Blocking.
+    pub(crate) fn wait_for_members(
+        &self,
+        state: &ServingState,
+        before: &ServingState,
+        is_urgent: impl Fn() -> bool,
+    ) {
+        let (windows, settings) = (Self::new_windows(state, before), self.peers.settings());
+        let deadline = Instant::now() + Duration::from_millis(settings.fill_wait_ms);
+        let silent_after = Duration::from_millis(settings.partial_after_ms);
+        let mut seen = None;
+        while Instant::now() < deadline && !is_urgent() {
+            let roster = self.peers.roster();
+            let is_live = |peer: &&WindowPeer| {
+                self.peers.lag_of(peer.node_id).is_some_and(|lag| lag < silent_after)
+            };
+            let live: Vec<&WindowPeer> = roster.iter().filter(is_live).collect();
+            let now = Some((self.journal.windows().coverage_version(), live.len()));
+            if std::mem::replace(&mut seen, now) != now {
+                let all = Coverages::read(&self.journal, live.into_iter());
+                if windows.iter().all(|(id, regions)| all.missing_until_ms(*id, regions) < FILLING)
+                {
+                    return;
+                }
+            }
+            std::thread::sleep(WAIT_INTERVAL);
+        }
+    }
+
+    /// Waits until this node has filled its own parts, at most `windows.fill_wait_ms`.
+    pub(crate) async fn wait_for_own_parts(&self) {
+        let deadline = Instant::now() + Duration::from_millis(self.peers.settings().fill_wait_ms);
+        while self.is_busy() && Instant::now() < deadline {
+            tokio::time::sleep(WAIT_INTERVAL).await;
+        }
+    }
+
+    /// Plans exactly the windows of a state that is about to be served. Blocking, unless the flows
+    /// are unchanged.
+    pub(crate) fn observe(&self, state: &ServingState) {
+        let known = &mut *self.known.lock();
+        if self.keys.load(Ordering::SeqCst) == 0 {
+            self.ages.observe(state, clock::now());
+        }
+        let has_overlays = !state.rollouts.live.is_empty();
+        let had_overlays = std::mem::replace(&mut known.has_overlays, has_overlays);
+        let flows = std::mem::replace(&mut known.flows, Arc::clone(&state.flows));
+        if Arc::ptr_eq(&flows, &state.flows) && !had_overlays && !has_overlays {
+            return;
+        }
+        let renamed_at = self.plan.read().renamed_at;
+        let mut next = Plan { revision: state.revision, renamed_at, ..Plan::default() };
+        state.flows.values().for_each(|served| _ = next.add(&served.flow));
+        let overlays = state.rollouts.live.iter().filter_map(|rollout| rollout.other_flow());
+        overlays.for_each(|served| next.add_overlay(&served.flow));
+        self.replace_plan(known, next);
+    }
+
+    /// Adds the windows of an overlay's flow. Blocking.
+    pub(crate) fn observe_overlay(&self, served: &ServedFlow) {
+        let known = &mut *self.known.lock();
+        if known.book.is_none() {
+            self.ages.observe_overlay(served, clock::now());
+        }
+        known.has_overlays = true;
+        let mut next = self.plan.read().clone();
+        next.add_overlay(&served.flow);
+        self.replace_plan(known, next);
+    }
+
+    /// Returns the plan. A record must be written before the guard is dropped.
+    pub(crate) fn plan(&self) -> RwLockReadGuard<'_, Plan> {
+        self.plan.read()
+    }
+
+    /// Returns a number that changes when the plan gets a window.
+    pub(crate) fn plan_version(&self) -> u64 {
+        self.plans.load(Ordering::SeqCst)
+    }
+
+    /// Extends the gaps of label windows to the end of the journal. Outcomes are too many to be
+    /// written under the plan's lock, so their writer calls this if the plan changed meanwhile.
+    /// Blocking.
+    pub(crate) fn refill_labels(&self) {
+        let known = &mut *self.known.lock();
+        let Some(book) = &mut known.book else { return };
+        for counter in self.plan.read().counters.values().filter(|it| it.read.counts_labels()) {
+            let entry = book.ledger.windows.get_mut(&counter.id);
+            if let Some(gap) = entry.and_then(|entry| entry.gaps.last_mut()) {
+                gap.end = self.journal.places().end;
+            }
+        }
+        self.announce(book);
+    }
+
+    /// Returns whether a gap may be open.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.is_busy.load(Ordering::SeqCst)
+    }
+
+    /// Records that imports have completed the windows that count a flow. Blocking.
+    pub(crate) fn state_complete(&self, flow: &str, from: TimestampMs) -> Result<(), JournalError> {
+        let known = &mut *self.known.lock();
+        let Some(book) = &mut known.book else { return Ok(()) };
+        let statement = Statement { at_ms: clock::now().0, from_ms: from.0 };
+        for counter in self.plan.read().counters.values().filter(|it| it.flow() == flow) {
+            book.adopt(counter.id, statement);
+        }
+        let stored = book.try_store(&self.journal);
+        self.announce(book);
+        stored
+    }
+
+    /// Prepares the read of a session's windows. The coverage is taken first, so that it claims
+    /// nothing that the read lacks.
+    pub(crate) fn before_read(
+        &self,
+        state: &ServingState,
+        served: &ServedFlow,
+        session: &Session,
+    ) -> BeforeRead {
+        let keys = self.keys.load(Ordering::SeqCst);
+        if keys == 0 {
+            let is_partial = served.windows.get().is_some_and(|it| it.is_partial(session));
+            return BeforeRead { keys, is_partial };
+        }
+        let is_partial = self.is_uncovered(state, served, |windows| windows.is_partial(session));
+        if self.has_old_names.load(Ordering::Acquire) {
+            self.rename_series(session);
+        }
+        BeforeRead { keys, is_partial }
+    }
+
+    /// Returns whether a window that was just read lacks events of the past.
+    pub(crate) fn is_partial(&self, before: BeforeRead) -> bool {
+        before.is_partial || before.keys != self.keys.load(Ordering::SeqCst)
+    }
+
+    /// Returns whether one of the selected windows of a flow lacks events of the past. Call it before
+    /// a read that has no session.
+    pub(crate) fn lacks_past(
+        &self,
+        state: &ServingState,
+        served: &ServedFlow,
+        as_of: TimestampMs,
+        is_read: impl Fn(&verdict_rules::WindowRead) -> bool,
+    ) -> bool {
+        let lacks = |windows: &verdict_compiler::FlowWindows| {
+            let mut reads = served.flow.windows().iter().zip(&windows.until_ms);
+            reads.any(|(read, until_ms)| as_of.0 < *until_ms && is_read(read))
+        };
+        if self.keys.load(Ordering::SeqCst) == 0 {
+            return served.windows.get().is_some_and(lacks);
+        }
+        self.is_uncovered(state, served, lacks)
+    }
+
+    fn is_uncovered(
+        &self,
+        state: &ServingState,
+        served: &ServedFlow,
+        is_partial: impl Fn(&verdict_compiler::FlowWindows) -> bool,
+    ) -> bool {
+        let coverage_version = self.journal.windows().coverage_version();
+        let versions = [coverage_version, self.peers.roster_version(), state.revision];
+        if let Some((known, windows)) = served.coverage.load().as_deref()
+            && *known == versions
+        {
+            return is_partial(windows);
+        }
+        let roster = self.peers.roster();
+        let windows = Coverages::read(&self.journal, roster.iter()).of_flow(state, &served.flow);
+        let is_partial = is_partial(&windows);
+        served.coverage.store(Some(Arc::new((versions, windows))));
+        is_partial
+    }
+
+    /// Renames the series that a request reads. Its key gives both names, also if no record does.
+    fn rename_series(&self, session: &Session) {
+        for query in session.window_queries() {
+            let (reader, read) = (session.flow().name(), &query.read);
+            if WindowMeasure::of(read.function) != WindowMeasure::Values {
+                let old = self.journal.legacy_series(reader, read, &query.key);
+                let mut past = PastEvents::default();
+                past.rename(old, self.journal.series(reader, read, &query.key));
+                self.journal.add_past(read.counted_flow(reader), past, None);
+            }
+        }
+    }
+}

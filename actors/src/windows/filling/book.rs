@@ -1,0 +1,216 @@
+//! The ledger with its cursors and its file, under one window key.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use verdict_config::TimestampMs;
+use verdict_journal::{Journal, JournalError, Place, content_hash, files};
+use verdict_rules::window::WindowMeasure;
+use verdict_supervision::clock;
+
+use super::coverage::{self, COMPLETE, Coverage, FILLING, Part};
+use super::ledger::{Entry, FlowStart, Ledger, Loss, Progress, Statement, WindowId};
+use super::plan::Plan;
+use crate::windows::ages::WindowAges;
+
+const FILE_NAME: &str = "windows.gaps";
+const VERSION: u32 = 1;
+/// Maximum flows in the ledger. A flow beyond them counts as one that was always there.
+const FLOWS_MAX: usize = 10_000;
+
+#[derive(Serialize, Deserialize)]
+struct FileV1 {
+    version: u32,
+    ledger: Ledger,
+}
+
+/// Everything that this node knows about its own parts of the windows.
+pub(super) struct Book {
+    pub ledger: Ledger,
+    pub progress: Progress,
+    /// The ledger as the file has it.
+    stored: Option<Ledger>,
+    /// The newest event of the series that still have an old name, by length and measure.
+    old_names: BTreeMap<(u64, WindowMeasure), i64>,
+    /// The windows that count.
+    measures: BTreeMap<WindowId, WindowMeasure>,
+    /// Records that the current fill of each window has read.
+    pub records: BTreeMap<WindowId, u64>,
+}
+
+impl Book {
+    /// Reads the ledger of a key. Without one, every window of the plan lacks the whole journal.
+    pub fn open(journal: &Journal, key: &[u8; 32], plan: &Plan, ages: &WindowAges) -> Self {
+        let key = content_hash(&[b"window ledger", &key[..]].concat()) as u64;
+        let found = read(journal).inspect_err(|detail| {
+            let file = FILE_NAME;
+            tracing::warn!(file, detail, "the gaps of windows are lost: the journal is read again");
+        });
+        let stored = found.clone().ok().flatten();
+        let mut ledger = match stored.clone() {
+            Some(ledger) if ledger.key == key => ledger,
+            Some(other) => {
+                Ledger { key, flows: other.flows, corrupted: other.corrupted, ..Ledger::default() }
+            }
+            None => first_ledger(key, plan, found.is_ok().then_some(ages)),
+        };
+        let end = journal.places().end;
+        ledger.cut_to(end);
+        let mut progress: Progress = coverage::decode(&journal.windows().note());
+        progress.values_mut().for_each(|cursor| cursor.filled = cursor.filled.min(end));
+        journal.windows().set_note(coverage::encode(&progress));
+        let (old_names, measures, records) = Default::default();
+        Self { ledger, progress, stored, old_names, measures, records }
+    }
+
+    /// Looks for series that still have an old name. Returns whether a window may need one.
+    pub fn find_old_names(&mut self, journal: &Journal) -> bool {
+        self.old_names.clear();
+        if !self.ledger.carries {
+            return false;
+        }
+        for (span, measure, last) in journal.windows().local_series() {
+            let newest = self.old_names.entry((span.window_ms(), measure)).or_insert(last.0);
+            *newest = last.0.max(*newest);
+        }
+        let (now_ms, mut left) = (clock::now().0, self.old_names.iter());
+        left.any(|((length, _), last)| coverage::partial_until_ms(*length, *last) > now_ms)
+    }
+
+    pub fn has_old_names(&self) -> bool {
+        !self.old_names.is_empty()
+    }
+
+    /// Records the flows that this node serves for the first time.
+    pub fn add_flows<'a>(&mut self, names: impl Iterator<Item = &'a String>, end: Place) {
+        // The flows of the first state may have decided before the ledger began.
+        let place = if self.stored.is_some() { end } else { Place::default() };
+        for name in names {
+            if self.ledger.flows.len() < FLOWS_MAX && !self.ledger.flows.contains_key(name) {
+                self.ledger.flows.insert(name.clone(), FlowStart { place, at_ms: clock::now().0 });
+            }
+        }
+    }
+
+    /// Records segments with lost records, and forgets those before the journal's `start`.
+    pub fn add_corrupted(&mut self, segments: &[Range<Place>], start: Place) {
+        let known = &mut self.ledger.corrupted;
+        known.retain(|segment| segment.end > start && !segments.contains(segment));
+        known.extend_from_slice(segments);
+    }
+
+    /// Stops the windows that a plan lacks.
+    pub fn stop_others(&mut self, plan: &Plan, end: Place) {
+        self.ledger.stop_others(|id| plan.counters.contains_key(&id), end, clock::now().0);
+        self.progress.retain(|id, _| self.ledger.windows.contains_key(id));
+        self.records.retain(|id, _| plan.counters.contains_key(id));
+    }
+
+    /// Starts the windows of a plan. `removal` is the time of the last removal of a member.
+    pub fn start(&mut self, plan: &Plan, end: Place, removal: Option<TimestampMs>) {
+        self.measures.clear();
+        for (id, counter) in &plan.counters {
+            let flow = self.ledger.flows.get(counter.flow()).copied().unwrap_or_default();
+            let entry = self.ledger.windows.entry(*id).or_insert_with(|| Entry {
+                window_ms: counter.read.window_ms,
+                stopped: Some((Place::default(), flow.at_ms)),
+                ..Entry::default()
+            });
+            let is_in_gap = |at: &i64| entry.stopped.is_some_and(|(_, since)| *at >= since);
+            entry.removal_ms = entry.removal_ms.max(removal.map(|at| at.0).filter(is_in_gap));
+            entry.start(end);
+            self.measures.insert(*id, WindowMeasure::of(counter.read.function));
+        }
+    }
+
+    /// Takes a statement about a window, unless it has a newer one.
+    pub fn adopt(&mut self, id: WindowId, statement: Statement) {
+        if let Some(entry) = self.ledger.windows.get_mut(&id) {
+            entry.statement = entry.statement.max(Some(statement));
+        }
+    }
+
+    /// Returns the first part of the journal that a window has not been filled from.
+    pub fn next_gap(&self, id: WindowId) -> Option<Range<Place>> {
+        let filled = self.progress.get(&id).map(|cursor| cursor.filled);
+        self.ledger.windows.get(&id)?.next_gap(filled.unwrap_or_default())
+    }
+
+    pub fn has_gap(&self) -> bool {
+        self.measures.keys().any(|id| self.next_gap(*id).is_some())
+    }
+
+    /// Returns the events that a filled window lacks for good.
+    pub fn loss(&self, id: WindowId) -> Option<Loss> {
+        let entry = self.ledger.windows.get(&id)?;
+        let left_ms = self.old_names.get(&(entry.window_ms, *self.measures.get(&id)?));
+        entry.loss(self.progress.get(&id).and_then(|it| it.loss.as_ref()), left_ms.copied())
+    }
+
+    pub fn coverage(&self) -> Coverage {
+        let part = |id: WindowId| Part {
+            missing_until_ms: match self.next_gap(id) {
+                Some(_) => FILLING,
+                None => self.loss(id).map_or(COMPLETE, |loss| loss.until_ms),
+            },
+            statement: self.ledger.windows.get(&id).and_then(|entry| entry.statement),
+        };
+        self.measures.keys().map(|id| (*id, part(*id))).collect()
+    }
+
+    pub fn is_stored(&self) -> bool {
+        self.stored.as_ref() == Some(&self.ledger)
+    }
+
+    /// Writes the ledger if it has changed.
+    pub fn try_store(&mut self, journal: &Journal) -> Result<(), JournalError> {
+        if !self.is_stored() {
+            let file = FileV1 { version: VERSION, ledger: self.ledger.clone() };
+            let text = serde_json::to_vec(&file).unwrap_or_default();
+            files::replace_file(journal.folder(), FILE_NAME, &text)?;
+            self.stored = Some(file.ledger);
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::try_store`], but only logs an error: a full disk must not hold up a rollback.
+    pub fn store(&mut self, journal: &Journal) {
+        if let Err(error) = self.try_store(journal) {
+            let file = FILE_NAME;
+            tracing::warn!(%error, file, "the gaps of windows cannot be written: check the disk");
+        }
+    }
+}
+
+/// Returns the ledger of a node that has counted under its own names so far.
+fn first_ledger(key: u64, plan: &Plan, ages: Option<&WindowAges>) -> Ledger {
+    let entries = plan.counters.iter().map(|(id, counter)| {
+        // The tokens of distinct values change with the key, so only records can restore them.
+        let can_rename = WindowMeasure::of(counter.read.function) != WindowMeasure::Values;
+        let ages = ages.filter(|_| can_rename);
+        let entry = Entry {
+            window_ms: counter.read.window_ms,
+            stopped: Some((Place::default(), 0)),
+            is_carried: true,
+            renamed_since_ms: ages.and_then(|it| it.counted_since(&counter.reader, &counter.read)),
+            ..Entry::default()
+        };
+        (*id, entry)
+    });
+    Ledger { key, carries: true, windows: entries.collect(), ..Ledger::default() }
+}
+
+fn read(journal: &Journal) -> Result<Option<Ledger>, String> {
+    let bytes = match std::fs::read(journal.folder().join(FILE_NAME)) {
+        Ok(bytes) => bytes,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(verdict_config::error_messages::plain_io_error(&error)),
+    };
+    let file: FileV1 = serde_json::from_slice(&bytes)
+        .map_err(|error| verdict_config::error_messages::plain_json_error_at(&error))?;
+    match file.version {
+        VERSION => Ok(Some(file.ledger)),
+        other => Err(format!("version {other} is not known to this program")),
+    }
+}

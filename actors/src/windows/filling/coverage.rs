@@ -1,0 +1,122 @@
+//! Coverage: what each node announces about its part of every window.
+//!
+//! A window is complete only if every member that serves its flow says so. Batches carry the
+//! announcement behind the buckets that it describes. A window that a member does not list is one
+//! that it does not count yet.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use verdict_compiler::{FlowWindows, ServingState};
+use verdict_config::TimestampMs;
+use verdict_config::definition::allows_region;
+use verdict_decisions::CompiledFlow;
+use verdict_journal::Journal;
+use verdict_rules::window::{BUCKETS, WindowSpan};
+use verdict_windows::Origin;
+
+use super::ledger::{Statement, WindowId};
+use super::plan::window_id;
+use crate::windows::peers::WindowPeer;
+
+/// The time until which a window lacks events while it is being filled.
+pub(super) const FILLING: i64 = i64::MAX;
+/// The same time for a window that lacks nothing.
+pub(super) const COMPLETE: i64 = i64::MIN;
+
+/// One node's part of a window.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Part {
+    /// Events until this time may be missing.
+    pub missing_until_ms: i64,
+    /// The newest statement that the node knows. Each member adopts it.
+    pub statement: Option<Statement>,
+}
+
+/// One node's parts of all windows that it counts.
+pub(super) type Coverage = BTreeMap<WindowId, Part>;
+
+pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
+    bincode::serde::encode_to_vec(value, bincode::config::standard()).unwrap_or_default()
+}
+
+/// Decodes a coverage or cursors. Invalid bytes give none, so nothing counts as filled.
+pub(super) fn decode<T: serde::de::DeserializeOwned + Default>(bytes: &[u8]) -> T {
+    let config = bincode::config::standard().with_limit::<{ 16 << 20 }>();
+    let decoded = bincode::serde::decode_from_slice(bytes, config).ok();
+    decoded.filter(|(_, read)| *read == bytes.len()).map(|(value, _)| value).unwrap_or_default()
+}
+
+/// Returns the coverage of this node (`None`) or of a member.
+pub(super) fn coverage_of(journal: &Journal, member: Option<u64>) -> Coverage {
+    let bytes = journal.windows().coverage_of(member.map_or(Origin::Own, Origin::Member));
+    bytes.map(|bytes| decode(&bytes)).unwrap_or_default()
+}
+
+/// Returns the first time at which a window no longer includes `missing_until_ms`.
+pub(super) fn partial_until_ms(window_ms: u64, missing_until_ms: i64) -> i64 {
+    match WindowSpan::new(window_ms).filter(|_| ![COMPLETE, FILLING].contains(&missing_until_ms)) {
+        Some(span) => {
+            let bucket = span.bucket_of(TimestampMs(missing_until_ms));
+            bucket.saturating_add(BUCKETS).saturating_mul(span.bucket_ms())
+        }
+        None => missing_until_ms,
+    }
+}
+
+/// The coverage of this node and of some members.
+pub(super) struct Coverages<'a> {
+    own: Coverage,
+    members: Vec<(&'a WindowPeer, Coverage)>,
+}
+
+impl<'a> Coverages<'a> {
+    pub fn read(journal: &Journal, members: impl Iterator<Item = &'a WindowPeer>) -> Self {
+        let members = members.map(|peer| (peer, coverage_of(journal, Some(peer.node_id))));
+        Self { own: coverage_of(journal, None), members: members.collect() }
+    }
+
+    /// Returns the time until which any node in `regions` lacks events of a window.
+    pub fn missing_until_ms(&self, id: WindowId, regions: &[String]) -> i64 {
+        let serving = self.members.iter().filter(|(peer, _)| allows_region(regions, &peer.region));
+        let all = serving.map(|(_, coverage)| coverage).chain([&self.own]);
+        let times = all.map(|it| it.get(&id).map_or(FILLING, |part| part.missing_until_ms));
+        times.max().unwrap_or(FILLING)
+    }
+
+    /// Returns the time until which each window of a flow is partial.
+    pub fn of_flow(&self, state: &ServingState, flow: &CompiledFlow) -> FlowWindows {
+        let times = flow.windows().iter().map(|read| {
+            let regions = state.regions_of_flow(read.counted_flow(flow.name()));
+            let missing = self.missing_until_ms(window_id(flow, read), regions.unwrap_or_default());
+            partial_until_ms(read.window_ms, missing)
+        });
+        let until_ms: Box<[i64]> = times.collect();
+        FlowWindows { last_ms: until_ms.iter().copied().max().unwrap_or(COMPLETE), until_ms }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_window_is_partial_exactly_while_it_includes_the_missing_event() {
+        let span = WindowSpan::new(3_600_000).unwrap();
+        let missing = TimestampMs(1_000_030_000);
+        let until = partial_until_ms(span.window_ms(), missing.0);
+        assert!(span.holds(TimestampMs(until - 1), missing));
+        assert!(!span.holds(TimestampMs(until), missing));
+        assert_eq!([COMPLETE, FILLING].map(|at| partial_until_ms(7, at)), [COMPLETE, FILLING]);
+    }
+
+    #[test]
+    fn invalid_bytes_of_a_member_cover_nothing() {
+        let coverage = Coverage::from([(7, Part { missing_until_ms: COMPLETE, statement: None })]);
+        let bytes = encode(&coverage);
+        assert_eq!(decode::<Coverage>(&bytes), coverage);
+        for invalid in [&bytes[..bytes.len() - 1], &[&bytes[..], &[0]].concat(), &[0xfd; 40]] {
+            assert!(decode::<Coverage>(invalid).is_empty());
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Imported events in the journal.
+//!
+//! An event is stored as a record of the flow `import:NAME`, with its sensitive fields under the key
+//! of its unit. So recovery, retention, erasure and later fills treat it like a decision.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value as Json};
+use verdict_config::TimestampMs;
+use verdict_config::definition::{LabelValue, Outcome};
+use verdict_decisions::{CompiledFlow, CountedDecision, WindowEvent};
+use verdict_journal::{IMPORT_PREFIX, Journal, JournalError, Place, Sensitive, StoredRecord};
+
+/// Returns the name under which the journal stores the imported events of a flow.
+pub(crate) fn import_flow(flow: &str) -> String {
+    format!("{IMPORT_PREFIX}{flow}")
+}
+
+/// The time of the first decision of each flow with imports, or the place up to which it has none.
+#[derive(Debug, Default)]
+pub(crate) struct FirstDecisions(BTreeMap<String, (Place, Option<i64>)>);
+
+impl FirstDecisions {
+    /// Returns the time of a flow's first recorded decision. Blocking.
+    pub(crate) fn find(
+        &mut self,
+        journal: &Journal,
+        flow: &str,
+    ) -> Result<Option<i64>, JournalError> {
+        let ((from, first_ms), end) =
+            (self.0.entry(flow.to_owned()).or_default(), journal.places().end);
+        while first_ms.is_none() && *from < end {
+            let page = journal.decisions_in(flow, &(*from..end))?;
+            (*from, *first_ms) = (page.next, page.rows.first().map(|(_, row)| row.at_ms));
+        }
+        Ok(*first_ms)
+    }
+}
+
+/// An imported event. Its JSON is the open part of its record.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct ImportedRow {
+    pub at: TimestampMs,
+    pub outcome: Option<Outcome>,
+    pub label: Option<(LabelValue, TimestampMs)>,
+    pub input: Map<String, Json>,
+    /// The names of the fields in the sensitive part.
+    pub hidden: Vec<String>,
+}
+
+impl ImportedRow {
+    /// Returns the open and the sensitive part.
+    pub(crate) fn encode(mut self) -> serde_json::Result<(Vec<u8>, Option<Vec<u8>>)> {
+        let (hidden, open): (Map<_, _>, Map<_, _>) =
+            self.input.into_iter().partition(|(name, _)| self.hidden.contains(name));
+        self.input = open;
+        let hidden = (!hidden.is_empty()).then(|| serde_json::to_vec(&hidden)).transpose()?;
+        Ok((serde_json::to_vec(&self)?, hidden))
+    }
+
+    /// Reads a record. The row of an erased unit lacks its sensitive fields.
+    pub(crate) fn decode(stored: &StoredRecord) -> Option<Self> {
+        let mut row: Self = serde_json::from_slice(&stored.open).ok()?;
+        if let Sensitive::Plain(hidden) = &stored.sensitive {
+            row.input.extend(serde_json::from_slice::<Map<_, _>>(hidden).ok()?);
+        }
+        Some(row)
+    }
+
+    /// Returns the events that this row of `flow` and its label add to the windows of a reader.
+    pub(crate) fn events(&self, reader: &CompiledFlow, flow: &str) -> Vec<WindowEvent> {
+        let (input, as_of, outcome) = (&self.input, self.at, self.outcome);
+        let decision = CountedDecision { flow, input, as_of, outcome, label: None };
+        let mut events = reader.window_events_of(&decision);
+        if self.label.is_some() {
+            let labelled = CountedDecision { label: self.label, ..decision };
+            events.extend(reader.window_events_of(&labelled));
+        }
+        events
+    }
+}

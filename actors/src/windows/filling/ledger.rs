@@ -1,0 +1,242 @@
+//! The ledger of filling: which parts of the journal each window has not counted. It is pure.
+//!
+//! It has two halves with different durability. [`Ledger`] is a synced file, because a forgotten
+//! gap would make a window too small unnoticed. [`Progress`] is part of the windows' checkpoint, so
+//! a crash loses a cursor together with the events that it stands for.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use verdict_journal::Place;
+
+/// Hash of a window's definition. It is equal on all nodes.
+pub(super) type WindowId = u64;
+
+/// Maximum gaps of one window. Beyond them the oldest two merge, which only costs time.
+const GAPS_MAX: usize = 16;
+/// Time in milliseconds by which an event may be newer than its record, with a reserve.
+const AHEAD_MS: u64 = 600_000;
+
+/// Returns the time of receipt before which no record has an event in a window at `now_ms`.
+pub(super) const fn oldest_needed_ms(window_ms: u64, now_ms: i64) -> i64 {
+    // A window is a whole number of buckets, and so a little longer than its length.
+    now_ms.saturating_sub_unsigned(window_ms + window_ms / 8 + AHEAD_MS)
+}
+
+/// The reason why a window lacks events that no fill can bring.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Cause {
+    /// The records were older than the window when it was filled.
+    Age,
+    Retention,
+    Unreadable,
+    Erased,
+    /// The flow had no such field, or one of another type.
+    Field(String),
+    RemovedMember,
+    /// Counts from before the window key, for which no record gives the new name.
+    NotCarried,
+}
+
+/// Events that a window lacks for good.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Loss {
+    /// Time of the newest one.
+    pub until_ms: i64,
+    pub cause: Cause,
+}
+
+impl Loss {
+    /// Keeps the loss that lasts longer.
+    pub fn raise(self, known: &mut Option<Self>) {
+        if known.as_ref().is_none_or(|known| known.until_ms < self.until_ms) {
+            *known = Some(self);
+        }
+    }
+}
+
+/// An operator's statement that imports have made the history of a window complete.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Statement {
+    /// Time of the statement. It does not cover later losses.
+    pub at_ms: i64,
+    pub from_ms: i64,
+}
+
+/// The first appearance of a flow on this node. Older records cannot be of that flow.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct FlowStart {
+    pub place: Place,
+    pub at_ms: i64,
+}
+
+/// One window in the ledger.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Entry {
+    pub window_ms: u64,
+    /// The parts of the journal that were written while the window did not count, ascending.
+    pub gaps: Vec<Range<Place>>,
+    /// Place and time since which the window does not count.
+    pub stopped: Option<(Place, i64)>,
+    /// Whether the window had series under the node's own names.
+    pub is_carried: bool,
+    /// Time since which these series have every event, if they can be renamed.
+    pub renamed_since_ms: Option<i64>,
+    /// Time of the last removal of a member whose records the window lacks.
+    pub removal_ms: Option<i64>,
+    pub statement: Option<Statement>,
+}
+
+impl Entry {
+    /// Lets the window count from `end` on, and records the gap before it.
+    pub fn start(&mut self, end: Place) {
+        let Some((from, _)) = self.stopped.take() else { return };
+        self.gaps.push(from..end);
+        if self.gaps.len() > GAPS_MAX {
+            self.gaps[1].start = self.gaps[0].start;
+            self.gaps.remove(0);
+        }
+    }
+
+    /// Returns the first part of the journal that is not filled.
+    pub fn next_gap(&self, filled: Place) -> Option<Range<Place>> {
+        let mut rest = self.gaps.iter().map(|gap| gap.start.max(filled)..gap.end);
+        rest.find(|gap| !gap.is_empty())
+    }
+
+    /// Returns the loss that lasts longest. `of_fill` is the one that the fill met, and `left_ms` the
+    /// newest event of the series that may be this window's and still have an old name.
+    pub fn loss(&self, of_fill: Option<&Loss>, left_ms: Option<i64>) -> Option<Loss> {
+        // A series of this window is left only if the fill lacked its records. Others are of
+        // another window of the same length.
+        let left_ms = left_ms.zip(of_fill).map(|(left_ms, loss)| left_ms.min(loss.until_ms));
+        // Renamed series say nothing about a later gap.
+        let renamed_ms = self.renamed_since_ms.filter(|_| self.gaps.len() <= 1).unwrap_or(i64::MAX);
+        let of_fill =
+            of_fill.cloned().map(|loss| Loss { until_ms: loss.until_ms.min(renamed_ms), ..loss });
+        let others = [
+            (self.removal_ms, Cause::RemovedMember),
+            (left_ms.filter(|_| self.is_carried), Cause::NotCarried),
+        ];
+        let others =
+            others.into_iter().filter_map(|(at, cause)| Some(Loss { until_ms: at?, cause }));
+        let stated = |loss: Loss| match self.statement.filter(|it| loss.until_ms <= it.at_ms) {
+            Some(it) => Loss { until_ms: loss.until_ms.min(it.from_ms.saturating_sub(1)), ..loss },
+            None => loss,
+        };
+        of_fill.into_iter().chain(others).map(stated).max_by_key(|loss| loss.until_ms)
+    }
+}
+
+/// The gaps of all windows under one window key.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Ledger {
+    /// Hash of the window key.
+    pub key: u64,
+    /// Whether series under the node's own names are carried over. After a change from one window
+    /// key to another they are not, because most have been renamed and dropped.
+    pub carries: bool,
+    pub flows: BTreeMap<String, FlowStart>,
+    /// The segments in which recovery has skipped records. No index has them, so no scan meets them.
+    pub corrupted: Vec<Range<Place>>,
+    pub windows: BTreeMap<WindowId, Entry>,
+}
+
+impl Ledger {
+    /// Stops the windows that no longer count, and forgets those whose events have all expired.
+    pub fn stop_others(&mut self, counts: impl Fn(WindowId) -> bool, end: Place, now_ms: i64) {
+        self.windows.retain(|id, entry| {
+            counts(*id) || {
+                let (_, since_ms) = *entry.stopped.get_or_insert((end, now_ms));
+                since_ms >= oldest_needed_ms(entry.window_ms, now_ms)
+            }
+        });
+    }
+
+    /// Moves all places into a journal that a power loss may have cut.
+    pub fn cut_to(&mut self, end: Place) {
+        self.flows.values_mut().for_each(|flow| flow.place = flow.place.min(end));
+        for entry in self.windows.values_mut() {
+            entry.gaps.iter_mut().for_each(|gap| *gap = gap.start.min(end)..gap.end.min(end));
+            entry.stopped.iter_mut().for_each(|(place, _)| *place = end.min(*place));
+        }
+    }
+}
+
+/// How far one window is filled.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Cursor {
+    /// The gaps before this place are filled.
+    pub filled: Place,
+    pub loss: Option<Loss>,
+}
+
+/// The cursors of all windows.
+pub(super) type Progress = BTreeMap<WindowId, Cursor>;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOUR_MS: i64 = 3_600_000;
+
+    fn new_entry() -> Entry {
+        let stopped = Some((Place(0), 0));
+        Entry { window_ms: HOUR_MS.cast_unsigned(), stopped, ..Entry::default() }
+    }
+
+    #[test]
+    fn a_window_that_returns_lacks_only_the_time_of_its_absence() {
+        let mut ledger = Ledger::default();
+        ledger.windows.entry(1).or_insert_with(new_entry).start(Place(10));
+        ledger.stop_others(|_| false, Place(20), 0);
+        ledger.stop_others(|_| false, Place(25), HOUR_MS);
+        let entry = ledger.windows.get_mut(&1).unwrap();
+        entry.start(Place(30));
+        entry.start(Place(40));
+        assert_eq!(entry.next_gap(Place(4)), Some(Place(4)..Place(10)));
+        assert_eq!(entry.next_gap(Place(10)), Some(Place(20)..Place(30)));
+        assert_eq!(entry.next_gap(Place(30)), None);
+
+        ledger.cut_to(Place(22));
+        assert_eq!(ledger.windows[&1].next_gap(Place(10)), Some(Place(20)..Place(22)));
+        ledger.stop_others(|_| false, Place(50), HOUR_MS);
+        ledger.stop_others(|_| false, Place(60), 3 * HOUR_MS);
+        assert!(ledger.windows.is_empty());
+    }
+
+    #[test]
+    fn gaps_are_bounded_and_none_is_lost() {
+        let mut entry = new_entry();
+        for round in 0..100 {
+            entry.stopped = Some((Place(round * 10), 0));
+            entry.start(Place(round * 10 + 5));
+        }
+        assert_eq!(entry.gaps.len(), GAPS_MAX);
+        assert!(
+            (0..100).all(|round| entry.gaps.iter().any(|gap| gap.contains(&Place(round * 10))))
+        );
+    }
+
+    #[test]
+    fn a_statement_covers_earlier_losses_back_to_its_time() {
+        let until = |entry: &Entry, until_ms| {
+            entry.loss(Some(&Loss { until_ms, cause: Cause::Retention }), None).unwrap().until_ms
+        };
+        let statement = Some(Statement { at_ms: 100, from_ms: 40 });
+        let entry = Entry { statement, ..new_entry() };
+        assert_eq!([10, 90, 101].map(|at| until(&entry, at)), [10, 39, 101]);
+    }
+
+    #[test]
+    fn renamed_series_need_no_records_but_left_ones_are_a_loss() {
+        let mut entry = Entry { is_carried: true, renamed_since_ms: Some(5), ..new_entry() };
+        entry.start(Place(10));
+        let expired = Loss { until_ms: 70, cause: Cause::Retention };
+        assert_eq!(entry.loss(Some(&expired), None).unwrap().until_ms, 5);
+        let left = Loss { until_ms: 60, cause: Cause::NotCarried };
+        assert_eq!(entry.loss(Some(&expired), Some(60)), Some(left));
+        assert_eq!(entry.loss(None, Some(60)), None, "the series is of another window");
+    }
+}

@@ -1,0 +1,134 @@
+//! Reports about filling: in the status, in the log, and in the findings of a change.
+
+use verdict_compiler::ServingState;
+use verdict_config::TimestampMs;
+use verdict_decisions::CompiledFlow;
+use verdict_supervision::clock;
+
+use super::Filling;
+use super::book::Book;
+use super::coverage::{FILLING, coverage_of, partial_until_ms};
+use super::ledger::Cause;
+use super::plan::{Counter, window_id};
+
+/// Maximum warnings about windows in a status.
+const WARNINGS_MAX: usize = 50;
+
+fn describe_cause(cause: &Cause) -> String {
+    match cause {
+        Cause::Age => "they were older than the window when it was filled".to_owned(),
+        Cause::Retention => "the journal does not reach back so far".to_owned(),
+        Cause::Unreadable => "records cannot be read".to_owned(),
+        Cause::Erased => "it needs sensitive fields of erased units".to_owned(),
+        Cause::Field(name) => format!("the field {name} did not exist, or had another type"),
+        Cause::RemovedMember => "a removed member had a part of the records".to_owned(),
+        Cause::NotCarried => {
+            "the records of some counts from before the window key have expired or are erased"
+                .to_owned()
+        }
+    }
+}
+
+/// Describes what this node's part of a filled window lacks at present.
+fn describe_loss(book: &Book, counter: &Counter) -> Option<String> {
+    let loss = book.loss(counter.id)?;
+    let until = TimestampMs(partial_until_ms(counter.read.window_ms, loss.until_ms));
+    (until > clock::now()).then(|| {
+        format!(
+            "lacks events until {}, because {}. Answers say windows_partial until {until}: wait, or \
+             add the events with `verdict import events --complete-from`",
+            TimestampMs(loss.until_ms),
+            describe_cause(&loss.cause)
+        )
+    })
+}
+
+/// Logs the end of a window's fill.
+pub(super) fn log_end(book: &mut Book, counter: &Counter) {
+    if book.next_gap(counter.id).is_some() {
+        return;
+    }
+    let (flow, window) = (&**counter.reader.name(), &counter.read.text);
+    let records = book.records.remove(&counter.id).unwrap_or(0);
+    // The fill of another window may still rename the series that are left.
+    let is_open =
+        book.has_gap() && book.loss(counter.id).is_some_and(|it| it.cause == Cause::NotCarried);
+    match describe_loss(book, counter).filter(|_| !is_open) {
+        Some(loss) => tracing::warn!(flow, window, records, loss, "a window is filled in part"),
+        None if records > 0 => tracing::info!(flow, window, records, "a window is filled"),
+        None => {}
+    }
+}
+
+impl Filling {
+    /// Returns a sentence for each window that lacks events of the past, here or on a member.
+    pub(crate) fn warnings(&self, state: &ServingState) -> Vec<String> {
+        let (known, plan) = (self.known.lock(), self.plan.read());
+        let Some(book) = &known.book else { return Vec::new() };
+        let roster = self.peers.roster();
+        let members: Vec<_> =
+            roster.iter().map(|it| (it, coverage_of(&self.journal, Some(it.node_id)))).collect();
+        let of_members = |counter: &Counter| {
+            let regions = state.regions_of_flow(counter.flow()).unwrap_or_default();
+            let (peer, missing_until_ms) = (members.iter())
+                .filter(|it| verdict_config::definition::allows_region(regions, &it.0.region))
+                .filter_map(|(peer, parts)| Some((peer, parts.get(&counter.id)?.missing_until_ms)))
+                .max_by_key(|(_, missing_until_ms)| *missing_until_ms)?;
+            let verb = if missing_until_ms == FILLING { "is being filled" } else { "lacks events" };
+            (partial_until_ms(counter.read.window_ms, missing_until_ms) > clock::now().0)
+                .then(|| format!("{verb} on node {}: see the status of that node", peer.node_id))
+        };
+        let describe = |counter: &Counter| {
+            let text = match book.next_gap(counter.id) {
+                Some(gap) => format!(
+                    "is being filled from the journal (records read: {}, segments left: {}): \
+                     answers say windows_partial until that ends",
+                    book.records.get(&counter.id).unwrap_or(&0),
+                    self.journal.segments_in(&gap)
+                ),
+                None => describe_loss(book, counter).or_else(|| of_members(counter))?,
+            };
+            Some(format!("{} of flow {} {text}", counter.read.text, counter.reader.name()))
+        };
+        plan.counters.values().filter_map(describe).take(WARNINGS_MAX).collect()
+    }
+
+    /// Returns a sentence for each window of a flow that is not served yet, if this node can already
+    /// see that the window will lack events. Blocking.
+    pub(crate) fn findings(&self, flow: &CompiledFlow, serving: &ServingState) -> Vec<String> {
+        let known = self.known.lock();
+        let Some(book) = &known.book else {
+            drop(known);
+            let describe = |text| {
+                format!(
+                    "{text} is new to a flow that has decided before: it counts from the publication \
+                     on, and answers say windows_partial until it is as old as it is long"
+                )
+            };
+            return self.ages.young_windows(flow).into_iter().map(describe).collect();
+        };
+        let new = flow.windows().iter();
+        let new = new.filter(|read| !book.ledger.windows.contains_key(&window_id(flow, read)));
+        let findings = new.filter_map(|read| {
+            let counted = read.counted_flow(flow.name());
+            let (schema, start) =
+                (serving.flows.get(counted)?.flow.schema(), book.ledger.flows.get(counted)?);
+            let mut fields = flow.window_fields(read).into_iter();
+            let cause = match fields.find(|name| schema.slot(name).is_none()) {
+                Some(name) if self.ages.has_decided(counted) => Cause::Field(name.to_owned()),
+                _ => {
+                    let since = self.journal.dropped_after(start.place)?;
+                    let matters = partial_until_ms(read.window_ms, since.0) > clock::now().0;
+                    matters.then_some(Cause::Retention)?
+                }
+            };
+            Some(format!(
+                "{} is new and cannot be filled whole, because {}: answers say windows_partial until \
+                 the missing events have left the window, or `verdict import events` adds them",
+                read.text,
+                describe_cause(&cause)
+            ))
+        });
+        findings.collect()
+    }
+}

@@ -1,0 +1,128 @@
+//! Labels as events of windows.
+//!
+//! A decision's label is what the outcomes that have arrived so far mean. Each value that the label
+//! takes is one event, at the time of the outcome that brought it. Maturity does not delay it, and
+//! silence is no event. An event has an id made of decision and value, by which the journal counts
+//! it once.
+
+use std::sync::Arc;
+
+use sha2::{Digest, Sha256};
+use verdict_config::TimestampMs;
+use verdict_config::definition::{LabelDefinition, LabelValue};
+use verdict_decisions::{CompiledFlow, DecisionRecord, WindowEvent};
+use verdict_experiments::event::OutcomeEvent;
+use verdict_experiments::label::Label;
+use verdict_journal::{DecisionId, Journal, JournalError, LabelTarget, NewWindowEvent};
+
+/// The events that one value of a decision's label adds to windows.
+#[derive(Debug)]
+pub(crate) struct LabelEvents {
+    /// The id under which the journal stores them.
+    pub once: u128,
+    /// The position of the outcome that brought the value.
+    pub outcome: usize,
+    pub events: Vec<WindowEvent>,
+}
+
+impl LabelEvents {
+    /// Writes and counts the events, unless the journal has a frame with their id. Blocking.
+    pub(crate) fn append(&self, journal: &Journal, flow: &str) -> Result<(), JournalError> {
+        let events: Vec<NewWindowEvent<'_>> = (self.events.iter())
+            .map(|event| NewWindowEvent::of(journal.series(flow, &event.read, &event.key), event))
+            .collect();
+        journal.append_window_events(self.once, flow, &events).map(drop)
+    }
+}
+
+/// An outcome of a decision, with the time of its observation.
+pub(crate) type TimedOutcome = (TimestampMs, OutcomeEvent);
+
+/// Returns the stored outcomes that name a decision, in the order of their arrival. Blocking.
+pub(crate) fn stored_outcomes(
+    journal: &Journal,
+    id: DecisionId,
+) -> Result<Vec<TimedOutcome>, JournalError> {
+    let (outcomes, _) = journal.label_outcomes(LabelTarget::Decision(id))?;
+    Ok(outcomes.into_iter().map(|one| (TimestampMs(one.at_ms), one.event)).collect())
+}
+
+/// Returns the events that a decision's outcomes add to the windows of the reading flows.
+pub(crate) fn label_events(
+    readers: &[Arc<CompiledFlow>],
+    id: DecisionId,
+    record: &DecisionRecord,
+    outcomes: &[TimedOutcome],
+) -> Vec<LabelEvents> {
+    let mut found: Vec<LabelEvents> = Vec::new();
+    for reader in readers {
+        let Some(label) = reader.counted_label(&record.open.flow) else { continue };
+        for (outcome, value, at) in arrivals(label, outcomes) {
+            let (once, events) = (once_id(id, value), reader.label_events(record, value, at));
+            match found.iter_mut().find(|known| known.once == once) {
+                Some(known) => known.events.extend(events),
+                None => found.push(LabelEvents { once, outcome, events }),
+            }
+        }
+    }
+    found.retain(|one| !one.events.is_empty());
+    found
+}
+
+/// Returns each value that a label takes, with the position and time of the outcome that first
+/// brings it. An outcome changes the label only if it outranks all earlier ones.
+fn arrivals(
+    definition: &LabelDefinition,
+    outcomes: &[TimedOutcome],
+) -> Vec<(usize, LabelValue, TimestampMs)> {
+    let label = Label::new(definition);
+    let (mut best, mut arrivals) = (usize::MAX, Vec::new());
+    for (position, (at, outcome)) in outcomes.iter().enumerate() {
+        let rank = label.rank(outcome.name, outcome.value).filter(|rank| *rank < best);
+        let Some((rank, value)) = rank.zip(label.value_of(rank)) else { continue };
+        best = rank;
+        if !arrivals.iter().any(|(_, known, _)| *known == value) {
+            // A date without a time may be up to a day ahead, and no window would count it yet.
+            arrivals.push((position, value, TimestampMs(at.0.min(outcome.received_ms))));
+        }
+    }
+    arrivals
+}
+
+fn once_id(id: DecisionId, value: LabelValue) -> u128 {
+    let mut hasher = Sha256::new();
+    hasher.update(id.0.to_le_bytes());
+    hasher.update([u8::from(value == LabelValue::Positive)]);
+    hasher.finalize().iter().take(16).fold(0, |id, byte| id << 8 | u128::from(*byte))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use verdict_experiments::event::{OutcomeValue, TextHash};
+
+    use super::*;
+
+    #[test]
+    fn each_value_of_a_label_arrives_once_and_only_by_rank() {
+        let definition = json!({"label": "fraud", "mature_after": "60d", "outcomes": [
+            {"outcome": "reversed", "means": "negative"},
+            {"outcome": "chargeback", "means": "positive"},
+            {"outcome": "report", "means": "positive"},
+        ]});
+        let definition: LabelDefinition = serde_json::from_value(definition).unwrap();
+        let arrive = |names: &[&str]| {
+            let outcome = |name: &&str| {
+                let (name, value) = (TextHash::new(name), OutcomeValue::Number(1.0));
+                let event = OutcomeEvent { id: name, name, value, decision: None, received_ms: 5 };
+                (TimestampMs(9), event)
+            };
+            arrivals(&definition, &names.iter().map(outcome).collect::<Vec<_>>())
+        };
+        let (positive, negative, at) = (LabelValue::Positive, LabelValue::Negative, TimestampMs(5));
+        assert_eq!(arrive(&["other"]), []);
+        assert_eq!(arrive(&["other", "report", "chargeback", "chargeback"]), [(1, positive, at)]);
+        assert_eq!(arrive(&["chargeback", "reversed"]), [(0, positive, at), (1, negative, at)]);
+        assert_eq!(arrive(&["reversed", "chargeback"]), [(0, negative, at)]);
+    }
+}

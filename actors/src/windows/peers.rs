@@ -1,0 +1,266 @@
+//! The other members as sources of window counts: who they are, and how far this node lags behind.
+//!
+//! The cluster's duties write this state, and decisions read it without a lock. On a single node
+//! the roster is empty, and a decision pays for one atomic load.
+
+mod departures;
+
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+use arc_swap::ArcSwap;
+use futures::future::BoxFuture;
+use tokio::sync::Notify;
+use tokio::sync::futures::Notified;
+use verdict_compiler::ServingState;
+use verdict_config::TimestampMs;
+use verdict_config::definition::allows_region;
+use verdict_config::settings::WindowsSettings;
+use verdict_decisions::CompiledFlow;
+use verdict_journal::JournalError;
+use verdict_windows::lag::{self, Departure};
+
+use crate::placement::PlacedMember;
+use crate::recording::DecisionResponse;
+use departures::DepartureFile;
+
+/// Another member.
+#[derive(Debug, Clone)]
+pub struct WindowPeer {
+    /// The node.
+    pub node_id: u64,
+    /// Its region, or an empty text.
+    pub region: String,
+    /// Microseconds from the start to its last complete batch; 0 without one.
+    complete_us: Arc<AtomicU64>,
+}
+
+impl WindowPeer {
+    fn complete_at(&self) -> Option<Duration> {
+        let micros = self.complete_us.load(Ordering::Acquire);
+        (micros > 0).then(|| Duration::from_micros(micros))
+    }
+}
+
+/// A repeated request whose first decision another member made.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Retry {
+    /// The flow.
+    pub flow: String,
+    /// The client's `request_id`.
+    pub request_id: String,
+    /// The hash of the request's body. Only who knows the body gets the decision.
+    pub body_sha256: [u8; 32],
+}
+
+/// What the node of the first decision knows about a retry.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum FirstResponse {
+    /// The first decision.
+    Found(Box<DecisionResponse>),
+    /// The first request had another body.
+    Conflict,
+    /// The node has no such record, for example after its retention.
+    Unknown,
+}
+
+/// The way to the first decisions of other members.
+pub trait FirstDecisions: Send + Sync {
+    /// Asks a member for its response to a request. The error says why there is none.
+    fn fetch(&self, node_id: u64, retry: Retry) -> BoxFuture<'_, Result<FirstResponse, String>>;
+}
+
+/// How far the windows of one decision include the other members.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Horizon {
+    /// The oldest complete batch of the members that serve the flow; `None` if one has sent none.
+    oldest: Option<Duration>,
+    has_members: bool,
+    /// Whether events of a removed member may be missing.
+    has_gap: bool,
+}
+
+/// The other members as sources of window counts.
+pub struct WindowPeers {
+    settings: WindowsSettings,
+    started: Instant,
+    roster: ArcSwap<Vec<WindowPeer>>,
+    roster_version: AtomicU64,
+    departures: DepartureFile,
+    /// Whether there is no other member, and no removed one.
+    is_alone: AtomicBool,
+    recorded: Notify,
+    first_decisions: OnceLock<Arc<dyn FirstDecisions>>,
+}
+
+impl std::fmt::Debug for WindowPeers {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "WindowPeers({:?})", self.roster.load())
+    }
+}
+
+impl WindowPeers {
+    /// Creates the state without members, and reads the removed ones from the journal's folder.
+    pub(crate) fn open(folder: &Path, settings: WindowsSettings) -> Self {
+        let departures = DepartureFile::open(folder);
+        Self {
+            settings,
+            started: Instant::now(),
+            roster: ArcSwap::default(),
+            roster_version: AtomicU64::new(0),
+            is_alone: AtomicBool::new(departures.list.load().is_empty()),
+            departures,
+            recorded: Notify::new(),
+            first_decisions: OnceLock::new(),
+        }
+    }
+
+    /// Returns the settings of the exchange.
+    #[must_use]
+    pub const fn settings(&self) -> &WindowsSettings {
+        &self.settings
+    }
+
+    /// Returns the monotonic time since the start, in which the exchange measures.
+    #[must_use]
+    pub fn now(&self) -> Duration {
+        self.started.elapsed()
+    }
+
+    /// Returns the other members.
+    #[must_use]
+    pub fn roster(&self) -> Arc<Vec<WindowPeer>> {
+        self.roster.load_full()
+    }
+
+    /// Returns a number that changes after the roster does.
+    pub(crate) fn roster_version(&self) -> u64 {
+        self.roster_version.load(Ordering::Acquire)
+    }
+
+    /// Replaces the other members. Those that stay keep their lag.
+    pub fn set_roster<'a>(&self, others: impl Iterator<Item = &'a PlacedMember>) {
+        let known = self.roster.load();
+        let peer = |member: &PlacedMember| {
+            let known = known.iter().find(|peer| peer.node_id == member.node_id);
+            WindowPeer {
+                node_id: member.node_id,
+                region: member.region.clone(),
+                complete_us: known.map(|peer| Arc::clone(&peer.complete_us)).unwrap_or_default(),
+            }
+        };
+        let roster: Vec<WindowPeer> = others.map(peer).collect();
+        let is_alone = roster.is_empty() && self.departures.list.load().is_empty();
+        self.roster.store(Arc::new(roster));
+        self.roster_version.fetch_add(1, Ordering::Release);
+        self.is_alone.store(is_alone, Ordering::Release);
+    }
+
+    /// Records that this node has everything that a member recorded before `at`, a time of
+    /// [`Self::now`].
+    pub fn record_complete(&self, node_id: u64, at: Duration) {
+        let micros = u64::try_from(at.as_micros()).unwrap_or(u64::MAX);
+        if let Some(peer) = self.roster.load().iter().find(|peer| peer.node_id == node_id) {
+            peer.complete_us.fetch_max(micros, Ordering::AcqRel);
+        }
+    }
+
+    /// Makes every lag unknown, because earlier batches no longer cover what this node needs.
+    pub fn reset_lags(&self) {
+        self.roster.load().iter().for_each(|peer| peer.complete_us.store(0, Ordering::Release));
+    }
+
+    /// Returns an instant before which a member recorded nothing that this node lacks; `None` for
+    /// no member, or without a complete batch since the start.
+    #[must_use]
+    pub fn complete_at(&self, node_id: u64) -> Option<Instant> {
+        let roster = self.roster.load();
+        Some(self.started + roster.iter().find(|peer| peer.node_id == node_id)?.complete_at()?)
+    }
+
+    /// Returns the age of [`Self::complete_at`].
+    #[must_use]
+    pub fn lag_of(&self, node_id: u64) -> Option<Duration> {
+        self.complete_at(node_id).map(|at| at.elapsed())
+    }
+
+    /// Returns the removed members that had events in windows.
+    #[must_use]
+    pub fn departures(&self) -> Arc<Vec<Departure>> {
+        self.departures.list.load_full()
+    }
+
+    /// Adds a removed member or merges its entry, and stores the list if it changes. Blocking.
+    ///
+    /// # Errors
+    /// The disk fails. The entry then holds until the process ends.
+    pub fn merge_departure(&self, departure: Departure) -> Result<(), JournalError> {
+        self.is_alone.store(false, Ordering::Release);
+        self.departures.merge(departure)
+    }
+
+    /// Returns a future that ends with the next record of this node, polled or not.
+    pub fn next_record(&self) -> Notified<'_> {
+        self.recorded.notified()
+    }
+
+    /// Wakes the requests of members that wait for a change.
+    pub(crate) fn notify_record(&self) {
+        if !self.is_alone() {
+            self.recorded.notify_waiters();
+        }
+    }
+
+    /// Sets the way to other members. Only the first call has an effect.
+    pub fn set_first_decisions(&self, source: Arc<dyn FirstDecisions>) {
+        drop(self.first_decisions.set(source));
+    }
+
+    pub(crate) fn first_decisions(&self) -> Option<&dyn FirstDecisions> {
+        self.first_decisions.get().map(Arc::as_ref)
+    }
+
+    pub(crate) fn is_alone(&self) -> bool {
+        self.is_alone.load(Ordering::Acquire)
+    }
+
+    /// Returns how far a flow's windows include the others; `None` on a single node. Call it before
+    /// the windows are read, so that it claims no batch that the reading lacks.
+    pub(crate) fn horizon(
+        &self,
+        state: &ServingState,
+        flow: &CompiledFlow,
+        as_of: TimestampMs,
+    ) -> Option<Horizon> {
+        if self.is_alone() {
+            return None;
+        }
+        let mut horizon =
+            Horizon { oldest: Some(Duration::MAX), has_members: false, has_gap: false };
+        let (roster, departures) = (self.roster.load(), self.departures.list.load());
+        let mut previous = None;
+        for read in flow.windows() {
+            let counted = read.counted_flow(flow.name());
+            horizon.has_gap |=
+                departures.iter().any(|gone| gone.leaves_gap(counted, read.window_ms, as_of));
+            if previous.replace(counted) == Some(counted) {
+                continue;
+            }
+            let regions = state.regions_of_flow(counted).unwrap_or_default();
+            for peer in roster.iter().filter(|peer| allows_region(regions, &peer.region)) {
+                horizon.has_members = true;
+                // `None` is less than every time.
+                horizon.oldest = horizon.oldest.min(peer.complete_at());
+            }
+        }
+        Some(horizon)
+    }
+
+    /// Returns the lag of a horizon in milliseconds, and whether it makes windows partial.
+    pub(crate) fn judge(&self, horizon: Horizon) -> (u64, bool) {
+        let lag_ms = if horizon.has_members { lag::lag_ms(horizon.oldest, self.now()) } else { 0 };
+        (lag_ms, horizon.has_gap || lag_ms >= self.settings.partial_after_ms)
+    }
+}

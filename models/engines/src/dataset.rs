@@ -1,0 +1,508 @@
+//! Data sets: columns, cells and labels, read from CSV.
+
+mod kinds;
+mod reader;
+mod times;
+
+use std::collections::BTreeMap;
+
+use sha2::{Digest, Sha256};
+use verdict_config::csv::CsvRow;
+use verdict_config::model::{ColumnKind, ModelColumn, ModelManifest, ModelRow, ModelValue};
+use verdict_config::{Code, Fault, Faults};
+
+pub use reader::is_missing_value;
+use reader::{Cells, fault_at};
+
+/// Columns that a model reads in addition to the text columns.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub enum FeatureSelection {
+    /// Only the text columns. Without any text column this is the same as `All`.
+    #[default]
+    None,
+    /// Every column except the label and the text columns.
+    All,
+    /// The listed columns.
+    Columns(Vec<String>),
+}
+
+/// Options for reading a CSV file into a [`Dataset`].
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct DatasetOptions {
+    /// The label column; `None` reads rows without labels.
+    pub label: Option<String>,
+    /// The column that orders the rows in time. It is an input only if `features` lists it.
+    pub time: Option<String>,
+    /// The text columns.
+    pub text: Vec<String>,
+    /// Further input columns.
+    pub features: FeatureSelection,
+    /// Known kinds of columns, for example from the fields of a flow. The other kinds are inferred.
+    pub kinds: BTreeMap<String, ColumnKind>,
+}
+
+/// Rows with their columns and, if known, labels.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct Dataset {
+    /// The columns, in the order of a row's cells.
+    pub columns: Vec<ModelColumn>,
+    /// The rows.
+    pub rows: Vec<ModelRow>,
+    /// The distinct labels, sorted.
+    pub label_names: Vec<String>,
+    /// The label of each row as an index into `label_names`; empty if no labels were read.
+    pub labels: Vec<u32>,
+    /// The line of each row in the source file; empty without a file.
+    pub lines: Vec<u32>,
+    /// The time of each row, of which only the order matters; empty without a time column.
+    pub times: Vec<f64>,
+    /// SHA-256 of the source file, hex.
+    pub sha256: Option<String>,
+    /// Doubtful choices of the reader, as sentences without a full stop.
+    pub notes: Vec<String>,
+}
+
+/// Maximum number of distinct labels.
+pub const LABELS_MAX: usize = 8_192;
+
+impl Dataset {
+    /// Reads a CSV file (UTF-8, header line, RFC 4180 quotes).
+    ///
+    /// Column kinds that are not in `options` are inferred. Columns named as text are text. A
+    /// column is a number if its cells are numbers, empty, or a common word for "no value". Up to 5
+    /// % of other cells are allowed; they count as absent and add a note. Digits that are codes (a
+    /// leading 0, or a column name such as `mcc`) are a category. Any other column is a category.
+    /// The exception is a file without named text columns: there a column is text if its cells look
+    /// like sentences (three words on average, mostly distinct).
+    ///
+    /// # Errors
+    /// Every fault (up to 100), each with its line and column.
+    pub fn from_csv(bytes: &[u8], options: &DatasetOptions) -> Result<Self, Faults> {
+        let cells = Cells::read(bytes)?;
+        let mut faults = Faults::new();
+        let label =
+            options.label.as_ref().and_then(|name| cells.column(name, "label", &mut faults));
+        let time = options.time.as_ref().and_then(|name| cells.column(name, "time", &mut faults));
+        let texts: Vec<usize> = options
+            .text
+            .iter()
+            .filter_map(|name| cells.column(name, "text", &mut faults))
+            .collect();
+        let others: Vec<usize> = match &options.features {
+            FeatureSelection::None if !options.text.is_empty() => Vec::new(),
+            FeatureSelection::None | FeatureSelection::All => {
+                (0..cells.names.len()).filter(|column| Some(*column) != time).collect()
+            }
+            FeatureSelection::Columns(names) => {
+                names.iter().filter_map(|name| cells.column(name, "feature", &mut faults)).collect()
+            }
+        };
+        let mut chosen = texts.clone();
+        for column in others {
+            if !chosen.contains(&column) && Some(column) != label {
+                chosen.push(column);
+            }
+        }
+        if label.is_some_and(|label| chosen.contains(&label)) {
+            let detail = "the label column cannot be one of the inputs";
+            faults.push(Fault::new(Code::TrainingData, "label", detail));
+        }
+        if chosen.is_empty() && faults.is_empty() {
+            let detail = "no input columns: name texts, features, or both";
+            faults.push(Fault::new(Code::TrainingData, "", detail));
+        }
+        if !faults.is_empty() {
+            return Err(faults);
+        }
+        let mut notes = Vec::new();
+        let mut columns = Vec::with_capacity(chosen.len());
+        for column in chosen {
+            let name = cells.names[column].clone();
+            let kind = match options.kinds.get(&name) {
+                _ if texts.contains(&column) => ColumnKind::Text,
+                Some(ColumnKind::Number) => {
+                    // If too many cells are not numbers, each of them becomes a fault below.
+                    if let Ok(note) = kinds::check_numbers(&cells, column) {
+                        notes.extend(note);
+                    }
+                    ColumnKind::Number
+                }
+                Some(kind) => *kind,
+                None => {
+                    let inferred = kinds::infer(&cells, column, texts.is_empty());
+                    notes.extend(inferred.note);
+                    inferred.kind
+                }
+            };
+            columns.push((column, ModelColumn { name, kind }));
+        }
+        let lenient_columns: Vec<usize> = columns
+            .iter()
+            .filter(|(_, model_column)| model_column.kind == ColumnKind::Number)
+            .filter(|(column, _)| kinds::check_numbers(&cells, *column).is_ok())
+            .map(|(column, _)| *column)
+            .collect();
+        let mut dataset = Self::assemble(bytes, &cells, &columns, label, &lenient_columns)?;
+        if let Some(label) = label {
+            notes.extend(describe_labels(&cells, label, &columns, &dataset.label_names));
+        }
+        if let Some(time) = time {
+            dataset.times = times::read(&cells, time)?;
+        }
+        dataset.notes = notes;
+        Ok(dataset)
+    }
+
+    /// Reads the columns of a model from a CSV file, with the kinds in the model's manifest. Every
+    /// column of the model must exist. Other columns are ignored.
+    ///
+    /// # Errors
+    /// Every fault (up to 100), each with its row and column.
+    pub fn for_model(
+        bytes: &[u8],
+        manifest: &ModelManifest,
+        label: Option<&str>,
+    ) -> Result<Self, Faults> {
+        let cells = Cells::read(bytes)?;
+        let mut faults = Faults::new();
+        let label = label.and_then(|name| cells.column(name, "label", &mut faults));
+        let columns: Vec<(usize, ModelColumn)> = manifest
+            .columns
+            .iter()
+            .filter_map(|column| {
+                let at = cells.column(&column.name, "input", &mut faults)?;
+                Some((at, column.clone()))
+            })
+            .collect();
+        if !faults.is_empty() {
+            return Err(faults);
+        }
+        Self::assemble(bytes, &cells, &columns, label, &[])
+    }
+
+    /// Builds the data set from the given columns. Cells that are not numbers are absent in
+    /// `lenient_columns`, and faults in others.
+    fn assemble(
+        bytes: &[u8],
+        cells: &Cells,
+        columns: &[(usize, ModelColumn)],
+        label: Option<usize>,
+        lenient_columns: &[usize],
+    ) -> Result<Self, Faults> {
+        let mut faults = Faults::new();
+        let mut rows = Vec::with_capacity(cells.records.len());
+        for (index, record) in cells.records.iter().enumerate() {
+            let mut row = ModelRow::with_capacity(columns.len());
+            for (column, model_column) in columns {
+                let text = record.get(*column).unwrap_or_default();
+                if lenient_columns.contains(column) && !kinds::is_number(text) {
+                    row.push(ModelValue::Missing);
+                    continue;
+                }
+                match read_cell(text, model_column.kind) {
+                    Ok(cell) => row.push(cell),
+                    Err(detail) => {
+                        // Every cell of a large file may have a fault.
+                        if faults.len() < reader::FAULTS_MAX {
+                            faults.push(fault_at(cells, index, *column, &detail));
+                        }
+                        row.push(ModelValue::Missing);
+                    }
+                }
+            }
+            rows.push(row);
+        }
+        let (label_names, labels) = match label {
+            Some(column) => labels(cells, column, &mut faults),
+            None => (Vec::new(), Vec::new()),
+        };
+        faults.truncate(reader::FAULTS_MAX);
+        if !faults.is_empty() {
+            return Err(faults);
+        }
+        let columns = columns.iter().map(|(_, column)| column.clone()).collect();
+        let sha256 = Some(hex::encode(Sha256::digest(bytes)));
+        let lines = cells.cells(0).map(|(line, _)| line).collect();
+        Ok(Self { columns, rows, label_names, labels, lines, sha256, ..Self::default() })
+    }
+
+    /// Returns the line of a row in the source file, or the line that it would have below a header.
+    pub fn line(&self, row: usize) -> u32 {
+        self.lines.get(row).copied().unwrap_or(row as u32 + 2)
+    }
+
+    /// Returns the rows for which `keep` is true, with the same columns and label names.
+    #[must_use]
+    pub fn filter(&self, mut keep: impl FnMut(usize, &ModelRow) -> bool) -> Self {
+        let rows = (0..self.rows.len()).filter(|index| keep(*index, &self.rows[*index]));
+        self.subset(&rows.collect::<Vec<_>>())
+    }
+
+    /// Returns the rows at some positions, with the same columns and label names. Positions out of
+    /// range are ignored.
+    #[must_use]
+    pub fn subset(&self, rows: &[usize]) -> Self {
+        let mut part = Self {
+            columns: self.columns.clone(),
+            label_names: self.label_names.clone(),
+            sha256: self.sha256.clone(),
+            ..Self::default()
+        };
+        for &index in rows {
+            part.rows.extend(self.rows.get(index).cloned());
+            part.labels.extend(self.labels.get(index));
+            part.lines.extend(self.lines.get(index));
+            part.times.extend(self.times.get(index));
+        }
+        part
+    }
+}
+
+/// Reads the text of a cell as a value of a column.
+///
+/// # Errors
+/// A sentence, if the column holds numbers and the text is none.
+pub fn read_cell(text: &str, kind: ColumnKind) -> Result<ModelValue, String> {
+    match kind {
+        ColumnKind::Text => Ok(ModelValue::Text(text.to_owned())),
+        ColumnKind::Category => {
+            let text = text.trim();
+            Ok(if text.is_empty() {
+                ModelValue::Missing
+            } else {
+                ModelValue::Text(text.to_owned())
+            })
+        }
+        ColumnKind::Number => reader::parse_number(text),
+    }
+}
+
+fn labels(cells: &Cells, column: usize, faults: &mut Faults) -> (Vec<String>, Vec<u32>) {
+    let mut names = BTreeMap::<&str, u32>::new();
+    for (index, record) in cells.records.iter().enumerate() {
+        let label = record.get(column).unwrap_or_default().trim();
+        if label.is_empty() && faults.len() < reader::FAULTS_MAX {
+            let detail = "the label is empty: fill it in, or remove the row";
+            faults.push(fault_at(cells, index, column, detail));
+        }
+        names.entry(label).or_default();
+    }
+    if names.len() > LABELS_MAX {
+        let detail = format!(
+            "column `{}` has {} distinct labels, at most {LABELS_MAX} are possible",
+            cells.names[column],
+            names.len()
+        );
+        faults.push(Fault::new(Code::TrainingData, "label", detail));
+    }
+    for (position, index) in names.values_mut().enumerate() {
+        *index = position as u32;
+    }
+    let of_record = |record: CsvRow<'_>| {
+        names.get(record.get(column).unwrap_or_default().trim()).copied().unwrap_or_default()
+    };
+    let labels = cells.records.iter().map(of_record).collect();
+    (names.keys().map(|&name| name.to_owned()).collect(), labels)
+}
+
+/// Returns notes about labels that differ only in case or spaces, and about inputs that repeat the label.
+fn describe_labels(
+    cells: &Cells,
+    label: usize,
+    inputs: &[(usize, ModelColumn)],
+    names: &[String],
+) -> Vec<String> {
+    let mut notes = Vec::new();
+    let mut spellings = BTreeMap::<String, &str>::new();
+    for name in names {
+        let plain = name.to_lowercase().split_whitespace().collect();
+        if let Some(other) = spellings.insert(plain, name.as_str()) {
+            notes.push(format!(
+                "the labels `{other}` and `{name}` differ only in case or spaces and count as \
+                 two: write them alike"
+            ));
+        }
+    }
+    if let Some((line, cell)) = cells.cells(label).find(|(_, cell)| cell.trim() != *cell) {
+        notes.push(format!(
+            "spaces around labels are ignored: {} in line {line} counts as {}",
+            reader::quote_excerpt(cell),
+            reader::quote_excerpt(cell.trim())
+        ));
+    }
+    let repeats_label = |column: usize| {
+        cells.records.iter().all(|record| {
+            let text = record.get(column).unwrap_or_default().trim();
+            text == record.get(label).unwrap_or_default().trim()
+        })
+    };
+    for (column, input) in inputs {
+        if repeats_label(*column) {
+            notes.push(format!(
+                "column `{}` repeats the label, which new records do not have. Leave it out with \
+                 --features",
+                input.name
+            ));
+        }
+    }
+    notes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn options(label: &str, text: &[&str], features: FeatureSelection) -> DatasetOptions {
+        DatasetOptions {
+            label: Some(label.to_owned()),
+            text: text.iter().map(|&name| name.to_owned()).collect(),
+            features,
+            ..DatasetOptions::default()
+        }
+    }
+
+    fn kinds(dataset: &Dataset) -> Vec<(&str, ColumnKind)> {
+        dataset.columns.iter().map(|column| (column.name.as_str(), column.kind)).collect()
+    }
+
+    const FILE: &str = "text,size,colour,label\n\"red, cat\",1.5,red,b\ndog,,blue,a\nfox,-2e3,,b\n";
+
+    #[test]
+    fn column_kinds_are_inferred_and_cells_parsed() {
+        let all = options("label", &["text"], FeatureSelection::All);
+        let dataset = Dataset::from_csv(FILE.as_bytes(), &all).unwrap();
+        let expected = [
+            ("text", ColumnKind::Text),
+            ("size", ColumnKind::Number),
+            ("colour", ColumnKind::Category),
+        ];
+        assert_eq!(kinds(&dataset), expected);
+        assert_eq!(dataset.label_names, ["a", "b"]);
+        assert_eq!(dataset.labels, [1, 0, 1]);
+        assert_eq!(dataset.rows[1][1], ModelValue::Missing);
+        assert_eq!(
+            dataset.rows[2],
+            [ModelValue::Text("fox".to_owned()), ModelValue::Number(-2000.0), ModelValue::Missing]
+        );
+        assert_eq!(dataset.sha256.as_ref().map(String::len), Some(64));
+    }
+
+    #[test]
+    fn columns_are_chosen() {
+        let check = |text: &[&str], features, expected: &[&str]| {
+            let dataset = Dataset::from_csv(FILE.as_bytes(), &options("label", text, features));
+            let dataset = dataset.unwrap();
+            let names: Vec<&str> = kinds(&dataset).into_iter().map(|(name, _)| name).collect();
+            assert_eq!(names, expected);
+        };
+        check(&["text"], FeatureSelection::None, &["text"]);
+        check(&[], FeatureSelection::None, &["text", "size", "colour"]);
+        check(&["text"], FeatureSelection::Columns(vec!["colour".to_owned()]), &["text", "colour"]);
+        check(&[], FeatureSelection::Columns(vec!["size".to_owned()]), &["size"]);
+    }
+
+    #[test]
+    fn sentence_columns_become_text_by_default() {
+        let mut file = String::from("body,label\n");
+        for index in 0..30 {
+            file.push_str(&format!("this is sentence number {index},x{}\n", index % 2));
+        }
+        let all = options("label", &[], FeatureSelection::All);
+        let dataset = Dataset::from_csv(file.as_bytes(), &all).unwrap();
+        assert_eq!(kinds(&dataset), [("body", ColumnKind::Text)]);
+    }
+
+    #[test]
+    fn faults_name_row_and_column() {
+        let check = |file: &[u8], place: Option<(u32, u32)>, part: &str| {
+            let all = options("label", &[], FeatureSelection::All);
+            let faults = Dataset::from_csv(file, &all).unwrap_err();
+            let found = faults.iter().any(|fault| {
+                fault.message.contains(part)
+                    && place.is_none_or(|(line, column)| {
+                        (fault.line, fault.column) == (Some(line), Some(column))
+                    })
+            });
+            assert!(found, "{faults:?}");
+        };
+        check(b"a,b\n1,2\n", None, "label");
+        check(b"a,label\n1,x\n2\n", Some((3, 1)), "1 cell");
+        check(b"a,label\n1,x\n2,\n", Some((3, 3)), "empty");
+        check(b"a,label\n1,x\ninf,y\n", Some((3, 1)), "finite");
+        check(b"a,label\n1,x\n\xff,y\n", Some((3, 1)), "UTF-8");
+        check(b"a,a,label\n1,2,x\n", None, "twice");
+        check(b"a,label\n", None, "no rows");
+        check(b"", None, "empty");
+        check(b"label\nx\n", None, "no input columns");
+    }
+
+    #[test]
+    fn given_kinds_override_inference() {
+        let file = "mcc,amount,label\n5411,1,x\n7995,true,y\n";
+        let mut all = options("label", &[], FeatureSelection::All);
+        assert_eq!(
+            kinds(&Dataset::from_csv(file.as_bytes(), &all).unwrap()),
+            [("mcc", ColumnKind::Category), ("amount", ColumnKind::Category)]
+        );
+        all.kinds.insert("mcc".to_owned(), ColumnKind::Number);
+        all.kinds.insert("amount".to_owned(), ColumnKind::Number);
+        let dataset = Dataset::from_csv(file.as_bytes(), &all).unwrap();
+        assert_eq!(kinds(&dataset), [("mcc", ColumnKind::Number), ("amount", ColumnKind::Number)]);
+        assert_eq!(dataset.rows[1][1], ModelValue::Number(1.0));
+        let file = "amount,label\n1,x\nmuch,y\n";
+        let faults = Dataset::from_csv(file.as_bytes(), &all).unwrap_err();
+        assert_eq!((faults[0].line, faults[0].column), (Some(3), Some(1)));
+    }
+
+    #[test]
+    fn doubtful_labels_are_noted() {
+        let notes = |file: &str| {
+            let all = options("label", &[], FeatureSelection::All);
+            Dataset::from_csv(file.as_bytes(), &all).unwrap().notes
+        };
+        let found = notes("size,copy,label\n1,Bad,Bad\n2,bad,bad\n3,good,good\n");
+        assert_eq!(found.len(), 2, "{found:?}");
+        assert!(found[0].contains("`Bad` and `bad`"), "{found:?}");
+        assert!(found[1].contains("`copy` repeats"), "{found:?}");
+        assert_eq!(notes("size,kind,label\n1,bad,bad\n2,bad,good\n"), Vec::<String>::new());
+    }
+
+    #[test]
+    fn an_unclosed_quote_is_rejected_at_its_start() {
+        let all = options("label", &[], FeatureSelection::All);
+        let faults = Dataset::from_csv(b"a,label\n1,x\n\"2,y\n3,z\n", &all).unwrap_err();
+        assert_eq!(faults[0].line, Some(3), "{faults:?}");
+    }
+
+    #[test]
+    fn columns_of_a_model_keep_their_kinds() {
+        let all = options("label", &["text"], FeatureSelection::All);
+        let columns = Dataset::from_csv(FILE.as_bytes(), &all).unwrap().columns;
+        let manifest = ModelManifest {
+            format: 1,
+            name: "m".to_owned(),
+            version: "1".to_owned(),
+            task: verdict_config::model::ModelTask::Classification,
+            network: "joined_mlp".to_owned(),
+            labels: vec![],
+            positive_label: None,
+            columns,
+            temperature: 1.0,
+            ood_threshold: None,
+            metrics: Default::default(),
+            training_data_sha256: None,
+            seed: 1,
+            parent: None,
+            licence: None,
+            reference_profile: None,
+            verified: None,
+        };
+        let file = "colour,size,text\nred,NA,x\nred,much,x\n";
+        let faults = Dataset::for_model(file.as_bytes(), &manifest, None).unwrap_err();
+        assert_eq!((faults[0].line, faults[0].column), (Some(3), Some(5)));
+        let file = "colour,size,text\nred,NA,x\n";
+        let dataset = Dataset::for_model(file.as_bytes(), &manifest, None).unwrap();
+        assert_eq!(dataset.rows[0][1], ModelValue::Missing);
+        assert!(Dataset::for_model(b"size\n1\n", &manifest, Some("label")).unwrap_err().len() >= 3);
+    }
+}

@@ -1,0 +1,237 @@
+//! The commands `verdict admin ...`, sent to a node's admin port.
+//!
+//! `--key` names the key file. Without it, the key comes from the folder that `verdict dev` or
+//! `scripts/cluster-up` created. Every command that writes has `--dry-run`, which shows the
+//! difference.
+
+use clap::{Args, Subcommand};
+
+use super::client::{AdminClient, AdminTarget};
+use super::explanation::{self, ExplainArgs};
+use super::{CommandResult, recovery};
+use crate::output::Output;
+
+mod alerts;
+mod authority;
+pub mod changes;
+mod experiments;
+mod flags;
+mod freeze;
+mod history;
+mod inventory;
+mod keys;
+pub(crate) mod learning;
+mod lists;
+mod members;
+pub(crate) mod models;
+pub mod monitor;
+mod operations;
+mod rollouts;
+pub(crate) mod rules;
+mod snooze;
+mod triggers;
+mod version;
+mod windows;
+
+/// Arguments of `admin`.
+#[derive(Debug, Args)]
+pub struct AdminArgs {
+    #[command(flatten)]
+    target: AdminTarget,
+    #[command(subcommand)]
+    command: AdminCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum AdminCommand {
+    /// Show the nodes: roles, regions, revision, lag, readiness, and what the responding node
+    /// serves.
+    #[command(after_help = "Example: verdict admin status")]
+    Status,
+    /// Show the audit, newest first: who changed what, when, why and from which address.
+    #[command(after_help = "Example: verdict admin log --follow")]
+    Log(history::LogArgs),
+    /// Show the history of one object or of a kind.
+    #[command(after_help = "Example: verdict admin history flag industry-model")]
+    History(history::HistoryArgs),
+    /// Show the differences between two revisions.
+    #[command(after_help = "Example: verdict admin diff 12 15")]
+    Diff(history::DiffArgs),
+    /// List who answers for the objects of the catalogue, and which reviews are overdue.
+    #[command(after_help = inventory::HELP)]
+    Inventory(inventory::InventoryArgs),
+    /// Manage feature flags.
+    #[command(subcommand)]
+    Flag(flags::FlagCommand),
+    /// Manage experiments.
+    #[command(subcommand)]
+    Experiment(experiments::ExperimentCommand),
+    /// Manage rollouts, which bring a change to all units step by step.
+    #[command(subcommand)]
+    Rollout(rollouts::RolloutCommand),
+    /// Manage learning jobs, which retrain models.
+    #[command(subcommand)]
+    Learning(learning::LearningCommand),
+    /// Stop every automatic action of the cluster, or let them go on.
+    #[command(after_help = "Example: verdict admin freeze --all --why \"incident 7\"")]
+    Freeze(freeze::FreezeArgs),
+    /// Manage rule sets.
+    #[command(subcommand)]
+    Rules(rules::RulesCommand),
+    /// Manage lists.
+    #[command(subcommand)]
+    List(lists::ListCommand),
+    /// Manage flows.
+    #[command(subcommand)]
+    Flow(rules::FlowCommand),
+    /// Manage models and aliases.
+    #[command(subcommand)]
+    Model(models::ModelCommand),
+    /// Show traffic, performance and drift of models, flows, rules and flags.
+    #[command(after_help = monitor::HELP)]
+    Monitor(monitor::MonitorArgs),
+    /// Manage snoozes, which make a rule ignored for one key until a given time.
+    #[command(subcommand)]
+    Snooze(snooze::SnoozeCommand),
+    /// List, silence and test alerts.
+    #[command(subcommand)]
+    Alerts(alerts::AlertsCommand),
+    /// Show which models need retraining, and the records of their triggers.
+    #[command(after_help = "Example: verdict admin triggers")]
+    Triggers,
+    /// Restore an older state with a new revision: everything, single objects, or the state before
+    /// the last change.
+    #[command(after_help = history::ROLLBACK_HELP)]
+    Rollback(history::RollbackArgs),
+    /// Manage keys of operators and HTTP clients.
+    #[command(subcommand)]
+    Keys(keys::KeysCommand),
+    /// Manage the certificate authority that signs the certificates of nodes and operators.
+    #[command(subcommand)]
+    Authority(authority::AuthorityCommand),
+    /// Show the members with region, zone, lag and homes, or manage them.
+    #[command(after_help = "Example: verdict admin members")]
+    Members {
+        #[command(subcommand)]
+        command: Option<members::MembersCommand>,
+    },
+    /// Show the windows of a key: the value by node with its lag, and the total.
+    #[command(after_help = "Example: verdict admin windows card-1 --flow payment")]
+    Windows(windows::WindowsArgs),
+    /// Show the cluster's version, which rises after an upgrade of all members, or hold it.
+    #[command(after_help = "Example: verdict admin version hold --why \"upgrade of Tuesday\"")]
+    Version(version::VersionArgs),
+    /// Shut down the responding node: it transfers leadership, completes its requests and stops.
+    #[command(after_help = "Example: verdict admin --node 127.0.0.1:7722 drain --dry-run")]
+    Drain {
+        /// Only show what would happen.
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Download a backup of the cluster's state with the models.
+    #[command(after_help = "Example: verdict admin backup verdict-2026-11-24.tar")]
+    Backup(recovery::BackupArgs),
+    /// Create a new cluster from a backup, without contacting a node. The node in the settings must
+    /// have no state.
+    #[command(
+        after_help = "Example: verdict admin restore verdict-2026-11-24.tar --config node.toml"
+    )]
+    Restore(recovery::RestoreArgs),
+    /// Show which node has which model folders and large objects.
+    #[command(after_help = "Example: verdict admin blobs --json")]
+    Blobs,
+    /// Show the supervision tree: states, restarts, last panics, queues.
+    #[command(after_help = "Example: verdict admin actors")]
+    Actors,
+    /// Show the admin requests that the node rejected.
+    #[command(after_help = "Example: verdict admin refusals")]
+    Refusals,
+    /// Explain a decision.
+    #[command(after_help = "Example: verdict admin explain 01K0V3Z6J8Q2M5X4T7B9C1D3E5")]
+    Explain(ExplainArgs),
+    /// Confirm the clock of the responding node if it is in doubt, or reset the log's time if it
+    /// ran ahead.
+    #[command(subcommand)]
+    Clock(operations::ClockCommand),
+    /// Change the node's log level for a limited time.
+    #[command(
+        after_help = "Example: verdict admin loglevel info,verdict_consensus=debug --for-s 300"
+    )]
+    Loglevel {
+        /// Log directives; default: those of the settings, at once.
+        #[arg(value_name = "DIRECTIVES")]
+        directives: Option<String>,
+        /// Seconds until the directives of the settings apply again.
+        #[arg(long, value_name = "SECONDS", default_value_t = 900)]
+        for_s: u64,
+        /// Only show the directives before and after.
+        #[arg(long)]
+        dry_run: bool,
+    },
+}
+
+/// Runs `verdict status`, which equals `verdict admin status`.
+pub fn status(target: &AdminTarget, output: &Output) -> CommandResult {
+    operations::status(&mut AdminClient::open(target)?, output)
+}
+
+/// Runs an admin command.
+pub fn run(arguments: &AdminArgs, output: &Output) -> CommandResult {
+    use AdminCommand as C;
+    if let C::Keys(keys::KeysCommand::New(new)) = &arguments.command {
+        // Creating a key needs no node.
+        return keys::new(new, output);
+    }
+    if let C::Keys(keys::KeysCommand::Enrolled(enrolled)) = &arguments.command {
+        return keys::enrolled(enrolled, output);
+    }
+    if let C::Rollback(rollback) = &arguments.command
+        && let Some(verify) = rollback.verify()?
+    {
+        return history::verify::run(verify, &arguments.target, output);
+    }
+    if let C::Restore(restore) = &arguments.command {
+        return recovery::restore(restore, output);
+    }
+    let mut client = AdminClient::open(&arguments.target)?;
+    let client = &mut client;
+    match &arguments.command {
+        C::Status => operations::status(client, output),
+        C::Log(log) => history::log(log, client, output),
+        C::History(asked) => history::history(asked, client, output),
+        C::Inventory(arguments) => inventory::run(arguments, client, output),
+        C::Diff(diff) => history::diff(diff, client, output),
+        C::Flag(command) => flags::run(command, client, output),
+        C::Experiment(command) => experiments::run(command, client, output),
+        C::Rollout(command) => rollouts::run(command, client, output),
+        C::Learning(command) => learning::run(command, client, output),
+        C::Freeze(arguments) => freeze::run(arguments, client, output),
+        C::Rules(command) => rules::run(command, client, output),
+        C::List(command) => lists::run(command, client, output),
+        C::Flow(command) => rules::run_flow(command, client, output),
+        C::Model(command) => models::run(command, client, output),
+        C::Triggers => triggers::run(client, output),
+        C::Alerts(command) => alerts::run(command, client, output),
+        C::Monitor(arguments) => monitor::run(arguments, client, output),
+        C::Snooze(command) => snooze::run(command, client, output),
+        C::Rollback(rollback) => history::rollback(rollback, client, output),
+        C::Keys(command) => keys::run(command, client, output),
+        C::Authority(command) => authority::run(command, client, output),
+        C::Members { command } => {
+            members::run(command.as_ref().unwrap_or(&members::MembersCommand::List), client, output)
+        }
+        C::Windows(arguments) => windows::run(arguments, client, output),
+        C::Version(asked) => version::run(asked, client, output),
+        C::Drain { dry_run } => operations::drain(*dry_run, client, output),
+        C::Restore(restore) => recovery::restore(restore, output),
+        C::Backup(backup) => recovery::backup(backup, client, output),
+        C::Blobs => operations::blobs(client, output),
+        C::Actors => operations::actors(client, output),
+        C::Refusals => operations::refusals(client, output),
+        C::Explain(arguments) => explanation::explain(arguments, client, output),
+        C::Clock(command) => operations::clock(command, client, output),
+        C::Loglevel { directives, for_s, dry_run } => {
+            operations::log_level(directives.clone(), *for_s, *dry_run, client, output)
+        }
+    }
+}

@@ -1,0 +1,350 @@
+//! The commands `verdict admin log`, `history`, `diff` and `rollback`.
+
+mod export;
+pub mod verify;
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use serde::{Deserialize, Serialize};
+use verdict_admin::{ObjectName, Request, RollbackRequest};
+use verdict_api::{HistoryEntry, RevisionDifferences};
+use verdict_cluster::membership::enrolment::FIRST_START;
+use verdict_config::ObjectKind;
+
+use super::changes::{self, WriteArgs};
+use crate::client::{Client, Sent};
+use crate::output::{FAINT, GOOD, HEAD, Output, as_text};
+use crate::{CommandResult, EXIT_OK, Failure};
+
+/// Interval between requests for new entries.
+const FOLLOW_INTERVAL: Duration = Duration::from_millis(500);
+/// Maximum number of entries per request.
+const PAGE_ENTRIES: u32 = 200;
+
+/// Help of `rollback`.
+pub const ROLLBACK_HELP: &str = "Examples:\n  \
+    verdict admin rollback --last\n  \
+    verdict admin rollback --to 41 --why \"false positives\"\n  \
+    verdict admin rollback --to 41 --object rule_set/merchant_risk --object flag/new-checkout\n  \
+    Example of looking first: verdict admin rollback --last --dry-run";
+
+/// Arguments of `log`.
+#[derive(Debug, Args)]
+pub struct LogArgs {
+    /// Keep showing new changes.
+    #[arg(long)]
+    follow: bool,
+    /// Write all retained entries with their values to a file: one JSON object a line, newest first.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["follow", "limit"])]
+    export: Option<PathBuf>,
+    /// Number of entries.
+    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    limit: u32,
+}
+
+/// Arguments of `history`.
+#[derive(Debug, Args)]
+pub struct HistoryArgs {
+    /// Kind of the objects.
+    #[arg(value_name = "KIND", value_parser = kind)]
+    kind: ObjectKind,
+    /// Name of the object; default: all of the kind.
+    #[arg(value_name = "NAME")]
+    name: Option<String>,
+    /// Number of entries.
+    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    limit: u32,
+}
+
+/// Arguments of `diff`.
+#[derive(Debug, Args)]
+pub struct DiffArgs {
+    /// The older revision.
+    #[arg(value_name = "FROM")]
+    from: u64,
+    /// The newer revision; default: the current one.
+    #[arg(value_name = "TO")]
+    to: Option<u64>,
+}
+
+/// Arguments of `rollback`.
+#[derive(Debug, Args)]
+#[group(id = "what", required = true, multiple = false, args = ["to", "last"])]
+#[command(subcommand_negates_reqs = true)]
+pub struct RollbackArgs {
+    #[command(subcommand)]
+    command: Option<RollbackCommand>,
+    /// Revision to restore.
+    #[arg(long, value_name = "REVISION")]
+    to: Option<u64>,
+    /// Undo a person's last change set by restoring the previous state of its objects.
+    #[arg(long)]
+    last: bool,
+    /// Restore only these objects, as KIND/NAME; default: all.
+    #[arg(long = "object", value_name = "KIND/NAME", value_parser = object_name)]
+    objects: Vec<ObjectName>,
+    #[command(flatten)]
+    write: WriteArgs,
+}
+
+impl RollbackArgs {
+    /// Returns the arguments of `verify`, if that is the command.
+    pub fn verify(&self) -> Result<Option<&verify::VerifyArgs>, Failure> {
+        let Some(RollbackCommand::Verify(arguments)) = &self.command else { return Ok(None) };
+        // The parser's own rule would also refuse global options before `verify`.
+        if self.to.is_some() || self.last || !self.objects.is_empty() {
+            return Err(Failure::new(
+                "verify restores nothing: leave out --to, --last and --object",
+            ));
+        }
+        Ok(Some(arguments))
+    }
+}
+
+/// Commands below `rollback`.
+#[derive(Debug, Subcommand)]
+enum RollbackCommand {
+    /// Compute an automatic rollback again from the evidence in its entry.
+    #[command(after_help = verify::HELP)]
+    Verify(verify::VerifyArgs),
+}
+
+/// Parses a kind.
+fn kind(text: &str) -> Result<ObjectKind, String> {
+    text.parse().map_err(|fault: verdict_config::Fault| fault.message)
+}
+
+/// Parses an object's kind and name.
+fn object_name(text: &str) -> Result<ObjectName, String> {
+    let (kind, name) = text.split_once('/').ok_or("expected KIND/NAME, like flag/new-checkout")?;
+    Ok(ObjectName { kind: self::kind(kind)?, name: name.to_owned() })
+}
+
+/// A page of the history, whose entries are printed as the node sent them.
+#[derive(Serialize, Deserialize)]
+struct Entries {
+    entries: Vec<Sent<HistoryEntry>>,
+}
+
+fn entries(client: &mut dyn Client, request: &Request) -> Result<Vec<Sent<HistoryEntry>>, Failure> {
+    Ok(client.call(request)?.read::<Entries>()?.entries)
+}
+
+fn page(limit: u32) -> Request {
+    Request::History { kind: None, name: None, limit: Some(limit), cursor: None }
+}
+
+/// Shows the audit.
+pub fn log(arguments: &LogArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
+    if let Some(path) = &arguments.export {
+        return export::run(path, client, output);
+    }
+    let mut first_page = entries(client, &page(arguments.limit))?;
+    if output.is_json() && !arguments.follow {
+        output.json(&Entries { entries: first_page });
+        return Ok(EXIT_OK);
+    }
+    // The newest entry comes last, because `--follow` adds later ones below it.
+    first_page.reverse();
+    show_entries(&first_page, output);
+    let mut last = revision_of(first_page.last());
+    if !arguments.follow {
+        return Ok(EXIT_OK);
+    }
+    // Runs until the user interrupts it.
+    loop {
+        std::thread::sleep(FOLLOW_INTERVAL);
+        let mut newer = entries(client, &page(PAGE_ENTRIES))?;
+        newer.retain(|entry| revision_of(Some(entry)) > last);
+        newer.reverse();
+        show_entries(&newer, output);
+        last = last.max(revision_of(newer.last()));
+    }
+}
+
+fn revision_of(entry: Option<&Sent<HistoryEntry>>) -> u64 {
+    entry.map_or(0, |entry| entry.revision)
+}
+
+fn show_entries(entries: &[Sent<HistoryEntry>], output: &Output) {
+    if output.is_json() {
+        entries.iter().for_each(|entry| output.json(entry));
+        return;
+    }
+    let mut seen = BTreeSet::new();
+    for entry in entries {
+        if seen.insert(entry.revision) {
+            // A node's own change has no address.
+            let address = entry.address.as_ref().map(|address| format!(" from {address}"));
+            output.print(format!(
+                "{} {} by {}{}  {}",
+                output.styled(HEAD, &format!("revision {}", entry.revision)),
+                entry.at,
+                output.styled(GOOD, &entry.author),
+                address.unwrap_or_default(),
+                entry.why,
+            ));
+            let (index, id) = (entry.log_index, &entry.request_id);
+            output.print(output.styled(FAINT, &format!("  log index {index}, request {id}")));
+        }
+        output.print(format!("  {} {} {}", as_text(&entry.op), entry.kind, entry.name));
+    }
+}
+
+/// Shows the history of an object.
+pub fn history(arguments: &HistoryArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
+    let HistoryArgs { kind, name, limit } = arguments;
+    let (kind, name, limit) = (Some(*kind), name.clone(), Some(*limit));
+    let found = entries(client, &Request::History { kind, name, limit, cursor: None })?;
+    if output.is_json() {
+        output.json(&Entries { entries: found });
+        return Ok(EXIT_OK);
+    }
+    let rows = found.iter().map(|entry| {
+        vec![
+            entry.revision.to_string(),
+            entry.at.to_string(),
+            entry.author.clone(),
+            as_text(&entry.address),
+            as_text(&entry.op),
+            entry.name.clone(),
+            entry.why.clone(),
+        ]
+    });
+    output.table(&["revision", "at", "author", "from", "op", "name", "why"], rows.collect());
+    Ok(EXIT_OK)
+}
+
+/// Shows the differences between two revisions.
+pub fn diff(arguments: &DiffArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
+    let request = Request::Diff { from: arguments.from, to: arguments.to };
+    client.call(&request)?.show(output, |found| show_differences(&found, output))
+}
+
+fn show_differences(found: &RevisionDifferences, output: &Output) {
+    let RevisionDifferences { from, to, differences, left_out } = found;
+    for difference in differences {
+        let before = difference.before.as_ref().map(|object| &object.body);
+        let after = difference.after.as_ref().map(|object| &object.body);
+        changes::show_difference(difference.kind, &difference.name, before, after, output);
+    }
+    if *left_out > 0 {
+        output.print(format!("{left_out} more objects differ."));
+    }
+    if differences.is_empty() {
+        output.print(format!("Revisions {from} and {to} say the same."));
+    }
+}
+
+/// Restores an older state.
+pub fn rollback(
+    arguments: &RollbackArgs,
+    client: &mut dyn Client,
+    output: &Output,
+) -> CommandResult {
+    let (to_revision, objects) = match arguments.to {
+        Some(to) => (to, arguments.objects.clone()),
+        None => last_change(client, &arguments.objects)?,
+    };
+    let why = arguments.write.why.clone();
+    let request = Request::Rollback(RollbackRequest {
+        request_id: changes::request_id(),
+        why: why.unwrap_or_else(|| format!("rollback to revision {to_revision}")),
+        dry_run: arguments.write.dry_run,
+        to_revision,
+        objects,
+    });
+    changes::show_applied(&client.call(&request)?, output)
+}
+
+/// Returns the objects of a person's last change set, and the revision before it.
+fn last_change(
+    client: &mut dyn Client,
+    only: &[ObjectName],
+) -> Result<(u64, Vec<ObjectName>), Failure> {
+    // A change set has no more objects than a page has entries.
+    choose_last_change(&entries(client, &page(1_000))?, only)
+}
+
+/// Chooses among entries of the history, newest first. Changes that nodes make by themselves are
+/// passed over: undoing the first operator's enrolment would lock that operator out.
+///
+/// A rollback is rejected, because undoing it would silently bring back the change that it undid.
+/// The revision before comes from the history too, because a restored cluster skips revisions.
+fn choose_last_change(
+    found: &[Sent<HistoryEntry>],
+    only: &[ObjectName],
+) -> Result<(u64, Vec<ObjectName>), Failure> {
+    let last = revision_of(found.iter().find(|entry| !is_by_node(entry)));
+    if last == 0 {
+        return Err(Failure::new("nobody has changed anything lately: name a revision with --to"));
+    }
+    let touched = found.iter().filter(|entry| revision_of(Some(entry)) == last);
+    if let Some(restored) = touched.clone().find_map(|entry| entry.restores) {
+        return Err(Failure::new(format!(
+            "the last change, revision {last}, is a rollback to revision {restored}, and undoing it \
+             would bring back what it undid: name the revision to restore with --to"
+        )));
+    }
+    let mut objects = Vec::new();
+    for entry in touched {
+        let object = ObjectName { kind: entry.kind, name: entry.name.clone() };
+        if only.is_empty() || only.contains(&object) {
+            objects.push(object);
+        }
+    }
+    if objects.is_empty() {
+        return Err(Failure::new(format!(
+            "the last change, revision {last}, touched none of them"
+        )));
+    }
+    let before = found.iter().map(|entry| revision_of(Some(entry))).find(|older| *older < last);
+    Ok((before.unwrap_or(last - 1), objects))
+}
+
+fn is_by_node(entry: &HistoryEntry) -> bool {
+    let author = entry.author.as_str();
+    author == FIRST_START || author.starts_with("node:") || author.starts_with("duty:")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_last_change_is_that_of_a_person() {
+        let sent = |revision: u64, author: &str, object: (&str, &str), restores: Option<u64>| {
+            let entry = json!({ "revision": revision, "log_index": revision, "request_id": "r",
+                "at": "2026-01-02T03:04:05.000Z", "author": author, "why": "w", "kind": object.0,
+                "name": object.1, "op": "put", "evidence": [], "restores": restores });
+            serde_json::from_value::<Sent<HistoryEntry>>(entry).unwrap()
+        };
+        let entry = |revision: u64, author: &str, kind: &str, name: &str| {
+            sent(revision, author, (kind, name), None)
+        };
+        let found = [
+            entry(9, "duty:members", "member", "standing-4"),
+            entry(8, "node:2", "member", "node-2"),
+            entry(7, "alice", "flag", "a"),
+            entry(7, "alice", "flag", "b"),
+            entry(6, FIRST_START, "key", "operator"),
+        ];
+        let name = |text: &str| object_name(text).unwrap();
+        let (to, objects) = choose_last_change(&found, &[]).ok().unwrap();
+        assert_eq!((to, objects), (6, vec![name("flag/a"), name("flag/b")]));
+        let (_, objects) = choose_last_change(&found, &[name("flag/b")]).ok().unwrap();
+        assert_eq!(objects, [name("flag/b")]);
+        assert!(choose_last_change(&found[4..], &[]).is_err());
+        let rollback = sent(10, "alice", ("flag", "a"), Some(6));
+        assert!(choose_last_change(&[rollback, entry(7, "alice", "flag", "a")], &[]).is_err());
+        // The cluster was restored from revision 3.
+        let restored = [entry(1_000_000, "alice", "flag", "a"), entry(3, "bob", "flag", "a")];
+        assert_eq!(choose_last_change(&restored, &[]).ok().unwrap().0, 3);
+        assert_eq!(choose_last_change(&restored[..1], &[]).ok().unwrap().0, 999_999);
+    }
+}

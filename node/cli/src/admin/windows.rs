@@ -1,0 +1,58 @@
+//! The command `verdict admin windows`.
+
+use clap::Args;
+use serde_json::Value as Json;
+use verdict_admin::{CallMethod, GeneralCall, Request};
+use verdict_api::{KEY_WINDOWS, KeyWindow, KeyWindows, WindowsRequest};
+
+use crate::CommandResult;
+use crate::client::Client;
+use crate::output::{HEAD, Output, WARN, as_text};
+
+/// Arguments of `windows`.
+#[derive(Debug, Args)]
+pub struct WindowsArgs {
+    /// The value of the windows' key field, such as a card's id; `-` reads it from standard input.
+    #[arg(value_name = "KEY", allow_negative_numbers = true)]
+    window_key: String,
+    /// The flow that reads the windows.
+    #[arg(long, value_name = "FLOW")]
+    flow: String,
+    /// Only the windows whose key is this field.
+    #[arg(long, value_name = "FIELD")]
+    field: Option<String>,
+}
+
+/// Shows the windows of a key by node.
+pub fn run(arguments: &WindowsArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
+    let WindowsArgs { window_key, flow, field } = arguments;
+    let key = super::snooze::read_key(window_key)?;
+    let request = WindowsRequest { flow: flow.clone(), key, field: field.clone() };
+    let (path, body) = (KEY_WINDOWS.path.into(), serde_json::to_value(request).ok());
+    let call = GeneralCall { method: CallMethod::Post, path, body };
+    client.call(&Request::Call(call))?.show(output, |found: KeyWindows| {
+        output.print(format!("As node {} has them at {}.", found.node_id, found.as_of));
+        found.windows.iter().for_each(|window| show(window, output));
+    })
+}
+
+fn show(window: &KeyWindow, output: &Output) {
+    let value_text = |value: &Json| match value {
+        Json::Null => "unknown".to_owned(),
+        value => as_text(value),
+    };
+    let home = window.home.map(|home| format!("  home: node {home}")).unwrap_or_default();
+    let partial = if window.partial { output.styled(WARN, "  partial") } else { String::new() };
+    output.print(format!("\n{}{home}{partial}", output.styled(HEAD, &window.window)));
+    let parts = window.nodes.iter().map(|node| {
+        let lag = match (node.lag_ms, &node.region) {
+            (Some(lag_ms), _) => format!("{lag_ms} ms"),
+            (None, Some(_)) => output.styled(WARN, "not caught up"),
+            (None, None) => "removed".to_owned(),
+        };
+        let region = node.region.clone().unwrap_or_default();
+        vec![node.node_id.to_string(), region, value_text(&node.value), lag]
+    });
+    let total = vec!["total".to_owned(), String::new(), value_text(&window.value), String::new()];
+    output.table(&["node", "region", "value", "lag"], parts.chain([total]).collect());
+}

@@ -1,0 +1,219 @@
+//! The commands `check` and `test`, which work on a catalogue folder without a node.
+
+mod coverage;
+mod models;
+mod unused;
+
+use std::path::PathBuf;
+
+use clap::Args;
+use serde_json::{Value as Json, json};
+use verdict_compiler::{
+    CatalogueObjects, CheckReport, ObjectFault, ObjectFinding, check_catalogue_with_models,
+};
+use verdict_config::catalogue::{CatalogueText, read_files};
+use verdict_config::{Code, Fault, Faults};
+use verdict_rules::RuleLimits;
+
+use super::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure};
+use crate::catalogue_dir;
+use crate::output::{BAD, GOOD, Output, WARN};
+use models::FolderModels;
+
+/// Arguments of `check`.
+#[derive(Debug, Args)]
+pub struct CheckArgs {
+    #[command(flatten)]
+    folder: FolderArgs,
+    #[command(flatten)]
+    node: unused::LiveArgs,
+}
+
+#[derive(Debug, Args)]
+struct FolderArgs {
+    /// Catalogue folder.
+    #[arg(value_name = "DIR")]
+    dir: PathBuf,
+}
+
+/// Arguments of `test`.
+#[derive(Debug, Args)]
+pub struct TestArgs {
+    #[command(flatten)]
+    folder: FolderArgs,
+    /// List the rules, table rows, flag variants and model stages that no test reaches.
+    #[arg(long)]
+    coverage: bool,
+}
+
+/// Reads and compiles a folder, and runs the tests of its rules and flows.
+fn check_folder(
+    arguments: &FolderArgs,
+    output: &Output,
+) -> Result<(CatalogueText, CheckReport), Failure> {
+    let files =
+        catalogue_dir::read_dir(&arguments.dir).map_err(|error| Failure::new(error.to_string()))?;
+    let text = read_files(&files).map_err(Failure::Faults)?;
+    let models = FolderModels::new(files);
+    let bar = output.progress(0, "compiling");
+    let mut objects = CatalogueObjects::from(&text);
+    // The check has no clock; flags expire relative to this time.
+    objects.at_ms = verdict_supervision::clock::now().0;
+    let report = check_catalogue_with_models(&objects, None, RuleLimits::default(), &models);
+    bar.finish_and_clear();
+    Ok((text, report))
+}
+
+fn located_faults(text: &CatalogueText, faults: &[ObjectFault]) -> Faults {
+    faults.iter().map(|fault| text.locate(&fault.object, fault.fault.clone())).collect()
+}
+
+/// Converts a finding to a fault with its location in the files.
+fn locate_finding(text: &CatalogueText, finding: &ObjectFinding) -> Fault {
+    let fault = Fault::new(Code::InvalidValue, finding.path.as_str(), finding.message.as_str());
+    text.locate(&finding.object, fault)
+}
+
+/// Returns a finding about a file without an object as JSON.
+fn remark_json(remark: &Fault) -> Json {
+    json!({
+        "object": null, "kind": "file", "path": "", "message": remark.message,
+        "file": remark.file, "line": remark.line, "column": remark.column,
+    })
+}
+
+/// Returns a finding as JSON, with file, line and column if known.
+fn finding_json(text: &CatalogueText, finding: &ObjectFinding) -> Json {
+    let place = locate_finding(text, finding);
+    json!({
+        "object": finding.object, "kind": finding.kind, "path": finding.path,
+        "message": finding.message, "file": place.file, "line": place.line,
+        "column": place.column,
+    })
+}
+
+/// Checks a folder and reports every fault with file, line and column.
+pub fn check(arguments: &CheckArgs, output: &Output) -> CommandResult {
+    let (text, mut report) = check_folder(&arguments.folder, output)?;
+    let watched_since = unused::add_findings(&arguments.node, &text, &mut report.findings, output)?;
+    let faults = located_faults(&text, &report.blocking());
+    if output.is_json() {
+        let of_files = text.remarks.iter().map(remark_json);
+        let findings: Vec<Json> = of_files
+            .chain(report.findings.iter().map(|finding| finding_json(&text, finding)))
+            .collect();
+        output.json(&json!({
+            "objects": report.objects, "rules": report.rules, "faults": faults,
+            "findings": findings, "watched_since": watched_since,
+            "tests": { "run": report.tests_run(), "failed": report.tests_failed() },
+        }));
+        return Ok(if faults.is_empty() { EXIT_OK } else { EXIT_FAULTS });
+    }
+    for remark in &text.remarks {
+        output.print(format!("{} {remark}", output.styled(WARN, "file")));
+    }
+    for finding in &report.findings {
+        let place = locate_finding(&text, finding);
+        let file = place.file.unwrap_or_else(|| finding.object.to_string());
+        let (line, column) = (place.line.unwrap_or(1), place.column.unwrap_or(1));
+        let kind = output.styled(WARN, &finding.kind);
+        output.print(format!("{file}:{line}:{column}: {kind} {}", finding.message));
+    }
+    if !faults.is_empty() {
+        return Err(Failure::Faults(faults));
+    }
+    output.print(format!(
+        "{}: objects {}, rules {}, tests passed {}, findings {}.",
+        output.styled(GOOD, "No faults"),
+        report.objects,
+        report.rules,
+        report.tests_run(),
+        report.findings.len() + text.remarks.len(),
+    ));
+    Ok(EXIT_OK)
+}
+
+/// Runs the tests of rules and flows.
+pub fn test(arguments: &TestArgs, output: &Output) -> CommandResult {
+    let (text, report) = check_folder(&arguments.folder, output)?;
+    let never_hit = report.never_hit();
+    let (run, failed) = (report.tests_run(), report.tests_failed());
+    let covered = report.rules.saturating_sub(never_hit.len());
+    if output.is_json() {
+        let mut report_json = json!({
+            "run": run, "passed": run - failed, "failed": failed,
+            "rules": report.rules, "rules_hit": covered, "never_hit": never_hit,
+            "rule_sets": report.tests, "flows": report.flow_tests,
+            "faults": located_faults(&text, &report.faults),
+        });
+        if arguments.coverage {
+            report_json["unreached"] = coverage::unreached_json(&report);
+        }
+        output.json(&report_json);
+    } else {
+        print_tests(&text, &report, output);
+        // After a fault, flow tests do not run, so their coverage is unknown.
+        if arguments.coverage && report.faults.is_empty() {
+            coverage::print_unreached(&report, output);
+        }
+    }
+    if !report.faults.is_empty() {
+        return Err(Failure::Faults(located_faults(&text, &report.faults)));
+    }
+    Ok(if failed == 0 { EXIT_OK } else { EXIT_FAULTS })
+}
+
+fn print_tests(text: &CatalogueText, report: &CheckReport, output: &Output) {
+    let failures: Vec<ObjectFault> = report
+        .blocking()
+        .into_iter()
+        .filter(|fault| matches!(fault.fault.code, Code::RuleTestFailed | Code::FlowTestFailed))
+        .collect();
+    output.faults(&located_faults(text, &failures));
+    let mut rows = Vec::new();
+    for tests in &report.tests {
+        let passed = tests.report.passed();
+        let failed = tests.report.results.len() - passed;
+        let hit = tests.report.rules.saturating_sub(tests.report.never_hit.len());
+        rows.push(vec![
+            tests.rule_set.clone(),
+            passed.to_string(),
+            if failed == 0 { "0".to_owned() } else { output.styled(BAD, &failed.to_string()) },
+            format!("{hit} of {}", tests.report.rules),
+        ]);
+    }
+    if rows.is_empty() && report.flow_tests.is_empty() {
+        if report.faults.is_empty() {
+            output.print("There are no rules here.");
+        }
+        return;
+    }
+    output.table(&["rule set", "passed", "failed", "rules hit"], rows);
+    print_flow_tests(report, output);
+    let never_hit = report.never_hit();
+    if !never_hit.is_empty() {
+        output.print(format!("{} {}", output.styled(WARN, "No test hits"), never_hit.join(", ")));
+    }
+    let (run, failed) = (report.tests_run(), report.tests_failed());
+    let style = if failed == 0 { GOOD } else { BAD };
+    let text = format!("{} of {run} tests passed", run - failed);
+    output.print(output.styled(style, &text));
+}
+
+fn print_flow_tests(report: &CheckReport, output: &Output) {
+    let rows: Vec<Vec<String>> = report
+        .flow_tests
+        .iter()
+        .filter(|tests| !tests.report.results.is_empty())
+        .map(|tests| {
+            let passed = tests.report.passed();
+            let failed = tests.report.results.len() - passed;
+            let style = |count: usize| output.styled(BAD, &count.to_string());
+            let failed = if failed == 0 { "0".to_owned() } else { style(failed) };
+            vec![tests.flow.clone(), passed.to_string(), failed]
+        })
+        .collect();
+    if !rows.is_empty() {
+        output.table(&["flow", "passed", "failed"], rows);
+    }
+}

@@ -1,0 +1,337 @@
+//! Client of the nodes' admin ports, with an operator's key; and the choice of both.
+
+use std::fs::File;
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use verdict_admin::{CallError, ClientOptions, DecryptedKey, Enrolment, KeyFile, Request};
+use verdict_api::{AuthorityStatus, RotationStep};
+
+use super::{Client, Response, WrittenFile, faults_of, pieces};
+use crate::output::Output;
+use crate::{Failure, data};
+
+/// Timeout for checking whether a node listens on an address.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// After the removal of a voter: maximum time to wait until this key's file is renewed for the new
+/// certificate authority, and the interval between checks.
+const ROTATION_TIMEOUT: Duration = Duration::from_secs(30);
+const ROTATION_POLL_INTERVAL: Duration = Duration::from_millis(300);
+
+/// Nodes and operator's key of a command.
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct AdminTarget {
+    /// Admin address of a node; can be repeated. Default: the nodes of this folder.
+    #[arg(long = "node", value_name = "ADDR", global = true)]
+    nodes: Vec<String>,
+    /// Key file of the operator.
+    #[arg(long, value_name = "FILE", global = true)]
+    key: Option<PathBuf>,
+    /// File with the key's passphrase. Without it, the command asks for the passphrase if needed.
+    #[arg(long, value_name = "FILE", global = true)]
+    passphrase_file: Option<PathBuf>,
+}
+
+impl AdminTarget {
+    /// Creates a target. Without nodes, those of this folder are used.
+    pub const fn new(
+        nodes: Vec<String>,
+        key: Option<PathBuf>,
+        passphrase_file: Option<PathBuf>,
+    ) -> Self {
+        Self { nodes, key, passphrase_file }
+    }
+}
+
+/// Key files to look for in the working folder, with the clusters that they are for.
+const KEY_FILES: [(&str, Option<&str>); 2] =
+    [("verdict-dev/operator.key", None), ("verdict-cluster/operator.key", Some("verdict-cluster"))];
+
+/// A key file found in the folder, and the nodes of its cluster.
+#[derive(Debug)]
+struct FoundKey {
+    key: PathBuf,
+    nodes: Vec<String>,
+}
+
+/// Finds the operator's key of a folder. A running cluster takes precedence.
+fn find_key(folder: &Path) -> Option<FoundKey> {
+    let found = KEY_FILES.iter().filter_map(|(key, cluster)| {
+        let key = folder.join(key);
+        let nodes = match cluster {
+            None => Vec::new(),
+            Some(cluster) => admin_addresses(&folder.join(cluster)),
+        };
+        key.is_file().then_some(FoundKey { key, nodes })
+    });
+    let mut found: Vec<FoundKey> = found.collect();
+    let runs =
+        found.iter().position(|found| found.addresses().iter().any(|node| is_listening(node)));
+    (!found.is_empty()).then(|| found.swap_remove(runs.unwrap_or(0)))
+}
+
+impl FoundKey {
+    fn addresses(&self) -> Vec<String> {
+        if !self.nodes.is_empty() {
+            return self.nodes.clone();
+        }
+        let file = KeyFile::load(&self.key);
+        let known = file.map(|file| file.addresses).unwrap_or_default();
+        known.into_iter().map(|known| known.address).collect()
+    }
+}
+
+fn is_listening(address: &str) -> bool {
+    let addresses = address.to_socket_addrs().into_iter().flatten();
+    let mut addresses: Vec<SocketAddr> = addresses.collect();
+    addresses.truncate(2);
+    addresses.iter().any(|address| TcpStream::connect_timeout(address, PROBE_TIMEOUT).is_ok())
+}
+
+fn admin_addresses(cluster: &Path) -> Vec<String> {
+    let description = crate::local_cluster::read_description(cluster).ok().flatten();
+    let nodes = description.into_iter().flat_map(|cluster| cluster.nodes);
+    nodes.filter_map(|node| node.admin).collect()
+}
+
+/// Client of the nodes' admin ports.
+pub struct AdminClient {
+    runtime: tokio::runtime::Runtime,
+    client: verdict_admin::Client,
+    key: DecryptedKey,
+    key_path: PathBuf,
+    nodes: Vec<String>,
+    /// Whether the client has already tried to renew the key file.
+    renewed: bool,
+}
+
+impl Client for AdminClient {
+    fn call(&mut self, request: &Request) -> Result<Response, Failure> {
+        let response = self.runtime.block_on(self.client.call(request)).map_err(to_failure)?;
+        if self.client.is_outdated() && !self.renewed {
+            self.renewed = true;
+            if let Err(error) = self.renew() {
+                // The request itself has succeeded.
+                let text = format!(
+                    "{} was not renewed, and can be used until its certificate ends: {error}",
+                    self.key_path.display()
+                );
+                crate::output::write_err(&text);
+            }
+        }
+        Ok(Response { node_id: Some(response.node_id), json: response.answer })
+    }
+
+    fn upload_model(
+        &mut self,
+        files: Vec<(String, PathBuf)>,
+        output: &Output,
+    ) -> Result<Response, Failure> {
+        pieces::upload_model(self, &files, output)
+    }
+
+    fn download_backup(&mut self, file: File, output: &Output) -> Result<WrittenFile, Failure> {
+        pieces::download_backup(self, file, output)
+    }
+
+    /// Waits until this key's file is renewed for the new certificate authority, after the removal
+    /// of a voter has started a rotation. Prints a message if the rotation takes longer.
+    fn follow_rotation(&mut self, output: &Output) {
+        let deadline = Instant::now() + ROTATION_TIMEOUT;
+        while Instant::now() < deadline {
+            std::thread::sleep(ROTATION_POLL_INTERVAL);
+            self.renewed = false;
+            let Ok(response) = self.call(&Request::Authority {}) else { continue };
+            let Ok(authority) = response.read::<AuthorityStatus>() else { continue };
+            let follows = authority.next == RotationStep::Remove && !self.client.is_outdated();
+            if authority.pending.is_none() || follows {
+                return;
+            }
+        }
+        output.print(
+            "The CA whose key the removed node had is still being replaced: \
+             `verdict admin authority show` shows how far it is.",
+        );
+    }
+}
+
+impl AdminClient {
+    /// Creates a client with the operator's key.
+    ///
+    /// # Errors
+    /// No key is found, it cannot be used, or no node is known.
+    pub fn open(target: &AdminTarget) -> Result<Self, Failure> {
+        Self::open_with(target, || ask_passphrase("Passphrase: "))
+    }
+
+    /// Like [`AdminClient::open`], but never asks for a passphrase and returns `None` on any error.
+    pub fn open_without_prompt(target: &AdminTarget) -> Option<Self> {
+        Self::open_with(target, || Err(Failure::new("the key has a passphrase"))).ok()
+    }
+
+    fn open_with(
+        target: &AdminTarget,
+        ask: impl FnOnce() -> Result<String, Failure>,
+    ) -> Result<Self, Failure> {
+        let found = if target.key.is_none() { find_key(Path::new(".")) } else { None };
+        let key_path = target.key.clone().or_else(|| found.as_ref().map(|found| found.key.clone()));
+        let key_path = key_path.ok_or_else(|| {
+            Failure::new(
+                "no operator's key here: name one with --key, or work in a folder with \
+                 verdict-dev or verdict-cluster",
+            )
+        })?;
+        let file = KeyFile::load(&key_path).map_err(|error| Failure::new(error.to_string()))?;
+        let passphrase = match (&target.passphrase_file, file.is_sealed()) {
+            (_, false) => None,
+            (Some(path), true) => Some(read_passphrase(path)?),
+            (None, true) => Some(ask()?),
+        };
+        let key = file.open(passphrase.as_deref());
+        let key = key.map_err(|error| Failure::new(error.to_string()))?;
+        let nodes = match (&target.nodes, found) {
+            (named, _) if !named.is_empty() => named.clone(),
+            (_, Some(found)) => found.nodes,
+            (_, None) => Vec::new(),
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .map_err(anyhow::Error::from)?;
+        let client = runtime.block_on(verdict_admin::Client::new(
+            &key,
+            nodes.clone(),
+            ClientOptions::default(),
+        ));
+        let client = client.map_err(to_failure)?;
+        Ok(Self { runtime, client, key, key_path, nodes, renewed: false })
+    }
+
+    /// Renews the key file after a change of the cluster's certificate authority, with a new
+    /// certificate and the trusted authorities.
+    fn renew(&mut self) -> Result<(), String> {
+        let message_of = |error: &dyn std::fmt::Display| error.to_string();
+        let renewal = self.runtime.block_on(self.client.call(&Request::Renew {}));
+        let renewal = renewal.map_err(|error| message_of(&error))?.answer;
+        let renewal: Enrolment =
+            serde_json::from_value(renewal).map_err(|error| message_of(&error))?;
+        let mut file = self.key.file.clone();
+        file.renew(renewal).map_err(|error| message_of(&error))?;
+        file.save(&self.key_path).map_err(|error| message_of(&error))?;
+        self.key.file = file;
+        let options = ClientOptions::default();
+        let client = self.runtime.block_on(verdict_admin::Client::new(
+            &self.key,
+            self.nodes.clone(),
+            options,
+        ));
+        self.client = client.map_err(|error| message_of(&error))?;
+        Ok(())
+    }
+}
+
+/// Reads a passphrase from the first line of a file.
+pub fn read_passphrase(path: &Path) -> Result<String, Failure> {
+    let text = std::fs::read_to_string(path)
+        .map_err(|error| Failure::new(data::unreadable(path, &error)))?;
+    Ok(text.lines().next().unwrap_or_default().to_owned())
+}
+
+/// Asks for a passphrase on the terminal without showing the input.
+pub fn ask_passphrase(prompt: &str) -> Result<String, Failure> {
+    rpassword::prompt_password(prompt).map_err(|error| {
+        let reason = crate::error_text::io(&error);
+        Failure::new(format!(
+            "the passphrase cannot be read from the terminal: {reason}. Without a terminal, name a \
+                 file with --passphrase-file"
+        ))
+    })
+}
+
+/// Advice for a key file whose certificate the cluster does not accept.
+const RENEWAL_ADVICE: &str = "Have another operator run `verdict admin keys renew`, or restart a node with \
+                     admin.first_key_file set to this file.";
+
+fn to_failure(error: CallError) -> Failure {
+    if let CallError::Refused(refusal) = &error {
+        let faults = refusal.faults.iter().cloned().map(serde_json::from_value);
+        let faults = faults_of(faults.filter_map(Result::ok).collect());
+        if !faults.is_empty() {
+            return Failure::Faults(faults);
+        }
+    }
+    let code = error.code();
+    Failure::new(match &error {
+        CallError::Refused(_) => with_advice(&error.to_string(), code.advice()),
+        CallError::Unreachable(detail) if detail.contains("authority is not trusted here") => {
+            format!(
+                "{code} {error}. The cluster's authority was changed since this key was used last. \
+                 {RENEWAL_ADVICE}"
+            )
+        }
+        CallError::Unreachable(detail) if detail.contains("certificate is for another name") => {
+            format!(
+                "{code} {error}. The key file is for another cluster, or for the one before a restore. \
+                 {RENEWAL_ADVICE}"
+            )
+        }
+        CallError::Unreachable(_) | CallError::Unknown(_) | CallError::Key(_) => {
+            with_advice(&format!("{code} {error}"), code.advice())
+        }
+    })
+}
+
+/// Appends advice to a sentence, unless the node has already included it.
+fn with_advice(sentence: &str, advice: &str) -> String {
+    let sentence = sentence.trim_end_matches('.');
+    if sentence.ends_with(advice.trim_end_matches('.')) {
+        return format!("{sentence}.");
+    }
+    format!("{sentence}. {advice}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_of_outdated_key_files_include_renewal_advice() {
+        for (error, expected) in
+            [("NotValidForName", "another cluster"), ("UnknownIssuer", "changed")]
+        {
+            let reason = verdict_config::error_messages::plain_library_error(&error);
+            let failed = to_failure(CallError::Unreachable(format!("127.0.0.1:7702: {reason}")));
+            let Failure::Failed(text) = failed else { panic!("{error} has no text") };
+            assert!(text.contains(expected) && text.contains("admin.first_key_file"), "{text}");
+        }
+    }
+
+    #[test]
+    fn advice_is_not_repeated() {
+        assert_eq!(with_advice("It is late", "Go home."), "It is late. Go home.");
+        assert_eq!(with_advice("It is late. Go home..", "Go home."), "It is late. Go home.");
+    }
+
+    #[test]
+    fn the_key_of_a_running_cluster_takes_precedence() {
+        let folder = tempfile::tempdir().unwrap();
+        assert!(find_key(folder.path()).is_none());
+        for name in ["verdict-dev", "verdict-cluster"] {
+            std::fs::create_dir(folder.path().join(name)).unwrap();
+            std::fs::write(folder.path().join(name).join("operator.key"), "{}").unwrap();
+        }
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let cluster = folder.path().join("verdict-cluster/cluster.json");
+        std::fs::write(&cluster, format!(r#"{{"nodes":[{{"admin":"{address}"}}]}}"#)).unwrap();
+        let found = find_key(folder.path()).unwrap();
+        assert_eq!(found.key, folder.path().join("verdict-cluster/operator.key"));
+        assert_eq!(found.nodes, [address]);
+        drop(listener);
+        let found = find_key(folder.path()).unwrap();
+        assert_eq!(found.key, folder.path().join("verdict-dev/operator.key"));
+    }
+}

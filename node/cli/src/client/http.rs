@@ -1,0 +1,297 @@
+//! Client of a node's HTTP port, with an API key.
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde_json::Value as Json;
+use ureq::RequestBuilder;
+use ureq::tls::{Certificate, RootCerts, TlsConfig};
+use verdict_admin::Request;
+use verdict_api::{self as api, Problem, RouteCall};
+use verdict_config::Code;
+
+use super::{Client, HashingWriter, Response, WrittenFile, faults_of};
+use crate::output::Output;
+use crate::{Failure, data, error_text};
+
+/// Maximum size of a response in bytes.
+const RESPONSE_BYTES_MAX: u64 = 256 << 20;
+
+/// Bodies above this size are sent only after the node has accepted the request's head.
+const EXPECT_CONTINUE_BYTES_MIN: usize = 64 << 10;
+
+/// Client of a node's HTTP port.
+pub struct HttpClient {
+    agent: ureq::Agent,
+    url: String,
+    key: Option<String>,
+}
+
+/// A response with its status.
+pub struct ApiResponse {
+    /// The HTTP status.
+    pub status: u16,
+    /// The body; `null` if it is not JSON.
+    pub json: Json,
+}
+
+impl Client for HttpClient {
+    fn call(&mut self, request: &Request) -> Result<Response, Failure> {
+        let json = require_success(self.send(&request.route())?)?;
+        Ok(Response { node_id: None, json })
+    }
+
+    fn upload_model(
+        &mut self,
+        files: Vec<(String, PathBuf)>,
+        output: &Output,
+    ) -> Result<Response, Failure> {
+        let bar = output.progress(0, "sending the model");
+        let (reader, writer) = std::io::pipe().map_err(anyhow::Error::from)?;
+        // If the client stops early, it closes the pipe, which ends the packing.
+        let packing =
+            std::thread::spawn(move || verdict_cluster::archive::pack_folder(writer, &files));
+        let request = self.with_key(self.agent.post(self.address(&api::STAGE_MODEL.call(&()))));
+        let request =
+            request.header("Content-Type", "application/x-tar").header("Expect", "100-continue");
+        let sent = self.read(request.send(ureq::SendBody::from_owned_reader(reader)));
+        let response = sent.and_then(require_success);
+        bar.finish_and_clear();
+        let json = match packing.join() {
+            // The node's response takes precedence, because it may explain why the packing failed.
+            Ok(Ok(())) | Err(_) => response?,
+            Ok(Err(error)) => {
+                return Err(response.err().unwrap_or_else(|| anyhow::Error::from(error).into()));
+            }
+        };
+        Ok(Response { node_id: None, json })
+    }
+
+    fn download_backup(&mut self, file: File, output: &Output) -> Result<WrittenFile, Failure> {
+        let bar = output.progress(0, "fetching the backup");
+        let mut writer = HashingWriter::new(file);
+        let copied = self.read_stream(&api::BACKUP.call(&())).and_then(|mut body| {
+            std::io::copy(&mut body, &mut writer).and_then(|_| writer.finish()).map_err(|error| {
+                let reason = error_text::io(&error);
+                Failure::new(format!("the bytes from {} cannot be kept: {reason}", self.url))
+            })
+        });
+        bar.finish_and_clear();
+        copied
+    }
+}
+
+impl HttpClient {
+    /// Creates a client for the node at a URL.
+    ///
+    /// # Errors
+    /// The file of the certificate authority cannot be read.
+    pub fn new(url: String, key: Option<String>, ca: Option<&Path>) -> Result<Self, Failure> {
+        let mut config = ureq::Agent::config_builder()
+            .http_status_as_error(false)
+            .timeout_global(Some(Duration::from_secs(600)))
+            .timeout_connect(Some(Duration::from_secs(10)));
+        if let Some(ca) = ca {
+            let pem = data::read_bytes(ca)?;
+            let certificate = Certificate::from_pem(&pem)
+                .map_err(|_| {
+                    Failure::new(format!(
+                        "{} is not a certificate in PEM: name the file that `ca` in cluster.json names, \
+                         or the authority's certificate",
+                        ca.display()
+                    ))
+                })?;
+            let roots = RootCerts::from(vec![certificate]);
+            config = config.tls_config(TlsConfig::builder().root_certs(roots).build());
+        }
+        let url = url.trim_end_matches('/').to_owned();
+        Ok(Self { agent: config.build().new_agent(), url, key })
+    }
+
+    /// Returns the URL of a call.
+    fn address(&self, call: &RouteCall) -> String {
+        format!("{}{}", self.url, call.path)
+    }
+
+    fn with_key<Body>(&self, request: RequestBuilder<Body>) -> RequestBuilder<Body> {
+        match &self.key {
+            Some(key) => request.header("X-API-Key", key),
+            None => request,
+        }
+    }
+
+    /// Checks whether the node is ready for requests.
+    #[must_use]
+    pub fn is_ready(&self) -> bool {
+        let response = self.agent.get(self.address(&api::READINESS.call(&()))).call();
+        response.is_ok_and(|response| response.status().as_u16() == 200)
+    }
+
+    /// Requests bytes and returns a reader for them.
+    ///
+    /// # Errors
+    /// The node does not respond or rejects the request.
+    pub fn read_stream(&self, call: &RouteCall) -> Result<impl std::io::Read + use<>, Failure> {
+        let request = self.with_key(self.agent.get(self.address(call)));
+        let mut response = request.call().map_err(|error| self.no_response(&error))?;
+        let status = response.status().as_u16();
+        if !(200..300).contains(&status) {
+            let text = response.body_mut().read_to_string();
+            let text = text.map_err(|error| self.no_response(&error))?;
+            let json = serde_json::from_str(&text).unwrap_or_default();
+            require_success(ApiResponse { status, json })?;
+        }
+        Ok(response.into_body().into_reader())
+    }
+
+    /// Calls a route and returns error responses too.
+    ///
+    /// # Errors
+    /// The node does not respond.
+    pub fn send(&self, call: &RouteCall) -> Result<ApiResponse, Failure> {
+        let url = self.address(call);
+        let Some(body) = &call.body else {
+            let request = match call.method {
+                "DELETE" => self.agent.delete(url),
+                _ => self.agent.get(url),
+            };
+            return self.read(self.with_key(request).call());
+        };
+        let request = self.with_key(self.agent.post(url));
+        let mut request = request.header("Content-Type", "application/json");
+        if body.len() > EXPECT_CONTINUE_BYTES_MIN {
+            // The node can then reject the request before the body is sent. Otherwise it would
+            // close the connection while the client still writes, and the client would not see the
+            // reason.
+            request = request.header("Expect", "100-continue");
+        }
+        self.read(request.send(&body[..]))
+    }
+
+    fn read(
+        &self,
+        response: Result<ureq::http::Response<ureq::Body>, ureq::Error>,
+    ) -> Result<ApiResponse, Failure> {
+        let (status, bytes) = self.read_bytes(response)?;
+        Ok(ApiResponse { status, json: serde_json::from_slice(&bytes).unwrap_or_default() })
+    }
+
+    fn read_bytes(
+        &self,
+        response: Result<ureq::http::Response<ureq::Body>, ureq::Error>,
+    ) -> Result<(u16, Vec<u8>), Failure> {
+        let mut response = response.map_err(|error| self.no_response(&error))?;
+        let status = response.status().as_u16();
+        let body = response.body_mut().with_config().limit(RESPONSE_BYTES_MAX);
+        Ok((status, body.read_to_vec().map_err(|error| self.no_response(&error))?))
+    }
+
+    fn no_response(&self, error: &ureq::Error) -> Failure {
+        let is_tls = self.url.starts_with("https:");
+        let advice = advice(&error.to_string(), is_tls);
+        let advice = advice.map(|advice| format!("; {advice}")).unwrap_or_default();
+        Failure::new(format!("no answer from {}: {}{advice}", self.url, reason(error)))
+    }
+}
+
+/// Describes why a request failed.
+fn reason(error: &ureq::Error) -> String {
+    match error {
+        ureq::Error::Io(error) => error_text::io(error),
+        ureq::Error::Timeout(_) => "it did not answer in time; is the node overloaded?".to_owned(),
+        ureq::Error::HostNotFound => "there is no such host; check the address".to_owned(),
+        ureq::Error::BadUri(_) | ureq::Error::Http(_) => {
+            "that is not an address; write it like http://127.0.0.1:7700".to_owned()
+        }
+        ureq::Error::Protocol(_) => {
+            "what listens there does not speak HTTP; name the node's HTTP address (the ports for nodes \
+             and operators are others)"
+                .to_owned()
+        }
+        ureq::Error::BodyExceedsLimit(most) => {
+            format!("its answer is larger than {most} bytes; ask for less")
+        }
+        other => error_text::library(other),
+    }
+}
+
+/// Returns advice for common connection errors.
+fn advice(error: &str, is_tls: bool) -> Option<&'static str> {
+    const PLAIN: &str = "if the node has no certificate, write http:// in place of https://";
+    if is_tls && ["eof", "InvalidContentType"].iter().any(|part| error.contains(part)) {
+        return Some(PLAIN);
+    }
+    let known = [
+        ("Connection refused", "is a node running there? `verdict dev` starts one"),
+        (
+            "CaUsedAsEndEntity",
+            "the node's certificate is marked as an authority's: make it with \
+             basicConstraints=CA:FALSE, or sign one for the node with it",
+        ),
+        ("UnknownIssuer", "name the authority that signed the node's certificate with --ca"),
+    ];
+    known.into_iter().find(|(part, _)| error.contains(part)).map(|(_, advice)| advice)
+}
+
+/// Returns the body of a successful response.
+///
+/// # Errors
+/// An error response, with its faults.
+pub fn require_success(response: ApiResponse) -> Result<Json, Failure> {
+    let ApiResponse { status, json } = response;
+    if (200..300).contains(&status) {
+        return Ok(json);
+    }
+    let Ok(problem) = serde_json::from_value::<Problem>(json) else {
+        return Err(Failure::new(format!(
+            "the node answered with the status {status} and no explanation: is it a node of Verdict?"
+        )));
+    };
+    let Problem { code, title, detail, faults, .. } = problem;
+    if !faults.is_empty() {
+        return Err(Failure::Faults(faults_of(faults)));
+    }
+    Err(Failure::new(if code == Code::Unauthenticated.as_str() {
+        // The node's advice is about headers.
+        format!(
+            "{code} the node does not take the API key, or got none: name the file of a key that it knows \
+             with --key, for example --key verdict-dev/api-key"
+        )
+    } else {
+        format!("{code} {title}: {detail}")
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use verdict_config::Fault;
+
+    use super::*;
+
+    #[test]
+    fn common_connection_errors_include_advice() {
+        let found = |error| advice(error, false);
+        assert!(found("io: Connection refused (os error 111)").is_some());
+        assert!(found("invalid peer certificate: Other(OtherError(CaUsedAsEndEntity))").is_some());
+        assert!(found("timeout: global").is_none());
+        assert!(
+            advice("io: unexpected eof", true).is_some_and(|advice| advice.contains("http://"))
+        );
+    }
+
+    #[test]
+    fn faults_of_a_rejected_request_are_returned() {
+        let problem = serde_json::json!({
+            "type": "urn:verdict:error:VD0602", "status": 422,
+            "code": "VD0602", "title": "t", "detail": "d",
+            "faults": [{ "path": "changes[0]", "code": "VD0103", "message": "m" }],
+        });
+        let Err(Failure::Faults(faults)) =
+            require_success(ApiResponse { status: 422, json: problem })
+        else {
+            panic!("it was accepted");
+        };
+        assert_eq!(faults, [Fault::new(Code::UnknownKey, "changes[0]", "m")]);
+    }
+}

@@ -1,0 +1,36 @@
+//! The option `--device` of the commands that train or run models.
+
+use clap::Args;
+use verdict_config::Code;
+use verdict_config::model::DeviceChoice;
+use verdict_engines::Backend;
+
+use super::Failure;
+
+/// The device of a command.
+#[derive(Debug, Args)]
+pub struct DeviceArgs {
+    /// Device of encoders and of the training of text networks; default: auto. A GPU needs a program
+    /// that was built with the feature `gpu`.
+    #[arg(long, value_name = "auto|cpu|gpu:N", help_heading = None::<&str>)]
+    device: Option<DeviceChoice>,
+}
+
+impl DeviceArgs {
+    /// Opens the device. Models that are loaded afterwards use it.
+    pub fn select(&self) -> Result<(), Failure> {
+        Backend::select(self.device.unwrap_or_default())
+            .map_err(|reason| Failure::new(format!("{} --device: {reason}", Code::InvalidValue)))
+    }
+
+    /// Returns whether the option was given.
+    pub const fn is_given(&self) -> bool {
+        self.device.is_some()
+    }
+
+    /// Returns the `--set` options of a node, with the device as the last one if it is given.
+    pub fn added_to(&self, assignments: &[String]) -> Vec<String> {
+        let device = self.device.map(|device| format!("inference.device={device}"));
+        assignments.iter().cloned().chain(device).collect()
+    }
+}

@@ -1,0 +1,324 @@
+//! The commands `apply` and `export`, which exchange whole catalogues with a node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use serde::Serialize;
+use serde_json::Value as Json;
+use verdict_admin::{ChangeRequest, ObjectChange, Request};
+use verdict_api::{AppliedChange, ChangeResponse, GET_MODEL, ModelParameters, ObjectList};
+use verdict_config::catalogue::{plan_files, read_files};
+use verdict_config::{ObjectId, ObjectKind, ObjectName};
+use verdict_consensus::{Change, Op};
+
+use super::admin::{changes, models};
+use super::client::{Client, HttpClient, Response};
+use super::connect::Target;
+use super::{CommandResult, EXIT_OK, Failure, data};
+use crate::catalogue_dir::{self, PresentObject};
+use crate::output::{BAD, GOOD, Output, WARN};
+
+/// Arguments of `apply`.
+#[derive(Debug, Args)]
+pub struct ApplyArgs {
+    /// Catalogue folder to apply.
+    #[arg(value_name = "DIR")]
+    dir: PathBuf,
+    /// Reason for the history.
+    #[arg(long, value_name = "TEXT", default_value = "verdict apply")]
+    why: String,
+    /// Delete objects that the folder does not have.
+    #[arg(long)]
+    prune: bool,
+    /// Only show the differences.
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    target: Target,
+}
+
+impl ApplyArgs {
+    /// Creates the arguments that apply a complete folder without deleting anything.
+    pub fn new(dir: PathBuf, why: &str, target: Target) -> Self {
+        Self { dir, why: why.to_owned(), prune: false, dry_run: false, target }
+    }
+}
+
+/// Arguments of `export`.
+#[derive(Debug, Args)]
+pub struct ExportArgs {
+    /// Folder to write.
+    #[arg(value_name = "DIR")]
+    dir: PathBuf,
+    #[command(flatten)]
+    target: Target,
+}
+
+/// Fetches all objects of the node that can be stored as files.
+pub(super) fn fetch(client: &mut dyn Client) -> Result<BTreeMap<ObjectId, PresentObject>, Failure> {
+    fetch_kinds(client, catalogue_dir::has_files)
+}
+
+/// Returns whether objects of a kind decide what a folder must have.
+fn shapes_files(kind: ObjectKind) -> bool {
+    catalogue_dir::has_files(kind) || kind == ObjectKind::RolloutState
+}
+
+fn fetch_kinds(
+    client: &mut dyn Client,
+    is_wanted: fn(ObjectKind) -> bool,
+) -> Result<BTreeMap<ObjectId, PresentObject>, Failure> {
+    let mut present = BTreeMap::new();
+    for kind in changes::kinds_of_cluster(client)?.into_iter().filter(|kind| is_wanted(*kind)) {
+        let response = client.call(&Request::Objects { kind, names_only: false })?;
+        for object in response.read::<ObjectList>()?.objects {
+            let name = ObjectName::new(kind, object.name.as_str()).map_err(|fault| vec![fault])?;
+            let object = PresentObject { revision: object.revision, body: object.body };
+            present.insert(ObjectId { kind, name }, object);
+        }
+    }
+    Ok(present)
+}
+
+/// Applies a catalogue folder to a node.
+pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
+    let files = read_catalogue(&arguments.dir)?;
+    let text = read_files(&files)?;
+    for remark in &text.remarks {
+        output.note(remark.to_string());
+    }
+    let mut client = arguments.target.connect()?;
+    let present = fetch_kinds(&mut client, shapes_files)?;
+    let changes =
+        catalogue_dir::changes(&text, &present, arguments.prune).map_err(anyhow::Error::from)?;
+    if changes.is_empty() {
+        return report_no_changes(output);
+    }
+    // A dry run sends the models too, because the node checks that it can load them. The node
+    // removes models that no object names.
+    let mut staged = Vec::new();
+    for change in changes.iter().filter(|it| it.kind == ObjectKind::Model && it.op == Op::Put) {
+        let folder = arguments.dir.join("models").join(&change.name);
+        let prefix = format!("models/{}/", change.name);
+        let inner = files.keys().filter_map(|path| path.strip_prefix(&prefix));
+        let places = inner.map(|path| (path.to_owned(), folder.join(path))).collect();
+        let model = client.upload_model(places, output)?;
+        staged.push(model.read::<models::ModelFolder>()?.content_hash);
+    }
+    models::wait_until_loaded(&mut client, &staged, output)?;
+    let parts = catalogue_dir::batches(changes.clone());
+    let (count_parts, mut responses) = (parts.len(), Vec::new());
+    for part in parts {
+        responses.push(propose(&mut client, &part, &arguments.why, arguments.dry_run)?);
+        // A later change set can refer to objects that an earlier one creates, so a dry run covers
+        // only the first.
+        if arguments.dry_run && count_parts > 1 {
+            output.note(format!(
+                "The changes need {count_parts} change sets; the node looked at the first only."
+            ));
+            break;
+        }
+    }
+    if output.is_json() {
+        print_responses(&responses, output)?;
+        return Ok(EXIT_OK);
+    }
+    for change in &changes {
+        output.print(change_line(change, output));
+    }
+    let mut revision = 0;
+    for response in &responses {
+        revision = match changes::read_change(response)? {
+            ChangeResponse::Applied(done) => {
+                changes::show_findings(&done.findings, output);
+                done.revision
+            }
+            ChangeResponse::DryRun(effect) => {
+                changes::show_findings(&effect.findings, output);
+                effect.revision
+            }
+        };
+    }
+    let verb = if arguments.dry_run { "Would make" } else { "Made" };
+    let count = changes.len();
+    let noun = if count == 1 { "change" } else { "changes" };
+    let parts = if count_parts > 1 && !arguments.dry_run {
+        format!(", in {count_parts} change sets")
+    } else {
+        String::new()
+    };
+    output.print(format!("{verb} revision {revision} of {count} {noun}{parts}."));
+    Ok(EXIT_OK)
+}
+
+/// Sends a change set.
+pub(super) fn propose(
+    client: &mut dyn Client,
+    changes: &[Change],
+    why: &str,
+    dry_run: bool,
+) -> Result<Response, Failure> {
+    let changes = changes.iter().map(|change| ObjectChange {
+        kind: change.kind,
+        name: change.name.to_string(),
+        op: change.op,
+        expected_revision: change.expected_revision,
+        body: change.body.as_deref().and_then(|body| serde_json::from_slice(body).ok()),
+    });
+    client.call(&Request::Change(ChangeRequest {
+        request_id: changes::request_id(),
+        why: why.to_owned(),
+        dry_run,
+        changes: changes.collect(),
+    }))
+}
+
+/// Prints the responses to several change sets as one: the last revision, all changes, and the
+/// revision of each change set. A single response is printed as the node sent it.
+fn print_responses(responses: &[Response], output: &Output) -> Result<(), Failure> {
+    #[derive(Serialize)]
+    struct Merged {
+        revision: u64,
+        applied: Vec<AppliedChange>,
+        change_sets: Vec<u64>,
+    }
+    if let [response] = responses {
+        output.json(&response.json);
+        return Ok(());
+    }
+    let mut merged = Merged { revision: 0, applied: Vec::new(), change_sets: Vec::new() };
+    for response in responses {
+        let done: verdict_api::Applied = response.read()?;
+        merged.revision = done.revision;
+        merged.applied.extend(done.applied);
+        merged.change_sets.push(done.revision);
+    }
+    output.json(&merged);
+    Ok(())
+}
+
+fn report_no_changes(output: &Output) -> CommandResult {
+    #[derive(Serialize)]
+    struct NothingApplied {
+        applied: [(); 0],
+    }
+    if output.is_json() {
+        output.json(&NothingApplied { applied: [] });
+    } else {
+        output.print("The node says what the folder says already.");
+    }
+    Ok(EXIT_OK)
+}
+
+fn change_line(change: &Change, output: &Output) -> String {
+    let sign = match (change.op, change.expected_revision) {
+        (Op::Delete, _) => output.styled(BAD, "-"),
+        (Op::Put, Some(0)) => output.styled(GOOD, "+"),
+        (Op::Put, _) => output.styled(WARN, "~"),
+    };
+    format!("{sign} {} {}", change.kind, change.name)
+}
+
+fn read_catalogue(dir: &Path) -> Result<BTreeMap<String, Vec<u8>>, Failure> {
+    catalogue_dir::read_dir(dir).map_err(|error| Failure::new(error.to_string()))
+}
+
+/// Writes the JSON Schemas for editors next to the files that refer to them.
+pub fn write_schemas(dir: &Path) -> Result<(), Failure> {
+    catalogue_dir::write_schemas(dir).map_err(|error| Failure::new(error.to_string()))
+}
+
+/// An export that deletes fewer files than this is always allowed.
+const DELETES_CHECKED_MIN: usize = 3;
+
+/// Rejects an export that would delete most files of a folder. The usual cause is a node that has
+/// no catalogue yet, and the folder may be the only copy.
+fn reject_mass_deletes(deleted: usize, files: usize, dir: &Path) -> Result<(), Failure> {
+    if deleted < DELETES_CHECKED_MIN || deleted * 2 <= files {
+        return Ok(());
+    }
+    Err(Failure::new(format!(
+        "the node lacks the objects of {deleted} of the {files} files and models in {}, and the \
+         export would delete them: export to an empty folder, or delete them first",
+        dir.display(),
+    )))
+}
+
+/// Writes a node's catalogue to a folder. Files with equivalent content stay unchanged.
+pub fn export(arguments: &ExportArgs, output: &Output) -> CommandResult {
+    #[derive(Serialize)]
+    struct Exported<'a> {
+        dir: &'a Path,
+        written: usize,
+        deleted: usize,
+        models: usize,
+    }
+    let mut client = arguments.target.connect()?;
+    let present = fetch_kinds(&mut client, shapes_files)?;
+    let stored = |id: &ObjectId| Some(present.get(id)?.body.clone());
+    let objects: BTreeMap<ObjectId, Json> = present
+        .iter()
+        .filter(|(id, _)| catalogue_dir::has_files(id.kind))
+        .map(|(id, object)| (id.clone(), catalogue_dir::exported_value(id, &object.body, stored)))
+        .collect();
+    std::fs::create_dir_all(&arguments.dir)
+        .map_err(|error| Failure::new(data::unwritable(&arguments.dir, &error)))?;
+    let text = read_files(&read_catalogue(&arguments.dir)?)?;
+    let plan = plan_files(&text, &objects)?;
+    let (written, deleted) = (plan.writes.len(), plan.deletes.len() + plan.model_deletes.len());
+    let files: BTreeSet<&str> = text.objects.values().map(|object| object.file.as_str()).collect();
+    reject_mass_deletes(deleted, files.len(), &arguments.dir)?;
+    for (path, bytes) in &plan.writes {
+        data::write_bytes(&arguments.dir.join(path), bytes)?;
+    }
+    for path in &plan.deletes {
+        std::fs::remove_file(arguments.dir.join(path)).map_err(anyhow::Error::from)?;
+    }
+    for path in &plan.model_deletes {
+        std::fs::remove_dir_all(arguments.dir.join(path)).map_err(anyhow::Error::from)?;
+    }
+    write_schemas(&arguments.dir)?;
+    let bar = output.progress(plan.models.len() as u64, "fetching models");
+    for name in plan.models.keys() {
+        fetch_model(&client, &arguments.dir, name.as_str())?;
+        bar.inc(1);
+    }
+    bar.finish_and_clear();
+    if output.is_json() {
+        let (dir, models) = (&arguments.dir, plan.models.len());
+        output.json(&Exported { dir, written, deleted, models });
+    } else {
+        output.print(format!(
+            "Wrote {written} files and {} model folders to {}; deleted {deleted}.",
+            plan.models.len(),
+            arguments.dir.display(),
+        ));
+    }
+    Ok(EXIT_OK)
+}
+
+fn fetch_model(client: &HttpClient, dir: &Path, name: &str) -> Result<(), Failure> {
+    let folder = dir.join("models").join(name);
+    let body = client.read_stream(&GET_MODEL.call(&ModelParameters { name: name.to_owned() }))?;
+    let mut archive = tar::Archive::new(body);
+    for entry in archive.entries().map_err(anyhow::Error::from)? {
+        let mut entry = entry.map_err(anyhow::Error::from)?;
+        // `unpack_in` never writes outside the folder, regardless of the paths in the stream.
+        std::fs::create_dir_all(&folder).map_err(anyhow::Error::from)?;
+        entry.unpack_in(&folder).map_err(anyhow::Error::from)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_export_never_deletes_most_of_a_folder() {
+        let allowed = |deleted, files| reject_mass_deletes(deleted, files, Path::new("c")).is_ok();
+        assert!(allowed(0, 0) && allowed(2, 2) && allowed(3, 6));
+        assert!(!allowed(3, 3) && !allowed(4, 6) && !allowed(86, 86));
+    }
+}

@@ -1,0 +1,180 @@
+//! The reader of the units that `verdict stats compare` analyses. It keeps only their numbers.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{BufRead, BufReader};
+
+use verdict_config::csv::{CsvFault, CsvOptions, CsvReader, CsvRecord, quote_excerpt};
+use verdict_config::number::parse_float;
+use verdict_config::{Code, Fault};
+
+use super::options::{CompareArgs, Kind};
+use super::{Failure, invalid_option};
+use crate::data::unreadable;
+use crate::output::Output;
+
+/// The most arms of a file. More are a sign that `--arm` names the wrong column.
+const ARMS_MAX: usize = 100;
+/// The number of faults after which the reader stops.
+const FAULTS_MAX: usize = 20;
+
+/// The units of one arm.
+#[derive(Debug, Default)]
+pub struct Units {
+    pub values: Vec<f64>,
+    /// The denominator or covariate of each value; empty without such a column.
+    pub companions: Vec<f64>,
+    /// The binary values by the text of the column `--pair`; empty without it.
+    pub pairs: BTreeMap<String, bool>,
+}
+
+/// The content of a file.
+#[derive(Debug, Default)]
+pub struct Data {
+    pub arms: BTreeMap<String, Units>,
+    /// The rows with an empty cell in a column that is used.
+    pub rows_skipped: u64,
+    pub first_skipped_line: Option<u32>,
+}
+
+/// The positions and meanings of a file's columns.
+struct Columns<'a> {
+    file: &'a str,
+    arm: usize,
+    metric: usize,
+    companion: Option<usize>,
+    pair: Option<usize>,
+    is_binary: bool,
+}
+
+/// Reads the file or standard input. The faults have lines and columns.
+pub fn read(arguments: &CompareArgs, output: &Output) -> Result<Data, Failure> {
+    let path = &arguments.data;
+    if path.as_os_str() == "-" {
+        return parse(std::io::stdin().lock(), "standard input", arguments);
+    }
+    if path.is_dir() {
+        return Err(Failure::new(format!("{} is a folder: name a file", path.display())));
+    }
+    let file = File::open(path).map_err(|error| Failure::new(unreadable(path, &error)))?;
+    let bar = output.progress(file.metadata().map_or(0, |metadata| metadata.len()), "reading");
+    let data = parse(BufReader::new(bar.wrap_read(file)), &path.display().to_string(), arguments);
+    bar.finish_and_clear();
+    data
+}
+
+fn parse(source: impl BufRead, file: &str, arguments: &CompareArgs) -> Result<Data, Failure> {
+    let to_fault = |fault: CsvFault| fault.into_fault(Code::InvalidSyntax, file);
+    let options = CsvOptions { trim: true, skip_blank_rows: true, ..CsvOptions::default() };
+    let mut reader = CsvReader::new(source, &options).map_err(|fault| vec![to_fault(fault)])?;
+    let columns = Columns::find(reader.header(), file, arguments)?;
+    let (mut data, mut record, mut faults) = (Data::default(), CsvRecord::default(), Vec::new());
+    while faults.len() < FAULTS_MAX && data.arms.len() <= ARMS_MAX {
+        match reader.read(&mut record) {
+            Ok(true) => faults.extend(columns.add_row(&record, &mut data).err()),
+            Ok(false) => break,
+            Err(fault) => faults.push(to_fault(fault)),
+        }
+    }
+    if !faults.is_empty() {
+        return Err(faults.into());
+    }
+    if data.arms.is_empty() {
+        let message = format!("{file} has no row with an arm: write one row for each unit");
+        return Err(invalid_option("--data", message));
+    }
+    // A planned arm without rows is an empty arm, which the check of the sample ratio must see.
+    for (arm, _) in &arguments.weights {
+        data.arms.entry(arm.clone()).or_default();
+    }
+    if data.arms.len() > ARMS_MAX {
+        let message =
+            format!("there are more than {ARMS_MAX} arms: is this the column of the arms?");
+        return Err(vec![Fault::new(Code::LimitExceeded, "--arm", message)].into());
+    }
+    check_pairs(&data)?;
+    Ok(data)
+}
+
+fn check_pairs(data: &Data) -> Result<(), Failure> {
+    // If each arm's pairs are in the next arm, around the circle, all arms have the same pairs.
+    for (units, (arm, next)) in data.arms.values().zip(data.arms.iter().cycle().skip(1)) {
+        if let Some(pair) = units.pairs.keys().find(|pair| !next.pairs.contains_key(*pair)) {
+            let (pair, arm) = (quote_excerpt(pair), quote_excerpt(arm));
+            let message =
+                format!("{pair} has no value in the arm {arm}: add it or remove the pair");
+            return Err(invalid_option("--pair", message));
+        }
+    }
+    Ok(())
+}
+
+/// Lists the first names of arms or columns for a message.
+pub fn list_names<'a>(mut names: impl Iterator<Item = &'a str>) -> String {
+    let first: Vec<String> = names.by_ref().take(20).map(quote_excerpt).collect();
+    first.join(", ") + if names.next().is_some() { " and more" } else { "" }
+}
+
+impl<'a> Columns<'a> {
+    fn find(header: &CsvRecord, file: &'a str, arguments: &CompareArgs) -> Result<Self, Failure> {
+        let find = |name: &String| {
+            header.iter().position(|column| column == name).ok_or_else(|| {
+                let (name, others) = (quote_excerpt(name), list_names(header.iter()));
+                let message = format!("there is no column {name}: choose one of {others}");
+                vec![Fault::new(Code::InvalidValue, "", message).at(file, header.position(0).0, 1)]
+            })
+        };
+        let companion = arguments.denominator.as_ref().or(arguments.covariate.as_ref());
+        Ok(Self {
+            file,
+            arm: find(&arguments.arm)?,
+            metric: find(&arguments.metric)?,
+            companion: companion.map(find).transpose()?,
+            pair: arguments.pair.as_ref().map(find).transpose()?,
+            is_binary: arguments.kind == Kind::Binary,
+        })
+    }
+
+    fn add_row(&self, record: &CsvRecord, data: &mut Data) -> Result<(), Fault> {
+        let cell = |index: usize| record.get(index).unwrap_or_default();
+        let fault_at = |index: usize, message: String| {
+            let (line, column) = record.position(index);
+            Fault::new(Code::InvalidValue, "", message).at(self.file, line, column)
+        };
+        let number_at = |index| parse_value(cell(index)).map_err(|text| fault_at(index, text));
+        let arm = cell(self.arm);
+        if !arm.is_empty() && !data.arms.contains_key(arm) {
+            data.arms.insert(arm.to_owned(), Units::default());
+        }
+        let mut used = [Some(self.metric), self.companion, self.pair].into_iter().flatten();
+        let is_complete = used.all(|index| !cell(index).is_empty());
+        let Some(units) = data.arms.get_mut(arm).filter(|_| is_complete) else {
+            data.rows_skipped += 1;
+            data.first_skipped_line.get_or_insert(record.position(0).0);
+            return Ok(());
+        };
+        let value = number_at(self.metric)?;
+        if self.is_binary && value != 0.0 && value != 1.0 {
+            let text = quote_excerpt(cell(self.metric));
+            let message = format!("{text} is not binary: write 0 or 1, or use --kind mean");
+            return Err(fault_at(self.metric, message));
+        }
+        if let Some(index) = self.pair
+            && units.pairs.insert(cell(index).to_owned(), value == 1.0).is_some()
+        {
+            let pair = quote_excerpt(cell(index));
+            return Err(fault_at(index, format!("the arm has {pair} twice: remove one row")));
+        }
+        units.companions.extend(self.companion.map(number_at).transpose()?);
+        units.values.push(value);
+        Ok(())
+    }
+}
+
+fn parse_value(text: &str) -> Result<f64, String> {
+    match text {
+        "true" | "True" | "TRUE" => Ok(1.0),
+        "false" | "False" | "FALSE" => Ok(0.0),
+        _ => parse_float(text),
+    }
+}

@@ -1,0 +1,274 @@
+//! The commands `train`, `eval` and `predict`, which train and run models on data files without a
+//! node.
+
+mod abstention;
+mod arguments;
+mod card;
+mod checkpoints;
+mod heads;
+mod host;
+mod inputs;
+mod meter;
+mod networks;
+mod scope;
+mod score;
+mod serve;
+mod store;
+mod trees;
+
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value as Json, json};
+use verdict_config::model::{ColumnKind, ModelTask};
+use verdict_engines::{CALIBRATION_FILE, Dataset, FeatureSelection, ModelFiles, NeuralError};
+use verdict_training::{ModelCard, TrainHost, Trained};
+
+use super::{CommandResult, EXIT_OK, Failure, data};
+use crate::output::{GOOD, Output};
+use abstention::AbstentionReport;
+use arguments::train_options;
+use checkpoints::TrainingIdentity;
+use host::CommandHost;
+use serve::ServingFlow;
+
+pub use arguments::{TRAIN_HELP, TrainArgs};
+pub use card::{CardArgs, card};
+pub use meter::Meter;
+pub use score::{
+    EvalArgs, PredictArgs, eval, list_folder, load, note_cut, note_unread, open, parse_rows,
+    predict, read_folder, read_rows, unread,
+};
+
+pub(super) fn refused(error: NeuralError) -> Failure {
+    match error {
+        NeuralError::Data(faults) => Failure::Faults(faults),
+        NeuralError::Interrupted => Failure::new(
+            "the training was interrupted: repeat the command with --resume to continue it",
+        ),
+        other => Failure::new(format!("{} {other}", other.code())),
+    }
+}
+
+fn selection(features: Option<&str>) -> FeatureSelection {
+    match features {
+        None => FeatureSelection::None,
+        Some("all") => FeatureSelection::All,
+        Some(names) => FeatureSelection::Columns(
+            names
+                .split(',')
+                .map(|name| name.trim().to_owned())
+                .filter(|name| !name.is_empty())
+                .collect(),
+        ),
+    }
+}
+
+/// Trains a model and writes its folder. All checks run before the training.
+pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
+    arguments.device.select()?;
+    if let Some(flow) = &arguments.flow
+        && !verdict_config::name::is_plain_name(flow)
+    {
+        let advice = verdict_config::Code::InvalidName.advice();
+        return Err(Failure::new(format!("{flow:?} is no name. {advice}")));
+    }
+    data::check_out_dir(&arguments.out)?;
+    if let Some(path) = &arguments.card {
+        data::check_out_file(path, output.is_json())?;
+        card::check_outside(path, &arguments.out)?;
+    }
+    let serving = match (&arguments.catalogue, &arguments.flow) {
+        (Some(catalogue), Some(flow)) => Some(ServingFlow::open(catalogue, flow)?),
+        _ => None,
+    };
+    let bytes = data::read_bytes(&arguments.data)?;
+    let fields = serving.as_ref().and_then(ServingFlow::fields);
+    let mut options = inputs::choose(arguments, &bytes, fields)?;
+    let head = arguments.heads.read_head(&arguments.data, &arguments.out, &mut options)?;
+    let ensemble = arguments.heads.read_ensemble(&arguments.out, &mut options)?;
+    let dataset = Dataset::from_csv(&bytes, &options)
+        .map_err(|faults| data::in_file(faults, &arguments.data))?;
+    drop(bytes);
+    let mut options = train_options(arguments);
+    arguments.networks.apply(&mut options)?;
+    (options.head, options.ensemble) = (head, ensemble);
+    if options.positive_label.is_none()
+        && let Some(catalogue) = &arguments.catalogue
+    {
+        options.positive_label = serve::read_positive_label(catalogue, &options.name)
+            .filter(|label| dataset.label_names.contains(label));
+    }
+    let manifest = verdict_training::planned_manifest(&dataset, &options).map_err(refused)?;
+    abstention::check_target(manifest.task, arguments.target_accuracy)?;
+    let plan = serving.map(|serving| serving.plan(&manifest)).transpose()?;
+    let warnings = verdict_training::check_data(&dataset, &options).map_err(refused)?;
+    let mut notes = [dataset.notes.as_slice(), &warnings].concat();
+    for note in &notes {
+        output.warn(format!("{}: {note}.", arguments.data.display()));
+    }
+    let identity = TrainingIdentity::new(&dataset, &options);
+    let mut host = CommandHost::open(&arguments.host, &arguments.out, identity, output)?;
+    let mut trained =
+        verdict_training::train_with(&dataset, &options, &mut host).map_err(refused)?;
+    host.stage("writing the model and its card");
+    trained.model = super::drift::with_training_profile(trained.model, &dataset, &trained.held_out);
+    let Trained { model, held_out, .. } = &trained;
+    let card = ModelCard::of_training(&trained, &dataset, &warnings).map_err(refused)?;
+    let mut files = model.to_files();
+    files.extend(card.to_files(model));
+    write_model(&arguments.out, &files)?;
+    if let Some(path) = &arguments.card {
+        data::write_bytes(path, card.to_html(model).as_bytes())?;
+    }
+    let flow = plan.map(|plan| plan.write(model.manifest(), &files)).transpose()?;
+    notes.extend(host.finish());
+    let validation = dataset.subset(&held_out.rows);
+    let abstention =
+        AbstentionReport::new(model, &validation, &held_out.outputs(), arguments.target_accuracy);
+    let written = Written { hash: verdict_engines::content_hash(&files), flow, notes, abstention };
+    print_trained(arguments, &trained, &written, output);
+    Ok(EXIT_OK)
+}
+
+/// Results of the command beside the trained model.
+struct Written {
+    hash: String,
+    flow: Option<PathBuf>,
+    notes: Vec<String>,
+    abstention: Option<AbstentionReport>,
+}
+
+/// Converts a text to a valid name; invalid characters become `-`.
+pub fn plain_name(text: &str) -> String {
+    let fits = |character: char| {
+        let character = character.to_ascii_lowercase();
+        let plain = character.is_ascii_alphanumeric() || "._-".contains(character);
+        if plain { character } else { '-' }
+    };
+    let name: String = text.chars().map(fits).take(64).collect();
+    let name = name.trim_start_matches(['.', '_', '-']);
+    if name.is_empty() { "model".to_owned() } else { name.to_owned() }
+}
+
+/// Writes a model's files, and removes those of a model that the folder held before. Other files
+/// stay.
+pub(super) fn write_model(folder: &Path, files: &ModelFiles) -> Result<(), Failure> {
+    let mut earlier = Vec::new();
+    if folder.join("model.json").is_file() {
+        earlier.extend(ModelCard::FILES.into_iter().chain([CALIBRATION_FILE]).map(str::to_owned));
+        earlier.extend(score::open(folder).iter().flat_map(|model| model.to_files().into_keys()));
+    }
+    let placed = files.iter().map(|(path, bytes)| (folder.join(path), bytes.as_slice()));
+    data::write_together(&placed.collect::<Vec<_>>())?;
+    earlier.retain(|name| !files.contains_key(name));
+    if earlier.is_empty() {
+        return Ok(());
+    }
+    // Only listed files are removed, because the earlier model's names are untrusted.
+    for (_, path) in list_folder(folder)?.iter().filter(|(name, _)| earlier.contains(name)) {
+        std::fs::remove_file(path).map_err(|error| Failure::new(data::unwritable(path, &error)))?;
+    }
+    Ok(())
+}
+
+fn print_trained(arguments: &TrainArgs, trained: &Trained, written: &Written, output: &Output) {
+    let manifest = trained.model.manifest();
+    let Written { hash, flow, notes, abstention } = written;
+    let card = arguments.card.clone().unwrap_or_else(|| arguments.out.join("card.html"));
+    if output.is_json() {
+        output.json(&json!({
+            "model": manifest.name, "version": manifest.version, "content_hash": hash,
+            "out": arguments.out, "flow": flow, "labels": manifest.labels,
+            "positive_label": manifest.positive_label,
+            "columns": manifest.columns, "notes": notes, "report": trained.report,
+            "calibration": trained.model.calibration(), "abstention": abstention, "card": card,
+        }));
+        return;
+    }
+    let rows = manifest.columns.iter();
+    let rows = rows.map(|column| vec![column.name.clone(), kind_name(column.kind).to_owned()]);
+    output.table(&["column", "read as"], rows.collect());
+    let report = &trained.report;
+    for table in &report.tables {
+        output.print(format!("{}:", table.title));
+        let header: Vec<&str> = table.header.iter().map(String::as_str).collect();
+        output.table(&header, table.rows.clone());
+    }
+    output.print(format!(
+        "{} {} ({}) on {} rows, {} features, {} weights, best epoch {}",
+        output.styled(GOOD, "Trained"),
+        manifest.name,
+        report.network,
+        report.train_rows,
+        report.features,
+        report.weights,
+        report.best_epoch,
+    ));
+    if let (ModelTask::Classification, Some(label)) = (manifest.task, &manifest.positive_label) {
+        output.print(format!(
+            "The risk is the probability of `{label}`; --positive-label names another label."
+        ));
+    }
+    if let Some(validation) = &report.validation {
+        let json = serde_json::to_value(validation).unwrap_or_default();
+        print_measures("Validation", &json, output);
+    }
+    if let Some(abstention) = abstention {
+        abstention.print(output);
+    }
+    output.print(format!("Model folder: {}", arguments.out.display()));
+    output.print(format!("Model card: {}", card.display()));
+    if let Some(flow) = flow {
+        output.print(format!("Flow: {}", flow.display()));
+    }
+}
+
+/// Returns the word for a kind of column.
+pub const fn kind_name(kind: ColumnKind) -> &'static str {
+    match kind {
+        ColumnKind::Text => "text",
+        ColumnKind::Number => "number",
+        ColumnKind::Category => "category",
+    }
+}
+
+/// Prints measures as a table. Nested values are omitted.
+fn print_measures(title: &str, measures: &Json, output: &Output) {
+    let format_value = |value: &Json| match value {
+        Json::Number(number) if number.is_f64() => format!("{:.4}", number.as_f64().unwrap_or(0.0)),
+        Json::Null => "-".to_owned(),
+        other => other.to_string(),
+    };
+    let members = measures.as_object().into_iter().flatten();
+    let plain = members.filter(|(_, value)| !value.is_object() && !value.is_array());
+    let (names, cells): (Vec<&str>, Vec<String>) =
+        plain.map(|(name, value)| (name.as_str(), format_value(value))).unzip();
+    output.print(format!("{title}:"));
+    output.table(&names, vec![cells]);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn texts_are_converted_to_valid_names() {
+        for (text, expected) in [
+            ("model", "model"),
+            ("My Model", "my-model"),
+            ("../x", "x"),
+            ("", "model"),
+            ("-", "model"),
+        ] {
+            assert_eq!(plain_name(text), expected);
+        }
+    }
+
+    #[test]
+    fn features_are_selected_by_name_or_all() {
+        assert_eq!(selection(None), FeatureSelection::None);
+        assert_eq!(selection(Some("all")), FeatureSelection::All);
+        let columns = FeatureSelection::Columns(vec!["a".into(), "b".into()]);
+        assert_eq!(selection(Some("a, b,")), columns);
+    }
+}

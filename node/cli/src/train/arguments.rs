@@ -1,0 +1,191 @@
+//! Arguments and help text of `train`. The modules of the networks add their own arguments.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use verdict_stats::calibration::CalibrationMethod;
+use verdict_training::{Network, Schedule, TrainOptions};
+
+use super::host::HostArgs;
+use super::{abstention, heads, networks, plain_name, trees};
+use crate::device::DeviceArgs;
+
+/// The text below the options of `train`.
+pub const TRAIN_HELP: &str = "Networks:
+  bag          Words, character n-grams and columns. Quick, and a strong start for text.
+               By its columns it is also called ngram_mlp, tabular_mlp or joined_mlp.
+  tabular      The bag network for numbers and categories alone.
+  trees        Gradient-boosted trees with SHAP explanations. Usually the best for tables.
+  scorecard    A table of whole points that people read and edit; two labels, no text.
+  cnn, lstm, gru, transformer
+               Networks that read the order of words. Slower, and they need more rows.
+  layers       Your own layers, from --network-file.
+  forest       An isolation forest (isolation_forest): finds unusual rows without labels.
+  auto         Trains the classifiers that fit --minutes, and keeps the best on validation.
+--encoder and --ensemble need no --network. An option that the network does not use is refused.
+
+Examples:
+  verdict train --data messages.csv --label label --text text --out ./model
+  verdict train --data urls.csv --label status --text URL --features all --out ./model \\
+      --network auto --minutes 5 --target-accuracy 0.99
+  verdict train --data trades.csv --label code --text text --encoder ./minilm --neighbours \\
+      --level division=2 --out ./model
+  verdict train --data clients.csv --label default --ensemble trees,tabular --out ./model
+  verdict train --data clients.csv --label default --network trees --time opened --out ./model \\
+      --catalogue ./catalogue --flow credit
+
+Then open ./model/card.html, measure with `verdict eval`, and serve with `verdict model push`.";
+
+/// Arguments of `train`.
+#[derive(Debug, Args)]
+pub struct TrainArgs {
+    /// CSV file with a header line.
+    #[arg(long, value_name = "FILE", help_heading = "Data and network")]
+    pub(super) data: PathBuf,
+    /// Column with the label. Only --network forest needs none.
+    #[arg(long, value_name = "COLUMN", required_unless_present = "network")]
+    #[arg(help_heading = "Data and network")]
+    pub(super) label: Option<String>,
+    /// Column with free text; can be repeated.
+    #[arg(long, value_name = "COLUMN", help_heading = "Data and network")]
+    pub(super) text: Vec<String>,
+    /// Other input columns: `all`, or names separated by commas; default: all, or none with --text.
+    #[arg(long, value_name = "all|COLUMN,...", help_heading = "Data and network")]
+    pub(super) features: Option<String>,
+    /// Folder for the model.
+    #[arg(long, value_name = "DIR", help_heading = "Data and network")]
+    pub(super) out: PathBuf,
+    /// One of the networks listed below; default: bag.
+    #[arg(long, value_name = "NAME", value_parser = network, help_heading = "Data and network")]
+    pub(super) network: Option<Network>,
+    /// Time for --network auto; default: 10.
+    #[arg(long, value_name = "N", value_parser = minutes, help_heading = "Data and network")]
+    pub(super) minutes: Option<Duration>,
+    /// Seed of all random choices. Equal seeds give equal weights on one machine.
+    #[arg(long, default_value_t = 1, value_name = "N", help_heading = "Data and network")]
+    pub(super) seed: u64,
+    /// Share of rows kept for early stopping and calibration.
+    #[arg(long, default_value_t = 0.1, value_name = "SHARE", help_heading = "Validation")]
+    pub(super) validation_share: f64,
+    /// Validate on the latest rows by this column of dates or numbers; default: by a hash of the row.
+    #[arg(long, value_name = "COLUMN", help_heading = "Validation")]
+    pub(super) time: Option<String>,
+    /// Keep the validated model; do not train again with the validation rows.
+    #[arg(long, help_heading = "Validation")]
+    pub(super) no_refit: bool,
+    /// Final calibration: none, temperature, platt or isotonic; default: chosen on validation.
+    #[arg(long, value_name = "METHOD", value_parser = calibration, help_heading = "Validation")]
+    pub(super) calibration: Option<CalibrationMethod>,
+    /// Print the abstention curve, and the confidence threshold that reaches this accuracy.
+    #[arg(long, value_name = "SHARE", value_parser = abstention::parse_accuracy, help_heading = "Validation")]
+    pub(super) target_accuracy: Option<f64>,
+    /// Also write a model card with the cells of the worst errors. card.html in --out omits them.
+    #[arg(long, value_name = "FILE.html", help_heading = "Validation")]
+    pub(super) card: Option<PathBuf>,
+    /// Maximum number of passes over the rows; default: depends on the network, like the next three.
+    #[arg(long, value_name = "N", help_heading = "Learning")]
+    pub(super) epochs: Option<u32>,
+    /// Stop early after this many epochs or rounds without a gain on validation.
+    #[arg(long, value_name = "N", help_heading = "Learning")]
+    pub(super) patience: Option<u32>,
+    /// Number of rows per step.
+    #[arg(long, value_name = "N", help_heading = "Learning")]
+    pub(super) batch_size: Option<usize>,
+    /// Maximum learning rate.
+    #[arg(long, value_name = "RATE", help_heading = "Learning")]
+    pub(super) learning_rate: Option<f64>,
+    /// Learning rate after a short warm-up: linear (default), cosine or constant.
+    #[arg(long, value_name = "NAME", value_parser = schedule, help_heading = "Learning")]
+    pub(super) schedule: Option<Schedule>,
+    /// Weight labels by the inverse of their frequency.
+    #[arg(long, help_heading = "Learning")]
+    pub(super) balanced: bool,
+    /// Factor of a label's weight, such as fraud=5; can be repeated.
+    #[arg(long, value_name = "LABEL=WEIGHT", value_parser = class_weight, help_heading = "Learning")]
+    pub(super) class_weight: Vec<(String, f32)>,
+    /// With two labels, the one whose probability is the risk score; default: as in the catalogue's
+    /// model of this name, or the rarer one.
+    #[arg(long, value_name = "LABEL", help_heading = "Serving")]
+    pub(super) positive_label: Option<String>,
+    /// Name of the model; default: the name of the flow or the folder.
+    #[arg(long, value_name = "NAME", help_heading = "Serving")]
+    pub(super) name: Option<String>,
+    /// Version of the model, for people to read.
+    #[arg(long, default_value = "1", value_name = "TEXT", help_heading = "Serving")]
+    pub(super) model_version: String,
+    /// Licence of the weights.
+    #[arg(long, value_name = "TEXT", help_heading = "Serving")]
+    pub(super) licence: Option<String>,
+    /// Catalogue folder for the model and a flow that serves it.
+    #[arg(long, value_name = "DIR", requires = "flow", help_heading = "Serving")]
+    pub(super) catalogue: Option<PathBuf>,
+    /// Name of the flow.
+    #[arg(long, value_name = "NAME", requires = "catalogue", help_heading = "Serving")]
+    pub(super) flow: Option<String>,
+    #[command(flatten)]
+    pub(super) trees: trees::TreeArgs,
+    #[command(flatten)]
+    pub(super) networks: networks::NetworkArgs,
+    #[command(flatten)]
+    pub(super) heads: heads::HeadArgs,
+    #[command(flatten)]
+    pub(super) host: HostArgs,
+    #[command(flatten)]
+    pub(super) device: DeviceArgs,
+}
+
+fn minutes(text: &str) -> Result<Duration, String> {
+    let minutes = text.parse::<f64>().ok().filter(|minutes| *minutes > 0.0 && *minutes <= 1e5);
+    let minutes = minutes.ok_or("expected a number above 0 and at most 100000, like 5 or 0.5")?;
+    Ok(Duration::from_secs_f64(60.0 * minutes))
+}
+
+fn schedule(text: &str) -> Result<Schedule, String> {
+    let found = Schedule::ALL.into_iter().find(|schedule| schedule.as_str() == text);
+    found.ok_or_else(|| format!("there are {}", Schedule::ALL.map(Schedule::as_str).join(", ")))
+}
+
+fn calibration(text: &str) -> Result<CalibrationMethod, String> {
+    let methods = CalibrationMethod::ALL;
+    let found = methods.into_iter().find(|method| method.as_str() == text);
+    found.ok_or_else(|| format!("there are {}", methods.map(CalibrationMethod::as_str).join(", ")))
+}
+
+fn class_weight(text: &str) -> Result<(String, f32), String> {
+    let parse = |(label, weight): (&str, &str)| Some((label.to_owned(), weight.parse().ok()?));
+    text.rsplit_once('=').and_then(parse).ok_or_else(|| "write it like fraud=5".to_owned())
+}
+
+fn network(text: &str) -> Result<Network, String> {
+    Network::from_name(text).ok_or_else(|| {
+        let names = Network::ALL.map(Network::as_str).join(", ");
+        format!("there are {names}, and the short names tabular and forest")
+    })
+}
+
+pub(super) fn train_options(arguments: &TrainArgs) -> TrainOptions {
+    let folder = arguments.out.file_name().and_then(|name| name.to_str());
+    let name = arguments.name.as_deref().or(arguments.flow.as_deref()).or(folder);
+    TrainOptions {
+        name: plain_name(name.unwrap_or("model")),
+        version: arguments.model_version.clone(),
+        network: arguments.network,
+        seed: arguments.seed,
+        trees: arguments.trees.options(),
+        epochs_max: arguments.epochs,
+        batch_size: arguments.batch_size,
+        learning_rate: arguments.learning_rate,
+        validation_share: arguments.validation_share,
+        class_weights: arguments.class_weight.iter().cloned().collect(),
+        schedule: arguments.schedule.unwrap_or_default(),
+        patience: arguments.patience,
+        refit: !arguments.no_refit,
+        calibration: arguments.calibration,
+        time_limit: arguments.minutes,
+        balanced: arguments.balanced,
+        positive_label: arguments.positive_label.clone(),
+        licence: arguments.licence.clone(),
+        ..TrainOptions::default()
+    }
+}

@@ -1,0 +1,477 @@
+//! The gateway: all processing of a request before and after its handler.
+//!
+//! ```text
+//! request  -> request id -> small body -> preflight? -> key -> minimum revision -> permit
+//!          -> timeout -> handler
+//! response <- count <- CORS <- X-Verdict-Revision <- X-Request-Id <- problem or body
+//! ```
+//!
+//! It is one function rather than a stack of middleware: each step is a few instructions on a path
+//! with response times of microseconds, and the order is easy to see.
+
+use std::net::IpAddr;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
+use std::time::{Duration, Instant};
+
+use axum::body::Body;
+use axum::http::{HeaderMap, HeaderValue, Method, Request, Response, Version, header};
+use axum::response::IntoResponse;
+use futures::FutureExt;
+use metrics_exporter_prometheus::PrometheusHandle;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::error::Elapsed;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tracing::Instrument;
+use verdict_actors::Handle;
+use verdict_api::{Deadline, Route};
+use verdict_cluster::Cluster;
+use verdict_config::Code;
+use verdict_config::settings::HttpSettings;
+use verdict_consensus::Catalogue;
+
+use crate::metrics::HttpMetrics;
+use crate::rejections::RecentRejections;
+use crate::telemetry::Telemetry;
+use crate::transfers::Transfers;
+
+pub mod body;
+pub mod cors;
+mod decision_trace;
+pub mod keys;
+mod learning;
+pub mod problem;
+pub mod query;
+pub mod status;
+
+mod access;
+mod admin;
+mod alerts;
+mod changes;
+mod decisions;
+mod experiments;
+mod flag_events;
+mod infer;
+mod models;
+mod monitoring;
+mod node_status;
+mod objects;
+mod ofrep;
+pub mod openapi;
+mod operations;
+mod origin;
+mod outcomes;
+mod records;
+mod responses;
+mod rollouts;
+mod route_table;
+mod router;
+pub(crate) mod streams;
+mod triggers;
+mod watch;
+mod windows;
+
+pub(crate) use verdict_supervision::clock::now;
+
+pub(crate) use access::caller;
+pub use decisions::problem_of;
+pub(crate) use responses::{json, json_with_revision, json_with_status};
+pub use router::declarations;
+
+use access::{RequestContext, check_access};
+use keys::{Caller, CatalogueKeys, KeyRing};
+use origin::Origins;
+use problem::{HandlerResult, Problem};
+use responses::remove_body;
+use route_table::{Resolution, RouteTable};
+
+/// Maximum time that a request waits for its requested revision.
+const REVISION_WAIT_MAX: Duration = Duration::from_millis(1_000);
+/// Timeout for uploading a model folder.
+const MODEL_UPLOAD_TIMEOUT: Duration = Duration::from_secs(600);
+/// Maximum number of clients that watch changes at once.
+const WATCHERS_MAX: usize = 256;
+/// Maximum number of open flag-event streams: half of a node's default connection limit.
+const FLAG_STREAMS_MAX: usize = 1_024;
+const REVISION_HEADER: &str = "x-verdict-revision";
+const MIN_REVISION_HEADER: &str = "x-verdict-min-revision";
+/// Header on every response of a node that has lost contact with its cluster.
+const STALE_HEADER: &str = "x-verdict-stale";
+const REQUEST_ID_HEADER: &str = "x-request-id";
+
+/// Options of a gateway.
+pub struct GatewayOptions {
+    /// Handle of the node's runtime.
+    pub runtime: Handle,
+    /// Limits and allowed origins.
+    pub http: HttpSettings,
+    /// The setting `flags.strict`.
+    pub flags_strict: bool,
+    /// Accepted API keys.
+    pub keys: KeyRing,
+    /// Renders `/metrics`.
+    pub prometheus: PrometheusHandle,
+    /// The export of traces, if it is on.
+    pub telemetry: Option<Arc<Telemetry>>,
+    /// The node's cluster.
+    pub cluster: Option<Cluster>,
+    /// The state folder.
+    pub data_dir: std::path::PathBuf,
+    /// Rejected admin requests.
+    pub rejections: Arc<RecentRejections>,
+    /// Token that stops the process, after a drain.
+    pub stop: CancellationToken,
+    /// Tasks that continue when the client disconnects.
+    pub tasks: TaskTracker,
+    /// Maximum time that a change waits until other nodes are ready for it.
+    pub activation_wait: Duration,
+}
+
+/// Services used by the handlers.
+pub(crate) struct Services {
+    pub(crate) runtime: Handle,
+    pub(crate) http: HttpSettings,
+    /// The setting `flags.strict`.
+    pub(crate) flags_strict: bool,
+    pub(crate) prometheus: PrometheusHandle,
+    pub(crate) telemetry: Option<Arc<Telemetry>>,
+    pub(crate) metrics: HttpMetrics,
+    pub(crate) cluster: Option<Cluster>,
+    pub(crate) data_dir: std::path::PathBuf,
+    pub(crate) activation_wait: Duration,
+    pub(crate) backups: Arc<Semaphore>,
+    /// Files that operators transfer in pieces.
+    pub(crate) transfers: Arc<Transfers>,
+    pub(crate) keys: KeyRing,
+    pub(crate) watchers: Arc<Semaphore>,
+    pub(crate) flag_streams: Arc<Semaphore>,
+    pub(crate) staging: Semaphore,
+    /// Permits to wait for the result of an experiment, and to compute one.
+    pub(crate) result_requests: Semaphore,
+    pub(crate) analyses: Arc<Semaphore>,
+    pub(crate) draining: CancellationToken,
+    pub(crate) ready: AtomicBool,
+    /// Rejected admin requests.
+    pub(crate) rejections: Arc<RecentRejections>,
+    /// Token that stops the process, after a drain.
+    pub(crate) stop: CancellationToken,
+    /// Tasks that continue when the client disconnects.
+    pub(crate) tasks: TaskTracker,
+}
+
+/// Handler of all HTTP requests, shared by every connection.
+pub struct Gateway {
+    services: Arc<Services>,
+    permits: Semaphore,
+    origins: Origins,
+    routes: RouteTable,
+}
+
+/// Client address of a connection, stored as an extension of the request.
+#[derive(Debug, Clone, Copy)]
+pub struct PeerAddress(pub IpAddr);
+
+/// The state argument of handlers.
+pub(crate) type SharedServices = axum::extract::State<Arc<Services>>;
+
+impl Gateway {
+    /// Creates the gateway with its routes.
+    #[must_use]
+    pub fn new(options: GatewayOptions) -> Self {
+        let GatewayOptions { runtime, http, flags_strict, keys, prometheus, .. } = options;
+        let GatewayOptions { cluster, data_dir, activation_wait, rejections, stop, tasks, .. } =
+            options;
+        let permits = Semaphore::new(http.requests_max);
+        let origins = Origins::new(&http);
+        let keys = keys.with_catalogue(CatalogueKeys::new(runtime.log().watch()));
+        let transfers = Arc::new(Transfers::new(data_dir.join("transfers")));
+        let routes = router::table();
+        let services = Arc::new(Services {
+            runtime,
+            http,
+            flags_strict,
+            prometheus,
+            telemetry: options.telemetry,
+            metrics: HttpMetrics::register(routes.labels()),
+            cluster,
+            data_dir,
+            activation_wait,
+            backups: Arc::new(Semaphore::new(1)),
+            transfers,
+            keys,
+            watchers: Arc::new(Semaphore::new(WATCHERS_MAX)),
+            flag_streams: Arc::new(Semaphore::new(FLAG_STREAMS_MAX)),
+            staging: Semaphore::new(1),
+            result_requests: Semaphore::new(experiments::results::REQUESTS_MAX),
+            analyses: Arc::new(Semaphore::new(experiments::results::CONCURRENT_MAX)),
+            draining: CancellationToken::new(),
+            ready: AtomicBool::new(false),
+            rejections,
+            stop,
+            tasks,
+        });
+        Self { services, permits, origins, routes }
+    }
+
+    /// Returns the served revision.
+    #[must_use]
+    pub fn revision(&self) -> u64 {
+        self.services.runtime.serving().revision
+    }
+
+    /// Returns the newest committed catalogue known to this node.
+    #[must_use]
+    pub fn catalogue(&self) -> Arc<Catalogue> {
+        self.services.runtime.log().catalogue()
+    }
+
+    /// Marks the node as ready.
+    pub fn set_ready(&self) {
+        self.services.ready.store(true, Ordering::Release);
+    }
+
+    /// Marks the node as not ready, disconnects watchers, and makes responses close their
+    /// connections.
+    pub fn start_draining(&self) {
+        self.services.draining.cancel();
+    }
+
+    /// Runs a request of an authenticated operator through the same handlers as HTTP.
+    pub async fn perform(&self, caller: Caller, request: Request<Body>) -> Response<Body> {
+        let started = Instant::now();
+        let found = self.routes.resolve(request.method(), request.uri().path());
+        let response = match self.run(found, Some(caller), request).await {
+            Ok(response) => response,
+            Err(problem) => problem.into_response(),
+        };
+        self.services.metrics.count(found.label(), response.status().as_u16(), started.elapsed());
+        response
+    }
+
+    /// Handles one request. It never fails and never panics.
+    pub async fn handle(&self, request: Request<Body>) -> Response<Body> {
+        let started = Instant::now();
+        let found = self.routes.resolve(request.method(), request.uri().path());
+        let http2 = request.version() == Version::HTTP_2;
+        let is_head = request.method() == Method::HEAD;
+        let origin = request.headers().get(header::ORIGIN).cloned();
+        let id = request_id(request.headers());
+        let route = found.route().map_or("other", |route| route.metric);
+        let span = tracing::debug_span!("request", id = ?id, method = %request.method(), route);
+        let evaluated = found.fails_as_evaluation().then(|| request.uri().clone());
+
+        let answered = async {
+            let wait = Duration::from_millis(self.services.http.request_timeout_ms);
+            let request = body::read_small_body(request, wait).await?;
+            self.admit(found, request).await
+        };
+        let mut response = match (answered.instrument(span).await, evaluated) {
+            (Ok(response), _) => response,
+            (Err(problem), Some(uri)) => ofrep::failure(&uri, &problem),
+            (Err(problem), None) => problem.into_response(),
+        };
+
+        if is_head {
+            remove_body(&mut response);
+        }
+        let headers = response.headers_mut();
+        headers
+            .entry(REVISION_HEADER)
+            .or_insert_with(|| self.services.runtime.serving().revision.into());
+        headers.insert(REQUEST_ID_HEADER, id);
+        if self.services.runtime.health().is_stale() {
+            headers.insert(STALE_HEADER, HeaderValue::from_static("true"));
+        }
+        if let Some(origin) = origin {
+            self.origins.cors().decorate(headers, &origin, found.is_public());
+        }
+        if self.services.draining.is_cancelled() && !http2 {
+            headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
+        }
+        self.services.metrics.count(found.label(), response.status().as_u16(), started.elapsed());
+        response
+    }
+
+    async fn admit(
+        &self,
+        found: Resolution<'_>,
+        mut request: Request<Body>,
+    ) -> HandlerResult<Response<Body>> {
+        let is_public = found.is_public();
+        self.origins.check(is_public, &request)?;
+        let cors = self.origins.cors();
+        if request.method() == Method::OPTIONS && cors.is_preflight(request.headers()) {
+            return Ok(cors.preflight(request.headers(), is_public));
+        }
+        let caller = if found.is_guarded() {
+            let from = request.extensions().get::<PeerAddress>().map(|peer| peer.0);
+            Some(self.caller(found.route(), &request)?.with_address(from))
+        } else {
+            None
+        };
+        self.wait_for_min_revision(request.headers()).await?;
+        self.ensure_linearizable(&mut request).await?;
+        // A stream stays open for hours and has its own limit.
+        let is_stream = found.route().is_some_and(|route| route.is_stream);
+        let _permit = if caller.is_some() && !is_stream { Some(self.permit()?) } else { None };
+        let _running = InFlight::enter(&self.services.metrics.in_flight);
+        self.run(found, caller, request).await
+    }
+
+    /// Returns the time that the handler of a route may take.
+    fn deadline(&self, route: &Route) -> Duration {
+        let of_request = Duration::from_millis(self.services.http.request_timeout_ms);
+        match route.deadline {
+            Deadline::Request => of_request,
+            // All reachable nodes may have to load a model before the change is proposed.
+            Deadline::Activation => of_request + self.services.activation_wait,
+            Deadline::Upload => MODEL_UPLOAD_TIMEOUT,
+        }
+    }
+
+    fn permit(&self) -> HandlerResult<SemaphorePermit<'_>> {
+        self.permits.try_acquire().map_err(|_| {
+            self.services.metrics.shed.increment(1);
+            let most = self.services.http.requests_max;
+            Problem::new(Code::Overloaded, format!("{most} requests are already running."))
+        })
+    }
+
+    /// Checks the caller's access and runs the handler with a timeout. Every request passes here. A
+    /// panic only fails this request, with status 500.
+    async fn run(
+        &self,
+        found: Resolution<'_>,
+        caller: Option<Caller>,
+        mut request: Request<Body>,
+    ) -> HandlerResult<Response<Body>> {
+        let endpoint = found.endpoint(&request)?;
+        check_access(endpoint.route, caller.as_ref(), &request)?;
+        let context = RequestContext { caller, endpoint: Arc::clone(endpoint) };
+        request.extensions_mut().insert(context);
+        let deadline = self.deadline(endpoint.route);
+        let handling = endpoint.handle(Arc::clone(&self.services), request);
+        let handler = AssertUnwindSafe(handling).catch_unwind();
+        match await_within(deadline, handler).await {
+            Ok(Ok(response)) => response,
+            Ok(Err(_)) => {
+                self.services.metrics.panics.increment(1);
+                tracing::error!("a request ended with a fault of the program: report these lines");
+                Err(Problem::of(Code::Internal))
+            }
+            Err(_) => {
+                let detail = format!("It took longer than {} ms.", deadline.as_millis());
+                Err(Problem::new(Code::DeadlineExceeded, detail))
+            }
+        }
+    }
+
+    fn caller(&self, route: Option<&Route>, request: &Request<Body>) -> HandlerResult<Caller> {
+        let keys = &self.services.keys;
+        if route.is_some_and(|route| route.accepts_token)
+            && let Some(token) = flag_events::token_of(request.uri())
+        {
+            return keys.by_stream_token(token, now()).ok_or_else(keys::unknown_key);
+        }
+        keys::authenticate(keys, request.headers())
+    }
+
+    /// Handles `?consistency=linearizable`: waits, for a limited time, until the node serves every
+    /// change acknowledged before this request. The parameter is removed before the handler runs.
+    async fn ensure_linearizable(&self, request: &mut Request<Body>) -> HandlerResult<()> {
+        let Some((value, rest)) = request.uri().query().and_then(split_consistency) else {
+            return Ok(());
+        };
+        if value != "linearizable" {
+            return Err(Problem::parameter("consistency", "expected linearizable"));
+        }
+        let runtime = &self.services.runtime;
+        let catalogue = runtime.log().linearizable().await;
+        let catalogue = catalogue.map_err(|error| Problem::new(error.code(), error.to_string()))?;
+        let reached = runtime.wait_for_revision(catalogue.revision(), REVISION_WAIT_MAX).await;
+        reached.map_err(|error| problem_of(&error))?;
+        let path = request.uri().path();
+        let query = if rest.is_empty() { String::new() } else { format!("?{rest}") };
+        if let Ok(uri) = format!("{path}{query}").parse() {
+            *request.uri_mut() = uri;
+        }
+        Ok(())
+    }
+
+    /// Waits, for a limited time, until the node serves the revision that the client has already
+    /// seen.
+    async fn wait_for_min_revision(&self, headers: &HeaderMap) -> HandlerResult<()> {
+        let Some(value) = headers.get(MIN_REVISION_HEADER) else { return Ok(()) };
+        let wanted = parse_revision("X-Verdict-Min-Revision", value)?;
+        let reached = self.services.runtime.wait_for_revision(wanted, REVISION_WAIT_MAX).await;
+        reached.map(|_| ()).map_err(|error| problem_of(&error))
+    }
+}
+
+/// Awaits a future for at most `limit`. Most requests arrive whole and are answered at once, so a timer
+/// is only set if the future has to wait.
+async fn await_within<F: Future>(limit: Duration, future: F) -> Result<F::Output, Elapsed> {
+    let mut future = std::pin::pin!(future);
+    match futures::poll!(future.as_mut()) {
+        Poll::Ready(output) => Ok(output),
+        Poll::Pending => tokio::time::timeout(limit, future).await,
+    }
+}
+
+/// Parses the revision in a header.
+fn parse_revision(header: &'static str, value: &HeaderValue) -> HandlerResult<u64> {
+    let text = String::from_utf8_lossy(value.as_bytes());
+    let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    text.parse().ok().filter(|_| digits).ok_or_else(|| {
+        let message = format!("expected a revision, a number such as 42; got {text:?}");
+        Problem::parameter(header, message)
+    })
+}
+
+/// Splits the parameter `consistency` from a query.
+fn split_consistency(query: &str) -> Option<(String, String)> {
+    let is_consistency = |pair: &&str| *pair == "consistency" || pair.starts_with("consistency=");
+    let pair = query.split('&').find(is_consistency)?;
+    let value = pair.split_once('=').map(|(_, value)| value).unwrap_or_default();
+    let rest: Vec<&str> = query.split('&').filter(|other| !is_consistency(other)).collect();
+    Some((value.to_owned(), rest.join("&")))
+}
+
+/// Counts a request as running until it is dropped, even if the client disconnects.
+struct InFlight(metrics::Gauge);
+
+impl InFlight {
+    fn enter(gauge: &metrics::Gauge) -> Self {
+        gauge.increment(1.0);
+        Self(gauge.clone())
+    }
+}
+
+impl Drop for InFlight {
+    fn drop(&mut self) {
+        self.0.decrement(1.0);
+    }
+}
+
+/// Returns the client's request id if it is short and plain, else a new one.
+fn request_id(headers: &HeaderMap) -> HeaderValue {
+    if let Some(id) = headers.get(REQUEST_ID_HEADER) {
+        let plain = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
+        if (1..=64).contains(&id.len()) && id.as_bytes().iter().all(plain) {
+            return id.clone();
+        }
+    }
+    let mut text = [0u8; ulid::ULID_LEN];
+    let text = ulid::Ulid::generate().array_to_str(&mut text);
+    HeaderValue::from_str(text).unwrap_or(HeaderValue::from_static("none"))
+}
+
+/// Returns the last segment of a path, decoded.
+pub(crate) fn last_segment(uri: &axum::http::Uri) -> HandlerResult<String> {
+    let segment = uri.path().rsplit('/').next().unwrap_or_default();
+    query::decode_segment(segment)
+        .ok_or_else(|| Problem::parameter("path", "it is not percent-encoded UTF-8"))
+}

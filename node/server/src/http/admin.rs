@@ -1,0 +1,75 @@
+//! Routes below `/v1/admin/`: operations beyond changes of the catalogue.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::{HeaderValue, Response, header};
+use verdict_cluster::{Cluster, ClusterError};
+use verdict_config::Code;
+
+use super::problem::{HandlerResult, Problem};
+use super::query::Query;
+use super::{Services, SharedServices, caller, streams};
+
+mod authority;
+mod blobs;
+mod certificates;
+mod diff;
+mod members;
+mod node;
+mod transfers;
+
+pub(super) use authority::*;
+pub(super) use blobs::*;
+pub(super) use certificates::*;
+pub(super) use diff::*;
+pub(super) use members::*;
+pub(super) use node::*;
+pub(super) use transfers::*;
+
+/// Maximum size of a request body on these routes.
+pub(super) const BODY_BYTES_MAX: usize = 256 << 10;
+pub(super) fn cluster(services: &Services) -> HandlerResult<&Cluster> {
+    let absent = || Problem::new(Code::RouteNotFound, "This node has no cluster.");
+    services.cluster.as_ref().ok_or_else(absent)
+}
+
+pub(super) fn problem(error: ClusterError) -> Problem {
+    Problem::new(error.code, error.detail)
+}
+
+/// Returns whether the query requests a dry run. A body can request one as well.
+pub(super) fn asks_dry_run(request: &Request) -> HandlerResult<bool> {
+    let mut query = Query::read(request);
+    let dry_run = query.flag("dry_run").unwrap_or(false);
+    query.finish()?;
+    Ok(dry_run)
+}
+
+/// Returns a backup of the cluster's state and models as a tar stream.
+pub(super) async fn backup(
+    State(services): SharedServices,
+    request: Request,
+) -> HandlerResult<Response<Body>> {
+    let caller = caller(&request)?;
+    Query::read(&request).finish()?;
+    let cluster = cluster(&services)?;
+    // Only one backup runs at a time until it is sent, because each stores its state on disk.
+    let turn = Arc::clone(&services.backups).acquire_owned().await;
+    let turn = turn.map_err(|_| Problem::of(Code::Draining))?;
+    let made = cluster.prepare_backup(&services.data_dir, services.runtime.models().blobs()).await;
+    let backup = made.map_err(|detail| Problem::new(Code::StorageFailed, detail))?;
+    tracing::info!(by = caller.name, revision = backup.info.revision, "a backup is sent");
+    let (mut writer, content) = streams::writer();
+    tokio::task::spawn_blocking(move || {
+        let packed = backup.pack(&mut writer);
+        writer.end(packed);
+        drop(turn);
+    });
+    let mut response = Response::new(content);
+    response
+        .headers_mut()
+        .insert(header::CONTENT_TYPE, HeaderValue::from_static("application/x-tar"));
+    Ok(response)
+}

@@ -1,0 +1,84 @@
+//! The routes `/v1/alerts` and `/v1/admin/alerts/test`.
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::Response;
+use verdict_alerts::{Alert, AlertStatus};
+use verdict_api::{
+    AlertList, AlertReport, AlertTargetReport, AlertTest, SilenceReport, TestedTarget,
+};
+use verdict_cluster::alerts::silences;
+use verdict_config::TimestampMs;
+use verdict_config::definition::SilenceDefinition;
+use verdict_consensus::Log;
+
+use super::problem::HandlerResult;
+use super::query::Query;
+use super::{SharedServices, caller, json};
+
+/// Lists the alerts that the caller may see.
+pub(super) async fn list(
+    State(services): SharedServices,
+    request: Request,
+) -> HandlerResult<Response<Body>> {
+    Query::read(&request).finish()?;
+    let (caller, cluster) = (caller(&request)?, super::admin::cluster(&services)?);
+    let (state, now) = (cluster.alerts().state(cluster.log()), verdict_supervision::clock::now());
+    let mut silences = silences(&cluster.log().catalogue());
+    silences.retain(|(_, silence)| now < silence.until);
+    let firing = state.firing.iter().map(|known| {
+        let Alert { name, subject, .. } = &known.alert;
+        let silence = silences.iter().find(|(_, silence)| silence.covers(name, subject, now));
+        let silenced_by = silence.map(|(name, _)| name.clone());
+        AlertReport { silenced_by, ..report(&known.alert, known.since) }
+    });
+    let resolved = (state.notifications.iter().rev())
+        .filter(|sent| sent.status == AlertStatus::Resolved)
+        .map(|sent| AlertReport { resolved_at: Some(sent.at), ..report(&sent.alert, sent.since) });
+    let is_visible = |alert: &AlertReport| caller.may_read_flow(alert.flow.as_deref());
+    let mut list = AlertList {
+        alerts: firing.filter(is_visible).collect(),
+        resolved: resolved.filter(is_visible).collect(),
+        silences: Vec::new(),
+        targets: Vec::new(),
+    };
+    if !caller.is_limited() {
+        for (name, SilenceDefinition { alert, subject, until, comment }) in silences {
+            list.silences.push(SilenceReport { name, alert, subject, until, comment });
+        }
+        list.targets.extend(state.cursors.iter().map(|(name, cursor)| AlertTargetReport {
+            name: name.clone(),
+            pending: state.pending(name).count() as u64,
+            dropped: cursor.dropped,
+            error: cursor.error.clone(),
+        }));
+    }
+    json(&list)
+}
+
+fn report(alert: &Alert, since: TimestampMs) -> AlertReport {
+    let Alert { name, subject, severity, summary, flow } = alert.clone();
+    AlertReport {
+        name,
+        subject,
+        flow,
+        severity,
+        summary,
+        since,
+        resolved_at: None,
+        silenced_by: None,
+    }
+}
+
+/// Tests the targets of this node.
+pub(super) async fn post_test(
+    State(services): SharedServices,
+    request: Request,
+) -> HandlerResult<Response<Body>> {
+    Query::read(&request).finish()?;
+    let (author, cluster) = (caller(&request)?.author(), super::admin::cluster(&services)?);
+    let results = cluster.alerts().test(cluster.log(), &author.name).await.into_iter();
+    let targets = results
+        .map(|(name, sent)| TestedTarget { name, error: sent.err().map(|error| error.detail) });
+    json(&AlertTest { node_id: cluster.node_id(), targets: targets.collect() })
+}

@@ -1,0 +1,384 @@
+//! The routes `/v1/changes`, `/v1/rollback` and `/v1/history`: all writes to the catalogue, and
+//! their history.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::Response;
+use verdict_actors::{Proposal, Proposed};
+use verdict_api::{
+    self as api, ChangeRequest, ObjectChange, ObjectReference, Operation, RollbackRequest,
+};
+use verdict_compiler::{CheckReport, ObjectFinding};
+use verdict_config::flags::relax_flag;
+use verdict_config::number::first_rounded_in_json;
+use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectName, ObjectType, is_invisible};
+use verdict_consensus::experiments::Intent;
+use verdict_consensus::permissions::{Action, cluster_objects};
+use verdict_consensus::{
+    Applied, Change, ChangeRejected, ChangeSet, ChangeSummary, Difference, DryRun, HistoryEntry,
+    HistoryQuery, Op, ProposeError, Version, plan_rollback,
+};
+
+use super::decisions::problem_of;
+use super::keys::Caller;
+use super::problem::{HandlerResult, Problem};
+use super::query::Query;
+use super::{Services, SharedServices, body, caller, json, json_with_revision};
+
+/// Rejects a change without a reason, because people read the history years later.
+pub(super) fn require_reason(why: &str) -> HandlerResult<()> {
+    if why.chars().all(|one| one.is_whitespace() || is_invisible(one)) {
+        let detail = "`why` is empty: say in a sentence why the change is made.";
+        return Err(Problem::new(Code::RequestInvalid, detail));
+    }
+    Ok(())
+}
+
+/// Rejects rules and flows with numbers that would lose digits, for example in the input of a test.
+fn reject_rounded_numbers(changes: &[ObjectChange]) -> HandlerResult<()> {
+    let rounded = |(position, change): (usize, &ObjectChange)| {
+        // Flags and segments are parsed like in flagd.
+        let is_exact = change.kind.object_type().properties().has_exact_numbers;
+        let body = change.body.as_ref().filter(|_| is_exact)?;
+        let number = first_rounded_in_json(body.get())?;
+        let message = format!("{number} has more digits than a number keeps: send it as a text");
+        Some(Fault::new(Code::InvalidValue, format!("changes[{position}].body"), message))
+    };
+    let faults: Vec<Fault> = changes.iter().enumerate().filter_map(rounded).collect();
+    if faults.is_empty() {
+        Ok(())
+    } else {
+        Err(Problem::of(Code::ChangeInvalid).with_faults(faults))
+    }
+}
+
+/// Applies a change set. With `dry_run`, it only reports the effect.
+pub(super) async fn post_changes(
+    State(services): SharedServices,
+    request: Request,
+) -> HandlerResult<Response<Body>> {
+    let caller = caller(&request)?;
+    let body: ChangeRequest = parse_value(&services, request).await?;
+    require_reason(&body.why)?;
+    reject_rounded_numbers(&body.changes)?;
+    let strict = services.flags_strict;
+    let changes = body.changes.into_iter().map(|change| into_change(change, strict)).collect();
+    let set = ChangeSet::new(body.request_id, body.why, changes);
+    caller.require_permission(Action::Change(&set))?;
+    reject_cluster_objects(&set)?;
+    plan_and_propose(&services, &caller, Intent::Changes(set), body.dry_run).await
+}
+
+/// The most plans for one request.
+const PLANS_MAX: usize = 4;
+
+/// Plans a request, checks the permission for the plan, and proposes it. A plan expects the objects
+/// that it has read, so the node plans again if another change came first.
+pub(super) async fn plan_and_propose(
+    services: &Arc<Services>,
+    caller: &Caller,
+    intent: Intent,
+    dry_run: bool,
+) -> HandlerResult<Response<Body>> {
+    let attempt = |intent| async move {
+        let planned = services.runtime.changes().plan(intent).await;
+        let (set, catalogue) = planned.map_err(|error| problem_of(&error))?;
+        caller.require_permission(Action::Change(&set))?;
+        caller.require_objects(&set, &catalogue)?;
+        propose_or_dry_run(services, caller, set, dry_run).await
+    };
+    if intent.needs_plan(&services.runtime.log().catalogue()) {
+        for _ in 1..PLANS_MAX {
+            match attempt(intent.clone()).await {
+                Err(problem)
+                    if matches!(problem.code(), Code::ChangeConflict | Code::RequestIdConflict) => {
+                }
+                result => return result,
+            }
+        }
+    }
+    attempt(intent).await
+}
+
+/// Restores an older state with a new revision.
+pub(super) async fn post_rollback(
+    State(services): SharedServices,
+    request: Request,
+) -> HandlerResult<Response<Body>> {
+    let caller = caller(&request)?;
+    let body: RollbackRequest = parse_value(&services, request).await?;
+    require_reason(&body.why)?;
+    let mut objects = Vec::with_capacity(body.objects.len());
+    let mut faults = Vec::new();
+    for (position, object) in body.objects.into_iter().enumerate() {
+        match ObjectName::new(object.kind, object.name) {
+            Ok(name) => objects.push(ObjectId { kind: object.kind, name }),
+            Err(fault) => faults.push(fault.under(&format!("objects[{position}]"))),
+        }
+    }
+    if !faults.is_empty() {
+        return Err(Problem::of(Code::ChangeInvalid).with_faults(faults));
+    }
+    // A rollback is planned on the committed state, not on this node's possibly older one.
+    let log = services.runtime.log();
+    let catalogue = log.linearizable().await.map_err(|error| problem_of(&error.into()))?;
+    let planned = plan_rollback(&catalogue, body.request_id, body.why, body.to_revision, &objects);
+    let set = planned.map_err(|refused| rejection_problem(&refused))?;
+    caller.require_permission(Action::Rollback(&set))?;
+    caller.require_objects(&set, &catalogue)?;
+    propose_or_dry_run(&services, &caller, set, body.dry_run).await
+}
+
+pub(super) async fn parse_value<T: serde::de::DeserializeOwned>(
+    services: &Services,
+    request: Request,
+) -> HandlerResult<T> {
+    let (parts, content) = request.into_parts();
+    body::require_declared_json(&parts.headers)?;
+    let bytes = body::read(&parts.headers, content, services.http.change_body_bytes_max).await?;
+    body::parse(&bytes, services.http.json_depth_max)
+}
+
+pub(super) async fn propose_or_dry_run(
+    services: &Arc<Services>,
+    caller: &Caller,
+    set: ChangeSet,
+    dry_run: bool,
+) -> HandlerResult<Response<Body>> {
+    let proposal = Proposal { change_set: set, author: caller.author() };
+    if dry_run {
+        let (run, check) = services
+            .runtime
+            .changes()
+            .dry_run(&proposal)
+            .await
+            .map_err(|error| problem_of(&error))?;
+        return json(&dry_run_response(&run, &check));
+    }
+    let proposed =
+        services.runtime.changes().propose(proposal).await.map_err(|error| problem_of(&error))?;
+    let Proposed { applied, check, .. } = proposed;
+    json_with_revision(&applied_response(&applied, &check), applied.revision)
+}
+
+/// Rejects changes of objects that only the cluster may change. Certificate authorities change by a
+/// rotation, which checks that every node can follow. The membership audit changes with the
+/// members.
+pub(crate) fn reject_cluster_objects(set: &ChangeSet) -> HandlerResult<()> {
+    let fault = |(position, object): (usize, ObjectType)| {
+        let message = object.properties().changed_only_by.unwrap_or_default();
+        Fault::new(Code::InvalidValue, format!("changes[{position}].name"), message)
+    };
+    let faults: Vec<Fault> = cluster_objects(set).map(fault).collect();
+    if faults.is_empty() {
+        Ok(())
+    } else {
+        Err(Problem::of(Code::ChangeInvalid).with_faults(faults))
+    }
+}
+
+/// Converts a change of a request to a change of the log.
+fn into_change(change: ObjectChange, flags_strict: bool) -> Change {
+    let mut body = change.body.map(|body| body.get().as_bytes().to_vec());
+    if !flags_strict
+        && change.kind == ObjectKind::Flag
+        && let Some(text) = &mut body
+        && let Ok(mut flag) = serde_json::from_slice(text)
+        && relax_flag(&mut flag, "").is_changed
+    {
+        *text = flag.to_string().into_bytes();
+    }
+    Change {
+        kind: change.kind,
+        name: change.name,
+        op: match change.op {
+            Operation::Put => Op::Put,
+            Operation::Delete => Op::Delete,
+        },
+        expected_revision: change.expected_revision,
+        body,
+        blob: None,
+    }
+}
+
+const fn operation(op: Op) -> Operation {
+    match op {
+        Op::Put => Operation::Put,
+        Op::Delete => Operation::Delete,
+    }
+}
+
+/// Maximum number of findings in a dry run.
+const FINDINGS_MAX: usize = 200;
+
+/// Kinds of findings that a change can cause in objects it does not touch.
+const INDIRECT_FINDINGS: [&str; 3] = ["windows_partial", "model_misfit", "ineffective"];
+
+/// Kinds of findings that also the response to an applied change has.
+const APPLIED_FINDINGS: [&str; 4] =
+    ["model_unverified", "model_untested", "model_failed_tests", "regions"];
+
+fn dry_run_response(run: &DryRun, check: &CheckReport) -> api::DryRun {
+    let is_relevant = |finding: &&ObjectFinding| {
+        INDIRECT_FINDINGS.contains(&finding.kind.as_str())
+            || run.differences.iter().any(|changed| changed.object == finding.object)
+    };
+    let findings = check.findings.iter().filter(is_relevant).take(FINDINGS_MAX);
+    api::DryRun {
+        dry_run: true,
+        revision: run.revision,
+        applied: run
+            .differences
+            .iter()
+            .map(|difference| applied_change(&difference.object, difference.op))
+            .collect(),
+        differences: run.differences.iter().map(difference_response).collect(),
+        findings: findings.map(finding_response).collect(),
+    }
+}
+
+fn applied_change(object: &ObjectId, op: Op) -> api::AppliedChange {
+    let ObjectReference { kind, name } = object.into();
+    api::AppliedChange { kind, name, op: operation(op) }
+}
+
+/// Returns a change set for its author.
+fn applied_response(applied: &Applied, check: &CheckReport) -> api::Applied {
+    let changes = applied.applied.iter().map(|change| applied_change(&change.object, change.op));
+    let is_changed_experiment = |id: &ObjectId| {
+        id.kind == ObjectKind::Experiment
+            && applied.applied.iter().any(|change| change.object == *id)
+    };
+    let findings = check.findings.iter().filter(|finding| {
+        APPLIED_FINDINGS.contains(&finding.kind.as_str()) || is_changed_experiment(&finding.object)
+    });
+    let findings = findings.take(FINDINGS_MAX).map(finding_response).collect();
+    api::Applied { revision: applied.revision, applied: changes.collect(), findings }
+}
+
+/// Returns a change set for a watcher.
+pub(super) fn summary_response(summary: &ChangeSummary) -> api::ChangeSummary {
+    let changes = summary.changes.iter().map(|change| applied_change(&change.object, change.op));
+    api::ChangeSummary {
+        revision: summary.revision,
+        at: summary.at,
+        author: summary.author.clone(),
+        why: summary.why.clone(),
+        changes: changes.collect(),
+    }
+}
+
+fn finding_response(finding: &ObjectFinding) -> api::ObjectFinding {
+    let ObjectReference { kind, name } = (&finding.object).into();
+    api::ObjectFinding {
+        kind,
+        name,
+        finding: finding.kind.clone(),
+        path: finding.path.clone(),
+        message: finding.message.clone(),
+    }
+}
+
+fn difference_response(difference: &Difference) -> api::ObjectDifference {
+    let ObjectReference { kind, name } = (&difference.object).into();
+    api::ObjectDifference {
+        kind,
+        name,
+        op: operation(difference.op),
+        before: difference.before.as_ref().map(version_response),
+        after: difference.after.as_ref().map(version_response),
+    }
+}
+
+/// Returns a version of an object, with its value if that is still retained.
+fn version_response(version: &Version) -> api::ObjectVersion {
+    let body = version.body.as_ref();
+    api::ObjectVersion {
+        revision: version.revision,
+        hash: version.hash.to_hex(),
+        bytes: version.bytes,
+        body: body.and_then(|body| serde_json::from_slice(body).ok()).unwrap_or_default(),
+    }
+}
+
+/// Converts a failed proposal to a problem.
+pub(crate) fn proposal_problem(error: &ProposeError) -> Problem {
+    match error {
+        ProposeError::Refused(refused) => rejection_problem(refused),
+        ProposeError::Overloaded
+        | ProposeError::Draining
+        | ProposeError::Storage(_)
+        | ProposeError::NoLeader
+        | ProposeError::ClockDoubtful
+        | ProposeError::OutcomeUnknown
+        | ProposeError::Denied(_) => Problem::new(error.code(), error.to_string()),
+    }
+}
+
+pub(super) fn rejection_problem(refused: &ChangeRejected) -> Problem {
+    let problem = Problem::new(refused.code(), refused.to_string());
+    match refused {
+        ChangeRejected::Invalid(faults) => problem.with_faults(faults.clone()),
+        ChangeRejected::Conflict(conflicts) => {
+            let faults = conflicts.iter().map(|conflict| {
+                let path = conflict.object.to_string();
+                Fault::new(Code::ChangeConflict, path, conflict.message.clone())
+            });
+            problem.with_faults(faults.collect())
+        }
+        ChangeRejected::RequestIdConflict { .. }
+        | ChangeRejected::TooOld { .. }
+        | ChangeRejected::NotRetained { .. }
+        | ChangeRejected::ForeignRevision { .. } => problem,
+    }
+}
+
+/// Lists the history of changes in pages, newest first.
+pub(super) async fn get_history(
+    State(services): SharedServices,
+    request: Request,
+) -> HandlerResult<Response<Body>> {
+    let mut query = Query::read(&request);
+    let history = HistoryQuery {
+        kind: query.parsed("kind", "a kind of object"),
+        name: query.text("name"),
+        limit: query.number("limit", 1, 1_000).unwrap_or(100) as usize,
+        cursor: query.text("cursor"),
+    };
+    let bodies = query.flag("bodies").unwrap_or(true);
+    query.finish()?;
+    let page = services.runtime.log().history(&history);
+    let page = page.map_err(|refused| Problem::new(refused.code(), refused.to_string()))?;
+    let entries = page.entries.iter().map(|entry| entry_response(entry, bodies)).collect();
+    json(&api::HistoryPage { entries, next: page.next })
+}
+
+fn entry_response(entry: &HistoryEntry, bodies: bool) -> api::HistoryEntry {
+    let version = |version: &Version| {
+        version_response(&Version { body: version.body.clone().filter(|_| bodies), ..*version })
+    };
+    let (head, ObjectReference { kind, name }) = (&entry.head, (&entry.object).into());
+    let evidence = head.evidence.iter().map(|evidence| api::ReadinessEvidence {
+        node_id: evidence.node_id,
+        model: evidence.model.to_hex(),
+        at: evidence.at,
+    });
+    api::HistoryEntry {
+        revision: head.revision,
+        log_index: head.log_index,
+        request_id: head.request_id.clone(),
+        at: head.at,
+        author: head.author.name.clone(),
+        address: head.author.address.clone(),
+        why: head.why.clone(),
+        kind,
+        name,
+        op: operation(entry.op),
+        before: entry.before.as_ref().map(version),
+        after: entry.after.as_ref().map(version),
+        evidence: evidence.collect(),
+        restores: head.restores.as_ref().map(|restores| restores.to_revision),
+    }
+}

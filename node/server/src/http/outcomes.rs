@@ -1,0 +1,91 @@
+//! Outcomes of decisions, and erasure of units.
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::{Response, StatusCode};
+use verdict_actors::NewOutcomeInput;
+use verdict_api::{self as api, OutcomeResult, ReportedOutcome};
+use verdict_cluster::ErasureResult;
+use verdict_cluster::outcomes::{OutcomeReceipt, ReceiptState};
+use verdict_config::Code;
+
+use super::decisions::problem_of;
+use super::problem::{HandlerResult, Problem};
+use super::query::Query;
+use super::{SharedServices, body, caller, json, json_with_status, last_segment};
+
+/// Returns an outcome as the runtime takes it.
+fn outcome_input(outcome: ReportedOutcome, key: Option<String>) -> NewOutcomeInput {
+    let ReportedOutcome { id, decision_id, unit, metric, value, at, source } = outcome;
+    NewOutcomeInput { id, decision_id, unit, metric, value, at, source, key }
+}
+
+fn outcome_result(receipt: OutcomeReceipt) -> OutcomeResult {
+    let state = match receipt.state {
+        ReceiptState::Recorded => api::OutcomeState::Recorded,
+        ReceiptState::Repeated => api::OutcomeState::Repeated,
+        ReceiptState::Conflict => api::OutcomeState::Conflict,
+        ReceiptState::Pending => api::OutcomeState::Pending,
+    };
+    OutcomeResult { id: receipt.id, state }
+}
+
+/// Records reported outcomes durably.
+pub(super) async fn post_outcomes(
+    State(services): SharedServices,
+    request: Request,
+) -> HandlerResult<Response<Body>> {
+    let caller = caller(&request)?;
+    Query::read(&request).finish()?;
+    let (parts, content) = request.into_parts();
+    body::require_json(&parts.headers)?;
+    let bytes = body::read(&parts.headers, content, services.http.body_bytes_max).await?;
+    let body: api::OutcomesRequest = body::parse(&bytes, services.http.json_depth_max)
+        .map_err(|problem| problem.recoded(Code::RequestInvalid, Code::OutcomeInvalid))?;
+    let key = services.runtime.outcomes().sender_key(&caller.name);
+    let outcomes: Vec<_> =
+        body.outcomes.into_iter().map(|one| outcome_input(one, key.clone())).collect();
+    let (runtime, flows) = (&services.runtime, caller.scope().flows);
+    let names = outcomes.iter().map(|outcome| &outcome.metric);
+    caller.require_outcomes(&runtime.serving(), names.clone().map(String::as_str))?;
+    let mut unread: Vec<String> =
+        names.filter(|name| !runtime.outcomes().reads_outcome(name)).cloned().collect();
+    let receipts = match &services.cluster {
+        Some(cluster) => cluster.record_outcomes(runtime, flows, outcomes).await?,
+        None => {
+            runtime.outcomes().check_outcomes(&outcomes).map_err(|error| problem_of(&error))?;
+            verdict_cluster::outcomes::record_here(runtime, flows, outcomes).await?
+        }
+    };
+    let outcomes = receipts.into_iter().map(outcome_result).collect();
+    metrics::counter!("verdict_outcomes_uncounted_total", "reason" => "unread")
+        .increment(unread.len() as u64);
+    unread.sort_unstable();
+    unread.dedup();
+    json(&api::OutcomesResponse { outcomes, unread })
+}
+
+/// Erases a unit by destroying its key, which makes its encrypted data unreadable.
+pub(super) async fn delete_unit(
+    State(services): SharedServices,
+    request: Request,
+) -> HandlerResult<Response<Body>> {
+    let caller = caller(&request)?;
+    Query::read(&request).finish()?;
+    let unit = last_segment(request.uri())?;
+    if unit.is_empty() || unit.chars().count() > 256 {
+        return Err(Problem::parameter("key", "1 to 256 characters"));
+    }
+    let erased = match &services.cluster {
+        Some(cluster) => cluster.erase_unit(&services.runtime, caller.proof(), &unit).await?,
+        None => {
+            let erasing = services.runtime.outcomes().erase_unit(&unit).await;
+            let found = erasing.map_err(|error| problem_of(&error))?;
+            ErasureResult { found, pending: Vec::new() }
+        }
+    };
+    let everywhere = erased.pending.is_empty();
+    let status = if everywhere { StatusCode::OK } else { StatusCode::ACCEPTED };
+    let (found, pending) = (erased.found, erased.pending);
+    json_with_status(status, &api::ErasedUnit { unit, erased: everywhere, found, pending })
+}

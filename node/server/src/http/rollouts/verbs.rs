@@ -1,0 +1,78 @@
+//! The routes `/v1/rollouts/{key}:{verb}` and `/v1/rollouts/{key}/answers`.
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::Response;
+use verdict_admin::{AnswerRequest, RolloutRequest};
+use verdict_api::{GateAnswerRequest, ROLLOUT_VERBS, RolloutVerbRequest};
+use verdict_config::definition::RolloutAction;
+use verdict_config::settings::Role;
+use verdict_config::{Code, ObjectKind};
+
+use crate::http::changes::{parse_value, plan_and_propose, require_reason};
+use crate::http::experiments::describe_for_verb;
+use crate::http::problem::{HandlerResult, Problem};
+use crate::http::{Services, SharedServices, body, caller, last_segment};
+
+/// The longest answer in bytes. Every key can send one, so the limit of change sets is too high.
+const ANSWER_BYTES_MAX: usize = 8 << 10;
+
+/// Applies a verb as one change set. With `dry_run`, it only reports the effect.
+pub async fn post_verb(
+    State(services): SharedServices,
+    request: Request,
+) -> HandlerResult<Response<Body>> {
+    let caller = caller(&request)?;
+    let target = last_segment(request.uri())?;
+    let (key, name) = target.rsplit_once(':').unwrap_or_default();
+    let verb = ROLLOUT_VERBS.into_iter().find(|verb| verb.as_str() == name).ok_or_else(|| {
+        let verbs = ROLLOUT_VERBS.map(RolloutAction::as_str).join(", :");
+        let detail = format!("{target:?} has no verb: append one of :{verbs}.");
+        Problem::new(Code::RouteNotFound, detail)
+    })?;
+    let body: RolloutVerbRequest = parse_value(&services, request).await?;
+    require_reason(&body.why)?;
+    body.region.iter().try_for_each(|region| require_region(&services, region))?;
+    let dry_run = body.dry_run;
+    let intent = RolloutRequest { key: key.to_owned(), verb, body }.intent(&caller.name);
+    plan_and_propose(&services, &caller, intent, dry_run).await.map_err(describe_for_verb)
+}
+
+/// Rejects a mistyped region, whose rollback would succeed and change no traffic.
+fn require_region(services: &Services, region: &str) -> HandlerResult<()> {
+    let cluster = services.runtime.log().cluster();
+    let catalogue = services.runtime.log().catalogue();
+    // An object `member/node-N` can give a node another region than its settings.
+    let mut locations = catalogue.of_kind(ObjectKind::Member).flat_map(|object| object.json());
+    if locations.any(|location| location["region"] == region)
+        || cluster
+            .is_none_or(|it| it.peers.iter().any(|peer| peer.member.attributes.region == region))
+    {
+        return Ok(());
+    }
+    let detail =
+        format!("no member is in the region {region:?}: `verdict status` lists the regions");
+    Err(Problem::new(Code::RolloutInvalid, detail))
+}
+
+/// Stores the answer to a gate in the rollout's state.
+pub async fn post_answer(
+    State(services): SharedServices,
+    request: Request,
+) -> HandlerResult<Response<Body>> {
+    let caller = caller(&request)?;
+    let key = request.uri().path().rsplit('/').nth(1).unwrap_or_default().to_owned();
+    let (parts, content) = request.into_parts();
+    body::require_declared_json(&parts.headers)?;
+    let bytes = body::read(&parts.headers, content, ANSWER_BYTES_MAX).await?;
+    let body: GateAnswerRequest = body::parse(&bytes, services.http.json_depth_max)?;
+    require_reason(&body.why)?;
+    let dry_run = body.dry_run;
+    if dry_run {
+        // A dry run shows the whole state.
+        caller.require(Role::Viewer)?;
+    }
+    let cluster_id = services.cluster.as_ref().map(|it| it.cluster_id()).unwrap_or_default();
+    let intent = AnswerRequest { key, body }.intent(&caller.name, &cluster_id);
+    plan_and_propose(&services, &caller, intent, dry_run).await.map_err(describe_for_verb)
+}

@@ -1,0 +1,42 @@
+//! The route `/v1/triggers`.
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::Response;
+use verdict_api::TriggerList;
+use verdict_cluster::learning::triggers;
+use verdict_config::ObjectKind;
+use verdict_consensus::Log;
+
+use super::problem::HandlerResult;
+use super::query::Query;
+use super::{SharedServices, json};
+
+/// Lists the state that this node has applied.
+pub(super) async fn list(
+    State(services): SharedServices,
+    request: Request,
+) -> HandlerResult<Response<Body>> {
+    Query::read(&request).finish()?;
+    let log = super::admin::cluster(&services)?.log();
+    let (catalogue, checkpoints, mut list) =
+        (log.catalogue(), log.checkpoints(), TriggerList::default());
+    for name in catalogue.of_kind(ObjectKind::Model).map(|model| model.id.name.to_string()) {
+        list.models.extend(triggers::read(&checkpoints, &name)?.map(|state| (name, state)));
+    }
+    let (definitions, unused) = triggers::definitions(&catalogue);
+    list.notes.extend(unused.iter().map(|name| {
+        format!("trigger/{name} has no effect: it names no model or alias, or the model has another one.")
+    }));
+    let exists =
+        |key: &str| catalogue.of_kind(ObjectKind::Experiment).any(|it| it.id.name.as_str() == key);
+    for (model, definition) in definitions {
+        let absent = definition.experiments.iter().filter(|key| !exists(key));
+        list.notes.extend(
+            absent.map(|key| {
+                format!("The triggers of {model} name {key:?}, which is no experiment.")
+            }),
+        );
+    }
+    json(&list)
+}

@@ -1,0 +1,56 @@
+//! The route `/v1/events/{key}`.
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::Response;
+use verdict_actors::{EventImport, PastEvent};
+use verdict_api::{ImportRequest, ImportResponse, ImportedEvent, RejectedEvent};
+
+use crate::http::decisions::problem_of;
+use crate::http::problem::HandlerResult;
+use crate::http::query::Query;
+use crate::http::{SharedServices, body, caller, json, last_segment};
+
+/// Stores past events of a flow, and counts them in its windows.
+pub async fn post(
+    State(services): SharedServices,
+    request: Request,
+) -> HandlerResult<Response<Body>> {
+    let (caller, flow) = (caller(&request)?, last_segment(request.uri())?);
+    caller.require_flow(&flow)?;
+    Query::read(&request).finish()?;
+    let ImportRequest { events, complete_from } =
+        body::json(request, services.http.body_bytes_max, &services.http).await?;
+    let events = events.into_iter().map(|event| {
+        let ImportedEvent { id, at, input, outcome, label, labelled_at } = event;
+        PastEvent { id, at, input, outcome, label, labelled_at }
+    });
+    let import = EventImport { flow: flow.clone(), events: events.collect(), complete_from };
+    let runtime = &services.runtime;
+    let result = match &services.cluster {
+        Some(cluster) => cluster.import_events(runtime, import).await?,
+        None => runtime
+            .windows()
+            .import_events(import, Vec::new())
+            .await
+            .map_err(|it| problem_of(&it))?,
+    };
+    tracing::info!(
+        key = %caller.name,
+        flow,
+        imported = result.imported,
+        complete_from = complete_from.map(|time| time.to_string()),
+        "past events were imported"
+    );
+    let rejected = result.rejected.iter().map(|(position, faults)| RejectedEvent {
+        position: *position,
+        faults: faults.iter().map(Into::into).collect(),
+    });
+    json(&ImportResponse {
+        imported: result.imported,
+        uncounted: result.uncounted,
+        repeated: result.repeated,
+        overlapping: result.overlapping,
+        rejected: rejected.collect(),
+    })
+}

@@ -1,0 +1,386 @@
+//! The command line: argument parsing and dispatch of commands.
+//!
+//! Exit codes: 0 success; 1 failure; 2 wrong usage; 3 completed with faults found (`check`, `test`,
+//! `check-config`, rows that `decide` could not decide).
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::{Args, CommandFactory, Parser, Subcommand};
+use clap_complete::env::{CompleteEnv, Shells};
+use verdict_cli::connect::OverHttp;
+use verdict_cli::output::{Colour, Output};
+use verdict_cli::{
+    CommandResult, EXIT_FAILED, EXIT_FAULTS, EXIT_OK, Failure, admin, check, client, data, drift,
+    explanation, export_decisions, import, model, objects, recovery, stats, train,
+};
+use verdict_config::Fault;
+
+mod cluster;
+mod decide;
+mod node;
+
+/// Environment variable that a shell sets to request completions.
+const COMPLETE: &str = "COMPLETE";
+
+const EXIT_CODES: &str =
+    "Exit codes: 0 done; 1 failed; 2 wrong usage; 3 done, and faults were found.";
+
+/// Decides merchants, payments and messages with rules, models and flags, and explains the result.
+#[derive(Debug, Parser)]
+#[command(name = "verdict", version, after_help = EXIT_CODES, max_term_width = 100)]
+pub struct Cli {
+    /// Print results as JSON.
+    #[arg(long, global = true)]
+    json: bool,
+    /// Use of colours in the output.
+    #[arg(long, global = true, value_enum, default_value_t, value_name = "WHEN")]
+    color: Colour,
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Start a node on this machine with everything embedded.
+    #[command(after_help = "Example: verdict dev --catalogue ./catalogue")]
+    Dev(node::DevArgs),
+    /// Start a node from a settings file.
+    #[command(after_help = node::SETTINGS_HELP)]
+    Node(node::NodeArgs),
+    /// Check a settings file and print the effective settings.
+    #[command(after_help = "Example: verdict check-config --config node.toml")]
+    CheckConfig(node::NodeArgs),
+    /// Check a catalogue folder: every fault with file, line and column.
+    #[command(after_help = "Example: verdict check ./catalogue")]
+    Check(check::CheckArgs),
+    /// Run the tests in the rule files, and show the rules that no test matches.
+    #[command(after_help = "Example: verdict test ./catalogue")]
+    Test(check::TestArgs),
+    /// Train a model from a CSV file.
+    #[command(after_help = train::TRAIN_HELP)]
+    Train(Box<train::TrainArgs>),
+    /// Measure a model on labelled rows.
+    #[command(
+        after_help = "Example: verdict eval --model ./model --data held-out.csv --label label --json"
+    )]
+    Eval(train::EvalArgs),
+    /// Score rows: adds the columns `predicted` and `score`.
+    #[command(
+        after_help = "Example: verdict predict --model ./model --data rows.csv --out scored.csv"
+    )]
+    Predict(train::PredictArgs),
+    /// Decide a file of records, offline with a catalogue or on a node.
+    #[command(after_help = decide::DECIDE_HELP)]
+    Decide(decide::DecideArgs),
+    /// Import, inspect and upload models.
+    #[command(subcommand)]
+    Model(model::ModelCommand),
+    /// Plan and analyse experiments without a node.
+    #[command(subcommand)]
+    Stats(stats::StatsCommand),
+    /// Find drift and problems of data quality, and set the reference of a model.
+    #[command(subcommand)]
+    Drift(drift::DriftCommand),
+    /// Apply a catalogue folder to a node in one change set.
+    #[command(after_help = "Example: verdict apply ./catalogue --why \"stricter gambling rules\"")]
+    Apply(objects::ApplyArgs),
+    /// Write a node's catalogue to a folder.
+    #[command(after_help = "Example: verdict export ./catalogue")]
+    Export(objects::ExportArgs),
+    /// Write a node's decisions with their input and outcomes, one line of JSON each.
+    #[command(after_help = export_decisions::HELP)]
+    ExportDecisions(OverHttp<export_decisions::ExportDecisionsArgs>),
+    /// Import files of other systems into a catalogue folder or a node.
+    #[command(subcommand)]
+    Import(import::ImportCommand),
+    /// Explain a decision: the values read, the matching rules, and why others did not match.
+    #[command(after_help = "Example: verdict explain 01K0V3Z6J8Q2M5X4T7B9C1D3E5")]
+    Explain(OverHttp<explanation::ExplainArgs>),
+    /// Run a cluster on this machine.
+    #[command(subcommand)]
+    Cluster(cluster::ClusterCommand),
+    /// Download a backup of the cluster's state with the models.
+    #[command(after_help = "Example: verdict backup verdict-2026-11-24.tar")]
+    Backup(OverHttp<recovery::BackupArgs>),
+    /// Create a new cluster from a backup. The node in the settings must have no state.
+    #[command(after_help = "Example: verdict restore verdict-2026-11-24.tar --config node.toml")]
+    Restore(recovery::RestoreArgs),
+    /// Create a new cluster from one node's state after the majority is permanently lost.
+    #[command(after_help = recovery::RECOVER_HELP)]
+    Recover(recovery::RecoverArgs),
+    /// Operate the cluster: status, audit, flags, rules, models, rollback, keys, members.
+    #[command(after_help = "Example: verdict admin status")]
+    Admin(Box<admin::AdminArgs>),
+    /// Show the nodes, what they serve, and their state. Same as `verdict admin status`.
+    #[command(after_help = "Example: verdict status --json")]
+    Status(client::AdminTarget),
+    /// Write the generated training data of the demo's models, and print the training commands.
+    #[command(after_help = "Example: verdict demo-data ./demo-data")]
+    DemoData(Folder),
+    /// Print a shell's completions for commands and for names of the cluster's objects.
+    #[command(after_help = "Example: verdict completions bash > /etc/bash_completion.d/verdict")]
+    Completions {
+        /// The shell.
+        shell: clap_complete::Shell,
+    },
+    /// Print the manual page, or write one page per command.
+    #[command(after_help = "Example: verdict man --out ./man")]
+    Man {
+        /// Folder for one page per command.
+        #[arg(long, value_name = "DIR")]
+        out: Option<PathBuf>,
+    },
+    /// Print the description of the HTTP API.
+    #[command(after_help = "Example: verdict openapi > openapi.json")]
+    Openapi,
+    /// Run one learning job for the node that started this process.
+    #[command(hide = true, after_help = "Example: verdict learning-worker")]
+    LearningWorker,
+}
+
+/// A folder as the only argument.
+#[derive(Debug, Args)]
+pub struct Folder {
+    /// The folder.
+    #[arg(value_name = "DIR")]
+    pub dir: PathBuf,
+}
+
+/// Runs the program with its arguments. The first one is the program's name.
+#[must_use]
+pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
+    let arguments: Vec<OsString> = arguments.into_iter().collect();
+    // A shell requests completions by running the program with the typed words after `--`.
+    let completing = CompleteEnv::with_factory(Cli::command).var(COMPLETE);
+    let here = std::env::current_dir().ok();
+    match completing.try_complete(arguments.clone(), here.as_deref()) {
+        Ok(false) => {}
+        Ok(true) => return ExitCode::SUCCESS,
+        Err(error) => {
+            let _ = error.print();
+            return ExitCode::from(EXIT_FAILED);
+        }
+    }
+    let wants_json = arguments.iter().any(|argument| argument == "--json");
+    let cli = match Cli::try_parse_from(arguments) {
+        Ok(cli) => cli,
+        Err(error) => {
+            // Help and version are regular results; only wrong usage returns 2.
+            let code = u8::try_from(error.exit_code()).unwrap_or(2);
+            let text = error.render().to_string();
+            let plain = plain_misuse(&text);
+            if code != EXIT_OK && wants_json {
+                Output::new(true, Colour::Never).json_error(&json_error(plain.trim_end(), &[]));
+            }
+            if code == EXIT_OK || plain == text {
+                drop(error.print());
+            } else {
+                drop(std::io::Write::write_all(&mut std::io::stderr(), plain.as_bytes()));
+            }
+            return ExitCode::from(code);
+        }
+    };
+    if matches!(cli.command, Command::LearningWorker) {
+        // No thread may exist yet, and nothing else may write to standard output.
+        return verdict_jobs::run_worker();
+    }
+    let output = Output::new(cli.json, cli.color);
+    match dispatch(cli.command, &output) {
+        Ok(code) => ExitCode::from(code),
+        Err(Failure::Failed(text)) => {
+            report(&output, &text, &[]);
+            ExitCode::from(EXIT_FAILED)
+        }
+        Err(Failure::Faults(faults)) => {
+            let text = match faults.len() {
+                1 => "one fault".to_owned(),
+                count => format!("{count} faults"),
+            };
+            report(&output, &text, &faults);
+            ExitCode::from(EXIT_FAULTS)
+        }
+    }
+}
+
+/// Replaces the standard library's messages about invalid numbers by plain ones.
+fn plain_misuse(text: &str) -> String {
+    const WORDS: [(&str, &str); 5] = [
+        ("invalid digit found in string", "expected a whole number"),
+        ("cannot parse integer from empty string", "expected a whole number"),
+        ("cannot parse float from empty string", "expected a number like 0.5"),
+        ("number too large to fit in target type", "the number is too large"),
+        ("invalid float literal", "expected a number like 0.5"),
+    ];
+    WORDS.iter().fold(text.to_owned(), |text, (words, plain)| text.replace(words, plain))
+}
+
+fn report(output: &Output, text: &str, faults: &[Fault]) {
+    output.json_error(&json_error(text, faults));
+    output.faults(faults);
+    output.error(text);
+}
+
+/// Returns the JSON output of a failed command.
+fn json_error(text: &str, faults: &[Fault]) -> serde_json::Value {
+    serde_json::json!({ "error": text, "faults": faults })
+}
+
+fn dispatch(command: Command, output: &Output) -> CommandResult {
+    match command {
+        Command::Dev(arguments) => node::dev(&arguments, output),
+        Command::Node(arguments) => node::node(&arguments, output),
+        Command::CheckConfig(arguments) => node::check_config(&arguments, output),
+        Command::Check(arguments) => check::check(&arguments, output),
+        Command::Test(arguments) => check::test(&arguments, output),
+        Command::Train(arguments) => train::train(&arguments, output),
+        Command::Eval(arguments) => train::eval(&arguments, output),
+        Command::Predict(arguments) => train::predict(&arguments, output),
+        Command::Decide(arguments) => decide::decide(&arguments, output),
+        Command::Model(command) => model::run(&command, output),
+        Command::Drift(command) => drift::run(&command, output),
+        Command::Stats(command) => stats::run(&command, output),
+        Command::Apply(arguments) => objects::apply(&arguments, output),
+        Command::Export(arguments) => objects::export(&arguments, output),
+        Command::ExportDecisions(OverHttp { arguments, target }) => {
+            export_decisions::export(&arguments, &mut target.connect()?, output)
+        }
+        Command::Explain(OverHttp { arguments, target }) => {
+            explanation::explain(&arguments, &mut target.connect()?, output)
+        }
+        Command::Backup(OverHttp { arguments, target }) => {
+            recovery::backup(&arguments, &mut target.connect()?, output)
+        }
+        Command::Restore(arguments) => recovery::restore(&arguments, output),
+        Command::Import(command) => import::run(&command, output),
+        Command::Recover(arguments) => recovery::recover(&arguments, output),
+        Command::Cluster(command) => cluster::run(&command, output),
+        Command::Admin(arguments) => admin::run(&arguments, output),
+        Command::Status(target) => admin::status(&target, output),
+        Command::DemoData(folder) => demo_data(&folder, output),
+        Command::Completions { shell } => {
+            let script = completions(&shell.to_string())?;
+            if output.is_json() {
+                let shell = shell.to_string();
+                output.json(&serde_json::json!({ "shell": shell, "script": script }));
+            } else {
+                output.raw(script.trim_end());
+            }
+            Ok(EXIT_OK)
+        }
+        Command::Man { out } => man(out, output),
+        Command::LearningWorker => Err(Failure::new("only a node starts this command")),
+        Command::Openapi => {
+            output.raw(verdict_server::http::openapi::document());
+            Ok(EXIT_OK)
+        }
+    }
+}
+
+/// Returns the script that makes a shell run `verdict` for completions.
+fn completions(shell: &str) -> Result<String, Failure> {
+    let shells = Shells::builtins();
+    let found = shells.completer(shell);
+    let found =
+        found.ok_or_else(|| Failure::new(format!("there are no completions for {shell}")))?;
+    let mut bytes = Vec::new();
+    let written = found.write_registration(COMPLETE, "verdict", "verdict", "verdict", &mut bytes);
+    written.map_err(anyhow::Error::from)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Writes each demo model's training data, and prints the command that trains the model.
+fn demo_data(folder: &Folder, output: &Output) -> CommandResult {
+    use crate::demo::generate::{MODELS, SEED, training_set};
+
+    let failed = |error: std::io::Error| Failure::new(data::unwritable(&folder.dir, &error));
+    std::fs::create_dir_all(&folder.dir).map_err(failed)?;
+    let mut sets = Vec::new();
+    for set in MODELS.iter().filter_map(|model| training_set(model, SEED)) {
+        let data = folder.dir.join(format!("{}.csv", set.model));
+        std::fs::write(&data, &set.csv).map_err(failed)?;
+        let text: String = set.text.iter().map(|column| format!(" --text {column}")).collect();
+        let features = match set.features {
+            [] => String::new(),
+            columns => format!(" --features {}", columns.join(",")),
+        };
+        let command = format!(
+            "verdict train --data {data} --label {label}{text}{features} --network {network} \
+             --seed {SEED} --name {model} --out {out}",
+            data = data.display(),
+            label = set.label,
+            network = set.network,
+            model = set.model,
+            out = folder.dir.join(set.model).display(),
+        );
+        output.print(&command);
+        sets.push(serde_json::json!({ "model": set.model, "data": data, "train": command }));
+    }
+    if output.is_json() {
+        output.json(&sets);
+    }
+    Ok(EXIT_OK)
+}
+
+fn man(out: Option<PathBuf>, output: &Output) -> CommandResult {
+    let failed = |error: std::io::Error| {
+        let reason = verdict_cli::error_text::io(&error);
+        Failure::new(format!("the manual pages cannot be written: {reason}"))
+    };
+    match out {
+        Some(folder) => {
+            std::fs::create_dir_all(&folder).map_err(failed)?;
+            clap_mangen::generate_to(Cli::command(), &folder).map_err(failed)?;
+            if output.is_json() {
+                output.json(&serde_json::json!({ "dir": folder }));
+            }
+            output.print(format!("Wrote the manual pages to {}.", folder.display()));
+        }
+        None => {
+            let mut bytes = Vec::new();
+            clap_mangen::Man::new(Cli::command()).render(&mut bytes).map_err(failed)?;
+            let page = String::from_utf8_lossy(&bytes);
+            if output.is_json() {
+                output.json(&serde_json::json!({ "page": page }));
+            } else {
+                output.raw(page.trim_end());
+            }
+        }
+    }
+    Ok(EXIT_OK)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn arguments_are_consistent() {
+        Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn invalid_numbers_are_rejected_with_a_plain_message() {
+        let error =
+            Cli::try_parse_from(["verdict", "admin", "rollback", "--to", "abc"]).unwrap_err();
+        let text = plain_misuse(&error.render().to_string());
+        assert!(
+            text.contains("'abc' for '--to") && text.contains("expected a whole number"),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn every_command_shows_an_example() {
+        fn visit(command: &clap::Command) {
+            let mut own = command.get_subcommands().peekable();
+            if own.peek().is_none() && command.get_name() != "help" {
+                let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+                assert!(help.contains("Example"), "{} has no example", command.get_name());
+            }
+            own.for_each(visit);
+        }
+        Cli::command().get_subcommands().for_each(visit);
+    }
+}

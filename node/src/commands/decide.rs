@@ -1,0 +1,535 @@
+//! The command `decide`: runs the records of a file through a flow, offline or on a node.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value as Json};
+use verdict_api::{DECIDE, DecideParameters, Problem};
+use verdict_cli::admin::changes;
+use verdict_cli::client::{HttpClient, Response, Sent, require_success, unreadable};
+use verdict_cli::client::{RETRY_PAUSE, retry_while_busy};
+use verdict_cli::connect::Target;
+use verdict_cli::data::{self, Records, typed_value};
+use verdict_cli::device::DeviceArgs;
+use verdict_cli::output::{HEAD, Output, as_text};
+use verdict_cli::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure};
+use verdict_config::ObjectKind;
+use verdict_config::definition::FlowDefinition;
+use verdict_decisions::decision::ExperimentArm;
+
+mod columns;
+mod measure;
+mod offline;
+
+use columns::{ColumnReport, ColumnUse};
+use measure::Measures;
+
+pub const DECIDE_HELP: &str = "Examples:
+  verdict decide --catalogue ./catalogue --flow message --data messages.csv --out decided.csv
+  verdict decide --flow payment --data payments.jsonl --url http://127.0.0.1:7700 --out decided.jsonl
+  verdict decide --catalogue ./catalogue --flow spam --data held-out.csv --label label --json";
+
+/// Number of records in one request to a node.
+const BATCH_RECORDS: usize = 200;
+/// Size of the first batch that is sent to a node. A full one of a slow encoder would miss the
+/// node's timeout.
+const FIRST_BATCH_RECORDS: usize = 16;
+/// Duration of a batch below which the next one is larger.
+const BATCH_DURATION: Duration = Duration::from_secs(2);
+
+/// Arguments of `decide`.
+#[derive(Debug, Args)]
+pub struct DecideArgs {
+    /// Name of the flow.
+    #[arg(long, value_name = "NAME")]
+    flow: String,
+    /// Records: CSV with a header line, or JSON lines (.jsonl, .ndjson, .json).
+    #[arg(long, value_name = "FILE")]
+    data: PathBuf,
+    /// File for the records with their decisions.
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+    /// Column with the true label; prints quality measures.
+    #[arg(long, value_name = "COLUMN")]
+    label: Option<String>,
+    /// The label that a high risk predicts, if the flow does not classify.
+    #[arg(long, value_name = "LABEL", requires = "label")]
+    positive: Option<String>,
+    /// Column with the unit.
+    #[arg(long, value_name = "COLUMN")]
+    unit: Option<String>,
+    /// Column with the reference time of each decision.
+    #[arg(long, value_name = "COLUMN")]
+    as_of: Option<String>,
+    /// Catalogue folder for offline decisions.
+    #[arg(long, value_name = "DIR", conflicts_with = "url")]
+    catalogue: Option<PathBuf>,
+    #[command(flatten)]
+    target: Target,
+    #[command(flatten)]
+    device: DeviceArgs,
+}
+
+/// A decision, or the problem that prevented it.
+pub(super) type DecisionResult = Result<Sent<Decided>, Box<Sent<Problem>>>;
+
+/// The members of a decision that this command reads. A node of another version may write the other
+/// ones differently.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+pub(super) struct Decided {
+    pub decision_id: String,
+    pub outcome: String,
+    pub classification: Option<Classification>,
+    pub risk: Option<Risk>,
+    #[serde(default)]
+    pub reasons: Vec<ReasonCode>,
+    #[serde(default)]
+    pub abstained: Vec<String>,
+    #[serde(default)]
+    pub degraded: Vec<String>,
+    #[serde(default)]
+    pub exposures: Vec<ExperimentArm>,
+}
+
+impl Decided {
+    fn risk(&self) -> Risk {
+        self.risk.clone().unwrap_or_default()
+    }
+}
+
+/// The label of a record, and the next best ones.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+pub(super) struct Classification {
+    #[serde(flatten)]
+    pub best: LabelConfidence,
+    #[serde(default)]
+    pub alternatives: Vec<LabelConfidence>,
+}
+
+/// A label with its probability.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+pub(super) struct LabelConfidence {
+    pub label: String,
+    pub confidence: f64,
+}
+
+/// The risk of a record.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+pub(super) struct Risk {
+    pub score: Option<i32>,
+    pub level: Option<String>,
+}
+
+/// The code of a reason.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+pub(super) struct ReasonCode {
+    pub code: String,
+}
+
+/// The decisions for a file's records, and the columns that the flow read.
+pub(super) struct DecidedFile {
+    /// One decision per record, in order.
+    pub decided: Vec<DecisionResult>,
+    /// Use of the columns.
+    pub columns: ColumnUse,
+    /// Maximum number of alternatives in each decision.
+    pub alternatives: usize,
+}
+
+/// Decides every record of a file.
+pub fn decide(arguments: &DecideArgs, output: &Output) -> CommandResult {
+    if arguments.catalogue.is_some() {
+        arguments.device.select()?;
+    } else if arguments.device.is_given() {
+        return Err(Failure::new(
+            "a node decides on its own device: add --catalogue, or remove --device",
+        ));
+    }
+    if let Some(out) = &arguments.out {
+        data::check_out_file(out, output.is_json())?;
+    }
+    let records = data::read_records(&arguments.data)?;
+    let given = [&arguments.label, &arguments.unit, &arguments.as_of];
+    columns::check_named(&records, given.into_iter().flatten(), &arguments.data)?;
+    let names = records.added_columns(COLUMNS)?;
+    let file = match &arguments.catalogue {
+        Some(catalogue) => offline::decide(catalogue, arguments, &records, output)?,
+        None => decide_on_node(&mut arguments.target.connect()?, arguments, &records, output)?,
+    };
+    file.columns.note(output);
+    let measures = arguments
+        .label
+        .as_ref()
+        .map(|label| measure::measure(&records, &file, label, arguments.positive.as_deref()));
+    let DecidedFile { decided, columns, .. } = file;
+    if let Some(out) = &arguments.out {
+        write_decisions(out, &records, &decided, &names)?;
+    }
+    for note in measures.iter().flat_map(|measures| &measures.notes) {
+        output.warn(note);
+    }
+    let summary = Summary { measures, ..summary(&decided, arguments, columns.report()) };
+    let failed = summary.failed;
+    if output.is_json() {
+        output.json(&summary);
+    } else {
+        print_summary(&summary, output);
+    }
+    if let Some(problem) = decided.iter().find_map(|decided| decided.as_ref().err()) {
+        let noun = if failed == 1 { "record was" } else { "records were" };
+        output.warn(format!("{failed} {noun} not decided; the first: {}", problem_text(problem)));
+    }
+    Ok(if failed == 0 { EXIT_OK } else { EXIT_FAULTS })
+}
+
+/// A request for the decision of one record. Unit and time are sent as in the file, so that the
+/// node reports those that are invalid.
+#[derive(Serialize)]
+pub(super) struct RecordRequest {
+    input: Map<String, Json>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unit: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    as_of: Option<String>,
+}
+
+/// Returns the request for one record.
+fn request(
+    flow: &FlowDefinition,
+    arguments: &DecideArgs,
+    row: &Map<String, Json>,
+) -> RecordRequest {
+    let mut input = Map::new();
+    for (name, field) in &flow.fields {
+        let value = row.get(name).map_or(Json::Null, |value| typed_value(field, value));
+        if !value.is_null() {
+            input.insert(name.clone(), value);
+        }
+    }
+    let cell = |column: &Option<String>| {
+        let value = row.get(column.as_ref()?).filter(|value| !value.is_null());
+        value.map(as_text)
+    };
+    RecordRequest { input, unit: cell(&arguments.unit), as_of: cell(&arguments.as_of) }
+}
+
+fn decide_on_node(
+    client: &mut HttpClient,
+    arguments: &DecideArgs,
+    records: &Records,
+    output: &Output,
+) -> Result<DecidedFile, Failure> {
+    /// The requests of one call.
+    #[derive(Serialize)]
+    struct Batch {
+        items: Vec<RecordRequest>,
+    }
+    /// The response: decisions and problems.
+    #[derive(Deserialize)]
+    struct Responses {
+        items: Vec<Json>,
+    }
+    let object = changes::read(client, ObjectKind::Flow, &arguments.flow)?;
+    let definition: FlowDefinition = changes::value(&object)?;
+    let columns = ColumnUse::check(&definition, arguments, records)?;
+    let bar = output.progress(records.rows.len() as u64, "deciding");
+    let mut decided = Vec::with_capacity(records.rows.len());
+    let route =
+        DECIDE.call(&DecideParameters { key: arguments.flow.clone(), detail: None }).verb("batch");
+    let (mut rest, mut size) = (&records.rows[..], FIRST_BATCH_RECORDS);
+    while !rest.is_empty() {
+        let (chunk, later) = rest.split_at(size.min(rest.len()));
+        rest = later;
+        let started = std::time::Instant::now();
+        let items = chunk.iter().map(|row| request(&definition, arguments, row)).collect();
+        let call = route.clone().body(&Batch { items });
+        // An accepted batch must not be sent twice, because windows count its decisions.
+        let response = retry_while_busy(|| client.send(&call), RETRY_PAUSE)?;
+        let response = Response { node_id: None, json: require_success(response)? };
+        size = if started.elapsed() < BATCH_DURATION { size * 2 } else { size / 2 };
+        size = size.clamp(1, BATCH_RECORDS);
+        let Responses { items } = response.read()?;
+        if items.len() != chunk.len() {
+            return Err(Failure::new("the node answered another number of decisions"));
+        }
+        for item in items {
+            decided.push(read_result(item)?);
+        }
+        bar.inc(chunk.len() as u64);
+    }
+    bar.finish_and_clear();
+    Ok(DecidedFile { decided, columns, alternatives: alternatives(&definition) })
+}
+
+/// Reads a decision or a problem.
+fn read_result(item: Json) -> Result<DecisionResult, Failure> {
+    /// The member that only decisions have.
+    #[derive(Deserialize)]
+    struct Mark {
+        decision_id: Option<String>,
+    }
+    let mark = Mark::deserialize(&item).map_err(|error| unreadable(&error))?;
+    if mark.decision_id.is_some() {
+        return Sent::new(item).map(Ok).map_err(|reason| unreadable(&reason));
+    }
+    Sent::new(item).map(|problem| Err(Box::new(problem))).map_err(|reason| unreadable(&reason))
+}
+
+/// Returns the maximum number of alternatives in a flow's decisions.
+pub(super) fn alternatives(definition: &FlowDefinition) -> usize {
+    definition.classify.as_ref().map_or(0, |classify| usize::from(classify.alternatives))
+}
+
+/// Columns added to a CSV file.
+const COLUMNS: [&str; 10] = [
+    "predicted",
+    "score",
+    "outcome",
+    "risk_score",
+    "risk_level",
+    "reasons",
+    "abstained",
+    "degraded",
+    "decision_id",
+    "problem",
+];
+
+fn write_decisions(
+    out: &Path,
+    records: &Records,
+    decided: &[DecisionResult],
+    names: &[String; COLUMNS.len()],
+) -> Result<(), Failure> {
+    let mut written = records.clone();
+    if data::is_json_lines(out) {
+        for (row, decided) in written.rows.iter_mut().zip(decided) {
+            let (key, value) = match decided {
+                Ok(decision) => ("decision", decision.json()),
+                Err(problem) => ("problem", problem.json()),
+            };
+            *row = Map::from_iter([
+                ("record".to_owned(), Json::Object(std::mem::take(row))),
+                (key.to_owned(), value.clone()),
+            ]);
+        }
+        return data::write_records(out, &written);
+    }
+    for (row, decided) in written.rows.iter_mut().zip(decided) {
+        row.extend(names.iter().cloned().zip(cells(decided)));
+    }
+    written.columns.extend(names.iter().cloned());
+    data::write_records(out, &written)
+}
+
+/// Returns the CSV cells for a decision, in the order of [`COLUMNS`].
+fn cells(decided: &DecisionResult) -> [Json; COLUMNS.len()] {
+    let decision = match decided {
+        Ok(decision) => decision,
+        Err(problem) => {
+            let mut cells = [const { Json::Null }; COLUMNS.len()];
+            cells[COLUMNS.len() - 1] = problem_text(problem).into();
+            return cells;
+        }
+    };
+    let (outcome, risk) = (&decision.outcome, decision.risk());
+    let (predicted, score) = match &decision.classification {
+        Some(Classification { best, .. }) => (&best.label, Some(best.confidence)),
+        None => (outcome, risk.score.map(|score| f64::from(score) / 1000.0)),
+    };
+    let reasons: Vec<&str> = decision.reasons.iter().map(|reason| reason.code.as_str()).collect();
+    [
+        predicted.as_str().into(),
+        score.into(),
+        outcome.as_str().into(),
+        risk.score.into(),
+        risk.level.into(),
+        reasons.join(" ").into(),
+        decision.abstained.join(" ").into(),
+        decision.degraded.join(" ").into(),
+        decision.decision_id.as_str().into(),
+        Json::Null,
+    ]
+}
+
+/// Describes a problem on one line: its code and the faults.
+fn problem_text(problem: &Problem) -> String {
+    let faults = problem.faults.iter().map(|fault| format!("{}: {}", fault.path, fault.message));
+    let faults: Vec<String> = faults.collect();
+    let reason = if faults.is_empty() { problem.detail.clone() } else { faults.join("; ") };
+    format!("{} {reason}", problem.code)
+}
+
+/// The result of the command: numbers of decisions by outcome, level and reason.
+#[derive(Default, Serialize)]
+struct Summary {
+    n: usize,
+    decided: usize,
+    #[serde(flatten)]
+    measures: Option<Measures>,
+    failed: usize,
+    outcomes: BTreeMap<String, u64>,
+    levels: BTreeMap<String, u64>,
+    reasons: BTreeMap<String, u64>,
+    /// Decisions by `EXPERIMENT/ARM`.
+    arms: BTreeMap<String, u64>,
+    degraded: u64,
+    flow: String,
+    out: Option<PathBuf>,
+    columns: ColumnReport,
+}
+
+fn summary(decided: &[DecisionResult], arguments: &DecideArgs, columns: ColumnReport) -> Summary {
+    let mut summary = Summary {
+        n: decided.len(),
+        flow: arguments.flow.clone(),
+        out: arguments.out.clone(),
+        columns,
+        ..Summary::default()
+    };
+    let count = |counts: &mut BTreeMap<String, u64>, name: &str| {
+        *counts.entry(name.to_owned()).or_default() += 1;
+    };
+    for decision in decided.iter().flatten() {
+        summary.decided += 1;
+        count(&mut summary.outcomes, &decision.outcome);
+        if let Some(level) = decision.risk().level {
+            count(&mut summary.levels, &level);
+        }
+        for reason in &decision.reasons {
+            count(&mut summary.reasons, &reason.code);
+        }
+        for (position, found) in decision.exposures.iter().enumerate() {
+            // Several flags may name one experiment.
+            if !decision.exposures[..position].contains(found) {
+                count(&mut summary.arms, &format!("{}/{}", found.key, found.arm));
+            }
+        }
+        summary.degraded += u64::from(!decision.degraded.is_empty());
+    }
+    summary.failed = summary.n - summary.decided;
+    summary
+}
+
+fn print_summary(summary: &Summary, output: &Output) {
+    let decided = summary.decided;
+    output.print(format!(
+        "{} {decided} of {} records decided",
+        output.styled(HEAD, &summary.flow),
+        summary.n
+    ));
+    let share = |count: u64| format!("{:.1} %", 100.0 * count as f64 / decided.max(1) as f64);
+    let rows = |counts: &BTreeMap<String, u64>, most: usize| {
+        let mut sorted: Vec<_> = counts.iter().collect();
+        sorted.sort_by(|a, b| b.1.cmp(a.1).then(a.0.cmp(b.0)));
+        let row =
+            |(name, count): (&String, &u64)| vec![name.clone(), count.to_string(), share(*count)];
+        sorted.into_iter().take(most).map(row).collect::<Vec<_>>()
+    };
+    output.table(&["outcome", "records", "share"], rows(&summary.outcomes, 10));
+    if !summary.reasons.is_empty() {
+        output.table(&["reason", "records", "share"], rows(&summary.reasons, 10));
+    }
+    if !summary.arms.is_empty() {
+        output.table(&["arm", "records", "share"], rows(&summary.arms, usize::MAX));
+    }
+    if summary.degraded > 0 {
+        output.print(format!("{} decisions were degraded", summary.degraded));
+    }
+    if let Some(measures) = &summary.measures {
+        let (names, cells): (Vec<&str>, Vec<String>) = measures.cells().into_iter().unzip();
+        output.table(&names, vec![cells]);
+    }
+    if let Some(out) = &summary.out {
+        output.print(format!("Decisions: {}", out.display()));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn check(field_type: FieldType, text: &str, expected: Json) {
+        let field: Field = serde_json::from_value(json!({ "type": field_type.as_str() })).unwrap();
+        assert_eq!(typed_value(&field, &Json::from(text)), expected, "{text}");
+    }
+
+    #[test]
+    fn problems_are_described_on_one_line() {
+        let problem = |detail: &str, faults: Json| -> Problem {
+            let problem = json!({ "type": "urn", "title": "t", "status": 422, "code": "VD0402",
+                "detail": detail, "faults": faults });
+            serde_json::from_value(problem).unwrap()
+        };
+        let fault = json!({ "path": "input.text", "code": "VD0104", "message": "expected a text" });
+        let found = problem_text(&problem("input.text: …", json!([fault])));
+        assert_eq!(found, "VD0402 input.text: expected a text");
+        assert_eq!(problem_text(&problem("Busy.", json!([]))), "VD0402 Busy.");
+    }
+
+    #[test]
+    fn rows_contain_the_reasons_of_the_decision() {
+        let decision = json!({
+            "decision_id": "01K", "outcome": "review", "classification": null,
+            "risk": { "score": 100, "level": "low" }, "reasons": [{ "code": "A" }, { "code": "B" }],
+            "abstained": ["out_of_distribution"], "degraded": [],
+        });
+        let expected: Json = json!([
+            "review",
+            0.1,
+            "review",
+            100,
+            "low",
+            "A B",
+            "out_of_distribution",
+            "",
+            "01K",
+            null
+        ]);
+        assert_eq!(json!(cells(&Ok(Sent::new(decision).unwrap()))), expected);
+    }
+
+    #[test]
+    fn batches_are_repeated_only_while_the_node_is_busy() {
+        for (busy, status, expected) in
+            [(0, 200, 1), (2, 200, 3), (0, 422, 1), (99, 200, ATTEMPTS_MAX)]
+        {
+            let mut sent = 0;
+            let send = || {
+                sent += 1;
+                let status = if sent > busy { status } else { 429 };
+                Ok(ApiResponse { status, json: Json::Null })
+            };
+            assert!(retry_while_busy(send, Duration::ZERO).is_ok());
+            assert_eq!(sent, expected, "busy {busy} times, then {status}");
+        }
+    }
+
+    #[test]
+    fn cells_are_converted_to_the_field_type() {
+        check(FieldType::Bool, "TRUE", json!(true));
+        check(FieldType::Bool, "maybe", json!("maybe"));
+        check(FieldType::Int, "12", json!(12));
+        check(FieldType::Float, ".5", json!(0.5));
+        check(FieldType::Float, "much", json!("much"));
+        check(FieldType::Decimal, " 10.10 ", json!("10.10"));
+        for cell in ["n/a", "NA", "-", "NaN", " "] {
+            check(FieldType::Float, cell, Json::Null);
+            check(FieldType::Decimal, cell, Json::Null);
+        }
+        check(FieldType::Symbol, "NA", json!("NA"));
+        check(FieldType::Symbol, "0742", json!("0742"));
+        check(FieldType::Symbol, " GB ", json!("GB"));
+        check(FieldType::String, " GB ", json!(" GB "));
+        check(FieldType::Time, " ", Json::Null);
+        check(FieldType::Decimal, " ", Json::Null);
+        check(FieldType::Int, "\t", Json::Null);
+        check(FieldType::Set, "a; b|c", json!(["a", "b", "c"]));
+        check(FieldType::Set, r#"["a;1", "b"]"#, json!(["a;1", "b"]));
+        check(FieldType::Set, r#"["a","#, json!(r#"["a","#));
+    }
+}

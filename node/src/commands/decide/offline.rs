@@ -1,0 +1,175 @@
+//! Offline decisions: a complete node inside this process, in a temporary folder.
+//!
+//! It uses flags, windows, models and policies as any node does, so the results match those of a
+//! node.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use verdict_actors::{DecideOptions, DecisionResponse, Handle, Proposal, RuntimeError};
+use verdict_cli::Failure;
+use verdict_cli::client::{Sent, unreadable};
+use verdict_cli::data::Records;
+use verdict_cli::output::Output;
+use verdict_compiler::LastCompiled;
+use verdict_config::definition::FlowDefinition;
+use verdict_config::settings::Settings;
+use verdict_config::{ObjectId, ObjectKind, ObjectName};
+use verdict_consensus::{Author, Catalogue, Change, ChangeSet, Log, MemoryLog};
+use verdict_decisions::request::parse_body;
+use verdict_decisions::{Decision, RequestRejected};
+
+use super::{ColumnUse, DecideArgs, Decided, DecidedFile, DecisionResult, request};
+use crate::folder_sync::{FolderSync, Synced};
+use crate::process;
+
+/// Number of records decided concurrently.
+const BATCH_RECORDS: usize = 64;
+/// Timeout for a batch. The first batch also loads the models.
+const BATCH_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Decides records with the catalogue in a folder.
+pub fn decide(
+    catalogue: &Path,
+    arguments: &DecideArgs,
+    records: &Records,
+    output: &Output,
+) -> Result<DecidedFile, Failure> {
+    if !catalogue.is_dir() {
+        let text = format!("{} is not a folder: name a catalogue folder", catalogue.display());
+        return Err(Failure::new(text));
+    }
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build()
+        .map_err(anyhow::Error::from)?;
+    let folder = tempfile::tempdir().map_err(anyhow::Error::from)?;
+    let deciding = async {
+        let mut settings = Settings::default();
+        settings.node.data_dir = folder.path().join("data").display().to_string();
+        settings.inference.timeout_ms = 60_000;
+        // A node that only runs during this command needs no cluster.
+        let log: Arc<dyn Log> =
+            Arc::new(MemoryLog::new(Catalogue::default(), verdict_supervision::clock::now));
+        let failed = |error: process::NodeError| Failure::new(error.to_string());
+        let blobs = process::open_blobs(&settings).map_err(failed)?;
+        let node_id = u64::from(settings.node.id);
+        let compiled = LastCompiled::default();
+        let parts = process::RuntimeParts { log, blobs, peers: None, compiled };
+        let started = process::start_runtime(&settings, parts, node_id).await;
+        let handle = started.map_err(failed)?;
+        let decided = serve(&handle, catalogue, folder.path(), arguments, records, output).await;
+        handle.drain(Duration::from_secs(10)).await;
+        decided
+    };
+    let decided = runtime.block_on(deciding);
+    runtime.shutdown_timeout(Duration::from_secs(5));
+    decided
+}
+
+async fn serve(
+    handle: &Handle,
+    catalogue: &Path,
+    folder: &Path,
+    arguments: &DecideArgs,
+    records: &Records,
+    output: &Output,
+) -> Result<DecidedFile, Failure> {
+    let memory = folder.join("memory.json");
+    let mut sync = FolderSync::new(catalogue.to_owned(), memory, handle.clone());
+    match sync.apply_folder().await.map_err(|error| Failure::new(error.to_string()))? {
+        Synced::Refused(faults) | Synced::Waiting(faults) => return Err(Failure::Faults(faults)),
+        Synced::Corrected { .. }
+        | Synced::Unchanged
+        | Synced::Applied { .. }
+        | Synced::Written { .. } => {}
+    }
+    let defined = match &arguments.label {
+        Some(_) => include_all_labels(handle, &arguments.flow).await?,
+        None => None,
+    };
+    let revision = handle.log().catalogue().revision();
+    let state = handle
+        .wait_for_revision(revision, BATCH_TIMEOUT)
+        .await
+        .map_err(|error| Failure::new(error.to_string()))?;
+    let served = state.flows.get(&arguments.flow).ok_or_else(|| {
+        let names: Vec<&str> = state.flows.keys().map(String::as_str).collect();
+        Failure::new(format!(
+            "{} has no flow {:?}; it has {}",
+            catalogue.display(),
+            arguments.flow,
+            if names.is_empty() { "none".to_owned() } else { names.join(", ") }
+        ))
+    })?;
+    let definition = served.flow.definition();
+    let columns = ColumnUse::check(definition, arguments, records)?;
+    let bar = output.progress(records.rows.len() as u64, "deciding");
+    let mut decided = Vec::with_capacity(records.rows.len());
+    for chunk in records.rows.chunks(BATCH_RECORDS) {
+        let requests = chunk.iter().map(|row| {
+            let body = serde_json::to_vec(&request(definition, arguments, row));
+            parse_body(&body.unwrap_or_default())
+        });
+        let requests: Vec<Result<_, RequestRejected>> = requests.collect();
+        let responses = handle
+            .decide_batch(&arguments.flow, requests, DecideOptions::within(BATCH_TIMEOUT))
+            .await
+            .map_err(|error| Failure::new(error.to_string()))?;
+        for response in responses {
+            decided.push(to_result(response, defined)?);
+        }
+        bar.inc(chunk.len() as u64);
+    }
+    bar.finish_and_clear();
+    Ok(DecidedFile { decided, columns, alternatives: super::alternatives(definition) })
+}
+
+/// Changes the flow so that its decisions contain all labels, because the measures need all
+/// probabilities. Returns the number of alternatives that the flow defined.
+async fn include_all_labels(handle: &Handle, flow: &str) -> Result<Option<usize>, Failure> {
+    let Ok(name) = ObjectName::new(ObjectKind::Flow, flow) else { return Ok(None) };
+    let id = ObjectId { kind: ObjectKind::Flow, name };
+    let catalogue = handle.log().catalogue();
+    let definition = catalogue.get(&id).and_then(|object| object.parse::<FlowDefinition>().ok());
+    let Some(mut definition) = definition else { return Ok(None) };
+    let defined = super::alternatives(&definition);
+    let Some(classify) = &mut definition.classify else { return Ok(None) };
+    classify.alternatives = u8::MAX;
+    let body = serde_json::to_vec(&definition).map_err(anyhow::Error::from)?;
+    let change = Change::put(ObjectKind::Flow, flow, body);
+    let set = ChangeSet::new("all-labels", "measures need every label", vec![change]);
+    let proposal = Proposal { change_set: set, author: Author::named("decide") };
+    let proposed = handle.changes().propose(proposal).await;
+    proposed.map_err(|error| Failure::new(error.to_string()))?;
+    Ok(Some(defined))
+}
+
+/// Reads a response. `defined` is the number of alternatives that the flow defines, if its decisions
+/// contain more of them for the measures. The other ones are not written to files.
+fn to_result(
+    response: Result<DecisionResponse, RuntimeError>,
+    defined: Option<usize>,
+) -> Result<DecisionResult, Failure> {
+    let response = match response {
+        Ok(response) => response,
+        Err(error) => {
+            let problem = verdict_server::http::problem_of(&error);
+            let problem = serde_json::to_value(problem.body()).map_err(anyhow::Error::from)?;
+            let problem = Sent::new(problem).map_err(|reason| unreadable(&reason))?;
+            return Ok(Err(Box::new(problem)));
+        }
+    };
+    let json = serde_json::from_slice(&response.json).map_err(anyhow::Error::from)?;
+    let mut decided: Sent<Decided> = Sent::new(json).map_err(|reason| unreadable(&reason))?;
+    if let Some(defined) = defined {
+        let mut decision: Decision =
+            serde_json::from_slice(&response.json).map_err(anyhow::Error::from)?;
+        if let Some(classification) = &mut decision.classification {
+            classification.alternatives.truncate(defined);
+        }
+        decided.replace_json(serde_json::to_value(&decision).map_err(anyhow::Error::from)?);
+    }
+    Ok(Ok(decided))
+}
