@@ -13,7 +13,7 @@ mod node_error;
 pub mod process;
 
 /// A decision allocates and frees a few hundred small pieces on one thread. The system's allocator
-/// needs several times as long for that (`benches/RESULTS.md`).
+/// is slower at that.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -263,7 +263,7 @@ impl Connection {
                 let response = gateway.handle(request.map(Body::new)).await;
                 // A busy thread first handles the other requests that are ready, and then sends all
                 // responses. Running the same code many times in a row is faster than alternating
-                // with the kernel's network code (`benches/RESULTS.md`).
+                // with the kernel's network code.
                 tokio::task::yield_now().await;
                 Ok::<_, std::convert::Infallible>(response)
             }

@@ -1,4 +1,4 @@
-//! Small versions of the simulations in `benches/RESULTS.md`.
+//! Small versions of the simulations in `docs/figures.md`.
 
 use serde_json::json;
 use verdict_config::definition::RolloutPhase;

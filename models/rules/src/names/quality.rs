@@ -2,7 +2,7 @@
 //! cross-validation over groups of pairs that share no spelling.
 //!
 //! `cargo test -p verdict-rules --lib names::quality -- --nocapture` prints the figures.
-//! `benches/RESULTS.md` has those of the last run.
+//! `docs/figures.md` has the current ones.
 
 use std::collections::HashMap;
 

@@ -1,6 +1,6 @@
 //! Experiments without an effect, through checkpoints and results.
 //!
-//! `SIMULATED_EXPERIMENTS=1000` with `--nocapture` prints the figures of `docs/experiments/results.md`.
+//! `SIMULATED_EXPERIMENTS=1000` with `--nocapture` prints the figures of `docs/figures.md`.
 #![expect(clippy::print_stdout, reason = "the figures go into the documentation")]
 
 use verdict_stats::random::SeededRandom;
