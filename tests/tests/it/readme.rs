@@ -1,5 +1,4 @@
-//! Tests that run the printed commands of `README.md` and `docs/models.md`: from a CSV file to a
-//! served flow, and the first request.
+//! Tests that run the printed commands of `README.md`, `docs/tutorials` and `docs/models.md`.
 //!
 //! The commands come from the files, so the text cannot differ from what works. Only the node's
 //! ports differ, set by the environment, because tests run in parallel.
@@ -14,7 +13,11 @@ use verdict_tests::ports::PortBlock;
 
 use crate::process::VERDICT;
 
-const HEADING: &str = "## From a CSV to a served flow";
+const FIRST_TUTORIAL: &str = "docs/tutorials/first-decision.md";
+const OWN_FLOW_TUTORIAL: &str = "docs/tutorials/own-flow.md";
+const CSV_TUTORIAL: &str = "docs/tutorials/csv-to-flow.md";
+const ENCODER_TUTORIAL: &str = "docs/tutorials/encoder.md";
+const HEADING: &str = "## Train and serve";
 const MODELS_HEADING: &str = "## An example that runs";
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -46,7 +49,7 @@ fn commands(text: &str, heading: &str) -> Vec<String> {
     commands
 }
 
-/// A folder with the program on its `PATH`, and the repository's files that the commands read.
+/// A folder with the program on its `PATH`. [`Self::new`] adds the repository's `docs`.
 struct ReadmeRun {
     folder: tempfile::TempDir,
     ports: PortBlock,
@@ -54,11 +57,16 @@ struct ReadmeRun {
 
 impl ReadmeRun {
     fn new(root: &Path) -> Self {
+        let readme_run = Self::without_checkout();
+        std::os::unix::fs::symlink(root.join("docs"), readme_run.path("docs")).expect("docs");
+        readme_run
+    }
+
+    fn without_checkout() -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let bin = folder.path().join("bin");
         std::fs::create_dir(&bin).expect("bin");
         std::os::unix::fs::symlink(VERDICT, bin.join("verdict")).expect("the program");
-        std::os::unix::fs::symlink(root.join("docs"), folder.path().join("docs")).expect("docs");
         Self { folder, ports: PortBlock::claim().expect("ports") }
     }
 
@@ -87,6 +95,20 @@ impl ReadmeRun {
         assert_eq!(output.status.code(), Some(0), "{text}: {error}");
         assert!(!error.contains("error:"), "{text}: {error}");
         one_document(text, &output)
+    }
+
+    /// Runs a printed block of commands, which must all succeed.
+    fn run_block(&self, text: &str) -> Output {
+        let port = (self.ports.first() + 1).to_string();
+        let text = text.replace("127.0.0.1:7700", &format!("127.0.0.1:{port}"));
+        let output = self.command(&format!("set -e\n{text}")).output().expect("a shell");
+        assert!(output.status.success(), "{text}: {}", String::from_utf8_lossy(&output.stderr));
+        output
+    }
+
+    /// Sends a printed request, and returns the response.
+    fn ask(&self, text: &str) -> Json {
+        one_document(text, &self.run_block(text))
     }
 
     /// Starts the node and waits until it serves.
@@ -185,6 +207,62 @@ fn assert_contains(actual: &Json, printed: &Json, path: &str) {
     }
 }
 
+/// Returns the first block of commands below a heading.
+fn shell_block<'text>(text: &'text str, heading: &str) -> &'text str {
+    block(section(text, heading), "sh")
+}
+
+/// Checks a response against the one that is printed below a heading.
+fn assert_as_printed(actual: &Json, text: &str, heading: &str) {
+    let printed = block(section(text, heading), "json");
+    let printed: Json = serde_json::from_str(printed).expect("the printed response");
+    assert_contains(actual, &printed, heading);
+}
+
+#[test]
+fn the_first_tutorial_runs_without_a_checkout() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the repository");
+    let text = std::fs::read_to_string(root.join(FIRST_TUTORIAL)).expect(FIRST_TUTORIAL);
+    let readme_run = ReadmeRun::without_checkout();
+    let _node = readme_run.serve(shell_block(&text, "## Start it"));
+
+    let first = readme_run.ask(shell_block(&text, "## Ask it"));
+    assert_as_printed(&first, &text, "## Ask it");
+    let id = first["decision_id"].as_str().expect("an id");
+    let explain = shell_block(&text, "## Explain it").replace("DECISION_ID", id);
+    let explained = readme_run.run_block(&explain);
+    assert!(String::from_utf8_lossy(&explained.stdout).contains("gambling_words"));
+
+    let request = shell_block(&text, "## Ask again");
+    assert_as_printed(&readme_run.ask(request), &text, "## Ask again");
+    for (heading, revision) in [("## Change it", 3_u64), ("## Roll it back", 4)] {
+        readme_run.run_block(shell_block(&text, heading));
+        let is_new = |found: &Json| found["revision"] == revision;
+        let decision = verdict_test_support::eventually(|| readme_run.ask(request), is_new);
+        assert_as_printed(&decision, &text, heading);
+    }
+}
+
+#[test]
+fn a_printed_flow_is_tested_served_and_gets_an_outcome() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the repository");
+    let text = std::fs::read_to_string(root.join(OWN_FLOW_TUTORIAL)).expect(OWN_FLOW_TUTORIAL);
+    let readme_run = ReadmeRun::without_checkout();
+    for heading in ["## Write the flow", "## Add a rule", "## Test it"] {
+        readme_run.run_block(shell_block(&text, heading));
+    }
+    let _node = readme_run.serve(shell_block(&text, "## Serve it"));
+
+    let request = shell_block(&text, "## Decide");
+    let decision = readme_run.ask(request);
+    assert_as_printed(&decision, &text, "## Decide");
+    assert_eq!(readme_run.ask(request)["decision_id"], decision["decision_id"]);
+
+    let id = decision["decision_id"].as_str().expect("an id");
+    let report = shell_block(&text, "## Report the outcome").replace("DECISION_ID", id);
+    assert_as_printed(&readme_run.ask(&report), &text, "## Report the outcome");
+}
+
 #[test]
 fn the_first_request_is_answered_as_it_is_printed() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the repository");
@@ -203,7 +281,8 @@ fn two_printed_lines_put_an_encoder_into_the_running_demo() {
     let Some(encoder) = verdict_test_support::pretrained_encoder() else { return };
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the repository");
     let text = std::fs::read_to_string(root.join("README.md")).expect("README.md");
-    let [fetch, train] = &commands(&text, "## Give it an encoder")[..] else { panic!("two lines") };
+    let page = std::fs::read_to_string(root.join(ENCODER_TUTORIAL)).expect(ENCODER_TUTORIAL);
+    let [fetch, train] = &commands(&page, "## Give it an encoder")[..] else { panic!("two lines") };
     let readme_run = ReadmeRun::new(root);
     // The script finds its folder complete, so the test needs no network.
     for (name, target) in [("scripts", root.join("scripts")), ("minilm", encoder)] {
@@ -229,7 +308,7 @@ fn two_printed_lines_put_an_encoder_into_the_running_demo() {
 #[test]
 fn the_printed_commands_lead_from_a_csv_to_a_served_flow() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the repository");
-    let text = std::fs::read_to_string(root.join("README.md")).expect("README.md");
+    let text = std::fs::read_to_string(root.join(CSV_TUTORIAL)).expect(CSV_TUTORIAL);
     let commands = commands(&text, HEADING);
     let verbs: Vec<&str> =
         commands.iter().filter_map(|command| command.split_whitespace().nth(1)).collect();
