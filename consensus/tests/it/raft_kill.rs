@@ -16,16 +16,14 @@ use super::cluster::{bootstrap, open_alone, options};
 use super::support::{body, setting};
 
 const CHILD: &str = "VERDICT_RAFT_CHILD";
+const TEST: &str = "raft_kill::nothing_acknowledged_is_lost";
 const ROUNDS: u64 = 12;
 
 fn often() -> RaftLogOptions {
     RaftLogOptions { snapshot_entries: 15, entries_kept: 3, ..options() }
 }
 
-/// Runs only as the child process of the test below.
-#[tokio::test]
-async fn child() {
-    let Ok(given) = std::env::var(CHILD) else { return };
+async fn run_child(given: &str) {
     let (folder, round) = given.split_once('|').unwrap();
     let log = open_alone(Path::new(folder), often()).unwrap();
     let mut out = std::io::stdout();
@@ -40,6 +38,9 @@ async fn child() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_acknowledged_is_lost() {
+    if let Ok(given) = std::env::var(CHILD) {
+        return run_child(&given).await;
+    }
     let dir = tempfile::tempdir().unwrap();
     let folder = dir.path().join("raft");
     bootstrap(&folder);
@@ -47,7 +48,7 @@ async fn nothing_acknowledged_is_lost() {
     let mut seed = 0x5eed_u64;
     for round in 0..ROUNDS {
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["raft_kill::child", "--exact", "--nocapture", "--test-threads=1"])
+            .args([TEST, "--exact", "--nocapture", "--test-threads=1"])
             .env(CHILD, format!("{}|{round}", folder.display()))
             .stdout(Stdio::piped())
             .stderr(Stdio::null())

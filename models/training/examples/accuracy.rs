@@ -3,6 +3,8 @@
 //!
 //! `cargo run --release -p verdict-engines --example accuracy -- [TASK]... [KEY=VALUE]...`
 //!
+//! `VERDICT_TESTDATA` names the folder of the data sets.
+//!
 //! The test part of a data set is every row for which the first 8 bytes (big-endian) of the SHA-256
 //! of its input cells, joined by U+001F, are divisible by 5. `KEY=VALUE` changes the recipe for
 //! experiments. `seed=N` and `folder=DIR` are also supported.
@@ -147,9 +149,7 @@ fn set(recipe: &mut Recipe, key: &str, value: &str) {
 }
 
 fn main() {
-    let data = std::env::var("VERDICT_TESTDATA").unwrap_or_else(|_| {
-        concat!(env!("CARGO_MANIFEST_DIR"), "/../../../shared/data").to_owned()
-    });
+    let data = std::env::var("VERDICT_TESTDATA").expect("set VERDICT_TESTDATA to the data sets");
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let (settings, names): (Vec<&String>, Vec<&String>) =
         arguments.iter().partition(|argument| argument.contains('='));

@@ -3,7 +3,6 @@
 //! A test never sleeps for a fixed time. It waits until what it needs is there, and fails with a name
 //! for it if that never happens.
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -61,40 +60,34 @@ pub fn eventually<T: std::fmt::Debug>(
     }
 }
 
-/// Returns the path of a file or folder of test data: below `VERDICT_TESTDATA`, else `../shared/data`
-/// beside this repository. Returns `None` if it is absent, and says on the terminal that a test is left
-/// out.
+/// Returns the path of a file or folder below `VERDICT_TESTDATA`. The repository does not have this
+/// data, so a test that calls this function needs `#[ignore = "needs …"]`.
 ///
 /// # Panics
-/// The data is absent in CI, where no test may be left out.
+/// The variable is not set, or the data is absent.
 #[must_use]
-pub fn test_data(name: &str) -> Option<PathBuf> {
-    let beside = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/data");
-    let path = std::env::var_os("VERDICT_TESTDATA").map_or_else(beside, PathBuf::from).join(name);
-    if path.exists() {
-        return Some(path);
-    }
-    let message = format!("{} is absent: set VERDICT_TESTDATA", path.display());
-    assert!(std::env::var_os("CI").is_none(), "{message}");
-    report_left_out(&message);
-    None
+pub fn test_data(name: &str) -> PathBuf {
+    let Some(folder) = std::env::var_os("VERDICT_TESTDATA") else {
+        panic!("this test needs {name}: set VERDICT_TESTDATA to the folder that has it");
+    };
+    existing(&Path::new(&folder).join(name), "VERDICT_TESTDATA")
 }
 
-/// Returns the folder of all-MiniLM-L6-v2: `TEST_ENCODER`, else `minilm` in this repository. Returns
-/// `None` if it is absent, and says on the terminal that a test is left out.
+/// Returns the folder of all-MiniLM-L6-v2, which `TEST_ENCODER` names. A test that calls this
+/// function needs `#[ignore = "needs …"]`.
+///
+/// # Panics
+/// The variable is not set, or the folder is absent.
 #[must_use]
-pub fn pretrained_encoder() -> Option<PathBuf> {
-    let inside = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../minilm");
-    let path = std::env::var_os("TEST_ENCODER").map_or_else(inside, PathBuf::from);
-    if !path.exists() {
-        report_left_out("the pretrained encoder is absent: run scripts/fetch-encoder");
-    }
-    path.canonicalize().ok()
+pub fn pretrained_encoder() -> PathBuf {
+    let Some(folder) = std::env::var_os("TEST_ENCODER") else {
+        panic!("this test needs an encoder: run scripts/fetch-encoder DIR, and set TEST_ENCODER");
+    };
+    existing(Path::new(&folder), "TEST_ENCODER")
 }
 
-fn report_left_out(message: &str) {
-    let thread = std::thread::current();
-    let test = thread.name().unwrap_or("a test");
-    // The test runner hides what a passing test prints, but not what is written here.
-    let _ = writeln!(std::io::stderr(), "LEFT OUT: {test}: {message}");
+fn existing(path: &Path, variable: &str) -> PathBuf {
+    path.canonicalize().unwrap_or_else(|error| {
+        panic!("this test needs {}: {error}. Set {variable} to an absolute path", path.display())
+    })
 }

@@ -277,8 +277,9 @@ fn the_first_request_is_answered_as_it_is_printed() {
 }
 
 #[test]
+#[ignore = "needs the pretrained encoder in TEST_ENCODER"]
 fn two_printed_lines_put_an_encoder_into_the_running_demo() {
-    let Some(encoder) = verdict_test_support::pretrained_encoder() else { return };
+    let encoder = verdict_test_support::pretrained_encoder();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the repository");
     let text = std::fs::read_to_string(root.join("README.md")).expect("README.md");
     let page = std::fs::read_to_string(root.join(ENCODER_TUTORIAL)).expect(ENCODER_TUTORIAL);

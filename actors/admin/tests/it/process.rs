@@ -96,11 +96,17 @@ impl AdminService for Node {
     }
 }
 
-/// Runs the server process. Does nothing in an ordinary test run.
+/// Every server process starts as this test, with the variable set.
 #[tokio::test(flavor = "multi_thread")]
-async fn run_server_process() {
-    let Ok(options) = std::env::var(SERVER_VARIABLE) else { return };
-    let handshakes_max = options.parse().unwrap();
+async fn a_new_server_has_no_connections() {
+    if let Ok(handshakes_max) = std::env::var(SERVER_VARIABLE) {
+        return run_server_process(handshakes_max.parse().unwrap()).await;
+    }
+    let report = ServerProcess::start().send(&ServerCommand::Report);
+    assert_eq!(report, json!({ "asked": [], "refusals": [], "accepted": 0, "guarded": 0 }));
+}
+
+async fn run_server_process(handshakes_max: usize) {
     let world = World::new();
     let node = Arc::new(Node::default());
     let node_identity =
@@ -191,7 +197,7 @@ impl ServerProcess {
 
     pub fn with_handshakes(handshakes_max: usize) -> Self {
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["process::run_server_process", "--exact", "--nocapture"])
+            .args(["process::a_new_server_has_no_connections", "--exact", "--nocapture"])
             .env(SERVER_VARIABLE, handshakes_max.to_string())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

@@ -13,6 +13,7 @@ use verdict_journal::{DecisionId, NewOutcome, OutcomeTarget, SearchQuery};
 use super::support::{Bench, RecordValues, all, counted};
 
 const CHILD: &str = "VERDICT_JOURNAL_CHILD";
+const TEST: &str = "kill::nothing_acknowledged_is_lost";
 const ROUNDS: u64 = 20;
 
 fn bench() -> Bench {
@@ -22,10 +23,7 @@ fn bench() -> Bench {
     })
 }
 
-/// Runs only as a child process of the test below.
-#[test]
-fn child() {
-    let Ok(argument) = std::env::var(CHILD) else { return };
+fn run_child(argument: &str) {
     let (folder, round) = argument.split_once('|').unwrap();
     let mut bench = bench();
     // A killed process does not clean up, so its folder is inside the parent's.
@@ -90,12 +88,15 @@ impl Acknowledged {
 
 #[test]
 fn nothing_acknowledged_is_lost() {
+    if let Ok(argument) = std::env::var(CHILD) {
+        return run_child(&argument);
+    }
     let parent = tempfile::tempdir().unwrap();
     let mut acknowledged = Acknowledged::default();
     let mut seed = 0x5eed_u64;
     for round in 0..ROUNDS {
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["kill::child", "--exact", "--nocapture", "--test-threads=1"])
+            .args([TEST, "--exact", "--nocapture", "--test-threads=1"])
             .env(CHILD, format!("{}|{round}", parent.path().display()))
             .stdout(Stdio::piped())
             .stderr(Stdio::null())

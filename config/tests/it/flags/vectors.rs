@@ -35,8 +35,9 @@ fn faults_of(path: &Path) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs vectors in VERDICT_TESTDATA"]
 fn every_vector_is_accepted_or_rejected_as_its_folder_says() {
-    let Some(vectors) = test_data("vectors") else { return };
+    let vectors = test_data("vectors");
     let schema = vectors.join("flagd_schema");
     let mut checked = 0;
     for folder in ["flagd", "flags", "targeting"] {
@@ -66,8 +67,9 @@ fn every_vector_is_accepted_or_rejected_as_its_folder_says() {
 }
 
 #[test]
+#[ignore = "needs vectors in VERDICT_TESTDATA"]
 fn files_round_trip() {
-    let Some(vectors) = test_data("vectors") else { return };
+    let vectors = test_data("vectors");
     let schema = vectors.join("flagd_schema");
     for folder in ["flagd", "flags"] {
         for path in json_files(&schema.join(folder).join("positive")) {
@@ -82,8 +84,9 @@ fn files_round_trip() {
 }
 
 #[test]
+#[ignore = "needs vectors in VERDICT_TESTDATA"]
 fn every_jsonlogic_vector_gives_its_result() {
-    let Some(vectors) = test_data("vectors") else { return };
+    let vectors = test_data("vectors");
     let text = std::fs::read(vectors.join("jsonlogic_compatible.json")).unwrap();
     let cases: Vec<Json> = serde_json::from_slice(&text).unwrap();
     let mut checked = 0;

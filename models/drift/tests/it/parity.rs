@@ -8,9 +8,9 @@ use verdict_drift::measures::*;
 use verdict_drift::stream::{Detector, Method, Tuning};
 use verdict_stats::testing::{Correction, Sample, mann_whitney, sample_ratio};
 
-fn parity() -> Option<Json> {
-    let path = verdict_test_support::test_data("drift_parity.json")?;
-    Some(serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap())
+fn parity() -> Json {
+    let path = verdict_test_support::test_data("drift_parity.json");
+    serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
 }
 
 fn oracles() -> Json {
@@ -133,8 +133,9 @@ fn measure(values: [Vec<f64>; 2], case: &Json) -> Json {
 }
 
 #[test]
+#[ignore = "needs drift_parity.json in VERDICT_TESTDATA"]
 fn numbers_equal_the_parity_file() {
-    let Some(parity) = parity() else { return };
+    let parity = parity();
     let round = |values: Vec<f64>| values.iter().map(|it| (it * 10.0).round() / 10.0).collect();
     let samples = [
         [normal(1, 1_000, 0.0, 1.0), normal(2, 1_000, 0.0, 1.0)],
@@ -149,8 +150,9 @@ fn numbers_equal_the_parity_file() {
 }
 
 #[test]
+#[ignore = "needs drift_parity.json in VERDICT_TESTDATA"]
 fn categories_and_corrections_equal_the_parity_file() {
-    let Some(parity) = parity() else { return };
+    let parity = parity();
     let theirs = &parity["categorical"];
     let (p, q): (Vec<u64>, Vec<u64>) = (list(&theirs["ref"]), list(&theirs["cur"]));
     let (chi, g, nats) =
@@ -180,8 +182,9 @@ fn detections(method: Method, tuning: Tuning, values: &[f64]) -> Vec<usize> {
 }
 
 #[test]
+#[ignore = "needs drift_parity.json in VERDICT_TESTDATA"]
 fn detectors_equal_the_parity_file() {
-    let Some(parity) = parity() else { return };
+    let parity = parity();
     let (theirs, plain) = (&parity["streaming"], Tuning::default());
     let strict = Tuning { alpha: Some(1e-4), ..plain };
     let run = |key: &str, values: &[f64]| match key {

@@ -1,7 +1,7 @@
-//! Tests of the matcher's quality on labelled pairs of names (`../shared/data/name_pairs`), by
+//! Tests of the matcher's quality on labelled pairs of names (`name_pairs` of the test data), by
 //! cross-validation over groups of pairs that share no spelling.
 //!
-//! `cargo test -p verdict-rules --lib names::quality -- --nocapture` prints the figures.
+//! `cargo test -p verdict-rules --lib names::quality -- --ignored --nocapture` prints the figures.
 //! `docs/figures.md` has the current ones.
 
 use std::collections::HashMap;
@@ -60,9 +60,8 @@ impl Quality {
     }
 }
 
-/// Reads the pairs. Returns `None` if the data is absent.
-fn pairs() -> Option<Vec<Labelled>> {
-    let mut reader = csv::Reader::from_path(test_data("name_pairs/pairs.csv")?).unwrap();
+fn pairs() -> Vec<Labelled> {
+    let mut reader = csv::Reader::from_path(test_data("name_pairs/pairs.csv")).unwrap();
     let mut all: Vec<Labelled> = reader
         .records()
         .map(|record| {
@@ -73,7 +72,7 @@ fn pairs() -> Option<Vec<Labelled>> {
         })
         .collect();
     group(&mut all);
-    Some(all)
+    all
 }
 
 /// Puts pairs that share a spelling, directly or through others, into one group.
@@ -170,8 +169,9 @@ fn tuned(training: &[&Labelled]) -> Weights {
 }
 
 #[test]
+#[ignore = "needs name_pairs in VERDICT_TESTDATA"]
 fn labelled_pairs_reach_the_quality_of_the_best_open_matcher() {
-    let Some(all) = pairs() else { return };
+    let all = pairs();
     let mut held_out = Quality::default();
     let mut fixed = Vec::new();
     for fold in 0..FOLDS {
@@ -190,8 +190,9 @@ fn labelled_pairs_reach_the_quality_of_the_best_open_matcher() {
 }
 
 #[test]
+#[ignore = "needs name_pairs in VERDICT_TESTDATA"]
 fn lists_of_one_entry_reach_the_same_quality_both_ways() {
-    let Some(all) = pairs() else { return };
+    let all = pairs();
     for (query, entry) in [(0, 1), (1, 0)] {
         let mut whole = Quality::default();
         let mut scratch = NameScratch::default();
@@ -215,8 +216,9 @@ fn lists_of_one_entry_reach_the_same_quality_both_ways() {
 
 #[test]
 #[allow(clippy::print_stdout, reason = "figures of a test")]
+#[ignore = "needs name_pairs in VERDICT_TESTDATA"]
 fn a_list_of_other_names_is_rarely_matched() {
-    let Some(all) = pairs() else { return };
+    let all = pairs();
     let (mut asked, mut matched) = (0_u32, 0_u32);
     let mut scratch = NameScratch::default();
     for fold in 0..FOLDS {

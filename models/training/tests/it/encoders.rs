@@ -156,8 +156,9 @@ fn each_pooling_equals_that_of_pytorch() {
 }
 
 #[test]
+#[ignore = "needs the pretrained encoder in TEST_ENCODER"]
 fn minilm_equals_its_float64_reference() {
-    let Some(path) = verdict_test_support::pretrained_encoder() else { return };
+    let path = verdict_test_support::pretrained_encoder();
     let model = imported(&folder(path), None, EncoderOptions::default());
     compare(&model, "minilm", |own, texts| own.embed(texts).unwrap(), |row| normalised(&row.mean));
 }
