@@ -1,9 +1,10 @@
 //! The folders of a node's state: locks, formats, and atomic writes of files.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+use verdict_disk::{Access, Durability, write_atomically};
 
 use crate::error::LogError;
 
@@ -131,43 +132,23 @@ fn check_format(folder: &Path, layout: Layout) -> Result<bool, LogError> {
 
 /// Makes the file names in a folder durable.
 pub fn sync_folder(folder: &Path) -> Result<(), LogError> {
-    File::open(folder)
-        .and_then(|folder| folder.sync_all())
-        .map_err(|source| io_error(folder, source))
+    verdict_disk::sync_folder(folder).map_err(|source| io_error(folder, source))
 }
 
 /// Writes a file atomically and durably.
 pub fn write_whole(folder: &Path, name: &str, bytes: &[u8]) -> Result<(), LogError> {
-    write_with(folder, name, bytes, 0o666)
+    write_with(folder, name, bytes, Access::Shared)
 }
 
 /// Writes a file like [`write_whole`], readable only by its owner from the first byte on.
 pub fn write_private(folder: &Path, name: &str, bytes: &[u8]) -> Result<(), LogError> {
-    write_with(folder, name, bytes, 0o600)
+    write_with(folder, name, bytes, Access::Owner)
 }
 
-fn write_with(folder: &Path, name: &str, bytes: &[u8], mode: u32) -> Result<(), LogError> {
-    use std::os::unix::fs::OpenOptionsExt;
+fn write_with(folder: &Path, name: &str, bytes: &[u8], access: Access) -> Result<(), LogError> {
     let (unfinished, path) = (folder.join(format!("{name}.tmp")), folder.join(name));
-    let write = || {
-        // A file left by an interrupted process may have other permissions.
-        match fs::remove_file(&unfinished) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
-        let mut file =
-            OpenOptions::new().write(true).create_new(true).mode(mode).open(&unfinished)?;
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        fs::rename(&unfinished, &path)
-    };
-    if let Err(source) = write() {
-        // On a full disk, an empty or partial file would remain. The first error is the one to
-        // report.
-        let _ = fs::remove_file(&unfinished);
-        return Err(io_error(&path, source));
-    }
-    sync_folder(folder)
+    write_atomically(&path, &unfinished, bytes, access, Durability::Full)
+        .map_err(|source| io_error(&path, source))
 }
 
 #[cfg(test)]

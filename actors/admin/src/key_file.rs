@@ -5,8 +5,7 @@
 //! read, as ssh does. With a passphrase, the private key is encrypted by ChaCha20-Poly1305 under a
 //! key that Argon2id derives from the passphrase.
 
-use std::io::Write;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use argon2::Argon2;
@@ -19,6 +18,7 @@ use ring::signature::Ed25519KeyPair;
 use serde::{Deserialize, Serialize};
 pub use verdict_api::AdminAddress;
 use verdict_config::Code;
+use verdict_disk::{Access, Durability, write_atomically};
 
 use crate::envelope::{EnvelopeFault, OperatorSigner};
 
@@ -233,18 +233,8 @@ impl KeyFile {
             serde_json::to_vec_pretty(self).map_err(|error| KeyFileError::new(path, error))?;
         // The node that made the first key may renew the same file at the same moment.
         let unfinished = path.with_extension(format!("{}.tmp", std::process::id()));
-        // A leftover of an earlier attempt may have another mode.
-        match std::fs::remove_file(&unfinished) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                return Err(failed(error));
-            }
-            _ => {}
-        }
-        let mut options = std::fs::OpenOptions::new();
-        let options = options.write(true).create_new(true).mode(0o600);
-        let mut file = options.open(&unfinished).map_err(failed)?;
-        file.write_all(&text).and_then(|()| file.sync_all()).map_err(failed)?;
-        std::fs::rename(&unfinished, path).map_err(failed)
+        write_atomically(path, &unfinished, &text, Access::Owner, Durability::Content)
+            .map_err(failed)
     }
 }
 

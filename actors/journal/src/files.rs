@@ -1,10 +1,11 @@
 //! File operations in the journal's folder: private permissions, locking, atomic writes.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
-use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 use std::time::Duration;
+
+use verdict_disk::{Access, Durability, write_atomically};
 
 use super::JournalError;
 
@@ -80,13 +81,12 @@ pub fn open_private(path: &Path) -> Result<File, JournalError> {
 
 /// Syncs a folder, which makes the names in it durable.
 pub fn sync_folder(folder: &Path) -> Result<(), JournalError> {
-    File::open(folder).and_then(|folder| folder.sync_all()).map_err(io(folder))
+    verdict_disk::sync_folder(folder).map_err(io(folder))
 }
 
 /// Writes a file atomically and durably.
 pub fn replace_file(folder: &Path, name: &str, bytes: &[u8]) -> Result<(), JournalError> {
-    write_file(folder, name, bytes)?;
-    sync_folder(folder)
+    write_file(folder, name, bytes, Durability::Full)
 }
 
 /// Writes a file atomically, unless it has this content already. The caller syncs the folder.
@@ -94,23 +94,17 @@ pub fn ensure_file(folder: &Path, name: &str, bytes: &[u8]) -> Result<(), Journa
     if fs::read(folder.join(name)).is_ok_and(|content| content == bytes) {
         return Ok(());
     }
-    write_file(folder, name, bytes)
+    write_file(folder, name, bytes, Durability::Content)
 }
 
-fn write_file(folder: &Path, name: &str, bytes: &[u8]) -> Result<(), JournalError> {
+fn write_file(
+    folder: &Path,
+    name: &str,
+    bytes: &[u8],
+    durability: Durability,
+) -> Result<(), JournalError> {
     let (unfinished, path) = (folder.join(format!("{name}.tmp")), folder.join(name));
-    let write = || {
-        let mut file = OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(&unfinished)?;
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        fs::rename(&unfinished, &path)
-    };
-    write().map_err(io(&path))
+    write_atomically(&path, &unfinished, bytes, Access::Owner, durability).map_err(io(&path))
 }
 
 /// Reads a file, or returns `None` if it does not exist.

@@ -11,6 +11,7 @@ use verdict_config::error_messages::plain_json_error;
 use verdict_config::number::is_exact_in_float;
 use verdict_config::{Code, Fault};
 use verdict_config::{Field, FieldType};
+use verdict_disk::{Access, PendingFile};
 
 use super::Failure;
 use crate::error_text;
@@ -139,19 +140,19 @@ pub fn write_bytes(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
 /// # Errors
 /// A description with the name of the first file that failed.
 pub fn write_together(files: &[(std::path::PathBuf, &[u8])]) -> Result<(), Failure> {
-    let partial = |path: &Path| path.with_added_extension("partial");
-    let failed = |path: &Path, error: std::io::Error| {
-        // Otherwise a full disk would keep the partial files.
-        files.iter().for_each(|(path, _)| drop(std::fs::remove_file(partial(path))));
-        Failure::new(unwritable(path, &error))
+    let prepare = |path: &Path, bytes: &[u8]| {
+        path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+        let partial = path.with_added_extension("partial");
+        let (pending, mut file) = PendingFile::create(&partial, Access::Shared)?;
+        std::io::Write::write_all(&mut file, bytes).map(|()| pending)
     };
+    let failed = |path: &Path, error: std::io::Error| Failure::new(unwritable(path, &error));
+    let mut prepared = Vec::new();
     for (path, bytes) in files {
-        let created = path.parent().map_or(Ok(()), std::fs::create_dir_all);
-        let written = created.and_then(|()| std::fs::write(partial(path), bytes));
-        written.map_err(|error| failed(path, error))?;
+        prepared.push((path, prepare(path, bytes).map_err(|error| failed(path, error))?));
     }
-    for (path, _) in files {
-        std::fs::rename(partial(path), path).map_err(|error| failed(path, error))?;
+    for (path, pending) in prepared {
+        pending.rename(path).map_err(|error| failed(path, error))?;
     }
     Ok(())
 }

@@ -1,13 +1,12 @@
 //! The commands `backup`, `restore` and `recover`.
 
-use std::fs::File;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::{Deserialize, Serialize};
 use verdict_admin::Request;
 use verdict_consensus::{BackupInfo, SurvivorReport};
+use verdict_disk::{Access, PendingFile};
 
 use super::client::{Client, WrittenFile};
 use super::{CommandResult, EXIT_OK, Failure};
@@ -101,22 +100,11 @@ pub fn backup(arguments: &BackupArgs, client: &mut dyn Client, output: &Output) 
     let partial = PathBuf::from(name);
     let failed = |error: std::io::Error| Failure::new(super::data::unwritable(path, &error));
     // A backup holds the secret key for hashes of units.
-    let file = File::options()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&partial)
-        .map_err(failed)?;
-    let written = client.download_backup(file, output).and_then(|written| {
-        Ok((written, recovery::read_backup_source(&partial).map_err(Failure::new)?))
-    });
-    if written.is_err() {
-        // A partial backup is useless.
-        let _ = std::fs::remove_file(&partial);
-    }
-    let (WrittenFile { bytes, sha256 }, BackupSource { revision, cluster_id }) = written?;
-    std::fs::rename(&partial, path).map_err(failed)?;
+    let (pending, file) = PendingFile::create(&partial, Access::Owner).map_err(failed)?;
+    let WrittenFile { bytes, sha256 } = client.download_backup(file, output)?;
+    let BackupSource { revision, cluster_id } =
+        recovery::read_backup_source(&partial).map_err(Failure::new)?;
+    pending.rename(path).map_err(failed)?;
     if output.is_json() {
         let (sha256, cluster_id) = (&sha256, &cluster_id);
         output.json(&WrittenBackup { file: path, bytes, sha256, revision, cluster_id });

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use verdict_cli::catalogue_dir::FolderError;
 use verdict_cluster::keys::{KeyEntry, KeyRing, digest};
 use verdict_config::settings::{Role, Settings};
+use verdict_disk::{Access, Durability, write_atomically};
 
 use crate::node_error::NodeError;
 
@@ -80,21 +81,11 @@ pub fn key_file(path: &Path, name: &str, role: Role) -> Result<(String, KeyEntry
 
 /// Writes a file atomically. Only its owner can read it, from its creation on.
 fn write_private(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
-    use std::io::Write;
-    use std::os::unix::fs::OpenOptionsExt;
     if let Some(folder) = path.parent() {
         std::fs::create_dir_all(folder)?;
     }
     let partial = path.with_extension("partial");
-    match std::fs::remove_file(&partial) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let mut options = std::fs::OpenOptions::new();
-    let mut file = options.write(true).create_new(true).mode(0o600).open(&partial)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    std::fs::rename(&partial, path)
+    write_atomically(path, &partial, bytes, Access::Owner, Durability::Content)
 }
 
 #[cfg(test)]

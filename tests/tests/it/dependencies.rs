@@ -26,13 +26,15 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("verdict-suites", &["config", "stats"]),
     ("verdict-rollouts", &["config", "stats"]),
     ("verdict-learning", &["config", "drift", "neural", "stats", "suites"]),
-    ("verdict-consensus", &["config"]),
+    ("verdict-disk", &[]),
+    ("verdict-consensus", &["config", "disk"]),
     (
         "verdict-actors",
         &[
             "config",
             "consensus",
             "decisions",
+            "disk",
             "drift",
             "experiments",
             "learning",
@@ -44,7 +46,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "windows",
         ],
     ),
-    ("verdict-admin", &["api", "config", "consensus"]),
+    ("verdict-admin", &["api", "config", "consensus", "disk"]),
     ("verdict-api", &["config", "decisions", "experiments", "monitoring", "rollouts"]),
     ("verdict-alerts", &["config"]),
     (
@@ -68,7 +70,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "windows",
         ],
     ),
-    ("verdict-jobs", &["config", "learning", "neural"]),
+    ("verdict-jobs", &["config", "disk", "learning", "neural"]),
     ("verdict-rows", &["config", "experiments"]),
     ("verdict-telemetry", &["config"]),
     (
@@ -82,6 +84,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "config",
             "consensus",
             "decisions",
+            "disk",
             "drift",
             "experiments",
             "jobs",

@@ -5,13 +5,14 @@
 
 use std::fs::{self, DirBuilder};
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use sha2::{Digest, Sha256};
 use verdict_training::Store;
+use verdict_disk::{Access, PendingFile};
 
 use crate::frames::{VERSION, invalid};
 use crate::order::Order;
@@ -83,14 +84,10 @@ impl Checkpoints {
         let payload = Payload { msg: plain, aad: &self.context(&name) };
         let sealed = self.cipher.encrypt(&XNonce::from(nonce), payload);
         let sealed = sealed.map_err(|_| invalid("it is too large to encrypt"))?;
-        let partial = self.folder.join(PARTIAL);
-        let mut options = fs::OpenOptions::new();
-        let mut file =
-            options.write(true).create(true).truncate(true).mode(0o600).open(&partial)?;
-        let saved = (file.write_all(&nonce).and_then(|()| file.write_all(&sealed)))
-            .and_then(|()| fs::rename(&partial, self.folder.join(name)));
-        // A full disk must get its space back, because the journal needs it.
-        saved.inspect_err(|_| drop(fs::remove_file(&partial)))
+        let (pending, mut file) = PendingFile::create(&self.folder.join(PARTIAL), Access::Owner)?;
+        file.write_all(&nonce)?;
+        file.write_all(&sealed)?;
+        pending.rename(&self.folder.join(name))
     }
 
     fn context(&self, name: &str) -> Vec<u8> {

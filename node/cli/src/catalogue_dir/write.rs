@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use verdict_disk::{Access, Durability, write_atomically};
+
 use super::FolderError;
 
 /// Writes a file atomically: a temporary file is renamed, so that readers never see a partial file.
@@ -12,13 +14,7 @@ pub fn write(path: &Path, bytes: &[u8]) -> Result<(), FolderError> {
     }
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let partial = path.with_file_name(format!(".{name}.partial"));
-    let written = std::fs::write(&partial, bytes).and_then(|()| std::fs::rename(&partial, path));
-    if written.is_err() {
-        // A full disk would otherwise keep an empty or partial file. Only the first error is
-        // reported.
-        let _ = std::fs::remove_file(&partial);
-    }
-    written.map_err(failed)
+    write_atomically(path, &partial, bytes, Access::Shared, Durability::Unsynced).map_err(failed)
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use clap::Args;
 use serde_json::json;
 use verdict_cli::output::{GOOD, Output};
 use verdict_cli::{CommandResult, EXIT_OK, Failure, data};
+use verdict_disk::{Access, Durability, write_atomically};
 use verdict_links::distance::Distance;
 use verdict_links::links::{Direction, Links, Mode};
 use verdict_links::topology::Topology;
@@ -143,6 +144,7 @@ pub fn cut(dir: &Path, region: Option<&str>, output: &Output) -> CommandResult {
 /// Replaces a file in one step, so that the other process never reads half of it.
 fn replace(file: &Path, text: &str) -> Result<(), Failure> {
     let new = file.with_extension(format!("{}.new", std::process::id()));
-    let written = std::fs::write(&new, text).and_then(|()| std::fs::rename(&new, file));
+    let written =
+        write_atomically(file, &new, text.as_bytes(), Access::Shared, Durability::Unsynced);
     written.map_err(|error| Failure::new(data::unwritable(file, &error)))
 }
