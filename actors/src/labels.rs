@@ -13,13 +13,13 @@ use std::sync::Arc;
 use verdict_compiler::ServingState;
 use verdict_config::TimestampMs;
 use verdict_config::definition::{LabelDefinition, LabelValue};
+use verdict_config::time::DAY_MS;
 use verdict_experiments::event::{OutcomeValue, TextHash, UnitId};
 use verdict_experiments::label::Label;
 use verdict_journal::{DecisionId, Journal, JournalError, LabelTarget, Place, PlacedOutcome};
 
 pub use feed::{LabelBatch, LabelFeed, LabelledDecision};
 
-const DAY_MS: i64 = 86_400_000;
 /// The most units whose outcomes a reader keeps.
 const UNITS_CACHED_MAX: usize = 32;
 

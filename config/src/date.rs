@@ -6,9 +6,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::TimestampMs;
-
-/// Milliseconds in a day.
-const DAY_MS: i64 = 86_400_000;
+use crate::time::DAY_MS;
 
 /// A day of the calendar in UTC, written like `2026-12-31`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

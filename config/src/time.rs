@@ -6,7 +6,7 @@ use std::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-pub use duration::DurationMs;
+pub use duration::{DAY_MS, DurationMs, HOUR_MS, MINUTE_MS, SECOND_MS, parse_duration_ms};
 
 /// Milliseconds since 1970-01-01T00:00:00Z, written as RFC 3339 in text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]

@@ -22,6 +22,7 @@ use verdict_config::definition::{
     AliasDefinition, JobPhase, LearningDefinition, LearningJob, Lineage, ValidationEntry,
 };
 use verdict_config::model::ModelObject;
+use verdict_config::time::DAY_MS;
 use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectName, ObjectType, TimestampMs};
 
 use crate::catalogue::{Catalogue, Object};
@@ -32,8 +33,6 @@ pub(crate) use rules::check_commit;
 pub use start::{Cause, automatic_start, erased_rows_behind};
 pub use steps::{Step, next_step, plan_clean_up};
 pub use verb::{LearningChange, Verb, WrittenVerb, is_release, written_verb};
-
-const DAY_MS: i64 = 86_400_000;
 
 /// Returns whether only jobs and their verbs change such objects.
 #[must_use]

@@ -3,6 +3,7 @@
 //! Checks are pure and equal on every node. The proposer does deeper checks, such as compiling
 //! rules and flows. Their assumptions are part of the change set as its requirements.
 
+mod duration_spellings;
 mod learning_features;
 mod learning_steps;
 mod model_features;
@@ -104,6 +105,7 @@ impl Validator for DefinitionValidator {
         faults.extend(model_features::check(next, touched));
         faults.extend(learning_features::check(next, touched));
         faults.extend(window_features::check(next, touched));
+        faults.extend(duration_spellings::check(next, touched));
         for (position, snooze) in snoozes_of(next, touched) {
             let path = format!("changes[{position}].body");
             let found = check_snooze(next, &snooze).into_iter();

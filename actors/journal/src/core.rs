@@ -87,8 +87,6 @@ pub struct Writer {
     pub recorded_min_ms: i64,
 }
 
-pub const DAY_MS: i64 = 86_400_000;
-
 thread_local! {
     /// Buffer in which frames are built, so that a record needs no allocation of its size.
     static BUFFER: std::cell::RefCell<Vec<u8>> = const { std::cell::RefCell::new(Vec::new()) };

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use verdict_config::TimestampMs;
+use verdict_config::time::HOUR_MS;
 
 use super::columns::Columns;
 use super::core::JournalCore;
@@ -20,7 +21,6 @@ const PAGE_DEFAULT: usize = 50;
 const PAGE_MAX: usize = 1_000;
 /// Maximum segments whose columns stay in memory.
 const COLUMNS_CACHED_MAX: usize = 4;
-const HOUR_MS: i64 = 3_600_000;
 
 impl JournalCore {
     pub fn get(&self, id: DecisionId) -> Result<Option<StoredRecord>, JournalError> {

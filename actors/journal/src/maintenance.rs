@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
-use super::core::{DAY_MS, JournalCore};
+use verdict_config::time::DAY_MS;
+
+use super::core::JournalCore;
 use super::segment::{Segment, SegmentIndex};
 use super::sidecar::{self, Sidecar};
 use super::tail::unread_range;

@@ -6,7 +6,7 @@
 const MEASURED_MIN_MS: i64 = 60_000;
 /// Maximum time over which the rate is measured, in milliseconds: a day including its night.
 const MEASURED_MAX_MS: i64 = 86_400_000;
-const DAY_MS: f64 = 86_400_000.0;
+const DAY_MS: f64 = verdict_config::time::DAY_MS as f64;
 
 /// Size and start time of a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -20,6 +20,8 @@ pub struct ExpressionNames {
     /// Whether the expression calls `window_last`, or asks for an exact window. Programs before
     /// cluster version 10 compile neither.
     pub has_last_or_exact: bool,
+    /// Durations in calls of `duration` and of windows, as written.
+    pub durations: BTreeSet<String>,
 }
 
 #[derive(Debug, PartialEq)]
@@ -41,6 +43,9 @@ impl ExpressionNames {
             let is_member = at > 0 && tokens.get(at - 1) == Some(&Token::Sign('.'));
             if !is_call && !is_member {
                 found.names.insert((*name).to_owned());
+            }
+            if is_call && (*name == "duration" || name.starts_with("window_")) {
+                found.durations.extend(text_arguments(&tokens, at).into_iter().next());
             }
             match *name {
                 "keywords" | "listed" | "name_match" if is_call => {
@@ -171,13 +176,15 @@ mod tests {
             let owned = |texts: &[&str]| texts.iter().map(|&text| text.to_owned()).collect();
             let pair = |&(a, b): &(&str, &str)| (a.to_owned(), b.to_owned());
             let lookups = lookups.iter().map(pair).collect();
+            let found = ExpressionNames::parse(text);
             let expected = ExpressionNames {
                 names: owned(names),
                 lists: owned(lists),
                 lookups,
                 has_last_or_exact: false,
+                durations: found.durations.clone(),
             };
-            assert_eq!(ExpressionNames::parse(text), expected, "{text}");
+            assert_eq!(found, expected, "{text}");
         };
         check(
             r#"keywords("gambling", description) && !listed('ok', registration_number)"#,

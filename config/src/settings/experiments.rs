@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-const DAY_MS: u64 = 86_400_000;
+const DAY_MS: u64 = crate::time::DAY_MS as u64;
 
 /// Rows of units and checkpoints of experiments.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]

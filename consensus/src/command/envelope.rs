@@ -24,7 +24,8 @@ pub const COMMAND_MAGIC: [u8; 4] = *b"VDCM";
 /// Version 8 runs rollouts, and has the kinds of monitoring, model tests and alerts.
 /// Version 9 runs learning jobs, and records lineage and the senders of labels.
 /// Version 10 counts windows across nodes, and places flows and experiments by region.
-pub const COMMAND_VERSION: u16 = 10;
+/// Version 11 reads every spelling of a duration in every value.
+pub const COMMAND_VERSION: u16 = 11;
 
 /// The first version of the cluster that counts windows across nodes and places by region.
 pub const REGIONS_SINCE: u16 = 10;

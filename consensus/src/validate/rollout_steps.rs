@@ -62,6 +62,7 @@ fn try_promotion(catalogue: &Catalogue, rollout: &Rollout, replaced: Replaced<'_
         faults.extend(found.into_iter().map(describe));
     }
     faults.extend(model_features::check(&next, &touched));
+    faults.extend(super::duration_spellings::check(&next, &touched));
     let promotion = Replaced { touched: &touched, before: &before, ..replaced };
     faults.extend(experiments::check_rules(&next, promotion));
     faults

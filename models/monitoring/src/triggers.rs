@@ -9,10 +9,10 @@ mod tests;
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::definition::{TriggerDefinition, TriggerKind};
+use verdict_config::time::DAY_MS;
 
 use crate::report::{ModelMonitoring, Retraining, TriggerObstacle, TriggerReason, TriggerRecord};
 
-const DAY_MS: i64 = 86_400_000;
 /// The first Monday of Unix time.
 const MONDAY_MS: i64 = 4 * DAY_MS;
 /// The most records, and the most remembered experiments. It exceeds the largest budget.

@@ -13,8 +13,8 @@ use crate::UnknownCause;
 use crate::cost_units;
 use crate::unknown_names::unknown_name;
 
-const HOUR_MS: i64 = 3_600_000;
-const DAY_MS: i64 = 24 * HOUR_MS;
+use verdict_config::time::{DAY_MS, HOUR_MS};
+
 /// 1970-01-01 was a Thursday, the fourth day from Sunday.
 const EPOCH_WEEKDAY: i64 = 4;
 /// The largest offset from UTC of any place.

@@ -244,7 +244,8 @@ impl CompiledRuleSet {
             WindowFunction::ALL.into_iter().find(|known| known.as_str() == &**name)?;
             let [length, rest @ ..] = &**arguments else { return None };
             let NodeKind::Text(length) = &length.kind else { return None };
-            let milliseconds = u64::try_from(crate::duration::parse_ms(length)?).ok()?;
+            let milliseconds =
+                u64::try_from(verdict_config::time::parse_duration_ms(length)?).ok()?;
             let length = crate::duration::canonical(milliseconds);
             let rest: Vec<String> = rest.iter().map(|argument| format!(", {argument}")).collect();
             Some(format!("{name}(\"{length}\"{})", rest.concat()))

@@ -219,7 +219,8 @@ impl<'a> Check<'a> {
     }
 
     fn length(&mut self) -> Option<u64> {
-        let length = duration::parse_ms(&self.definition.over).and_then(|ms| ms.try_into().ok());
+        let length = verdict_config::time::parse_duration_ms(&self.definition.over)
+            .and_then(|ms| ms.try_into().ok());
         length.filter(|length| (1_000..=WINDOW_MS_MAX).contains(length)).or_else(|| {
             let over: String = self.definition.over.chars().take(64).collect();
             let message = format!(

@@ -7,10 +7,10 @@
 
 use sha2::{Digest, Sha256};
 use verdict_config::TimestampMs;
+use verdict_config::time::DAY_MS;
 
 use super::{Caller, KeyRing, KnownKey, equal};
 
-const DAY_MS: i64 = 86_400_000;
 const TOKEN_BYTES: usize = 16;
 const PURPOSE: &[u8] = b"verdict flag events 1";
 /// Block size of SHA-256 in bytes.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{RollbackStrategy, RolloutAction, RolloutDefinition, RolloutPhase, RolloutState};
 use crate::kinds::{Kind, OwnershipPlace, Properties, Restoration};
 use crate::settings::Role;
-use crate::time::DurationMs;
+use crate::time::{DAY_MS, DurationMs};
 use crate::{Code, Fault, Faults, TimestampMs};
 
 /// The name of the [`AutomationPolicy`].
@@ -18,7 +18,6 @@ pub const AUTOMATION_FREEZE_NAME: &str = "freeze";
 /// The name of the [`AutomationAccount`].
 pub const AUTOMATION_ACCOUNT_NAME: &str = "account";
 
-const DAY_MS: i64 = 86_400_000;
 /// The most withdrawn challengers, and the most flows, that the account keeps. The oldest go first.
 const REMEMBERED_MAX: usize = 128;
 

@@ -4,10 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::kinds::{FileFormat, FileSpelling, Kind, OwnershipPlace, Properties};
 use crate::settings::Role;
-use crate::time::DurationMs;
+use crate::time::{DAY_MS, DurationMs};
 use crate::{Code, Fault, Faults};
-
-const DAY_MS: i64 = 86_400_000;
 
 /// The retraining triggers of the model or alias of the same name; the file is
 /// `triggers/NAME.yaml`. A model without this object has the defaults.

@@ -10,7 +10,7 @@ use super::{Analysis, finite};
 use crate::plan::{self, MetricTest};
 use crate::result::{MetricResult, MetricRole, PlanProgress};
 
-const DAY_MS: f64 = 86_400_000.0;
+const DAY_MS: f64 = verdict_config::time::DAY_MS as f64;
 /// The time over which the rate of new units is measured. A week evens out the weekdays.
 const RATE_PERIOD_MS: f64 = 7.0 * DAY_MS;
 

@@ -4,7 +4,6 @@ use verdict_config::{Code, EvaluationVersion, FieldType, TimestampMs};
 
 use super::calendar::is_calendar;
 use super::{Checker, Typed, describe_node, pattern};
-use crate::duration;
 use crate::expression::{AtomKind, Condition, Constant, NameCall, Search, Term, Type};
 use crate::syntax::{Node, NodeKind, hints};
 use crate::unknown_names::unknown_name;
@@ -364,7 +363,7 @@ impl Checker<'_, '_> {
 
     pub(super) fn duration_literal(&mut self, node: &Node) -> Option<i64> {
         let text = self.literal(node, "a duration")?;
-        match duration::parse_ms(text) {
+        match verdict_config::time::parse_duration_ms(text) {
             Some(milliseconds) => Some(milliseconds),
             None => {
                 let message = format!(

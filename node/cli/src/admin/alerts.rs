@@ -52,7 +52,7 @@ pub struct SilenceArgs {
     /// All alerts.
     #[arg(long, conflicts_with_all = ["alert", "subject"])]
     all: bool,
-    /// Duration: a number with s, m, h or d.
+    /// Duration, like 90m, 1h30m, 7d or 2w.
     #[arg(long = "for", value_name = "TIME", value_parser = |text: &str| DurationMs::try_from(text.to_owned()))]
     duration: DurationMs,
     /// Reason for the silence.

@@ -6,6 +6,7 @@
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use verdict_config::definition::{SNOOZE_PREFIX, SNOOZE_SALT_DIGITS, SnoozeDefinition, hash_unit};
+use verdict_config::time::{DAY_MS, parse_duration_ms};
 use verdict_config::{ObjectKind, ObjectType, TimestampMs};
 
 use super::changes::{self, WriteArgs};
@@ -18,7 +19,6 @@ use crate::{CommandResult, EXIT_OK, Failure, completion};
 const NAME_DIGITS: usize = 16;
 /// Maximum value of `--for` in milliseconds: ten years.
 const FOR_MS_MAX: i64 = 3_653 * DAY_MS;
-const DAY_MS: i64 = 86_400_000;
 
 const ADD_HELP: &str = "Examples:\n  \
     verdict admin snooze add payment_fraud blocked_device --unit card-77 --for 7d --comment \"case 12\"\n  \
@@ -69,7 +69,7 @@ pub struct AddArgs {
     /// Unit of the flow's decisions, as in requests; `-` reads it from the standard input.
     #[arg(long, value_name = "KEY")]
     unit: String,
-    /// Duration: a number with m, h, d or w.
+    /// Duration, like 90m, 1h30m, 7d or 2w.
     #[arg(long = "for", value_name = "TIME", value_parser = duration_ms)]
     for_ms: Option<i64>,
     /// End time.
@@ -84,19 +84,8 @@ pub struct AddArgs {
 
 /// Parses a duration such as `90m`, `12h`, `7d` or `2w` to milliseconds.
 fn duration_ms(text: &str) -> Result<i64, String> {
-    let expected =
-        || "expected a number with m, h, d or w, like 7d, and at most ten years".to_owned();
-    let unit = text.chars().last().ok_or_else(expected)?;
-    let unit_ms = match unit {
-        'm' => 60_000,
-        'h' => 3_600_000,
-        'd' => DAY_MS,
-        'w' => 7 * DAY_MS,
-        _ => return Err(expected()),
-    };
-    let count = text.strip_suffix(unit).and_then(|count| count.parse::<u32>().ok());
-    let whole = count.and_then(|count| i64::from(count).checked_mul(unit_ms));
-    whole.filter(|ms| (1..=FOR_MS_MAX).contains(ms)).ok_or_else(expected)
+    let length = parse_duration_ms(text).filter(|ms| (1..=FOR_MS_MAX).contains(ms));
+    length.ok_or_else(|| "expected a duration like 90m, 7d or 2w, and at most ten years".to_owned())
 }
 
 /// Returns the given key, or the first line of the standard input for `-`.

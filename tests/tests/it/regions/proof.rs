@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value as Json, json};
-use verdict_consensus::CLUSTER_VERSION;
+use verdict_consensus::{CLUSTER_VERSION, REGIONS_SINCE};
 use verdict_harness::cluster::{Cluster, POLL_INTERVAL};
 use verdict_harness::http::{ApiRequest, RequestError};
 use verdict_harness::ports::PortBlock;
@@ -116,7 +116,7 @@ fn change(number: u64) -> Json {
 fn start_older() -> Regions {
     let places = [Place::voter("eu", "a"), Place::voter("eu", "b"), Place::voter("us", "a")];
     let older = std::env::var_os("UPGRADE_FROM_PROGRAM").map_or(VERDICT.into(), PathBuf::from);
-    let layout = Layout::distant(&places).with(OLDER_VERSION, &(CLUSTER_VERSION - 1).to_string());
+    let layout = Layout::distant(&places).with(OLDER_VERSION, &(REGIONS_SINCE - 1).to_string());
     let cluster = Regions::start_program(&older, layout);
     let body = json!({ "request_id": "flow", "why": "a test", "changes": tally::changes(false) });
     let changed = cluster.post(1, "/v1/changes", &body);

@@ -2,14 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::time::DurationMs;
+use crate::time::{DAY_MS, DurationMs};
 use crate::{Code, Fault, Faults, ObjectKind, ObjectName};
 
 /// The most rows of any training set.
 pub const SET_ROWS_MAX: u64 = 2_000_000;
 /// The most tables that one set uses.
 const FILES_MAX: usize = 8;
-const DAY_MS: i64 = 86_400_000;
 
 /// The rows of a training set.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -9,10 +9,9 @@ use crate::kinds::definition::{RolloutDefinition, TriggerKind, validate_own_name
 use crate::kinds::{FileFormat, FileSpelling, Kind, PartsOf, Properties, Reference};
 use crate::name::is_plain_name;
 use crate::settings::Role;
-use crate::time::DurationMs;
+use crate::time::{DurationMs, HOUR_MS};
 use crate::{Code, Date, Fault, Faults, ObjectKind};
 
-const HOUR_MS: i64 = 3_600_000;
 /// The longest name of a retrained model. Names of versions add `-v` and a number.
 const NAME_BYTES_MAX: usize = 52;
 /// The most approvers.

@@ -6,10 +6,8 @@ use serde_json::Value as Json;
 
 use crate::flags::Percent;
 use crate::kinds::definition::LevelThresholds;
-use crate::time::DurationMs;
+use crate::time::{DurationMs, HOUR_MS};
 use crate::{Date, ObjectKind};
-
-const HOUR_MS: i64 = 3_600_000;
 
 /// A rollout; the file is `rollouts/KEY.yaml`. The cluster never changes it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
