@@ -9,6 +9,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use sha2::{Digest, Sha256};
+use subtle::ConstantTimeEq;
 use verdict_admin::OperatorKey;
 use verdict_config::settings::Role;
 use verdict_config::{Code, TimestampMs};
@@ -282,11 +283,7 @@ impl KeyRing {
 
 /// Compares two values without an early exit.
 fn equal(left: &[u8], right: &[u8]) -> bool {
-    let mut difference = u8::from(left.len() != right.len());
-    for (a, b) in left.iter().zip(right) {
-        difference |= a ^ b;
-    }
-    std::hint::black_box(difference) == 0
+    left.ct_eq(right).into()
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 //! does not reveal the key. It is valid for one to two days, and expires with the key. Every node
 //! that accepts the key accepts the token.
 
-use sha2::{Digest, Sha256};
+use ring::hmac;
 use verdict_config::TimestampMs;
 use verdict_config::time::DAY_MS;
 
@@ -13,8 +13,6 @@ use super::{Caller, KeyRing, KnownKey, equal};
 
 const TOKEN_BYTES: usize = 16;
 const PURPOSE: &[u8] = b"verdict flag events 1";
-/// Block size of SHA-256 in bytes.
-const BLOCK_BYTES: usize = 64;
 
 type Token = [u8; TOKEN_BYTES];
 
@@ -24,9 +22,10 @@ const fn day_of(at: TimestampMs) -> i64 {
 
 impl KnownKey {
     fn stream_token(&self, day: i64) -> Token {
-        let mac = hmac_sha256(&self.entry.digest, &[PURPOSE, &day.to_le_bytes()]);
+        let key = hmac::Key::new(hmac::HMAC_SHA256, &self.entry.digest);
+        let mac = hmac::sign(&key, &[PURPOSE, &day.to_le_bytes()].concat());
         let mut token = [0; TOKEN_BYTES];
-        token.copy_from_slice(&mac[..TOKEN_BYTES]);
+        token.copy_from_slice(&mac.as_ref()[..TOKEN_BYTES]);
         token
     }
 }
@@ -55,26 +54,6 @@ impl KeyRing {
     }
 }
 
-/// Computes HMAC (RFC 2104) with SHA-256 over concatenated parts, for keys of at most one block.
-fn hmac_sha256(key: &[u8; 32], parts: &[&[u8]]) -> [u8; 32] {
-    let padded = |pad: u8| {
-        let mut block = [pad; BLOCK_BYTES];
-        for (byte, key) in block.iter_mut().zip(key) {
-            *byte ^= key;
-        }
-        block
-    };
-    let mut inner = Sha256::new();
-    inner.update(padded(0x36));
-    for part in parts {
-        inner.update(part);
-    }
-    let mut outer = Sha256::new();
-    outer.update(padded(0x5c));
-    outer.update(inner.finalize());
-    outer.finalize().into()
-}
-
 #[cfg(test)]
 mod tests {
     use verdict_config::settings::Role;
@@ -82,13 +61,13 @@ mod tests {
     use super::super::{KeyEntry, digest};
     use super::*;
 
-    /// RFC 4231, case 1. Its key of 20 bytes is padded with zeros, as in HMAC itself.
+    /// Nodes with different programs must accept each other's tokens. Python's `hmac` gives this one.
     #[test]
-    fn hmac_matches_the_test_vector_of_the_rfc() {
-        let mut key = [0; 32];
-        key[..20].fill(0x0b);
-        let mac = hex::encode(hmac_sha256(&key, &[b"Hi ", b"There"]));
-        assert_eq!(mac, "b0344c61d8db38535ca8afceaf0bf12b881dc200c9833da726e9376c2e32cff7");
+    fn stream_tokens_keep_their_bytes() {
+        let entry = KeyEntry { name: "desk".into(), role: Role::Decider, digest: digest("desk") };
+        let caller = KeyRing::new(vec![entry]).caller("desk").unwrap();
+        let token = caller.stream_token(TimestampMs(100 * DAY_MS + 5)).unwrap();
+        assert_eq!(token, "abc721e2afc1f36a68d9912f982468a1");
     }
 
     #[test]

@@ -8,6 +8,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
+use subtle::ConstantTimeEq;
 use verdict_config::TimestampMs;
 use verdict_config::definition::JOIN_TOKEN_PREFIX;
 use verdict_config::model::sha256_hex;
@@ -112,9 +113,7 @@ impl StoredToken {
         // The comparison does not stop at the first difference, so that its duration reveals
         // nothing.
         let digest = sha256_hex(secret.as_bytes());
-        let differ =
-            digest.bytes().zip(self.secret_sha256.bytes()).fold(0, |sum, (a, b)| sum | (a ^ b));
-        if differ != 0 || digest.len() != self.secret_sha256.len() {
+        if !bool::from(digest.as_bytes().ct_eq(self.secret_sha256.as_bytes())) {
             return Err("the token is not valid here");
         }
         match &self.used_by {
