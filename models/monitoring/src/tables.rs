@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use maud::html;
 use verdict_config::TimestampMs;
 use verdict_drift::DriftReport;
+use verdict_html::cells;
 
 use crate::report::{
     Breakdown, FlagMeasures, FlowMonitoring, Measures, ModelMonitoring, MonitoredWindow,
@@ -12,9 +14,7 @@ use crate::report::{
 
 /// The newest windows that a table shows.
 const WINDOWS_SHOWN: usize = 12;
-const STYLE: &str = "body{font:15px/1.5 system-ui,sans-serif;max-width:72rem;margin:2rem auto;\
-    padding:0 1rem}table{border-collapse:collapse}td,th{padding:.2rem .7rem;text-align:left;\
-    border-bottom:1px solid #ccc}iframe{width:100%;height:90vh;border:1px solid #ccc}";
+const STYLE: &str = "iframe { width: 100%; height: 90vh; border: 1px solid #d8dde3; }";
 
 /// A table with at least one row.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -265,39 +265,18 @@ impl Page {
     /// Returns one HTML page that opens without a network, with the pictures of a drift report.
     #[must_use]
     pub fn html(&self, drift: Option<&DriftReport>) -> String {
-        let title = format!("Monitoring of {}", self.title);
-        let mut html = format!(
-            "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><style>{STYLE}</style>"
-        );
-        html.extend([
-            element("title", &title),
-            element("h1", &title),
-            element("p", &self.subtitle),
-        ]);
-        html.extend(self.notes.iter().map(|note| element("p", note)));
-        for table in &self.tables {
-            html += &(element("h2", table.title) + "<table><tr>");
-            html.extend(table.head.iter().map(|name| element("th", name)));
-            for row in &table.rows {
-                html += "</tr>\n<tr>";
-                html.extend(row.iter().map(|cell| element("td", cell)));
+        let body = html! {
+            p { (self.subtitle) }
+            @for note in &self.notes { p { (note) } }
+            @for table in &self.tables {
+                h2 { (table.title) }
+                (verdict_html::table(&table.head, table.rows.iter().map(cells)))
             }
-            html += "</tr></table>\n";
-        }
-        if let Some(drift) = drift {
-            let page = escape(&verdict_drift::html(drift, &self.title));
-            html += &format!(
-                "<h2>Drift in detail</h2><iframe sandbox title=\"Drift\" srcdoc=\"{page}\"></iframe>"
-            );
-        }
-        html + "</html>\n"
+            @if let Some(drift) = drift {
+                h2 { "Drift in detail" }
+                iframe sandbox title="Drift" srcdoc=(verdict_drift::html(drift, &self.title)) {}
+            }
+        };
+        verdict_html::page(&format!("Monitoring of {}", self.title), STYLE, body)
     }
-}
-
-fn element(tag: &str, text: &str) -> String {
-    format!("<{tag}>{}</{tag}>", escape(text))
-}
-
-fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }

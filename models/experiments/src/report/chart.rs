@@ -1,9 +1,11 @@
 //! The interval over time as SVG. Each arm has a panel, because overlapping bands hide each other.
 
+use maud::{Markup, html};
 use verdict_config::TimestampMs;
 use verdict_config::definition::Direction;
+use verdict_html::plot::{self, BLUE, FAINT, GRID, INK, ORANGE, label};
 
-use super::{escape, text};
+use super::text;
 use crate::plan::sign;
 use crate::result::{ExperimentResult, MetricResult};
 
@@ -14,8 +16,6 @@ const HEADER: f64 = 56.0;
 const PLOT_HEIGHT: f64 = 190.0;
 const PANEL_HEIGHT: f64 = PLOT_HEIGHT + 62.0;
 const TIME_TICKS: u8 = 4;
-const BLUE: &str = "#0072b2";
-const FAINT: &str = r##"fill="#566170""##;
 
 /// A time, and the ends of an interval.
 type Point = (f64, [f64; 2]);
@@ -23,6 +23,10 @@ type Point = (f64, [f64; 2]);
 /// Returns the always-valid interval of the primary metric over time, as an SVG document.
 #[must_use]
 pub fn svg(result: &ExperimentResult) -> String {
+    verdict_html::finish(chart(result))
+}
+
+pub(super) fn chart(result: &ExperimentResult) -> Markup {
     let series = |arm: usize| -> Vec<Point> {
         let points = result.timeline.iter().filter_map(|point| {
             Some((point.at.0 as f64, (*point.intervals.get(arm)?)?.map(f64::from)))
@@ -32,7 +36,7 @@ pub fn svg(result: &ExperimentResult) -> String {
     let series: Vec<_> = (0..result.arms.len().saturating_sub(1)).map(series).collect();
     let mut title = format!("Experiment {}", result.experiment);
     let mut hint = "No interval yet: the primary metric needs more mature units.".to_owned();
-    let (mut body, mut height) = (String::new(), HEADER);
+    let (mut panels, mut height) = (Vec::new(), HEADER);
     if let Some(axes) = result.metrics.first().and_then(|metric| Axes::new(metric, &series)) {
         title = format!("{}: difference from {} over time", axes.metric.metric, result.control);
         hint = format!(
@@ -41,28 +45,24 @@ pub fn svg(result: &ExperimentResult) -> String {
             if axes.metric.direction == Direction::Increase { "Higher" } else { "Lower" }
         );
         for (arm, points) in result.arms.iter().skip(1).zip(&series) {
-            let (top, panel) = (height + 28.0, axes.panel(&arm.arm, points));
-            body += &format!("<g transform=\"translate(0 {top})\">\n{panel}</g>\n");
+            panels.push((height + 28.0, axes.panel(&arm.arm, points)));
             height += PANEL_HEIGHT;
         }
     }
-    format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height}\" role=\"img\" \
-         font-family=\"system-ui, sans-serif\" font-size=\"12\" fill=\"#1c2430\"><title>{}</title>\n\
-         <rect width=\"{WIDTH}\" height=\"{height}\" fill=\"#fff\"/>\n{}{}{body}</svg>\n",
-        escape(&title),
-        label([8.0, 22.0], "start", r#"font-size="15" font-weight="bold""#, &title),
-        label([8.0, 42.0], "start", FAINT, &hint),
-    )
+    html! {
+        svg xmlns="http://www.w3.org/2000/svg" viewBox={ "0 0 " (WIDTH) " " (height) } role="img"
+            font-family="system-ui, sans-serif" font-size="12" {
+            title { (title) }
+            rect width=(WIDTH) height=(height) fill="#fff" {}
+            g font-size="15" font-weight="bold" { (label([8.0, 22.0], "start", INK, &title)) }
+            (label([8.0, 42.0], "start", FAINT, hint))
+            @for (top, panel) in panels { g transform={ "translate(0 " (top) ")" } { (panel) } }
+        }
+    }
 }
 
-fn label([x, y]: [f64; 2], anchor: &str, style: &str, text: &str) -> String {
-    let text = escape(text);
-    format!("<text x=\"{x:.1}\" y=\"{y:.1}\" text-anchor=\"{anchor}\" {style}>{text}</text>\n")
-}
-
-fn rule(y: f64, style: &str) -> String {
-    format!("<path d=\"M{LEFT} {y:.1}H{RIGHT}\" {style}/>\n")
+fn rule(y: f64, colour: &str) -> Markup {
+    plot::rule([LEFT, y], [RIGHT, y], colour)
 }
 
 /// The ranges that all panels share.
@@ -99,18 +99,15 @@ impl<'a> Axes<'a> {
         PLOT_HEIGHT * ((high - value) / (high - low)).clamp(0.0, 1.0)
     }
 
-    fn grid(&self) -> String {
+    fn grid(&self) -> Markup {
         let ([low, high], [first, last]) = (self.values, self.times);
-        let rough = (high - low) / 6.0;
-        let power = 10_f64.powf(rough.log10().floor());
-        let factor = [1.0, 2.0, 5.0].into_iter().find(|factor| factor * power >= rough);
-        let step = factor.unwrap_or(10.0) * power;
-        let mut grid = String::new();
+        let step = plot::round_step(high - low, 6.0);
+        let mut grid = Vec::new();
         let ticks = (0..7).map(|tick| ((low / step).ceil() + f64::from(tick)) * step);
         for value in ticks.filter(|value| *value <= high) {
             let (y, name) = (self.y(value), text::difference(self.metric.r#type, value));
-            grid += &rule(y, r##"stroke="#e9ecf0""##);
-            grid += &label([LEFT - 8.0, y + 4.0], "end", FAINT, &name);
+            grid.push(rule(y, GRID));
+            grid.push(label([LEFT - 8.0, y + 4.0], "end", FAINT, &name));
         }
         for tick in (0..=TIME_TICKS).filter(|tick| last > first || *tick == TIME_TICKS) {
             let at = first + (last - first) * f64::from(tick) / f64::from(TIME_TICKS);
@@ -121,36 +118,35 @@ impl<'a> Axes<'a> {
             };
             let time = text::time(TimestampMs(at as i64));
             let shown = time.get(..16).filter(|_| last - first > 3_600_000.0).unwrap_or(&time);
-            grid += &label([self.x(at), PLOT_HEIGHT + 18.0], anchor, FAINT, shown);
+            grid.push(label([self.x(at), PLOT_HEIGHT + 18.0], anchor, FAINT, shown));
         }
-        grid
+        html! { @for part in grid { (part) } }
     }
 
-    fn panel(&self, arm: &str, points: &[Point]) -> String {
-        let mut panel = self.grid() + &label([LEFT, -8.0], "start", r#"font-weight="bold""#, arm);
-        let place = |at: f64, value: f64| format!("{:.1},{:.1} ", self.x(at), self.y(value));
+    fn panel(&self, arm: &str, points: &[Point]) -> Markup {
+        let place = |at: f64, value: f64| [self.x(at), self.y(value)];
         let middle = |[low, high]: [f64; 2]| f64::midpoint(low, high);
         let upper = points.iter().map(|(at, ends)| place(*at, ends[1]));
         let lower = points.iter().rev().map(|(at, ends)| place(*at, ends[0]));
-        let band: String = upper.chain(lower).collect();
-        let line: String = points.iter().map(|(at, ends)| place(*at, middle(*ends))).collect();
-        panel += &rule(self.y(0.0), r##"stroke="#1c2430""##);
-        if let Some(y) = self.margin.map(|margin| self.y(margin)) {
-            panel += &rule(y, r##"stroke="#d55e00" stroke-dasharray="6 4""##);
-            panel += &label([LEFT + 4.0, y - 4.0], "start", r##"fill="#d55e00""##, "margin");
-        }
-        let Some(&(at, ends)) = points.last() else {
-            return panel + &label([RIGHT, -8.0], "end", FAINT, "too few units");
-        };
-        let (x, y, [bottom, top]) = (self.x(at), self.y(middle(ends)), ends.map(|end| self.y(end)));
-        panel += &format!(
-            "<polygon points=\"{band}\" fill=\"{BLUE}\" fill-opacity=\"0.16\"/>\n\
-             <g stroke=\"{BLUE}\" stroke-width=\"2\" stroke-linejoin=\"round\" fill=\"none\">\
-             <polyline points=\"{line}\"/><path d=\"M{x:.1} {top:.1}V{bottom:.1}\"/>\
-             <circle cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"3\" fill=\"{BLUE}\"/></g>\n"
-        );
         let kind = self.metric.r#type;
-        let newest = text::difference(kind, middle(ends)) + " " + &text::interval(kind, ends);
-        panel + &label([RIGHT, -8.0], "end", "", &newest)
+        html! {
+            (self.grid())
+            g font-weight="bold" { (label([LEFT, -8.0], "start", INK, arm)) }
+            (rule(self.y(0.0), INK))
+            @if let Some(y) = self.margin.map(|margin| self.y(margin)) {
+                g stroke-dasharray="6 4" { (rule(y, ORANGE)) }
+                (label([LEFT + 4.0, y - 4.0], "start", ORANGE, "margin"))
+            }
+            @if let Some(&(at, ends)) = points.last() {
+                polygon points=(plot::points(upper.chain(lower))) fill=(BLUE) fill-opacity="0.16" {}
+                (plot::curve(points.iter().map(|(at, ends)| place(*at, middle(*ends))), BLUE))
+                (plot::curve(ends.into_iter().map(|end| place(at, end)), BLUE))
+                (plot::dot(place(at, middle(ends)), BLUE))
+                @let newest = text::difference(kind, middle(ends)) + " " + &text::interval(kind, ends);
+                (label([RIGHT, -8.0], "end", INK, newest))
+            } @else {
+                (label([RIGHT, -8.0], "end", FAINT, "too few units"))
+            }
+        }
     }
 }

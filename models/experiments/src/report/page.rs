@@ -1,14 +1,11 @@
 //! The HTML report.
 
-use super::tables::{self, Bar, Cell, Table, Tone};
-use super::{escape, svg};
-use crate::result::ExperimentResult;
+use maud::{Markup, html};
+use verdict_html::{figures, page};
 
-/// Start of the page. The policy is a second defence: a browser runs no script and loads nothing.
-const HEAD: &str = r#"<!DOCTYPE html>
-<html lang="en"><head><meta charset="utf-8">
-<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
-<meta name="viewport" content="width=device-width, initial-scale=1">"#;
+use super::chart::chart;
+use super::tables::{self, Bar, Cell, Table, Tone};
+use crate::result::ExperimentResult;
 
 /// The number of columns from which a table takes the whole width.
 const WIDE_COLUMNS_MIN: usize = 6;
@@ -16,32 +13,20 @@ const WIDE_COLUMNS_MIN: usize = 6;
 /// Returns the report as one page that needs no network and no script.
 #[must_use]
 pub fn html(result: &ExperimentResult) -> String {
-    let title = format!("Experiment {}", result.experiment);
-    let mut top = element("h1", &title) + &element("small", &tables::subtitle(result));
-    top.extend(result.description.iter().map(|text| element("p", text)));
-    let advice = &result.recommendation;
-    let (tone, sentence) = (class(advice.action.into()), escape(&advice.sentence));
-    top += &format!("\n<p class=\"advice {tone}\">{sentence}</p>\n<dl>");
-    for (name, value) in tables::figures(result) {
-        top += &format!("<div>{}{}</div>", element("dt", name), element("dd", &value));
-    }
-    top += "</dl>";
-    top.extend(result.notes.iter().map(|note| element("aside", note)));
-    let mut sections: Vec<String> = tables::tables(result).iter().map(section).collect();
+    let mut sections: Vec<Markup> = tables::tables(result).iter().map(section).collect();
     if !result.metrics.is_empty() {
-        let chart = format!("<section class=\"wide\">{}</section>\n", svg(result));
-        sections.insert(sections.len().min(1), chart);
+        sections.insert(sections.len().min(1), html! { section.wide { (chart(result)) } });
     }
-    format!(
-        "{HEAD}\n{}\n<style>\n{}</style></head>\n<body>{top}\n<main>\n{}</main></body></html>\n",
-        element("title", &title),
-        include_str!("page.css"),
-        sections.concat()
-    )
-}
-
-fn element(tag: &'static str, text: &str) -> String {
-    format!("<{tag}>{}</{tag}>", escape(text))
+    let advice = &result.recommendation;
+    let body = html! {
+        small { (tables::subtitle(result)) }
+        @if let Some(text) = &result.description { p { (text) } }
+        p class={ "advice " (class(advice.action.into())) } { (advice.sentence) }
+        (figures(tables::figures(result)))
+        @for note in &result.notes { aside { (note) } }
+        main { @for section in sections { (section) } }
+    };
+    page(&format!("Experiment {}", result.experiment), include_str!("page.css"), body)
 }
 
 const fn class(tone: Tone) -> &'static str {
@@ -53,27 +38,19 @@ const fn class(tone: Tone) -> &'static str {
     }
 }
 
-fn section(table: &Table) -> String {
-    let width = if table.head.len() >= WIDE_COLUMNS_MIN { " class=\"wide\"" } else { "" };
-    let head: String = table.head.iter().map(|name| element("th", name)).collect();
-    let row = |row: &Vec<Cell>| format!("<tr>{}</tr>\n", row.iter().map(cell).collect::<String>());
-    format!(
-        "<section{width}>{}<div><table><tr>{head}</tr>\n{}</table></div>{}</section>\n",
-        element("h2", table.title),
-        table.rows.iter().map(row).collect::<String>(),
-        table.hints.iter().map(|hint| element("small", hint)).collect::<String>()
-    )
+fn section(table: &Table) -> Markup {
+    let rows = table.rows.iter().map(|row| html! { @for value in row { (cell(value)) } });
+    let body = verdict_html::table(table.head, rows);
+    verdict_html::section(table.title, body, &table.hints, table.head.len() >= WIDE_COLUMNS_MIN)
 }
 
-fn cell(cell: &Cell) -> String {
+fn cell(cell: &Cell) -> Markup {
     match cell {
-        Cell::Text(text, Tone::Plain) => element("td", text),
-        Cell::Text(text, tone) => format!("<td class=\"{}\">{}</td>", class(*tone), escape(text)),
-        Cell::Bar(Bar { low, high }, tone) => format!(
-            "<td><span class=\"bar {}\"><i style=\"left:{:.1}%;width:{:.1}%\"></i></span></td>",
-            class(*tone),
-            100.0 * low,
-            100.0 * (high - low)
-        ),
+        Cell::Text(text, Tone::Plain) => html! { td { (text) } },
+        Cell::Text(text, tone) => html! { td class=(class(*tone)) { (text) } },
+        Cell::Bar(Bar { low, high }, tone) => {
+            let place = format!("left:{:.1}%;width:{:.1}%", 100.0 * low, 100.0 * (high - low));
+            html! { td { span class={ "bar " (class(*tone)) } { i style=(place) {} } } }
+        }
     }
 }

@@ -1,11 +1,12 @@
 //! Line charts as inline SVG.
 
+use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
+use verdict_html::plot::{self, BLUE, GREEN, GRID, INK, ORANGE, label, rule};
 
-use super::html::{escape, section};
+use super::html::shorten;
 
-/// Colours of lines, which colour-blind readers can tell apart (Okabe and Ito 2008).
-const COLOURS: [&str; 3] = ["#0072b2", "#d55e00", "#009e73"];
+const COLOURS: [&str; 3] = [BLUE, ORANGE, GREEN];
 /// Edges of the plot in the picture's coordinates.
 const LEFT: f64 = 48.0;
 const RIGHT: f64 = 326.0;
@@ -51,9 +52,7 @@ impl Axis {
     fn covering(values: impl Iterator<Item = f64> + Clone) -> Self {
         let high = values.clone().fold(f64::MIN, f64::max);
         let low = values.fold(high - 0.01, f64::min);
-        let power = 10f64.powf(((high - low) / 5.0).log10().floor());
-        let mut steps = [1.0, 2.0, 5.0].into_iter().map(|factor| factor * power);
-        let step = steps.find(|step| step * 5.0 >= high - low).unwrap_or(10.0 * power);
+        let step = plot::round_step(high - low, 5.0);
         let low = (low / step).floor() * step;
         Self { low, step, steps: (((high - low) / step - 1e-6).ceil() as u8).clamp(1, 7) }
     }
@@ -69,10 +68,10 @@ impl Axis {
 
 impl Chart {
     /// Returns a section with the chart, or nothing without points.
-    pub fn draw(&self, lines: &[Series]) -> String {
+    pub fn draw(&self, lines: &[Series]) -> Markup {
         let points = lines.iter().flat_map(|line| &line.points);
         if points.clone().next().is_none() {
-            return String::new();
+            return Markup::default();
         }
         let [across, up] = [0, 1].map(|axis| match self.has_diagonal {
             true => Axis { low: 0.0, step: 0.2, steps: 5 },
@@ -81,34 +80,28 @@ impl Chart {
         let to_x = |value| LEFT + (RIGHT - LEFT) * across.share(value);
         let to_y = |value| BOTTOM - (BOTTOM - TOP) * up.share(value);
         let Self { title, axes: [x_name, y_name], hint, .. } = self;
-        let mut svg = format!(
-            "<svg viewBox='0 0 340 224' role='img' aria-label='{title}' font-size='11' \
-             text-anchor='middle'><text x='187' y='219'>{x_name}</text>\
-             <text transform='translate(10 98) rotate(-90)'>{y_name}</text>"
-        );
-        for tick in across.ticks() {
-            svg += &format!("<text x='{:.1}' y='203'>{tick}</text>", to_x(tick));
-        }
-        for tick in up.ticks() {
-            let y = to_y(tick);
-            svg += &format!("<path d='M{LEFT} {y:.1}H{RIGHT}' stroke='#e3e6ea'/>");
-            svg += &format!("<text x='44' y='{:.1}' text-anchor='end'>{tick}</text>", y + 4.0);
-        }
-        if self.has_diagonal {
-            svg += &format!("<path d='M{LEFT} {BOTTOM}L{RIGHT} {TOP}' stroke='#bbb'/>");
-        }
-        let mut legend = String::new();
-        for (line, colour) in lines.iter().zip(COLOURS) {
-            let places = line.points.iter().map(|[x, y]| (to_x(*x), to_y(*y)));
-            let path: String = places.clone().map(|(x, y)| format!("{x:.1},{y:.1} ")).collect();
-            svg += &format!(
-                "<polyline points='{path}' fill='none' stroke='{colour}' stroke-width='2'/>"
-            );
-            for (x, y) in places.filter(|_| line.points.len() <= DOTS_MAX) {
-                svg += &format!("<circle cx='{x:.1}' cy='{y:.1}' r='3' fill='{colour}'/>");
+        let body = html! {
+            svg viewBox="0 0 340 224" role="img" aria-label=(title) font-size="11" {
+                (label([187.0, 219.0], "middle", INK, x_name))
+                g transform="rotate(-90)" { (label([-98.0, 10.0], "middle", INK, y_name)) }
+                @for tick in across.ticks() { (label([to_x(tick), 203.0], "middle", INK, tick)) }
+                @for tick in up.ticks() {
+                    (rule([LEFT, to_y(tick)], [RIGHT, to_y(tick)], GRID))
+                    (label([44.0, to_y(tick) + 4.0], "end", INK, tick))
+                }
+                @if self.has_diagonal { (rule([LEFT, BOTTOM], [RIGHT, TOP], "#bbb")) }
+                @for (line, colour) in lines.iter().zip(COLOURS) {
+                    @let places = line.points.iter().map(|[x, y]| [to_x(*x), to_y(*y)]);
+                    (plot::curve(places.clone(), colour))
+                    @if line.points.len() <= DOTS_MAX {
+                        @for place in places { (plot::dot(place, colour)) }
+                    }
+                }
             }
-            legend += &format!("<span style='color:{colour}'>● {}</span> ", escape(&line.name));
-        }
-        section(title, &format!("{svg}</svg>{legend}"), hint, false)
+            @for (line, colour) in lines.iter().zip(COLOURS) {
+                span style={ "color:" (colour) } { "● " (shorten(&line.name)) } " "
+            }
+        };
+        verdict_html::section(title, body, &[hint], false)
     }
 }

@@ -1,18 +1,14 @@
 //! Layout of the card's page.
 
 use verdict_engines::Model;
+use maud::{Markup, html};
+use verdict_html::{figures, page, section};
 
 use super::ModelCard;
 use super::chart::{Chart, Series};
-use super::html::{bars, element, escape, section, table};
+use super::html::{bars, shorten, table};
 use super::quality::{Quality, WrongRow};
 use crate::trainers::{CurvePoint, ReportTable};
-
-/// Start of the page. The policy is a second defence: a browser runs no script and loads nothing.
-const HEAD: &str = r#"<!DOCTYPE html>
-<html lang="en"><head><meta charset="utf-8">
-<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
-<meta name="viewport" content="width=device-width, initial-scale=1">"#;
 
 /// Maximum number of rows and columns of a confusion matrix from a file.
 const MATRIX_SIZE_MAX: usize = 32;
@@ -51,28 +47,27 @@ const LEARNING: Chart = Chart {
 pub(super) fn render(card: &ModelCard, model: &Model) -> String {
     let manifest = model.manifest();
     let title = format!("Model card: {}, version {}", manifest.name, manifest.version);
-    let mut sections = card.quality.as_ref().map(quality).unwrap_or_default();
-    sections += &learning_curve(&card.curve);
     let explanations = &card.explanations;
     let hint =
         format!("Mean size of the contribution to the prediction, in {} rows.", explanations.rows);
-    if manifest.columns.len() > 1 || explanations.words.is_empty() {
-        sections += &bars("Explanations: columns", &explanations.columns, &hint);
-    }
-    sections += &bars("Explanations: common words", &explanations.words, &hint);
-    sections.extend(card.quality.as_ref().map(|quality| worst_errors(&quality.errors)));
-    sections.extend(card.data.iter().chain(&card.training).map(|data| table(data, "")));
-    sections += &table(&origin(model), "");
-    format!(
-        "{HEAD}\n{}\n<style>\n{}</style></head>\n<body>{}\n{}\n<main>\n{sections}</main></body></html>\n",
-        element("title", &title),
-        include_str!("page.css"),
-        element("h1", &title),
-        overview(card, model),
-    )
+    let body = html! {
+        (overview(card, model))
+        main {
+            @if let Some(measured) = &card.quality { (quality(measured)) }
+            (learning_curve(&card.curve))
+            @if manifest.columns.len() > 1 || explanations.words.is_empty() {
+                (bars("Explanations: columns", &explanations.columns, &hint))
+            }
+            (bars("Explanations: common words", &explanations.words, &hint))
+            @if let Some(measured) = &card.quality { (worst_errors(&measured.errors)) }
+            @for data in card.data.iter().chain(&card.training) { (table(data, "")) }
+            (table(&origin(model), ""))
+        }
+    };
+    page(&shorten(&title), include_str!("page.css"), body)
 }
 
-fn overview(card: &ModelCard, model: &Model) -> String {
+fn overview(card: &ModelCard, model: &Model) -> Markup {
     let mut metrics = card.metrics.as_ref().map(|report| report.metrics()).unwrap_or_default();
     let mut source = card.source.as_str();
     if source.is_empty() {
@@ -90,12 +85,13 @@ fn overview(card: &ModelCard, model: &Model) -> String {
             "ece" => ("calibration error", 4),
             other => (other, 4),
         };
-        format!("<div>{}<dd>{value:.digits$}</dd></div>", element("dt", name))
+        (shorten(name), format!("{value:.digits$}"))
     };
-    let figures: String = metrics.into_iter().map(figure).collect();
-    let warnings: String =
-        card.warnings.iter().map(|text| element("aside", &format!("Warning: {text}."))).collect();
-    format!("{}<dl>{figures}</dl>{warnings}", element("p", source))
+    html! {
+        p { (shorten(source)) }
+        (figures(metrics.into_iter().map(figure)))
+        @for text in &card.warnings { aside { (shorten(&format!("Warning: {text}."))) } }
+    }
 }
 
 fn origin(model: &Model) -> ReportTable {
@@ -121,38 +117,40 @@ fn origin(model: &Model) -> ReportTable {
     ReportTable::new("Model", &[], rows.collect())
 }
 
-fn quality(quality: &Quality) -> String {
+fn quality(quality: &Quality) -> Markup {
     let abstention = quality.abstention.iter().map(|point| [point.coverage, point.accuracy]);
-    let mut sections = confusion(&quality.confusion);
-    sections += &CALIBRATION.draw(std::slice::from_ref(&quality.reliability));
-    sections += &ROC.draw(&quality.roc);
-    sections += &LIFT.draw(&quality.lift);
-    sections += &ABSTENTION.draw(&[Series::new("decided rows", abstention)]);
-    sections.extend(quality.tables.iter().map(|figures| table(figures, "")));
-    sections
+    html! {
+        (confusion(&quality.confusion))
+        (CALIBRATION.draw(std::slice::from_ref(&quality.reliability)))
+        (ROC.draw(&quality.roc))
+        (LIFT.draw(&quality.lift))
+        (ABSTENTION.draw(&[Series::new("decided rows", abstention)]))
+        @for measures in &quality.tables { (table(measures, "")) }
+    }
 }
 
-fn confusion(matrix: &[(String, Vec<u32>)]) -> String {
+fn confusion(matrix: &[(String, Vec<u32>)]) -> Markup {
     // Many names do not fit above their columns, so numbers replace them.
     let is_large = matrix.len() > 3;
-    let (mut header, mut rows) = (String::new(), String::new());
+    let (mut header, mut rows) = (vec![String::new()], Vec::new());
     for (index, (name, counts)) in matrix.iter().take(MATRIX_SIZE_MAX).enumerate() {
         let number = if is_large { format!("{}. ", index + 1) } else { String::new() };
-        header += &element("th", if is_large { &number } else { name });
-        rows += &format!("<tr><th>{number}{}</th>", escape(name));
+        header.push(shorten(if is_large { &number } else { name }));
         let total: f64 = counts.iter().copied().map(f64::from).sum();
-        for (column, count) in counts.iter().take(MATRIX_SIZE_MAX).enumerate() {
-            let colour = if column == index { "0,114,178" } else { "213,94,0" };
-            let opacity = 0.5 * (f64::from(*count) / total.max(1.0)).sqrt();
-            rows += &format!("<td style='background:rgba({colour},{opacity:.2})'>{count}</td>");
-        }
-        rows += "</tr>";
+        rows.push(html! {
+            th { (number) (shorten(name)) }
+            @for (column, count) in counts.iter().take(MATRIX_SIZE_MAX).enumerate() {
+                @let colour = if column == index { "0,114,178" } else { "213,94,0" };
+                @let opacity = 0.5 * (f64::from(*count) / total.max(1.0)).sqrt();
+                td style=(format!("background:rgba({colour},{opacity:.2})")) { (count) }
+            }
+        });
     }
-    let body = format!("<table><tr><th></th>{header}</tr>{rows}</table>");
-    section("Confusion matrix", &body, "Rows are true labels, columns are predictions.", is_large)
+    let hint = "Rows are true labels, columns are predictions.";
+    section("Confusion matrix", verdict_html::table(header, rows), &[hint], is_large)
 }
 
-fn learning_curve(curve: &[CurvePoint]) -> String {
+fn learning_curve(curve: &[CurvePoint]) -> Markup {
     let line = |name, loss: fn(&CurvePoint) -> f64| {
         Series::new(name, curve.iter().map(|point| [f64::from(point.epoch), loss(point)]))
     };
@@ -162,10 +160,11 @@ fn learning_curve(curve: &[CurvePoint]) -> String {
     ])
 }
 
-fn worst_errors(errors: &[WrongRow]) -> String {
+fn worst_errors(errors: &[WrongRow]) -> Markup {
     const TITLE: &str = "Worst errors";
     let Some(first) = errors.first() else {
-        return section(TITLE, "", "The model predicts every measured row correctly.", false);
+        let hint = "The model predicts every measured row correctly.";
+        return section(TITLE, Markup::default(), &[hint], false);
     };
     let row = |error: &WrongRow| {
         let predicted = format!("{} ({:.3})", error.predicted, error.confidence);
