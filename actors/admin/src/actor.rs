@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use ractor::message::{BoxedDowncastErr, SerializedMessage};
+use parking_lot::Mutex;
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use tokio::task::JoinSet;
 use verdict_config::Code;
@@ -20,10 +20,6 @@ use crate::request::Request;
 use crate::service::{AdminService, Refusal, RequestOrigin, ResponseBody};
 use crate::tls::SharedAdminIdentity;
 
-/// Name of the process group that the admin actors of all nodes belong to.
-pub const ADMIN_GROUP: &str = "verdict-admin";
-/// Name of the remote call.
-pub const CALL: &str = "request";
 /// Timeout of a request's work, whatever timeout the caller has set.
 const WORK_TIMEOUT: Duration = Duration::from_secs(50);
 
@@ -33,31 +29,6 @@ pub enum AdminMessage {
     Request(Vec<u8>, RpcReplyPort<Vec<u8>>, Option<IpAddr>),
     /// A message that is not a request.
     Unexpected,
-}
-
-impl ractor::Message for AdminMessage {
-    fn serializable() -> bool {
-        true
-    }
-
-    fn serialize(self) -> Result<SerializedMessage, BoxedDowncastErr> {
-        let Self::Request(args, reply, from) = self else { return Err(BoxedDowncastErr) };
-        let metadata = from.map(|from| from.to_string().into_bytes());
-        Ok(SerializedMessage::Call { variant: CALL.to_owned(), args, reply, metadata })
-    }
-
-    fn deserialize(bytes: SerializedMessage) -> Result<Self, BoxedDowncastErr> {
-        match bytes {
-            SerializedMessage::Call { variant, args, reply, metadata } if variant == CALL => {
-                let from = metadata.and_then(|from| String::from_utf8(from).ok()?.parse().ok());
-                Ok(Self::Request(args, reply, from))
-            }
-            // An error here would stop the actor.
-            SerializedMessage::Call { .. }
-            | SerializedMessage::Cast { .. }
-            | SerializedMessage::CallReply(..) => Ok(Self::Unexpected),
-        }
-    }
 }
 
 /// Parts of an admin actor.
@@ -71,12 +42,14 @@ pub struct AdminActorOptions {
     pub service: Arc<dyn AdminService>,
 }
 
-/// The admin actor. A supervisor may restart it. It then rejects every request that was signed
-/// before, because the nonces are lost.
+/// The admin actor. A supervisor may restart it. Its connections then end, and it rejects every
+/// request that was signed before, because the nonces are lost.
 pub struct AdminActor {
     pub(crate) options: AdminActorOptions,
     /// Number of requests in progress.
     pub(crate) requests_in_progress: Arc<AtomicU64>,
+    /// The actor that started last. New connections call it.
+    pub(crate) current: Arc<Mutex<Option<ActorRef<AdminMessage>>>>,
 }
 
 /// State of the actor between messages.
@@ -96,7 +69,7 @@ impl Actor for AdminActor {
         myself: ActorRef<Self::Msg>,
         (): (),
     ) -> Result<Self::State, ActorProcessingErr> {
-        ractor::pg::join(ADMIN_GROUP.to_owned(), vec![myself.get_cell()]);
+        *self.current.lock() = Some(myself);
         let started_at = self.options.service.now();
         let node = NodeIdentity { started_at, ..self.options.node.clone() };
         let admission = Admission::new(node);

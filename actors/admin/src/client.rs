@@ -4,31 +4,25 @@
 //! If a node may have executed a request, the client repeats it only under the same `request_id`,
 //! so that the log applies it once.
 
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use ractor::ActorCell;
-use ractor::message::SerializedMessage;
 use ring::rand::{SecureRandom, SystemRandom};
 use rustls_pki_types::ServerName;
 use tokio::net::TcpStream;
-use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 use verdict_config::{Code, TimestampMs};
 use verdict_consensus::peers::node_of_certificate;
 
-use crate::actor::{ADMIN_GROUP, CALL};
 use crate::envelope::{EnvelopeFault, OperatorSigner, RequestEnvelope, Trust};
 use crate::key_file::DecryptedKey;
 use crate::renewal::trust_digest;
 use crate::request::Request;
 use crate::service::{Refusal, ResponseBody};
-use crate::sessions::{Session, SessionsHandle};
+use crate::session::Session;
 use crate::tls::{ca_server_name, connector};
 
-/// The next session id in this process. The ids of remote actors contain it.
-static NEXT_PEER_ID: AtomicU64 = AtomicU64::new(1 << 32);
 /// Validity of a request.
 const VALID_MS: i64 = 60_000;
 
@@ -112,7 +106,6 @@ pub struct Client {
     connector: TlsConnector,
     addresses: Vec<String>,
     options: ClientOptions,
-    sessions: SessionsHandle,
     connection: Option<Connection>,
     /// Address of the node that sent the last response.
     last_address: Option<String>,
@@ -127,14 +120,7 @@ impl std::fmt::Debug for Client {
 struct Connection {
     address: String,
     node_id: u64,
-    session: Session,
-    admin: ActorCell,
-}
-
-impl Drop for Connection {
-    fn drop(&mut self) {
-        self.session.stop();
-    }
+    session: Session<TlsStream<TcpStream>>,
 }
 
 impl Client {
@@ -164,10 +150,6 @@ impl Client {
                 "the key file names no address: name a node with --node HOST:PORT".to_owned(),
             ));
         }
-        let sessions = SessionsHandle::start().await;
-        let sessions = sessions.map_err(|_| {
-            CallError::Unreachable("the session cannot be started: try again".to_owned())
-        })?;
         Ok(Self {
             name: file.name.clone(),
             cluster_id: file.cluster_id.clone(),
@@ -178,7 +160,6 @@ impl Client {
             connector,
             addresses,
             options,
-            sessions,
             connection: None,
             last_address: None,
         })
@@ -244,27 +225,23 @@ impl Client {
                 }
             }
         }
-        let Some(connection) = &self.connection else {
+        let Some(mut connection) = self.connection.take() else {
             return Ok(Err(FailedAttempt::NotSent("there is no connection".to_owned())));
         };
+        if connection.session.has_ended().await {
+            return Ok(Err(FailedAttempt::NotSent("the connection is gone".to_owned())));
+        }
         let node_id = connection.node_id;
         let nonce = generate_nonce()?;
         let sealed = self.seal(node_id, nonce, request)?;
-        let (port, answer) = oneshot::channel();
-        let message = SerializedMessage::Call {
-            variant: CALL.to_owned(),
-            args: sealed,
-            reply: (port, self.options.response_timeout).into(),
-            metadata: None,
-        };
-        if connection.admin.send_serialized(message).is_err() {
-            return Ok(Err(FailedAttempt::NotSent("the connection is gone".to_owned())));
-        }
-        let bytes = match timeout(self.options.response_timeout, answer).await {
+        let call = connection.session.call(sealed);
+        let bytes = match timeout(self.options.response_timeout, call).await {
             Ok(Ok(bytes)) => bytes,
             Ok(Err(_)) => return Ok(Err(FailedAttempt::Sent("the connection ended".to_owned()))),
             Err(_) => return Ok(Err(FailedAttempt::Sent("no answer came in time".to_owned()))),
         };
+        // Only a completed call leaves the stream between two frames.
+        self.connection = Some(connection);
         let trust =
             Trust { cluster_id: &self.cluster_id, authorities: &self.authorities, now: now() };
         let body = trust.read_response(&bytes, node_id, nonce)?;
@@ -327,24 +304,9 @@ impl Client {
         let node_id = certificate
             .and_then(|certificate| node_of_certificate(certificate, &self.cluster_id))
             .ok_or("the node has no certificate of this cluster")?;
-        let peer_id = NEXT_PEER_ID.fetch_add(1, Ordering::Relaxed);
-        let session_name = format!("operator-{peer_id}@{}", std::process::id());
-        let session = self.sessions.begin(peer_id, &session_name, false, stream).await;
-        let mut session = session.map_err(|_| "the session cannot be started: try again")?;
-        session.ready().await.map_err(|error| describe(&error))?;
-        let members = ractor::pg::get_members(&ADMIN_GROUP.to_owned());
-        let admin = members.into_iter().find(|member| {
-            matches!(member.get_id(), ractor::ActorId::Remote { node_id, .. } if node_id == peer_id)
-        });
-        let admin = admin.ok_or("the node takes no requests of operators")?;
-        Ok(Connection { address: address.to_owned(), node_id, session, admin })
-    }
-}
-
-impl Drop for Client {
-    fn drop(&mut self) {
-        self.connection = None;
-        self.sessions.stop();
+        let session = Session::open(stream, self.options.response_timeout).await;
+        let session = session.map_err(|end| end.to_string())?;
+        Ok(Connection { address: address.to_owned(), node_id, session })
     }
 }
 

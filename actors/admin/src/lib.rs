@@ -1,15 +1,13 @@
 //! The operators' interface of a node: an admin actor that clients call over the network.
 //!
 //! ```text
-//! Client ─mutual TLS─> AdminServer: connection limits, guard ─> session ─> AdminActor
+//! Client ─mutual TLS─> AdminServer: connection limits, guard ─> AdminActor
 //!    signed request: cluster, node, key, nonce, times       ──>  admission (pure)
 //!    signed response: node's signature and certificates     <──  AdminService (the node)
 //! ```
 //!
-//! The transport is ractor_cluster's, without its listener and its trust model. The library's
-//! cookie protects nothing, and any connected peer could message every remotable actor. Therefore a
-//! connection needs a certificate of the cluster's certificate authority (CA), a guard passes only
-//! calls, and the admin actor is the only remotable one. Each request proves its author, its target
+//! A connection needs a certificate of the cluster's certificate authority (CA). Its guard accepts
+//! only a greeting, pings, and calls of the admin actor. Each request proves its author, its target
 //! node and its expiry, and is accepted once.
 //!
 //! # Example
@@ -31,17 +29,18 @@ mod client;
 mod envelope;
 mod examples;
 mod forwarded;
+mod frame;
 mod guard;
 mod key_file;
 mod renewal;
 mod request;
 mod server;
 mod service;
-mod sessions;
+mod session;
 mod tls;
 mod transfer;
 
-pub use actor::{ADMIN_GROUP, AdminActor, AdminActorOptions, AdminMessage, CALL};
+pub use actor::{AdminActor, AdminActorOptions, AdminMessage};
 pub use admission::{
     Admission, AdmittedRequest, CLOCK_SLACK_MS, NodeIdentity, OperatorKey, RejectedRequest,
 };
@@ -53,7 +52,7 @@ pub use envelope::{
 };
 pub use examples::every_request;
 pub use forwarded::{FORWARD_TIMEOUT_MS, ForwardContext, verify_forwarded};
-pub use guard::{GuardEnd, GuardLimits, forward_frames};
+pub use guard::{GuardEnd, GuardLimits};
 pub use key_file::{AdminAddress, DecryptedKey, KeyFile, KeyFileError};
 pub use renewal::{Enrolment, trust_digest};
 pub use request::{
@@ -63,6 +62,6 @@ pub use request::{
 };
 pub use server::{AdminCounts, AdminServer, AdminServerError, AdminServerOptions};
 pub use service::{AdminService, Refusal, RequestOrigin, ResponseBody, ResponseFuture};
-pub use sessions::{Session, SessionEnded, Sessions, SessionsHandle};
+pub use session::Session;
 pub use tls::{AdminIdentity, SharedAdminIdentity, TlsError, connector};
 pub use transfer::{Transfer, TransferPurpose};

@@ -1,9 +1,8 @@
-//! Listener for operators: mutual TLS, connection limits, and a guard and a session for each
-//! connection.
+//! Listener for operators: mutual TLS, connection limits, and a guard for each connection.
 //!
 //! ```text
 //! accept -> handshake slot (if none is free, the oldest handshake ends) -> TLS within a timeout
-//!        -> connection limit of the operator's key -> guard <-> duplex <-> session -> admin actor
+//!        -> connection limit of the operator's key -> guard -> admin actor
 //! ```
 
 use std::collections::{BTreeMap, HashMap};
@@ -13,20 +12,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use ractor::Actor;
+use ractor::{Actor, ActorRef};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use verdict_consensus::peers::{node_of_certificate, set_socket_options};
 
-use crate::actor::{AdminActor, AdminActorOptions};
-use crate::guard::{GuardEnd, GuardLimits, forward_frames};
-use crate::sessions::{Sessions, SessionsHandle};
+use crate::actor::{AdminActor, AdminActorOptions, AdminMessage};
+use crate::guard::{Guard, GuardEnd, GuardLimits};
 use crate::tls::{SharedAdminIdentity, key_of_certificate, wait_until_distrusted};
 
-/// Size of the buffer between a guard and its session in bytes.
-const DUPLEX_BYTES: usize = 64 << 10;
 /// Pause after a failed accept, because the system lacks some resource.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
@@ -68,7 +65,7 @@ pub struct AdminCounts {
     pub connections_rejected: AtomicU64,
 }
 
-/// An admin server: two actors and an accept loop, which a supervisor starts in this order and
+/// An admin server: an actor and an accept loop, which a supervisor starts in this order and
 /// restarts after failures. Waiting connections survive a restart. Clones share the server.
 #[derive(Clone)]
 pub struct AdminServer {
@@ -97,7 +94,7 @@ pub enum AdminServerError {
 }
 
 impl AdminServer {
-    /// Creates a server for a listening socket, without starting its actors.
+    /// Creates a server for a listening socket, without starting its actor.
     ///
     /// # Errors
     /// The socket has no local address.
@@ -114,7 +111,7 @@ impl AdminServer {
             listener,
             actor,
             requests_in_progress: Arc::default(),
-            sessions: SessionsHandle::default(),
+            current_actor: Arc::default(),
             connections: Arc::new(Semaphore::new(options.connections_max)),
             connections_by_key: Mutex::default(),
             handshakes: Mutex::default(),
@@ -128,19 +125,14 @@ impl AdminServer {
         Ok(Self { address, counts, state })
     }
 
-    /// Returns the actor that sessions report to.
-    #[must_use]
-    pub fn sessions(&self) -> Sessions {
-        self.state.sessions.sessions()
-    }
-
     /// Returns the actor that handles requests.
     #[must_use]
     pub fn actor(&self) -> AdminActor {
-        let ServerState { actor, requests_in_progress, .. } = &*self.state;
+        let ServerState { actor, requests_in_progress, current_actor, .. } = &*self.state;
         AdminActor {
             options: actor.clone(),
             requests_in_progress: Arc::clone(requests_in_progress),
+            current: Arc::clone(current_actor),
         }
     }
 
@@ -178,18 +170,17 @@ impl AdminServer {
         (self.state.handshakes.lock().len() as u64, max as u64)
     }
 
-    /// Starts the actors and the loop without a supervisor, for programs without a supervision tree.
+    /// Starts the actor and the loop, for programs without a supervision tree. Returns the actor.
     ///
     /// # Errors
-    /// An actor fails to start.
-    pub async fn start_unsupervised(&self) -> Result<(), AdminServerError> {
-        Actor::spawn(None, self.sessions(), ()).await?;
-        Actor::spawn(None, self.actor(), ()).await?;
+    /// The actor fails to start.
+    pub async fn start_unsupervised(&self) -> Result<ActorRef<AdminMessage>, AdminServerError> {
+        let (actor, _) = Actor::spawn(None, self.actor(), ()).await?;
         self.state.tasks.spawn(self.clone().accept(self.state.stop.clone()));
-        Ok(())
+        Ok(actor)
     }
 
-    /// Stops accepting connections and closes the open ones. The supervisor stops the actors.
+    /// Stops accepting connections and closes the open ones. The supervisor stops the actor.
     pub async fn stop(&self) {
         self.state.stop.cancel();
         self.state.tasks.close();
@@ -204,7 +195,8 @@ struct ServerState {
     actor: AdminActorOptions,
     /// Number of requests in progress.
     requests_in_progress: Arc<AtomicU64>,
-    sessions: SessionsHandle,
+    /// The admin actor that started last.
+    current_actor: Arc<Mutex<Option<ActorRef<AdminMessage>>>>,
     stop: CancellationToken,
     tasks: TaskTracker,
     identity: SharedAdminIdentity,
@@ -262,16 +254,14 @@ impl ServerState {
             return Err(GuardEnd::Refused("a certificate of a node, not of an operator"));
         }
         let _connection = self.reserve_connection(key_of_certificate(certificate))?;
-        let (inside, outside) = tokio::io::duplex(DUPLEX_BYTES);
-        let session = self.sessions.begin(id, &self.name, true, inside).await;
-        let session = session.map_err(|_| GuardEnd::Closed)?;
+        let actor = self.current_actor.lock().clone().ok_or(GuardEnd::Closed)?;
+        let guard = Guard::new(self.options.guard.clone(), self.name.clone(), Instant::now());
         let end = tokio::select! {
-            end = forward_frames(stream, outside, Some(from), self.options.guard.clone()) => end,
+            served = guard.serve(stream, from, &actor) => served.err().unwrap_or(GuardEnd::Closed),
             () = wait_until_distrusted(identities, chain) => {
                 GuardEnd::Refused("a certificate of an authority that is gone")
             }
         };
-        session.stop();
         if matches!(end, GuardEnd::Refused(_) | GuardEnd::Timeout(_)) {
             self.counts.connections_rejected.fetch_add(1, Ordering::Relaxed);
         }

@@ -97,8 +97,6 @@ enum MetricsReporterMessage {
     Tick,
 }
 
-impl ractor::Message for MetricsReporterMessage {}
-
 impl Actor for MetricsReporterActor {
     type Msg = MetricsReporterMessage;
     type State = MetricsReporter;

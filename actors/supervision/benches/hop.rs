@@ -58,8 +58,6 @@ struct FactoryWorker;
 
 struct Request(u64, oneshot::Sender<u64>);
 
-impl ractor::Message for Request {}
-
 impl Worker for FactoryWorker {
     type Key = u64;
     type Message = Request;

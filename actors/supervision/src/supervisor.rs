@@ -97,8 +97,6 @@ pub enum SupervisorMessage {
     Add(Box<ChildSpec>, RpcReplyPort<Result<(), String>>),
 }
 
-impl ractor::Message for SupervisorMessage {}
-
 /// State of a supervisor.
 pub struct SupervisorState {
     children: Vec<ChildSpec>,

@@ -104,11 +104,13 @@ fn supervision_branch(server: &AdminServer, following: ChildSpec) -> ChildSpec {
         let server = server.clone();
         TreeEntry::with_gauge(name, "service", Some(Arc::new(move || load(&server))))
     };
-    let (sessions, actor, accepting) = (server.clone(), server.clone(), server.clone());
+    let (actor, accepting) = (server.clone(), server.clone());
     let children = vec![
         following,
-        ChildSpec::new(entry("sessions", AdminServer::connections), service, move || {
-            (sessions.sessions(), ())
+        // The connections are tasks of the server. This child only shows their number in the tree.
+        ChildSpec::task(entry("sessions", AdminServer::connections), service, |stop| async move {
+            stop.cancelled().await;
+            Ok(())
         }),
         ChildSpec::new(entry("actor", AdminServer::requests), service, move || (actor.actor(), ())),
         ChildSpec::task(entry("listener", AdminServer::handshakes), service, move |stop| {

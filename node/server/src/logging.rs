@@ -76,7 +76,7 @@ const DIRECTIVES_BYTES_MAX: usize = 1_024;
 
 /// Libraries whose log lines are off by default, because they are written for their developers. The
 /// node's own lines cover what matters. Directives that name a library turn its lines on.
-const LIBRARIES: [&str; 3] = ["openraft", "ractor", "ractor_cluster"];
+const LIBRARIES: [&str; 2] = ["openraft", "ractor"];
 
 /// Returns whether a directive is a level, a level for a module, or one of Verdict's modules.
 /// `EnvFilter` takes any other word for a module and then logs nothing else.

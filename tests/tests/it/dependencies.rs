@@ -122,7 +122,7 @@ const RESTRICTED_LIBRARIES: &[(&str, &[&str])] = &[
     ("burn", &["neural"]),
     ("sled", &["consensus"]),
     ("openraft", &["consensus"]),
-    ("ractor", &["actors", "admin", "cluster", "node", "tests"]),
+    ("ractor", &["actors", "admin", "cluster", "node"]),
     ("axum", &["node", "tests"]),
     (
         "tokio",

@@ -208,7 +208,7 @@ async fn node_certificates_use_no_operator_connections() {
 async fn forbidden_frames_end_the_connection() {
     let (mut server, key) = start_with_operator(Role::Operator);
     let tls = connector(CLUSTER, &key.chain(), key.pkcs8(), &key.authorities()).unwrap();
-    // control { spawn { actors { pid: 1 } } }: the library would spawn an actor.
+    // control { spawn { actors { pid: 1 } } }: a list of actors, which only nodes send.
     let spawn = [0x1a, 0x06, 0x0a, 0x04, 0x0a, 0x02, 0x08, 0x01];
     let oversized = u64::MAX.to_be_bytes();
     for bytes in [[&8u64.to_be_bytes()[..], &spawn].concat(), oversized.to_vec()] {

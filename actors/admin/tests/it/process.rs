@@ -1,5 +1,4 @@
-//! A node's admin server in a process of its own. ractor's registries are global to a process, so
-//! in one process both ends would see each other's actors.
+//! A node's admin server in a process of its own, so that both ends share nothing but the socket.
 //!
 //! The process is this test binary, started again to run [`run_server_process`]. It reads one JSON
 //! line a command and answers with one line.
@@ -14,9 +13,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use tokio::net::TcpListener;
 use verdict_admin::{
-    ADMIN_GROUP, AdminActorOptions, AdminAddress, AdminIdentity, AdminServer, AdminServerOptions,
-    AdminService, NodeIdentity, OperatorKey, Refusal, Request, RequestOrigin, ResponseBody,
-    ResponseFuture,
+    AdminActorOptions, AdminAddress, AdminIdentity, AdminServer, AdminServerOptions, AdminService,
+    NodeIdentity, OperatorKey, Refusal, Request, RequestOrigin, ResponseBody, ResponseFuture,
 };
 use verdict_config::settings::Role;
 use verdict_config::{Code, TimestampMs};
@@ -48,7 +46,7 @@ pub enum ServerCommand {
     SetKeys(Vec<Enrolled>),
     SetClockAheadMs(i64),
     SetNextResponse(ResponseBody),
-    /// Restarts the actors.
+    /// Restarts the admin actor.
     RestartActors,
     Report,
 }
@@ -121,7 +119,7 @@ async fn run_server_process(handshakes_max: usize) {
     };
     let options = AdminServerOptions { handshakes_max, ..AdminServerOptions::default() };
     let server = AdminServer::new(listener, actor, options).unwrap();
-    server.start_unsupervised().await.unwrap();
+    let mut actor = server.start_unsupervised().await.unwrap();
     let authority = hex::encode(world.authority.certificate());
     print_line(&json!({ "address": server.address.to_string(), "authority": authority,
         "key": world.authority.key_pem() }));
@@ -139,7 +137,10 @@ async fn run_server_process(handshakes_max: usize) {
                         node.ahead_ms.store(ahead, Ordering::Relaxed)
                     }
                     ServerCommand::SetNextResponse(outcome) => node.first.lock().push(outcome),
-                    ServerCommand::RestartActors => runtime.block_on(restart_actors(&server)),
+                    ServerCommand::RestartActors => runtime.block_on(async {
+                        actor.stop_and_wait(None, None).await.unwrap();
+                        actor = ractor::Actor::spawn(None, server.actor(), ()).await.unwrap().0;
+                    }),
                     ServerCommand::Report => {}
                 }
                 print_line(&json!({
@@ -153,15 +154,6 @@ async fn run_server_process(handshakes_max: usize) {
     .await
     .unwrap();
     server.stop().await;
-}
-
-/// Restarts the actors, as a supervisor does after a failure.
-async fn restart_actors(server: &AdminServer) {
-    for actor in ractor::pg::get_members(&ADMIN_GROUP.to_owned()) {
-        actor.stop_and_wait(None, None).await.unwrap();
-    }
-    ractor::Actor::spawn(None, server.sessions(), ()).await.unwrap();
-    ractor::Actor::spawn(None, server.actor(), ()).await.unwrap();
 }
 
 fn to_operator_key(key: Enrolled) -> OperatorKey {

@@ -74,8 +74,6 @@ enum LoopMessage {
     Failed(String),
 }
 
-impl ractor::Message for LoopMessage {}
-
 /// Sender of a loop's end.
 struct LoopReport(ActorRef<LoopMessage>);
 

@@ -13,7 +13,6 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use parking_lot::Mutex;
-use ractor::message::SerializedMessage;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
@@ -21,8 +20,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use verdict_admin::{
-    ADMIN_GROUP, CALL, CallError, Client, ClientOptions, DecryptedKey, KeyFile, Request,
-    RequestEnvelope, SessionsHandle, connector,
+    CallError, Client, ClientOptions, DecryptedKey, KeyFile, Request, RequestEnvelope, Session,
+    connector,
 };
 use verdict_config::TimestampMs;
 use verdict_consensus::peers::{CertificateAuthority, node_of_certificate};
@@ -371,27 +370,11 @@ async fn tls(key: &DecryptedKey, address: &str) -> Result<Tls> {
 
 /// Sends an envelope unchanged. Returns the signed response.
 async fn send(keys: &AttackKeys, sealed: Vec<u8>) -> Result<Vec<u8>> {
-    static NEXT: std::sync::atomic::AtomicU64 = std::sync::atomic::AtomicU64::new(1 << 48);
     let stream = tls(&keys.viewer, &keys.address).await?;
     let peer = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
     let node = peer.and_then(|peer| node_of_certificate(peer, &keys.viewer.file.cluster_id));
     ensure!(node == Some(keys.node_id), "another node");
-    let peer_id = NEXT.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
-    let sessions = SessionsHandle::start().await?;
-    let mut session = sessions.begin(peer_id, &format!("hostile-{peer_id}"), false, stream).await?;
-    session.ready().await?;
-    let admin = ractor::pg::get_members(&ADMIN_GROUP.to_owned()).into_iter().find(
-        |member| matches!(member.get_id(), ractor::ActorId::Remote { node_id, .. } if node_id == peer_id),
-    );
-    let admin = admin.context("no admin actor")?;
-    let (port, answer) = tokio::sync::oneshot::channel();
-    let reply = (port, Duration::from_secs(10)).into();
-    let call = CALL.to_owned();
-    let message = SerializedMessage::Call { variant: call, args: sealed, reply, metadata: None };
-    let sent = admin.send_serialized(message);
-    ensure!(sent.is_ok(), "the connection is gone");
-    let answered = tokio::time::timeout(Duration::from_secs(10), answer).await;
-    session.stop();
-    sessions.stop();
-    Ok(answered??)
+    let call_timeout = Duration::from_secs(10);
+    let mut session = Session::open(stream, call_timeout).await?;
+    Ok(tokio::time::timeout(call_timeout, session.call(sealed)).await??)
 }
