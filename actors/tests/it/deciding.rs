@@ -174,7 +174,7 @@ async fn a_drain_rejects_new_requests_finishes_running_ones_and_stores_all_data(
     assert!(!node.handle.health().readiness().ready);
     let restarted = restart(node).await;
     let again = &restarted.handle;
-    assert!(again.replay(&first.decision_id, false).await.unwrap().replayed.equal);
+    assert!(again.records().replay(&first.decision_id, false).await.unwrap().replayed.equal);
     let third = decide(again, "payment", of("d", 1)).await.unwrap();
     assert_eq!(third.outcome, Outcome::Decline, "windows survive");
     assert!(again.tree().all_running(), "{}", again.tree().draw());

@@ -131,7 +131,7 @@ impl Journals for Nodes<'_> {
         request: PageRequest,
     ) -> Result<Page, SetError> {
         let query = serde_json::from_str(&serde_json::to_string(query).unwrap()).unwrap();
-        let page = self.0[usize::from(node) - 1].read_set_page(query, request).await?;
+        let page = self.0[usize::from(node) - 1].learning().read_set_page(query, request).await?;
         let bytes = bincode::serde::encode_to_vec(page, bincode::config::standard()).unwrap();
         Ok(bincode::serde::decode_from_slice(&bytes, bincode::config::standard()).unwrap().0)
     }
@@ -143,7 +143,7 @@ pub async fn gather_from(
     order: &[u16],
     query: &SetQuery,
 ) -> Result<TrainingSet, SetError> {
-    nodes[0].gather_set(query, order, &Nodes(nodes)).await
+    nodes[0].learning().gather_set(query, order, &Nodes(nodes)).await
 }
 
 pub async fn gather(handle: &Handle, query: &SetQuery) -> TrainingSet {

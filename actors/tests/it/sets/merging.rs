@@ -100,7 +100,7 @@ async fn a_later_window_is_computed_from_the_decisions_of_all_nodes() {
         "frauds": {"of": "count", "over": "1h", "key": "card", "where": "label == 'positive'"},
     }});
     for node in nodes {
-        node.install_window_key([7; 32]).await.unwrap();
+        node.windows().install_window_key([7; 32]).await.unwrap();
         publish(node, [flow(windows.clone())]).await;
     }
     let gather = async |slice: &str| {

@@ -53,28 +53,28 @@ async fn an_erasure_ends_a_stored_set_and_is_absent_from_the_next() {
     let query = plan(nodes[0], json!({"gates": {"slices": ["holder"]}})).await.unwrap();
     let set = Arc::new(gather_from(&nodes, &[1, 2], &query).await.unwrap());
     let folder = trainer.folder.path().join("job");
-    nodes[0].store_set(&folder, Arc::clone(&set), 1 << 20).await.unwrap();
+    nodes[0].learning().store_set(&folder, Arc::clone(&set), 1 << 20).await.unwrap();
     let bytes = String::from_utf8_lossy(&std::fs::read(folder.join("set")).unwrap()).into_owned();
     assert!(!bytes.contains("Lovelace") && !bytes.contains("holder"));
-    let key = nodes[0].checkpoint_key("job");
-    assert!(key != nodes[0].checkpoint_key("other") && key != nodes[1].checkpoint_key("job"));
-    assert_eq!(nodes[1].load_set(&copy_of(&folder)).await.unwrap(), None);
+    let key = nodes[0].learning().checkpoint_key("job");
+    assert!(key != nodes[0].learning().checkpoint_key("other") && key != nodes[1].learning().checkpoint_key("job"));
+    assert_eq!(nodes[1].learning().load_set(&copy_of(&folder)).await.unwrap(), None);
 
     trainer.handle.drain(TIMEOUT).await;
     let trainer = restart(trainer).await;
     let nodes = [&trainer.handle, &other.handle];
-    assert_eq!(nodes[0].checkpoint_key("job"), key);
-    assert_eq!(nodes[0].load_set(&folder).await.unwrap().as_ref(), Some(&*set));
-    assert_eq!(nodes[0].status().journal.units, 3);
-    nodes[0].erase_unit("a").await.unwrap();
-    assert_eq!(nodes[0].status().journal.units, 2, "the key of the unit's cells is destroyed");
-    assert_eq!(nodes[0].load_set(&folder).await.unwrap(), None);
-    let error = nodes[0].store_set(&folder, Arc::clone(&set), 1 << 20).await.unwrap_err();
-    assert_eq!((error.code, nodes[0].status().journal.units), (Code::UnitErased, 2));
+    assert_eq!(nodes[0].learning().checkpoint_key("job"), key);
+    assert_eq!(nodes[0].learning().load_set(&folder).await.unwrap().as_ref(), Some(&*set));
+    assert_eq!(nodes[0].health().status().journal.units, 3);
+    nodes[0].outcomes().erase_unit("a").await.unwrap();
+    assert_eq!(nodes[0].health().status().journal.units, 2, "the key of the unit's cells is destroyed");
+    assert_eq!(nodes[0].learning().load_set(&folder).await.unwrap(), None);
+    let error = nodes[0].learning().store_set(&folder, Arc::clone(&set), 1 << 20).await.unwrap_err();
+    assert_eq!((error.code, nodes[0].health().status().journal.units), (Code::UnitErased, 2));
     assert!(!folder.join("set").exists());
 
     // Either node's erasure is enough, also for a record without a sensitive part.
-    nodes[1].erase_unit("b").await.unwrap();
+    nodes[1].outcomes().erase_unit("b").await.unwrap();
     let next = gather_from(&nodes, &[1, 2], &query).await.unwrap();
     assert_eq!((column(&next, 0), left_out(&next)), (json!([3]), json!({"erased": 2})));
     trainer.handle.drain(TIMEOUT).await;
