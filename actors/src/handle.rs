@@ -23,6 +23,7 @@ use ractor::rpc::CallResult;
 use verdict_consensus::{Log, ProposeError};
 use verdict_decisions::{DecideRequest, RequestRejected};
 use verdict_supervision::admission::AdmittedRequest;
+use verdict_supervision::spawn::TaskError;
 use verdict_supervision::supervisor::{ChildSpec, SupervisorMessage, TreeNode};
 
 use crate::core::RuntimeCore;
@@ -295,8 +296,8 @@ impl Handle {
     ) -> Result<T, RuntimeError> {
         let core = Arc::clone(&self.core);
         match self.core.spawner.spawn_blocking(name, move || work(&core)).await {
-            Ok(Some(result)) => result,
-            Ok(None) => {
+            Ok(result) => result,
+            Err(TaskError::Panicked) => {
                 Err(RuntimeError::Internal(format!("a fault of the program ended the task {name}")))
             }
             Err(error) => Err(RuntimeError::internal(error)),

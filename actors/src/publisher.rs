@@ -33,7 +33,7 @@ use verdict_consensus::rollouts::embedded_models;
 use verdict_consensus::{Catalogue, Log, LogStatus, Object};
 use verdict_inference::Inference;
 use verdict_rules::RuleLimits;
-use verdict_supervision::spawn::{Spawner, catch_panic};
+use verdict_supervision::spawn::{self, TaskError, catch_panic};
 use verdict_supervision::supervisor::{ChildSpec, LoopResult, RestartPolicy, TreeEntry};
 
 use crate::readiness::Staging;
@@ -194,9 +194,9 @@ impl Publisher {
         name: &'static str,
         work: impl FnOnce() + Send + 'static,
     ) -> Result<(), String> {
-        match Spawner::default().spawn_blocking(name, work).await {
-            Ok(Some(())) => Ok(()),
-            Ok(None) => Err(panic_reason(name)),
+        match spawn::blocking(name, work).await {
+            Ok(()) => Ok(()),
+            Err(TaskError::Panicked) => Err(panic_reason(name)),
             Err(error) => Err(error.to_string()),
         }
     }

@@ -182,8 +182,8 @@ impl Runtime {
         let spawner = Spawner::default();
         let preparing = spawner.spawn_blocking("start", move || prepare(options)).await;
         let prepared = match preparing {
-            Ok(Some(prepared)) => prepared?,
-            Ok(None) | Err(_) => {
+            Ok(prepared) => prepared?,
+            Err(_) => {
                 return Err(StartError::Tree(
                     "a fault of the program ended the start: report the lines before".to_owned(),
                 ));

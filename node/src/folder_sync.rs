@@ -31,6 +31,7 @@ use verdict_config::model::{ModelObject, sha256_hex};
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 use verdict_consensus::experiments::Intent;
 use verdict_consensus::{Catalogue, Change, ChangeSet, Op};
+use verdict_supervision::spawn;
 
 use contents::{FolderContents, KnownHashes, agreed_source};
 use disk::{Retries, remove, wait_until_quiet, watch};
@@ -481,7 +482,7 @@ impl FolderSync {
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, FolderError> {
-    tokio::task::spawn_blocking(work).await.map_err(|error| FolderError::Io {
+    spawn::blocking("folder sync", work).await.map_err(|error| FolderError::Io {
         path: PathBuf::new(),
         source: std::io::Error::other(error.to_string()),
     })

@@ -39,6 +39,7 @@ use verdict_server::listener::{Server, ServerOptions, tls};
 use verdict_server::metrics;
 use verdict_server::rejections::RecentRejections;
 use verdict_server::telemetry::Telemetry;
+use verdict_supervision::spawn;
 use verdict_supervision::supervisor::ChildSpec;
 
 use crate::folder_sync::FolderKey;
@@ -183,6 +184,10 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
     }
     if let Some(telemetry) = telemetry {
         telemetry.flush().await;
+    }
+    let running = spawn::wait_for_all(wait).await;
+    if running > 0 {
+        tracing::warn!(running, "tasks were still running at the end of node.drain_timeout_ms");
     }
     tracing::info!("stopped");
     Ok(())

@@ -13,7 +13,7 @@ use verdict_config::settings::AlertsSettings;
 use verdict_config::{Fault, ObjectKind};
 use verdict_consensus::{Catalogue, Log, ProposeError, ROLLOUTS_SINCE, RaftLog};
 use verdict_supervision::clock;
-use verdict_supervision::spawn::Spawner;
+use verdict_supervision::spawn;
 
 use crate::error::ClusterError;
 
@@ -136,7 +136,7 @@ pub(crate) async fn send(
     let (target, cluster_id) = (webhook.name().to_owned(), log.cluster_id().to_owned());
     let webhook = Arc::clone(webhook);
     let work = move || webhook.send(&notification, &cluster_id, clock::now());
-    let sent = Spawner::default().spawn_blocking("webhook", work).await.ok().flatten();
+    let sent = spawn::blocking("webhook", work).await.ok();
     let sent = sent.unwrap_or_else(|| {
         let detail = "the delivery panicked: report the log of the node".to_owned();
         Err(DeliveryError { detail, is_rejection: false, retry_after: None })

@@ -13,7 +13,7 @@ use verdict_consensus::ROLLOUTS_SINCE;
 use verdict_monitoring::report::{FlowMonitoring, ModelMonitoring, MonitoringOverview};
 use verdict_monitoring::{Gathered, Query, ReportScope, ReportedModel, Subject, Summary};
 use verdict_supervision::clock;
-use verdict_supervision::spawn::Spawner;
+use verdict_supervision::spawn;
 
 use crate::topic::{Incoming, OlderForm, Senders, Topic};
 use crate::{Cluster, ClusterError};
@@ -66,12 +66,12 @@ async fn blocking<T: Send + 'static>(
 ) -> Result<T, ClusterError> {
     let monitor = Arc::clone(runtime.monitor());
     let turn = monitor.reader_turn().await;
-    let running = Spawner::default().spawn_blocking("monitoring report", move || {
+    let running = spawn::blocking("monitoring report", move || {
         // The thread goes on when the client disconnects, so it holds the turn.
         let _turn = turn;
         work(&monitor)
     });
-    running.await.ok().flatten().ok_or_else(|| {
+    running.await.ok().ok_or_else(|| {
         ClusterError::new(Code::Internal, "The report failed: report the log of the node.", false)
     })
 }

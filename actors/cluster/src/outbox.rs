@@ -12,6 +12,7 @@ use verdict_actors::outbox::{Outbox, OutboxEntry, OutboxError};
 use verdict_actors::{Handle, NewOutcomeInput};
 use verdict_config::{Code, TimestampMs};
 use verdict_consensus::Log;
+use verdict_supervision::spawn;
 
 use crate::erasures::{ErasureRequest, ErasureResponse};
 use crate::order_format::Order;
@@ -44,7 +45,7 @@ impl Cluster {
         let (outbox, at) = (Arc::clone(self.outbox()), verdict_supervision::clock::now());
         let put =
             move || nodes.into_iter().try_for_each(|node_id| outbox.put(node_id, &entries, at));
-        let put = tokio::task::spawn_blocking(put).await;
+        let put = spawn::blocking("outbox", put).await;
         let failed = |error: OutboxError| {
             let full = matches!(error, OutboxError::Full { .. });
             ClusterError {
@@ -93,7 +94,7 @@ impl Cluster {
     ) -> Result<Vec<(u64, OutboxEntry)>, ClusterError> {
         let outbox = Arc::clone(self.outbox());
         let read = move || outbox.erasures(node_id, after, ERASURES_MAX);
-        let read = tokio::task::spawn_blocking(read).await;
+        let read = spawn::blocking("outbox", read).await;
         read.map_err(|error| storage_error(&error))?.map_err(|error| storage_error(&error))
     }
 
@@ -133,13 +134,13 @@ impl Cluster {
     ) -> Result<Vec<(u64, OutboxEntry)>, ClusterError> {
         let outbox = Arc::clone(self.outbox());
         let read = move || outbox.next(node_id, count, BATCH_BYTES_MAX);
-        let read = tokio::task::spawn_blocking(read).await;
+        let read = spawn::blocking("outbox", read).await;
         read.map_err(|error| storage_error(&error))?.map_err(|error| storage_error(&error))
     }
 
     async fn mark_delivered(&self, node_id: u64, through: u64) -> Result<(), ClusterError> {
         let outbox = Arc::clone(self.outbox());
-        let done = tokio::task::spawn_blocking(move || outbox.done(node_id, through)).await;
+        let done = spawn::blocking("outbox", move || outbox.done(node_id, through)).await;
         done.map_err(|error| storage_error(&error))?.map_err(|error| storage_error(&error))
     }
 }

@@ -23,6 +23,7 @@ use verdict_consensus::{
     recover_survivor, restore_backup, rollouts,
 };
 use verdict_supervision::clock::now;
+use verdict_supervision::spawn;
 
 use crate::membership::provided_certificates::ProvidedCertificatePaths;
 use crate::{Cluster, archive};
@@ -70,7 +71,7 @@ impl Cluster {
         let path = folder.join(format!("{}.state", ulid::Ulid::generate()));
         let info = self.log().backup(&path).await.map_err(error_message)?;
         let (hashes, store) = (model_hashes(&self.log().catalogue()), store.clone());
-        let opening = tokio::task::spawn_blocking(move || {
+        let opening = spawn::blocking("recovery", move || {
             let opened = File::open(&path).map_err(error_message);
             std::fs::remove_file(&path).map_err(error_message)?;
             for hash in &hashes {

@@ -11,7 +11,7 @@ pub mod report;
 pub(crate) mod trips;
 
 use verdict_config::Code;
-use verdict_supervision::spawn::Spawner;
+use verdict_supervision::spawn;
 
 use crate::ClusterError;
 
@@ -19,7 +19,7 @@ use crate::ClusterError;
 pub(crate) async fn compute<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, ClusterError> {
-    let done = Spawner::default().spawn_blocking("rollout", work).await.ok().flatten();
+    let done = spawn::blocking("rollout", work).await.ok();
     let detail = "The evaluation of a rollout failed: report the log of the node.";
     done.ok_or_else(|| ClusterError::new(Code::Internal, detail, false))
 }

@@ -19,7 +19,7 @@ use verdict_consensus::{
     Catalogue, FolderIdentity, FolderStart, LogError, NodeAttributes, PeerTransport, ProofCheck,
     RaftLog, RaftLogOptions, Seed, check_state_folder, create_raft_folder,
 };
-use verdict_supervision::spawn::panic_text;
+use verdict_supervision::spawn::{self, panic_text};
 use verdict_supervision::supervisor::{ChildSpec, RestartPolicy, TreeEntry};
 
 use tokio_util::sync::CancellationToken;
@@ -204,7 +204,7 @@ pub async fn open(
     let known = attributes.clone();
     options.proofs = Some(Arc::clone(&authoriser) as Arc<dyn ProofCheck>);
     let opened =
-        tokio::task::spawn_blocking(move || opening.open_log(&known, options, transport)).await;
+        spawn::blocking("start", move || opening.open_log(&known, options, transport)).await;
     let (log, stored_identity) = opened
         .map_err(|error| StartError::Process(error.to_string()))?
         .map_err(|error| log_error(&error))?;
@@ -242,7 +242,7 @@ pub async fn open(
 /// Checks the targets of alerts, and reads their secrets.
 async fn open_alerts(settings: &Settings) -> Result<Alerts, StartError> {
     let settings = settings.alerts.clone();
-    let opened = tokio::task::spawn_blocking(move || Alerts::open(&settings)).await;
+    let opened = spawn::blocking("start", move || Alerts::open(&settings)).await;
     opened.map_err(|error| StartError::Process(error.to_string()))?.map_err(|fault| {
         StartError::State {
             code: fault.code,
@@ -254,8 +254,7 @@ async fn open_alerts(settings: &Settings) -> Result<Alerts, StartError> {
 /// Opens the rows of units.
 async fn open_home(settings: &Settings, node_id: u64) -> Result<HomeSet, StartError> {
     let (data_dir, limits) = (PathBuf::from(&settings.node.data_dir), settings.experiments.clone());
-    let opened =
-        tokio::task::spawn_blocking(move || HomeSet::open(&data_dir, node_id, &limits)).await;
+    let opened = spawn::blocking("start", move || HomeSet::open(&data_dir, node_id, &limits)).await;
     opened
         .map_err(|error| StartError::Process(error.to_string()))?
         .map_err(|error| cluster_error(&error))
@@ -264,7 +263,7 @@ async fn open_home(settings: &Settings, node_id: u64) -> Result<HomeSet, StartEr
 /// Opens the outbox with the entries for nodes that are away.
 async fn open_outbox(folder: PathBuf) -> Result<Outbox, StartError> {
     let opening = move || Outbox::open(&folder, OutboxLimits::default());
-    let opened = tokio::task::spawn_blocking(opening).await;
+    let opened = spawn::blocking("start", opening).await;
     let (outbox, damaged) = opened
         .map_err(|error| StartError::Process(error.to_string()))?
         .map_err(|error| state_error(error.code(), &error))?;

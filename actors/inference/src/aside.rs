@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use verdict_config::model::ModelRow;
-use verdict_supervision::spawn::Spawner;
+use verdict_supervision::spawn::{self, TaskError};
 
 use super::{Inference, InferenceError, ResultCache, TimedOutput, panicked, run_now};
 
@@ -32,7 +32,10 @@ impl Inference {
             }
             Ok(TimedOutput { output, queued: started - queued_at, computed: started.elapsed() })
         };
-        let ended = Spawner::default().spawn_blocking("shadow model", work).await;
-        ended.map_err(|_| InferenceError::Stopped)?.ok_or_else(|| panicked("it was loaded"))?
+        let ended = spawn::blocking("shadow model", work).await;
+        ended.map_err(|error| match error {
+            TaskError::Panicked => panicked("it was loaded"),
+            TaskError::Stopped => InferenceError::Stopped,
+        })?
     }
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use verdict_config::model::{ColumnKind, Contribution, ModelRow, ModelValue};
 use verdict_decisions::ReasonCall;
 use verdict_engines::{Lane, log_odds};
-use verdict_supervision::spawn::Spawner;
+use verdict_supervision::spawn;
 
 use super::compute::catch_panic;
 use super::{Inference, InferenceError, ModelError, ResultCache, ResultKey};
@@ -62,8 +62,8 @@ impl Inference {
                 }
                 Ok(contributions)
             };
-            let ended = Spawner::default().spawn_blocking("explain", work).await;
-            ended.ok().flatten().unwrap_or(Err(InferenceError::Stopped))
+            let ended = spawn::blocking("explain", work).await;
+            ended.ok().unwrap_or(Err(InferenceError::Stopped))
         };
         let explained = tokio::time::timeout_at(deadline.into(), explaining).await;
         explained.unwrap_or(Err(InferenceError::DeadlineExceeded))

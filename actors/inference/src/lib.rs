@@ -46,7 +46,7 @@ use tokio::sync::oneshot;
 use verdict_config::Code;
 use verdict_config::model::{ModelOutput, ModelRow, ModelScores, ModelValue};
 use verdict_engines::{Lane, Model, PreparedRow};
-use verdict_supervision::spawn::{Spawner, catch_panic};
+use verdict_supervision::spawn::{self, TaskError, catch_panic};
 use verdict_supervision::supervisor::{ChildSpec, Gauge, RestartPolicy, TreeEntry};
 
 use model::{ModelState, QueuedRow};
@@ -317,10 +317,10 @@ impl Inference {
             }
             let (shared, loading) = (Arc::clone(&self.shared), Arc::clone(state));
             let work = move || shared.load(&loading);
-            let result = match Spawner::default().spawn_blocking("load model", work).await {
-                Ok(Some(result)) => result,
-                Ok(None) => Err(panicked("it was loaded")),
-                Err(_) => Err(InferenceError::Stopped),
+            let result = match spawn::blocking("load model", work).await {
+                Ok(result) => result,
+                Err(TaskError::Panicked) => Err(panicked("it was loaded")),
+                Err(TaskError::Stopped) => Err(InferenceError::Stopped),
             };
             if result.is_err() {
                 state.record_failure();
@@ -427,8 +427,11 @@ async fn prepare(
     } else {
         let model = Arc::clone(model);
         let work = move || model.prepare(&row);
-        let preparing = Spawner::default().spawn_blocking("prepare row", work);
-        preparing.await.map_err(|_| InferenceError::Stopped)?
+        let preparing = spawn::blocking("prepare row", work);
+        match preparing.await {
+            Err(TaskError::Stopped) => return Err(InferenceError::Stopped),
+            ended => ended.ok(),
+        }
     };
     match prepared {
         Some(prepared) => Ok(prepared.map_err(ModelError::from)?),

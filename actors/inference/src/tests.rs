@@ -7,6 +7,8 @@ use verdict_engines::{Engine, NeuralError};
 use verdict_supervision::supervisor::{Supervisor, TreeNode};
 use verdict_test_support::until;
 
+use verdict_supervision::spawn;
+
 use super::*;
 
 /// An engine that returns the row's only number. Special numbers make it panic, fail or wait.
@@ -170,23 +172,21 @@ async fn rows_that_wait_become_one_batch_and_a_panic_costs_one_of_them() {
     let (inference, loader, root) = start(InferenceOptions::default()).await;
     let held = {
         let inference = inference.clone();
-        verdict_supervision::spawn::Spawner::default()
-            .spawn("test", async move { score(&inference, HOLD).await })
+        spawn::task("test", async move { score(&inference, HOLD).await })
     };
     until("a batch runs", || *loader.batches.lock() == [1]).await;
     let waiting: Vec<_> = [1.0, PANIC, 2.0, BAD_ROW, 3.0]
         .into_iter()
         .map(|number| {
             let inference = inference.clone();
-            verdict_supervision::spawn::Spawner::default()
-                .spawn("test", async move { score(&inference, number).await })
+            spawn::task("test", async move { score(&inference, number).await })
         })
         .collect();
     until("rows wait", || root.snapshot().children[0].queue_depth == Some(5)).await;
     loader.gate.open();
     let mut answers = Vec::new();
     for task in waiting {
-        answers.push(task.await.unwrap().unwrap());
+        answers.push(task.await.unwrap());
     }
     let bad_row = ModelError { code: Code::ModelInput, detail: "bad row".into() };
     assert_eq!(
@@ -199,7 +199,7 @@ async fn rows_that_wait_become_one_batch_and_a_panic_costs_one_of_them() {
             Ok(3.0),
         ]
     );
-    assert_eq!(held.await.unwrap().unwrap(), Ok(-3.0));
+    assert_eq!(held.await.unwrap(), Ok(-3.0));
     assert_eq!(*loader.batches.lock(), [1, 5, 1, 1, 1, 1, 1], "one batch, then each for itself");
     until("the thread restarts", || root.snapshot().restarts_total() == 1).await;
     assert_eq!(score(&inference, 4.0).await, Ok(4.0), "the thread was restarted");
@@ -239,8 +239,7 @@ async fn a_full_queue_sheds_and_a_late_request_gets_an_error() {
     let (inference, loader, root) = start(options).await;
     let hold = |number: f64| {
         let inference = inference.clone();
-        verdict_supervision::spawn::Spawner::default()
-            .spawn("test", async move { score(&inference, number).await })
+        spawn::task("test", async move { score(&inference, number).await })
     };
     let held = hold(HOLD);
     until("a batch runs", || loader.batches.lock().len() == 1).await;
@@ -250,8 +249,8 @@ async fn a_full_queue_sheds_and_a_late_request_gets_an_error() {
     let late = inference.predict(&model("other"), row(1.0), Instant::now()).await;
     assert_eq!(late, Err(InferenceError::DeadlineExceeded));
     loader.gate.open();
-    assert_eq!(held.await.unwrap().unwrap(), Ok(-3.0));
-    assert_eq!(waits.await.unwrap().unwrap(), Ok(1.0));
+    assert_eq!(held.await.unwrap(), Ok(-3.0));
+    assert_eq!(waits.await.unwrap(), Ok(1.0));
 }
 
 #[tokio::test]
@@ -305,8 +304,7 @@ async fn a_blocked_encoder_delays_no_small_model() {
     let (inference, loader, root) = start(InferenceOptions::default()).await;
     let ask = |number: f64| {
         let inference = inference.clone();
-        verdict_supervision::spawn::Spawner::default()
-            .spawn("test", async move { score_by(&inference, "encoder", number).await })
+        spawn::task("test", async move { score_by(&inference, "encoder", number).await })
     };
     let blocked = ask(HOLD);
     until("a batch runs", || *loader.batches.lock() == [1]).await;
@@ -317,8 +315,8 @@ async fn a_blocked_encoder_delays_no_small_model() {
     }
     assert_eq!(encoder_lane(&root).queue_depth, Some(1), "the encoder is still blocked");
     loader.gate.open();
-    assert_eq!(blocked.await.unwrap().unwrap(), Ok(-3.0));
-    assert_eq!(waits.await.unwrap().unwrap(), Ok(1.0));
+    assert_eq!(blocked.await.unwrap(), Ok(-3.0));
+    assert_eq!(waits.await.unwrap(), Ok(1.0));
 }
 
 /// Returns whether the process has a thread whose name begins like this.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use verdict_config::TimestampMs;
 use verdict_experiments::event::{Event, EventKind, UnitId};
+use verdict_supervision::spawn;
 
 use super::core::JournalCore;
 use super::event_part::NewEvents;
@@ -43,7 +44,7 @@ impl Journal {
         ordered: Option<TimestampMs>,
     ) -> Result<bool, JournalError> {
         let (core, owned) = (Arc::clone(self.core()), unit.to_owned());
-        let erased = tokio::task::spawn_blocking(move || core.keys.erase(&owned, ordered)).await;
+        let erased = spawn::blocking("erasure", move || core.keys.erase(&owned, ordered)).await;
         let erased = erased.map_err(|error| JournalError::Failed(error.to_string()))??;
         if erased {
             let appended = self.core().append_erasure(unit, &[])?;

@@ -70,6 +70,7 @@ use verdict_config::{TimestampMs, Value};
 use verdict_experiments::event::Event;
 use verdict_rules::WindowRead;
 use verdict_rules::window::WindowReading;
+use verdict_supervision::spawn;
 use verdict_windows::Query;
 
 pub use error::JournalError;
@@ -324,7 +325,7 @@ impl Journal {
         outcomes: Vec<NewOutcome>,
     ) -> Result<Vec<OutcomeState>, JournalError> {
         let core = Arc::clone(self.core());
-        let states = tokio::task::spawn_blocking(move || core.append_outcomes(&outcomes)).await;
+        let states = spawn::blocking("journal", move || core.append_outcomes(&outcomes)).await;
         let states = states.map_err(|error| JournalError::Failed(error.to_string()))??;
         // A repeated outcome may not be synced yet, so wait for everything that was written.
         self.sync_all_written().await?;
@@ -440,7 +441,7 @@ impl Journal {
     /// Syncs all data, writes the windows' checkpoint, closes the journal and releases the folder.
     pub async fn drain(&self) {
         let core = Arc::clone(self.core());
-        let _ = tokio::task::spawn_blocking(move || core.close()).await;
+        let _ = spawn::blocking("journal", move || core.close()).await;
     }
 }
 

@@ -25,7 +25,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::MissedTickBehavior;
 use verdict_config::settings::MonitoringSettings;
 use verdict_monitoring::{Query, ReportedModel, Summary};
-use verdict_supervision::spawn::Spawner;
+use verdict_supervision::spawn;
 use verdict_supervision::supervisor::{ChildSpec, RestartPolicy, TreeEntry};
 
 pub use intake::Intake;
@@ -125,12 +125,12 @@ impl Monitor {
                             () = monitor.intake.filling.notified() => {}
                         }
                         let monitor = Arc::clone(&monitor);
-                        let batch = Spawner::default().spawn_blocking("monitor", move || {
+                        let batch = spawn::blocking("monitor", move || {
                             let mut store = monitor.store.lock();
                             store.absorb(&monitor.intake);
                             store.maintain();
                         });
-                        batch.await.ok().flatten().ok_or("a batch of monitoring failed")?;
+                        batch.await.ok().ok_or("a batch of monitoring failed")?;
                     }
                 }
             },

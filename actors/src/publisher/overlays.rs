@@ -7,7 +7,7 @@ use std::sync::Arc;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use verdict_compiler::{Overlay, ServedRollout, ServingState};
-use verdict_supervision::spawn::Spawner;
+use verdict_supervision::spawn;
 use verdict_supervision::supervisor::ChildSpec;
 
 use super::{Publisher, RETRY_INTERVAL, panic_reason};
@@ -42,7 +42,7 @@ impl Publisher {
     async fn load_overlay(&self, state: Arc<ServingState>, rollout: Arc<ServedRollout>) -> u64 {
         let (publisher, prepared) = (self.clone(), Arc::clone(&rollout));
         let work = move || publisher.prepare_overlay(&state, &prepared);
-        let result = Spawner::default().spawn_blocking("overlay", work).await.ok().flatten();
+        let result = spawn::blocking("overlay", work).await.ok();
         match result.unwrap_or_else(|| Err(panic_reason("overlay"))) {
             Ok(overlay) => {
                 *rollout.health.failure.lock() = None;

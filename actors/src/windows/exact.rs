@@ -217,7 +217,7 @@ impl ExactWindows {
             let _permit = permit;
             stop.run_until_cancelled(request).await.flatten()
         });
-        tokio::time::timeout_at(deadline.into(), task).await.ok()?.ok()??
+        tokio::time::timeout_at(deadline.into(), task).await.ok()?.ok()?
     }
 
     /// Ends the reservations of a failed decision. If the message is lost, the next claim ends them.

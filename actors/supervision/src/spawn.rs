@@ -1,19 +1,121 @@
-//! Spawner of tasks and blocking work, used by the whole crate.
+//! Tracked tasks and blocking work.
 //!
-//! A bare `tokio::spawn` loses panics and outlives a drain. A [`Spawner`] tracks every task. It
-//! catches a panic, logs it with the task's name and counts it (`verdict_task_panics_total`).
-//! [`Spawner::close_and_wait`] returns when all tasks have ended.
+//! A bare `tokio::spawn` loses panics and outlives a drain. Every task from this module belongs to
+//! one set, for which the process waits at its end ([`wait_for_all`]). A panic is logged with the
+//! task's name and counted (`verdict_task_panics_total`).
+//!
+//! Work and results are boxed, so the program has one copy of tokio's task code, not one for each
+//! caller.
 
-use std::future::Future;
+use std::any::Any;
+use std::marker::PhantomData;
 use std::panic::AssertUnwindSafe;
+use std::pin::Pin;
+use std::sync::LazyLock;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::FutureExt;
+use futures::future::BoxFuture;
+use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Starter of tracked tasks. Clones share the set of tasks.
+static TASKS: LazyLock<TaskTracker> = LazyLock::new(TaskTracker::new);
+
+type AnyOutput = Box<dyn Any + Send>;
+type AnyTask = JoinHandle<Option<AnyOutput>>;
+
+/// Reason that a task has no result.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum TaskError {
+    /// The task panicked. The log has the text.
+    #[error("a fault of the program ended a task: report the log of the node")]
+    Panicked,
+    /// The task's threads have stopped.
+    #[error("the node is shutting down")]
+    Stopped,
+}
+
+/// The result of a task, as a future. The task goes on if this is dropped.
+#[derive(Debug)]
+pub struct Task<T>(AnyTask, PhantomData<fn() -> T>);
+
+impl<T: 'static> Future for Task<T> {
+    type Output = Result<T, TaskError>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let output = std::task::ready!(poll_task(&mut self.0, context))?;
+        Poll::Ready(output.downcast().map(|output| *output).map_err(|_| TaskError::Panicked))
+    }
+}
+
+fn poll_task(task: &mut AnyTask, context: &mut Context<'_>) -> Poll<Result<AnyOutput, TaskError>> {
+    let ended = std::task::ready!(task.poll_unpin(context)).map_err(|_| TaskError::Stopped)?;
+    Poll::Ready(ended.ok_or(TaskError::Panicked))
+}
+
+/// Starts a task on the current runtime.
+pub fn task<T: Send + 'static>(
+    name: &'static str,
+    work: impl Future<Output = T> + Send + 'static,
+) -> Task<T> {
+    task_on(&Handle::current(), name, work)
+}
+
+/// Starts a task on the threads of a runtime.
+pub fn task_on<T: Send + 'static>(
+    threads: &Handle,
+    name: &'static str,
+    work: impl Future<Output = T> + Send + 'static,
+) -> Task<T> {
+    let work = Box::pin(work.map(|output| Box::new(output) as AnyOutput));
+    Task(start(threads, name, work), PhantomData)
+}
+
+fn start(threads: &Handle, name: &'static str, work: BoxFuture<'static, AnyOutput>) -> AnyTask {
+    let guarded = async move {
+        let ended = AssertUnwindSafe(work).catch_unwind().await;
+        ended.map_err(|panic| report_panic(name, &panic_text(&*panic))).ok()
+    };
+    TASKS.spawn_on(guarded, threads)
+}
+
+/// Starts blocking work (disk, compilation) on the current runtime's blocking threads, whose number
+/// the runtime limits.
+pub fn blocking<T: Send + 'static>(
+    name: &'static str,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Task<T> {
+    blocking_on(&Handle::current(), name, work)
+}
+
+/// Starts blocking work on the blocking threads of a runtime.
+pub fn blocking_on<T: Send + 'static>(
+    threads: &Handle,
+    name: &'static str,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Task<T> {
+    Task(start_blocking(threads, name, Box::new(move || Box::new(work()))), PhantomData)
+}
+
+fn start_blocking(
+    threads: &Handle,
+    name: &'static str,
+    work: Box<dyn FnOnce() -> AnyOutput + Send>,
+) -> AnyTask {
+    TASKS.spawn_blocking_on(move || catch_panic(name, work), threads)
+}
+
+/// Waits, at most `limit`, until every task of the process has ended. Returns how many have not.
+pub async fn wait_for_all(limit: Duration) -> usize {
+    TASKS.close();
+    let _ = tokio::time::timeout(limit, TASKS.wait()).await;
+    TASKS.len()
+}
+
+/// A group of tasks that can be stopped and awaited apart from the others. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub struct Spawner {
     tracker: TaskTracker,
@@ -21,31 +123,26 @@ pub struct Spawner {
 }
 
 impl Spawner {
-    /// Starts a task. The result is `None` if the task panicked.
-    pub fn spawn<F>(&self, name: &'static str, task: F) -> JoinHandle<Option<F::Output>>
-    where
-        F: Future + Send + 'static,
-        F::Output: Send + 'static,
-    {
-        self.tracker.spawn(async move {
-            match AssertUnwindSafe(task).catch_unwind().await {
-                Ok(output) => Some(output),
-                Err(panic) => {
-                    report_panic(name, &panic_text(&*panic));
-                    None
-                }
-            }
-        })
+    /// Starts a task of the group.
+    pub fn spawn<T: Send + 'static>(
+        &self,
+        name: &'static str,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> Task<T> {
+        task(name, self.tracker.track_future(work))
     }
 
-    /// Starts blocking work (disk, compilation) on the runtime's blocking threads, whose number the
-    /// runtime limits. The result is `None` if the work panicked.
-    pub fn spawn_blocking<F, T>(&self, name: &'static str, work: F) -> JoinHandle<Option<T>>
-    where
-        F: FnOnce() -> T + Send + 'static,
-        T: Send + 'static,
-    {
-        self.tracker.spawn_blocking(move || catch_panic(name, work))
+    /// Starts blocking work of the group.
+    pub fn spawn_blocking<T: Send + 'static>(
+        &self,
+        name: &'static str,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Task<T> {
+        let member = self.tracker.token();
+        blocking(name, move || {
+            let _member = member;
+            work()
+        })
     }
 
     /// Returns the token that is cancelled at the end. Tasks that loop must watch it.
@@ -85,7 +182,7 @@ fn report_panic(name: &'static str, text: &str) {
 
 /// Returns the text of a panic's payload.
 #[must_use]
-pub fn panic_text(payload: &(dyn std::any::Any + Send)) -> String {
+pub fn panic_text(payload: &(dyn Any + Send)) -> String {
     let text = payload
         .downcast_ref::<String>()
         .map(String::as_str)
@@ -102,16 +199,25 @@ mod tests {
         let spawner = Spawner::default();
         let failed = spawner.spawn("test", async { panic!("deliberate") });
         let worked = spawner.spawn("test", async { 7 });
-        assert_eq!(failed.await.unwrap(), None::<()>);
-        assert_eq!(worked.await.unwrap(), Some(7));
+        assert_eq!(failed.await, Err::<(), _>(TaskError::Panicked));
+        assert_eq!(worked.await, Ok(7));
         assert!(spawner.close_and_wait(Duration::from_secs(5)).await);
+    }
+
+    #[tokio::test]
+    async fn the_process_waits_for_work_whose_caller_has_gone() {
+        let (release, released) = std::sync::mpsc::sync_channel::<()>(1);
+        drop(blocking("test", move || released.recv()));
+        assert!(wait_for_all(Duration::ZERO).await > 0);
+        drop(release);
+        verdict_test_support::until("all tasks end", || TASKS.is_empty()).await;
     }
 
     #[test]
     fn panic_texts_are_bounded() {
-        let long: Box<dyn std::any::Any + Send> = Box::new("x".repeat(10_000));
+        let long: Box<dyn Any + Send> = Box::new("x".repeat(10_000));
         assert_eq!(panic_text(&*long).len(), 512);
-        let other: Box<dyn std::any::Any + Send> = Box::new(7);
+        let other: Box<dyn Any + Send> = Box::new(7);
         assert_eq!(panic_text(&*other), "a panic without a text");
     }
 }

@@ -210,6 +210,26 @@ fn faults_of(faults: Vec<verdict_api::Fault>) -> Vec<Fault> {
     faults.into_iter().map(convert).collect()
 }
 
+/// Maximum number of attempts while a node is busy.
+const ATTEMPTS_MAX: u32 = 20;
+/// The pause between attempts.
+pub const RETRY_PAUSE: std::time::Duration = std::time::Duration::from_millis(500);
+
+/// Returns the first response with a status other than 429, or the last one.
+pub fn retry_while_busy(
+    mut send: impl FnMut() -> Result<ApiResponse, Failure>,
+    pause: std::time::Duration,
+) -> Result<ApiResponse, Failure> {
+    for _ in 1..ATTEMPTS_MAX {
+        let response = send()?;
+        if response.status != 429 {
+            return Ok(response);
+        }
+        std::thread::sleep(pause);
+    }
+    send()
+}
+
 #[cfg(test)]
 pub mod tests {
     use serde_json::json;
@@ -279,24 +299,20 @@ pub mod tests {
         assert_eq!((entries[0].revision, entries[0].restores), (7, None));
         assert_eq!(serde_json::to_string(&entries[0]).unwrap(), text);
     }
-}
 
-/// Maximum number of attempts while a node is busy.
-const ATTEMPTS_MAX: u32 = 20;
-/// The pause between attempts.
-pub const RETRY_PAUSE: std::time::Duration = std::time::Duration::from_millis(500);
-
-/// Returns the first response with a status other than 429, or the last one.
-pub fn retry_while_busy(
-    mut send: impl FnMut() -> Result<ApiResponse, Failure>,
-    pause: std::time::Duration,
-) -> Result<ApiResponse, Failure> {
-    for _ in 1..ATTEMPTS_MAX {
-        let response = send()?;
-        if response.status != 429 {
-            return Ok(response);
+    #[test]
+    fn batches_are_repeated_only_while_the_node_is_busy() {
+        for (busy, status, expected) in
+            [(0, 200, 1), (2, 200, 3), (0, 422, 1), (99, 200, ATTEMPTS_MAX)]
+        {
+            let mut sent = 0;
+            let send = || {
+                sent += 1;
+                let status = if sent > busy { status } else { 429 };
+                Ok(ApiResponse { status, json: json!(null) })
+            };
+            assert!(retry_while_busy(send, std::time::Duration::ZERO).is_ok());
+            assert_eq!(sent, expected, "busy {busy} times, then {status}");
         }
-        std::thread::sleep(pause);
     }
-    send()
 }

@@ -480,4 +480,34 @@ mod tests {
         check_out_dir(&folder.path().join("new/below")).unwrap();
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 1);
     }
+
+    fn check(field_type: FieldType, text: &str, expected: Json) {
+        let field: Field =
+            serde_json::from_value(serde_json::json!({ "type": field_type.as_str() })).unwrap();
+        assert_eq!(typed_value(&field, &Json::from(text)), expected, "{text}");
+    }
+
+    #[test]
+    fn cells_are_converted_to_the_field_type() {
+        check(FieldType::Bool, "TRUE", serde_json::json!(true));
+        check(FieldType::Bool, "maybe", serde_json::json!("maybe"));
+        check(FieldType::Int, "12", serde_json::json!(12));
+        check(FieldType::Float, ".5", serde_json::json!(0.5));
+        check(FieldType::Float, "much", serde_json::json!("much"));
+        check(FieldType::Decimal, " 10.10 ", serde_json::json!("10.10"));
+        for cell in ["n/a", "NA", "-", "NaN", " "] {
+            check(FieldType::Float, cell, Json::Null);
+            check(FieldType::Decimal, cell, Json::Null);
+        }
+        check(FieldType::Symbol, "NA", serde_json::json!("NA"));
+        check(FieldType::Symbol, "0742", serde_json::json!("0742"));
+        check(FieldType::Symbol, " GB ", serde_json::json!("GB"));
+        check(FieldType::String, " GB ", serde_json::json!(" GB "));
+        check(FieldType::Time, " ", Json::Null);
+        check(FieldType::Decimal, " ", Json::Null);
+        check(FieldType::Int, "\t", Json::Null);
+        check(FieldType::Set, "a; b|c", serde_json::json!(["a", "b", "c"]));
+        check(FieldType::Set, r#"["a;1", "b"]"#, serde_json::json!(["a;1", "b"]));
+        check(FieldType::Set, r#"["a","#, serde_json::json!(r#"["a","#));
+    }
 }

@@ -11,7 +11,7 @@ use verdict_cluster::Cluster;
 use verdict_config::Fault;
 use verdict_config::settings::TelemetrySettings;
 use verdict_supervision::clock;
-use verdict_supervision::spawn::Spawner;
+use verdict_supervision::spawn;
 use verdict_supervision::supervisor::ChildSpec;
 use verdict_telemetry::{Exporter, KeyValue, Trace, Tracer};
 
@@ -141,9 +141,9 @@ impl Telemetry {
     async fn drain(self: &Arc<Self>, export: fn(&Self) -> bool) {
         let start = || {
             let telemetry = Arc::clone(self);
-            Spawner::default().spawn_blocking("telemetry", move || export(&telemetry))
+            spawn::blocking("telemetry", move || export(&telemetry))
         };
-        while matches!(start().await, Ok(Some(true))) {}
+        while matches!(start().await, Ok(true)) {}
     }
 
     fn export_traces(&self) -> bool {

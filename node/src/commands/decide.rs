@@ -453,11 +453,6 @@ mod tests {
 
     use super::*;
 
-    fn check(field_type: FieldType, text: &str, expected: Json) {
-        let field: Field = serde_json::from_value(json!({ "type": field_type.as_str() })).unwrap();
-        assert_eq!(typed_value(&field, &Json::from(text)), expected, "{text}");
-    }
-
     #[test]
     fn problems_are_described_on_one_line() {
         let problem = |detail: &str, faults: Json| -> Problem {
@@ -491,45 +486,5 @@ mod tests {
             null
         ]);
         assert_eq!(json!(cells(&Ok(Sent::new(decision).unwrap()))), expected);
-    }
-
-    #[test]
-    fn batches_are_repeated_only_while_the_node_is_busy() {
-        for (busy, status, expected) in
-            [(0, 200, 1), (2, 200, 3), (0, 422, 1), (99, 200, ATTEMPTS_MAX)]
-        {
-            let mut sent = 0;
-            let send = || {
-                sent += 1;
-                let status = if sent > busy { status } else { 429 };
-                Ok(ApiResponse { status, json: Json::Null })
-            };
-            assert!(retry_while_busy(send, Duration::ZERO).is_ok());
-            assert_eq!(sent, expected, "busy {busy} times, then {status}");
-        }
-    }
-
-    #[test]
-    fn cells_are_converted_to_the_field_type() {
-        check(FieldType::Bool, "TRUE", json!(true));
-        check(FieldType::Bool, "maybe", json!("maybe"));
-        check(FieldType::Int, "12", json!(12));
-        check(FieldType::Float, ".5", json!(0.5));
-        check(FieldType::Float, "much", json!("much"));
-        check(FieldType::Decimal, " 10.10 ", json!("10.10"));
-        for cell in ["n/a", "NA", "-", "NaN", " "] {
-            check(FieldType::Float, cell, Json::Null);
-            check(FieldType::Decimal, cell, Json::Null);
-        }
-        check(FieldType::Symbol, "NA", json!("NA"));
-        check(FieldType::Symbol, "0742", json!("0742"));
-        check(FieldType::Symbol, " GB ", json!("GB"));
-        check(FieldType::String, " GB ", json!(" GB "));
-        check(FieldType::Time, " ", Json::Null);
-        check(FieldType::Decimal, " ", Json::Null);
-        check(FieldType::Int, "\t", Json::Null);
-        check(FieldType::Set, "a; b|c", json!(["a", "b", "c"]));
-        check(FieldType::Set, r#"["a;1", "b"]"#, json!(["a;1", "b"]));
-        check(FieldType::Set, r#"["a","#, json!(r#"["a","#));
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! A circle means that nobody can understand, test or move one of its modules without the others. The
 //! check reads `use` and paths written in full, also where a name is re-exported by the crate root.
-//! Code that only tests compile does not count.
+//! Code that only tests compile does not count. A folder of a feature that has no code of its own,
+//! such as `windows`, only groups top modules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -32,6 +33,15 @@ fn from_root(module: &[String], segments: &[String]) -> Option<Vec<String>> {
     }
 }
 
+/// Returns whether the file of a top module only declares other modules.
+fn only_groups(source: &Path, name: &str) -> bool {
+    let text = std::fs::read_to_string(source.join(name).with_extension("rs"));
+    let is_declaration = |line: &str| {
+        line.is_empty() || line.starts_with("//!") || line.contains("mod ") && line.ends_with(';')
+    };
+    text.is_ok_and(|text| text.lines().all(is_declaration))
+}
+
 /// Returns which top modules each top module of a crate uses.
 fn uses_between_modules(source: &Path) -> Uses {
     let is_program =
@@ -44,23 +54,25 @@ fn uses_between_modules(source: &Path) -> Uses {
         })
         .filter(|path| !path.in_tests)
         .collect();
-    let modules: BTreeSet<&String> = paths.iter().filter_map(|path| path.module.first()).collect();
+    let top = |path: &[String]| -> Option<String> {
+        let depth = if only_groups(source, path.first()?) { 2 } else { 1 };
+        Some(path.get(..depth)?.join("::"))
+    };
+    let modules: BTreeSet<String> = paths.iter().filter_map(|path| top(&path.module)).collect();
+    let known = |path: &[String]| top(path).filter(|module| modules.contains(module));
     // What the root re-exports belongs to the module that it comes from.
     let root = paths.iter().filter(|path| path.module.is_empty());
-    let exported: BTreeMap<&String, &String> = root
-        .filter_map(|path| match &path.segments[..] {
-            [module, .., name] if modules.contains(module) => Some((name, module)),
-            _ => None,
-        })
+    let exported: BTreeMap<&String, String> = root
+        .filter(|path| path.segments.len() > 1)
+        .filter_map(|path| Some((path.segments.last()?, known(&path.segments)?)))
         .collect();
     let mut uses = Uses::new();
-    for path in paths.iter().filter(|path| !path.module.is_empty()) {
+    for path in &paths {
+        let Some(user) = top(&path.module) else { continue };
         let Some(target) = from_root(&path.module, &path.segments) else { continue };
-        let Some(name) = target.first() else { continue };
-        let module = if modules.contains(name) { Some(name) } else { exported.get(name).copied() };
-        let user = &path.module[0];
+        let module = known(&target).or_else(|| exported.get(target.first()?).cloned());
         if let Some(module) = module.filter(|module| *module != user) {
-            uses.entry(user.clone()).or_default().insert(module.clone());
+            uses.entry(user).or_default().insert(module);
         }
     }
     uses

@@ -12,6 +12,7 @@ use verdict_actors::suites::{SuiteRun, wanted_runs};
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::rollouts::is_frozen;
 use verdict_consensus::{Author, Catalogue, Change, ChangeSet, Log};
+use verdict_supervision::spawn;
 
 use crate::ClusterError;
 use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
@@ -54,7 +55,7 @@ impl LeaderDuty for RunSuites {
         {
             return Ok(Next::Period);
         }
-        let wanted = tokio::task::spawn_blocking(move || wanted_runs(&catalogue));
+        let wanted = spawn::blocking("suites", move || wanted_runs(&catalogue));
         let wanted = wanted.await.map_err(internal)?;
         self.errors.retain(|_, at| at.elapsed() < RETRY_PAUSE);
         let mut due = wanted.iter().filter(|(_, is_due)| *is_due).map(|(run, _)| run);

@@ -26,6 +26,7 @@ use verdict_config::Code;
 use verdict_config::definition::ExperimentState;
 use verdict_consensus::{EXPERIMENTS_SINCE, Log, NodeId};
 use verdict_experiments::design::Design;
+use verdict_supervision::spawn;
 
 pub(crate) use delivery::DeliverEvents;
 pub(crate) use moves::MoveShards;
@@ -69,7 +70,7 @@ impl Cluster {
         work: impl FnOnce(&Home) -> Result<T, ClusterError> + Send + 'static,
     ) -> Result<T, ClusterError> {
         let (cluster, runtime) = (self.clone(), runtime.clone());
-        let working = tokio::task::spawn_blocking(move || {
+        let working = spawn::blocking("homes", move || {
             cluster.home().follow(|| cluster.layout(&runtime))?;
             cluster.update_designs(&runtime, Update::IfChanged);
             work(cluster.home())

@@ -15,7 +15,7 @@ use verdict_experiments::design::Design;
 use verdict_experiments::result::{ExperimentResult, Recommendation, RecommendedAction};
 use verdict_experiments::summary::Summary;
 use verdict_supervision::clock;
-use verdict_supervision::spawn::Spawner;
+use verdict_supervision::spawn;
 
 use crate::experiments::checkpoint::{RunCheckpoint, Stage, keeps_rows, name_of};
 use crate::{Cluster, ClusterError};
@@ -55,7 +55,7 @@ impl Cluster {
             let now = clock::now();
             Ok(evaluate(GatheredRun { design, summary, coverage, checkpoint, checkpoints, now }))
         };
-        let done = Spawner::default().spawn_blocking("analysis", work).await.ok().flatten();
+        let done = spawn::blocking("analysis", work).await.ok();
         done.unwrap_or_else(|| {
             let detail = "The analysis failed: report the log of the node.";
             Err(ClusterError::new(Code::Internal, detail, false))

@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 use verdict_actors::Handle;
 use verdict_consensus::{Log, PeerChannel, REGIONS_SINCE};
+use verdict_supervision::spawn;
 
 use crate::topic::{Incoming, OlderForm, Senders, Topic};
 use crate::windows::links::task_error;
@@ -77,13 +78,15 @@ impl Topic for WindowRequest {
             Self::Batch(request) => {
                 let Incoming { from, cluster, runtime } = incoming;
                 let responding = origin::respond(cluster.clone(), runtime.clone(), from, request);
-                let response = cluster.inner.windows.threads.spawn(responding).await;
+                let response =
+                    spawn::task_on(&cluster.inner.windows.threads, "windows", responding).await;
                 WindowResponse::Batch(Box::new(response.map_err(task_error)??))
             }
             Self::Relay(request) => {
                 let Incoming { from, cluster, runtime } = incoming;
                 let responding = relay::respond(cluster.clone(), runtime.clone(), from, request);
-                let response = cluster.inner.windows.threads.spawn(responding).await;
+                let response =
+                    spawn::task_on(&cluster.inner.windows.threads, "windows", responding).await;
                 WindowResponse::Relay(response.map_err(task_error)?.map(Box::new))
             }
         })

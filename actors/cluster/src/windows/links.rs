@@ -9,6 +9,7 @@ use verdict_actors::serving::ServingState;
 use verdict_actors::{Handle, RuntimeError};
 use verdict_config::Code;
 use verdict_config::definition::allows_region;
+use verdict_supervision::spawn::{self, TaskError};
 use verdict_windows::Scope;
 
 use crate::ClusterError;
@@ -105,12 +106,12 @@ impl Exchange {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ClusterError> {
-        self.threads.spawn_blocking(work).await.map_err(task_error)
+        spawn::blocking_on(&self.threads, "windows", work).await.map_err(task_error)
     }
 }
 
 /// Passes a panic on to the supervisor of the caller. Any other end of a task is a shutdown.
-pub(crate) fn task_error(error: tokio::task::JoinError) -> ClusterError {
+pub(crate) fn task_error(error: TaskError) -> ClusterError {
     match error.try_into_panic() {
         Ok(panic) => std::panic::resume_unwind(panic),
         Err(_) => ClusterError::new(Code::Draining, "the node is shutting down", true),

@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use sha2::{Digest, Sha256};
-use verdict_training::Store;
 use verdict_disk::{Access, PendingFile};
+use verdict_training::Store;
 
 use crate::frames::{VERSION, invalid};
 use crate::order::Order;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use verdict_decisions::OpenRecord;
 use verdict_journal::Journal;
-use verdict_supervision::spawn::Spawner;
+use verdict_supervision::spawn;
 use verdict_supervision::supervisor::ChildSpec;
 
 use crate::core::RuntimeCore;
@@ -82,7 +82,7 @@ async fn blocking<T: Send + 'static>(
     let core = core.upgrade()?;
     // A drain closes the journal only after the work.
     let admitted = core.gate.admit()?;
-    let running = Spawner::default().spawn_blocking("filling", move || {
+    let running = spawn::blocking("filling", move || {
         let _admitted = admitted;
         work(&core)
     });
@@ -90,7 +90,7 @@ async fn blocking<T: Send + 'static>(
         let code = error.code();
         tracing::warn!(%code, %error, "windows cannot be filled and stay partial: check the disk");
     };
-    running.await.ok()??.inspect_err(logged).ok()
+    running.await.ok()?.inspect_err(logged).ok()
 }
 
 fn step(core: &RuntimeCore) -> Result<bool, RuntimeError> {

@@ -1,6 +1,7 @@
 use std::time::Duration;
 
 use super::*;
+use crate::spawn;
 use crate::supervisor::Supervisor;
 
 type TestPool = Pool<u64>;
@@ -41,13 +42,13 @@ async fn jobs_run_in_the_callers_task_while_a_scratch_is_free() {
     let holding = {
         let pool = pool.clone();
         let hold = move |_: &mut u64| begun.send(()).is_ok() && held.recv().is_ok();
-        Spawner::default().spawn("test", async move { pool.run(soon(), hold).await })
+        spawn::task("test", async move { pool.run(soon(), hold).await })
     };
     has_begun.await.unwrap();
     let (waited, ()) =
         tokio::join!(pool.run(soon(), on_worker), async { release.send(()).unwrap() });
     assert_eq!(waited, Ok(true));
-    assert_eq!(holding.await.unwrap(), Some(Ok(true)));
+    assert_eq!(holding.await.unwrap(), Ok(true));
     // A worker responds before it returns its scratch.
     let is_free = || !pool.shared.jobs.lock().scratches.is_empty();
     verdict_test_support::until("a free scratch", is_free).await;
@@ -93,7 +94,7 @@ async fn a_full_pool_sheds_and_a_caller_that_left_is_skipped() {
     let holding = {
         let pool = pool.clone();
         let hold = move |_: &mut u64| begun.send(()).is_ok() && held.recv().is_ok();
-        Spawner::default().spawn("test", async move { pool.run(soon(), hold).await })
+        spawn::task("test", async move { pool.run(soon(), hold).await })
     };
     has_begun.await.unwrap();
     // This caller times out while its job waits behind the blocked one.
@@ -104,11 +105,9 @@ async fn a_full_pool_sheds_and_a_caller_that_left_is_skipped() {
     assert_eq!(pool.run(soon(), |_| ()).await, Err(PoolError::Overloaded("rules")));
     assert_eq!(pool.shed_total(), 1);
     release.send(()).unwrap();
-    assert_eq!(holding.await.unwrap(), Some(Ok(true)));
+    assert_eq!(holding.await.unwrap(), Ok(true));
     while pool.run(soon(), |_| ()).await.is_err() {
         tokio::task::yield_now().await;
     }
     assert!(!ran.load(Ordering::SeqCst));
 }
-
-use crate::spawn::Spawner;

@@ -18,7 +18,7 @@ use ractor::{Actor, ActorProcessingErr, ActorRef};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{ChildSpec, RestartPolicy, TreeEntry};
-use crate::spawn::{Spawner, panic_text};
+use crate::spawn::{self, panic_text};
 
 /// Reason that a loop ended before it was told to stop.
 pub type LoopResult = Result<(), String>;
@@ -38,7 +38,7 @@ impl ChildSpec {
             let running = async move {
                 report.send(AssertUnwindSafe(task).catch_unwind().await);
             };
-            drop(Spawner::default().spawn("supervised", running));
+            drop(spawn::task("supervised", running));
         });
         Self::new::<LoopActor, _>(entry, policy, move || (LoopActor, Arc::clone(&start)))
     }

@@ -57,7 +57,10 @@ async fn an_erasure_ends_a_stored_set_and_is_absent_from_the_next() {
     let bytes = String::from_utf8_lossy(&std::fs::read(folder.join("set")).unwrap()).into_owned();
     assert!(!bytes.contains("Lovelace") && !bytes.contains("holder"));
     let key = nodes[0].learning().checkpoint_key("job");
-    assert!(key != nodes[0].learning().checkpoint_key("other") && key != nodes[1].learning().checkpoint_key("job"));
+    assert!(
+        key != nodes[0].learning().checkpoint_key("other")
+            && key != nodes[1].learning().checkpoint_key("job")
+    );
     assert_eq!(nodes[1].learning().load_set(&copy_of(&folder)).await.unwrap(), None);
 
     trainer.handle.drain(TIMEOUT).await;
@@ -67,9 +70,14 @@ async fn an_erasure_ends_a_stored_set_and_is_absent_from_the_next() {
     assert_eq!(nodes[0].learning().load_set(&folder).await.unwrap().as_ref(), Some(&*set));
     assert_eq!(nodes[0].health().status().journal.units, 3);
     nodes[0].outcomes().erase_unit("a").await.unwrap();
-    assert_eq!(nodes[0].health().status().journal.units, 2, "the key of the unit's cells is destroyed");
+    assert_eq!(
+        nodes[0].health().status().journal.units,
+        2,
+        "the key of the unit's cells is destroyed"
+    );
     assert_eq!(nodes[0].learning().load_set(&folder).await.unwrap(), None);
-    let error = nodes[0].learning().store_set(&folder, Arc::clone(&set), 1 << 20).await.unwrap_err();
+    let error =
+        nodes[0].learning().store_set(&folder, Arc::clone(&set), 1 << 20).await.unwrap_err();
     assert_eq!((error.code, nodes[0].health().status().journal.units), (Code::UnitErased, 2));
     assert!(!folder.join("set").exists());
 

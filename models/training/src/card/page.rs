@@ -1,7 +1,7 @@
 //! Layout of the card's page.
 
-use verdict_engines::Model;
 use maud::{Markup, html};
+use verdict_engines::Model;
 use verdict_html::{figures, page, section};
 
 use super::ModelCard;

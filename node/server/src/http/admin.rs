@@ -7,6 +7,7 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderValue, Response, header};
 use verdict_cluster::{Cluster, ClusterError};
 use verdict_config::Code;
+use verdict_supervision::spawn;
 
 use super::problem::{HandlerResult, Problem};
 use super::query::Query;
@@ -62,7 +63,7 @@ pub(super) async fn backup(
     let backup = made.map_err(|detail| Problem::new(Code::StorageFailed, detail))?;
     tracing::info!(by = caller.name, revision = backup.info.revision, "a backup is sent");
     let (mut writer, content) = streams::writer();
-    tokio::task::spawn_blocking(move || {
+    spawn::blocking("admin", move || {
         let packed = backup.pack(&mut writer);
         writer.end(packed);
         drop(turn);

@@ -14,6 +14,7 @@ use verdict_api as api;
 use verdict_blobs::{BlobError, FolderWriter};
 use verdict_config::model::ModelObject;
 use verdict_config::{Code, ObjectId, ObjectKind, ObjectName};
+use verdict_supervision::spawn;
 
 use super::decisions::problem_of;
 use super::problem::{HandlerResult, Problem};
@@ -39,8 +40,7 @@ pub(super) async fn post_blob(
     let _turn = services.staging.acquire().await.map_err(|_| Problem::of(Code::Draining))?;
     let mut writer = services.runtime.models().blobs().writer().map_err(|error| problem(&error))?;
     let (sender, reader) = streams::reader();
-    let unpacking =
-        tokio::task::spawn_blocking(move || unpack(reader, &mut writer).map(|()| writer));
+    let unpacking = spawn::blocking("models", move || unpack(reader, &mut writer).map(|()| writer));
     let bytes_max = services.http.model_body_bytes_max;
     let sent = body::stream(&parts.headers, content, bytes_max, sender).await;
     let unpacked = unpacking.await.map_err(|_| Problem::of(Code::Internal))?;
@@ -79,11 +79,11 @@ pub(super) async fn get_model(
     let object = catalogue.get(&ObjectId { kind, name: id }).ok_or_else(absent)?;
     let model: ModelObject = object.parse().map_err(|_| Problem::of(Code::Internal))?;
     let (store, hash) = (services.runtime.models().blobs().clone(), model.content_hash);
-    let listing = tokio::task::spawn_blocking(move || store.list_or_fetch(&hash));
+    let listing = spawn::blocking("models", move || store.list_or_fetch(&hash));
     let files = listing.await.map_err(|_| Problem::of(Code::Internal))?;
     let files = files.map_err(|error| problem(&error))?;
     let (writer, content) = streams::writer();
-    tokio::task::spawn_blocking(move || {
+    spawn::blocking("models", move || {
         let mut tar = tar::Builder::new(writer);
         let packed = pack(&mut tar, &files).and_then(|()| tar.finish());
         if let Ok(writer) = tar.into_inner() {

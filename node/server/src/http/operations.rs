@@ -7,6 +7,7 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderValue, Response, StatusCode, header};
 use verdict_api as api;
 use verdict_config::Code;
+use verdict_supervision::spawn;
 
 use super::problem::{HandlerResult, Problem};
 use super::query::Query;
@@ -85,7 +86,7 @@ pub(super) async fn status(
         let catalogue = services.runtime.log().catalogue();
         // Hashing reads every object and request id, so it runs outside the threads that serve
         // requests.
-        let hashing = tokio::task::spawn_blocking(move || api::StateHash {
+        let hashing = spawn::blocking("operations", move || api::StateHash {
             revision: catalogue.revision(),
             hash: catalogue.state_hash().to_hex(),
         });

@@ -2,6 +2,8 @@
 //!
 //! Only a few buffers are in memory at a time: the faster side waits.
 
+use verdict_supervision::spawn;
+
 use std::io::{self, Read, Write};
 
 use axum::body::{Body, Bytes};
@@ -116,7 +118,7 @@ mod tests {
         for whole in [true, false] {
             let (mut writer, body) = writer();
             let sent = content.clone();
-            let writing = tokio::task::spawn_blocking(move || {
+            let writing = spawn::blocking("streams", move || {
                 writer.write_all(&sent).unwrap();
                 if whole {
                     writer.end(Ok(()));
@@ -136,7 +138,7 @@ mod tests {
     #[tokio::test]
     async fn the_reader_returns_pieces_in_order() {
         let (sender, mut reader) = reader();
-        let reading = tokio::task::spawn_blocking(move || {
+        let reading = spawn::blocking("streams", move || {
             let mut text = String::new();
             reader.read_to_string(&mut text).map(|_| text)
         });

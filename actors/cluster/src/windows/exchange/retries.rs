@@ -9,6 +9,7 @@ use verdict_actors::windows::peers::{FirstDecisions, FirstResponse, Retry};
 use verdict_config::Code;
 use verdict_config::definition::Outcome;
 use verdict_consensus::{Log, PeerChannel, REGIONS_SINCE};
+use verdict_supervision::spawn;
 
 use crate::topic::{Incoming, OlderForm, Senders, Topic};
 use crate::windows::links::task_error;
@@ -50,16 +51,21 @@ impl Topic for RetryRequest {
         }
         let runtime = runtime.clone();
         let reading = async move { runtime.windows().first_response(&retry).await };
-        Ok(match cluster.inner.windows.threads.spawn(reading).await.map_err(task_error)?? {
-            FirstResponse::Found(first) => RetryResponse::Found {
-                decision_id: first.decision_id.to_string(),
-                revision: first.revision,
-                outcome: first.outcome,
-                json: first.json,
+        Ok(
+            match spawn::task_on(&cluster.inner.windows.threads, "windows", reading)
+                .await
+                .map_err(task_error)??
+            {
+                FirstResponse::Found(first) => RetryResponse::Found {
+                    decision_id: first.decision_id.to_string(),
+                    revision: first.revision,
+                    outcome: first.outcome,
+                    json: first.json,
+                },
+                FirstResponse::Conflict => RetryResponse::Conflict,
+                FirstResponse::Unknown => RetryResponse::Unknown,
             },
-            FirstResponse::Conflict => RetryResponse::Conflict,
-            FirstResponse::Unknown => RetryResponse::Unknown,
-        })
+        )
     }
 }
 

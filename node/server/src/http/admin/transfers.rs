@@ -12,6 +12,7 @@ use sha2::{Digest, Sha256};
 use verdict_api::{self as api, TransferPurpose, TransferResult};
 use verdict_config::Code;
 use verdict_config::settings::Role;
+use verdict_supervision::spawn;
 
 use super::super::keys::Caller;
 use super::super::problem::{HandlerResult, Problem};
@@ -159,7 +160,7 @@ fn state_response(transfer: &Transfer) -> HandlerResult<Response<Body>> {
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> HandlerResult<T> {
-    tokio::task::spawn_blocking(work).await.map_err(|_| Problem::of(Code::Internal))
+    spawn::blocking("transfers", work).await.map_err(|_| Problem::of(Code::Internal))
 }
 
 /// Unpacks and stages an uploaded model, like `POST /v1/models`.
