@@ -99,6 +99,18 @@ pub trait Kind: Clone + PartialEq + Serialize + DeserializeOwned {
     }
 }
 
+/// The parser of a stored value.
+///
+/// It is not generic, so only this crate compiles it. With `serde_json::from_slice`, every crate that
+/// reads a value would compile a parser of its own.
+pub trait FromText: Sized {
+    /// Parses a stored value without checking it.
+    ///
+    /// # Errors
+    /// The value does not have this type.
+    fn from_text(text: &[u8]) -> serde_json::Result<Self>;
+}
+
 /// Parses a stored value, or returns `None` if it does not have the type.
 pub(crate) fn parse_stored<T: DeserializeOwned>(text: &[u8]) -> Option<T> {
     serde_json::from_slice(text).ok()

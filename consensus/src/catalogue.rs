@@ -98,8 +98,8 @@ impl Object {
     ///
     /// # Errors
     /// The value does not have that type.
-    pub fn parse<T: serde::de::DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
-        serde_json::from_slice(&self.body)
+    pub fn parse<T: verdict_config::FromText>(&self) -> Result<T, serde_json::Error> {
+        T::from_text(&self.body)
     }
 }
 

@@ -19,10 +19,9 @@ mod version_gate;
 
 use std::sync::Arc;
 
-use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 use verdict_config::definition::{EXPERIMENT_POLICY_NAME, ExperimentDefinition, ExperimentPolicy};
-use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectName};
+use verdict_config::{Code, Fault, FromText, ObjectId, ObjectKind, ObjectName};
 
 use crate::catalogue::{Catalogue, Object};
 use crate::command::ChangeSet;
@@ -77,11 +76,7 @@ fn find<'a>(catalogue: &'a Catalogue, kind: ObjectKind, name: &str) -> Option<&'
     catalogue.get(&ObjectId { kind, name }).map(|object| &**object)
 }
 
-fn find_value<T: DeserializeOwned>(
-    catalogue: &Catalogue,
-    kind: ObjectKind,
-    name: &str,
-) -> Option<T> {
+fn find_value<T: FromText>(catalogue: &Catalogue, kind: ObjectKind, name: &str) -> Option<T> {
     find(catalogue, kind, name)?.parse().ok()
 }
 

@@ -17,13 +17,14 @@ mod validation;
 mod verb;
 
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 use verdict_config::definition::{
     AliasDefinition, JobPhase, LearningDefinition, LearningJob, Lineage, ValidationEntry,
 };
 use verdict_config::model::ModelObject;
 use verdict_config::time::DAY_MS;
-use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectName, ObjectType, TimestampMs};
+use verdict_config::{
+    Code, Fault, FromText, ObjectId, ObjectKind, ObjectName, ObjectType, TimestampMs,
+};
 
 use crate::catalogue::{Catalogue, Object};
 use crate::command::{Change, LEARNING_SINCE};
@@ -173,11 +174,7 @@ fn find<'a>(catalogue: &'a Catalogue, kind: ObjectKind, name: &str) -> Option<&'
     catalogue.get(&ObjectId { kind, name }).map(|object| &**object)
 }
 
-fn find_value<T: DeserializeOwned>(
-    catalogue: &Catalogue,
-    kind: ObjectKind,
-    name: &str,
-) -> Option<T> {
+fn find_value<T: FromText>(catalogue: &Catalogue, kind: ObjectKind, name: &str) -> Option<T> {
     find(catalogue, kind, name)?.parse().ok()
 }
 

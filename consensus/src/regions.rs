@@ -16,7 +16,9 @@ struct Limited {
 
 /// Returns the key `regions` of an object.
 pub(crate) fn regions_in(object: &Object) -> Vec<String> {
-    object.parse::<Limited>().map(|limited| limited.regions).unwrap_or_default()
+    serde_json::from_slice::<Limited>(&object.body)
+        .map(|limited| limited.regions)
+        .unwrap_or_default()
 }
 
 fn find<'a>(catalogue: &'a Catalogue, kind: ObjectKind, name: &str) -> Option<&'a Object> {

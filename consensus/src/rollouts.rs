@@ -17,12 +17,13 @@ mod verb;
 
 use std::sync::Arc;
 
-use serde::de::DeserializeOwned;
 use verdict_config::definition::{
     AUTOMATION_ACCOUNT_NAME, AUTOMATION_FREEZE_NAME, AUTOMATION_POLICY_NAME, Automation,
     RolloutDefinition, RolloutPhase, RolloutState, RolloutUndo,
 };
-use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectName, ObjectType, OrderedMap};
+use verdict_config::{
+    Code, Fault, FromText, ObjectId, ObjectKind, ObjectName, ObjectType, OrderedMap,
+};
 
 use crate::catalogue::{Catalogue, Object};
 use crate::command::Change;
@@ -148,7 +149,7 @@ fn hash_of_base(objects: &Objects, id: &str) -> Option<String> {
 #[must_use]
 pub fn written_state(changes: &[Change]) -> Option<(&str, RolloutState)> {
     let change = changes.first().filter(|change| change.kind == ObjectKind::RolloutState)?;
-    Some((&change.name, serde_json::from_slice(change.body.as_deref()?).ok()?))
+    Some((&change.name, FromText::from_text(change.body.as_deref()?).ok()?))
 }
 
 /// Returns whether changes return traffic to the champion. They wait for no test and no node.
@@ -179,7 +180,7 @@ fn find<'a>(objects: &'a Objects, kind: ObjectKind, name: &str) -> Option<&'a Ob
     objects.get(&ObjectId { kind, name }).map(|object| &**object)
 }
 
-fn find_value<T: DeserializeOwned>(objects: &Objects, kind: ObjectKind, name: &str) -> Option<T> {
+fn find_value<T: FromText>(objects: &Objects, kind: ObjectKind, name: &str) -> Option<T> {
     find(objects, kind, name)?.parse().ok()
 }
 

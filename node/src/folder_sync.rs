@@ -28,7 +28,7 @@ use verdict_cli::catalogue_dir;
 use verdict_cli::catalogue_dir::{FolderError, batches, write};
 use verdict_config::catalogue::{CatalogueText, plan_files, relax_flag_files};
 use verdict_config::model::{ModelObject, sha256_hex};
-use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
+use verdict_config::{Code, Fault, Faults, FromText, ObjectId, ObjectKind};
 use verdict_consensus::experiments::Intent;
 use verdict_consensus::{Catalogue, Change, ChangeSet, Op};
 use verdict_supervision::spawn;
@@ -315,7 +315,7 @@ impl FolderSync {
         let (folder, store, body) =
             (self.dir.join(&place), self.runtime.models().blobs().clone(), change.body.clone());
         let copy = move || -> anyhow::Result<_> {
-            let model: ModelObject = serde_json::from_slice(body.as_deref().unwrap_or_default())?;
+            let model: ModelObject = FromText::from_text(body.as_deref().unwrap_or_default())?;
             let mut writer = store.writer()?;
             for file in &model.files {
                 writer.add(&file.path, &mut std::fs::File::open(folder.join(&file.path))?)?;

@@ -270,7 +270,7 @@ fn regions_of(objects: &CatalogueObjects) -> BTreeMap<u64, Box<str>> {
     let region = |(id, object): (&ObjectId, &Arc<Object>)| {
         let node_id = MemberLocation::node_of(id.name.as_str())?;
         // The value was validated when it was proposed.
-        let place: MemberLocation = serde_json::from_slice(&object.body).ok()?;
+        let place: MemberLocation = object.parse().ok()?;
         Some((node_id, place.region.into_boxed_str()))
     };
     places.filter_map(region).collect()

@@ -13,7 +13,7 @@ use arc_swap::ArcSwapOption;
 use parking_lot::Mutex;
 use verdict_config::definition::{RolloutDefinition, RolloutPhase, RolloutState, Traffic};
 use verdict_config::flags::{EvaluationContext, FlagSet, RolloutArm, SegmentConditions};
-use verdict_config::{ObjectId, ObjectKind, TimestampMs};
+use verdict_config::{FromText, ObjectId, ObjectKind, TimestampMs};
 use verdict_consensus::rollouts::{Rollout, changed_base};
 use verdict_consensus::{Catalogue, Object};
 
@@ -59,7 +59,7 @@ pub struct ServedRollout {
 }
 
 /// Parses the objects of a kind, except those that are known.
-fn parse_all<T: serde::de::DeserializeOwned>(
+fn parse_all<T: FromText>(
     state: &ServingState,
     kind: ObjectKind,
     known: &BTreeMap<String, Parsed<T>>,
@@ -68,7 +68,7 @@ fn parse_all<T: serde::de::DeserializeOwned>(
         let name = object.id.name.as_str();
         let value = match known.get(name) {
             Some((before, value)) if before.hash == object.hash => value.clone(),
-            _ => serde_json::from_slice(&object.body).ok().map(Arc::new),
+            _ => object.parse().ok().map(Arc::new),
         };
         (name.to_owned(), (Arc::clone(object), value))
     };
@@ -262,7 +262,7 @@ impl ServedRollout {
         if object.hash == self.state_object.hash {
             return false;
         }
-        let Ok(next) = serde_json::from_slice::<RolloutState>(&object.body) else { return true };
+        let Ok(next) = object.parse::<RolloutState>() else { return true };
         let keeps_units = |(now, next): (&Traffic, &Traffic)| {
             next.share >= now.share
                 && next.excluded_regions == now.excluded_regions

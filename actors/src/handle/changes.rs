@@ -9,7 +9,7 @@ use std::time::Duration;
 use verdict_config::definition::{RolloutAction, RolloutPhase};
 use verdict_config::kinds::CompiledInto;
 use verdict_config::model::{ModelObject, ModelScores};
-use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectName};
+use verdict_config::{Code, Fault, FromText, ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::rollouts::{is_withdrawal, overlay, written_state};
 use verdict_consensus::{
     Applied, Author, Change, ChangeRejected, ChangeSet, DryRun, Op, ProposeError, plan_rollback,
@@ -307,7 +307,7 @@ fn load_models(core: &RuntimeCore, changes: &[Change]) -> Vec<ObjectFault> {
         else {
             continue;
         };
-        let Ok(model) = serde_json::from_slice::<ModelObject>(body) else { continue };
+        let Ok(model) = ModelObject::from_text(body) else { continue };
         let hash: Arc<str> = model.content_hash.into();
         match core.inference.warm(&hash) {
             Ok(()) => {

@@ -1,5 +1,17 @@
 //! The macro that turns the rows of the table into types.
 
+/// Implements [`FromText`](super::FromText).
+macro_rules! text_parsers {
+    ($($value:ty),+ $(,)?) => {$(
+        impl super::FromText for $value {
+            #[inline(never)]
+            fn from_text(text: &[u8]) -> serde_json::Result<Self> {
+                serde_json::from_slice(text)
+            }
+        }
+    )+};
+}
+
 /// Generates [`ObjectKind`](super::ObjectKind), [`ObjectType`](super::ObjectType) and
 /// [`ObjectValue`](super::ObjectValue) from rows:
 ///
@@ -16,6 +28,8 @@ macro_rules! kinds {
             $( $(#[doc = $group_doc:literal])+ $group:ident($pattern:expr): $group_value:ty, )*
         },
     )+) => {
+        $( $(#[cfg($condition)])? text_parsers!($value); )+
+
         /// Kinds of catalogue objects. Only append new ones, because the order is part of stored
         /// envelopes.
         #[derive(

@@ -126,6 +126,25 @@ kinds! {
     Dummy = "dummy": super::definition::DummyDefinition {},
 }
 
+// The types of groups. A group may also share the type of its kind, which has a parser already.
+text_parsers!(
+    MemberLocation,
+    ClusterPolicy,
+    ClusterAuthority,
+    PendingRotation,
+    TimeReset,
+    VersionHold,
+    MembershipAudit,
+    JoinTokenValue,
+    SnoozeDefinition,
+    DraftValue,
+    FlagFileValue,
+    ExperimentPolicy,
+    AutomationFreeze,
+    AutomationAccount,
+    ValidationPolicy
+);
+
 impl fmt::Display for ObjectKind {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(self.as_str())

@@ -6,7 +6,7 @@
 //! reset, and history keeps its timestamps.
 
 use verdict_config::definition::TimeReset;
-use verdict_config::{Code, Fault, ObjectType, TimestampMs};
+use verdict_config::{Code, Fault, FromText, ObjectType, TimestampMs};
 
 use crate::catalogue::Catalogue;
 use crate::command::{ChangeSet, Op};
@@ -42,7 +42,7 @@ pub(super) fn reset_by(
         return Err(fault("changes[0].op", message));
     }
     let body = change.body.as_deref().unwrap_or_default();
-    let Ok(reset) = serde_json::from_slice::<TimeReset>(body) else {
+    let Ok(reset) = TimeReset::from_text(body) else {
         let message = "expected the times `from` and `to`, and nothing else".to_owned();
         return Err(fault("changes[0].body", message));
     };

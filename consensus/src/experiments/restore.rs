@@ -3,8 +3,8 @@
 //! A rollback cannot undo a stop, bring back deleted rows or close a slice. It must not fail for
 //! that either, because an emergency can require it. So it restores everything else of a value.
 
-use verdict_config::ObjectKind;
 use verdict_config::definition::{ExperimentDefinition, ExperimentState};
+use verdict_config::{FromText, ObjectKind};
 
 use crate::catalogue::{Catalogue, Object};
 
@@ -19,8 +19,7 @@ pub fn restored_value(catalogue: &Catalogue, then: &Object, revision: u64) -> Op
     let mut restored = original.clone();
     let entries = catalogue.history.of_object_after(&then.id, revision);
     let texts = entries.filter_map(|entry| entry.after.as_ref()?.body.as_deref());
-    let versions =
-        texts.filter_map(|text| serde_json::from_slice::<ExperimentDefinition>(text).ok());
+    let versions = texts.filter_map(|text| ExperimentDefinition::from_text(text).ok());
     for later in versions.filter(|later| later.started_at == original.started_at) {
         if is_final(later.state, restored.state) {
             (restored.state, restored.stopped_at) = (later.state, later.stopped_at);

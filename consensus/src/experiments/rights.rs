@@ -1,8 +1,8 @@
 //! The parts of permissions that depend on the state of experiments.
 
 use serde_json::Value as Json;
-use verdict_config::ObjectKind;
 use verdict_config::definition::{ExperimentDefinition, ExperimentState, inline_experiment};
+use verdict_config::{FromText, ObjectKind};
 
 use super::inline::{assigns_like, convert};
 use super::{find, find_experiment, read_flag};
@@ -32,7 +32,7 @@ pub fn find_release(set: &ChangeSet, catalogue: &Catalogue) -> Option<String> {
 }
 
 fn parse(change: &Change) -> Option<ExperimentDefinition> {
-    serde_json::from_slice(change.body.as_deref()?).ok()
+    FromText::from_text(change.body.as_deref()?).ok()
 }
 
 /// Returns a flag before and after its change.
@@ -79,6 +79,6 @@ pub fn is_conversion(change: &Change, set: &ChangeSet, catalogue: &Catalogue) ->
 
 /// Returns whether the arms of an experiment set variants. Flags belong to no flow.
 pub fn sets_variants(text: &[u8]) -> bool {
-    let experiment = serde_json::from_slice::<ExperimentDefinition>(text);
+    let experiment = ExperimentDefinition::from_text(text);
     experiment.is_ok_and(|experiment| experiment.arms.iter().any(|arm| arm.variant.is_some()))
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value as Json;
 use verdict_config::definition::{VALIDATION_POLICY_NAME, ValidationPolicy};
 use verdict_config::model::ModelObject;
-use verdict_config::{Code, Fault, ObjectKind};
+use verdict_config::{Code, Fault, FromText, ObjectKind};
 
 use super::{champion, find, find_value, read_validation};
 use crate::catalogue::Catalogue;
@@ -51,7 +51,7 @@ fn new_versions(before: &Catalogue, next: &Catalogue, change: &Change) -> Vec<(S
         // A new name is only registered. Its first use is checked.
         ObjectKind::Model => {
             let read = |text: &[u8]| {
-                let model = serde_json::from_slice::<ModelObject>(text).ok();
+                let model = ModelObject::from_text(text).ok();
                 Vec::from_iter(model.map(|it| (change.name.clone(), it.content_hash)))
             };
             let Some(old) = old else { return Vec::new() };

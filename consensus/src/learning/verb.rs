@@ -3,7 +3,7 @@
 use verdict_config::definition::{
     JobAction, JobEntry, JobPhase, LEARNING_AUTHOR, LearningJob, ValidationEntry,
 };
-use verdict_config::{Code, Fault, ObjectKind, TimestampMs};
+use verdict_config::{Code, Fault, FromText, ObjectKind, TimestampMs};
 
 use super::results::first_validation;
 use super::start::{start, start_rebuild};
@@ -68,7 +68,7 @@ pub fn written_verb(changes: &[Change]) -> Option<WrittenVerb> {
     let change = changes.first()?;
     let (name, text) = (change.name.clone(), change.body.as_deref()?);
     if change.kind == ObjectKind::Validation {
-        let ValidationEntry { by, at, until, findings } = serde_json::from_slice(text).ok()?;
+        let ValidationEntry { by, at, until, findings } = FromText::from_text(text).ok()?;
         return Some(WrittenVerb {
             verb: Verb::Validate { version: name, until, findings },
             by,
@@ -76,7 +76,7 @@ pub fn written_verb(changes: &[Change]) -> Option<WrittenVerb> {
         });
     }
     let text = (change.kind == ObjectKind::LearningJob).then_some(text)?;
-    let job: LearningJob = serde_json::from_slice(text).ok()?;
+    let job: LearningJob = FromText::from_text(text).ok()?;
     let verb = match job.last.action {
         JobAction::Start => job.rebuild.map_or(Verb::Start(job.definition.learning), Verb::Rebuild),
         JobAction::Cancel => Verb::Cancel(name),

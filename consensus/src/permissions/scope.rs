@@ -11,7 +11,7 @@
 use serde::Deserialize;
 use verdict_config::definition::{FlowDefinition, RolloutDefinition};
 use verdict_config::kinds::{FlowScope, Kind};
-use verdict_config::{ObjectKind, ObjectType};
+use verdict_config::{FromText, ObjectKind, ObjectType};
 
 use crate::catalogue::Catalogue;
 use crate::command::{Change, ChangeSet};
@@ -94,7 +94,7 @@ impl Scope<'_> {
             }
             // The leader refuses an invalid rollout, whose size has no bound.
             if change.kind == ObjectKind::Rollout
-                && let Ok(rollout) = serde_json::from_slice::<RolloutDefinition>(body)
+                && let Ok(rollout) = RolloutDefinition::from_text(body)
                 && rollout.validate(&change.name).is_empty()
             {
                 let reach = rollouts::reach(catalogue, &rollout);

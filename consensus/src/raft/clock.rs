@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use verdict_config::definition::TimeReset;
-use verdict_config::{Code, Fault, ObjectType, TimestampMs};
+use verdict_config::{Code, Fault, FromText, ObjectType, TimestampMs};
 
 use super::admission::TRUST_VERSION;
 use super::core::RaftCore;
@@ -239,7 +239,7 @@ impl RaftCore {
             return refused("changes[0].name", message.to_owned());
         }
         let body = change.body.as_deref().unwrap_or_default();
-        let Ok(reset) = serde_json::from_slice::<TimeReset>(body) else { return Ok(false) };
+        let Ok(reset) = TimeReset::from_text(body) else { return Ok(false) };
         let shown = self.clock.shown(&self.options);
         let apart = reset.to.0.saturating_sub(shown.0).saturating_abs();
         if apart > self.options.clock_bound.as_millis().try_into().unwrap_or(i64::MAX) {

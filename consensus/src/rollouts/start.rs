@@ -8,7 +8,7 @@ use verdict_config::definition::{
     RolloutDefinition, RolloutState, Transition,
 };
 use verdict_config::kinds::Kind;
-use verdict_config::{Fault, ObjectKind, TimestampMs};
+use verdict_config::{Fault, FromText, ObjectKind, TimestampMs};
 
 use super::challenger::{edits_of, identity, named_models};
 use super::edits::Edits;
@@ -92,7 +92,7 @@ fn find_author(catalogue: &Catalogue, definition: &RolloutDefinition) -> Option<
     let entries: Vec<_> = catalogue.history.of_object_after(&object.id, 0).collect();
     for entry in entries.into_iter().rev() {
         let before = match &entry.before {
-            Some(it) => serde_json::from_slice::<RolloutDefinition>(it.body.as_deref()?).ok(),
+            Some(it) => RolloutDefinition::from_text(it.body.as_deref()?).ok(),
             None => None,
         };
         if before.is_none_or(|before| before.hash() != hash) {

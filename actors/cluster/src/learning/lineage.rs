@@ -9,7 +9,7 @@ use verdict_actors::Handle;
 use verdict_api::{LineageReport, VersionOrigin};
 use verdict_config::definition::{FlowDefinition, LearningJob, LearningMethod, Lineage};
 use verdict_config::model::ModelObject;
-use verdict_config::{Code, ObjectKind};
+use verdict_config::{Code, FromText, ObjectKind};
 use verdict_consensus::Catalogue;
 use verdict_consensus::learning::{
     model_with_hash, read_job, read_lineage, read_lineages, read_validation, resolve_version,
@@ -141,7 +141,7 @@ fn of_push(catalogue: &Catalogue, hash: &str) -> Option<VersionOrigin> {
     let mut pushes = catalogue.history_entries().filter(|it| it.object.kind == ObjectKind::Model);
     let pushed = pushes.find_map(|entry| {
         let model: ModelObject =
-            serde_json::from_slice(entry.after.as_ref()?.body.as_deref()?).ok()?;
+            FromText::from_text(entry.after.as_ref()?.body.as_deref()?).ok()?;
         (model.content_hash == hash).then_some((entry, model))
     });
     let author = pushed.as_ref().map(|(entry, _)| entry.head.author.name.clone());

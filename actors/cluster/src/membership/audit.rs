@@ -81,7 +81,7 @@ fn find_mismatches(
     let objects = catalogue.of_kind(ObjectKind::Member);
     let is_audit = |id: &ObjectId| id.object_type() == ObjectType::MembershipAudit;
     let found = objects.filter(|object| is_audit(&object.id)).filter_map(|object| {
-        let entry: MembershipAudit = serde_json::from_slice(&object.body).ok()?;
+        let entry: MembershipAudit = object.parse().ok()?;
         let mismatch = |correct| AuditMismatch {
             name: object.id.name.as_str().to_owned(),
             node_id: entry.node_id,

@@ -34,7 +34,7 @@ pub(crate) fn audit_entry(catalogue: &Catalogue, node_id: u64) -> (u64, Option<M
     let kind = ObjectKind::Member;
     let name = ObjectName::new(kind, MembershipAudit::name_of(node_id)).ok();
     match name.and_then(|name| catalogue.get(&ObjectId { kind, name })) {
-        Some(object) => (object.revision, serde_json::from_slice(&object.body).ok()),
+        Some(object) => (object.revision, object.parse().ok()),
         None => (0, None),
     }
 }
@@ -62,7 +62,7 @@ pub(crate) fn authority_object(catalogue: &Catalogue) -> Option<(u64, ClusterAut
     let kind = ObjectKind::Member;
     let name = ObjectName::new(kind, AUTHORITY_NAME).ok()?;
     let object = catalogue.get(&ObjectId { kind, name })?;
-    Some((object.revision, serde_json::from_slice(&object.body).ok()?))
+    Some((object.revision, object.parse().ok()?))
 }
 
 /// Returns the pending rotation in a catalogue, and the revision of its object.

@@ -16,7 +16,7 @@ pub(crate) fn policy_of(catalogue: &Catalogue) -> ClusterPolicy {
     let object =
         catalogue.of_kind(ObjectKind::Member).find(|object| object.id.name.as_str() == POLICY_NAME);
     // The object was validated when it was proposed.
-    object.and_then(|object| serde_json::from_slice(&object.body).ok()).unwrap_or_default()
+    object.and_then(|object| object.parse().ok()).unwrap_or_default()
 }
 
 /// Returns the tokens in the catalogue, including used ones.

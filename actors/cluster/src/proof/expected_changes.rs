@@ -8,7 +8,7 @@ use verdict_config::definition::{
     AUTHORITY_NAME, ClusterAuthority, MembershipAudit, MembershipState, PendingRotation,
     TIME_RESET_NAME,
 };
-use verdict_config::{Code, ObjectKind, ObjectType};
+use verdict_config::{Code, FromText, ObjectKind, ObjectType};
 use verdict_consensus::permissions::{cluster_objects, is_planned};
 use verdict_consensus::{Change, ChangeSet, Denied, Forwarded, MemberCommand, Op};
 
@@ -124,7 +124,7 @@ impl CheckedCluster {
     fn possible_commands(&self, forwarded: &Forwarded<'_>, set: &ChangeSet) -> Vec<MemberCommand> {
         let commands_of_change = |change: &Change| -> Vec<MemberCommand> {
             let body = change.body.as_deref().unwrap_or_default();
-            if let Ok(entry) = serde_json::from_slice::<MembershipAudit>(body) {
+            if let Ok(entry) = MembershipAudit::from_text(body) {
                 let node_id = entry.node_id;
                 return match entry.standing {
                     MembershipState::Voter => vec![MemberCommand::Promote { node_id }],
@@ -132,7 +132,7 @@ impl CheckedCluster {
                     MembershipState::Learner => Vec::new(),
                 };
             }
-            let rotation = serde_json::from_slice::<PendingRotation>(body).ok();
+            let rotation = PendingRotation::from_text(body).ok();
             let nodes = rotation.map(|rotation| rotation.nodes).unwrap_or_default();
             let members = nodes.into_iter().filter(|node| forwarded.members.get(*node).is_some());
             members.map(|node_id| MemberCommand::Remove { node_id }).collect()

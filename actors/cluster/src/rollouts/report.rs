@@ -7,8 +7,8 @@ use verdict_api::{
     RolloutEvent, RolloutHistory, RolloutList, RolloutNode, RolloutReport, RolloutSummary,
     ShadowComparison,
 };
-use verdict_config::ObjectKind;
 use verdict_config::definition::{RolloutDefinition, RolloutPhase, RolloutState};
+use verdict_config::{FromText, ObjectKind};
 use verdict_consensus::rollouts::{Rollout, is_frozen, read, read_all, read_automation};
 use verdict_consensus::{Catalogue, HistoryEntry, HistoryQuery};
 use verdict_rollouts::evidence::Counts;
@@ -176,7 +176,7 @@ fn read_states(
     let (kind, name) = (Some(ObjectKind::RolloutState), key.map(str::to_owned));
     let page = catalogue.history(&HistoryQuery { kind, name, limit, cursor: None });
     page.unwrap_or_default().entries.into_iter().filter_map(|entry| {
-        let state = serde_json::from_slice(entry.after.as_ref()?.body.as_deref()?).ok()?;
+        let state = FromText::from_text(entry.after.as_ref()?.body.as_deref()?).ok()?;
         Some((entry, state))
     })
 }

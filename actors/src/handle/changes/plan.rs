@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use verdict_compiler::CatalogueObjects;
 use verdict_config::definition::ExperimentDefinition;
-use verdict_config::{Faults, ObjectId, ObjectKind, ObjectName, TimestampMs};
+use verdict_config::{Faults, FromText, ObjectId, ObjectKind, ObjectName, TimestampMs};
 use verdict_consensus::experiments::{Intent, PlanTime, find_experiment};
 use verdict_consensus::{Catalogue, Change, ChangeRejected, ChangeSet};
 use verdict_experiments::design::Design;
@@ -54,7 +54,7 @@ fn find_underpowered(catalogue: &Catalogue, set: &ChangeSet, now: TimestampMs) -
     };
     let check = |(position, change): (usize, &Change)| {
         let text = change.body.as_deref().filter(|_| change.kind == ObjectKind::Experiment)?;
-        let experiment: ExperimentDefinition = serde_json::from_slice(text).ok()?;
+        let experiment: ExperimentDefinition = FromText::from_text(text).ok()?;
         let before = find_experiment(catalogue, &change.name).and_then(|stored| stored.started_at);
         if before.is_some() || experiment.started_at? < now {
             return None;

@@ -5,7 +5,7 @@ use verdict_config::definition::{
     FlowDefinition, LabelDefinition, Measure, Outcome, RolloutDefinition, RolloutGuardrail,
     RolloutState,
 };
-use verdict_config::{ObjectId, ObjectKind, ObjectName, TimestampMs};
+use verdict_config::{FromText, ObjectId, ObjectKind, ObjectName, TimestampMs};
 use verdict_consensus::Catalogue;
 use verdict_experiments::label::Label;
 use verdict_journal::{
@@ -28,11 +28,7 @@ pub(super) struct Plan {
     pub label: Option<LabelDefinition>,
 }
 
-fn parse<T: serde::de::DeserializeOwned>(
-    catalogue: &Catalogue,
-    kind: ObjectKind,
-    name: &str,
-) -> Option<T> {
+fn parse<T: FromText>(catalogue: &Catalogue, kind: ObjectKind, name: &str) -> Option<T> {
     catalogue.get(&ObjectId { kind, name: ObjectName::new(kind, name).ok()? })?.parse().ok()
 }
 

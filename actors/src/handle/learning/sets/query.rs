@@ -8,7 +8,7 @@ use verdict_config::definition::{
     RiskModelDefinition, SetLabel, SetQuery, TableDefinition,
 };
 use verdict_config::model::{ColumnKind, ModelColumn, ModelManifest};
-use verdict_config::{FieldType, ObjectId, ObjectKind, ObjectName, TimestampMs};
+use verdict_config::{FieldType, FromText, ObjectId, ObjectKind, ObjectName, TimestampMs};
 use verdict_consensus::{Catalogue, Object};
 
 use super::{SetError, tables};
@@ -184,7 +184,7 @@ fn find<'a>(
     })
 }
 
-fn parse<T: serde::de::DeserializeOwned>(object: &Object) -> Result<T, SetError> {
+fn parse<T: FromText>(object: &Object) -> Result<T, SetError> {
     object.parse().map_err(|error| {
         SetError::invalid(format!("{} cannot be read ({error}): upgrade this node", object.id))
     })

@@ -33,8 +33,8 @@
 //! ```
 //! use std::collections::BTreeMap;
 //! use serde_json::json;
-//! use verdict_config::TimestampMs;
-//! use verdict_config::flags::{EvaluationContext, FlagSet, FlagSources, Reason};
+//! use verdict_values::TimestampMs;
+//! use verdict_values::flags::{EvaluationContext, FlagSet, FlagSources, Reason};
 //!
 //! let flag = json!({
 //!     "state": "ENABLED",

@@ -6,7 +6,7 @@
 //! an error. This reader rejects them and reports the line and column.
 //!
 //! ```
-//! use verdict_config::csv::{CsvOptions, CsvReader, CsvRecord};
+//! use verdict_values::csv::{CsvOptions, CsvReader, CsvRecord};
 //!
 //! let text = "value,comment\nAcme,\"a, b\"\n";
 //! let mut reader = CsvReader::new(text.as_bytes(), &CsvOptions::default()).unwrap();

@@ -1,0 +1,32 @@
+//! The part of the configuration that a decision reads: values, schemas, times, flags and codes.
+//!
+//! `verdict-config` exports all of it. It is a crate of its own so that it can be optimised without
+//! the parsers and schemas of the catalogue, which are several times larger and run only at a change.
+
+pub mod code;
+pub mod csv;
+mod date;
+pub mod encoding;
+pub mod error_messages;
+pub mod evaluation;
+pub mod fault;
+pub mod flags;
+mod invisible;
+pub mod model;
+pub mod name;
+pub mod name_suggestions;
+pub mod number;
+pub mod ordered;
+pub mod schema;
+pub mod time;
+pub mod value;
+
+pub use code::Code;
+pub use date::Date;
+pub use evaluation::EvaluationVersion;
+pub use fault::{Fault, Faults, summary, write_summary};
+pub use invisible::is_invisible;
+pub use ordered::OrderedMap;
+pub use schema::{Facts, Field, Presence, Schema};
+pub use time::TimestampMs;
+pub use value::{FieldType, Value};
