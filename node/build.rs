@@ -1,7 +1,8 @@
-//! Build script that embeds the files of the demo catalogue from the folder `demo`.
+//! Build script that embeds the files of the demo catalogue, the commit and the profile.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let root = PathBuf::from(std::env::var("CARGO_MANIFEST_DIR")?).join("demo");
@@ -18,9 +19,38 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         writeln!(table, "    ({name:?}, include_bytes!({path:?})),")?;
     }
     table.push(']');
-    let out = PathBuf::from(std::env::var("OUT_DIR")?).join("demo_files.rs");
-    std::fs::write(out, table)?;
+    let out = PathBuf::from(std::env::var("OUT_DIR")?);
+    std::fs::write(out.join("demo_files.rs"), table)?;
+    println!("cargo::rustc-env=VERDICT_COMMIT={}", commit().as_deref().unwrap_or("unknown"));
+    println!("cargo::rustc-env=VERDICT_PROFILE={}", profile(&out).unwrap_or("unknown"));
     Ok(())
+}
+
+fn git(arguments: &[&str]) -> Option<String> {
+    let output = Command::new("git").args(arguments).output().ok()?;
+    let text = String::from_utf8(output.stdout).ok().filter(|_| output.status.success())?;
+    Some(text.trim().to_owned())
+}
+
+fn commit() -> Option<String> {
+    // A copy of the sources can lie inside another repository, whose commit would be wrong.
+    git(&["ls-files", "--error-unmatch", "build.rs"])?;
+    let branch = git(&["symbolic-ref", "HEAD"]);
+    for name in ["HEAD", "logs/HEAD"].into_iter().chain(branch.as_deref()) {
+        // Cargo would run this script at every build for a file that does not exist.
+        let file = git(&["rev-parse", "--git-path", name]).filter(|file| Path::new(file).exists());
+        if let Some(file) = file {
+            println!("cargo::rerun-if-changed={file}");
+        }
+    }
+    git(&["rev-parse", "--short=8", "HEAD"])
+}
+
+/// Reads the profile from `PROFILE/build/CRATE/out`. Cargo's own variable says `release` for `dist`.
+fn profile(out: &Path) -> Option<&str> {
+    let build = out.ancestors().find(|folder| folder.ends_with("build"))?;
+    let name = build.parent()?.file_name()?.to_str()?;
+    Some(if name == "debug" { "dev" } else { name })
 }
 
 fn collect(folder: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()> {

@@ -24,12 +24,21 @@ mod node;
 /// Environment variable that a shell sets to request completions.
 const COMPLETE: &str = "COMPLETE";
 
+const VERSION: &str = concat!(
+    env!("CARGO_PKG_VERSION"),
+    " (",
+    env!("VERDICT_COMMIT"),
+    ", ",
+    env!("VERDICT_PROFILE"),
+    ")"
+);
+
 const EXIT_CODES: &str =
     "Exit codes: 0 done; 1 failed; 2 wrong usage; 3 done, and faults were found.";
 
 /// Decides merchants, payments and messages with rules, models and flags, and explains the result.
 #[derive(Debug, Parser)]
-#[command(name = "verdict", version, after_help = EXIT_CODES, max_term_width = 100)]
+#[command(name = "verdict", version = VERSION, after_help = EXIT_CODES, max_term_width = 100)]
 pub struct Cli {
     /// Print results as JSON.
     #[arg(long, global = true)]
@@ -358,6 +367,14 @@ mod tests {
     #[test]
     fn arguments_are_consistent() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn the_version_names_the_commit_and_the_profile() {
+        let text = Cli::try_parse_from(["verdict", "--version"]).unwrap_err().to_string();
+        let (commit, profile) = text.split_once('(').unwrap().1.split_once(", ").unwrap();
+        assert!(commit == "unknown" || u64::from_str_radix(commit, 16).is_ok(), "{text}");
+        assert_eq!(profile == "dev)\n", cfg!(debug_assertions), "{text}");
     }
 
     #[test]

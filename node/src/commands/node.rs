@@ -24,6 +24,9 @@ later ones win:
 
 Example: verdict node --config node.toml";
 
+/// The advice of a program that was built with the profile `dev`.
+const QUICK_BUILD: &str = "a quick build; for full speed use `cargo run --release` or a package";
+
 const DEMO_FLOW: &str = "merchant_onboarding";
 
 /// Arguments of `dev`.
@@ -91,6 +94,9 @@ pub fn node(arguments: &NodeArgs, output: &Output) -> CommandResult {
     let settings = load(arguments)?;
     logging::start(&settings.log).map_err(Failure::new)?;
     tracing::info!(settings = %settings::redacted(&settings), "effective settings");
+    if cfg!(debug_assertions) {
+        tracing::info!("{QUICK_BUILD}");
+    }
     let output = output.clone();
     run(NodeStart { settings, keys: Vec::new(), folder_key: None }, move |event| {
         log_event(&event, &output)
@@ -284,6 +290,9 @@ impl DevReporter {
         row("API key", self.dir.join("api-key").display().to_string());
         row("state", self.dir.join("data").display().to_string());
         row("API", format!("{url}/openapi.json"));
+        if cfg!(debug_assertions) {
+            row("speed", QUICK_BUILD.to_owned());
+        }
         if let Some((flow, input)) = example(flows) {
             let body = json!({ "input": input }).to_string().replace('\'', "'\\''");
             output.print(format!("\n{}", output.styled(FAINT, "Try it:")));

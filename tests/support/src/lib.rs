@@ -6,6 +6,9 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+// Only for its features: see Cargo.toml.
+use ciborium as _;
+
 /// Maximum wait for a condition. It is generous, because only a failing test waits this long.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);

@@ -10,120 +10,80 @@ use serde_json::Value as Json;
 use crate::source_paths::{paths_of, rust_files};
 
 /// The runtime dependencies of each crate on other crates of this workspace.
-const DEPENDENCIES: &[(&str, &[&str])] = &[
-    ("verdict-config", &[]),
-    ("verdict-test-support", &[]),
-    ("verdict-rules", &["config"]),
-    ("verdict-windows", &["config", "rules"]),
-    ("verdict-stats", &[]),
-    ("verdict-trees", &["stats"]),
-    ("verdict-kernels", &[]),
-    ("verdict-engines", &["config", "drift", "kernels", "stats", "trees"]),
-    ("verdict-decisions", &["config", "rules", "stats"]),
-    ("verdict-experiments", &["config", "html", "stats"]),
-    ("verdict-drift", &["config", "html", "stats", "trees"]),
-    ("verdict-monitoring", &["config", "drift", "html", "stats"]),
-    ("verdict-suites", &["config", "stats"]),
-    ("verdict-rollouts", &["config", "stats"]),
-    ("verdict-learning", &["config", "drift", "neural", "stats", "suites"]),
-    ("verdict-disk", &[]),
-    ("verdict-consensus", &["config", "disk"]),
+const DEPENDENCIES: &[(&str, &str)] = &[
+    ("config", "values"),
+    ("values", ""),
+    ("decisions", "config rules stats"),
+    ("drift", "config html stats trees"),
+    ("engines", "config kernels stats trees"),
+    ("experiments", "config html stats"),
+    ("html", ""),
+    ("kernels", ""),
+    ("learning", "config drift engines stats suites training"),
+    ("monitoring", "config drift html stats"),
+    ("rollouts", "config stats"),
+    ("rules", "config"),
+    ("stats", ""),
+    ("suites", "config stats"),
+    ("training", "config drift engines html kernels stats trees"),
+    ("trees", "stats"),
+    ("windows", "config rules"),
+    ("consensus", "config disk"),
+    ("disk", ""),
     (
-        "verdict-actors",
-        &[
-            "config",
-            "consensus",
-            "decisions",
-            "disk",
-            "drift",
-            "experiments",
-            "learning",
-            "monitoring",
-            "neural",
-            "rollouts",
-            "rules",
-            "suites",
-            "windows",
-        ],
+        "actors",
+        "blobs compiler config consensus decisions drift engines experiments inference \
+         journal learning monitoring rollouts rules suites supervision training windows",
     ),
-    ("verdict-admin", &["api", "config", "consensus", "disk"]),
-    ("verdict-api", &["config", "decisions", "experiments", "monitoring", "rollouts"]),
-    ("verdict-alerts", &["config"]),
+    ("admin", "api config consensus disk"),
+    ("alerts", "config"),
+    ("api", "config decisions experiments monitoring rollouts"),
+    ("blobs", "config consensus"),
     (
-        "verdict-cluster",
-        &[
-            "actors",
-            "admin",
-            "alerts",
-            "api",
-            "config",
-            "consensus",
-            "decisions",
-            "experiments",
-            "jobs",
-            "learning",
-            "monitoring",
-            "rollouts",
-            "rows",
-            "rules",
-            "suites",
-            "windows",
-        ],
+        "cluster",
+        "actors admin alerts api blobs compiler config consensus decisions experiments jobs \
+         journal learning monitoring rollouts rows rules suites supervision windows",
     ),
-    ("verdict-jobs", &["config", "disk", "learning", "neural"]),
-    ("verdict-rows", &["config", "experiments"]),
-    ("verdict-telemetry", &["config"]),
+    ("compiler", "config consensus decisions experiments inference journal rules"),
+    ("inference", "blobs config decisions engines supervision"),
+    ("jobs", "config disk engines learning training"),
+    ("journal", "config consensus decisions disk experiments rules supervision windows"),
+    ("rows", "config experiments"),
+    ("supervision", "config"),
     (
-        "verdict-node",
-        &[
-            "actors",
-            "admin",
-            "alerts",
-            "api",
-            "cluster",
-            "config",
-            "consensus",
-            "decisions",
-            "disk",
-            "drift",
-            "experiments",
-            "jobs",
-            "links",
-            "monitoring",
-            "neural",
-            "rollouts",
-            "rules",
-            "stats",
-            "suites",
-            "telemetry",
-        ],
+        "cli",
+        "actors admin api cluster compiler config consensus decisions disk drift engines \
+         experiments monitoring rollouts rules stats suites supervision training",
+    ),
+    ("links", ""),
+    (
+        "node",
+        "actors admin api blobs cli cluster compiler config consensus decisions disk engines \
+         jobs journal links server stats supervision",
     ),
     (
-        "verdict-tests",
-        &[
-            "actors",
-            "admin",
-            "cluster",
-            "config",
-            "consensus",
-            "decisions",
-            "harness",
-            "node",
-            "rules",
-        ],
+        "server",
+        "actors admin alerts api blobs cluster compiler config consensus decisions \
+         experiments inference journal monitoring rollouts supervision telemetry",
     ),
-    ("verdict-simulation", &["actors", "config", "consensus", "rules", "windows"]),
-    ("verdict-harness", &["links"]),
-    ("verdict-links", &[]),
+    ("telemetry", "config"),
+    ("harness", "links"),
+    ("simulation", "actors config consensus rules windows"),
+    ("test-support", ""),
+    (
+        "tests",
+        "actors admin cluster compiler config consensus decisions harness node rules \
+         supervision",
+    ),
 ];
 
 /// Libraries that only some crates may use.
 const RESTRICTED_LIBRARIES: &[(&str, &[&str])] = &[
-    ("burn", &["neural"]),
+    ("burn", &["engines", "training"]),
     ("sled", &["consensus"]),
     ("openraft", &["consensus"]),
-    ("ractor", &["actors", "admin", "cluster", "node"]),
-    ("axum", &["node", "tests"]),
+    ("ractor", &["supervision", "actors", "admin"]),
+    ("axum", &["server", "tests"]),
     (
         "tokio",
         &[
@@ -132,6 +92,12 @@ const RESTRICTED_LIBRARIES: &[(&str, &[&str])] = &[
             "admin",
             "cluster",
             "jobs",
+            "supervision",
+            "journal",
+            "inference",
+            "compiler",
+            "server",
+            "cli",
             "node",
             "tests",
             "harness",
@@ -148,6 +114,12 @@ pub struct Package {
     /// The folder of its manifest.
     pub folder: PathBuf,
     dependencies: Vec<Dependency>,
+}
+
+impl Package {
+    fn short_name(&self) -> &str {
+        self.name.trim_start_matches("verdict-")
+    }
 }
 
 struct Dependency {
@@ -191,8 +163,8 @@ fn crates_have_exactly_the_documented_dependencies() {
         let runtime = package.dependencies.iter().filter(|dependency| dependency.is_runtime);
         let found: BTreeSet<&str> =
             runtime.filter_map(|dependency| dependency.name.strip_prefix("verdict-")).collect();
-        let documented = DEPENDENCIES.iter().find(|(name, _)| *name == package.name);
-        let documented = documented.map(|(_, names)| names.iter().copied().collect());
+        let documented = DEPENDENCIES.iter().find(|(name, _)| *name == package.short_name());
+        let documented = documented.map(|(_, names)| names.split_whitespace().collect());
         assert_eq!(
             Some(&found),
             documented.as_ref(),
@@ -201,7 +173,29 @@ fn crates_have_exactly_the_documented_dependencies() {
         );
     }
     for (name, _) in DEPENDENCIES {
-        assert!(packages.iter().any(|package| package.name == *name), "{name} is gone: delete it");
+        assert!(
+            packages.iter().any(|package| package.short_name() == *name),
+            "{name} is gone: delete it"
+        );
+    }
+}
+
+#[test]
+fn no_dependency_points_to_a_higher_folder() {
+    const LAYERS: [&str; 6] = ["config", "models", "consensus", "actors", "node", "tests"];
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace");
+    let layer = |package: &Package| {
+        let found = LAYERS.iter().position(|name| package.folder.starts_with(root.join(name)));
+        found.expect("a crate below one of the top folders")
+    };
+    let packages = packages();
+    for package in &packages {
+        for dependency in package.dependencies.iter().filter(|dependency| dependency.is_runtime) {
+            let Some(used) = packages.iter().find(|it| it.name == dependency.name) else {
+                continue;
+            };
+            assert!(layer(used) <= layer(package), "{} uses {}", package.name, used.name);
+        }
     }
 }
 
@@ -211,8 +205,8 @@ fn restricted_libraries_are_used_only_where_allowed() {
         let runtime = package.dependencies.iter().filter(|dependency| dependency.is_runtime);
         for dependency in runtime {
             let rule = RESTRICTED_LIBRARIES.iter().find(|(library, _)| *library == dependency.name);
-            let short = package.name.trim_start_matches("verdict-");
-            let is_allowed = rule.is_none_or(|(_, allowed)| allowed.contains(&short));
+            let is_allowed =
+                rule.is_none_or(|(_, allowed)| allowed.contains(&package.short_name()));
             assert!(is_allowed, "{} must not use {}", package.name, dependency.name);
         }
     }
