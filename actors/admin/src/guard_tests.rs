@@ -1,7 +1,7 @@
 //! Tests of the guard: frames that it accepts, and frames that end the connection.
 
 use ractor::{Actor, ActorProcessingErr, RpcReplyPort};
-use tokio::io::{AsyncWriteExt, DuplexStream};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::task::JoinSet;
 
 use super::*;
@@ -273,4 +273,50 @@ async fn a_session_ends_with_its_actor() {
     session.call(b"stop".to_vec()).await.unwrap();
     served.0.join_next().await.unwrap().unwrap().unwrap();
     assert!(session.has_ended().await);
+}
+
+/// Plays the end `old` of a recorded connection, and compares the frames of the other end. Each
+/// line has a sender and a frame. Returns the last recorded response.
+async fn replay(recording: &str, old: &str, mut stream: DuplexStream) -> Vec<u8> {
+    let mut response = Vec::new();
+    for line in recording.lines() {
+        let (sender, frame) = line.split_once(' ').unwrap();
+        let mut frame = hex::decode(frame).unwrap();
+        if let Some(Frame::Reply(mut reply)) = Frame::decode(&frame) {
+            assert_eq!(Frame::Reply(reply.clone()).encode(), frame);
+            response.clone_from(&reply.sealed);
+            if sender != old {
+                // The probe stands in for the actor that signed the recorded response.
+                reply.sealed = FROM.into();
+                frame = Frame::Reply(reply).encode();
+            }
+        }
+        if sender == old {
+            stream.write_u64(frame.len() as u64).await.unwrap();
+            stream.write_all(&frame).await.unwrap();
+        } else {
+            let mut received = vec![0; stream.read_u64().await.unwrap().try_into().unwrap()];
+            stream.read_exact(&mut received).await.unwrap();
+            assert_eq!(received, frame, "{line}");
+        }
+    }
+    response
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_of_an_older_release_is_served() {
+    let (client, _served) = Served::start(guard(Stage::Name)).await;
+    replay(include_str!("../tests/recorded/client-39e9d03b.txt"), "client", client).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_of_an_older_release_is_called() {
+    let (client, node) = tokio::io::duplex(4 << 10);
+    let replayed = replay(include_str!("../tests/recorded/node-39e9d03b.txt"), "node", node);
+    let called = async {
+        let mut session = Session::open(client, Duration::from_secs(30)).await.unwrap();
+        session.call(b"sealed".to_vec()).await.unwrap()
+    };
+    let (recorded, received) = tokio::join!(replayed, called);
+    assert_eq!(received, recorded);
 }
