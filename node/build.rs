@@ -21,8 +21,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     table.push(']');
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     std::fs::write(out.join("demo_files.rs"), table)?;
-    println!("cargo::rustc-env=VERDICT_COMMIT={}", commit().as_deref().unwrap_or("unknown"));
-    println!("cargo::rustc-env=VERDICT_PROFILE={}", profile(&out).unwrap_or("unknown"));
+    println!("cargo::rustc-env=BUILD_COMMIT={}", commit().as_deref().unwrap_or("unknown"));
+    println!("cargo::rustc-env=BUILD_PROFILE={}", profile(&out).unwrap_or("unknown"));
     Ok(())
 }
 

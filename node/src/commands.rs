@@ -27,9 +27,9 @@ const COMPLETE: &str = "COMPLETE";
 const VERSION: &str = concat!(
     env!("CARGO_PKG_VERSION"),
     " (",
-    env!("VERDICT_COMMIT"),
+    env!("BUILD_COMMIT"),
     ", ",
-    env!("VERDICT_PROFILE"),
+    env!("BUILD_PROFILE"),
     ")"
 );
 

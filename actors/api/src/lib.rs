@@ -10,7 +10,7 @@
 //! - Times are texts in RFC 3339, in UTC. Durations and sizes have their unit in the name.
 //!
 //! Beside the types of a route is its declaration, a [`Route`]. A new route is a declaration here, a
-//! handler in `node/src/http`, and a line in `node/src/http/router.rs` that joins the two.
+//! handler in `node/server/src/http`, and a line in `node/server/src/http/router.rs` that joins the two.
 //!
 //! The crate is a leaf: it knows the configuration's words and the decision, but no log, no actor
 //! and no HTTP library.
