@@ -145,6 +145,9 @@ text_parsers!(
     ValidationPolicy
 );
 
+// For edits that keep the fields that this program does not know.
+text_parsers!(Json, serde_json::Map<String, Json>);
+
 impl fmt::Display for ObjectKind {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(self.as_str())

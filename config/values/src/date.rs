@@ -14,7 +14,7 @@ pub struct Date(jiff::civil::Date);
 
 impl Date {
     /// Returns the number of days from this day to the day of `at`, negative if `at` is earlier.
-    pub(crate) fn days_until(self, at: TimestampMs) -> i64 {
+    pub fn days_until(self, at: TimestampMs) -> i64 {
         at.0.div_euclid(DAY_MS).saturating_sub(self.days_since_epoch())
     }
 

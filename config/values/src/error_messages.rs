@@ -171,7 +171,7 @@ pub fn parse_typed<T: DeserializeOwned>(text: &[u8]) -> Result<T, Fault> {
 }
 
 /// Creates the fault for a message of serde at a path of `serde_path_to_error`.
-pub(crate) fn typed_fault(path: &str, message: &str) -> Fault {
+pub fn typed_fault(path: &str, message: &str) -> Fault {
     let code = if message.starts_with("unknown field") {
         Code::UnknownKey
     } else if message.starts_with("missing field") {

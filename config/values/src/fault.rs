@@ -35,7 +35,7 @@ pub const FAULTS_MAX: usize = 100;
 /// Faults up to a limit, and the number of omitted ones. A large text can have a fault in each
 /// value.
 #[derive(Debug)]
-pub(crate) struct BoundedFaults<T = Fault> {
+pub struct BoundedFaults<T = Fault> {
     faults: Vec<T>,
     omitted: usize,
 }
@@ -57,14 +57,17 @@ impl<T> BoundedFaults<T> {
         }
     }
 
+    /// Adds a fault.
     pub fn push(&mut self, fault: T) {
         self.push_with(|| fault);
     }
 
+    /// Adds several faults.
     pub fn extend(&mut self, faults: impl IntoIterator<Item = T>) {
         faults.into_iter().for_each(|fault| self.push(fault));
     }
 
+    /// Returns whether there is no fault.
     pub const fn is_empty(&self) -> bool {
         self.faults.is_empty()
     }

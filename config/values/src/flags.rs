@@ -79,7 +79,7 @@ mod value_path;
 mod version;
 
 pub use assignment::AssignmentPlan;
-pub(crate) use assignment::{Activity, PlannedArm, draw_arm, validate_condition};
+pub use assignment::{Activity, PlannedArm, draw_arm, validate_condition};
 pub use canonical::write_canonical;
 pub use compile::check_standalone_flag;
 pub use context::{CONTEXT_DEPTH_MAX, ContextError, EvaluationContext, TARGETING_KEY};

@@ -304,7 +304,7 @@ impl ModelObject {
     }
 
     /// Creates the object for a folder from its `model.json` and the hashes of all its files.
-    pub(crate) fn from_hashes(
+    pub fn from_hashes(
         manifest: Option<&[u8]>,
         mut files: Vec<ModelFile>,
     ) -> Result<Self, String> {

@@ -16,12 +16,12 @@ pub fn is_plain_name(text: &str) -> bool {
 }
 
 /// Returns whether a text can name a flag or a segment: 1 to 256 bytes without control characters.
-pub(crate) fn is_flag_key(text: &str) -> bool {
+pub fn is_flag_key(text: &str) -> bool {
     (1..=FLAG_KEY_BYTES_MAX).contains(&text.len()) && !text.chars().any(char::is_control)
 }
 
 /// Creates the fault for a text that cannot name an object of a kind.
-pub(crate) fn invalid_name(kind: &str, text: &str) -> Fault {
+pub fn invalid_name(kind: &str, text: &str) -> Fault {
     let message = format!("{text:?} is no name for a {kind}. {}", Code::InvalidName.advice());
     Fault::new(Code::InvalidName, "name", message)
 }

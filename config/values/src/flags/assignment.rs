@@ -31,35 +31,47 @@ use crate::{Faults, TimestampMs};
 /// The parts of an experiment that decide assignments. Positions are thousandths of a percent.
 #[derive(Debug, Clone, PartialEq, Default, Serialize)]
 pub struct AssignmentPlan {
-    pub(crate) key: Arc<str>,
+    /// The name of the experiment.
+    pub key: Arc<str>,
     /// The id of the run; `None` for an inline experiment, which nothing measures.
-    pub(crate) run: Option<u64>,
-    pub(crate) activity: Activity,
-    pub(crate) salt: String,
-    pub(crate) unit: Option<Arc<str>>,
-    pub(crate) arms: Vec<PlannedArm>,
+    pub run: Option<u64>,
+    /// Whether it assigns units.
+    pub activity: Activity,
+    /// The salt of its hashes.
+    pub salt: String,
+    /// The attribute that names the unit.
+    pub unit: Option<Arc<str>>,
+    /// Its arms.
+    pub arms: Vec<PlannedArm>,
     /// Units at positions below this one take part.
-    pub(crate) allocation: u32,
+    pub allocation: u32,
     /// The end and the weights of each slice, ascending.
-    pub(crate) slices: Vec<(u32, Vec<u32>)>,
-    pub(crate) layer: Option<(String, Range<u32>)>,
+    pub slices: Vec<(u32, Vec<u32>)>,
+    /// Its layer, and its positions there.
+    pub layer: Option<(String, Range<u32>)>,
     /// The name of each holdout, and the position below which units are held out.
-    pub(crate) holdouts: Vec<(String, u32)>,
-    pub(crate) targeting: Option<Json>,
-    pub(crate) segments: Vec<(String, Json)>,
-    pub(crate) regions: Vec<String>,
-    pub(crate) from: Option<TimestampMs>,
-    pub(crate) until: Option<TimestampMs>,
+    pub holdouts: Vec<(String, u32)>,
+    /// The condition for taking part.
+    pub targeting: Option<Json>,
+    /// The segments that its condition names.
+    pub segments: Vec<(String, Json)>,
+    /// The regions in which it runs.
+    pub regions: Vec<String>,
+    /// Its start.
+    pub from: Option<TimestampMs>,
+    /// Its end.
+    pub until: Option<TimestampMs>,
     /// Hashes of testers with their arms, sorted.
-    pub(crate) forced: Vec<([u8; 32], usize)>,
+    pub forced: Vec<([u8; 32], usize)>,
 }
 
 /// Whether an experiment assigns units.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
-pub(crate) enum Activity {
+pub enum Activity {
     /// It may do so later.
     #[default]
     Waiting,
+    /// It does so now.
     Running,
     /// It never does so again.
     Ended,
@@ -67,8 +79,10 @@ pub(crate) enum Activity {
 
 /// An arm, and the variant that it sets.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub(crate) struct PlannedArm {
+pub struct PlannedArm {
+    /// The name of the arm.
     pub name: Arc<str>,
+    /// The variant that it sets.
     pub variant: Option<String>,
 }
 
@@ -107,7 +121,7 @@ impl AssignmentPlan {
 
 /// Returns the arm whose part of the summed weights contains `(draw * sum) >> 32`. Returns `None`
 /// if the sum is 0 or does not fit 32 bits.
-pub(crate) fn draw_arm(mut weights: impl Iterator<Item = u32> + Clone, draw: u32) -> Option<usize> {
+pub fn draw_arm(mut weights: impl Iterator<Item = u32> + Clone, draw: u32) -> Option<usize> {
     let point = position(draw, weights.clone().try_fold(0, u32::checked_add)?);
     let mut end = 0;
     weights.position(|weight| {
@@ -232,7 +246,7 @@ impl Assigner {
 }
 
 /// Returns the faults of an experiment's condition under its path. It resolves no `$ref`.
-pub(crate) fn validate_condition(rule: &Json, path: &str) -> Faults {
+pub fn validate_condition(rule: &Json, path: &str) -> Faults {
     compile_condition(rule, path, &References::default()).err().unwrap_or_default()
 }
 
