@@ -3,6 +3,8 @@
 //! A new topic is an enum with `impl Topic` in the module that owns the work, and a row in `TOPICS`.
 
 #[cfg(test)]
+mod release_tests;
+#[cfg(test)]
 mod tests;
 
 use futures::future::BoxFuture;
@@ -70,10 +72,18 @@ struct TopicRow {
     name: &'static str,
     version: u16,
     serve: for<'a> fn(Incoming<'a>, &'a [u8]) -> ResponseFuture<'a>,
+    #[cfg(test)]
+    encode_again: fn(&[u8]) -> Vec<u8>,
 }
 
 const fn row<T: Topic>() -> TopicRow {
-    TopicRow { name: T::NAME, version: T::VERSION, serve: serve_payload::<T> }
+    TopicRow {
+        name: T::NAME,
+        version: T::VERSION,
+        serve: serve_payload::<T>,
+        #[cfg(test)]
+        encode_again: release_tests::encode_again::<T>,
+    }
 }
 
 fn serve_payload<'a, T: Topic>(incoming: Incoming<'a>, payload: &'a [u8]) -> ResponseFuture<'a> {

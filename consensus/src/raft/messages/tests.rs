@@ -75,12 +75,10 @@ fn golden_responses() {
     }
 }
 
-/// Messages of every type, recorded from the program of commit e23b5c5. This program reads them and
-/// writes the same bytes.
-#[test]
-fn messages_of_an_older_release_are_encoded_unchanged() {
+/// Checks that this program reads recorded messages and writes the same bytes. Returns the number of
+/// messages in each family.
+fn check_recorded(recorded: &str) -> Vec<(&str, u32)> {
     use crate::peers::{JoinRequest, JoinResponse};
-    let recorded = include_str!("../../../../tests/fixtures/e23b5c5/messages.txt");
     let mut families = std::collections::BTreeMap::<&str, u32>::new();
     for line in recorded.lines() {
         let (name, text) = line.split_once(' ').unwrap();
@@ -98,9 +96,15 @@ fn messages_of_an_older_release_are_encoded_unchanged() {
         assert_eq!(hex::encode(again), text, "{name}");
         *families.entry(family).or_default() += 1;
     }
-    let counted: Vec<(&str, u32)> = families.into_iter().collect();
-    let expected = [("answer", 22), ("join", 1), ("joined", 2), ("request", 14)];
-    assert_eq!(counted, expected);
+    families.into_iter().collect()
+}
+
+#[test]
+fn messages_of_older_releases_are_encoded_unchanged() {
+    let counted = check_recorded(include_str!("../../../../tests/fixtures/e23b5c5/messages.txt"));
+    assert_eq!(counted, [("answer", 22), ("join", 1), ("joined", 2), ("request", 14)]);
+    let counted = check_recorded(include_str!("../../../../tests/fixtures/39e9d03b/raft.txt"));
+    assert_eq!(counted, [("answer", 71), ("join", 1), ("joined", 3), ("request", 23)]);
 }
 
 #[test]
