@@ -44,7 +44,7 @@ fn an_upgrade_is_held_taken_back_repeated_and_released() {
     };
     let mut upgrade = Upgrade::start(&old);
     let version = upgrade.version(0);
-    assert!(version < u64::from(CLUSTER_VERSION), "the older program has version {version}");
+    assert!(version <= u64::from(CLUSTER_VERSION), "the older program has version {version}");
     upgrade.check_requests("older program");
     if version >= HOLD_VERSION {
         upgrade.admin(0, &["version", "hold"]);
@@ -82,8 +82,13 @@ fn an_upgrade_is_held_taken_back_repeated_and_released() {
     upgrade.replace(&[upgrade.cluster.leader(0)], &new);
     assert!(upgrade.count_in_logs("another node was asked to lead") > transfers);
 
-    // After the release the older program refuses the state folder.
     assert_eq!(upgrade.count_in_logs("VD0702"), 0);
+    if version == u64::from(CLUSTER_VERSION) {
+        // The release raised nothing, so the way back stays open.
+        upgrade.replace(&[LEARNER], &old);
+        return upgrade.check_requests("taken back after the release");
+    }
+    // After the release the older program refuses the state folder.
     upgrade.cluster.signal(LEARNER, "-TERM");
     upgrade.cluster.program = old;
     upgrade.cluster.start(LEARNER);

@@ -128,7 +128,9 @@ fn start_older() -> Regions {
 fn a_rolling_upgrade_of_two_regions_fails_no_request_and_loses_no_count() {
     let cluster = start_older();
     let version = |id| cluster.get(id, "/v1/status").body["cluster"]["version"].as_u64().unwrap();
-    assert!(version(1) < u64::from(CLUSTER_VERSION));
+    // Only a real older program may have the version of this one.
+    let is_real = std::env::var_os("UPGRADE_FROM_PROGRAM").is_some();
+    assert!(is_real || version(1) < u64::from(CLUSTER_VERSION));
     let (payer, writer, path) = (Client::default(), Client::default(), tally::path(false));
     std::thread::scope(|scope| {
         let _stop = StopOnDrop([&payer, &writer]);
