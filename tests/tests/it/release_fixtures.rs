@@ -1,68 +1,30 @@
-//! Tests with fixtures that an older release made: its state folder starts, its backup is restored,
-//! and both serve the original data. `tests/fixtures/e23b5c5/README.md` explains their origin.
+//! Tests with fixtures that older releases made: their state folders start, their backups are
+//! restored, and both serve the original data. The tests of e23b5c5 are in this file. Each folder
+//! of `tests/fixtures` has a README that explains its origin.
 
-use std::net::TcpListener;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+#[path = "release_fixtures/interface.rs"]
+mod interface;
+#[path = "release_fixtures/stored.rs"]
+mod stored;
+#[path = "release_fixtures/support.rs"]
+mod support;
+
 use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
 use verdict_tests::chaos::cluster::CLOCK_FILE;
 
-use crate::process::{KEY, Node, VERDICT, eventually};
+use self::support::{DAY_MS, Release, check_replay, write_settings};
+use crate::process::{Node, eventually};
 
-const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/e23b5c5");
-/// Maximum size of all fixtures of one release, in bytes.
+const RELEASE_E23B5C5: Release = Release { commit: "e23b5c5" };
+const RELEASE_39E9D03B: Release = Release { commit: "39e9d03b" };
+/// Maximum size of the fixtures of e23b5c5, in bytes.
 const FIXTURE_BYTES_MAX: u64 = 1 << 20;
-/// A time just after the last decision in the fixtures: 1 December 2026.
-const MADE_MS: i64 = 1_796_133_400_000;
-const DAY_MS: i64 = 86_400_000;
-
-fn fixture(name: &str) -> PathBuf {
-    Path::new(FIXTURES).join(name)
-}
 
 fn read_json(name: &str) -> Vec<Json> {
-    serde_json::from_str(&std::fs::read_to_string(fixture(name)).unwrap()).unwrap()
-}
-
-fn unpack(archive: &str, folder: &Path) {
-    let status =
-        Command::new("tar").arg("-xzf").arg(fixture(archive)).arg("-C").arg(folder).status();
-    assert!(status.unwrap().success(), "{archive}");
-}
-
-/// Writes the settings of a node with its state in `folder/state`. Returns its HTTP address.
-fn write_settings(folder: &Path) -> String {
-    let address = || {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        listener.local_addr().unwrap().to_string()
-    };
-    let (http, key) = (address(), verdict_config::model::sha256_hex(KEY.as_bytes()));
-    let settings = format!(
-        "[node]\ndata_dir = {state:?}\n[http]\naddress = \"{http}\"\n\
-         [cluster]\npeer_address = \"{peer}\"\n[admin]\naddress = \"{admin}\"\n\
-         [[keys]]\nname = \"tests\"\nsha256 = \"{key}\"\nrole = \"operator\"\n",
-        state = folder.join("state"),
-        peer = address(),
-        admin = address(),
-    );
-    std::fs::write(folder.join("node.toml"), settings).unwrap();
-    http
-}
-
-/// Writes the file that sets a program's clock to this many days after the fixtures were made. So
-/// the fixtures have the same age whenever the tests run.
-fn clock_after(folder: &Path, days: i64) -> PathBuf {
-    let then = MADE_MS + days * DAY_MS;
-    let (file, ahead) = (folder.join("clock"), then - verdict_supervision::clock::now().0);
-    std::fs::write(&file, ahead.to_string()).unwrap();
-    file
-}
-
-fn start(folder: &Path, address: String) -> Node {
-    Node::spawn_with(folder, address, &[(CLOCK_FILE, &clock_after(folder, 0))])
+    serde_json::from_value(support::read_json(&RELEASE_E23B5C5.fixture(name))).unwrap()
 }
 
 /// Waits until the leader has raised the cluster's version.
@@ -77,12 +39,7 @@ fn check_decisions(node: &Node) {
         let id = answer["decision_id"].as_str().unwrap();
         let read = node.get(&format!("/v1/decisions/{id}")).json();
         assert_eq!(read["decision"], answer);
-        let replayed = node.post(&format!("/v1/decisions/{id}:replay"), &json!({}));
-        assert_eq!(replayed.status, 200, "{replayed:?}");
-        let replayed = replayed.json();
-        assert_eq!(replayed["equal"], json!(true), "{id}: {}", replayed["differences"]);
-        assert_eq!(replayed["evaluation_changed"], json!(false));
-        assert_eq!(replayed["evaluation"], json!({"recorded": 1, "replayed": 1}));
+        check_replay(node, id, 1);
     }
 }
 
@@ -165,21 +122,14 @@ fn check_new_decisions(node: &Node) {
 
 #[test]
 fn the_fixtures_of_a_release_are_small() {
-    let bytes: u64 = std::fs::read_dir(FIXTURES)
-        .unwrap()
-        .map(|entry| entry.unwrap().metadata().unwrap())
-        .filter(std::fs::Metadata::is_file)
-        .map(|file| file.len())
-        .sum();
+    let bytes = RELEASE_E23B5C5.count_bytes();
     assert!(bytes < FIXTURE_BYTES_MAX, "{bytes} bytes");
 }
 
 #[test]
 fn a_state_folder_of_an_older_release_starts_and_serves_what_it_held() {
     let folder = TempDir::new().unwrap();
-    unpack("state.tar.gz", folder.path());
-    let address = write_settings(folder.path());
-    let node = start(folder.path(), address);
+    let node = RELEASE_E23B5C5.start(folder.path());
     wait_raised(&node);
     check_decisions(&node);
 
@@ -199,15 +149,15 @@ fn a_state_folder_of_an_older_release_starts_and_serves_what_it_held() {
 #[test]
 fn a_node_that_nobody_changed_for_months_takes_changes_after_its_upgrade() {
     let folder = TempDir::new().unwrap();
-    unpack("state.tar.gz", folder.path());
+    RELEASE_E23B5C5.unpack("state.tar.gz", folder.path());
     let address = write_settings(folder.path());
     // The node made decisions until a day ago.
-    let decided = MADE_MS + 199 * DAY_MS;
+    let decided = RELEASE_E23B5C5.made_ms() + 199 * DAY_MS;
     let journal = folder.path().join("state/journal/segment-0000000001.vj");
     let journal = std::fs::File::options().append(true).open(journal).unwrap();
     let decided = Duration::from_millis(u64::try_from(decided).unwrap());
     journal.set_modified(UNIX_EPOCH + decided).unwrap();
-    let clock = clock_after(folder.path(), 200);
+    let clock = RELEASE_E23B5C5.clock_after(folder.path(), 200);
     let node = Node::spawn_with(folder.path(), address, &[(CLOCK_FILE, &clock)]);
     wait_raised(&node);
     let change = json!({"request_id": "later", "why": "test", "changes": [
@@ -219,9 +169,7 @@ fn a_node_that_nobody_changed_for_months_takes_changes_after_its_upgrade() {
 #[test]
 fn objects_accepted_by_an_older_release_are_served_and_rejected_when_changed() {
     let folder = TempDir::new().unwrap();
-    unpack("state.tar.gz", folder.path());
-    let address = write_settings(folder.path());
-    let node = start(folder.path(), address);
+    let node = RELEASE_E23B5C5.start(folder.path());
     wait_raised(&node);
     let listed = || {
         let status = node.get("/v1/status").json();
@@ -262,18 +210,7 @@ fn objects_accepted_by_an_older_release_are_served_and_rejected_when_changed() {
 #[test]
 fn a_backup_of_an_older_release_is_restored() {
     let folder = TempDir::new().unwrap();
-    unpack("backup.tar.gz", folder.path());
-    let address = write_settings(folder.path());
-    let restored = Command::new(VERDICT)
-        .args(["restore", "--config"])
-        .arg(folder.path().join("node.toml"))
-        .arg(folder.path().join("backup.tar"))
-        .env(CLOCK_FILE, clock_after(folder.path(), 200))
-        .output()
-        .unwrap();
-    assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
-    let clock = clock_after(folder.path(), 200);
-    let node = Node::spawn_with(folder.path(), address, &[(CLOCK_FILE, &clock)]);
+    let node = RELEASE_E23B5C5.restore(folder.path(), 200);
     wait_raised(&node);
     let objects = |kind: &str| {
         let listed = node.get(&format!("/v1/objects/{kind}")).json();

@@ -75,8 +75,8 @@ fn golden_responses() {
     }
 }
 
-/// Checks that this program reads recorded messages and writes the same bytes. Returns the number of
-/// messages in each family.
+/// Checks that this program reads recorded messages and writes the same bytes. Returns the number
+/// of messages in each family.
 fn check_recorded(recorded: &str) -> Vec<(&str, u32)> {
     use crate::peers::{JoinRequest, JoinResponse};
     let mut families = std::collections::BTreeMap::<&str, u32>::new();

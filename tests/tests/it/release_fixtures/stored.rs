@@ -1,0 +1,211 @@
+//! Tests that the state folder, the backup and the model folders of release 39e9d03b open whole.
+
+use std::path::Path;
+
+use serde_json::{Value as Json, json};
+use tempfile::TempDir;
+
+use super::RELEASE_39E9D03B as RELEASE;
+use super::support::{check_replay, read_json, run};
+use crate::process::{Node, eventually};
+
+/// Maximum size of the fixtures, in bytes.
+const FIXTURE_BYTES_MAX: u64 = 2 << 20;
+/// Processors round the sums of a model differently.
+const TOLERANCE: f64 = 1e-4;
+/// The number of cards in the orders. Each card has three orders.
+const CARDS: usize = 20;
+const RUNNING_RESULT: &str = "/v1/experiments/stricter/results";
+const STOPPED_RESULT: &str = "/v1/experiments/stopped/results";
+
+/// Returns the responses that the release gave before it stopped.
+fn recorded_responses(folder: &Path) -> Json {
+    RELEASE.unpack("responses.tar.gz", folder);
+    read_json(&folder.join("responses.json"))
+}
+
+fn is_close(recorded: f64, found: f64) -> bool {
+    (recorded - found).abs() <= TOLERANCE * recorded.abs().max(1.0)
+}
+
+/// Lists the recorded values that are absent or different. Added fields are no difference.
+fn differences(path: &str, recorded: &Json, found: &Json) -> Vec<String> {
+    match (recorded, found) {
+        (Json::Object(fields), Json::Object(_)) => fields
+            .iter()
+            .flat_map(|(name, value)| differences(&format!("{path}.{name}"), value, &found[name]))
+            .collect(),
+        (Json::Array(items), Json::Array(others)) if items.len() == others.len() => (0..items
+            .len())
+            .flat_map(|at| differences(&format!("{path}[{at}]"), &items[at], &others[at]))
+            .collect(),
+        (Json::Number(one), Json::Number(other))
+            if one.is_f64() && is_close(one.as_f64().unwrap(), other.as_f64().unwrap()) =>
+        {
+            Vec::new()
+        }
+        _ if recorded == found => Vec::new(),
+        _ => vec![format!("{path}: {recorded} has become {found}")],
+    }
+}
+
+/// Waits until a response has every recorded value.
+fn wait_for_response(node: &Node, path: &str, recorded: &Json) {
+    eventually(|| differences(path, recorded, &node.get(path).json()), Vec::is_empty);
+}
+
+fn decisions_of<'a>(responses: &'a Json, flow: &str) -> Vec<&'a Json> {
+    let decisions = responses["decisions"].as_array().unwrap();
+    decisions.iter().filter(|item| item["flow"] == flow).collect()
+}
+
+fn decide(node: &Node, flow: &str, input: &Json) -> Json {
+    let response = node.post(&format!("/v1/decisions/{flow}"), &json!({ "input": input }));
+    assert_eq!(response.status, 200, "{response:?}");
+    response.json()
+}
+
+/// Checks that each card keeps its arm in the running experiment, and that a new card is added.
+fn check_arms(node: &Node, responses: &Json) {
+    for order in &decisions_of(responses, "order")[..CARDS] {
+        let decision = decide(node, "order", &order["input"]);
+        let recorded = order["decision"]["exposures"].as_array().unwrap();
+        let running: Vec<_> = recorded.iter().filter(|it| it["key"] == "stricter").collect();
+        assert_eq!(running.len(), 1, "{order}");
+        assert_eq!(differences("", &json!(running), &decision["exposures"]), [""; 0]);
+    }
+    decide(node, "order", &json!({ "card": "new", "amount": 1, "country": "DE" }));
+    wait_for_response(node, RUNNING_RESULT, &json!({ "units": CARDS + 1 }));
+}
+
+/// Checks that each payment gets the same model and the same score as it did from the release.
+fn check_payments(node: &Node, responses: &Json) {
+    let payments = decisions_of(responses, "checkout");
+    assert_eq!(payments.len(), 30);
+    for payment in payments {
+        let decision = decide(node, "checkout", &payment["input"]);
+        for field in ["outcome", "risk", "reasons", "exposures", "degraded"] {
+            assert_eq!(differences(field, &payment["decision"][field], &decision[field]), [""; 0]);
+        }
+    }
+}
+
+#[test]
+fn the_fixtures_are_small() {
+    assert!(RELEASE.count_bytes() < FIXTURE_BYTES_MAX, "{} bytes", RELEASE.count_bytes());
+}
+
+#[test]
+fn decisions_are_explained_and_replayed_with_their_outcomes() {
+    let folder = TempDir::new().unwrap();
+    let responses = recorded_responses(folder.path());
+    let node = RELEASE.start(folder.path());
+    let records = responses["records"].as_object().unwrap();
+    assert_eq!(records.len(), 90);
+    for (path, record) in records {
+        wait_for_response(&node, path, record);
+        check_replay(&node, record["decision"]["decision_id"].as_str().unwrap(), 2);
+    }
+}
+
+#[test]
+fn windows_go_on_counting() {
+    let folder = TempDir::new().unwrap();
+    let responses = recorded_responses(folder.path());
+    let node = RELEASE.start(folder.path());
+    let mut orders = decisions_of(&responses, "order");
+    orders.retain(|order| order["input"]["card"] == "card-0");
+    let mut amount: i64 = orders.iter().map(|it| it["input"]["amount"].as_i64().unwrap()).sum();
+    let mut countries: Vec<&Json> = orders.iter().map(|order| &order["input"]["country"]).collect();
+    let last_country = countries[2];
+    countries.sort_by_key(|country| country.as_str());
+    countries.dedup();
+    for count in [3, 4] {
+        let input = json!({ "card": "card-0", "amount": 10, "country": last_country });
+        let decision = decide(&node, "order", &input);
+        let path = format!("/v1/decisions/{}", decision["decision_id"].as_str().unwrap());
+        let windows = node.get(&path).json()["windows"].clone();
+        let read = |name: &str| {
+            let mut windows = windows.as_array().unwrap().iter();
+            let window = windows.find(|window| window["name"].as_str().unwrap().contains(name));
+            window.unwrap_or_else(|| panic!("{path} has no {name}"))["value"].clone()
+        };
+        let found = ["window_count", "window_sum", "window_distinct", "window_last", "frauds"];
+        let expected = json!([count, amount, countries.len(), last_country, 1]);
+        assert_eq!(json!(found.map(read)), expected, "{windows}");
+        amount += 10;
+    }
+}
+
+#[test]
+fn experiments_keep_their_results_and_go_on() {
+    let folder = TempDir::new().unwrap();
+    let responses = recorded_responses(folder.path());
+    let node = RELEASE.start(folder.path());
+    for path in [RUNNING_RESULT, STOPPED_RESULT] {
+        wait_for_response(&node, path, &responses["results"][path]);
+    }
+    check_arms(&node, &responses);
+}
+
+#[test]
+fn a_rollout_keeps_its_evidence_and_its_split_and_goes_on() {
+    let folder = TempDir::new().unwrap();
+    let responses = recorded_responses(folder.path());
+    let node = RELEASE.start(folder.path());
+    wait_for_response(&node, "/v1/rollouts/trees", &responses["rollout"]);
+    check_payments(&node, &responses);
+    let forced = node.post("/v1/rollouts/trees:force", &json!({"request_id": "on", "why": "test"}));
+    assert_eq!(forced.status, 200, "{forced:?}");
+    wait_for_response(&node, "/v1/rollouts/trees", &json!({ "phase": "canary", "share": 50.0 }));
+}
+
+#[test]
+fn the_backup_restores_experiments_the_rollout_and_models() {
+    let folder = TempDir::new().unwrap();
+    let responses = recorded_responses(folder.path());
+    let node = RELEASE.restore(folder.path(), 0);
+    // A backup has checkpoints and no rows, so the running experiment begins at zero.
+    wait_for_response(&node, STOPPED_RESULT, &responses["results"][STOPPED_RESULT]);
+    wait_for_response(&node, RUNNING_RESULT, &json!({ "state": "running", "units": 0 }));
+    check_arms(&node, &responses);
+    let rollout = json!({ "phase": "canary", "share": 40.0, "nodes": [{ "ready": true }] });
+    wait_for_response(&node, "/v1/rollouts/trees", &rollout);
+    check_payments(&node, &responses);
+}
+
+/// Reads a CSV file without quoted cells as one object for each row.
+fn read_rows(path: &Path) -> Json {
+    let text = std::fs::read_to_string(path).unwrap();
+    let mut lines = text.lines();
+    let columns: Vec<&str> = lines.next().unwrap().split(',').collect();
+    let parse = |cell: &str| cell.parse::<f64>().map_or_else(|_| json!(cell), Json::from);
+    let read_row =
+        |line: &str| -> Json { columns.iter().copied().zip(line.split(',').map(parse)).collect() };
+    lines.map(read_row).collect()
+}
+
+#[test]
+fn model_folders_give_the_same_outputs() {
+    let folder = TempDir::new().unwrap();
+    RELEASE.unpack("models.tar.gz", folder.path());
+    let models = folder.path().join("models");
+    for name in "onnx tabular trees scorecard ensemble ngrams bag head encoder".split(' ') {
+        let command = if name == "encoder" { "model embed --text note" } else { "predict" };
+        let line = format!("{command} --model {name} --data rows.csv --out {name}.now.csv");
+        run(&models, &line.split(' ').collect::<Vec<_>>());
+        let recorded = read_rows(&models.join(format!("{name}.csv")));
+        let found = read_rows(&models.join(format!("{name}.now.csv")));
+        assert_eq!(recorded.as_array().unwrap().len(), 8, "{name}");
+        assert_eq!(differences(name, &recorded, &found), [""; 0]);
+    }
+}
+
+#[test]
+fn only_an_added_field_is_no_difference() {
+    let recorded = json!({ "a": [1, 0.5] });
+    assert_eq!(differences("", &recorded, &json!({ "a": [1, 0.5], "b": 2 })), [""; 0]);
+    for found in [json!({}), json!({"a": [1]}), json!({"a": [2, 0.5]}), json!({"a": [1, 0.51]})] {
+        assert_eq!(differences("", &recorded, &found).len(), 1, "{found}");
+    }
+}

@@ -1,0 +1,118 @@
+//! The fixtures of one release, and nodes that start from them.
+
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::{Value as Json, json};
+use verdict_tests::chaos::cluster::CLOCK_FILE;
+
+use crate::process::{KEY, Node, VERDICT};
+
+pub const DAY_MS: i64 = 86_400_000;
+
+/// A release that has a folder in `tests/fixtures`.
+pub struct Release {
+    pub commit: &'static str,
+}
+
+impl Release {
+    pub fn fixture(&self, name: &str) -> PathBuf {
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures").join(self.commit).join(name)
+    }
+
+    /// Returns a time just after the last decision in the fixtures.
+    pub fn made_ms(&self) -> i64 {
+        std::fs::read_to_string(self.fixture("made_ms.txt")).unwrap().trim().parse().unwrap()
+    }
+
+    /// Returns the size of the files in the release's folder.
+    pub fn count_bytes(&self) -> u64 {
+        std::fs::read_dir(self.fixture(""))
+            .unwrap()
+            .map(|entry| entry.unwrap().metadata().unwrap())
+            .filter(std::fs::Metadata::is_file)
+            .map(|file| file.len())
+            .sum()
+    }
+
+    pub fn unpack(&self, archive: &str, folder: &Path) {
+        let mut tar = Command::new("tar");
+        tar.arg("-xzf").arg(self.fixture(archive)).arg("-C").arg(folder);
+        assert!(tar.status().unwrap().success(), "{archive}");
+    }
+
+    /// Writes the file that sets a program's clock to this many days after the fixtures were made.
+    /// So the fixtures have the same age whenever the tests run.
+    pub fn clock_after(&self, folder: &Path, days: i64) -> PathBuf {
+        let ahead_ms = self.made_ms() + days * DAY_MS - verdict_supervision::clock::now().0;
+        let file = folder.join("clock");
+        std::fs::write(&file, ahead_ms.to_string()).unwrap();
+        file
+    }
+
+    /// Starts a node in a folder with a copy of the release's state folder.
+    pub fn start(&self, folder: &Path) -> Node {
+        self.unpack("state.tar.gz", folder);
+        let address = write_settings(folder);
+        Node::spawn_with(folder, address, &[(CLOCK_FILE, &self.clock_after(folder, 0))])
+    }
+
+    /// Restores the release's backup this many days after it was made, and starts a node.
+    pub fn restore(&self, folder: &Path, days: i64) -> Node {
+        self.unpack("backup.tar.gz", folder);
+        let address = write_settings(folder);
+        let clock = self.clock_after(folder, days);
+        let restored = Command::new(VERDICT)
+            .args(["restore", "--config"])
+            .arg(folder.join("node.toml"))
+            .arg(folder.join("backup.tar"))
+            .env(CLOCK_FILE, &clock)
+            .output()
+            .unwrap();
+        assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
+        Node::spawn_with(folder, address, &[(CLOCK_FILE, &clock)])
+    }
+}
+
+/// Writes the settings of a node with its state in `folder/state`. Returns its HTTP address.
+pub fn write_settings(folder: &Path) -> String {
+    let address = || {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        listener.local_addr().unwrap().to_string()
+    };
+    let (http, key) = (address(), verdict_config::model::sha256_hex(KEY.as_bytes()));
+    // Other tests use the same cores, and a model that times out would change a decision.
+    let settings = format!(
+        "[node]\ndata_dir = {state:?}\n[http]\naddress = \"{http}\"\n\
+         [cluster]\npeer_address = \"{peer}\"\n[admin]\naddress = \"{admin}\"\n\
+         [inference]\ntimeout_ms = 5000\n\
+         [[keys]]\nname = \"tests\"\nsha256 = \"{key}\"\nrole = \"operator\"\n",
+        state = folder.join("state"),
+        peer = address(),
+        admin = address(),
+    );
+    std::fs::write(folder.join("node.toml"), settings).unwrap();
+    http
+}
+
+/// Checks that the replay of a decision is equal, in the evaluation version that recorded it.
+pub fn check_replay(node: &Node, id: &str, evaluation: u64) {
+    let replayed = node.post(&format!("/v1/decisions/{id}:replay"), &json!({}));
+    assert_eq!(replayed.status, 200, "{replayed:?}");
+    let replayed = replayed.json();
+    assert_eq!(replayed["equal"], json!(true), "{id}: {}", replayed["differences"]);
+    assert_eq!(replayed["evaluation_changed"], json!(false));
+    assert_eq!(replayed["evaluation"], json!({"recorded": evaluation, "replayed": evaluation}));
+}
+
+/// Runs a command that must succeed in a folder, and returns its output.
+pub fn run(folder: &Path, arguments: &[&str]) -> String {
+    let output = Command::new(VERDICT).args(arguments).current_dir(folder).output().unwrap();
+    assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+pub fn read_json(path: &Path) -> Json {
+    serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
+}
