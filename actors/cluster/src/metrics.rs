@@ -116,7 +116,8 @@ fn record_rollouts(catalogue: &Catalogue) {
         traffic: Option<Traffic>,
     }
     let states = catalogue.of_kind(ObjectKind::RolloutState);
-    let states: Vec<State> = states.filter_map(|object| object.parse().ok()).collect();
+    let states: Vec<State> =
+        states.filter_map(|object| serde_json::from_slice(&object.body).ok()).collect();
     let forward = [P::Registered, P::Distributed, P::Validated, P::Shadow, P::Canary, P::Champion];
     for phase in forward.into_iter().chain([P::Completed, P::RollingBack, P::RolledBack, P::Failed])
     {

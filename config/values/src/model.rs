@@ -304,10 +304,7 @@ impl ModelObject {
     }
 
     /// Creates the object for a folder from its `model.json` and the hashes of all its files.
-    pub fn from_hashes(
-        manifest: Option<&[u8]>,
-        mut files: Vec<ModelFile>,
-    ) -> Result<Self, String> {
+    pub fn from_hashes(manifest: Option<&[u8]>, mut files: Vec<ModelFile>) -> Result<Self, String> {
         let manifest =
             manifest.ok_or("the folder has no model.json; `verdict model import` writes one")?;
         let manifest =

@@ -13,7 +13,11 @@
 //! is small, fast on a CPU, and at least as good as the classical baselines on the data that it is
 //! made for. The trade-off: it knows no language beyond its training data, which encoders do.
 
-#![expect(missing_docs, reason = "the inner modules are public only for `verdict-training`")]
+#![expect(
+    missing_docs,
+    clippy::len_without_is_empty,
+    reason = "the inner modules are public only for `verdict-training`"
+)]
 
 pub mod backend;
 pub mod dataset;

@@ -231,7 +231,7 @@ pub fn retry_while_busy(
 }
 
 #[cfg(test)]
-pub mod tests {
+pub(crate) mod tests {
     use serde_json::json;
     use verdict_api::{HistoryEntry, ModelReadiness};
 

@@ -112,8 +112,8 @@ impl Exchange {
 
 /// Passes a panic on to the supervisor of the caller. Any other end of a task is a shutdown.
 pub(crate) fn task_error(error: TaskError) -> ClusterError {
-    match error.try_into_panic() {
-        Ok(panic) => std::panic::resume_unwind(panic),
-        Err(_) => ClusterError::new(Code::Draining, "the node is shutting down", true),
+    match error {
+        TaskError::Panicked => std::panic::resume_unwind(Box::new(error.to_string())),
+        TaskError::Stopped => ClusterError::new(Code::Draining, "the node is shutting down", true),
     }
 }

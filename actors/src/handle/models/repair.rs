@@ -41,7 +41,7 @@ impl Models<'_> {
         }
         // One repair serves all callers.
         let Some(repair_guard) = self.core.blobs.begin_repair(hash) else { return };
-        let (core, hash) = (Arc::clone(&self.core), hash.to_owned());
+        let (core, hash) = (Arc::clone(self.core), hash.to_owned());
         let work = move || {
             repair(&core, &hash);
             drop(repair_guard);

@@ -185,7 +185,7 @@ impl<'a> Models<'a> {
         key: Arc<str>,
         work: impl FnOnce(&RuntimeCore, &Arc<str>) -> Result<(), String> + Send + 'static,
     ) {
-        let core = Arc::clone(&self.core);
+        let core = Arc::clone(self.core);
         let working = move || {
             let caught = std::panic::AssertUnwindSafe(|| work(&core, &key));
             let result = std::panic::catch_unwind(caught)

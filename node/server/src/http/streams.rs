@@ -2,8 +2,6 @@
 //!
 //! Only a few buffers are in memory at a time: the faster side waits.
 
-use verdict_supervision::spawn;
-
 use std::io::{self, Read, Write};
 
 use axum::body::{Body, Bytes};
@@ -118,7 +116,7 @@ mod tests {
         for whole in [true, false] {
             let (mut writer, body) = writer();
             let sent = content.clone();
-            let writing = spawn::blocking("streams", move || {
+            let writing = tokio::task::spawn_blocking(move || {
                 writer.write_all(&sent).unwrap();
                 if whole {
                     writer.end(Ok(()));
@@ -138,7 +136,7 @@ mod tests {
     #[tokio::test]
     async fn the_reader_returns_pieces_in_order() {
         let (sender, mut reader) = reader();
-        let reading = spawn::blocking("streams", move || {
+        let reading = tokio::task::spawn_blocking(move || {
             let mut text = String::new();
             reader.read_to_string(&mut text).map(|_| text)
         });

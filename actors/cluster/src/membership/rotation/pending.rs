@@ -56,7 +56,9 @@ fn has_open_tokens(catalogue: &Catalogue, now: TimestampMs) -> bool {
     let objects = catalogue.of_kind(ObjectKind::Member);
     let mut tokens = objects.filter(|object| object.id.object_type() == ObjectType::JoinToken);
     let is_good = |token: StoredToken| token.used_by.is_none() && now < token.expires;
-    tokens.any(|object| object.revision < installed && object.parse().is_ok_and(is_good))
+    tokens.any(|object| {
+        object.revision < installed && serde_json::from_slice(&object.body).is_ok_and(is_good)
+    })
 }
 
 /// The revision of the pending rotation that this leader saw last, and when it first saw it.

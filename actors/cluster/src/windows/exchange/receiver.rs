@@ -18,7 +18,7 @@ use super::origin::{BatchRequest, BatchResponse};
 use super::{WindowRequest, WindowResponse, departures, key};
 use crate::ClusterError;
 use crate::duty::{Agent, Duty, DutyResult, Next};
-use crate::windows::links::{RegionFlows, task_error};
+use crate::windows::links::RegionFlows;
 
 /// The first and the longest pause after a failed request.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -52,7 +52,10 @@ impl Duty for ExchangeWindows {
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         while let Some(ended) = self.tasks.try_join_next() {
-            drop(ended.map_err(task_error));
+            // The supervisor of this duty counts the panic, and starts it again.
+            if let Some(panic) = ended.err().and_then(|error| error.try_into_panic().ok()) {
+                std::panic::resume_unwind(panic);
+            }
         }
         self.follow_members(agent).await?;
         self.follow_regions(agent);

@@ -56,7 +56,7 @@ impl Learning<'_> {
         let mut asked = query.clone();
         let keys = query.data.files.iter().filter_map(|file| file.key.clone());
         asked.columns.extend(keys.map(|name| ModelColumn { name, kind: ColumnKind::Category }));
-        let (flow, windows) = check_columns(&self.core, &asked)?;
+        let (flow, windows) = check_columns(self.core, &asked)?;
         let mut gathering = Gathering { query: &asked, journals, selection: Selection::new(query) };
         for &node in nodes {
             gathering.add_rows(node).await?;
