@@ -34,7 +34,7 @@ use verdict_cluster::{Agent, Cluster};
 use verdict_config::settings::Settings;
 use verdict_consensus::Log;
 use verdict_server::admin::{self, AdminParts};
-use verdict_server::http::{Gateway, GatewayOptions};
+use verdict_server::http::{Gateway, GatewayOptions, REVISION_WAIT_MAX};
 use verdict_server::listener::{Server, ServerOptions, tls};
 use verdict_server::metrics;
 use verdict_server::rejections::RecentRejections;
@@ -132,6 +132,7 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
         stop: stop.clone(),
         tasks: tasks.clone(),
         activation_wait: Duration::from_millis(settings.cluster.activation_wait_ms),
+        revision_wait: REVISION_WAIT_MAX,
     }));
     if let Some(folder) = CatalogueFolder::from_settings(&settings, runtime, folder_key) {
         tokio::select! {

@@ -36,3 +36,6 @@ mod settings;
 mod training;
 #[path = "it/trees.rs"]
 mod trees;
+
+// With its features, `cargo test -p verdict-node` reuses the libraries of `cargo run`.
+use verdict_test_support as _;

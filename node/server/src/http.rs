@@ -88,8 +88,8 @@ use problem::{HandlerResult, Problem};
 use responses::remove_body;
 use route_table::{Resolution, RouteTable};
 
-/// Maximum time that a request waits for its requested revision.
-const REVISION_WAIT_MAX: Duration = Duration::from_millis(1_000);
+/// The value of [`GatewayOptions::revision_wait`] in a node.
+pub const REVISION_WAIT_MAX: Duration = Duration::from_millis(1_000);
 /// Timeout for uploading a model folder.
 const MODEL_UPLOAD_TIMEOUT: Duration = Duration::from_secs(600);
 /// Maximum number of clients that watch changes at once.
@@ -128,6 +128,8 @@ pub struct GatewayOptions {
     pub tasks: TaskTracker,
     /// Maximum time that a change waits until other nodes are ready for it.
     pub activation_wait: Duration,
+    /// Maximum time that a request waits for its requested revision.
+    pub revision_wait: Duration,
 }
 
 /// Services used by the handlers.
@@ -142,6 +144,7 @@ pub(crate) struct Services {
     pub(crate) cluster: Option<Cluster>,
     pub(crate) data_dir: std::path::PathBuf,
     pub(crate) activation_wait: Duration,
+    revision_wait: Duration,
     pub(crate) backups: Arc<Semaphore>,
     /// Files that operators transfer in pieces.
     pub(crate) transfers: Arc<Transfers>,
@@ -199,6 +202,7 @@ impl Gateway {
             cluster,
             data_dir,
             activation_wait,
+            revision_wait: options.revision_wait,
             backups: Arc::new(Semaphore::new(1)),
             transfers,
             keys,
@@ -391,7 +395,8 @@ impl Gateway {
         let runtime = &self.services.runtime;
         let catalogue = runtime.log().linearizable().await;
         let catalogue = catalogue.map_err(|error| Problem::new(error.code(), error.to_string()))?;
-        let reached = runtime.wait_for_revision(catalogue.revision(), REVISION_WAIT_MAX).await;
+        let reached =
+            runtime.wait_for_revision(catalogue.revision(), self.services.revision_wait).await;
         reached.map_err(|error| problem_of(&error))?;
         let path = request.uri().path();
         let query = if rest.is_empty() { String::new() } else { format!("?{rest}") };
@@ -406,7 +411,8 @@ impl Gateway {
     async fn wait_for_min_revision(&self, headers: &HeaderMap) -> HandlerResult<()> {
         let Some(value) = headers.get(MIN_REVISION_HEADER) else { return Ok(()) };
         let wanted = parse_revision("X-Verdict-Min-Revision", value)?;
-        let reached = self.services.runtime.wait_for_revision(wanted, REVISION_WAIT_MAX).await;
+        let reached =
+            self.services.runtime.wait_for_revision(wanted, self.services.revision_wait).await;
         reached.map(|_| ()).map_err(|error| problem_of(&error))
     }
 }

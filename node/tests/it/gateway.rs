@@ -106,6 +106,7 @@ impl World {
             cluster: None,
             data_dir: settings.node.data_dir.clone().into(),
             activation_wait: std::time::Duration::from_secs(5),
+            revision_wait: std::time::Duration::from_millis(100),
         });
         gateway.set_ready();
         Self { gateway, handle, folder }

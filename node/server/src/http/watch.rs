@@ -22,9 +22,7 @@ use super::decisions::problem_of;
 use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
 use super::query::Query;
-use super::{
-    REVISION_WAIT_MAX, Services, SharedServices, WATCHERS_MAX, caller, json, parse_revision,
-};
+use super::{Services, SharedServices, WATCHERS_MAX, caller, json, parse_revision};
 
 /// Number of change sets read from the history at once.
 const PAGE_CHANGE_SETS: usize = 64;
@@ -77,7 +75,7 @@ async fn catch_up(services: &Services, seen: u64) -> HandlerResult<()> {
     let catalogue = services.runtime.log().catalogue();
     catalogue.check_revision_exists(seen).map_err(|refused| rejection_problem(&refused))?;
     if catalogue.revision() < seen {
-        let reached = services.runtime.wait_for_revision(seen, REVISION_WAIT_MAX).await;
+        let reached = services.runtime.wait_for_revision(seen, services.revision_wait).await;
         reached.map_err(|error| problem_of(&error))?;
     }
     Ok(())
