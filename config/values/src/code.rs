@@ -117,7 +117,7 @@ codes! {
     StorageFailed = "VD0704", "the disk refused a write", "Free space where the disk is full, else check its health. Then restart the node where the message says so.";
     StateGap = "VD0705", "acknowledged entries of the log are gone", "Move the folder away and join again under a new node id.";
     StateForeign = "VD0706", "the state folder belongs to another node or cluster", "Start with the folder that belongs to these settings.";
-    StateObsolete = "VD0707", "the state folder has the log of a program before clusters existed", "No release wrote such a folder. Start with an empty state folder, and apply your catalogue files again.";
+    StateObsolete = "VD0707", "the state folder has the log of a program before clusters existed", "Start with an empty state folder, and apply your catalogue files again. No release wrote such a folder.";
     Unauthenticated = "VD0801", "no valid API key", "Send Authorization: Bearer KEY, or X-API-Key.";
     Forbidden = "VD0802", "the API key's role may not do this", "Ask for a key with the role that is named.";
     BodyTooLarge = "VD0803", "the body is too large", "Send at most the number of bytes that is named.";

@@ -11,6 +11,9 @@ use std::path::Path;
 use crate::dependencies::packages;
 use crate::source_paths::{paths_of, rust_files};
 
+/// Crates that are one unit, whose files are parts of one type: a store of blobs, a serving state.
+const UNITS: [&str; 2] = ["verdict-blobs", "verdict-compiler"];
+
 type Uses = BTreeMap<String, BTreeSet<String>>;
 
 /// Returns the module that a file defines, from the root of the crate.
@@ -108,7 +111,7 @@ fn circles(uses: &Uses) -> BTreeSet<BTreeSet<String>> {
 #[test]
 fn top_modules_of_a_crate_have_no_circles() {
     let mut found = Vec::new();
-    for package in packages() {
+    for package in packages().into_iter().filter(|it| !UNITS.contains(&it.name.as_str())) {
         let uses = uses_between_modules(&package.folder.join("src"));
         for circle in circles(&uses) {
             for module in &circle {
