@@ -4,6 +4,7 @@
 //! the requested hash.
 
 use serde::{Deserialize, Serialize};
+use serde_bytes as as_bytes;
 use tokio::runtime::Handle;
 use verdict_actors::NodeBlobs;
 use verdict_actors::readiness::{Preparation, PreparedFuture, ReadyPeers, RequiredBlobs};
@@ -169,7 +170,7 @@ pub enum BlobResponse {
     /// The files of a folder: path, SHA-256 in hex, bytes.
     Folder(Vec<(String, String, u64)>),
     /// A chunk of a file. It is shorter at the end of the file.
-    Chunk(Vec<u8>),
+    Chunk(#[serde(with = "as_bytes")] Vec<u8>),
     /// The progress of models, then of objects, in the order of the request.
     Prepared(Vec<Preparation>),
     /// The blobs of the node, sorted by hash.

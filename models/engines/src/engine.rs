@@ -5,7 +5,7 @@
 //! input row ── prepare, by the caller ──> PreparedRow ── run, in a batch ──> output
 //! ```
 //!
-//! An engine is one module that implements [`Engine`], and one row of [`ENGINES`]. Preparation is
+//! An engine is one module that implements [`Engine`], and one row of `ENGINES`. Preparation is
 //! cheap and needs no other row, so the caller's thread does it. It also yields the cost of a row.
 //! Queues and batches are limited by cost, because a text of 500 tokens takes an encoder as long as
 //! 30 texts of 16.

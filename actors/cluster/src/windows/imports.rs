@@ -60,7 +60,7 @@ impl Cluster {
     /// Stores the events that no member has, and counts them in the windows of their flow.
     ///
     /// # Errors
-    /// Those of [`Handle::import_events`]. This node does not serve the flow, or a member that serves
+    /// Those of [`verdict_actors::Windows::import_events`]. This node does not serve the flow, or a member that serves
     /// it does not respond. Nothing is stored then.
     pub async fn import_events(
         &self,

@@ -30,7 +30,7 @@ pub struct ExposurePage {
 impl Experiments<'_> {
     /// Records the evaluation of a flag as an exposure, and returns the record's id. Returns `None`
     /// if the evaluation assigns no arm, or the cluster's version allows no such record. `flags` are
-    /// those of [`Self::flags_for`].
+    /// those of [`crate::Rollouts::flags_for`].
     ///
     /// # Errors
     /// The unit is too long for an erasure, or the journal fails.
