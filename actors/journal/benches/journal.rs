@@ -1,7 +1,7 @@
 //! Benchmarks of the journal: append, read, search and open, next to plain writes of the same
 //! bytes.
 //!
-//! `cargo bench -p verdict-actors --bench journal`
+//! `cargo bench -p verdict-journal --bench journal`
 
 #![allow(
     clippy::expect_used,

@@ -1,7 +1,7 @@
 //! Accuracy of models trained with default options, on test rows selected by a hash of their
 //! inputs.
 //!
-//! `cargo run --release -p verdict-engines --example accuracy -- [TASK]... [KEY=VALUE]...`
+//! `cargo run --release -p verdict-training --example accuracy -- [TASK]... [KEY=VALUE]...`
 //!
 //! `VERDICT_TESTDATA` names the folder of the data sets.
 //!
