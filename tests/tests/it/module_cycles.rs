@@ -11,8 +11,15 @@ use std::path::Path;
 use crate::dependencies::packages;
 use crate::source_paths::{paths_of, rust_files};
 
-/// Crates that are one unit, whose files are parts of one type: a store of blobs, a serving state.
-const UNITS: [&str; 2] = ["verdict-blobs", "verdict-compiler"];
+/// Crates that are one unit, whose files may use each other: parts of one store, commands that call others.
+const UNITS: &[&str] = &[
+    "verdict-admin",
+    "verdict-blobs",
+    "verdict-cli",
+    "verdict-compiler",
+    "verdict-inference",
+    "verdict-journal",
+];
 
 type Uses = BTreeMap<String, BTreeSet<String>>;
 
