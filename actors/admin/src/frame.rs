@@ -23,7 +23,23 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::envelope::RESPONSE_BYTES_MAX;
-use crate::guard::GuardEnd;
+
+/// Reason for the end of a connection.
+#[derive(Debug, thiserror::Error)]
+pub enum GuardEnd {
+    /// The peer closed the connection, or the admin actor stopped.
+    #[error("the connection was closed")]
+    Closed,
+    /// A timeout passed.
+    #[error("{0}")]
+    Timeout(&'static str),
+    /// The peer sent a frame that is not allowed.
+    #[error("{0}")]
+    Refused(&'static str),
+    /// The stream failed.
+    #[error("the connection failed: {}", verdict_config::error_messages::plain_io_error(.0))]
+    Failed(#[from] std::io::Error),
+}
 
 /// Maximum length of a frame beyond the envelope in it: names, tags, metadata.
 pub const FRAME_SLACK_BYTES: usize = 4 << 10;

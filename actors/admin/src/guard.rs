@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::actor::AdminMessage;
 use crate::envelope::REQUEST_BYTES_MAX;
+pub use crate::frame::GuardEnd;
 use crate::frame::{
     AnnouncedActor, Announcement, CALL, CHALLENGE, Call, Challenge, Confirmation,
     FRAME_SLACK_BYTES, Frame, FrameStream, Reply, digest_challenge,
@@ -51,23 +52,6 @@ impl Default for GuardLimits {
             call_timeout_max: Duration::from_secs(60),
         }
     }
-}
-
-/// Reason for the end of a connection.
-#[derive(Debug, thiserror::Error)]
-pub enum GuardEnd {
-    /// The peer closed the connection, or the admin actor stopped.
-    #[error("the connection was closed")]
-    Closed,
-    /// A timeout passed.
-    #[error("{0}")]
-    Timeout(&'static str),
-    /// The peer sent a frame that is not allowed.
-    #[error("{0}")]
-    Refused(&'static str),
-    /// The stream failed.
-    #[error("the connection failed: {}", verdict_config::error_messages::plain_io_error(.0))]
-    Failed(#[from] std::io::Error),
 }
 
 /// The frame that a guard expects next.
