@@ -187,7 +187,7 @@ impl PeerClients {
         let mut state = slot.state.lock().await;
         let (address, identity) = (self.address(peer), self.identity.current());
         if let Some(connection) = &state.connection
-            && !connection.is_closed()
+            && connection.takes_requests()
             && state.address == address
             && state.identity.as_ref().is_some_and(|made| Arc::ptr_eq(made, &identity))
         {
@@ -264,6 +264,7 @@ impl PeerClients {
         request: Vec<u8>,
         timeout: Duration,
     ) -> Result<Vec<u8>, PeerError> {
+        let begun = Instant::now();
         let mut connection = None;
         let work = async {
             let opened = self.connection(&peer, channel).await?;
@@ -273,17 +274,14 @@ impl PeerClients {
         if let Ok(response) = tokio::time::timeout(timeout, work).await {
             return response;
         }
-        match connection {
-            // A node that does not respond may be cut off in one direction, so the next request
-            // opens another connection. A forwarded request may wait for the leader; there only the
-            // silence limit applies.
-            Some(connection) if channel != PeerChannel::Forward => {
-                connection.close();
-                Err(PeerError::NoAnswer(format!("within {timeout:?}")))
-            }
-            Some(_) => Err(PeerError::NoAnswer(format!("within {timeout:?}"))),
-            None => Err(PeerError::Unreachable(format!("no connection within {timeout:?}"))),
+        let Some(connection) = connection else {
+            return Err(PeerError::Unreachable(format!("no connection within {timeout:?}")));
+        };
+        // A forwarded request may wait for the leader, so there only the silence limit applies.
+        if channel != PeerChannel::Forward {
+            connection.record_timeout(begun);
         }
+        Err(PeerError::NoAnswer(format!("within {timeout:?}")))
     }
 }
 

@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader, BufWriter};
@@ -83,6 +83,8 @@ pub(super) struct Connection {
     next_id: AtomicU64,
     slots: Semaphore,
     closed: CancellationToken,
+    opened: Instant,
+    is_retired: AtomicBool,
     liveness: Arc<Liveness>,
 }
 
@@ -111,6 +113,8 @@ impl Connection {
             next_id: AtomicU64::new(0),
             slots: Semaphore::new(in_flight_max(channel)),
             closed: closed.clone(),
+            opened: Instant::now(),
+            is_retired: AtomicBool::new(false),
             liveness: Arc::new(Liveness::new(silence_max)),
         });
         let (token, liveness) = (closed.clone(), Arc::clone(&connection.liveness));
@@ -148,8 +152,22 @@ impl Connection {
         connection
     }
 
-    pub fn is_closed(&self) -> bool {
+    fn is_closed(&self) -> bool {
         self.closed.is_cancelled()
+    }
+
+    /// Returns whether new requests may use this connection.
+    pub fn takes_requests(&self) -> bool {
+        !self.is_closed() && !self.is_retired.load(Ordering::Relaxed)
+    }
+
+    /// Records the timeout of a request that began at `begun`.
+    ///
+    /// The link may be cut in one direction, so later requests open another connection. Pending ones
+    /// continue, because the probes that lengthen a short timeout are among them. A request that spent
+    /// part of its time on the handshake shows nothing about the connection.
+    pub fn record_timeout(&self, begun: Instant) {
+        self.is_retired.fetch_or(self.opened <= begun, Ordering::Relaxed);
     }
 
     pub fn close(&self) {

@@ -357,17 +357,30 @@ async fn a_too_long_frame_closes_only_its_connection() {
 }
 
 #[tokio::test]
-async fn a_timeout_makes_the_next_request_open_another_connection() {
+async fn a_timeout_replaces_the_connection_and_fails_no_other_request() {
     let authority = authority();
     let host = Host::start(identity(&authority, 1), PeerServerOptions::default()).await;
     let clients = clients(identity(&authority, 2));
     let peer = host.peer(1);
     let short = Duration::from_millis(200);
-    let late = clients.call(peer.clone(), PeerChannel::Raft, b"never".to_vec(), short).await;
-    assert!(matches!(late, Err(PeerError::NoAnswer(_))), "{late:?}");
-    let answer = call(&clients, &peer, PeerChannel::Raft, b"hello").await.unwrap();
-    assert_eq!(answer, b"2 Raft hello");
-    assert_eq!(clients.counts().opened.load(std::sync::atomic::Ordering::Relaxed), 2);
+    let time_out = || async {
+        let late = clients.call(peer.clone(), PeerChannel::Raft, b"never".to_vec(), short).await;
+        assert!(matches!(late, Err(PeerError::NoAnswer(_))), "{late:?}");
+    };
+    let opened_after_a_call = || async {
+        let answer = call(&clients, &peer, PeerChannel::Raft, b"hello").await.unwrap();
+        assert_eq!(answer, b"2 Raft hello");
+        clients.counts().opened.load(std::sync::atomic::Ordering::Relaxed)
+    };
+    time_out().await;
+    assert_eq!(opened_after_a_call().await, 1, "the handshake took a part of that timeout");
+    let (pending, opened) =
+        tokio::join!(call(&clients, &peer, PeerChannel::Raft, b"slow"), async {
+            time_out().await;
+            opened_after_a_call().await
+        });
+    assert_eq!(opened, 2);
+    assert_eq!(pending.unwrap(), b"2 Raft slow", "a pending request outlives the timeout");
     host.end().await;
 }
 
