@@ -249,11 +249,15 @@ fn a_disconnected_node_responds_from_its_state_and_marks_it_stale() {
     cluster.restart(0);
     let stale = |answer: &Option<Json>| answer.as_ref().is_some_and(|body| body["stale"] == true);
     eventually(|| decide(&cluster), stale);
-    let read = cluster.get(0, "/v1/objects/flow/pay?consistency=linearizable", 0).expect("answer");
-    assert_eq!((read.status, &read.body["code"]), (503, &json!("VD0606")), "{}", read.body);
     let mut late = flow.clone();
     late["request_id"] = json!("late");
-    let refused = cluster.post(0, "/v1/changes", &late, 0).expect("an answer");
+    // Both wait for the log's timeout, so they share it.
+    let (read, refused) = std::thread::scope(|scope| {
+        let refused = scope.spawn(|| cluster.post(0, "/v1/changes", &late, 0).expect("an answer"));
+        let read = cluster.get(0, "/v1/objects/flow/pay?consistency=linearizable", 0);
+        (read.expect("an answer"), refused.join().expect("no panic"))
+    });
+    assert_eq!((read.status, &read.body["code"]), (503, &json!("VD0606")), "{}", read.body);
     assert_eq!(refused.status, 503, "{}", refused.body);
 
     // When the others return, the mark disappears and changes are accepted again.
