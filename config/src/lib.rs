@@ -8,7 +8,9 @@ pub mod catalogue;
 mod change_rejection;
 pub mod kinds;
 pub mod settings;
+mod time_zones;
 
 pub use change_rejection::ChangeRejection;
 pub use kinds::{FromText, ObjectId, ObjectKind, ObjectName, ObjectType, definition};
+pub use time_zones::time_zone;
 pub use verdict_values::*;

@@ -5,6 +5,7 @@
 //! would silently be missing.
 
 use serde_json::Value as Json;
+use verdict_config::cell::Spelling;
 use verdict_config::model::{ColumnKind, ModelColumn, ModelRow, ModelValue};
 use verdict_config::{Code, Fault, Faults};
 
@@ -64,10 +65,7 @@ fn read_value(kind: ColumnKind, value: &Json) -> Option<ModelValue> {
         }
         (ColumnKind::Number, Json::Number(number)) => finite(number.as_f64()),
         // Decimals are often written as texts.
-        (ColumnKind::Number, Json::String(text)) => finite(text.trim().parse().ok()),
-        (ColumnKind::Text | ColumnKind::Category, Json::String(text)) => {
-            Some(ModelValue::Text(text.clone()))
-        }
+        (_, Json::String(text)) => Spelling::default().value(text, kind).ok(),
         (ColumnKind::Category, Json::Bool(value)) => Some(ModelValue::Text(value.to_string())),
         (ColumnKind::Category, Json::Number(number)) if number.is_i64() || number.is_u64() => {
             Some(ModelValue::Text(number.to_string()))

@@ -98,7 +98,7 @@ pub fn suggest_qualifier(name: &str) -> Option<&'static str> {
 /// # Errors
 /// Every fault with its line and column.
 pub fn read_list(file: &str, bytes: &[u8], remarks: &mut Faults) -> Result<ListDefinition, Faults> {
-    let text = read_records(file, bytes, &options())?;
+    let text = read_records(file, bytes, &CsvOptions { skip_blank_rows: true, ..options() })?;
     let known = known_columns();
     let wanted = ExpectedColumns { required: &["value"], known: &known, synonyms: &SYNONYMS };
     let others = check_header(&text.header, &wanted).map_err(|found| {
@@ -199,7 +199,7 @@ impl Positions {
     /// `columns[KEY]`.
     #[must_use]
     pub fn find(&self, path: &str) -> Option<(u32, u32)> {
-        let CsvText { header, rows } = &self.0;
+        let CsvText { header, rows, .. } = &self.0;
         if let Some(name) = path.strip_prefix("columns[").and_then(|rest| rest.strip_suffix(']')) {
             return header.find_column(name).map(|column| header.position(column));
         }

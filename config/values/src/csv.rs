@@ -1,9 +1,8 @@
 //! Strict CSV reader, the only one of the workspace.
 //!
-//! It reads lists, tables, training data and the input records of `decide`. A general CSV library
-//! accepts any bytes: it joins the rows after an unclosed quote, keeps stray quotes, and reads a
-//! file separated by semicolons as a single column. Each of these leads to a wrong decision without
-//! an error. This reader rejects them and reports the line and column.
+//! It reads lists, tables and data. A general CSV library accepts any bytes: it joins the rows after
+//! an unclosed quote, and keeps stray quotes. Each of these leads to a wrong decision without an
+//! error. This reader rejects them and reports the line and column.
 //!
 //! ```
 //! use verdict_values::csv::{CsvOptions, CsvReader, CsvRecord};
@@ -18,8 +17,8 @@
 //! }
 //! ```
 //!
-//! The grammar is RFC 4180 in UTF-8 with three additions: a byte-order mark, any of the three line
-//! endings, and spaces after a closing quote. The reader skips empty lines.
+//! The grammar is RFC 4180 in UTF-8 with four additions: a byte-order mark, any of the three line
+//! endings, other separators, and spaces after a closing quote. The reader skips empty lines.
 //!
 //! The reader is its own state machine and not a layer over the `csv` crate. The checks need the
 //! bytes, quotes and positions that the crate discards, so a layer would have to parse every byte
@@ -27,17 +26,22 @@
 
 use std::io::{BufRead, Chain, Cursor, Read};
 
+use crate::cell::Spelling;
 use crate::fault::BoundedFaults;
 use crate::{Code, Fault};
 
+mod encodings;
 mod format_detection;
 mod header;
+mod layout;
 mod record;
 mod rows;
 mod scan;
 mod spreadsheet_errors;
 
+pub use encodings::{EncodingEvidence, decode_table};
 pub use header::{ExpectedColumns, check_header};
+pub use layout::Layout;
 pub use record::CsvRecord;
 pub use rows::{CsvRow, CsvRows};
 pub use spreadsheet_errors::describe_spreadsheet_error;
@@ -66,6 +70,8 @@ pub struct CsvOptions {
     /// Whether to skip rows that contain only separators, like empty lines. Spreadsheet programs
     /// save such rows around the data. A row with a quoted cell (`""`) is never skipped.
     pub skip_blank_rows: bool,
+    /// Whether another program wrote the file. It may then have a title, and columns without names.
+    pub is_export: bool,
 }
 
 impl Default for CsvOptions {
@@ -78,6 +84,7 @@ impl Default for CsvOptions {
             trim: false,
             comment_columns: false,
             skip_blank_rows: false,
+            is_export: false,
         }
     }
 }
@@ -132,6 +139,7 @@ impl std::fmt::Display for CsvFault {
 pub struct CsvReader<R> {
     source: Chain<Cursor<Vec<u8>>, R>,
     scanner: Scanner,
+    layout: Layout,
     header: CsvRecord,
     options: CsvOptions,
     rows: u64,
@@ -149,13 +157,13 @@ impl<R: BufRead> CsvReader<R> {
         let read = source.by_ref().take(HEAD_BYTES).read_to_end(&mut head);
         read.map_err(|error| read_error((1, 1), &error))?;
         format_detection::reject_other_formats(&head)?;
+        let layout = Layout::detect(&head, options.is_export);
         let mut start = Cursor::new(head);
-        if start.get_ref().starts_with(format_detection::UTF8_MARK) {
-            start.set_position(format_detection::UTF8_MARK.len() as u64);
-        }
+        start.set_position(layout.start as u64);
         let mut reader = Self {
             source: start.chain(source),
-            scanner: Scanner::new(options),
+            scanner: Scanner::new(options, layout.separator, layout.line),
+            layout,
             header: CsvRecord::default(),
             options: options.clone(),
             rows: 0,
@@ -176,6 +184,12 @@ impl<R: BufRead> CsvReader<R> {
     #[must_use]
     pub const fn header(&self) -> &CsvRecord {
         &self.header
+    }
+
+    /// Returns the separator, and the place of the header.
+    #[must_use]
+    pub const fn layout(&self) -> &Layout {
+        &self.layout
     }
 
     /// Reads the next row into `record` and returns `false` at the end of the text. Reading can
@@ -267,10 +281,12 @@ fn width_message(record: &CsvRecord, columns: usize) -> String {
     let cells = record.len();
     let noun = |count: usize| if count == 1 { "cell" } else { "cells" };
     let begins = format!("the row has {cells} {}, the header has {columns}", noun(cells));
-    let separated = [(';', "semicolons"), ('\t', "tabs")];
+    let separated = [(';', "semicolons"), ('\t', "tabs"), (',', "commas")];
     let first = record.get(0).unwrap_or_default();
     match separated.iter().find(|(other, _)| cells == 1 && first.contains(*other)) {
-        Some((_, name)) => format!("{begins}: its cells are separated by {name}; use commas"),
+        Some((_, name)) => {
+            format!("{begins}: its cells are separated by {name}, unlike the header's")
+        }
         None if columns == 1 => format!(
             "{begins}: the first line must name every column (remove a title above that line), and a \
              cell that contains a comma needs quotes"
@@ -287,15 +303,31 @@ pub struct CsvText {
     pub header: CsvRecord,
     /// The rows, each as long as the header.
     pub rows: CsvRows,
+    /// The spelling of each column; empty if none is known.
+    pub spellings: Vec<Spelling>,
 }
 
-/// Reads a complete text.
+impl CsvText {
+    /// Returns the spelling of a column.
+    #[must_use]
+    pub fn spelling(&self, column: usize) -> Spelling {
+        self.spellings.get(column).cloned().unwrap_or_default()
+    }
+
+    /// Returns the cells of a column.
+    pub fn cells(&self, column: usize) -> impl Iterator<Item = &str> {
+        self.rows.iter().map(move |row| row.get(column).unwrap_or_default())
+    }
+}
+
+/// Reads a complete text, in one of the encodings of [`decode_table`].
 ///
 /// # Errors
 /// Every fault, at most [`FAULTS_MAX`](crate::fault::FAULTS_MAX), and a last one with the number of
 /// omitted faults.
 pub fn read_csv(bytes: &[u8], options: &CsvOptions) -> Result<CsvText, Vec<CsvFault>> {
-    let mut reader = CsvReader::new(bytes, options).map_err(|fault| vec![fault])?;
+    let bytes = decode_table(bytes);
+    let mut reader = CsvReader::new(&bytes[..], options).map_err(|fault| vec![fault])?;
     let mut rows = CsvRows::default();
     let mut faults = BoundedFaults::default();
     let mut record = CsvRecord::default();
@@ -309,7 +341,7 @@ pub fn read_csv(bytes: &[u8], options: &CsvOptions) -> Result<CsvText, Vec<CsvFa
         }
     }
     if faults.is_empty() {
-        return Ok(CsvText { header: reader.header, rows });
+        return Ok(CsvText { header: reader.header, rows, spellings: Vec::new() });
     }
     Err(faults.finish_with(|fault, message| fault.message = message))
 }

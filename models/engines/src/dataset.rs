@@ -1,17 +1,19 @@
-//! Data sets: columns, cells and labels, read from CSV.
+//! Data sets: columns, cells and labels, read from a table.
 
 mod kinds;
 mod reader;
+mod spellings;
 mod times;
 
 use std::collections::BTreeMap;
 
 use sha2::{Digest, Sha256};
-use verdict_config::csv::CsvRow;
+use verdict_config::cell::{Spelling, guess_role, parse_bool};
+use verdict_config::csv::{CsvRow, CsvText};
 use verdict_config::model::{ColumnKind, ModelColumn, ModelManifest, ModelRow, ModelValue};
 use verdict_config::{Code, Fault, Faults};
 
-pub use reader::is_missing_value;
+pub use reader::ROWS_MAX;
 use reader::{Cells, fault_at};
 
 /// Columns that a model reads in addition to the text columns.
@@ -66,7 +68,19 @@ pub struct Dataset {
 pub const LABELS_MAX: usize = 8_192;
 
 impl Dataset {
-    /// Reads a CSV file (UTF-8, header line, RFC 4180 quotes).
+    /// Does what [`Self::from_table`] does, with CSV in memory.
+    ///
+    /// # Errors
+    /// Those of [`Self::from_table`].
+    pub fn from_csv(bytes: &[u8], options: &DatasetOptions) -> Result<Self, Faults> {
+        Ok(Self::from_table(&reader::parse(bytes)?, options)?.of_file(bytes))
+    }
+
+    fn of_file(self, bytes: &[u8]) -> Self {
+        Self { sha256: Some(hex::encode(Sha256::digest(bytes))), ..self }
+    }
+
+    /// Reads a table. Unless the options list the columns, ids and times are left out.
     ///
     /// Column kinds that are not in `options` are inferred. Columns named as text are text. A
     /// column is a number if its cells are numbers, empty, or a common word for "no value". Up to 5
@@ -77,9 +91,9 @@ impl Dataset {
     ///
     /// # Errors
     /// Every fault (up to 100), each with its line and column.
-    pub fn from_csv(bytes: &[u8], options: &DatasetOptions) -> Result<Self, Faults> {
-        let cells = Cells::read(bytes)?;
-        let mut faults = Faults::new();
+    pub fn from_table(table: &CsvText, options: &DatasetOptions) -> Result<Self, Faults> {
+        let cells = Cells::new(table)?;
+        let (mut faults, mut notes) = (Faults::new(), Vec::new());
         let label =
             options.label.as_ref().and_then(|name| cells.column(name, "label", &mut faults));
         let time = options.time.as_ref().and_then(|name| cells.column(name, "time", &mut faults));
@@ -91,7 +105,20 @@ impl Dataset {
         let others: Vec<usize> = match &options.features {
             FeatureSelection::None if !options.text.is_empty() => Vec::new(),
             FeatureSelection::None | FeatureSelection::All => {
-                (0..cells.names.len()).filter(|column| Some(*column) != time).collect()
+                let mut is_input = |column: &usize| {
+                    let name = &cells.names[*column];
+                    let role = guess_role(name, table.cells(*column));
+                    notes.extend(role.map(|role| {
+                        format!(
+                            "column `{name}` is {role}, and is left out: --features can name it"
+                        )
+                    }));
+                    role.is_none()
+                };
+                let is_free = |column: &usize| {
+                    ![time, label].contains(&Some(*column)) && !texts.contains(column)
+                };
+                (0..cells.names.len()).filter(is_free).filter(&mut is_input).collect()
             }
             FeatureSelection::Columns(names) => {
                 names.iter().filter_map(|name| cells.column(name, "feature", &mut faults)).collect()
@@ -114,7 +141,6 @@ impl Dataset {
         if !faults.is_empty() {
             return Err(faults);
         }
-        let mut notes = Vec::new();
         let mut columns = Vec::with_capacity(chosen.len());
         for column in chosen {
             let name = cells.names[column].clone();
@@ -142,7 +168,8 @@ impl Dataset {
             .filter(|(column, _)| kinds::check_numbers(&cells, *column).is_ok())
             .map(|(column, _)| *column)
             .collect();
-        let mut dataset = Self::assemble(bytes, &cells, &columns, label, &lenient_columns)?;
+        let mut dataset = Self::assemble(&cells, &columns, label, &lenient_columns, true)?;
+        notes.extend(spellings::unify(&mut dataset));
         if let Some(label) = label {
             notes.extend(describe_labels(&cells, label, &columns, &dataset.label_names));
         }
@@ -153,17 +180,29 @@ impl Dataset {
         Ok(dataset)
     }
 
-    /// Reads the columns of a model from a CSV file, with the kinds in the model's manifest. Every
-    /// column of the model must exist. Other columns are ignored.
+    /// Does what [`Self::table_for_model`] does, with CSV in memory.
     ///
     /// # Errors
-    /// Every fault (up to 100), each with its row and column.
+    /// Those of [`Self::table_for_model`].
     pub fn for_model(
         bytes: &[u8],
         manifest: &ModelManifest,
         label: Option<&str>,
     ) -> Result<Self, Faults> {
-        let cells = Cells::read(bytes)?;
+        Ok(Self::table_for_model(&reader::parse(bytes)?, manifest, label)?.of_file(bytes))
+    }
+
+    /// Reads the columns of a model from a table, with the kinds in the model's manifest. Every
+    /// column of the model must exist. Other columns are ignored.
+    ///
+    /// # Errors
+    /// Every fault (up to 100), each with its row and column.
+    pub fn table_for_model(
+        table: &CsvText,
+        manifest: &ModelManifest,
+        label: Option<&str>,
+    ) -> Result<Self, Faults> {
+        let cells = Cells::new(table)?;
         let mut faults = Faults::new();
         let label = label.and_then(|name| cells.column(name, "label", &mut faults));
         let columns: Vec<(usize, ModelColumn)> = manifest
@@ -177,17 +216,21 @@ impl Dataset {
         if !faults.is_empty() {
             return Err(faults);
         }
-        Self::assemble(bytes, &cells, &columns, label, &[])
+        // Another library may have learnt a category with its spaces.
+        let trims = manifest.training_data_sha256.is_some();
+        let mut dataset = Self::assemble(&cells, &columns, label, &[], trims)?;
+        spellings::match_labels(&mut dataset, &manifest.labels);
+        Ok(dataset)
     }
 
     /// Builds the data set from the given columns. Cells that are not numbers are absent in
     /// `lenient_columns`, and faults in others.
     fn assemble(
-        bytes: &[u8],
-        cells: &Cells,
+        cells: &Cells<'_>,
         columns: &[(usize, ModelColumn)],
         label: Option<usize>,
         lenient_columns: &[usize],
+        trims: bool,
     ) -> Result<Self, Faults> {
         let mut faults = Faults::new();
         let mut rows = Vec::with_capacity(cells.records.len());
@@ -195,11 +238,17 @@ impl Dataset {
             let mut row = ModelRow::with_capacity(columns.len());
             for (column, model_column) in columns {
                 let text = record.get(*column).unwrap_or_default();
-                if lenient_columns.contains(column) && !kinds::is_number(text) {
+                let (spelling, kind) = (&cells.spellings[*column], model_column.kind);
+                let is_trimmed = kind == ColumnKind::Category && (trims || text.trim().is_empty());
+                let text = if is_trimmed { text.trim() } else { text };
+                if lenient_columns.contains(column)
+                    && !kinds::is_number(text, spelling)
+                    && parse_bool(text).is_none()
+                {
                     row.push(ModelValue::Missing);
                     continue;
                 }
-                match read_cell(text, model_column.kind) {
+                match spelling.value(text, kind) {
                     Ok(cell) => row.push(cell),
                     Err(detail) => {
                         // Every cell of a large file may have a fault.
@@ -221,9 +270,8 @@ impl Dataset {
             return Err(faults);
         }
         let columns = columns.iter().map(|(_, column)| column.clone()).collect();
-        let sha256 = Some(hex::encode(Sha256::digest(bytes)));
         let lines = cells.cells(0).map(|(line, _)| line).collect();
-        Ok(Self { columns, rows, label_names, labels, lines, sha256, ..Self::default() })
+        Ok(Self { columns, rows, label_names, labels, lines, ..Self::default() })
     }
 
     /// Returns the line of a row in the source file, or the line that it would have below a header.
@@ -263,21 +311,10 @@ impl Dataset {
 /// # Errors
 /// A sentence, if the column holds numbers and the text is none.
 pub fn read_cell(text: &str, kind: ColumnKind) -> Result<ModelValue, String> {
-    match kind {
-        ColumnKind::Text => Ok(ModelValue::Text(text.to_owned())),
-        ColumnKind::Category => {
-            let text = text.trim();
-            Ok(if text.is_empty() {
-                ModelValue::Missing
-            } else {
-                ModelValue::Text(text.to_owned())
-            })
-        }
-        ColumnKind::Number => reader::parse_number(text),
-    }
+    Spelling::default().value(if kind == ColumnKind::Category { text.trim() } else { text }, kind)
 }
 
-fn labels(cells: &Cells, column: usize, faults: &mut Faults) -> (Vec<String>, Vec<u32>) {
+fn labels(cells: &Cells<'_>, column: usize, faults: &mut Faults) -> (Vec<String>, Vec<u32>) {
     let mut names = BTreeMap::<&str, u32>::new();
     for (index, record) in cells.records.iter().enumerate() {
         let label = record.get(column).unwrap_or_default().trim();
@@ -307,7 +344,7 @@ fn labels(cells: &Cells, column: usize, faults: &mut Faults) -> (Vec<String>, Ve
 
 /// Returns notes about labels that differ only in case or spaces, and about inputs that repeat the label.
 fn describe_labels(
-    cells: &Cells,
+    cells: &Cells<'_>,
     label: usize,
     inputs: &[(usize, ModelColumn)],
     names: &[String],
@@ -429,7 +466,7 @@ mod tests {
         check(b"a,label\n1,x\n2\n", Some((3, 1)), "1 cell");
         check(b"a,label\n1,x\n2,\n", Some((3, 3)), "empty");
         check(b"a,label\n1,x\ninf,y\n", Some((3, 1)), "finite");
-        check(b"a,label\n1,x\n\xff,y\n", Some((3, 1)), "UTF-8");
+        check(b"a,label\n1,x\n\x81,y\n", Some((3, 1)), "UTF-8");
         check(b"a,a,label\n1,2,x\n", None, "twice");
         check(b"a,label\n", None, "no rows");
         check(b"", None, "empty");

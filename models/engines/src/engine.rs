@@ -142,6 +142,11 @@ pub trait Engine: Debug + Send + Sync + 'static {
     fn prepare(&self, manifest: &ModelManifest, row: &ModelRow)
     -> Result<Self::Input, NeuralError>;
 
+    /// Returns whether the model has learnt a category of a column, or `None` if it cannot tell.
+    fn knows(&self, _: &ModelManifest, _column: usize, _category: &str) -> Option<bool> {
+        None
+    }
+
     /// Returns the cost of an input.
     fn cost(&self, _: &Self::Input) -> RowCost {
         RowCost::ROW
@@ -237,6 +242,7 @@ pub trait AnyEngine: Debug + Send + Sync {
     fn as_any(&self) -> &dyn Any;
     fn encoder(&self) -> Option<&TextEncoder>;
     fn tokens<'a>(&self, row: &'a PreparedRow) -> Vec<&'a Tokens>;
+    fn knows(&self, manifest: &ModelManifest, column: usize, category: &str) -> Option<bool>;
 
     fn prepare(&self, manifest: &ModelManifest, row: &ModelRow)
     -> Result<PreparedRow, NeuralError>;
@@ -285,6 +291,10 @@ impl<E: Engine> AnyEngine for E {
 
     fn tokens<'a>(&self, row: &'a PreparedRow) -> Vec<&'a Tokens> {
         row.input.downcast_ref().map_or_else(Vec::new, |input| Engine::tokens(self, input))
+    }
+
+    fn knows(&self, manifest: &ModelManifest, column: usize, category: &str) -> Option<bool> {
+        Engine::knows(self, manifest, column, category)
     }
 
     fn as_any(&self) -> &dyn Any {

@@ -67,6 +67,13 @@ pub struct FeatureSpace {
 }
 
 impl FeatureSpace {
+    /// Returns whether a category has a feature of its own, or `None` for a column of another kind.
+    #[must_use]
+    pub fn knows(&self, column: usize, category: &str) -> Option<bool> {
+        let ColumnFeatures::Category(values) = self.columns.get(column)? else { return None };
+        Some(!values.is_unknown(Some(category)))
+    }
+
     /// Determines the features from training rows.
     #[must_use]
     pub fn fit(columns: &[ModelColumn], rows: &[&ModelRow], options: FeatureOptions) -> Self {

@@ -36,7 +36,7 @@ mod occlusion;
 pub mod onnx;
 
 pub use backend::Backend;
-pub use dataset::{Dataset, DatasetOptions, FeatureSelection, is_missing_value, read_cell};
+pub use dataset::{Dataset, DatasetOptions, FeatureSelection, read_cell};
 pub use encoder::{EncoderOptions, Pooling, TextEncoder, Tokens, read_tokenizer};
 pub use engine::head::{NEIGHBOUR_COLUMN, Neighbour};
 pub use engine::layer_reference_logits;

@@ -5,7 +5,9 @@ pub mod ensemble;
 mod evaluation;
 mod profile;
 pub(crate) mod scope;
+mod spellings;
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use verdict_config::model::{
@@ -130,7 +132,7 @@ impl Model {
     /// # Errors
     /// [`NeuralError::Input`] if the row does not fit.
     pub fn prepare(&self, row: &ModelRow) -> Result<PreparedRow, NeuralError> {
-        self.engine.prepare(&self.manifest, row)
+        self.engine.prepare(&self.manifest, &self.respell(row))
     }
 
     /// Computes the outputs of rows that this model prepared, all of one bucket. The output of a
@@ -147,7 +149,13 @@ impl Model {
     /// # Errors
     /// [`NeuralError::Input`] for the first row that does not fit.
     pub fn outputs(&self, rows: &[ModelRow]) -> Result<Vec<ModelOutput>, NeuralError> {
-        Ok(self.calibrate(self.engine.predict(&self.manifest, rows)?))
+        let mut rows = Cow::from(rows);
+        for at in 0..rows.len() {
+            if let Cow::Owned(row) = self.respell(&rows[at]) {
+                rows.to_mut()[at] = row;
+            }
+        }
+        Ok(self.calibrate(self.engine.predict(&self.manifest, &rows)?))
     }
 
     /// Computes the scores of rows. The scores of a row do not depend on the other rows.
@@ -176,7 +184,7 @@ impl Model {
         label: usize,
         top: usize,
     ) -> Result<Vec<Contribution>, NeuralError> {
-        let mut contributions = self.engine.explain(&self.manifest, row, label)?;
+        let mut contributions = self.engine.explain(&self.manifest, &self.respell(row), label)?;
         contributions.retain(|contribution| contribution.value != 0.0);
         contributions.sort_by(|left, right| right.value.abs().total_cmp(&left.value.abs()));
         contributions.truncate(top);

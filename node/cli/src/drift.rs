@@ -8,19 +8,20 @@ mod scoring;
 use std::path::Path;
 
 use clap::Subcommand;
-use verdict_config::csv::{CsvOptions, CsvText, read_csv};
+use verdict_config::csv::CsvText;
 use verdict_config::{Code, Fault};
 
 use super::connect::OverHttp;
-use super::{CommandResult, Failure, data};
+use super::{CommandResult, Failure};
 use crate::output::Output;
+use crate::tables::{Purpose, TableArgs};
 
 pub use profile::{with_file_profile, with_training_profile};
 
 /// The commands below `verdict drift`.
 #[derive(Debug, Subcommand)]
 pub enum DriftCommand {
-    /// Compare two CSV files: drift of each column and of all together, and data quality.
+    /// Compare two tables: drift of each column and of all together, and data quality.
     #[command(
         after_help = "Example: verdict drift report --reference may.csv --current june.csv --out drift.html"
     )]
@@ -48,12 +49,16 @@ pub fn run(command: &DriftCommand, output: &Output) -> CommandResult {
     }
 }
 
-/// Reads a CSV file that has rows and the required columns.
-fn read_table(path: &Path, required: &[&str]) -> Result<CsvText, Failure> {
-    let (file, code) = (path.display().to_string(), Code::DriftData);
-    let table = read_csv(&data::read_bytes(path)?, &CsvOptions::default()).map_err(|faults| {
-        Failure::Faults(faults.into_iter().map(|fault| fault.into_fault(code, &file)).collect())
-    })?;
+/// Reads a table that has rows and the required columns.
+fn read_table(
+    path: &Path,
+    required: &[&str],
+    options: &TableArgs,
+    output: &Output,
+) -> Result<CsvText, Failure> {
+    let file = path.display().to_string();
+    let table =
+        options.read(path, Purpose::EachRow, output).map_err(|it| it.with_code(Code::DriftData))?;
     if let Some(name) = required.iter().find(|name| !has_column(&table, name)) {
         let known = table.header.iter().take(100).collect::<Vec<_>>().join(", ");
         return Err(refused(format!("{file}: no column `{name}`; the file has {known}")));

@@ -17,6 +17,7 @@ pub mod explanation;
 pub mod export_decisions;
 pub mod import;
 pub mod local_cluster;
+mod meter;
 pub mod model;
 pub mod objects;
 pub mod output;
@@ -24,6 +25,7 @@ pub mod recovery;
 pub mod settings;
 pub mod stats;
 pub mod status;
+pub mod tables;
 pub mod train;
 
 use verdict_config::Faults;
@@ -45,6 +47,17 @@ pub enum Failure {
 }
 
 impl Failure {
+    /// Gives the faults in the form of a table the code of the command that reads it.
+    #[must_use]
+    pub fn with_code(mut self, code: verdict_config::Code) -> Self {
+        if let Self::Faults(faults) = &mut self {
+            let of_form =
+                faults.iter_mut().filter(|it| it.code == verdict_config::Code::InvalidSyntax);
+            of_form.for_each(|fault| fault.code = code);
+        }
+        self
+    }
+
     /// Creates a failure with a description.
     pub fn new(text: impl Into<String>) -> Self {
         Self::Failed(error_text::without_numbers(text.into()))

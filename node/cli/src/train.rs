@@ -8,12 +8,12 @@ mod checkpoints;
 mod heads;
 mod host;
 mod inputs;
-mod meter;
 mod networks;
 mod scope;
 mod score;
 mod serve;
 mod store;
+mod tally;
 mod trees;
 
 use std::path::{Path, PathBuf};
@@ -25,18 +25,19 @@ use verdict_training::{ModelCard, TrainHost, Trained};
 
 use super::{CommandResult, EXIT_OK, Failure, data};
 use crate::output::{GOOD, Output};
+use crate::tables::Purpose;
 use abstention::AbstentionReport;
 use arguments::train_options;
 use checkpoints::TrainingIdentity;
 use host::CommandHost;
 use serve::ServingFlow;
 
+pub use crate::meter::Meter;
 pub use arguments::{TRAIN_HELP, TrainArgs};
 pub use card::{CardArgs, card};
-pub use meter::Meter;
 pub use score::{
-    EvalArgs, PredictArgs, eval, list_folder, load, note_cut, note_unread, open, parse_rows,
-    predict, read_folder, read_rows, unread,
+    EvalArgs, PredictArgs, eval, list_folder, load, note_unread, open, predict, read_folder,
+    read_rows, stream_rows, unread,
 };
 
 pub(super) fn refused(error: NeuralError) -> Failure {
@@ -81,14 +82,16 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
         (Some(catalogue), Some(flow)) => Some(ServingFlow::open(catalogue, flow)?),
         _ => None,
     };
-    let bytes = data::read_bytes(&arguments.data)?;
+    let table = arguments.table.read(&arguments.data, Purpose::Summary, output);
+    let table = table.map_err(|it| it.with_code(verdict_config::Code::TrainingData))?;
     let fields = serving.as_ref().and_then(ServingFlow::fields);
-    let mut options = inputs::choose(arguments, &bytes, fields)?;
-    let head = arguments.heads.read_head(&arguments.data, &arguments.out, &mut options)?;
+    let mut options = inputs::choose(arguments, &table, fields)?;
+    let head = arguments.heads.read_head(&table, &arguments.out, &mut options, output)?;
     let ensemble = arguments.heads.read_ensemble(&arguments.out, &mut options)?;
-    let dataset = Dataset::from_csv(&bytes, &options)
+    let mut dataset = Dataset::from_table(&table, &options)
         .map_err(|faults| data::in_file(faults, &arguments.data))?;
-    drop(bytes);
+    dataset.sha256 = Some(inputs::content_hash(&arguments.data, &table, &arguments.table)?);
+    drop(table);
     let mut options = train_options(arguments);
     arguments.networks.apply(&mut options)?;
     (options.head, options.ensemble) = (head, ensemble);

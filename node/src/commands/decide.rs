@@ -1,7 +1,7 @@
 //! The command `decide`: runs the records of a file through a flow, offline or on a node.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
@@ -12,9 +12,10 @@ use verdict_cli::admin::changes;
 use verdict_cli::client::{HttpClient, Response, Sent, require_success, unreadable};
 use verdict_cli::client::{RETRY_PAUSE, retry_while_busy};
 use verdict_cli::connect::Target;
-use verdict_cli::data::{self, Records, typed_value};
+use verdict_cli::data;
 use verdict_cli::device::DeviceArgs;
-use verdict_cli::output::{HEAD, Output, as_text};
+use verdict_cli::output::{HEAD, Output};
+use verdict_cli::tables::{OutArgs, TableArgs};
 use verdict_cli::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure};
 use verdict_config::ObjectKind;
 use verdict_config::definition::FlowDefinition;
@@ -23,9 +24,11 @@ use verdict_decisions::decision::ExperimentArm;
 mod columns;
 mod measure;
 mod offline;
+mod run;
 
-use columns::{ColumnReport, ColumnUse};
+use columns::ColumnReport;
 use measure::Measures;
+use run::Run;
 
 pub const DECIDE_HELP: &str = "Examples:
   verdict decide --catalogue ./catalogue --flow message --data messages.csv --out decided.csv
@@ -46,7 +49,7 @@ pub struct DecideArgs {
     /// Name of the flow.
     #[arg(long, value_name = "NAME")]
     flow: String,
-    /// Records: CSV with a header line, or JSON lines (.jsonl, .ndjson, .json).
+    /// Table of records.
     #[arg(long, value_name = "FILE")]
     data: PathBuf,
     /// File for the records with their decisions.
@@ -71,6 +74,10 @@ pub struct DecideArgs {
     target: Target,
     #[command(flatten)]
     device: DeviceArgs,
+    #[command(flatten)]
+    format: OutArgs,
+    #[command(flatten)]
+    table: TableArgs,
 }
 
 /// A decision, or the problem that prevented it.
@@ -129,16 +136,6 @@ pub(super) struct ReasonCode {
     pub code: String,
 }
 
-/// The decisions for a file's records, and the columns that the flow read.
-pub(super) struct DecidedFile {
-    /// One decision per record, in order.
-    pub decided: Vec<DecisionResult>,
-    /// Use of the columns.
-    pub columns: ColumnUse,
-    /// Maximum number of alternatives in each decision.
-    pub alternatives: usize,
-}
-
 /// Decides every record of a file.
 pub fn decide(arguments: &DecideArgs, output: &Output) -> CommandResult {
     if arguments.catalogue.is_some() {
@@ -151,36 +148,20 @@ pub fn decide(arguments: &DecideArgs, output: &Output) -> CommandResult {
     if let Some(out) = &arguments.out {
         data::check_out_file(out, output.is_json())?;
     }
-    let records = data::read_records(&arguments.data)?;
-    let given = [&arguments.label, &arguments.unit, &arguments.as_of];
-    columns::check_named(&records, given.into_iter().flatten(), &arguments.data)?;
-    let names = records.added_columns(COLUMNS)?;
-    let file = match &arguments.catalogue {
-        Some(catalogue) => offline::decide(catalogue, arguments, &records, output)?,
-        None => decide_on_node(&mut arguments.target.connect()?, arguments, &records, output)?,
+    let run = Run::open(arguments, output)?;
+    let summary = match &arguments.catalogue {
+        Some(catalogue) => offline::decide(catalogue, run)?,
+        None => decide_on_node(&mut arguments.target.connect()?, run)?,
     };
-    file.columns.note(output);
-    let measures = arguments
-        .label
-        .as_ref()
-        .map(|label| measure::measure(&records, &file, label, arguments.positive.as_deref()));
-    let DecidedFile { decided, columns, .. } = file;
-    if let Some(out) = &arguments.out {
-        write_decisions(out, &records, &decided, &names)?;
-    }
-    for note in measures.iter().flat_map(|measures| &measures.notes) {
-        output.warn(note);
-    }
-    let summary = Summary { measures, ..summary(&decided, arguments, columns.report()) };
     let failed = summary.failed;
     if output.is_json() {
         output.json(&summary);
     } else {
         print_summary(&summary, output);
     }
-    if let Some(problem) = decided.iter().find_map(|decided| decided.as_ref().err()) {
+    if let Some(problem) = &summary.first_problem {
         let noun = if failed == 1 { "record was" } else { "records were" };
-        output.warn(format!("{failed} {noun} not decided; the first: {}", problem_text(problem)));
+        output.warn(format!("{failed} {noun} not decided; the first: {problem}"));
     }
     Ok(if failed == 0 { EXIT_OK } else { EXIT_FAULTS })
 }
@@ -196,32 +177,8 @@ pub(super) struct RecordRequest {
     as_of: Option<String>,
 }
 
-/// Returns the request for one record.
-fn request(
-    flow: &FlowDefinition,
-    arguments: &DecideArgs,
-    row: &Map<String, Json>,
-) -> RecordRequest {
-    let mut input = Map::new();
-    for (name, field) in &flow.fields {
-        let value = row.get(name).map_or(Json::Null, |value| typed_value(field, value));
-        if !value.is_null() {
-            input.insert(name.clone(), value);
-        }
-    }
-    let cell = |column: &Option<String>| {
-        let value = row.get(column.as_ref()?).filter(|value| !value.is_null());
-        value.map(as_text)
-    };
-    RecordRequest { input, unit: cell(&arguments.unit), as_of: cell(&arguments.as_of) }
-}
-
-fn decide_on_node(
-    client: &mut HttpClient,
-    arguments: &DecideArgs,
-    records: &Records,
-    output: &Output,
-) -> Result<DecidedFile, Failure> {
+fn decide_on_node(client: &mut HttpClient, run: Run<'_>) -> Result<Summary, Failure> {
+    let arguments = run.arguments;
     /// The requests of one call.
     #[derive(Serialize)]
     struct Batch {
@@ -234,17 +191,12 @@ fn decide_on_node(
     }
     let object = changes::read(client, ObjectKind::Flow, &arguments.flow)?;
     let definition: FlowDefinition = changes::value(&object)?;
-    let columns = ColumnUse::check(&definition, arguments, records)?;
-    let bar = output.progress(records.rows.len() as u64, "deciding");
-    let mut decided = Vec::with_capacity(records.rows.len());
+    let mut run = run.start(&definition)?;
     let route =
         DECIDE.call(&DecideParameters { key: arguments.flow.clone(), detail: None }).verb("batch");
-    let (mut rest, mut size) = (&records.rows[..], FIRST_BATCH_RECORDS);
-    while !rest.is_empty() {
-        let (chunk, later) = rest.split_at(size.min(rest.len()));
-        rest = later;
-        let started = std::time::Instant::now();
-        let items = chunk.iter().map(|row| request(&definition, arguments, row)).collect();
+    let mut size = FIRST_BATCH_RECORDS;
+    while let Some(items) = run.next_requests(size)? {
+        let (started, count) = (std::time::Instant::now(), items.len());
         let call = route.clone().body(&Batch { items });
         // An accepted batch must not be sent twice, because windows count its decisions.
         let response = retry_while_busy(|| client.send(&call), RETRY_PAUSE)?;
@@ -252,16 +204,12 @@ fn decide_on_node(
         size = if started.elapsed() < BATCH_DURATION { size * 2 } else { size / 2 };
         size = size.clamp(1, BATCH_RECORDS);
         let Responses { items } = response.read()?;
-        if items.len() != chunk.len() {
+        if items.len() != count {
             return Err(Failure::new("the node answered another number of decisions"));
         }
-        for item in items {
-            decided.push(read_result(item)?);
-        }
-        bar.inc(chunk.len() as u64);
+        items.into_iter().try_for_each(|item| run.take(&read_result(item)?))?;
     }
-    bar.finish_and_clear();
-    Ok(DecidedFile { decided, columns, alternatives: alternatives(&definition) })
+    run.finish()
 }
 
 /// Reads a decision or a problem.
@@ -296,33 +244,6 @@ const COLUMNS: [&str; 10] = [
     "decision_id",
     "problem",
 ];
-
-fn write_decisions(
-    out: &Path,
-    records: &Records,
-    decided: &[DecisionResult],
-    names: &[String; COLUMNS.len()],
-) -> Result<(), Failure> {
-    let mut written = records.clone();
-    if data::is_json_lines(out) {
-        for (row, decided) in written.rows.iter_mut().zip(decided) {
-            let (key, value) = match decided {
-                Ok(decision) => ("decision", decision.json()),
-                Err(problem) => ("problem", problem.json()),
-            };
-            *row = Map::from_iter([
-                ("record".to_owned(), Json::Object(std::mem::take(row))),
-                (key.to_owned(), value.clone()),
-            ]);
-        }
-        return data::write_records(out, &written);
-    }
-    for (row, decided) in written.rows.iter_mut().zip(decided) {
-        row.extend(names.iter().cloned().zip(cells(decided)));
-    }
-    written.columns.extend(names.iter().cloned());
-    data::write_records(out, &written)
-}
 
 /// Returns the CSV cells for a decision, in the order of [`COLUMNS`].
 fn cells(decided: &DecisionResult) -> [Json; COLUMNS.len()] {
@@ -379,38 +300,40 @@ struct Summary {
     flow: String,
     out: Option<PathBuf>,
     columns: ColumnReport,
+    #[serde(skip)]
+    first_problem: Option<String>,
 }
 
-fn summary(decided: &[DecisionResult], arguments: &DecideArgs, columns: ColumnReport) -> Summary {
-    let mut summary = Summary {
-        n: decided.len(),
-        flow: arguments.flow.clone(),
-        out: arguments.out.clone(),
-        columns,
-        ..Summary::default()
-    };
-    let count = |counts: &mut BTreeMap<String, u64>, name: &str| {
-        *counts.entry(name.to_owned()).or_default() += 1;
-    };
-    for decision in decided.iter().flatten() {
-        summary.decided += 1;
-        count(&mut summary.outcomes, &decision.outcome);
+impl Summary {
+    fn add(&mut self, decided: &DecisionResult) {
+        self.n += 1;
+        let decision = match decided {
+            Ok(decision) => decision,
+            Err(problem) => {
+                self.failed += 1;
+                self.first_problem.get_or_insert_with(|| problem_text(problem));
+                return;
+            }
+        };
+        let count = |counts: &mut BTreeMap<String, u64>, name: &str| {
+            *counts.entry(name.to_owned()).or_default() += 1;
+        };
+        self.decided += 1;
+        count(&mut self.outcomes, &decision.outcome);
         if let Some(level) = decision.risk().level {
-            count(&mut summary.levels, &level);
+            count(&mut self.levels, &level);
         }
         for reason in &decision.reasons {
-            count(&mut summary.reasons, &reason.code);
+            count(&mut self.reasons, &reason.code);
         }
         for (position, found) in decision.exposures.iter().enumerate() {
             // Several flags may name one experiment.
             if !decision.exposures[..position].contains(found) {
-                count(&mut summary.arms, &format!("{}/{}", found.key, found.arm));
+                count(&mut self.arms, &format!("{}/{}", found.key, found.arm));
             }
         }
-        summary.degraded += u64::from(!decision.degraded.is_empty());
+        self.degraded += u64::from(!decision.degraded.is_empty());
     }
-    summary.failed = summary.n - summary.decided;
-    summary
 }
 
 fn print_summary(summary: &Summary, output: &Output) {

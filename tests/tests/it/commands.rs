@@ -226,7 +226,7 @@ fn decide_names_what_it_does_not_read_and_refuses_where_it_reads_nothing() {
     assert_eq!(refused.status.code(), Some(1), "{refused:?}");
     let text = json(&refused)["error"].as_str().unwrap_or_default().to_owned();
     assert!(text.contains("`Amount` (did you mean `amount`?)"), "{text}");
-    let refused = decide("amount;card\n1;c\n");
+    let refused = decide("amount,card\n1;c\n");
     assert_eq!(refused.status.code(), Some(3), "{refused:?}");
     assert!(
         json(&refused)["faults"][0]["message"].as_str().is_some_and(|m| m.contains("semicolons"))

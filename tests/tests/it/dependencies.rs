@@ -53,13 +53,14 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     (
         "cli",
         "actors admin api cluster compiler config consensus decisions disk drift engines \
-         experiments monitoring rollouts rules stats suites supervision training",
+         experiments monitoring rollouts rules stats suites supervision tables training",
     ),
     ("links", ""),
+    ("tables", "values"),
     (
         "node",
         "actors admin api blobs cli cluster compiler config consensus decisions disk engines \
-         jobs journal links server stats supervision",
+         jobs journal links server stats supervision tables",
     ),
     (
         "server",

@@ -49,7 +49,7 @@ fn files_that_would_lose_their_meaning_are_refused_with_their_place() {
     refused(list, "value,Aliases\nx,y\n", "1:7", "did you mean `aliases`?");
     refused(list, "value,expiry\nx,2020-01-01\n", "1:7", "did you mean `expires`?");
     refused(list, "value,comment\nx,\"open\ny,\nz,\n", "2:3", "never closed");
-    refused(list, "value;comment\nx;y\n", "1:1", "semicolons");
+    refused(list, "value,comment\nx;y\n", "2:1", "semicolons");
     refused(list, "value,comment\nx,y,z\n", "2:1", "3 cells, the header has 2");
 }
 

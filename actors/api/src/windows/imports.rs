@@ -39,6 +39,11 @@ pub struct ImportedEvent {
     /// id is the `request_id` of a recorded decision does not count.
     #[schemars(length(min = 1, max = 128))]
     pub id: String,
+    /// A second id of the event, which counts once in the same way. It takes the place of one event in
+    /// the limit of a request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    pub alias: Option<String>,
     /// Time of the event.
     pub at: TimestampMs,
     /// Fields of the flow. Required fields may be absent.

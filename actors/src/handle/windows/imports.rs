@@ -23,6 +23,8 @@ const ID_CHARS_MAX: usize = 128;
 pub struct PastEvent {
     /// The client's id, 1 to 128 characters. Id and time together identify the event.
     pub id: String,
+    /// A second id, by which a later import finds the event, too.
+    pub alias: Option<String>,
     /// Time of the event, not in the future.
     pub at: TimestampMs,
     /// Fields of the flow. Required ones may be absent.
@@ -55,14 +57,16 @@ pub struct EventMark {
 }
 
 impl EventImport {
-    /// Returns the mark of each event.
+    /// Returns the mark of each event, and then those of the aliases.
     #[must_use]
     pub fn marks(&self) -> Vec<EventMark> {
-        let mark = |event: &PastEvent| EventMark {
-            request: request_hash(&self.flow, &event.id),
+        let mark = |event: &PastEvent, id: &str| EventMark {
+            request: request_hash(&self.flow, id),
             at_ms: event.at.0,
         };
-        self.events.iter().map(mark).collect()
+        let aliases =
+            self.events.iter().filter_map(|event| Some(mark(event, event.alias.as_ref()?)));
+        self.events.iter().map(|event| mark(event, &event.id)).chain(aliases).collect()
     }
 }
 
@@ -99,7 +103,7 @@ impl Windows<'_> {
         if !self.handle.serving().flows.contains_key(&import.flow) {
             return Err(RuntimeError::FlowNotFound(import.flow.chars().take(80).collect()));
         }
-        check_size(import.events.len())?;
+        check_size(import.marks().len())?;
         if import.complete_from.is_some_and(|from| from > clock::now()) {
             return Err(RuntimeError::Invalid("complete_from is in the future".to_owned()));
         }
@@ -191,13 +195,23 @@ fn store(
     let own_first_ms = turn.find(&core.recording.journal, &import.flow)?;
     let first_ms = elsewhere.iter().filter_map(|it| it.first_decision_ms).chain(own_first_ms).min();
     let mut result = ImportResult::default();
-    for (position, (event, mark)) in import.events.into_iter().zip(marks).enumerate() {
+    let is_known = |position: usize| {
         let is_elsewhere = elsewhere.iter().any(|known| known.has.get(position) == Some(&true));
+        Ok::<_, RuntimeError>(is_elsewhere || has_event(core, marks[position])?)
+    };
+    let mut aliases = import.events.len()..;
+    for (position, (event, &mark)) in import.events.into_iter().zip(&marks).enumerate() {
+        let alias = event.alias.as_ref().and_then(|_| aliases.next());
         match check_event(core, flow, event) {
             Err(faults) => result.rejected.push((position, faults)),
-            Ok(_) if is_elsewhere || has_event(core, mark)? => result.repeated += 1,
+            Ok(_) if is_known(position)? || alias.map_or(Ok(false), is_known)? => {
+                result.repeated += 1
+            }
             Ok(row) => {
                 result.uncounted += u64::from(!append(core, flow, row, mark)?);
+                if let Some(alias) = alias.map(|at| marks[at]).filter(|alias| *alias != mark) {
+                    append_alias(core, alias)?;
+                }
                 result.overlapping += u64::from(first_ms.is_some_and(|first| mark.at_ms >= first));
                 result.imported += 1;
             }
@@ -211,7 +225,7 @@ fn check_event(
     flow: &CompiledFlow,
     event: PastEvent,
 ) -> Result<ImportedRow, Faults> {
-    let PastEvent { id, at, mut input, outcome, label, labelled_at } = event;
+    let PastEvent { id, at, mut input, outcome, label, labelled_at, .. } = event;
     let (mut faults, mut hidden) = (Faults::new(), Vec::new());
     let mut invalid =
         |path, message: &str| faults.push(Fault::new(Code::InvalidValue, path, message));
@@ -253,6 +267,25 @@ fn read_label(label: &Json) -> Option<LabelValue> {
         "negative" | "false" | "no" | "0" | "0.0" => Some(LabelValue::Negative),
         _ => None,
     }
+}
+
+/// Writes an empty record that no flow reads. Only its id matters.
+fn append_alias(core: &RuntimeCore, mark: EventMark) -> Result<(), RuntimeError> {
+    let journal = &core.recording.journal;
+    journal.append(NewRecord {
+        id: journal.import_id(mark.request, TimestampMs(mark.at_ms)),
+        at: clock::now(),
+        flow: &import_flow(""),
+        outcome: Outcome::Approve,
+        reasons: &[],
+        test: false,
+        request: None,
+        unit: None,
+        open: &[],
+        sensitive: None,
+        window_events: &[],
+    })?;
+    Ok(())
 }
 
 /// Writes the record of a row. Returns whether a window counts it at present.

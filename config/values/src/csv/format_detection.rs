@@ -1,4 +1,4 @@
-//! Detection of files that are not comma-separated CSV in UTF-8.
+//! Detection of files that are not CSV in UTF-8.
 //!
 //! Spreadsheet programs save "CSV" in many formats. A message that names the format and explains
 //! how to save the file helps more than the first syntax error in it.
@@ -23,9 +23,9 @@ const FORMATS: &[(&[u8], &str)] = &[
     (b"SQLite format 3", "a SQLite database"),
 ];
 
-const SAVE_ADVICE: &str = "save it as CSV in UTF-8, separated by commas";
+const SAVE_ADVICE: &str = "save it as CSV in UTF-8";
 
-/// Rejects a text whose first bytes indicate another format, encoding or separator.
+/// Rejects a text whose first bytes indicate another format or encoding.
 pub(super) fn reject_other_formats(head: &[u8]) -> Result<(), CsvFault> {
     let refused = |message: String| Err(CsvFault::new((1, 1), message).mark_final());
     if let Some((_, name)) = FORMATS.iter().find(|(mark, _)| head.starts_with(mark)) {
@@ -46,15 +46,7 @@ pub(super) fn reject_other_formats(head: &[u8]) -> Result<(), CsvFault> {
     if line.starts_with(b"{\"") || line == b"{" || line == b"[" || line.starts_with(b"[{") {
         return refused(format!("the file is JSON: {SAVE_ADVICE}"));
     }
-    if lower.starts_with(b"sep=") {
-        let message = "the first line is the `sep=` of a spreadsheet program: remove the line; \
-                       cells are separated by commas";
-        return refused(message.to_owned());
-    }
-    match other_separator(line) {
-        Some(name) => refused(format!("the file is separated by {name}: {SAVE_ADVICE}")),
-        None => Ok(()),
-    }
+    Ok(())
 }
 
 /// Returns the first non-empty line, up to a line ending outside quotes, without surrounding
@@ -69,24 +61,4 @@ fn first_line(text: &[u8]) -> &[u8] {
     // Tabs at the end separate empty cells, so only a space is trimmed.
     let line = &text[..end.unwrap_or(text.len())];
     line.strip_suffix(b" ").unwrap_or(line)
-}
-
-/// Returns the separator of a header without commas.
-fn other_separator(line: &[u8]) -> Option<&'static str> {
-    let (mut semicolons, mut tabs, mut bars) = (0, 0, 0);
-    let mut is_quoted = false;
-    for byte in line {
-        match byte {
-            b'"' => is_quoted = !is_quoted,
-            _ if is_quoted => {}
-            b',' => return None,
-            b';' => semicolons += 1,
-            b'\t' => tabs += 1,
-            b'|' => bars += 1,
-            _ => {}
-        }
-    }
-    let counts = [(semicolons, "semicolons"), (tabs, "tabs"), (bars, "vertical bars (`|`)")];
-    let most = counts.into_iter().max_by_key(|(count, _)| *count);
-    most.filter(|(count, _)| *count > 0).map(|(_, name)| name)
 }

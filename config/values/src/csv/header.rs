@@ -93,6 +93,9 @@ pub(super) fn check_names(header: &CsvRecord, options: &CsvOptions) -> Result<()
     let mut seen = std::collections::HashSet::with_capacity(header.len());
     for (column, name) in header.iter().enumerate() {
         let fault = |message: String| Err(CsvFault::new(header.position(column), message));
+        if name.is_empty() && options.is_export && header.len() > 1 {
+            continue;
+        }
         if name.is_empty() {
             return fault(format!(
                 "column {} has no name: name it, or remove it (a comma at the end of each line?)",

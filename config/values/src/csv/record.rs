@@ -18,6 +18,18 @@ pub struct CsvRecord {
 }
 
 impl CsvRecord {
+    /// Adds a cell with its line and column.
+    pub fn push(&mut self, text: &str, (line, column): (u32, u32)) {
+        let start = self.text.len();
+        self.text.push_str(text);
+        self.cells.push(Cell { start, end: self.text.len(), line, column, is_quoted: false });
+    }
+
+    /// Keeps the first cells.
+    pub fn truncate(&mut self, cells: usize) {
+        self.cells.truncate(cells);
+    }
+
     /// Returns the text of a cell.
     #[must_use]
     pub fn get(&self, index: usize) -> Option<&str> {
@@ -60,7 +72,8 @@ impl CsvRecord {
     }
 
     /// Returns whether no cell is quoted and all cells contain only spaces.
-    pub(super) fn is_blank(&self) -> bool {
+    #[must_use]
+    pub fn is_blank(&self) -> bool {
         self.cells.iter().all(|cell| !cell.is_quoted)
             && self.iter().all(|cell| cell.trim().is_empty())
     }

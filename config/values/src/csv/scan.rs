@@ -9,7 +9,7 @@ use super::{CsvFault, CsvOptions};
 enum State {
     /// Before the first byte of a record.
     RecordStart,
-    /// After a comma.
+    /// After a separator.
     CellStart,
     /// Inside an unquoted cell.
     Plain,
@@ -50,24 +50,26 @@ pub(super) struct Scanner {
     is_quoted: bool,
     /// The fault of the line that is being skipped.
     fault: Option<CsvFault>,
+    separator: u8,
     columns_max: usize,
     cell_bytes_max: usize,
     row_bytes_max: usize,
 }
 
 impl Scanner {
-    pub(super) const fn new(options: &CsvOptions) -> Self {
+    pub(super) const fn new(options: &CsvOptions, separator: u8, line: u32) -> Self {
         Self {
             bytes: Vec::new(),
             cells: Vec::new(),
             state: State::RecordStart,
-            line: 1,
+            line,
             column: 1,
             was_return: false,
             start: 0,
             position: (1, 1),
             is_quoted: false,
             fault: None,
+            separator,
             columns_max: options.columns_max,
             cell_bytes_max: options.cell_bytes_max,
             row_bytes_max: options.row_bytes_max,
@@ -105,12 +107,13 @@ impl Scanner {
 
     /// Reads the bytes at the start of a chunk that have no special meaning.
     fn plain_run(&mut self, chunk: &[u8]) -> usize {
-        let special: fn(&u8) -> bool = match self.state {
-            State::Plain => |byte| matches!(byte, b',' | b'"' | b'\n' | b'\r'),
-            State::Quoted => |byte| matches!(byte, b'"' | b'\n' | b'\r'),
-            State::Skip => |byte| matches!(byte, b'\n' | b'\r'),
+        let [one, other] = match self.state {
+            State::Plain => [self.separator, b'"'],
+            State::Quoted => [b'"'; 2],
+            State::Skip => [b'\n'; 2],
             _ => return 0,
         };
+        let special = |byte: &u8| *byte == one || *byte == other || matches!(byte, b'\n' | b'\r');
         let run = &chunk[..chunk.iter().position(special).unwrap_or(chunk.len())];
         if run.is_empty() {
             return 0;
@@ -165,7 +168,7 @@ impl Scanner {
                 self.bytes.push(byte);
                 self.state = State::Quoted;
             }
-            (State::Quote | State::AfterQuote, b',') => self.comma(),
+            (State::Quote | State::AfterQuote, _) if byte == self.separator => self.separate(),
             (State::Quote | State::AfterQuote, b' ' | b'\t') => self.state = State::AfterQuote,
             (State::Quote | State::AfterQuote, _) => {
                 let (line, column) = self.position;
@@ -191,7 +194,9 @@ impl Scanner {
 
     fn plain_byte(&mut self, byte: u8, here: (u32, u32)) {
         match byte {
-            b',' => self.comma(),
+            _ if byte == self.separator => self.separate(),
+            // Programs that write tabs do not quote, so a quote inside a cell is text.
+            b'"' if self.separator == b'\t' => self.bytes.push(byte),
             b'"' => {
                 let cell = self.bytes.get(self.start..).unwrap_or_default();
                 let message = if cell.trim_ascii().is_empty() {
@@ -224,7 +229,7 @@ impl Scanner {
         self.cells.push(Cell { start, end, line, column, is_quoted });
     }
 
-    fn comma(&mut self) {
+    fn separate(&mut self) {
         self.end_cell();
         self.begin_cell((self.line, self.column));
         self.state = State::CellStart;
@@ -275,8 +280,8 @@ impl Scanner {
                 let at = error.utf8_error().valid_up_to();
                 let byte = error.as_bytes().get(at).copied().unwrap_or_default();
                 let message = format!(
-                    "the byte {byte:#04x} is not UTF-8 (the file may be in Windows-1252 or another \
-                     encoding): save it as CSV in UTF-8"
+                    "the byte {byte:#04x} is not UTF-8 (the file may be in another encoding, or mix \
+                     two): save it as CSV in UTF-8"
                 );
                 let fault = CsvFault::new(position_of(&record.cells, at), message);
                 record.cells.clear();

@@ -95,20 +95,31 @@ fn headers_are_checked() {
 }
 
 #[test]
+fn separators_and_encodings_are_detected() {
+    for text in [
+        &b"a;\"b, c\"\n1,5;caf\xe9\n"[..],
+        b"\xef\xbb\xbfa;b, c\r\n1,5;caf\xc3\xa9\r\n",
+        b"a\tb, c\n1,5\tcaf\xc3\xa9\n",
+        b"a|b, c\n1,5|caf\xc3\xa9\n",
+        b"sep=;\na;b, c\n1,5;caf\xc3\xa9\n",
+        &"\u{feff}a\tb, c\n1,5\tcafé".encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>(),
+    ] {
+        let table = read_csv(text, &CsvOptions::default()).unwrap();
+        let cells: Vec<&str> =
+            table.header.iter().chain(table.rows.get(0).unwrap().iter()).collect();
+        assert_eq!(cells, ["a", "b, c", "1,5", "café"], "{}", text.escape_ascii());
+    }
+}
+
+#[test]
 fn other_file_formats_are_detected() {
     let check = |text: &[u8], part: &str| check_fault(text, (1, 1), part);
-    check(b"a;b\n1;2\n", "semicolons");
-    check(b"\xef\xbb\xbf\"a\";\"b, c\"\n1;2\n", "semicolons");
-    check(b"a\tb\n1\t2\n", "tabs");
-    check(b"a|b\n1|2\n", "vertical bars");
-    check(b"sep=;\na;b\n", "sep=");
-    check(b"\xff\xfea\0,\0b\0\n\0", "UTF-16");
-    check(b"a\0,\0b\0\n\0", "UTF-16");
     check(b"PK\x03\x04....", "spreadsheet");
     check(b"[{\"a\": 1}]", "JSON");
     check(b"{\"a\": 1}\n{\"a\": 2}\n", "JSON");
     check(b"<!DOCTYPE html>", "HTML");
-    check_fault(b"a,b\n1,caf\xe9\n", (2, 3), "0xe9");
+    check_fault(b"a,b\n\xc3\xa9,caf\xe9\n", (2, 3), "0xe9");
+    check_fault(b"a,b\n1,\xc8\xe2\xe0\xed\n", (2, 3), "0xc8");
     check_fault(b"a,b\n1,x\0y\n", (2, 3), "U+0000");
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use verdict_config::cell::{Spelling, is_missing, parse_bool};
 use verdict_config::csv::CsvText;
 use verdict_config::model::{ColumnKind, ModelColumn, ModelRow, ModelValue};
 
@@ -10,8 +11,6 @@ use crate::{Finding, Problem};
 /// The conversion of cells to values.
 #[derive(Debug, Clone, Copy)]
 pub struct CellReader {
-    /// Returns whether a cell of a number column means "no value", as `NA` does.
-    pub is_missing: fn(&str) -> bool,
     /// Whether `true`, `yes`, `false` and `no` are 1 and 0 in a number column, as for a model.
     pub has_truth_values: bool,
 }
@@ -21,14 +20,21 @@ fn cells<'a>(table: &'a CsvText, name: &str) -> impl Iterator<Item = &'a str> + 
     table.rows.iter().map(move |row| position.and_then(|at| row.get(at)).unwrap_or_default())
 }
 
+fn spelling(table: &CsvText, name: &str) -> Spelling {
+    table.header.find_column(name).map(|column| table.spelling(column)).unwrap_or_default()
+}
+
 impl CellReader {
     /// Infers the kind of a column from its cells; `None` if all are missing. A number column has 95
     /// percent numbers. A text column has mostly distinct cells of three words on average.
     #[must_use]
     pub fn infer(&self, table: &CsvText, name: &str) -> Option<ColumnKind> {
-        let given = || cells(table, name).map(str::trim).filter(|cell| !(self.is_missing)(cell));
+        let given = || cells(table, name).map(str::trim).filter(|cell| !is_missing(cell));
+        let spelling = spelling(table, name);
         let count = given().count();
-        if given().filter(|cell| cell.parse::<f64>().is_ok()).count() * 20 >= count * 19 {
+        if given().filter(|cell| !matches!(spelling.plain_number(cell), Ok(None))).count() * 20
+            >= count * 19
+        {
             return (count > 0).then_some(ColumnKind::Number);
         }
         let is_text = count >= 20
@@ -44,30 +50,19 @@ impl CellReader {
         let mut rows: Vec<ModelRow> =
             table.rows.iter().map(|_| Vec::with_capacity(columns.len())).collect();
         for column in columns {
+            let spelling = spelling(table, &column.name);
             for (row, cell) in rows.iter_mut().zip(cells(table, &column.name)) {
-                row.push(self.value(column.kind, cell));
+                row.push(self.value(column.kind, cell, &spelling));
             }
         }
         rows
     }
 
-    fn value(&self, kind: ColumnKind, cell: &str) -> ModelValue {
-        let trimmed = cell.trim();
-        let is_truth = |words: [&str; 2]| {
-            self.has_truth_values && words.iter().any(|word| trimmed.eq_ignore_ascii_case(word))
-        };
-        match kind {
-            ColumnKind::Text => ModelValue::Text(cell.to_owned()),
-            _ if trimmed.is_empty() => ModelValue::Missing,
-            ColumnKind::Category => ModelValue::Text(trimmed.to_owned()),
-            ColumnKind::Number => match trimmed.parse::<f64>() {
-                Ok(number) if number.is_finite() => ModelValue::Number(number),
-                _ if (self.is_missing)(trimmed) => ModelValue::Missing,
-                _ if is_truth(["true", "yes"]) => ModelValue::Number(1.0),
-                _ if is_truth(["false", "no"]) => ModelValue::Number(0.0),
-                _ => ModelValue::Text(trimmed.to_owned()),
-            },
-        }
+    fn value(&self, kind: ColumnKind, cell: &str, spelling: &Spelling) -> ModelValue {
+        let cell = if kind == ColumnKind::Text { cell } else { cell.trim() };
+        let is_truth = parse_bool(cell).is_some() && cell.parse::<f64>().is_err();
+        let value = spelling.value(cell, kind).ok().filter(|_| self.has_truth_values || !is_truth);
+        value.unwrap_or_else(|| ModelValue::Text(cell.to_owned()))
     }
 }
 

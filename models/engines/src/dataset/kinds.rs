@@ -5,9 +5,10 @@
 
 use std::collections::BTreeSet;
 
+use verdict_config::cell::{Spelling, is_missing, name_words};
 use verdict_config::model::ColumnKind;
 
-use super::reader::{Cells, is_missing_value, quote_excerpt};
+use super::reader::{Cells, quote_excerpt};
 
 /// Maximum share of cells in a number column that are not numbers.
 const UNREADABLE_SHARE_MAX: f64 = 0.05;
@@ -57,7 +58,7 @@ pub struct InferredKind {
 }
 
 /// Infers the kind of a column from its cells and its name.
-pub fn infer(cells: &Cells, column: usize, may_be_text: bool) -> InferredKind {
+pub fn infer(cells: &Cells<'_>, column: usize, may_be_text: bool) -> InferredKind {
     let numbers = NumberCounts::count(cells, column);
     let name = cells.names.get(column).map_or("", String::as_str);
     if numbers.are_most() {
@@ -87,10 +88,10 @@ pub fn infer(cells: &Cells, column: usize, may_be_text: bool) -> InferredKind {
     let readable = numbers.given - numbers.unreadable;
     let hardly_repeats =
         numbers.given >= UNIQUE_NOTE_CELLS_MIN && distinct.len() * 10 >= numbers.given * 9;
-    let note = if is_mostly(readable) || (is_category && is_mostly(readable + numbers.decorated)) {
+    let note = if is_mostly(readable) {
         Some(format!(
             "column `{name}` is read as a category, not as a number: {}. If it should be a number, \
-             write the cells like 1234.5, without separators of thousands and signs",
+             write the cells like 1234.5",
             numbers.unreadable_text()
         ))
     } else if is_category && hardly_repeats {
@@ -106,7 +107,7 @@ pub fn infer(cells: &Cells, column: usize, may_be_text: bool) -> InferredKind {
 
 /// Checks a column that is declared as a number and returns a note about unreadable cells. Returns
 /// an error if too many cells are not numbers.
-pub fn check_numbers(cells: &Cells, column: usize) -> Result<Option<String>, ()> {
+pub fn check_numbers(cells: &Cells<'_>, column: usize) -> Result<Option<String>, ()> {
     let numbers = NumberCounts::count(cells, column);
     if numbers.given > 0 && !numbers.are_most() {
         return Err(());
@@ -118,9 +119,9 @@ pub fn check_numbers(cells: &Cells, column: usize) -> Result<Option<String>, ()>
 
 /// Returns whether a cell is written as a number, finite or not, or is empty. Bools are not
 /// numbers: a column of them is a category unless it is declared as a number.
-pub fn is_number(cell: &str) -> bool {
-    let cell = cell.trim();
-    is_missing_value(cell) || cell.parse::<f64>().is_ok()
+/// A number with two readings counts, so that its column reports it.
+pub fn is_number(cell: &str, spelling: &Spelling) -> bool {
+    is_missing(cell) || !matches!(spelling.plain_number(cell), Ok(None))
 }
 
 /// Counts of the cells of a column, by their form as numbers.
@@ -129,9 +130,6 @@ struct NumberCounts {
     given: usize,
     /// Number of these cells that are not numbers.
     unreadable: usize,
-    /// Number of unreadable cells that people would read as numbers: `1,5`, `1.234,56`, `12 %`,
-    /// `€ 5`.
-    decorated: usize,
     /// The first unreadable cells, with their lines.
     examples: Vec<String>,
     /// A cell of digits that begins with 0.
@@ -141,24 +139,22 @@ struct NumberCounts {
 }
 
 impl NumberCounts {
-    fn count(cells: &Cells, column: usize) -> Self {
+    fn count(cells: &Cells<'_>, column: usize) -> Self {
         let mut numbers = Self {
             given: 0,
             unreadable: 0,
-            decorated: 0,
             examples: Vec::new(),
             leading_zero: None,
             are_digits: true,
         };
         for (line, cell) in cells.cells(column) {
             let cell = cell.trim();
-            if is_missing_value(cell) {
+            if is_missing(cell) {
                 continue;
             }
             numbers.given += 1;
-            if !is_number(cell) {
+            if !is_number(cell, &cells.spellings[column]) {
                 numbers.unreadable += 1;
-                numbers.decorated += usize::from(is_decorated(cell));
                 if numbers.examples.len() < EXAMPLES_MAX {
                     numbers.examples.push(format!("line {line} {}", quote_excerpt(cell)));
                 }
@@ -186,7 +182,7 @@ impl NumberCounts {
         if let Some(cell) = &self.leading_zero {
             return Some(format!("{} begins with 0", quote_excerpt(cell)));
         }
-        let word = words(name).into_iter().find(|word| CODE_WORDS.contains(&word.as_str()))?;
+        let word = name_words(name).into_iter().find(|word| CODE_WORDS.contains(&word.as_str()))?;
         Some(format!("its name has the word `{word}`"))
     }
 
@@ -207,45 +203,6 @@ impl NumberCounts {
     }
 }
 
-/// Returns whether a cell is a number with a decimal comma, thousands separators, a currency or a
-/// percent sign.
-fn is_decorated(cell: &str) -> bool {
-    let is_sign = |character: char| "%€$£¥+-".contains(character) || character.is_whitespace();
-    let digits = cell.trim_matches(is_sign);
-    let is_bare = digits.len() == cell.trim_start_matches(['+', '-']).len();
-    let separators = digits.chars().filter(|character| !character.is_ascii_digit());
-    let has_separator = separators.clone().any(|character| matches!(character, ',' | '\'' | '’'));
-    let are_separators = separators.clone().all(|one| ",.'’".contains(one) || one.is_whitespace());
-    digits.starts_with(|first: char| first.is_ascii_digit())
-        && are_separators
-        && (has_separator || !is_bare)
-}
-
-/// Splits a column's name into words in lower case: `merchantPostCode2` gives `merchant`, `post`,
-/// `code` and `postcode`.
-fn words(name: &str) -> Vec<String> {
-    let mut words: Vec<String> = Vec::new();
-    let mut after_lower = false;
-    for character in name.chars() {
-        if !character.is_alphabetic() {
-            words.push(String::new());
-            after_lower = false;
-            continue;
-        }
-        if words.is_empty() || (character.is_uppercase() && after_lower) {
-            words.push(String::new());
-        }
-        after_lower = character.is_lowercase();
-        if let Some(word) = words.last_mut() {
-            word.extend(character.to_lowercase());
-        }
-    }
-    words.retain(|word| !word.is_empty());
-    let joined: Vec<String> = words.windows(2).map(|pair| pair.concat()).collect();
-    words.extend(joined);
-    words
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -255,7 +212,8 @@ mod tests {
             "{name},other\n{}",
             cells.iter().map(|c| format!("{c},x\n")).collect::<String>()
         );
-        let read = Cells::read(text.as_bytes()).unwrap();
+        let table = super::super::reader::parse(text.as_bytes()).unwrap();
+        let read = Cells::new(&table).unwrap();
         let found = infer(&read, 0, false);
         assert_eq!(found.kind, kind, "{name}: {:?}", found.note);
         let note_text = found.note.as_deref().unwrap_or_default();
@@ -288,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_in_another_notation_get_a_note() {
+    fn numbers_in_another_notation_are_numbers() {
         for cells in [
             ["\"1,5\"", "\"2,25\""],
             ["\"1,234.50\"", "12"],
@@ -296,7 +254,7 @@ mod tests {
             ["12 %", "7%"],
             ["€ 5", "$3.20"],
         ] {
-            check("amount", &cells, ColumnKind::Category, Some("write the cells like 1234.5"));
+            check("amount", &cells, ColumnKind::Number, None);
         }
         check("address", &["10.0.0.1", "10.0.0.2"], ColumnKind::Category, None);
         check("day", &["2026-01-31", "2026-02-01"], ColumnKind::Category, None);

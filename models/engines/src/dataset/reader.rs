@@ -1,28 +1,33 @@
-//! Reader of the cells of a CSV file. It reports the position of every fault.
+//! The cells of a table, and faults at their positions.
 
-use verdict_config::csv::{CsvOptions, CsvReader, CsvRecord, CsvRows};
-use verdict_config::model::ModelValue;
+use verdict_config::cell::Spelling;
+use verdict_config::csv::{CsvFault, CsvOptions, CsvRows, CsvText, read_csv};
 use verdict_config::{Code, Fault, Faults};
 
 /// Maximum number of reported faults.
 pub const FAULTS_MAX: usize = 100;
-/// Maximum number of columns in a file.
-const COLUMNS_MAX: usize = 4_096;
-/// Maximum number of rows in a file.
-const ROWS_MAX: u64 = 5_000_000;
-/// Common words for "no value" in number columns.
-const MISSING_VALUES: [&str; 8] = ["", "na", "n/a", "nan", "null", "none", "?", "-"];
+/// Maximum number of rows of a data set.
+pub const ROWS_MAX: u64 = 5_000_000;
 
-/// A file's header and records.
-pub struct Cells {
+/// A table's header and records.
+pub struct Cells<'a> {
     /// The header.
     pub names: Vec<String>,
     /// The rows, all as long as the header.
-    pub records: CsvRows,
+    pub records: &'a CsvRows,
+    /// The spelling of each column.
+    pub spellings: Vec<Spelling>,
+}
+
+/// Parses CSV in memory.
+pub fn parse(bytes: &[u8]) -> Result<CsvText, Faults> {
+    let options = CsvOptions { rows_max: ROWS_MAX, skip_blank_rows: true, ..CsvOptions::default() };
+    let placed = |fault: CsvFault| Fault { file: None, ..fault.into_fault(Code::TrainingData, "") };
+    read_csv(bytes, &options).map_err(|faults| faults.into_iter().map(placed).collect())
 }
 
 /// Creates a fault for a cell, with the cell's line and column in the file.
-pub fn fault_at(cells: &Cells, row: usize, column: usize, detail: &str) -> Fault {
+pub fn fault_at(cells: &Cells<'_>, row: usize, column: usize, detail: &str) -> Fault {
     let name = cells.names.get(column).map_or("", String::as_str);
     let mut fault = Fault::new(Code::TrainingData, "", format!("column `{name}`: {detail}"));
     if let Some(record) = cells.records.get(row) {
@@ -33,38 +38,18 @@ pub fn fault_at(cells: &Cells, row: usize, column: usize, detail: &str) -> Fault
     fault
 }
 
-impl Cells {
-    /// Reads a complete file.
-    pub fn read(bytes: &[u8]) -> Result<Self, Faults> {
-        let options = CsvOptions {
-            columns_max: COLUMNS_MAX,
-            rows_max: ROWS_MAX,
-            skip_blank_rows: true,
-            ..CsvOptions::default()
-        };
-        let placed = |fault: verdict_config::csv::CsvFault| {
-            let mut placed = Fault::new(Code::TrainingData, "", fault.message);
-            placed.line = Some(fault.line);
-            placed.column = Some(fault.column);
-            placed
-        };
-        let mut reader = CsvReader::new(bytes, &options).map_err(|fault| vec![placed(fault)])?;
-        let names = reader.header().iter().map(str::to_owned).collect();
-        let mut cells = Self { names, records: CsvRows::default() };
-        let mut faults = Faults::new();
-        let mut record = CsvRecord::default();
-        while faults.len() < FAULTS_MAX {
-            match reader.read(&mut record) {
-                Ok(true) => cells.records.push(&record),
-                Ok(false) => break,
-                Err(fault) => faults.push(placed(fault)),
-            }
-        }
-        if cells.records.is_empty() && faults.is_empty() {
+impl<'a> Cells<'a> {
+    /// Takes a table that has rows.
+    pub fn new(table: &'a CsvText) -> Result<Self, Faults> {
+        if table.rows.is_empty() {
             let message = "the file has a header but no rows: add at least one row";
-            faults.push(Fault::new(Code::TrainingData, "", message));
+            return Err(vec![Fault::new(Code::TrainingData, "", message)]);
         }
-        if faults.is_empty() { Ok(cells) } else { Err(faults) }
+        Ok(Self {
+            names: table.header.iter().map(str::to_owned).collect(),
+            records: &table.rows,
+            spellings: (0..table.header.len()).map(|column| table.spelling(column)).collect(),
+        })
     }
 
     /// Returns the position of a column, or adds a fault that lists the existing columns.
@@ -87,39 +72,6 @@ impl Cells {
         self.records
             .iter()
             .map(move |record| (record.position(column).0, record.get(column).unwrap_or_default()))
-    }
-}
-
-/// Returns whether a cell means "no value".
-pub fn is_missing_value(cell: &str) -> bool {
-    MISSING_VALUES.iter().any(|word| cell.eq_ignore_ascii_case(word))
-}
-
-/// Parses a cell of a number column. Bools count as 1 and 0, like a flow's `bool` fields.
-pub fn parse_number(text: &str) -> Result<ModelValue, String> {
-    let text = text.trim();
-    if is_missing_value(text) {
-        return Ok(ModelValue::Missing);
-    }
-    match text.parse::<f64>() {
-        Ok(number) if number.is_finite() => Ok(ModelValue::Number(number)),
-        Ok(_) => Err(format!("{} is not a finite number", quote_excerpt(text))),
-        Err(_) => match parse_truth(text) {
-            Some(truth) => Ok(ModelValue::Number(f64::from(u8::from(truth)))),
-            None => Err(format!(
-                "{} is not a number: write it like 1234.5, or leave the cell empty",
-                quote_excerpt(text)
-            )),
-        },
-    }
-}
-
-fn parse_truth(text: &str) -> Option<bool> {
-    let is_one_of = |words: [&str; 2]| words.iter().any(|word| text.eq_ignore_ascii_case(word));
-    match (is_one_of(["true", "yes"]), is_one_of(["false", "no"])) {
-        (true, _) => Some(true),
-        (_, true) => Some(false),
-        (false, false) => None,
     }
 }
 

@@ -146,6 +146,11 @@ impl Engine for AnomalyModel {
         KERNEL
     }
 
+    fn knows(&self, _: &ModelManifest, column: usize, category: &str) -> Option<bool> {
+        let AnomalyColumn::Category { rarity, .. } = self.columns.get(column)? else { return None };
+        Some(rarity.contains_key(category))
+    }
+
     fn prepare(&self, manifest: &ModelManifest, row: &ModelRow) -> Result<Vec<f32>, NeuralError> {
         self.values(manifest, row)
     }

@@ -199,6 +199,10 @@ impl Engine for Classifier {
         KERNEL
     }
 
+    fn knows(&self, _: &ModelManifest, column: usize, category: &str) -> Option<bool> {
+        self.space.knows(column, category)
+    }
+
     fn prepare(&self, manifest: &ModelManifest, row: &ModelRow) -> Result<EncodedRow, NeuralError> {
         self.space.check(&manifest.columns, row)?;
         Ok(self.space.encode(row, true))

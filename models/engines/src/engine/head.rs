@@ -164,6 +164,10 @@ impl Engine for Head {
         self.encoder.engine()
     }
 
+    fn knows(&self, _: &ModelManifest, column: usize, category: &str) -> Option<bool> {
+        self.members.space.features.knows(column, category)
+    }
+
     fn prepare(&self, manifest: &ModelManifest, row: &ModelRow) -> Result<HeadInput, NeuralError> {
         let space = &self.members.space;
         space.features.check(&manifest.columns, row)?;

@@ -61,6 +61,11 @@ impl Engine for LayerModel {
         KERNEL
     }
 
+    fn knows(&self, manifest: &ModelManifest, column: usize, category: &str) -> Option<bool> {
+        let texts = crate::layers::inputs::count_texts(manifest.columns.get(..column)?);
+        self.space.features.knows(column - texts, category)
+    }
+
     fn prepare(&self, manifest: &ModelManifest, row: &ModelRow) -> Result<LayerInput, NeuralError> {
         self.space.encode(&manifest.columns, row)
     }

@@ -44,6 +44,11 @@ impl Engine for TreeModel {
         NAME
     }
 
+    fn knows(&self, _: &ModelManifest, column: usize, category: &str) -> Option<bool> {
+        let Encoding::Codes(codes) = self.inputs.columns.get(column)? else { return None };
+        Some(codes.contains_key(category))
+    }
+
     fn prepare(&self, manifest: &ModelManifest, row: &ModelRow) -> Result<Vec<f64>, NeuralError> {
         check_row(manifest, row)?;
         let mut features = Vec::with_capacity(self.forest.parts().features);

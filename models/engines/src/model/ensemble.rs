@@ -190,6 +190,13 @@ impl Engine for Ensemble {
         NETWORK
     }
 
+    fn knows(&self, _: &ModelManifest, column: usize, category: &str) -> Option<bool> {
+        let knows = |member: &Member| {
+            member.model.knows(member.columns.iter().position(|at| *at == column)?, category)
+        };
+        self.members.iter().filter_map(knows).max()
+    }
+
     fn prepare(
         &self,
         manifest: &ModelManifest,

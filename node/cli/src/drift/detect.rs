@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde_json::json;
+use verdict_config::cell::is_missing;
 use verdict_config::csv::quote_excerpt;
 use verdict_drift::stream::{Detector, Method, Tuning};
-use verdict_engines::is_missing_value;
 
 use crate::output::Output;
 use crate::{CommandResult, EXIT_OK};
@@ -14,7 +14,7 @@ use crate::{CommandResult, EXIT_OK};
 /// The arguments of `verdict drift detect`.
 #[derive(Debug, Args)]
 pub struct DetectArgs {
-    /// CSV file with rows in the order of time.
+    /// Table with rows in the order of time.
     #[arg(long, value_name = "FILE")]
     data: PathBuf,
     /// Column of numbers. For ddm, eddm and hddm 1 is an error, and for fhddm a success.
@@ -35,6 +35,8 @@ pub struct DetectArgs {
     /// Seed of kswin; default: 42.
     #[arg(long, value_name = "N")]
     seed: Option<u32>,
+    #[command(flatten)]
+    table: crate::tables::TableArgs,
 }
 
 pub fn run(arguments: &DetectArgs, output: &Output) -> CommandResult {
@@ -43,13 +45,17 @@ pub fn run(arguments: &DetectArgs, output: &Output) -> CommandResult {
     let (name, method) = chosen.unwrap_or(Method::ALL[0]);
     let mut detector = Detector::tuned(method, Tuning { alpha, threshold, tolerance, seed })
         .map_err(|reason| super::refused(format!("--{reason}")))?;
-    let table = super::read_table(data, &[column])?;
+    let table = super::read_table(data, &[column], &arguments.table, output)?;
     let position = table.header.iter().take_while(|name| name != column).count();
+    let spelling = table.spelling(position);
     let (mut indices, mut lines) = (Vec::new(), Vec::new());
     for (index, row) in table.rows.iter().enumerate() {
         let (cell, line) = (row.get(position).unwrap_or_default().trim(), row.position(position).0);
-        let value = cell.parse().unwrap_or(f64::NAN);
-        if let ((false, accepted), false) = (method.accepts(value), is_missing_value(cell)) {
+        spelling
+            .plain_number(cell)
+            .map_err(|it| super::refused(format!("column `{column}`: {it}")))?;
+        let value = spelling.number(cell).ok().flatten().unwrap_or(f64::NAN);
+        if let ((false, accepted), false) = (method.accepts(value), is_missing(cell)) {
             let place = format!("{}:{line}", data.display());
             let cell = quote_excerpt(cell);
             return Err(super::refused(format!(

@@ -34,6 +34,8 @@ pub struct ProfileArgs {
     label: Option<String>,
     #[command(flatten)]
     write: WriteArgs,
+    #[command(flatten)]
+    table: crate::tables::TableArgs,
 }
 
 /// Returns a trained model with its full profile. The manifest's metrics are the baseline.
@@ -117,7 +119,7 @@ pub fn run(arguments: &ProfileArgs, client: &mut dyn Client, output: &Output) ->
         manifest: ModelManifest,
         content_hash: String,
     }
-    let ProfileArgs { name, reference, model, label, write } = arguments;
+    let ProfileArgs { name, reference, model, label, write, table } = arguments;
     let Version { manifest, content_hash } =
         changes::value(&changes::read(client, ObjectKind::Model, name)?)?;
     let files = model.as_deref().map(train::read_folder).transpose()?;
@@ -128,8 +130,9 @@ pub fn run(arguments: &ProfileArgs, client: &mut dyn Client, output: &Output) ->
         )));
     }
     let model = files.as_ref().map(train::load).transpose()?;
-    let (dataset, records) = train::read_rows(reference, &manifest, label.as_deref())?;
-    train::note_unread(&train::unread(&manifest, &records.columns, label.as_deref()), output);
+    let (dataset, columns) =
+        train::read_rows(reference, &manifest, label.as_deref(), table, output)?;
+    train::note_unread(&train::unread(&manifest, &columns, label.as_deref()), output);
     let (profile, notes) = describe_file(&dataset, &manifest, model.as_ref(), output)?;
     notes.iter().for_each(|note| output.note(format!("Note: {note}.")));
     let value = ProfileValue {

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use verdict_config::cell::guess_role;
 use verdict_config::csv::CsvText;
 use verdict_config::model::{ColumnKind, ModelColumn};
 use verdict_drift::files::{CellReader, Comparison, column_findings};
@@ -14,15 +15,16 @@ use verdict_engines::Model;
 use super::scoring::{READER, Scored, label_name, labels};
 use super::{has_column, read_table, refused};
 use crate::output::{BAD, FAINT, GOOD, Output, WARN, as_text};
+use crate::tables::TableArgs;
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure, data, train};
 
 /// The arguments of `verdict drift report`.
 #[derive(Debug, Args)]
 pub struct ReportArgs {
-    /// CSV file with the expected rows; default: the profile in the folder of --model.
+    /// Table with the expected rows; default: the profile in the folder of --model.
     #[arg(long, value_name = "FILE", required_unless_present = "model")]
     reference: Option<PathBuf>,
-    /// CSV file with the rows to examine.
+    /// Table with the rows to examine.
     #[arg(long, value_name = "FILE")]
     current: PathBuf,
     /// Also write a page with pictures, which opens without a network.
@@ -40,12 +42,14 @@ pub struct ReportArgs {
     /// Columns to read as free text.
     #[arg(long, value_name = "A,B", value_delimiter = ',', conflicts_with = "model")]
     text: Vec<String>,
-    /// Columns to leave out, such as ids and times.
+    /// Columns to leave out. Ids and times are left out unless --category names them.
     #[arg(long, value_name = "A,B", value_delimiter = ',', conflicts_with = "model")]
     ignore: Vec<String>,
     /// End with exit status 3 if inputs have drifted or a quality finding is serious.
     #[arg(long)]
     fail_on_drift: bool,
+    #[command(flatten)]
+    table: TableArgs,
 }
 
 pub fn run(arguments: &ReportArgs, output: &Output) -> CommandResult {
@@ -56,12 +60,12 @@ pub fn run(arguments: &ReportArgs, output: &Output) -> CommandResult {
     let inputs = model.iter().flat_map(|model| &model.manifest().columns).map(|it| &it.name);
     let named = inputs.chain(&arguments.category).chain(&arguments.text).chain(&arguments.label);
     let required: Vec<&str> = named.map(String::as_str).collect();
-    let current = read_table(&arguments.current, &required)?;
+    let current = read_table(&arguments.current, &required, &arguments.table, output)?;
     let label = arguments.label.as_deref();
     let mut report = match (&arguments.reference, &model) {
         (Some(path), _) => compare_files(
             arguments,
-            [&read_table(path, &required)?, &current],
+            [&read_table(path, &required, &arguments.table, output)?, &current],
             model.as_ref(),
             output,
         )?,
@@ -94,6 +98,7 @@ pub fn run(arguments: &ReportArgs, output: &Output) -> CommandResult {
 fn shared_columns(
     arguments: &ReportArgs,
     tables: [&CsvText; 2],
+    notes: &mut Vec<String>,
 ) -> Result<Vec<ModelColumn>, Failure> {
     let ReportArgs { category, text, ignore, label, .. } = arguments;
     if let Some(name) = ignore.iter().find(|name| !tables.iter().any(|it| has_column(it, name))) {
@@ -103,8 +108,17 @@ fn shared_columns(
     }
     let shared =
         tables[0].header.iter().filter(|name| has_column(tables[1], name)).map(str::to_owned);
-    let columns =
-        shared.filter(|name| !ignore.contains(name) && Some(name) != label.as_ref()).map(|name| {
+    let is_compared = |name: &String| {
+        let cells = tables[0].cells(tables[0].header.find_column(name).unwrap_or_default());
+        let role =
+            guess_role(name, cells).filter(|_| !category.contains(name) && !text.contains(name));
+        notes.extend(role.map(|role| format!("not compared, because it is {role}: {name}")));
+        role.is_none()
+    };
+    let columns = shared
+        .filter(|name| !ignore.contains(name) && Some(name) != label.as_ref())
+        .filter(is_compared)
+        .map(|name| {
             let kind = if category.contains(&name) {
                 ColumnKind::Category
             } else if text.contains(&name) {
@@ -126,17 +140,31 @@ fn shared_columns(
     Ok(columns)
 }
 
+/// Refuses a number with two readings. It would count as a cell of the wrong type.
+fn check_numbers(table: &CsvText, columns: &[ModelColumn]) -> Result<(), Failure> {
+    for ModelColumn { name, .. } in columns.iter().filter(|it| it.kind == ColumnKind::Number) {
+        let Some(column) = table.header.find_column(name) else { continue };
+        let spelling = table.spelling(column);
+        let checked =
+            table.cells(column).try_for_each(|cell| spelling.plain_number(cell).map(drop));
+        checked.map_err(|reason| refused(format!("column `{name}`: {reason}")))?;
+    }
+    Ok(())
+}
+
 fn compare_files(
     arguments: &ReportArgs,
     tables: [&CsvText; 2],
     model: Option<&Model>,
     output: &Output,
 ) -> Result<DriftReport, Failure> {
-    let reader = CellReader { has_truth_values: model.is_some(), ..READER };
+    let reader = CellReader { has_truth_values: model.is_some() };
+    let mut notes = Vec::new();
     let columns = match model {
         Some(model) => model.manifest().columns.clone(),
-        None => shared_columns(arguments, tables)?,
+        None => shared_columns(arguments, tables, &mut notes)?,
     };
+    tables.iter().try_for_each(|table| check_numbers(table, &columns))?;
     let bar = output.progress(0, "comparing the files");
     let rows = tables.map(|table| reader.rows(table, &columns));
     let mut comparison = Comparison::new(&columns, [&rows[0], &rows[1]]);
@@ -146,7 +174,7 @@ fn compare_files(
         comparison.add_labels(name, [&truth[0], &truth[1]]);
         truth
     });
-    let (mut performance, mut notes) = ([None; 2], Vec::new());
+    let mut performance = [None; 2];
     if let Some(model) = model {
         let [before, now] = rows.each_ref().map(|rows| Scored::new(model, rows, output));
         comparison.add_outputs(model.manifest(), [&before.scores, &now.scores]);
@@ -183,6 +211,7 @@ fn compare_with_profile(
     if reference.source() == ReferenceSource::None {
         return Err(refused("the model's folder has no valid profile: give --reference FILE"));
     }
+    check_numbers(table, &manifest.columns)?;
     let rows = READER.rows(table, &manifest.columns);
     let (mut scored, mut window) =
         (Scored::new(model, &rows, output), Accumulator::new(&reference));

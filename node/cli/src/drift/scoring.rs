@@ -8,14 +8,14 @@ use verdict_config::model::{
 };
 use verdict_drift::Baseline;
 use verdict_drift::files::CellReader;
-use verdict_engines::{Dataset, Lane, Model, is_missing_value};
+use verdict_engines::{Dataset, Lane, Model};
 use verdict_stats::random::SeededRandom;
 use verdict_training::ModelCard;
 
 use crate::output::Output;
 
 /// The reading of cells for a model.
-pub const READER: CellReader = CellReader { is_missing: is_missing_value, has_truth_values: true };
+pub const READER: CellReader = CellReader { has_truth_values: true };
 /// The most rows that a small model scores, and that any other model does.
 const ROWS_MAX: [usize; 2] = [100_000, 1_000];
 /// The most rows that the encoder inside a classifier embeds.

@@ -36,7 +36,7 @@ const FAULTS_LISTED_MAX: usize = 100;
 /// Arguments of `import events`.
 #[derive(Debug, Args)]
 pub struct EventsArgs {
-    /// CSV file with a header line, or JSON lines (.jsonl).
+    /// Table of events.
     #[arg(value_name = "FILE")]
     file: PathBuf,
     /// Flow of the events; default: the column `flow`.
@@ -62,6 +62,8 @@ pub struct EventsArgs {
     complete_from: Option<TimestampMs>,
     #[command(flatten)]
     target: Target,
+    #[command(flatten)]
+    table: crate::tables::TableArgs,
 }
 
 /// The result of an import.
@@ -148,7 +150,7 @@ impl Import {
 
 /// Imports a file. The exit status says whether rows were rejected.
 pub fn import(arguments: &EventsArgs, output: &Output) -> CommandResult {
-    let mut reader = RowReader::open(&arguments.file)?;
+    let mut reader = RowReader::open(arguments, output)?;
     let flow = arguments.flow.clone().or_else(|| reader.first_text("flow"));
     let flow = flow.ok_or_else(|| {
         Failure::new(
@@ -158,7 +160,7 @@ pub fn import(arguments: &EventsArgs, output: &Output) -> CommandResult {
     let mut client = arguments.target.connect()?;
     let definition: FlowDefinition =
         changes::value(&changes::read(&mut client, ObjectKind::Flow, &flow)?)?;
-    let mut converter = Converter::new(arguments, &flow, definition, &reader)?;
+    let mut converter = Converter::new(arguments, &flow, definition, &reader, output)?;
     let mut import = Import {
         client,
         file: arguments.file.display().to_string(),
@@ -167,10 +169,7 @@ pub fn import(arguments: &EventsArgs, output: &Output) -> CommandResult {
         lines: Vec::new(),
         bytes: 0,
     };
-    let bar = output.progress(reader.bytes(), "importing");
-    reader.report_to(bar.clone());
-    let sent = send_rows(&mut reader, &mut converter, &mut import, arguments.complete_from);
-    bar.finish_and_clear();
+    let sent = send_rows(&mut reader, &mut converter, &mut import, arguments.complete_from, output);
     if sent.is_err() && import.report.imported > 0 {
         output.warn(format!(
             "the import stopped after {} events: run it again, they count once",
@@ -189,8 +188,13 @@ fn send_rows(
     converter: &mut Converter,
     import: &mut Import,
     complete_from: Option<TimestampMs>,
+    output: &Output,
 ) -> Result<(), Failure> {
-    while let Some((line, row)) = reader.read()? {
+    let mut meter = crate::tables::Meter::new(output, "importing");
+    while let Some((line, row)) = reader.read() {
+        if import.events.len() == BATCH_EVENTS_MAX {
+            meter.update(import.report.rows, reader.table.rows(), "");
+        }
         import.report.rows += 1;
         match row.and_then(|row| converter.convert(&row)) {
             Ok(event) => import.add(line, event)?,

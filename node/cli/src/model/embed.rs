@@ -8,10 +8,9 @@ use verdict_config::model::{ColumnKind, ModelManifest, ModelOutput, ModelTask};
 
 use crate::device::DeviceArgs;
 use crate::output::Output;
-use crate::train::{Meter, note_cut, note_unread, open, parse_rows, refused, unread};
+use crate::tables::{self, OutArgs, Purpose, TableArgs};
+use crate::train::{note_unread, open, refused, stream_rows, unread};
 use crate::{CommandResult, EXIT_OK, Failure, data};
-
-const ROWS_AT_ONCE: usize = 64;
 
 /// Arguments of `model embed`.
 #[derive(Debug, Args)]
@@ -21,7 +20,7 @@ pub struct EmbedArgs {
     /// Folder of an embedding model, from `verdict model import`.
     #[arg(long, value_name = "DIR")]
     model: PathBuf,
-    /// CSV file with a header line.
+    /// Table of rows.
     #[arg(long, value_name = "FILE")]
     data: PathBuf,
     /// Column with the text; default: the column that the model names.
@@ -30,11 +29,15 @@ pub struct EmbedArgs {
     /// Columns of the data to copy in front of the vector, such as an id.
     #[arg(long, value_name = "COLUMN,...", value_delimiter = ',')]
     keep: Vec<String>,
-    /// CSV file for the columns e0, e1 and so on, in the order of the rows.
+    /// File for the columns e0, e1 and so on, in the order of the rows.
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
     #[command(flatten)]
     device: DeviceArgs,
+    #[command(flatten)]
+    format: OutArgs,
+    #[command(flatten)]
+    table: TableArgs,
 }
 
 /// Returns the manifest with its text columns named as in a data file. No names change nothing.
@@ -60,8 +63,8 @@ pub fn embed(arguments: &EmbedArgs, output: &Output) -> CommandResult {
     data::check_out_file(out, output.is_json())?;
     let is_input =
         out.canonicalize().is_ok_and(|out| arguments.data.canonicalize().ok() == Some(out));
-    if is_input || data::is_json_lines(out) {
-        return Err(Failure::new("the vectors need a CSV file of their own: change --out"));
+    if is_input {
+        return Err(Failure::new("the vectors need a file of their own: change --out"));
     }
     arguments.device.select()?;
     let model = open(&arguments.model)?;
@@ -72,40 +75,48 @@ pub fn embed(arguments: &EmbedArgs, output: &Output) -> CommandResult {
         ));
     }
     let manifest = rename_texts(model.manifest(), &arguments.text)?;
-    let mut bytes = data::read_bytes(&arguments.data)?;
-    if !data::is_json_lines(&arguments.data) {
-        bytes = quote_empty_lines(bytes);
-    }
-    let (dataset, records) = parse_rows(&arguments.data, bytes, &manifest, None)?;
-    if let Some(name) = keep.iter().find(|name| !records.columns.contains(name)) {
-        let known = records.columns.join(", ");
+    let mut reader = arguments.table.open(&arguments.data, Purpose::EachRow, output)?;
+    let header = reader.header().clone();
+    let columns = tables::columns(&header);
+    if let Some(name) = keep.iter().find(|name| !columns.contains(name)) {
+        let known = columns.join(", ");
         return Err(Failure::new(format!("no column `{name}` for --keep; there are {known}")));
     }
-    let mut writer = csv::Writer::from_writer(Vec::new());
-    let mut write = |cells: Vec<String>| writer.write_record(cells).map_err(anyhow::Error::from);
-    let (mut done, mut width) = (0, 0);
-    let mut meter = Meter::new(output, "embedding");
-    for (rows, records) in dataset.rows.chunks(ROWS_AT_ONCE).zip(records.rows.chunks(ROWS_AT_ONCE))
-    {
-        meter.update(done as u64, dataset.rows.len() as u64, "");
-        let outputs = model.outputs(rows).map_err(|error| refused(error.moved_by(done)))?;
-        for (computed, record) in outputs.iter().zip(records) {
-            let ModelOutput::Embedding(embedding) = computed else { continue };
-            if done == 0 {
-                width = embedding.values.len();
-                write(keep.iter().cloned().chain((0..width).map(|at| format!("e{at}"))).collect())?;
+    let (mut file, mut names) = (None, Vec::new());
+    let tally = stream_rows(
+        &mut reader,
+        &arguments.data,
+        (&model, &manifest),
+        output,
+        |inputs, rows, first| {
+            let outputs = model.outputs(inputs).map_err(|error| refused(error.moved_by(first)))?;
+            for (computed, row) in outputs.iter().zip(rows) {
+                let ModelOutput::Embedding(embedding) = computed else { continue };
+                let file = match &mut file {
+                    Some(file) => file,
+                    None => {
+                        names = (0..embedding.values.len()).map(|at| format!("e{at}")).collect();
+                        file.insert(arguments.format.create(out, [&keep[..], &names].concat())?)
+                    }
+                };
+                let mut kept = row.to_object(&header);
+                kept.retain(|name, _| keep.contains(name));
+                // The shortest text of 32 bits has fewer digits than the number in 64 bits.
+                let values = embedding
+                    .values
+                    .iter()
+                    .map(|value| Json::from(value.to_string().parse::<f64>().ok()));
+                file.write(kept, names.iter().cloned().zip(values))?;
             }
-            let kept = keep.iter().map(|name| record.get(name).map(cell_text).unwrap_or_default());
-            write(kept.chain(embedding.values.iter().map(f32::to_string)).collect())?;
-            done += 1;
-        }
-    }
-    drop(meter);
-    data::write_bytes(out, &writer.into_inner().map_err(anyhow::Error::from)?)?;
-    let mut unread = unread(&manifest, &records.columns, None);
+            Ok(())
+        },
+    )?;
+    file.map_or(Ok(()), tables::OutFile::finish)?;
+    let mut unread = unread(&manifest, &columns, None);
     unread.retain(|name| !keep.contains(name));
     note_unread(&unread, output);
-    let truncated = note_cut(&model, &dataset, output);
+    tally.warn(output);
+    let (done, width, truncated) = (tally.rows, names.len(), tally.cut);
     if output.is_json() {
         output.json(&json!({
             "n": done, "dimensions": width, "truncated": truncated, "engine": model.engine(),
@@ -115,28 +126,4 @@ pub fn embed(arguments: &EmbedArgs, output: &Output) -> CommandResult {
         output.print(format!("Wrote {done} vectors of {width} numbers to {}.", out.display()));
     }
     Ok(EXIT_OK)
-}
-
-/// Writes `""` on the empty lines between the rows of a file with one column. The reader would skip
-/// them, and all later vectors would be on the wrong line.
-fn quote_empty_lines(bytes: Vec<u8>) -> Vec<u8> {
-    let lines: Vec<&[u8]> = bytes.split_inclusive(|byte| *byte == b'\n').collect();
-    let has_text = |line: &&[u8]| !line.trim_ascii().is_empty();
-    let ends = lines.iter().position(has_text).zip(lines.iter().rposition(has_text));
-    let Some((header, last)) = ends.filter(|(header, _)| !lines[*header].contains(&b',')) else {
-        return bytes;
-    };
-    let (mut quoted, mut is_in_cell) = (Vec::with_capacity(bytes.len()), false);
-    for (number, line) in lines.iter().enumerate() {
-        let is_empty_row = !is_in_cell && !has_text(line) && (header..last).contains(&number);
-        quoted.extend_from_slice(if is_empty_row { b"\"\"\n" } else { line });
-        if is_in_cell || line.starts_with(b"\"") {
-            is_in_cell ^= line.iter().filter(|byte| **byte == b'"').count() % 2 == 1;
-        }
-    }
-    quoted
-}
-
-fn cell_text(value: &Json) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use clap::Args;
-use serde_json::{Value as Json, json};
+use serde_json::json;
 use verdict_config::Code;
 use verdict_config::model::{ModelManifest, ModelRow};
 use verdict_engines::{Dataset, Model};
@@ -15,6 +15,7 @@ use verdict_training::compression::{
 use super::embed::rename_texts;
 use super::target;
 use crate::output::{GOOD, Output};
+use crate::tables::{self, Purpose, TableArgs};
 use crate::train::{Meter, load, note_unread, read_folder, read_rows, refused, unread};
 use crate::{CommandResult, EXIT_OK, Failure, data};
 
@@ -82,7 +83,9 @@ pub fn quantize(arguments: &QuantizeArgs, output: &Output) -> CommandResult {
     compressible_encoder(&model).map_err(refused)?;
     let manifest = rename_texts(model.manifest(), &arguments.text)?;
     let dataset = read_calibration(arguments, &manifest, output)?;
-    let corpus = prune_vocabulary.as_ref().map(|path| read_rows(path, &manifest, None));
+    let corpus = prune_vocabulary
+        .as_ref()
+        .map(|path| read_rows(path, &manifest, None, &TableArgs::default(), output));
     let corpus = corpus.transpose()?.map(|(corpus, _)| corpus.rows);
     let options = CompressionOptions {
         int8: !no_int8,
@@ -131,10 +134,13 @@ fn read_calibration(
     manifest: &ModelManifest,
     output: &Output,
 ) -> Result<Dataset, Failure> {
-    let records = data::read_records(&arguments.calibration)?;
-    let is_label = |cell: &Json| manifest.labels.iter().any(|label| cell == label);
-    let mut candidates = unread(manifest, &records.columns, None);
-    candidates.retain(|name| records.rows.iter().all(|row| row.get(name).is_some_and(is_label)));
+    let table = TableArgs::default().read(&arguments.calibration, Purpose::Summary, output)?;
+    let columns = tables::columns(&table.header);
+    let is_label = |cell: &str| manifest.labels.iter().any(|label| cell == label);
+    let mut candidates = unread(manifest, &columns, None);
+    candidates.retain(|name| {
+        table.header.find_column(name).is_some_and(|at| table.cells(at).all(is_label))
+    });
     let label = match (&arguments.label, &candidates[..]) {
         (None, [only]) => {
             output.note(format!("The column `{only}` is read as the label."));
@@ -142,8 +148,9 @@ fn read_calibration(
         }
         (given, _) => given.as_deref(),
     };
-    let (dataset, _) = read_rows(&arguments.calibration, manifest, label)?;
-    note_unread(&unread(manifest, &records.columns, label), output);
+    let dataset = Dataset::table_for_model(&table, manifest, label)
+        .map_err(|faults| data::in_file(faults, &arguments.calibration))?;
+    note_unread(&unread(manifest, &columns, label), output);
     Ok(dataset)
 }
 

@@ -83,7 +83,7 @@ pub fn run(command: &SuiteCommand, output: &Output) -> CommandResult {
 fn push(arguments: &PushArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
     let (mut suite, mut written) = read_suite(&arguments.file)?;
     let mut tables = Tables::new();
-    read_tables(&arguments.file, &suite, &mut tables)?;
+    read_tables(&arguments.file, &suite, &mut tables, output)?;
     let name = arguments.name.clone().unwrap_or_else(|| stem(&arguments.file));
     let suites = changes::list(client, ObjectKind::Suite)?;
     let previous = suites.iter().find(|object| object.name == name);

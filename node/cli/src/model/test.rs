@@ -16,6 +16,7 @@ use verdict_engines::Model;
 use verdict_suites::{Champion, Tables, conclude, suite_hash, summary, table_hash};
 
 use crate::output::{BAD, GOOD, Output, WARN, as_text};
+use crate::tables::{Purpose, TableArgs, columns};
 use crate::train::{load, read_folder};
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure, data};
 
@@ -70,7 +71,7 @@ impl Folder {
 
 /// Tests a model folder.
 pub fn test(arguments: &TestArgs, output: &Output) -> CommandResult {
-    let (suite, tables) = assemble(arguments)?;
+    let (suite, tables) = assemble(arguments, output)?;
     let folder = Folder::open(&arguments.model)?;
     let champion = arguments.champion.as_deref().map(Folder::open).transpose()?;
     let bar = output.progress(0, "scoring");
@@ -104,7 +105,7 @@ pub fn test(arguments: &TestArgs, output: &Output) -> CommandResult {
 }
 
 /// Joins the suite's file with the options.
-fn assemble(arguments: &TestArgs) -> Result<(SuiteDefinition, Tables), Failure> {
+fn assemble(arguments: &TestArgs, output: &Output) -> Result<(SuiteDefinition, Tables), Failure> {
     let mut suite = match &arguments.suite {
         Some(path) => read_suite(path)?.0,
         None => {
@@ -117,10 +118,10 @@ fn assemble(arguments: &TestArgs) -> Result<(SuiteDefinition, Tables), Failure> 
     if let Some(path) = &arguments.data {
         let name = suite.data.get_or_insert_with(|| "data".to_owned());
         suite.pins.remove(name);
-        tables.insert(name.clone(), read_table(path)?);
+        tables.insert(name.clone(), read_table(path, output)?);
     }
     if let Some(path) = &arguments.suite {
-        read_tables(path, &suite, &mut tables)?;
+        read_tables(path, &suite, &mut tables, output)?;
     }
     suite.label = arguments.label.clone().or(suite.label);
     if arguments.champion.is_some() {
@@ -157,6 +158,7 @@ pub(super) fn read_tables(
     path: &Path,
     suite: &SuiteDefinition,
     tables: &mut Tables,
+    output: &Output,
 ) -> Result<(), Failure> {
     for name in suite.tables() {
         if !tables.contains_key(name) {
@@ -164,23 +166,16 @@ pub(super) fn read_tables(
                 ["", "../tables/"].map(|folder| path.with_file_name(format!("{folder}{name}.csv")));
             let file =
                 if !beside.exists() && in_catalogue.exists() { in_catalogue } else { beside };
-            tables.insert(name.to_owned(), read_table(&file)?);
+            tables.insert(name.to_owned(), read_table(&file, output)?);
         }
     }
     Ok(())
 }
 
-fn read_table(path: &Path) -> Result<TableDefinition, Failure> {
-    let data::Records { columns, rows } = data::read_records(path)?;
-    let rows = rows.into_iter().map(|mut row| {
-        let cells = columns.iter().map(|column| match row.swap_remove(column) {
-            Some(serde_json::Value::String(text)) => text,
-            None | Some(serde_json::Value::Null) => String::new(),
-            Some(other) => other.to_string(),
-        });
-        cells.collect()
-    });
-    Ok(TableDefinition { rows: rows.collect(), columns, ..TableDefinition::default() })
+fn read_table(path: &Path, output: &Output) -> Result<TableDefinition, Failure> {
+    let table = TableArgs::default().read(path, Purpose::Summary, output)?;
+    let rows = table.rows.iter().map(|row| row.iter().map(str::to_owned).collect()).collect();
+    Ok(TableDefinition { rows, columns: columns(&table.header), ..TableDefinition::default() })
 }
 
 /// Shows a result, and returns the exit status.

@@ -40,9 +40,11 @@ Then open ./model/card.html, measure with `verdict eval`, and serve with `verdic
 /// Arguments of `train`.
 #[derive(Debug, Args)]
 pub struct TrainArgs {
-    /// CSV file with a header line.
+    /// Table with a row for each example.
     #[arg(long, value_name = "FILE", help_heading = "Data and network")]
     pub(super) data: PathBuf,
+    #[command(flatten)]
+    pub(super) table: crate::tables::TableArgs,
     /// Column with the label. Only --network forest needs none.
     #[arg(long, value_name = "COLUMN", required_unless_present = "network")]
     #[arg(help_heading = "Data and network")]

@@ -33,6 +33,8 @@ pub struct CardArgs {
     /// Column of --data with the label. Without it the page has only a summary and explanations.
     #[arg(long, value_name = "COLUMN", requires = "data")]
     label: Option<String>,
+    #[command(flatten)]
+    table: crate::tables::TableArgs,
 }
 
 /// Writes the card of a model folder.
@@ -45,8 +47,9 @@ pub fn card(arguments: &CardArgs, output: &Output) -> CommandResult {
     if let Some(path) = &arguments.data {
         check_outside(&arguments.out, &arguments.model)?;
         let label = arguments.label.as_deref();
-        let (dataset, records) = read_rows(path, model.manifest(), label)?;
-        note_unread(&unread(model.manifest(), &records.columns, label), output);
+        let (dataset, columns) =
+            read_rows(path, model.manifest(), label, &arguments.table, output)?;
+        note_unread(&unread(model.manifest(), &columns, label), output);
         let mut outputs = Vec::new();
         score_rows(&model, &dataset, output, |scores| outputs.push(scores))?;
         let source = path.file_name().unwrap_or_default().to_string_lossy();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use serde_json::Value as Json;
+use verdict_config::csv::CsvText;
 use verdict_config::model::ColumnKind;
 use verdict_engines::{
     DatasetOptions, FeatureSelection, Grouping, Level, Model, ModelFiles, NeuralError, TextEncoder,
@@ -12,7 +12,9 @@ use verdict_engines::{
 use verdict_training::{EnsembleMember, EnsembleMethod, EnsembleOptions, HeadOptions, Network};
 
 use super::score::read_folder;
-use crate::{Failure, data};
+use crate::Failure;
+use crate::output::Output;
+use crate::tables::{self, Purpose, TableArgs};
 
 /// Arguments for heads and ensembles.
 #[derive(Debug, Args)]
@@ -83,18 +85,22 @@ fn open<T>(
 }
 
 /// Reads the group of each key from a file. Without `key`, the keys are in the first column.
-fn read_groups(path: &Path, key: Option<&str>, column: &str) -> Result<Grouping, Failure> {
-    let refuse = |detail: String| Err(Failure::new(format!("{}: {detail}", path.display())));
-    let records = data::read_records(path)?;
-    if !records.columns.iter().any(|name| name == column) {
-        let known = records.columns.join(", ");
+fn read_groups(
+    table: &CsvText,
+    key: Option<&str>,
+    column: &str,
+    place: &str,
+) -> Result<Grouping, Failure> {
+    let refuse = |detail: String| Err(Failure::new(format!("{place}: {detail}")));
+    let Some(groups_at) = table.header.find_column(column) else {
+        let known = tables::columns(&table.header).join(", ");
         return refuse(format!("no column `{column}` for --level; there are {known}"));
-    }
-    let key = key.unwrap_or(&records.columns[0]);
+    };
+    let keys_at = key.map_or(0, |key| table.header.find_column(key).unwrap_or(usize::MAX));
     let mut groups = BTreeMap::new();
-    for (number, row) in (1u64..).zip(&records.rows) {
-        let cell = |name: &str| row.get(name).and_then(Json::as_str).map(str::trim);
-        let (Some(code), Some(group)) = (cell(key), cell(column)) else { continue };
+    for (number, row) in (1u64..).zip(table.rows.iter()) {
+        let cell = |at: usize| row.get(at).filter(|cell| !cell.is_empty()).map(str::trim);
+        let (Some(code), Some(group)) = (cell(keys_at), cell(groups_at)) else { continue };
         if let Some(other) = groups.insert(code.to_owned(), group.to_owned())
             && other != group
         {
@@ -112,18 +118,22 @@ impl HeadArgs {
     /// reveal a part of the label.
     pub(super) fn read_head(
         &self,
-        file: &Path,
+        data: &CsvText,
         out: &Path,
         columns: &mut DatasetOptions,
+        output: &Output,
     ) -> Result<HeadOptions, Failure> {
         let mut levels = Vec::new();
         for (name, rule) in &self.level {
             let grouping = match (rule.parse(), &self.level_table) {
                 (Ok(length), _) => Grouping::Prefix(length),
-                (Err(_), Some(table)) => read_groups(table, None, rule)?,
+                (Err(_), Some(table)) => {
+                    let levels = TableArgs::default().read(table, Purpose::Summary, output)?;
+                    read_groups(&levels, None, rule, &tables::name_of(table))?
+                }
                 (Err(_), None) => {
-                    exclude_level_column(rule, file, columns)?;
-                    read_groups(file, columns.label.as_deref(), rule)?
+                    exclude_level_column(rule, data, columns)?;
+                    read_groups(data, columns.label.as_deref(), rule, "--data")?
                 }
             };
             levels.push(Level { name: name.clone(), grouping });
@@ -181,13 +191,13 @@ impl HeadArgs {
 
 fn exclude_level_column(
     column: &String,
-    file: &Path,
+    data: &CsvText,
     columns: &mut DatasetOptions,
 ) -> Result<(), Failure> {
     let mut names = match &columns.features {
         FeatureSelection::Columns(names) => names.clone(),
         FeatureSelection::None if !columns.text.is_empty() => return Ok(()),
-        FeatureSelection::None | FeatureSelection::All => data::read_records(file)?.columns,
+        FeatureSelection::None | FeatureSelection::All => tables::columns(&data.header),
     };
     names.retain(|name| {
         name != column

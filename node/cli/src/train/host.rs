@@ -11,8 +11,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use verdict_training::{Progress, Store, TrainHost};
 
 use super::checkpoints::{Checkpoints, TrainingIdentity};
-use super::meter::Meter;
 use super::store::FileStore;
+use crate::meter::Meter;
 use crate::output::Output;
 use crate::{EXIT_FAILED, Failure, data};
 

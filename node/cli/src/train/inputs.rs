@@ -4,21 +4,24 @@
 //! whose `mcc` is a symbol cannot serve a model that reads `mcc` as a number.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use indexmap::IndexMap;
-use verdict_config::csv::{CsvOptions, CsvReader};
+use sha2::{Digest, Sha256};
+use verdict_config::csv::CsvText;
 use verdict_config::model::ColumnKind;
 use verdict_config::{Code, Fault, Field, FieldType};
 use verdict_engines::{DatasetOptions, FeatureSelection};
 
 use super::serve::kind_of;
 use super::{TrainArgs, selection};
+use crate::tables::{self, TableArgs};
 use crate::{Failure, data};
 
 /// Returns the options for reading the training data. `fields` are those of an existing flow.
 pub(super) fn choose(
     arguments: &TrainArgs,
-    bytes: &[u8],
+    table: &CsvText,
     fields: Option<&IndexMap<String, Field>>,
 ) -> Result<DatasetOptions, Failure> {
     let mut options = DatasetOptions {
@@ -29,11 +32,7 @@ pub(super) fn choose(
         time: arguments.time.clone(),
     };
     let Some(fields) = fields else { return Ok(options) };
-    let header = CsvReader::new(bytes, &CsvOptions::default()).map_err(|fault| {
-        let file = arguments.data.display().to_string();
-        Failure::Faults(vec![fault.into_fault(Code::TrainingData, &file)])
-    })?;
-    let columns: Vec<String> = header.header().iter().map(str::to_owned).collect();
+    let columns = tables::columns(&table.header);
     let named = match &options.features {
         FeatureSelection::Columns(names) => names.as_slice(),
         FeatureSelection::None | FeatureSelection::All => &[],
@@ -73,6 +72,24 @@ pub(super) fn choose(
         })
         .collect();
     Ok(options)
+}
+
+/// Returns the SHA-256 of the file. The cells and options stand for it where the file alone does not
+/// determine the rows, because a training resumes by this hash.
+pub(super) fn content_hash(
+    path: &Path,
+    table: &CsvText,
+    options: &TableArgs,
+) -> Result<String, Failure> {
+    let mut hash = Sha256::new();
+    if path.is_file() && *options == TableArgs::default() {
+        hash.update(data::read_bytes(path)?);
+    } else {
+        hash.update(format!("{options:?}"));
+        let cells = table.header.iter().chain(table.rows.iter().flat_map(|row| row.iter()));
+        cells.flat_map(|cell| [cell, "\0"]).for_each(|text| hash.update(text));
+    }
+    Ok(hex::encode(hash.finalize()))
 }
 
 /// Describes why a column cannot be an input of a model in the flow.

@@ -7,8 +7,8 @@ use verdict_engines::{Dataset, LevelGroups, LevelReport, Model, NeuralError, Sco
 
 use super::print_measures;
 use crate::Failure;
-use crate::data::Records;
 use crate::output::Output;
+use crate::tables::added_columns;
 
 /// Measures of the levels and of the out-of-distribution threshold.
 pub(super) struct ScopeMeasures {
@@ -87,7 +87,7 @@ impl<'a> DetailColumns<'a> {
     pub(super) fn new(
         arguments: &DetailArgs,
         model: &'a Model,
-        records: &Records,
+        columns: &[String],
     ) -> Result<Self, Failure> {
         if arguments.distance {
             require_threshold(model, "--distance")?;
@@ -103,15 +103,16 @@ impl<'a> DetailColumns<'a> {
             model.manifest().ood_threshold.filter(|_| arguments.distance || model.has_head());
         let mut names = Vec::new();
         for name in levels.iter().map(|level| &level.level().name) {
-            names.extend(
-                records.added_columns([&format!("predicted_{name}"), &format!("score_{name}")])?,
-            );
+            names.extend(added_columns(
+                columns,
+                [&format!("predicted_{name}"), &format!("score_{name}")],
+            )?);
         }
         if threshold.is_some() {
-            names.extend(records.added_columns(["ood_distance", "out_of_distribution"])?);
+            names.extend(added_columns(columns, ["ood_distance", "out_of_distribution"])?);
         }
         for rank in 1..=neighbours {
-            names.extend(records.added_columns([&format!("neighbour_{rank}")])?);
+            names.extend(added_columns(columns, [&format!("neighbour_{rank}")])?);
         }
         Ok(Self { names, model, levels, threshold, neighbours })
     }

@@ -4,16 +4,18 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde_json::{Value as Json, json};
-use verdict_config::model::{ModelManifest, ModelScores};
-use verdict_engines::{Dataset, Lane, Model, ModelFiles, PreparedRow};
+use verdict_config::model::{ModelManifest, ModelRow, ModelScores};
+use verdict_engines::{Dataset, Lane, Model, ModelFiles};
+use verdict_tables::{Row, TableReader};
 
 use super::abstention::{self, AbstentionReport};
-use super::meter::Meter;
 use super::scope::{DetailArgs, DetailColumns, ScopeMeasures, check_outlier_label};
+use super::tally::RowTally;
 use super::{print_measures, refused};
-use crate::data::Records;
 use crate::device::DeviceArgs;
+use crate::meter::Meter;
 use crate::output::Output;
+use crate::tables::{self, OutArgs, Purpose, TableArgs};
 use crate::{CommandResult, EXIT_OK, Failure, data};
 
 /// Number of rows scored in one call. It limits the memory use and the steps of the progress bar.
@@ -30,7 +32,7 @@ pub struct EvalArgs {
     /// Folder of the model.
     #[arg(long, value_name = "DIR")]
     model: PathBuf,
-    /// CSV file with a header line.
+    /// Table of rows.
     #[arg(long, value_name = "FILE")]
     data: PathBuf,
     /// Column with the label.
@@ -45,6 +47,8 @@ pub struct EvalArgs {
     outlier_label: Option<String>,
     #[command(flatten)]
     device: DeviceArgs,
+    #[command(flatten)]
+    table: TableArgs,
 }
 
 /// Arguments of `predict`.
@@ -53,7 +57,7 @@ pub struct PredictArgs {
     /// Folder of the model.
     #[arg(long, value_name = "DIR")]
     model: PathBuf,
-    /// CSV file with a header line.
+    /// Table of rows.
     #[arg(long, value_name = "FILE")]
     data: PathBuf,
     /// File for the rows with the columns `predicted` and `score`. If the data has columns of these
@@ -61,9 +65,13 @@ pub struct PredictArgs {
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
     #[command(flatten)]
+    format: OutArgs,
+    #[command(flatten)]
     details: DetailArgs,
     #[command(flatten)]
     device: DeviceArgs,
+    #[command(flatten)]
+    table: TableArgs,
 }
 
 /// Lists the files of a model folder and its sub-folders, with their paths on disk.
@@ -124,31 +132,41 @@ pub fn load(files: &ModelFiles) -> Result<Model, Failure> {
     })
 }
 
-/// Reads the rows of a data file, both as input of the model and unchanged.
+/// Reads a table as the input of a model. Also returns the names of all its columns.
 pub fn read_rows(
     path: &Path,
     manifest: &ModelManifest,
     label: Option<&str>,
-) -> Result<(Dataset, Records), Failure> {
-    parse_rows(path, data::read_bytes(path)?, manifest, label)
+    options: &TableArgs,
+    output: &Output,
+) -> Result<(Dataset, Vec<String>), Failure> {
+    let table = options.read(path, Purpose::Summary, output)?;
+    let dataset = Dataset::table_for_model(&table, manifest, label);
+    Ok((dataset.map_err(|faults| data::in_file(faults, path))?, tables::columns(&table.header)))
 }
 
-/// Does what [`read_rows`] does, with the bytes of the file.
-pub fn parse_rows(
+/// Passes a table to `take` in small parts, as the model's input and unchanged, with the number of
+/// earlier rows. Returns what the rows showed.
+pub fn stream_rows<'m>(
+    reader: &mut TableReader,
     path: &Path,
-    bytes: Vec<u8>,
-    manifest: &ModelManifest,
-    label: Option<&str>,
-) -> Result<(Dataset, Records), Failure> {
-    let records = data::parse_records(path, &bytes)?;
-    // Without quotes, a record without values would become a blank row, which is skipped.
-    let csv = match data::is_json_lines(path) {
-        true => data::to_csv(&records, csv::QuoteStyle::Always)?,
-        false => bytes,
-    };
-    let dataset =
-        Dataset::for_model(&csv, manifest, label).map_err(|faults| data::in_file(faults, path))?;
-    Ok((dataset, records))
+    (model, manifest): (&'m Model, &ModelManifest),
+    output: &Output,
+    mut take: impl FnMut(&[ModelRow], Vec<Row>, usize) -> Result<(), Failure>,
+) -> Result<RowTally<'m>, Failure> {
+    let (mut tally, mut meter) = (RowTally::new(model), Meter::new(output, "scoring"));
+    loop {
+        let (rows, mut table) = (reader.read_rows(rows_at_once(model))?, reader.empty_table());
+        if rows.is_empty() && tally.rows > 0 {
+            return Ok(tally);
+        }
+        meter.update(tally.rows as u64, reader.rows(), "");
+        rows.iter().for_each(|row| table.rows.push(&row.cells));
+        let dataset = Dataset::table_for_model(&table, manifest, None);
+        let inputs = dataset.map_err(|faults| data::in_file(faults, path))?.rows;
+        take(&inputs, rows, tally.rows)?;
+        tally.add(&inputs);
+    }
 }
 
 /// Returns the data's columns that the model does not read.
@@ -167,21 +185,8 @@ pub fn note_unread(columns: &[String], output: &Output) {
     }
 }
 
-/// Warns of the rows with a text that is too long for the model's encoder, and returns their number.
-pub fn note_cut(model: &Model, dataset: &Dataset, output: &Output) -> usize {
-    if model.lane() == Lane::Small {
-        return 0;
-    }
-    let prepared = dataset.rows.iter().filter_map(|row| model.prepare(row).ok());
-    let cut = prepared.filter(PreparedRow::is_cut).count();
-    if cut > 0 {
-        output.warn(format!(
-            "The encoder cut the text in {cut} of {} rows. It reads more if it is imported with \
-             --max-tokens or --windows.",
-            dataset.rows.len()
-        ));
-    }
-    cut
+fn rows_at_once(model: &Model) -> usize {
+    if model.lane() == Lane::Small { PREDICT_ROWS } else { PREDICT_ROWS_SLOW }
 }
 
 /// Passes the scores of each row to `take`, and shows the progress.
@@ -191,7 +196,7 @@ pub(super) fn score_rows(
     output: &Output,
     mut take: impl FnMut(ModelScores),
 ) -> Result<(), Failure> {
-    let size = if model.lane() == Lane::Small { PREDICT_ROWS } else { PREDICT_ROWS_SLOW };
+    let size = rows_at_once(model);
     let mut meter = Meter::new(output, "scoring");
     for (first, rows) in (0..).step_by(size).zip(dataset.rows.chunks(size)) {
         meter.update(first as u64, dataset.rows.len() as u64, "");
@@ -199,7 +204,9 @@ pub(super) fn score_rows(
         outputs.into_iter().for_each(&mut take);
     }
     drop(meter);
-    note_cut(model, dataset, output);
+    let mut tally = RowTally::new(model);
+    tally.add(&dataset.rows);
+    tally.warn(output);
     Ok(())
 }
 
@@ -209,9 +216,9 @@ pub fn eval(arguments: &EvalArgs, output: &Output) -> CommandResult {
     let model = open(&arguments.model)?;
     let manifest = model.manifest();
     let label = arguments.label.as_str();
-    let (dataset, records) = read_rows(&arguments.data, manifest, Some(label))?;
-    let unread = unread(manifest, &records.columns, Some(label));
-    drop(records);
+    let (dataset, columns) =
+        read_rows(&arguments.data, manifest, Some(label), &arguments.table, output)?;
+    let unread = unread(manifest, &columns, Some(label));
     abstention::check_target(manifest.task, arguments.target_accuracy)?;
     if let Some(label) = &arguments.outlier_label {
         check_outlier_label(&model, &dataset, label)?;
@@ -224,6 +231,15 @@ pub fn eval(arguments: &EvalArgs, output: &Output) -> CommandResult {
     let abstention = AbstentionReport::new(&model, &dataset, &outputs, arguments.target_accuracy);
     note_unread(&unread, output);
     let unknown: usize = report.unknown_labels.values().sum();
+    let has_scope = manifest.ood_threshold.is_some() && dataset.label_names.len() == 1;
+    if unknown == dataset.rows.len() && !has_scope {
+        return Err(Failure::new(format!(
+            "{} no label of the column `{label}` is one of the model: the file has {}, and the model knows {}",
+            verdict_config::Code::TrainingData,
+            shortened(&dataset.label_names),
+            shortened(&manifest.labels),
+        )));
+    }
     if unknown > 0 {
         let named: Vec<String> =
             report.unknown_labels.iter().map(|(name, rows)| format!("{name} ({rows})")).collect();
@@ -273,29 +289,39 @@ pub fn predict(arguments: &PredictArgs, output: &Output) -> CommandResult {
     arguments.device.select()?;
     data::check_out_file(&arguments.out, output.is_json())?;
     let model = open(&arguments.model)?;
-    let (dataset, mut records) = read_rows(&arguments.data, model.manifest(), None)?;
-    let [predicted, score_column] = records.added_columns(["predicted", "score"])?;
-    let unread = unread(model.manifest(), &records.columns, None);
-    let mut scored = Vec::with_capacity(records.rows.len());
-    let details = DetailColumns::new(&arguments.details, &model, &records)?;
-    score_rows(&model, &dataset, output, |row| {
-        let cells = details.cells(&dataset.rows[scored.len()], &row);
-        scored.push((best(model.manifest(), &row.scores), cells));
-    })?;
-    for (row, ((label, score), cells)) in records.rows.iter_mut().zip(scored) {
-        row.insert(predicted.clone(), label.map_or(Json::Null, Json::from));
-        row.insert(score_column.clone(), json!(score));
-        row.extend(details.names.iter().cloned().zip(cells.map_err(refused)?));
-    }
-    let added = [vec![predicted, score_column], details.names].concat();
-    records.columns.extend_from_slice(&added);
-    let count = records.rows.len();
-    data::write_records(&arguments.out, &records)?;
+    let manifest = model.manifest();
+    let mut reader = arguments.table.open(&arguments.data, Purpose::EachRow, output)?;
+    let header = reader.header().clone();
+    let columns = tables::columns(&header);
+    let unread = unread(manifest, &columns, None);
+    let details = DetailColumns::new(&arguments.details, &model, &columns)?;
+    let added =
+        [&tables::added_columns(&columns, ["predicted", "score"])?[..], &details.names].concat();
+    let mut file = arguments.format.create(&arguments.out, [&columns[..], &added].concat())?;
+    let tally = stream_rows(
+        &mut reader,
+        &arguments.data,
+        (&model, manifest),
+        output,
+        |inputs, rows, first| {
+            let scored = model.predict(inputs).map_err(|error| refused(error.moved_by(first)))?;
+            for ((input, row), scores) in inputs.iter().zip(rows).zip(scored) {
+                let (label, score) = best(manifest, &scores.scores);
+                let cells = [label.map_or(Json::Null, Json::from), json!(score)].into_iter();
+                let cells = cells.chain(details.cells(input, &scores).map_err(refused)?);
+                file.write(row.to_object(&header), added.iter().cloned().zip(cells))?;
+            }
+            Ok(())
+        },
+    )?;
+    file.finish()?;
+    tally.warn(output);
+    let count = tally.rows;
     note_unread(&unread, output);
     if output.is_json() {
         output.json(&json!({
             "n": count, "out": arguments.out, "columns": added,
-            "unread_columns": unread,
+            "unread_columns": unread, "unknown_categories": tally.unknown_by_column(),
         }));
     } else if !data::is_stdout(&arguments.out) {
         output.print(format!(

@@ -7,13 +7,13 @@ use std::collections::HashSet;
 use std::path::Path;
 
 use serde::Serialize;
+use serde_json::{Map, Value as Json};
 use verdict_cli::Failure;
-use verdict_cli::data::Records;
 use verdict_cli::output::Output;
+use verdict_config::FieldType;
 use verdict_config::csv::describe_spreadsheet_error;
 use verdict_config::definition::FlowDefinition;
 use verdict_config::name_suggestions::suggest_name;
-use verdict_config::{Field, FieldType};
 
 use super::DecideArgs;
 
@@ -29,8 +29,11 @@ pub struct ColumnUse {
     unread: Vec<(String, Option<String>)>,
     /// Fields without a column.
     without_column: Vec<String>,
-    /// Description of codes and texts that a spreadsheet program has corrupted.
-    damaged: Option<String>,
+    /// Fields that would accept a cell that a spreadsheet program has corrupted. Fields with numbers
+    /// and times reject it themselves.
+    texts: Vec<String>,
+    /// Description of the first such cell, and the number of further ones.
+    damaged: Option<(String, u64)>,
 }
 
 impl ColumnUse {
@@ -41,14 +44,15 @@ impl ColumnUse {
     pub fn check(
         flow: &FlowDefinition,
         arguments: &DecideArgs,
-        records: &Records,
+        names: &[String],
+        rows: u64,
     ) -> Result<Self, Failure> {
         let options = [&arguments.label, &arguments.unit, &arguments.as_of];
         let is_option = |name: &String| options.iter().any(|option| option.as_ref() == Some(name));
-        let columns: HashSet<&str> = records.columns.iter().map(String::as_str).collect();
+        let columns: HashSet<&str> = names.iter().map(String::as_str).collect();
         let has_column = |name: &str| columns.contains(name);
         let (read, others): (Vec<String>, Vec<String>) =
-            records.columns.iter().cloned().partition(|column| flow.fields.contains_key(column));
+            names.iter().cloned().partition(|column| flow.fields.contains_key(column));
         let fields = || flow.fields.keys().map(String::as_str);
         let free: Vec<&str> = fields().filter(|field| !has_column(field)).collect();
         let unread = others.into_iter().filter(|column| !is_option(column)).map(|column| {
@@ -59,9 +63,17 @@ impl ColumnUse {
             read,
             unread: unread.collect(),
             without_column: fields().filter(|f| !has_column(f)).map(str::to_owned).collect(),
-            damaged: damaged_cells(flow, records),
+            texts: flow
+                .fields
+                .iter()
+                .filter(|(_, field)| {
+                    matches!(field.field_type, FieldType::Symbol | FieldType::String)
+                })
+                .map(|(name, _)| name.clone())
+                .collect(),
+            damaged: None,
         };
-        if columns.read.is_empty() && !records.rows.is_empty() {
+        if columns.read.is_empty() && rows > 0 {
             return Err(Failure::new(format!(
                 "no field of the flow `{}` has a column in {}: the file has the columns {}; the flow \
                  reads {}. Rename the columns",
@@ -74,6 +86,27 @@ impl ColumnUse {
         Ok(columns)
     }
 
+    /// Looks for corrupted cells in a row.
+    pub fn add(&mut self, row: &Map<String, Json>) {
+        for name in &self.texts {
+            let Some(text) = row.get(name).and_then(Json::as_str) else { continue };
+            match (describe_spreadsheet_error(text), &mut self.damaged) {
+                (None, _) => {}
+                (Some(_), Some((_, more))) => *more += 1,
+                (Some(damage), none) => {
+                    *none = Some((format!("The column {name} holds {text}: {damage}"), 0))
+                }
+            }
+        }
+    }
+
+    fn describe_damage(&self) -> Option<String> {
+        self.damaged.as_ref().map(|(first, more)| match more {
+            0 => format!("{first}."),
+            _ => format!("{first} (and {more} more such cells)."),
+        })
+    }
+
     fn unread_names(&self) -> Vec<String> {
         let name = |(column, near): &(String, Option<String>)| match near {
             Some(near) => format!("`{column}` (did you mean `{near}`?)"),
@@ -84,7 +117,7 @@ impl ColumnUse {
 
     /// Prints the unused columns, the missing fields and corrupted cells.
     pub fn note(&self, output: &Output) {
-        if let Some(damaged) = &self.damaged {
+        if let Some(damaged) = self.describe_damage() {
             output.warn(damaged);
         }
         if !self.unread.is_empty() {
@@ -103,10 +136,10 @@ impl ColumnUse {
     /// Returns the same information for the command's JSON output.
     pub fn report(self) -> ColumnReport {
         ColumnReport {
+            damaged: self.describe_damage(),
             read: self.read,
             unread: self.unread.into_iter().map(|(column, _)| column).collect(),
             fields_without_column: self.without_column,
-            damaged: self.damaged,
         }
     }
 }
@@ -120,40 +153,20 @@ pub struct ColumnReport {
     damaged: Option<String>,
 }
 
-/// Describes the first cell that a spreadsheet program has corrupted, and counts the others. Fields
-/// with numbers and times reject such cells themselves, but codes and texts would accept them.
-fn damaged_cells(flow: &FlowDefinition, records: &Records) -> Option<String> {
-    let takes_any =
-        |field: &Field| matches!(field.field_type, FieldType::Symbol | FieldType::String);
-    let names: Vec<&String> =
-        flow.fields.iter().filter(|(_, field)| takes_any(field)).map(|(name, _)| name).collect();
-    let cells = records.rows.iter().flat_map(|row| {
-        names.iter().filter_map(move |name| Some((*name, row.get(*name)?.as_str()?)))
-    });
-    let mut damaged =
-        cells.filter_map(|(name, text)| Some((name, text, describe_spreadsheet_error(text)?)));
-    let (name, text, damage) = damaged.next()?;
-    let more = match damaged.count() {
-        0 => String::new(),
-        more => format!(" (and {more} more such cells)"),
-    };
-    Some(format!("The column {name} holds {text}: {damage}{more}."))
-}
-
 /// Checks that the columns named by options exist in the data.
 pub fn check_named<'n>(
-    records: &Records,
+    columns: &[String],
     named: impl Iterator<Item = &'n String>,
     file: &Path,
 ) -> Result<(), Failure> {
     for name in named {
-        if records.rows.is_empty() || records.columns.contains(name) {
+        if columns.contains(name) {
             continue;
         }
         return Err(Failure::new(format!(
             "{} has no column `{name}`; it has {}",
             file.display(),
-            list_names(&records.columns)
+            list_names(columns)
         )));
     }
     Ok(())

@@ -8,17 +8,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use serde_json::Value as Json;
-use verdict_cli::data::Records;
+use verdict_cli::Failure;
+use verdict_config::cell::other_spellings;
 use verdict_stats::calibration::expected_calibration_error;
 use verdict_stats::metrics::{Confusion, auc, brier_binary};
 
-use super::{DecidedFile, DecisionResult};
+use super::{Classification, DecisionResult};
 
 /// Number of bins for the calibration error.
 const BINS: usize = 15;
-/// Predicted label of an approved record whose true label is the positive one. It matches no real
-/// label.
-const APPROVED: &str = "(approved)";
+/// The one label of all records that are not positive, in a flow that does not classify.
+const NEGATIVE: &str = "(negative)";
 /// Maximum number of unknown labels in a note.
 const SHOWN_MAX: usize = 20;
 
@@ -66,32 +66,78 @@ struct LabelledDecision {
     named: BTreeMap<String, f64>,
 }
 
+/// What the measures need of a decision.
+#[derive(Default)]
+struct Seen {
+    class: Option<Box<Classification>>,
+    score: Option<i32>,
+    /// Whether the outcome is no approval; `None` if the record was not decided.
+    is_stopped: Option<bool>,
+}
+
+/// The labelled decisions so far.
+pub struct Measuring {
+    /// Maximum number of alternatives in each decision.
+    alternatives: usize,
+    positive: Option<String>,
+    truths: Vec<String>,
+    decided: Vec<Seen>,
+}
+
+impl Measuring {
+    pub const fn new(alternatives: usize, positive: Option<String>) -> Self {
+        Self { alternatives, positive, truths: Vec::new(), decided: Vec::new() }
+    }
+
+    pub fn add(&mut self, truth: Option<&Json>, decided: &DecisionResult) {
+        self.truths.push(text_of(truth));
+        self.decided.push(decided.as_ref().map_or_else(
+            |_| Seen::default(),
+            |decision| Seen {
+                class: decision.classification.clone().map(Box::new),
+                score: decision.risk().score,
+                is_stopped: Some(decision.outcome != "approve"),
+            },
+        ));
+    }
+
+    /// Fails if --positive names no label of the records.
+    pub fn finish(mut self) -> Result<Measures, Failure> {
+        let classes = self.decided.iter().filter_map(|seen| seen.class.as_deref());
+        let named =
+            classes.flat_map(|class| std::iter::once(&class.best).chain(&class.alternatives));
+        let known: BTreeSet<&str> =
+            named.map(|it| it.label.as_str()).chain(self.positive.as_deref()).collect();
+        for truth in self.truths.iter_mut().filter(|truth| !known.contains(truth.as_str())) {
+            let spelling = other_spellings(truth).find_map(|other| known.get(&*other).copied());
+            spelling.into_iter().for_each(|spelling| spelling.clone_into(truth));
+        }
+        let labels: BTreeSet<&String> = self.truths.iter().collect();
+        if let Some(positive) =
+            self.positive.as_ref().filter(|it| labels.len() > 1 && !labels.contains(it))
+        {
+            let labels: Vec<&str> = labels.iter().take(SHOWN_MAX).map(|it| it.as_str()).collect();
+            return Err(Failure::new(format!(
+                "no record has the label `{positive}` of --positive: name one of {}",
+                labels.join(", ")
+            )));
+        }
+        Ok(measure(self))
+    }
+}
+
 /// Computes accuracy, macro F1, AUC, Brier score and calibration error. Records that could not be
 /// decided count as wrong.
-pub fn measure(
-    records: &Records,
-    file: &DecidedFile,
-    label: &str,
-    positive: Option<&str>,
-) -> Measures {
-    let decided = &file.decided;
-    let classifies = decided.iter().flatten().any(|decision| decision.classification.is_some());
-    let truths: Vec<String> = records.rows.iter().map(|row| text_of(row.get(label))).collect();
-    let positive = positive.map(str::to_owned).or_else(|| rarest(&truths));
-    let mut labelled: Vec<LabelledDecision> = truths
-        .into_iter()
-        .zip(decided)
-        .map(|(truth, decided)| {
-            if classifies {
-                from_class(truth, decided)
-            } else {
-                from_risk(truth, decided, positive.as_deref())
-            }
-        })
-        .collect();
-    let positive = positive.unwrap_or_default();
-    let has_all_labels =
-        has_all_labels(decided, file.alternatives) || fill_second_label(&mut labelled);
+fn measure(file: Measuring) -> Measures {
+    let Measuring { alternatives, positive, truths, decided } = file;
+    let classifies = decided.iter().any(|seen| seen.class.is_some());
+    let positive = positive.or_else(|| rarest(&truths)).unwrap_or_default();
+    let has_named_all = has_all_labels(&decided, alternatives);
+    let label = |(truth, seen)| {
+        if classifies { from_class(truth, seen) } else { from_risk(truth, &seen, &positive) }
+    };
+    let mut labelled: Vec<LabelledDecision> = truths.into_iter().zip(decided).map(label).collect();
+    let has_all_labels = has_named_all || fill_second_label(&mut labelled);
     let mut notes = Vec::new();
     let (area, brier) = if !classifies {
         measure_label(&labelled, &positive)
@@ -101,7 +147,7 @@ pub fn measure(
         notes.push(format!(
             "AUC and Brier score need the probability of every label, and each decision names the \
              best {} only: measure with --catalogue, or raise classify.alternatives in the flow",
-            file.alternatives + 1
+            alternatives + 1
         ));
         (None, None)
     };
@@ -136,8 +182,8 @@ fn rarest(truths: &[String]) -> Option<String> {
     counts.into_iter().min_by_key(|(_, count)| *count).map(|(label, _)| label.to_owned())
 }
 
-fn from_class(truth: String, decided: &DecisionResult) -> LabelledDecision {
-    let class = decided.as_ref().ok().and_then(|decision| decision.classification.as_ref());
+fn from_class(truth: String, seen: Seen) -> LabelledDecision {
+    let class = seen.class.as_deref();
     let best = class.map(|class| &class.best).filter(|best| !best.label.is_empty());
     let others = class.map(|class| class.alternatives.as_slice()).unwrap_or_default();
     let named = best.into_iter().chain(others);
@@ -149,27 +195,21 @@ fn from_class(truth: String, decided: &DecisionResult) -> LabelledDecision {
 
 /// Evaluates a flow that does not classify: its risk score is the probability of the positive
 /// label.
-fn from_risk(truth: String, decided: &DecisionResult, positive: Option<&str>) -> LabelledDecision {
-    let score = decided.as_ref().ok().and_then(|decision| decision.risk().score);
-    let outcome = decided.as_ref().ok().map(|decision| decision.outcome.as_str());
-    let positive = positive.unwrap_or_default();
-    let stopped = outcome.is_some_and(|outcome| outcome != "approve");
-    let predicted = match outcome {
-        None => String::new(),
-        Some(_) if stopped => positive.to_owned(),
-        Some(_) if truth == positive => APPROVED.to_owned(),
-        Some(_) => truth.clone(),
-    };
-    let probability = f64::from(score.unwrap_or(0)) / 1000.0;
+fn from_risk(truth: String, seen: &Seen, positive: &str) -> LabelledDecision {
+    let truth = if truth == positive { truth } else { NEGATIVE.to_owned() };
+    let stopped = seen.is_stopped == Some(true);
+    let predicted =
+        seen.is_stopped.map_or("", |_| if stopped { positive } else { NEGATIVE }).to_owned();
+    let probability = f64::from(seen.score.unwrap_or(0)) / 1000.0;
     let confidence = if stopped { probability } else { 1.0 - probability };
     let named = BTreeMap::from([(positive.to_owned(), probability)]);
     LabelledDecision { truth, predicted, confidence, named }
 }
 
 /// Returns whether each decision contains the probabilities of all labels.
-fn has_all_labels(decided: &[DecisionResult], alternatives: usize) -> bool {
-    decided.iter().flatten().all(|decision| {
-        let Some(class) = &decision.classification else { return true };
+fn has_all_labels(decided: &[Seen], alternatives: usize) -> bool {
+    decided.iter().all(|seen| {
+        let Some(class) = &seen.class else { return true };
         let named = class.alternatives.len();
         let others: f64 = class.alternatives.iter().map(|other| other.confidence).sum();
         // Confidences are rounded to six digits.
@@ -261,7 +301,7 @@ fn confusion(labelled: &[LabelledDecision]) -> Confusion {
     let mut labels: Vec<&str> = labelled
         .iter()
         .flat_map(|labelled| [labelled.truth.as_str(), labelled.predicted.as_str()])
-        .filter(|label| !label.is_empty() && *label != APPROVED)
+        .filter(|label| !label.is_empty())
         .collect();
     labels.sort_unstable();
     labels.dedup();
@@ -285,16 +325,13 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::commands::decide::ColumnUse;
     use verdict_cli::client::Sent;
 
     fn check(labels: &[&str], decided: Vec<DecisionResult>, alternatives: usize) -> Measures {
-        let row = |label: &&str| serde_json::Map::from_iter([("y".to_owned(), json!(label))]);
-        let records =
-            Records { columns: vec!["y".to_owned()], rows: labels.iter().map(row).collect() };
-        let columns = ColumnUse::default();
-        let file = DecidedFile { decided, columns, alternatives };
-        measure(&records, &file, "y", labels.contains(&"1").then_some("1"))
+        let positive = labels.contains(&"1").then(|| "1".to_owned());
+        let mut measuring = Measuring::new(alternatives, positive);
+        labels.iter().zip(&decided).for_each(|(label, it)| measuring.add(Some(&json!(label)), it));
+        measuring.finish().unwrap()
     }
 
     fn decision(json: Json) -> DecisionResult {
@@ -366,5 +403,13 @@ mod tests {
         let found = check(&["1", "0", "0"], decided, 0);
         assert_eq!(found.auc, Some(1.0));
         assert!((found.accuracy - 2.0 / 3.0).abs() < 1e-9);
+    }
+
+    #[test]
+    fn a_risk_flow_has_two_classes_in_any_spelling() {
+        let outcome = |outcome: &str| decision(json!({ "decision_id": "1", "outcome": outcome }));
+        let decided = ["decline", "approve", "approve", "approve"].map(outcome).to_vec();
+        let measures = check(&["1", "1.0", "0", "0.0"], decided, 0);
+        assert!((measures.macro_f1 - (2.0 / 3.0 + 0.8) / 2.0).abs() < 1e-9, "{measures:?}");
     }
 }

@@ -10,8 +10,6 @@ use std::time::Duration;
 use verdict_actors::{DecideOptions, DecisionResponse, Handle, Proposal, RuntimeError};
 use verdict_cli::Failure;
 use verdict_cli::client::{Sent, unreadable};
-use verdict_cli::data::Records;
-use verdict_cli::output::Output;
 use verdict_compiler::LastCompiled;
 use verdict_config::definition::FlowDefinition;
 use verdict_config::settings::Settings;
@@ -20,7 +18,7 @@ use verdict_consensus::{Author, Catalogue, Change, ChangeSet, Log, MemoryLog};
 use verdict_decisions::request::parse_body;
 use verdict_decisions::{Decision, RequestRejected};
 
-use super::{ColumnUse, DecideArgs, Decided, DecidedFile, DecisionResult, request};
+use super::{Decided, DecisionResult, Run, Summary};
 use crate::folder_sync::{FolderSync, Synced};
 use crate::process;
 
@@ -30,12 +28,7 @@ const BATCH_RECORDS: usize = 64;
 const BATCH_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Decides records with the catalogue in a folder.
-pub fn decide(
-    catalogue: &Path,
-    arguments: &DecideArgs,
-    records: &Records,
-    output: &Output,
-) -> Result<DecidedFile, Failure> {
+pub fn decide(catalogue: &Path, run: Run<'_>) -> Result<Summary, Failure> {
     if !catalogue.is_dir() {
         let text = format!("{} is not a folder: name a catalogue folder", catalogue.display());
         return Err(Failure::new(text));
@@ -59,7 +52,7 @@ pub fn decide(
         let parts = process::RuntimeParts { log, blobs, peers: None, compiled };
         let started = process::start_runtime(&settings, parts, node_id).await;
         let handle = started.map_err(failed)?;
-        let decided = serve(&handle, catalogue, folder.path(), arguments, records, output).await;
+        let decided = serve(&handle, catalogue, folder.path(), run).await;
         handle.drain(Duration::from_secs(10)).await;
         decided
     };
@@ -72,10 +65,9 @@ async fn serve(
     handle: &Handle,
     catalogue: &Path,
     folder: &Path,
-    arguments: &DecideArgs,
-    records: &Records,
-    output: &Output,
-) -> Result<DecidedFile, Failure> {
+    run: Run<'_>,
+) -> Result<Summary, Failure> {
+    let arguments = run.arguments;
     let memory = folder.join("memory.json");
     let mut sync = FolderSync::new(catalogue.to_owned(), memory, handle.clone());
     match sync.apply_folder().await.map_err(|error| Failure::new(error.to_string()))? {
@@ -104,26 +96,18 @@ async fn serve(
         ))
     })?;
     let definition = served.flow.definition();
-    let columns = ColumnUse::check(definition, arguments, records)?;
-    let bar = output.progress(records.rows.len() as u64, "deciding");
-    let mut decided = Vec::with_capacity(records.rows.len());
-    for chunk in records.rows.chunks(BATCH_RECORDS) {
-        let requests = chunk.iter().map(|row| {
-            let body = serde_json::to_vec(&request(definition, arguments, row));
-            parse_body(&body.unwrap_or_default())
-        });
+    let mut run = run.start(definition)?;
+    while let Some(requests) = run.next_requests(BATCH_RECORDS)? {
+        let requests =
+            requests.iter().map(|it| parse_body(&serde_json::to_vec(it).unwrap_or_default()));
         let requests: Vec<Result<_, RequestRejected>> = requests.collect();
         let responses = handle
             .decide_batch(&arguments.flow, requests, DecideOptions::within(BATCH_TIMEOUT))
             .await
             .map_err(|error| Failure::new(error.to_string()))?;
-        for response in responses {
-            decided.push(to_result(response, defined)?);
-        }
-        bar.inc(chunk.len() as u64);
+        responses.into_iter().try_for_each(|response| run.take(&to_result(response, defined)?))?;
     }
-    bar.finish_and_clear();
-    Ok(DecidedFile { decided, columns, alternatives: super::alternatives(definition) })
+    run.finish()
 }
 
 /// Changes the flow so that its decisions contain all labels, because the measures need all

@@ -137,6 +137,11 @@ fn an_import_counts_once(cluster: &Regions) {
         assert_eq!(report["ignored_columns"], json!(["colour"]));
         assert_eq!([&report["faults"][0]["line"], &report["faults"][1]["line"]], [4, 5]);
     }
+    let respelt = format!("amount;as_of;card_id;remark\n1,00;{};b;checked\n", at.0);
+    std::fs::write(cluster.folder.path().join("again.csv"), respelt).unwrap();
+    let again = ["--json", "import", "events", "again.csv", "--flow", "payment"];
+    let report: Json = serde_json::from_slice(&cluster.command(2, &again).unwrap().stdout).unwrap();
+    assert_eq!([&report["imported"], &report["repeated"]], [0, 1], "{report}");
     let values = || read(cluster, 2, "b", &[DECLINED, CHARGEBACKS]);
     eventually(values, |found| *found == (false, json!([2, 2])));
 

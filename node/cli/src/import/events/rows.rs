@@ -1,83 +1,54 @@
 //! The rows of a file of events, read one at a time, and their conversion to events.
 
 use std::collections::{BTreeSet, HashMap};
-use std::fs::File;
-use std::io::{BufRead, BufReader, Read, Seek};
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
-use indicatif::ProgressBar;
 use serde_json::{Map, Value as Json};
 use sha2::{Digest, Sha256};
 use verdict_api::ImportedEvent;
-use verdict_config::csv::{CsvOptions, CsvReader, CsvRecord, quote_excerpt};
+use verdict_config::cell::{Spelling, is_missing};
+use verdict_config::csv::quote_excerpt;
 use verdict_config::definition::FlowDefinition;
-use verdict_config::{Code, Fault, TimestampMs};
+use verdict_config::{Code, Fault, FieldType, TimestampMs};
+use verdict_tables::TableReader;
 
 use super::EventsArgs;
-use crate::data::typed_value;
-use crate::output::as_text;
-use crate::{Failure, data};
+use crate::Failure;
+use crate::output::{Output, as_text};
+use crate::tables::{self, FieldReader, Purpose};
 
-/// Maximum length of a line of JSON in bytes.
-const LINE_BYTES_MAX: u64 = 16 << 20;
-/// Maximum names of ignored columns in a report. Each line of JSON may have other ones.
+/// Maximum names of ignored columns in a report. Each `input` may have other ones.
 const IGNORED_MAX: usize = 4_096;
 
 type Row = Map<String, Json>;
 /// A line's number, and its row or its fault.
 type NumberedRow = (u32, Result<Row, Fault>);
 
-enum Source {
-    Csv(Box<CsvReader<BufReader<Arc<File>>>>),
-    JsonLines { lines: BufReader<Arc<File>>, line: u32 },
-}
-
-/// Reader of a file that may be larger than the memory.
+/// Reader of rows whose fields may stand below `input`, as in requests and exported decisions.
 pub struct RowReader {
-    path: PathBuf,
-    file: Arc<File>,
-    source: Source,
+    pub table: TableReader,
     first: Option<NumberedRow>,
-    /// The header of CSV, or the members of the first line of JSON.
+    /// The columns of the table, and the fields of the first row.
     columns: Vec<String>,
-    bar: ProgressBar,
 }
 
 impl RowReader {
-    pub fn open(path: &Path) -> Result<Self, Failure> {
-        let file = File::open(path).map_err(|error| Failure::new(data::unreadable(path, &error)));
-        let file = Arc::new(file?);
-        let lines = BufReader::new(Arc::clone(&file));
-        let source = if data::is_json_lines(path) {
-            Source::JsonLines { lines, line: 0 }
-        } else {
-            let options = CsvOptions { skip_blank_rows: true, ..CsvOptions::default() };
-            Source::Csv(Box::new(CsvReader::new(lines, &options).map_err(|fault| {
-                let name = path.display().to_string();
-                Failure::Faults(vec![fault.into_fault(Code::InvalidSyntax, &name)])
-            })?))
-        };
-        let (path, bar) = (path.to_owned(), ProgressBar::hidden());
-        let mut reader = Self { path, file, source, first: None, columns: Vec::new(), bar };
-        reader.first = reader.read()?;
-        reader.columns = match (&reader.source, &reader.first) {
-            (Source::Csv(csv), _) => csv.header().iter().map(str::to_owned).collect(),
-            (_, Some((_, Ok(row)))) => row.keys().cloned().collect(),
-            (_, Some((_, Err(fault)))) => return Err(Failure::Faults(vec![fault.clone()])),
-            (_, None) => return Err(Failure::new(format!("{} is empty", reader.path.display()))),
-        };
+    pub fn open(arguments: &EventsArgs, output: &Output) -> Result<Self, Failure> {
+        let table = arguments.table.open(&arguments.file, Purpose::Import, output)?;
+        let mut reader = Self { columns: tables::columns(table.header()), table, first: None };
+        reader.first = reader.read();
+        match &reader.first {
+            Some((_, Ok(row))) => {
+                reader.columns.retain(|name| name != "input" || row.contains_key(name));
+                let more: Vec<String> =
+                    row.keys().filter(|it| !reader.columns.contains(it)).cloned().collect();
+                reader.columns.extend(more);
+            }
+            Some((_, Err(fault))) if reader.columns.is_empty() => {
+                return Err(vec![fault.clone()].into());
+            }
+            Some(_) | None => {}
+        }
         Ok(reader)
-    }
-
-    /// Returns the size of the file in bytes.
-    pub fn bytes(&self) -> u64 {
-        self.file.metadata().map_or(0, |metadata| metadata.len())
-    }
-
-    /// Shows the bytes that have been read.
-    pub fn report_to(&mut self, bar: ProgressBar) {
-        self.bar = bar;
     }
 
     /// Returns a cell of the first row.
@@ -85,75 +56,20 @@ impl RowReader {
         self.first.as_ref()?.1.as_ref().ok()?.get(column).map(as_text)
     }
 
-    /// Returns the next row. Fails if the rest of the file cannot be read.
-    pub fn read(&mut self) -> Result<Option<NumberedRow>, Failure> {
+    /// Returns the next row.
+    pub fn read(&mut self) -> Option<NumberedRow> {
         if let Some(first) = self.first.take() {
-            return Ok(Some(first));
+            return Some(first);
         }
-        if !self.bar.is_hidden() {
-            self.bar.set_position((&*self.file).stream_position().unwrap_or(0));
-        }
-        match &mut self.source {
-            Source::Csv(csv) => read_csv_row(csv, &self.path),
-            Source::JsonLines { lines, line } => read_json_row(lines, line, &self.path),
-        }
-    }
-}
-
-fn read_csv_row(
-    csv: &mut CsvReader<impl BufRead>,
-    path: &Path,
-) -> Result<Option<NumberedRow>, Failure> {
-    let mut record = CsvRecord::default();
-    match csv.read(&mut record) {
-        Ok(false) => Ok(None),
-        Ok(true) => {
-            let cells = csv.header().iter().zip(record.iter()).filter(|(_, cell)| !cell.is_empty());
-            let row = cells.map(|(column, cell)| (column.to_owned(), Json::from(cell))).collect();
-            Ok(Some((record.line(), Ok(row))))
-        }
-        Err(fault) => {
-            let (line, is_final) = (fault.line, fault.is_final);
-            let fault = fault.into_fault(Code::InvalidSyntax, &path.display().to_string());
-            if is_final { Err(Failure::Faults(vec![fault])) } else { Ok(Some((line, Err(fault)))) }
-        }
-    }
-}
-
-fn read_json_row(
-    lines: &mut impl BufRead,
-    line: &mut u32,
-    path: &Path,
-) -> Result<Option<NumberedRow>, Failure> {
-    loop {
-        let mut text = Vec::new();
-        let read = lines.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut text);
-        *line = line.saturating_add(1);
-        match read.map_err(|error| Failure::new(data::unreadable(path, &error)))? as u64 {
-            0 => return Ok(None),
-            LINE_BYTES_MAX => {
-                let place = format!("{}:{line}", path.display());
-                return Err(Failure::new(format!("{place}: write one JSON object a line")));
-            }
-            _ => {}
-        }
-        let row = match data::parse_records(path, &text) {
-            Ok(mut records) => records.rows.pop().map(|mut row| {
-                // Requests and exported decisions have their fields below `input`.
-                if let Some(Json::Object(input)) = row.get("input").cloned() {
-                    row.retain(|name, _| name != "input");
-                    row.extend(input);
-                }
-                Ok(row)
-            }),
-            Err(Failure::Faults(mut faults)) => {
-                faults.pop().map(|fault| Err(Fault { line: Some(*line), ..fault }))
-            }
-            Err(other) => return Err(other),
+        let (line, mut row) = match self.table.read()? {
+            Ok(row) => (row.line, row.to_object(self.table.header())),
+            Err(fault) => return Some((fault.line.unwrap_or(1), Err(fault))),
         };
-        if let Some(row) = row {
-            return Ok(Some((*line, row)));
+        if let Some(Json::Object(input)) = row.get("input").cloned() {
+            row.retain(|name, _| name != "input");
+            row.extend(input);
         }
+        Some((line, Ok(row)))
     }
 }
 
@@ -161,6 +77,9 @@ fn read_json_row(
 pub struct Converter {
     flow: String,
     definition: FlowDefinition,
+    fields: FieldReader,
+    /// The spellings of `time` and of `label_time`.
+    spellings: [Spelling; 2],
     time: String,
     id: Option<String>,
     outcome: Option<String>,
@@ -178,12 +97,13 @@ impl Converter {
         flow: &str,
         definition: FlowDefinition,
         reader: &RowReader,
+        output: &Output,
     ) -> Result<Self, Failure> {
-        let (file, is_csv) = (reader.path.display(), matches!(reader.source, Source::Csv(_)));
+        let file = tables::name_of(&arguments.file);
         let has = |name: &str| reader.columns.iter().any(|column| column == name);
         let listed = reader.columns.join(", ");
         let choose = |given: &Option<String>, default: &str| match given {
-            Some(name) if is_csv && !has(name) => {
+            Some(name) if !has(name) => {
                 Err(Failure::new(format!("{file} has no column `{name}`: name one of {listed}")))
             }
             Some(name) => Ok(Some(name.clone())),
@@ -204,13 +124,20 @@ impl Converter {
                 fields.join(", ")
             )));
         }
+        let label_time = choose(&arguments.label_time, "labelled_at")?;
+        let spellings = [&time, label_time.as_deref().unwrap_or_default()].map(|name| {
+            tables::note_zone(&reader.table, name, output);
+            reader.table.spelling(name)
+        });
         let mut converter = Self {
+            fields: FieldReader::new(&definition, &reader.table, output),
+            spellings,
             flow: flow.to_owned(),
             time,
             id: choose(&arguments.id, "request_id")?,
             outcome: choose(&arguments.outcome, "outcome")?,
             label: choose(&arguments.label, "label")?,
-            label_time: choose(&arguments.label_time, "labelled_at")?,
+            label_time,
             definition,
             seen: HashMap::new(),
             ignored: BTreeSet::new(),
@@ -237,7 +164,8 @@ impl Converter {
         self.note_ignored(row.keys());
         let cell = |column: &Option<String>| {
             let (name, value) = row.get_key_value(column.as_ref()?)?;
-            (!value.is_null()).then_some((name.as_str(), value))
+            let is_absent = value.as_str().is_some_and(is_missing) && column != &self.id;
+            (!value.is_null() && !is_absent).then_some((name.as_str(), value))
         };
         let other_flow = row.get("flow").map(as_text).filter(|flow| *flow != self.flow);
         if let Some(other) = other_flow.filter(|_| !self.definition.fields.contains_key("flow")) {
@@ -245,7 +173,10 @@ impl Converter {
                 format!("the row is of the flow {}: import it apart", quote_excerpt(&other));
             return Err(Fault::new(Code::InvalidValue, "flow", message));
         }
-        let at = read_time((self.time.as_str(), row.get(&self.time).unwrap_or(&Json::from(""))))?;
+        let at = read_time(
+            (self.time.as_str(), row.get(&self.time).unwrap_or(&Json::from(""))),
+            &self.spellings[0],
+        )?;
         let outcome = cell(&self.outcome).map(|(name, value)| {
             serde_json::from_value(as_text(value).trim().to_lowercase().into()).map_err(|_| {
                 let message = format!(
@@ -255,36 +186,59 @@ impl Converter {
                 Fault::new(Code::InvalidValue, name, message)
             })
         });
-        let (outcome, labelled_at) =
-            (outcome.transpose()?, cell(&self.label_time).map(read_time).transpose()?);
+        let (outcome, labelled_at) = (
+            outcome.transpose()?,
+            cell(&self.label_time).map(|cell| read_time(cell, &self.spellings[1])).transpose()?,
+        );
         let label = cell(&self.label).map(|(_, value)| value.clone());
-        let typed = self.definition.fields.iter().filter_map(|(name, field)| {
-            Some((name.clone(), typed_value(field, row.get(name)?))).filter(|it| !it.1.is_null())
-        });
-        let input: Row = typed.collect();
-        let id = match cell(&self.id) {
-            Some((_, id)) => as_text(id),
-            None => self.id_of_content(row),
+        let input = self.fields.input(row)?;
+        let (id, alias) = match cell(&self.id) {
+            Some((_, id)) => (as_text(id), None),
+            None => (self.id_of_values(at, &input), Some(self.id_of_cells(row))),
         };
-        Ok(ImportedEvent { id, at, input, outcome, label, labelled_at })
+        Ok(ImportedEvent { id, alias, at, input, outcome, label, labelled_at })
     }
 
-    /// Returns an id from the cells of a row. It depends neither on the order of the rows and columns
-    /// nor on the flow's fields, so a later import finds the same id.
-    fn id_of_content(&mut self, row: &Row) -> String {
+    /// Returns an id from what the flow reads. Other columns and spellings do not change it.
+    fn id_of_values(&mut self, at: TimestampMs, input: &Row) -> String {
+        let plain = |name: &str, value: &Json| {
+            let text = as_text(value);
+            match self.definition.fields.get(name).map(|field| field.field_type) {
+                Some(FieldType::Int | FieldType::Float | FieldType::Decimal) => {
+                    text.parse::<f64>().map_or(text, |it| it.to_string())
+                }
+                Some(FieldType::Time) => {
+                    TimestampMs::parse(&text).map_or(text, |it| it.to_string())
+                }
+                _ => text,
+            }
+        };
+        let values: BTreeSet<_> =
+            input.iter().map(|(name, value)| (name, plain(name, value))).collect();
+        self.count(&serde_json::to_vec(&(at, values)).unwrap_or_default())
+    }
+
+    /// Returns an id from all cells. It stays the same when the flow gets another field, and release
+    /// 39e9d03b stored it.
+    fn id_of_cells(&mut self, row: &Row) -> String {
         let later = [&self.outcome, &self.label, &self.label_time];
         let is_later = |column: &String| later.into_iter().flatten().any(|name| name == column);
         let cells = row.iter().filter(|(column, _)| !is_later(column));
         let cells: BTreeSet<_> = cells.map(|(column, value)| (column, as_text(value))).collect();
+        self.count(&serde_json::to_vec(&cells).unwrap_or_default())
+    }
+
+    /// Returns the hash of a content, with the number of its occurrence in the file.
+    fn count(&mut self, content: &[u8]) -> String {
         let mut hash = [0; 16];
-        hash.copy_from_slice(&Sha256::digest(serde_json::to_vec(&cells).unwrap_or_default())[..16]);
+        hash.copy_from_slice(&Sha256::digest(content)[..16]);
         let number = self.seen.entry(hash).or_default();
         *number += 1;
         format!("{}-{number}", hex::encode(hash))
     }
 }
 
-fn read_time((column, value): (&str, &Json)) -> Result<TimestampMs, Fault> {
-    let time = TimestampMs::parse(as_text(value).trim());
+fn read_time((column, value): (&str, &Json), spelling: &Spelling) -> Result<TimestampMs, Fault> {
+    let time = spelling.time(&as_text(value));
     time.map_err(|message| Fault::new(Code::InvalidValue, column, message))
 }

@@ -22,8 +22,8 @@ pub async fn post(
     let ImportRequest { events, complete_from } =
         body::json(request, services.http.body_bytes_max, &services.http).await?;
     let events = events.into_iter().map(|event| {
-        let ImportedEvent { id, at, input, outcome, label, labelled_at } = event;
-        PastEvent { id, at, input, outcome, label, labelled_at }
+        let ImportedEvent { id, alias, at, input, outcome, label, labelled_at } = event;
+        PastEvent { id, alias, at, input, outcome, label, labelled_at }
     });
     let import = EventImport { flow: flow.clone(), events: events.collect(), complete_from };
     let runtime = &services.runtime;

@@ -1,0 +1,154 @@
+//! The grammar of a table's cells: missing values, booleans, numbers and times.
+//!
+//! `1,234` and `01/02/2026` have two readings. A [`Spelling`] says which one a column has.
+
+mod numbers;
+mod roles;
+#[cfg(test)]
+mod tests;
+mod times;
+
+use std::borrow::Cow;
+
+use jiff::tz::TimeZone;
+
+pub use numbers::DecimalMark;
+pub use roles::{ColumnRole, guess_role, name_words};
+pub use times::DateOrder;
+
+use crate::csv::quote_excerpt;
+use crate::model::{ColumnKind, ModelValue};
+
+/// Common words for "no value".
+const MISSING: [&str; 11] =
+    ["", "na", "n/a", "nan", "null", "none", "?", "-", "#n/a", "<na>", "\\n"];
+/// The spellings of false and of true, as programs and people write them.
+const BOOLEANS: [[&str; 8]; 2] = [
+    ["false", "False", "FALSE", "no", "No", "NO", "0", "0.0"],
+    ["true", "True", "TRUE", "yes", "Yes", "YES", "1", "1.0"],
+];
+
+/// Returns whether a cell of a column of numbers, booleans or times means "no value".
+#[must_use]
+pub fn is_missing(cell: &str) -> bool {
+    MISSING.iter().any(|word| cell.trim().eq_ignore_ascii_case(word))
+}
+
+/// Reads a boolean.
+#[must_use]
+pub fn parse_bool(cell: &str) -> Option<bool> {
+    let has = |words: &[&str; 8]| words.iter().any(|word| cell.trim().eq_ignore_ascii_case(word));
+    BOOLEANS.iter().position(has).map(|position| position == 1)
+}
+
+/// Returns the other texts for the same category: without spaces around it, a whole number with or
+/// without `.0`, and the other words for a boolean.
+pub fn other_spellings(text: &str) -> impl Iterator<Item = Cow<'_, str>> {
+    let trimmed = text.trim();
+    let whole = trimmed.strip_suffix(".0").unwrap_or(trimmed);
+    let digits = whole.strip_prefix('-').unwrap_or(whole);
+    let is_whole = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
+    let numbers = is_whole.then(|| [Cow::from(whole), Cow::from(format!("{whole}.0"))]);
+    let booleans = parse_bool(trimmed).map(|truth| BOOLEANS[usize::from(truth)].map(Cow::from));
+    let others = numbers.into_iter().flatten().chain(booleans.into_iter().flatten());
+    std::iter::once(Cow::from(trimmed)).chain(others).filter(move |other| other != text)
+}
+
+/// How a column writes numbers and times. With the default, a cell with two readings is an error.
+#[derive(Debug, Clone, Default)]
+pub struct Spelling {
+    /// The mark before the fraction of a number.
+    pub decimal: Option<DecimalMark>,
+    /// Whether `1.234` has two readings while no mark is known, as in a file with semicolons.
+    pub is_point_doubtful: bool,
+    /// The order of day and month.
+    pub date_order: Option<DateOrder>,
+    /// The zone of times that name none; UTC if absent.
+    pub zone: Option<TimeZone>,
+}
+
+impl Spelling {
+    /// Converts a text to a model's input. Files and requests share this function.
+    ///
+    /// # Errors
+    /// A sentence, if the column holds numbers and the text is none.
+    pub fn value(&self, text: &str, kind: ColumnKind) -> Result<ModelValue, String> {
+        Ok(match kind {
+            ColumnKind::Category if text.is_empty() => ModelValue::Missing,
+            ColumnKind::Text | ColumnKind::Category => ModelValue::Text(text.to_owned()),
+            ColumnKind::Number => {
+                self.number(text)?.map_or(ModelValue::Missing, ModelValue::Number)
+            }
+        })
+    }
+
+    /// Reads a finite number or a missing value. Booleans count as 1 and 0.
+    ///
+    /// # Errors
+    /// A sentence that quotes the cell.
+    pub fn number(&self, cell: &str) -> Result<Option<f64>, String> {
+        if is_missing(cell) {
+            return Ok(None);
+        }
+        let number = self.plain_number(cell)?.and_then(|plain| plain.parse::<f64>().ok());
+        let excerpt = || quote_excerpt(cell.trim());
+        match number.or_else(|| parse_bool(cell).map(f64::from)) {
+            Some(number) if number.is_finite() => Ok(Some(number)),
+            Some(_) => Err(format!("{} is not a finite number", excerpt())),
+            None => Err(format!(
+                "{} is not a number: write it like 1234.5, or leave the cell empty",
+                excerpt()
+            )),
+        }
+    }
+}
+
+/// What the cells of a column show about its spelling.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct SpellingEvidence {
+    /// Whether a number can be read only with a point, and only with a comma.
+    marks: [bool; 2],
+    /// Whether a date can be read only with the day first, and only with the month first.
+    orders: [bool; 2],
+    /// Whether a time of day names no zone.
+    pub lacks_zone: bool,
+    /// The first sign of a currency, and a different one.
+    pub currencies: [Option<&'static str>; 2],
+}
+
+impl SpellingEvidence {
+    /// Takes a cell into account.
+    pub fn add(&mut self, cell: &str) {
+        let cell = cell.trim();
+        if cell.len() <= numbers::BYTES_MAX && cell.bytes().any(|byte| byte.is_ascii_digit()) {
+            self.add_number(cell);
+            self.add_time(cell);
+        }
+    }
+
+    /// Returns whether the cells contradict each other.
+    #[must_use]
+    pub const fn is_mixed(&self) -> bool {
+        matches!(self.marks, [true, true]) || matches!(self.orders, [true, true])
+    }
+
+    /// Returns the decimal mark, if the cells show exactly one.
+    #[must_use]
+    pub const fn decimal(&self) -> Option<DecimalMark> {
+        match self.marks {
+            [true, false] => Some(DecimalMark::Point),
+            [false, true] => Some(DecimalMark::Comma),
+            _ => None,
+        }
+    }
+
+    /// Returns the order of day and month, if the cells show exactly one.
+    #[must_use]
+    pub const fn date_order(&self) -> Option<DateOrder> {
+        match self.orders {
+            [true, false] => Some(DateOrder::DayFirst),
+            [false, true] => Some(DateOrder::MonthFirst),
+            _ => None,
+        }
+    }
+}

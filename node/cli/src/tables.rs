@@ -1,0 +1,135 @@
+//! The options, progress and notes of every command that reads or writes rows.
+
+mod fields;
+mod writing;
+
+use std::fs::File;
+use std::path::Path;
+
+use clap::{Args, ValueEnum};
+use verdict_config::cell::{DateOrder, DecimalMark, Spelling};
+use verdict_config::csv::CsvText;
+use verdict_engines::dataset::ROWS_MAX;
+use verdict_tables::{ReadOptions, TableReader};
+
+pub use fields::{FieldReader, plain_time};
+pub use writing::{OutArgs, OutFile, added_columns};
+
+pub use crate::meter::Meter;
+use crate::output::Output;
+use crate::{Failure, data};
+
+/// Options that settle what is ambiguous in a table.
+#[derive(Debug, Clone, Default, PartialEq, Args)]
+pub struct TableArgs {
+    /// Mark before the fraction of a number; default: as the cells show.
+    #[arg(long, value_enum, value_name = "MARK", help_heading = HEADING)]
+    decimal: Option<Mark>,
+    /// Order of day and month in dates such as 01/02/2026; default: as the cells show.
+    #[arg(long, value_enum, value_name = "ORDER", help_heading = HEADING)]
+    date_order: Option<Order>,
+    /// Zone of times that name none, such as Europe/Berlin; default: UTC.
+    #[arg(long, value_name = "ZONE", help_heading = HEADING)]
+    time_zone: Option<String>,
+    /// Sheet of a spreadsheet that has several.
+    #[arg(long, value_name = "NAME", help_heading = HEADING)]
+    sheet: Option<String>,
+}
+
+const HEADING: &str = "Tables (CSV, TSV, JSON, xlsx, Parquet, gzip; - is standard input)";
+
+#[derive(Debug, Clone, Copy, PartialEq, ValueEnum)]
+enum Mark {
+    Point,
+    Comma,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, ValueEnum)]
+enum Order {
+    Dmy,
+    Mdy,
+}
+
+/// What a command does with the rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// It learns or measures, so rows without any value are skipped.
+    Summary,
+    /// Each row counts, also one without any value.
+    EachRow,
+    /// It reports faulty rows itself, and takes the others.
+    Import,
+}
+
+impl TableArgs {
+    /// Opens a table, and prints what the reader has skipped or assumed.
+    ///
+    /// # Errors
+    /// The faults of the file, with their lines.
+    pub fn open(
+        &self,
+        path: &Path,
+        purpose: Purpose,
+        output: &Output,
+    ) -> Result<TableReader, Failure> {
+        let zone = self.time_zone.as_deref().map(verdict_config::time_zone).transpose();
+        let spelling = Spelling {
+            decimal: self
+                .decimal
+                .map(|it| if it == Mark::Point { DecimalMark::Point } else { DecimalMark::Comma }),
+            date_order: self.date_order.map(|it| {
+                if it == Order::Dmy { DateOrder::DayFirst } else { DateOrder::MonthFirst }
+            }),
+            zone: zone.map_err(|reason| Failure::new(format!("--time-zone: {reason}")))?,
+            is_point_doubtful: false,
+        };
+        let options = ReadOptions {
+            spelling,
+            sheet: self.sheet.clone(),
+            keeps_blank_rows: purpose == Purpose::EachRow,
+            passes_faults: purpose == Purpose::Import,
+        };
+        let mut meter = Meter::new(output, "reading");
+        let mut progress = |done, all| meter.update(done, all, "");
+        let name = name_of(path);
+        let reader = if path == Path::new("-") {
+            TableReader::from_stream(std::io::stdin().lock(), &name, &options, &mut progress)?
+        } else if path.is_dir() {
+            return Err(Failure::new(format!("{name} is a folder: name a file")));
+        } else {
+            let file =
+                File::open(path).map_err(|error| Failure::new(data::unreadable(path, &error)))?;
+            TableReader::open(file, &name, &options, &mut progress)?
+        };
+        drop(meter);
+        reader.notes().iter().for_each(|note| output.warn(format!("{name}: {note}.")));
+        Ok(reader)
+    }
+
+    /// Reads a whole table into memory.
+    ///
+    /// # Errors
+    /// Those of [`Self::open`], or too many rows.
+    pub fn read(&self, path: &Path, purpose: Purpose, output: &Output) -> Result<CsvText, Failure> {
+        Ok(self.open(path, purpose, output)?.read_all(ROWS_MAX)?)
+    }
+}
+
+/// Returns the name of a table for messages.
+#[must_use]
+pub fn name_of(path: &Path) -> String {
+    if path == Path::new("-") { "standard input".to_owned() } else { path.display().to_string() }
+}
+
+/// Returns the names of a table's columns.
+#[must_use]
+pub fn columns(header: &verdict_config::csv::CsvRecord) -> Vec<String> {
+    header.iter().map(str::to_owned).collect()
+}
+
+/// Says so if the times of a column are taken as UTC.
+pub fn note_zone(table: &TableReader, column: &str, output: &Output) {
+    if let Some(note) = table.zone_note(column) {
+        output.note(format!("Note: {note}."));
+    }
+}

@@ -1,0 +1,193 @@
+//! Conversion between Parquet and JSON lines.
+
+use std::fs::File;
+use std::io::{self, BufRead, Write};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use parquet::basic::{Compression, LogicalType, Repetition, TimeUnit, Type as Physical};
+use parquet::data_type::{BoolType, ByteArray, ByteArrayType, DataType, DoubleType, Int64Type};
+use parquet::file::properties::WriterProperties;
+use parquet::file::reader::{FileReader, SerializedFileReader};
+use parquet::file::writer::{SerializedColumnWriter, SerializedFileWriter};
+use parquet::record::Field;
+use parquet::schema::types::Type;
+use rust_decimal::Decimal;
+use serde_json::{Map, Value as Json};
+use verdict_values::TimestampMs;
+use verdict_values::time::DAY_MS;
+
+use crate::json::cell_text;
+
+/// Number of cells after which a row group is written. It bounds the memory.
+const GROUP_CELLS: usize = 500_000;
+
+/// Writes each row as a JSON object. `limit` bounds the unpacked size of the columns.
+pub fn to_json_lines(file: File, limit: u64, to: &mut impl Write) -> io::Result<()> {
+    let convert = || {
+        let reader = SerializedFileReader::new(file)?;
+        let sizes = reader.metadata().row_groups().iter().map(|group| group.total_byte_size());
+        if sizes.map(i128::from).sum::<i128>() > limit.into() {
+            return Err(io::ErrorKind::FileTooLarge.into());
+        }
+        let columns = reader.metadata().file_metadata().schema().get_fields().to_vec();
+        for row in reader.get_row_iter(None)? {
+            let cells =
+                row?.into_columns().into_iter().zip(&columns).map(|((name, field), column)| {
+                    (name, to_json(&field, column.get_basic_info().logical_type_ref()))
+                });
+            writeln!(to, "{}", Json::Object(cells.collect()))?;
+        }
+        Ok(())
+    };
+    // The library panics on types that it does not know, and on some damage.
+    let unsupported =
+        || io::Error::other("the Parquet file is damaged, or has a type such as INTERVAL");
+    catch_unwind(AssertUnwindSafe(convert)).unwrap_or_else(|_| Err(unsupported()))
+}
+
+fn to_json(field: &Field, logical: Option<&LogicalType>) -> Json {
+    let stamp = match logical {
+        Some(LogicalType::Timestamp(stamp)) => Some(stamp),
+        _ => None,
+    };
+    let time = |ms: i64| {
+        let text = TimestampMs(ms).to_string();
+        let is_local = stamp.is_some_and(|stamp| !stamp.is_adjusted_to_u_t_c);
+        Json::from(if is_local { text.trim_end_matches('Z') } else { &text })
+    };
+    let nested = |field: &Field| to_json(field, None);
+    match field {
+        Field::Null => Json::Null,
+        Field::Bool(truth) => (*truth).into(),
+        Field::Str(text) => text.as_str().into(),
+        Field::Bytes(bytes) if logical == Some(&LogicalType::Uuid) && bytes.len() == 16 => {
+            let hex: String = bytes.data().iter().map(|byte| format!("{byte:02x}")).collect();
+            [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-").into()
+        }
+        Field::Bytes(bytes) => String::from_utf8_lossy(bytes.data()).into(),
+        Field::Long(ns) if stamp.is_some_and(|stamp| stamp.unit == TimeUnit::NANOS) => {
+            time(ns.div_euclid(1_000_000))
+        }
+        Field::TimestampMicros(us) => time(us.div_euclid(1_000)),
+        Field::TimestampMillis(ms) => time(*ms),
+        Field::Date(days) => {
+            TimestampMs(i64::from(*days) * DAY_MS).to_string().trim_end_matches("T00:00:00Z").into()
+        }
+        Field::TimeMillis(ms) => (f64::from(*ms) / 1e3).into(),
+        Field::TimeMicros(us) => (*us as f64 / 1e6).into(),
+        Field::Double(number) => float(*number),
+        // The shortest text of 32 bits: 0.1 stays 0.1.
+        Field::Float(number) => float(number.to_string().parse().unwrap_or(f64::NAN)),
+        Field::Float16(number) => float(number.to_f64()),
+        Field::Decimal(_) => {
+            let text = field.to_string();
+            text.parse::<Decimal>().map_or(text, |number| number.to_string()).into()
+        }
+        Field::Group(row) => {
+            row.get_column_iter().map(|(name, field)| (name.clone(), nested(field))).collect()
+        }
+        Field::ListInternal(list) => list.elements().iter().map(nested).collect(),
+        Field::MapInternal(map) => map
+            .entries()
+            .iter()
+            .map(|(key, field)| (cell_text(&nested(key)).into_owned(), nested(field)))
+            .collect(),
+        whole => whole.to_string().parse().unwrap_or_default(),
+    }
+}
+
+/// JSON has no infinity. As a text it gets the message of an infinity in CSV.
+fn float(number: f64) -> Json {
+    if number.is_infinite() { number.to_string().into() } else { number.into() }
+}
+
+/// The narrowest type that holds all values of a column so far.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum ColumnType {
+    #[default]
+    Empty,
+    Bool,
+    Whole,
+    Float,
+    Text,
+}
+
+impl ColumnType {
+    pub fn widen(&mut self, value: &Json) {
+        *self = match (*self, value) {
+            (same, Json::Null) => same,
+            (Self::Empty | Self::Bool, Json::Bool(_)) => Self::Bool,
+            (Self::Empty | Self::Whole, _) if value.is_i64() => Self::Whole,
+            (Self::Empty | Self::Whole | Self::Float, _) if value.is_i64() || value.is_f64() => {
+                Self::Float
+            }
+            _ => Self::Text,
+        };
+    }
+
+    const fn physical(self) -> Physical {
+        match self {
+            Self::Bool => Physical::BOOLEAN,
+            Self::Whole => Physical::INT64,
+            Self::Float => Physical::DOUBLE,
+            Self::Empty | Self::Text => Physical::BYTE_ARRAY,
+        }
+    }
+}
+
+/// Writes JSON lines as a Parquet file.
+pub fn from_json_lines(
+    lines: impl BufRead,
+    columns: &[(&String, ColumnType)],
+    to: impl Write + Send,
+) -> io::Result<()> {
+    let fields = columns.iter().map(|(name, kind)| {
+        let logical = (kind.physical() == Physical::BYTE_ARRAY).then_some(LogicalType::String);
+        let field = Type::primitive_type_builder(name, kind.physical()).with_logical_type(logical);
+        field.with_repetition(Repetition::OPTIONAL).build().map(Arc::new)
+    });
+    let schema = Type::group_type_builder("rows").with_fields(fields.collect::<Result<_, _>>()?);
+    let properties = WriterProperties::builder().set_compression(Compression::SNAPPY).build();
+    let mut writer =
+        SerializedFileWriter::new(to, Arc::new(schema.build()?), Arc::new(properties))?;
+    let mut lines = lines.lines().peekable();
+    while lines.peek().is_some() {
+        let group = lines.by_ref().take(GROUP_CELLS.div_ceil(columns.len().max(1)));
+        let rows = group.map(|line| Ok(serde_json::from_str(&line?)?));
+        let rows: Vec<Map<String, Json>> = rows.collect::<io::Result<_>>()?;
+        let mut group = writer.next_row_group()?;
+        for (name, kind) in columns {
+            let Some(mut column) = group.next_column()? else { break };
+            let cells = rows.iter().map(|row| row.get(*name).filter(|cell| !cell.is_null()));
+            match kind {
+                ColumnType::Bool => {
+                    write::<BoolType>(&mut column, cells.map(|cell| cell?.as_bool()))
+                }
+                ColumnType::Whole => {
+                    write::<Int64Type>(&mut column, cells.map(|cell| cell?.as_i64()))
+                }
+                ColumnType::Float => {
+                    write::<DoubleType>(&mut column, cells.map(|cell| cell?.as_f64()))
+                }
+                ColumnType::Empty | ColumnType::Text => {
+                    let texts = cells.map(|cell| Some(ByteArray::from(&*cell_text(cell?))));
+                    write::<ByteArrayType>(&mut column, texts)
+                }
+            }?;
+            column.close()?;
+        }
+        group.close()?;
+    }
+    Ok(writer.close().map(drop)?)
+}
+
+fn write<T: DataType>(
+    column: &mut SerializedColumnWriter<'_>,
+    cells: impl Iterator<Item = Option<T::T>>,
+) -> io::Result<()> {
+    let mut levels = Vec::new();
+    let values: Vec<T::T> =
+        cells.inspect(|cell| levels.push(i16::from(cell.is_some()))).flatten().collect();
+    Ok(column.typed::<T>().write_batch(&values, Some(&levels), None).map(drop)?)
+}

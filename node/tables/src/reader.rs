@@ -1,0 +1,212 @@
+//! The reader of a table: a survey of the whole file, and then its rows.
+
+mod survey;
+
+use std::fs::File;
+use std::io::{Read, Seek};
+use std::sync::Arc;
+
+use verdict_values::cell::Spelling;
+use verdict_values::csv::{CsvFault, CsvRecord, CsvText};
+use verdict_values::{Fault, Faults};
+
+use crate::rows::{CODE, Row, Rows};
+use crate::{Progress, json, unpack};
+use survey::Survey;
+
+/// Choices for reading a table.
+#[derive(Debug, Clone, Default)]
+pub struct ReadOptions {
+    /// What the user says about numbers and times. The cells settle the rest.
+    pub spelling: Spelling,
+    /// The sheet of a spreadsheet.
+    pub sheet: Option<String>,
+    /// Whether a row without any value is a row, so that each line gets a result.
+    pub keeps_blank_rows: bool,
+    /// Whether a faulty row is returned by [`TableReader::read`], and does not refuse the file.
+    pub passes_faults: bool,
+}
+
+/// Reader of a table that may be larger than the memory.
+pub struct TableReader {
+    name: String,
+    survey: Survey,
+    rows: Rows,
+    keeps_blank_rows: bool,
+    /// In a table of one column: the row that was read ahead, and the next line without a result.
+    ahead: Option<Row>,
+    next_line: u32,
+}
+
+impl TableReader {
+    /// Surveys a file. `name` stands in the faults.
+    ///
+    /// # Errors
+    /// The faults of the file, with their lines.
+    pub fn open(
+        mut file: File,
+        name: &str,
+        options: &ReadOptions,
+        progress: Progress<'_>,
+    ) -> Result<Self, Faults> {
+        let is_stream = !file.metadata().is_ok_and(|it| it.is_file()) || file.rewind().is_err();
+        if is_stream {
+            return Self::from_stream(file, name, options, progress);
+        }
+        let mut notes = Vec::new();
+        let text = unpack::unpack(file, options.sheet.as_deref(), &mut notes);
+        let text = text.map_err(|fault| in_file(fault, name))?;
+        let (file, is_json) = (Arc::new(text.file), text.is_json);
+        let placed = |faults: Vec<CsvFault>| -> Faults {
+            faults.into_iter().map(|fault| fault.into_fault(CODE, name)).collect()
+        };
+        let survey = Survey::new(&file, is_json, options, notes, progress).map_err(placed)?;
+        let rows = Rows::new(&file, is_json).map_err(|fault| placed(vec![fault]))?;
+        let (name, next_line) = (name.to_owned(), survey.header.line().saturating_add(1));
+        let keeps_blank_rows = options.keeps_blank_rows;
+        Ok(Self { name, survey, rows, keeps_blank_rows, ahead: None, next_line })
+    }
+
+    /// Does what [`Self::open`] does, for standard input or a pipe.
+    ///
+    /// # Errors
+    /// Those of [`Self::open`].
+    pub fn from_stream(
+        mut stream: impl Read,
+        name: &str,
+        options: &ReadOptions,
+        progress: Progress<'_>,
+    ) -> Result<Self, Faults> {
+        let file =
+            unpack::copy(&mut stream as &mut dyn Read).map_err(|fault| in_file(fault, name))?;
+        Self::open(file, name, options, progress)
+    }
+
+    /// Returns the names of the columns.
+    #[must_use]
+    pub const fn header(&self) -> &CsvRecord {
+        &self.survey.header
+    }
+
+    /// Returns the spelling of each column.
+    #[must_use]
+    pub fn spellings(&self) -> &[Spelling] {
+        &self.survey.spellings
+    }
+
+    /// Returns the spelling of a column by its name.
+    #[must_use]
+    pub fn spelling(&self, name: &str) -> Spelling {
+        let found = self.header().find_column(name).and_then(|at| self.spellings().get(at));
+        found.cloned().unwrap_or_default()
+    }
+
+    /// Returns the number of rows with values.
+    #[must_use]
+    pub const fn rows(&self) -> u64 {
+        self.survey.rows
+    }
+
+    /// Returns what the reader has skipped or assumed, as sentences without a full stop.
+    #[must_use]
+    pub fn notes(&self) -> &[String] {
+        &self.survey.notes
+    }
+
+    /// Returns a note if a column has times of day without a zone, and the options name none.
+    #[must_use]
+    pub fn zone_note(&self, name: &str) -> Option<String> {
+        let lacks_zone = self.survey.evidence.get(self.header().find_column(name)?)?.lacks_zone;
+        (lacks_zone && self.spelling(name).zone.is_none()).then(|| {
+            format!("column `{name}` has times without a zone, which are read as UTC: --time-zone sets another")
+        })
+    }
+
+    /// Returns the next row or its fault, or `None` at the end.
+    pub fn read(&mut self) -> Option<Result<Row, Fault>> {
+        let row = match self.ahead.take().map(Ok).or_else(|| self.read_line())? {
+            Ok(row) => row,
+            Err(fault) => return Some(Err(fault.into_fault(CODE, &self.name))),
+        };
+        if !self.keeps_blank_rows || self.header().len() > 1 || row.typed.is_some() {
+            return Some(Ok(row));
+        }
+        // With one column, a row without a value is an empty line.
+        let line = self.next_line;
+        if line < row.line {
+            (self.next_line, self.ahead) = (line + 1, Some(row));
+            let mut cells = CsvRecord::default();
+            cells.push("", (line, 1));
+            return Some(Ok(Row { cells, typed: None, line }));
+        }
+        let text = row.cells.get(0).unwrap_or_default().replace("\r\n", "\n");
+        self.next_line = row.line.saturating_add(text.split(['\r', '\n']).count() as u32);
+        Some(Ok(row))
+    }
+
+    fn read_line(&mut self) -> Option<Result<Row, CsvFault>> {
+        let mut row = Row::default();
+        loop {
+            let read = self.rows.read(&mut row);
+            let line = read.as_ref().map_or_else(|fault| fault.line, |_| row.line);
+            if read == Ok(false) || line >= self.survey.end_line {
+                return None;
+            }
+            if let Err(fault) = read {
+                return Some(Err(fault));
+            }
+            if self.keeps_blank_rows || !row.is_blank() {
+                break;
+            }
+        }
+        if let Some(typed) = &row.typed {
+            for name in self.survey.header.iter() {
+                row.cells
+                    .push(&typed.get(name).map(json::cell_text).unwrap_or_default(), (row.line, 1));
+            }
+        }
+        row.cells.truncate(self.survey.header.len());
+        Some(Ok(row))
+    }
+
+    /// Returns the next rows, at most `count`. It returns none at the end.
+    ///
+    /// # Errors
+    /// The fault of a row.
+    pub fn read_rows(&mut self, count: usize) -> Result<Vec<Row>, Faults> {
+        std::iter::from_fn(|| self.read())
+            .take(count)
+            .collect::<Result<_, _>>()
+            .map_err(|fault| vec![fault])
+    }
+
+    /// Returns a table of this file's columns without rows.
+    #[must_use]
+    pub fn empty_table(&self) -> CsvText {
+        CsvText {
+            header: self.header().clone(),
+            spellings: self.spellings().to_vec(),
+            ..CsvText::default()
+        }
+    }
+
+    /// Returns the texts of all further rows.
+    ///
+    /// # Errors
+    /// The fault of a row, or more than `rows_max` rows.
+    pub fn read_all(&mut self, rows_max: u64) -> Result<CsvText, Faults> {
+        if self.rows() > rows_max {
+            let message = format!("the file has more than {rows_max} rows: split it");
+            return Err(vec![crate::rows::beyond_limit(1, message).into_fault(CODE, &self.name)]);
+        }
+        let mut table = self.empty_table();
+        while let Some(row) = self.read() {
+            table.rows.push(&row.map_err(|fault| vec![fault])?.cells);
+        }
+        Ok(table)
+    }
+}
+
+fn in_file(fault: Fault, name: &str) -> Faults {
+    vec![Fault { file: Some(name.to_owned()), ..fault }]
+}
