@@ -1,17 +1,16 @@
 //! The reader of the units that `verdict stats compare` analyses. It keeps only their numbers.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{BufRead, BufReader};
 
-use verdict_config::csv::{CsvFault, CsvOptions, CsvReader, CsvRecord, quote_excerpt};
-use verdict_config::number::parse_float;
+use verdict_config::cell::{Spelling, is_missing};
+use verdict_config::csv::{CsvRecord, quote_excerpt};
 use verdict_config::{Code, Fault};
+use verdict_tables::TableReader;
 
 use super::options::{CompareArgs, Kind};
 use super::{Failure, invalid_option};
-use crate::data::unreadable;
 use crate::output::Output;
+use crate::tables::{self, Meter, Purpose};
 
 /// The most arms of a file. More are a sign that `--arm` names the wrong column.
 const ARMS_MAX: usize = 100;
@@ -40,6 +39,7 @@ pub struct Data {
 /// The positions and meanings of a file's columns.
 struct Columns<'a> {
     file: &'a str,
+    spellings: Vec<Spelling>,
     arm: usize,
     metric: usize,
     companion: Option<usize>,
@@ -49,31 +49,17 @@ struct Columns<'a> {
 
 /// Reads the file or standard input. The faults have lines and columns.
 pub fn read(arguments: &CompareArgs, output: &Output) -> Result<Data, Failure> {
-    let path = &arguments.data;
-    if path.as_os_str() == "-" {
-        return parse(std::io::stdin().lock(), "standard input", arguments);
-    }
-    if path.is_dir() {
-        return Err(Failure::new(format!("{} is a folder: name a file", path.display())));
-    }
-    let file = File::open(path).map_err(|error| Failure::new(unreadable(path, &error)))?;
-    let bar = output.progress(file.metadata().map_or(0, |metadata| metadata.len()), "reading");
-    let data = parse(BufReader::new(bar.wrap_read(file)), &path.display().to_string(), arguments);
-    bar.finish_and_clear();
-    data
-}
-
-fn parse(source: impl BufRead, file: &str, arguments: &CompareArgs) -> Result<Data, Failure> {
-    let to_fault = |fault: CsvFault| fault.into_fault(Code::InvalidSyntax, file);
-    let options = CsvOptions { trim: true, skip_blank_rows: true, ..CsvOptions::default() };
-    let mut reader = CsvReader::new(source, &options).map_err(|fault| vec![to_fault(fault)])?;
-    let columns = Columns::find(reader.header(), file, arguments)?;
-    let (mut data, mut record, mut faults) = (Data::default(), CsvRecord::default(), Vec::new());
-    while faults.len() < FAULTS_MAX && data.arms.len() <= ARMS_MAX {
-        match reader.read(&mut record) {
-            Ok(true) => faults.extend(columns.add_row(&record, &mut data).err()),
-            Ok(false) => break,
-            Err(fault) => faults.push(to_fault(fault)),
+    let mut reader = arguments.table.open(&arguments.data, Purpose::Import, output)?;
+    let file = &tables::name_of(&arguments.data);
+    let columns = Columns::find(&reader, file, arguments)?;
+    let (mut data, mut faults) = (Data::default(), Vec::new());
+    let mut meter = Meter::new(output, "comparing");
+    for done in 0.. {
+        let is_open = faults.len() < FAULTS_MAX && data.arms.len() <= ARMS_MAX;
+        let Some(row) = reader.read().filter(|_| is_open) else { break };
+        faults.extend(row.and_then(|row| columns.add_row(&row.cells, &mut data)).err());
+        if done % 4_096 == 0 {
+            meter.update(done, reader.rows(), "");
         }
     }
     if !faults.is_empty() {
@@ -116,7 +102,8 @@ pub fn list_names<'a>(mut names: impl Iterator<Item = &'a str>) -> String {
 }
 
 impl<'a> Columns<'a> {
-    fn find(header: &CsvRecord, file: &'a str, arguments: &CompareArgs) -> Result<Self, Failure> {
+    fn find(table: &TableReader, file: &'a str, arguments: &CompareArgs) -> Result<Self, Failure> {
+        let header = table.header();
         let find = |name: &String| {
             header.iter().position(|column| column == name).ok_or_else(|| {
                 let (name, others) = (quote_excerpt(name), list_names(header.iter()));
@@ -127,6 +114,7 @@ impl<'a> Columns<'a> {
         let companion = arguments.denominator.as_ref().or(arguments.covariate.as_ref());
         Ok(Self {
             file,
+            spellings: table.spellings().to_vec(),
             arm: find(&arguments.arm)?,
             metric: find(&arguments.metric)?,
             companion: companion.map(find).transpose()?,
@@ -136,12 +124,19 @@ impl<'a> Columns<'a> {
     }
 
     fn add_row(&self, record: &CsvRecord, data: &mut Data) -> Result<(), Fault> {
-        let cell = |index: usize| record.get(index).unwrap_or_default();
+        let cell = |index: usize| {
+            let text = record.get(index).unwrap_or_default().trim();
+            let is_number = index == self.metric || Some(index) == self.companion;
+            if is_number && is_missing(text) { "" } else { text }
+        };
         let fault_at = |index: usize, message: String| {
             let (line, column) = record.position(index);
             Fault::new(Code::InvalidValue, "", message).at(self.file, line, column)
         };
-        let number_at = |index| parse_value(cell(index)).map_err(|text| fault_at(index, text));
+        let number_at = |index: usize| {
+            let number = self.spellings[index].number(cell(index));
+            number.map(Option::unwrap_or_default).map_err(|text| fault_at(index, text))
+        };
         let arm = cell(self.arm);
         if !arm.is_empty() && !data.arms.contains_key(arm) {
             data.arms.insert(arm.to_owned(), Units::default());
@@ -168,13 +163,5 @@ impl<'a> Columns<'a> {
         units.companions.extend(self.companion.map(number_at).transpose()?);
         units.values.push(value);
         Ok(())
-    }
-}
-
-fn parse_value(text: &str) -> Result<f64, String> {
-    match text {
-        "true" | "True" | "TRUE" => Ok(1.0),
-        "false" | "False" | "FALSE" => Ok(0.0),
-        _ => parse_float(text),
     }
 }

@@ -13,9 +13,11 @@ use crate::output::as_text;
 /// The arguments of `verdict stats compare`.
 #[derive(Debug, Args)]
 pub struct CompareArgs {
-    /// The CSV file, or `-` for standard input.
+    /// Table with a row for each unit.
     #[arg(long, value_name = "FILE")]
     pub data: PathBuf,
+    #[command(flatten)]
+    pub table: crate::tables::TableArgs,
     /// The column with the unit's arm.
     #[arg(long, value_name = "COLUMN")]
     pub arm: String,
