@@ -72,9 +72,15 @@ impl Rows {
     /// Reads the next row, and returns `false` at the end. A row of JSON gets no `cells`.
     pub fn read(&mut self, row: &mut Row) -> Result<bool, CsvFault> {
         let (lines, line) = match self {
-            Self::Csv(csv) => {
-                return csv.read(&mut row.cells).inspect(|_| row.line = row.cells.line());
-            }
+            Self::Csv(csv) => loop {
+                row.cells.truncate(0);
+                let read = csv.read(&mut row.cells);
+                row.line = row.cells.line();
+                // A line of spaces, or of another number of separators, is an empty line.
+                if read.is_ok() || row.cells.is_empty() || !row.is_blank() {
+                    return read;
+                }
+            },
             Self::Json { lines, line } => (lines, line),
         };
         let bytes_max = options().row_bytes_max;

@@ -53,7 +53,7 @@ fn every_form_gives_the_clean_rows() {
         (format!("Sales,,\n,,\n{CLEAN}Total,1241.5,\n,,\n,,\n").into(), "line 7 holds totals"),
         (",shop,amount,day\n0,Café,1234,2026-02-01\n1,B,7.5,2026-02-13\n2,C,,2026-02-14\n".into(), "`index`"),
         (CLEAN.replace('\n', ",\n").into(), ""),
-        (CLEAN.replace("\nB", "\n,,\nB").into(), "without any value"),
+        (CLEAN.replace("\nB", "\n,,\n  \n,,,,\nB").into(), "without any value"),
         (include_bytes!("files/openpyxl.xlsx").into(), "title"),
         (include_bytes!("files/pandas-snappy.parquet").into(), ""),
         (include_bytes!("files/pandas-gzip.parquet").into(), ""),

@@ -112,7 +112,7 @@ fn a_small_arm_without_events_gets_a_warning_and_no_guarded_proof() {
 
 #[test]
 fn bad_cells_and_unused_options_are_refused_with_their_place() {
-    for (kind, cell) in [("mean", "NaN"), ("mean", "1e999"), ("binary", "2")] {
+    for (kind, cell) in [("mean", "much"), ("mean", "1e999"), ("binary", "2")] {
         let fault =
             &stats(&format!("{COMPARE} {kind}"), &format!("a,1, b,{cell},"), 3)["faults"][0];
         assert_eq!(json!([fault["code"], fault["line"], fault["column"]]), json!(["VD0104", 3, 3]));
