@@ -1,8 +1,11 @@
 //! Text output of a node's status.
 
-use verdict_api::{Actor, ClusterStatus, NodeStatus, RuntimeStatus};
+use verdict_api::{Actor, ActorState, ClusterStatus, NodeStatus, RuntimeStatus};
 
 use crate::output::{BAD, HEAD, Output, WARN, as_text};
+
+/// Maximum number of actors that the status names. `verdict admin actors` shows all of them.
+const NAMED_ACTORS_MAX: usize = 5;
 
 /// Shows a node's status.
 pub fn show(node: &str, status: &NodeStatus, output: &Output) {
@@ -51,9 +54,11 @@ fn show_runtime(status: &RuntimeStatus, output: &Output) {
         let text = format!("{}/{} {path}: {message}", object.kind, object.name);
         line(WARN, "finding", &text);
     }
-    let mut rows = Vec::new();
-    tree_rows(&status.tree, 0, &mut rows);
-    output.table(&["actor", "state", "restarts", "queue"], rows);
+    let (summary, problems) = describe_actors(&status.tree);
+    output.print(format!("  {:<10} {summary}", "actors"));
+    for problem in &problems {
+        line(WARN, "actor", problem);
+    }
 }
 
 /// Shows the members of the cluster as seen by the node.
@@ -84,14 +89,85 @@ fn show_members(cluster: &ClusterStatus, output: &Output) {
     }
 }
 
-fn tree_rows(actor: &Actor, depth: usize, rows: &mut Vec<Vec<String>>) {
-    rows.push(vec![
-        format!("{}{}", "  ".repeat(depth), actor.name),
-        as_text(&actor.state),
-        actor.restarts.to_string(),
-        as_text(&actor.queue_depth),
-    ]);
+/// Returns a summary of the tree, and a line for each of the first actors that need attention.
+fn describe_actors(root: &Actor) -> (String, Vec<String>) {
+    let mut actors = Vec::new();
+    collect_actors(root, root.name.clone(), &mut actors);
+    let running = actors.iter().filter(|(_, actor)| actor.state == ActorState::Running).count();
+    let summary =
+        format!("{running} of {} running; `verdict admin actors` shows the tree", actors.len());
+    // An actor that does not run matters more than one that restarted.
+    actors.sort_by_key(|(_, actor)| actor.state == ActorState::Running);
+    let mut problems: Vec<String> =
+        actors.iter().filter_map(|(path, actor)| describe_problem(path, actor)).collect();
+    if problems.len() > NAMED_ACTORS_MAX {
+        let more = problems.len() - NAMED_ACTORS_MAX;
+        problems.truncate(NAMED_ACTORS_MAX);
+        problems.push(format!("and {more} more"));
+    }
+    (summary, problems)
+}
+
+fn collect_actors<'a>(actor: &'a Actor, path: String, actors: &mut Vec<(String, &'a Actor)>) {
+    actors.push((path.clone(), actor));
     for child in &actor.children {
-        tree_rows(child, depth + 1, rows);
+        collect_actors(child, format!("{path}/{}", child.name), actors);
+    }
+}
+
+/// Returns a line about an actor that does not run, has restarted, or has a full queue.
+fn describe_problem(path: &str, actor: &Actor) -> Option<String> {
+    let mut facts = Vec::new();
+    if actor.state != ActorState::Running {
+        facts.push(as_text(&actor.state));
+    }
+    if actor.restarts > 0 {
+        facts.push(format!("restarts {}", actor.restarts));
+    }
+    if let (Some(depth), Some(limit @ 1..)) = (actor.queue_depth, actor.queue_limit)
+        && depth >= limit
+    {
+        facts.push(format!("queue {depth}/{limit}"));
+    }
+    (!facts.is_empty()).then(|| format!("{path}: {}", facts.join(", ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn actor(name: &str, children: Vec<Actor>) -> Actor {
+        Actor {
+            name: name.to_owned(),
+            kind: "worker".to_owned(),
+            state: ActorState::Running,
+            restarts: 0,
+            last_panic: None,
+            queue_depth: Some(1),
+            queue_limit: Some(8),
+            children,
+        }
+    }
+
+    #[test]
+    fn only_actors_that_need_attention_are_named() {
+        let children = vec![
+            actor("healthy", vec![]),
+            Actor { restarts: 2, ..actor("journal", vec![]) },
+            Actor { queue_depth: Some(8), ..actor("rules", vec![]) },
+            Actor { state: ActorState::Stopped, ..actor("alerts", vec![]) },
+        ];
+        let (summary, problems) = describe_actors(&actor("root", children));
+        assert!(summary.starts_with("4 of 5 running;"), "{summary}");
+        let expected =
+            ["root/alerts: stopped", "root/journal: restarts 2", "root/rules: queue 8/8"];
+        assert_eq!(problems, expected);
+    }
+
+    #[test]
+    fn the_number_of_named_actors_is_bounded() {
+        let restarted = (0..40).map(|_| Actor { restarts: 1, ..actor("worker", vec![]) });
+        let (_, problems) = describe_actors(&actor("root", restarted.collect()));
+        assert_eq!(problems[NAMED_ACTORS_MAX..], ["and 35 more"]);
     }
 }

@@ -468,6 +468,7 @@ fn status_actors_blobs_and_completions_say_how_the_cluster_is() {
     }
     let table = verdict(&[&["status"][..], &target].concat(), None);
     assert!(table.contains("leader") && table.contains("merchant_onboarding"), "{table}");
+    assert!(table.lines().count() <= 24 && table.contains("verdict admin actors"), "{table}");
 
     // The tree also contains the admin actors.
     let tree = operator.run(&["--node", &address, "actors"]);
