@@ -1,4 +1,4 @@
-//! Training data of the demo. This module and `verdict train` generate all demo models from a seed,
-//! so the repository contains no real data.
+//! Training data of the demo. This module and `verdict train` generate the demo's models from a seed,
+//! except `industry`, which `scripts/train-demo-industry` trains on a public index.
 
 pub mod generate;

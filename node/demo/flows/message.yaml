@@ -6,7 +6,7 @@ description: Fraud in messages; words, senders, links, n-gram model.
 unit: sender
 
 fields:
-  text:             { type: string, need: required, max_chars: 4000 }
+  text:             { type: string, need: required, max_chars: 4000, description: "The wording of the message" }
   channel:          { type: symbol, symbols: [sms, email, chat, voice] }
   sender:           { type: symbol, sensitive: true, max_chars: 254 }
   sender_domain:    { type: symbol, max_chars: 253 }

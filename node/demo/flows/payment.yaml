@@ -6,38 +6,39 @@ flow: payment
 description: Authorisation of payments by card or account; velocity, geography, device, fraud model.
 unit: account_id
 
+# Amounts are in euros. The description of a field that the model reads is the text of its reason.
 fields:
-  amount:              { type: decimal, need: required, min: 0, description: "In euros" }
-  currency:            { type: symbol, need: required, max_chars: 3 }
+  amount:              { type: decimal, need: required, min: 0, description: "The amount of the payment" }
+  currency:            { type: symbol, need: required, max_chars: 3, description: "The currency of the payment" }
   account_id:          { type: symbol, sensitive: true, max_chars: 64 }
   card_id:             { type: symbol, sensitive: true, max_chars: 64, description: "A token, never the number" }
   bin:                 { type: symbol, max_chars: 8 }
   merchant_id:         { type: symbol, max_chars: 64 }
-  mcc:                 { type: symbol, max_chars: 4 }
-  basket:              { type: string, max_chars: 500, description: "What is bought, in words" }
+  mcc:                 { type: symbol, max_chars: 4, description: "The merchant's category" }
+  basket:              { type: string, max_chars: 500, description: "The goods in the purchase" }
 
   # Where everybody is.
-  card_country:        { type: symbol, max_chars: 2 }
-  merchant_country:    { type: symbol, max_chars: 2 }
-  ip_country:          { type: symbol, max_chars: 2 }
+  card_country:        { type: symbol, max_chars: 2, description: "The country in which the card was issued" }
+  merchant_country:    { type: symbol, max_chars: 2, description: "The merchant's country" }
+  ip_country:          { type: symbol, max_chars: 2, description: "The country from which the payment was made" }
   shipping_country:    { type: symbol, max_chars: 2 }
-  distance_km:         { type: float, min: 0, description: "From the card's last payment" }
+  distance_km:         { type: float, min: 0, description: "The distance from the card's last payment" }
 
   # The device and the person.
   device_id:           { type: symbol, max_chars: 64 }
-  device_age_days:     { type: int, min: 0 }
+  device_age_days:     { type: int, min: 0, description: "The time since the device was first used" }
   emulator:            { type: bool }
   anonymous_network:   { type: bool, description: "VPN, proxy or onion exit" }
   email_domain:        { type: symbol, max_chars: 253 }
-  account_age_days:    { type: int, min: 0 }
+  account_age_days:    { type: int, min: 0, description: "The age of the account" }
   password_age_hours:  { type: int, min: 0 }
-  failed_attempts:     { type: int, min: 0, description: "Declined tries of the last hour" }
-  items:               { type: int, min: 0 }
-  channel:             { type: symbol, symbols: [present, online, phone, recurring] }
-  cvv_result:          { type: symbol, symbols: [match, mismatch, absent] }
-  address_result:      { type: symbol, symbols: [full, postcode, none, unavailable] }
+  failed_attempts:     { type: int, min: 0, description: "The number of declined attempts in the last hour" }
+  items:               { type: int, min: 0, description: "The number of items in the purchase" }
+  channel:             { type: symbol, symbols: [present, online, phone, recurring], description: "The way in which the payment was made" }
+  cvv_result:          { type: symbol, symbols: [match, mismatch, absent], description: "The check of the card's security code" }
+  address_result:      { type: symbol, symbols: [full, postcode, none, unavailable], description: "The check of the billing address" }
   strong_authentication: { type: bool }
-  chargebacks:         { type: int, min: 0, description: "Of the account, ever" }
+  chargebacks:         { type: int, min: 0, description: "The number of the account's earlier chargebacks" }
 
   # Transfers.
   beneficiary_name:    { type: string, sensitive: true, max_chars: 300 }

@@ -1,5 +1,6 @@
 # Words that leave no doubt about an industry. A hit at or above the flow's accept_from makes the model
-# unnecessary; two that disagree leave the question to it.
+# unnecessary; two that disagree leave the question to it. A word that also names customers or
+# places ("software for a hotel", "near the university") belongs in no list.
 #
 # Labels are NAICS 2022 sectors (31 stands for 31-33, 44 for 44-45, 48 for 48-49).
 rule_set: industry_words
@@ -7,6 +8,7 @@ flow: merchant_onboarding
 description: Classification by high-precision words.
 rules:
   - id: farming
+    description: The description names a kind of farming.
     when: keywords("words_farming", description)
     then: { label: "11", confidence: 0.95 }
     tests:
@@ -14,13 +16,15 @@ rules:
       - { given: { description: "A farmhouse to let" }, expect: { hit: false } }
 
   - id: construction
+    description: The description names a building trade.
     when: keywords("words_construction", description)
     then: { label: "23", confidence: 0.95 }
     tests:
-      - { given: { description: "Roofing and scaffolding" }, expect: { hit: true, label: "23" } }
+      - { given: { description: "Roofing contractor since 1990" }, expect: { hit: true, label: "23" } }
       - { given: { description: "A shop for roof boxes" }, expect: { hit: false } }
 
   - id: manufacturing
+    description: The description names manufacturing.
     when: keywords("words_manufacturing", description)
     then: { label: "31", confidence: 0.93 }
     tests:
@@ -28,6 +32,7 @@ rules:
       - { given: { description: "We sell door handles" }, expect: { hit: false } }
 
   - id: wholesale
+    description: The description names wholesale trade.
     when: keywords("words_wholesale", description)
     then: { label: "42", confidence: 0.91 }
     tests:
@@ -35,6 +40,7 @@ rules:
       - { given: { description: "Fruit at the market" }, expect: { hit: false } }
 
   - id: retail
+    description: The description names a kind of shop.
     when: keywords("words_retail", description)
     then: { label: "44", confidence: 0.91 }
     tests:
@@ -42,6 +48,7 @@ rules:
       - { given: { description: "We print books" }, expect: { hit: false } }
 
   - id: transport
+    description: The description names a transport service.
     when: keywords("words_transport", description)
     then: { label: "48", confidence: 0.94 }
     tests:
@@ -49,6 +56,7 @@ rules:
       - { given: { description: "Bicycle repair" }, expect: { hit: false } }
 
   - id: software
+    description: The description names a software or hosting product.
     when: keywords("words_software", description)
     then: { label: "51", confidence: 0.94 }
     tests:
@@ -56,6 +64,7 @@ rules:
       - { given: { description: "Phones for the hard of hearing" }, expect: { hit: false } }
 
   - id: finance
+    description: The description names a financial service.
     when: keywords("words_finance", description)
     then: { label: "52", confidence: 0.94 }
     tests:
@@ -63,6 +72,7 @@ rules:
       - { given: { description: "Insured parcels" }, expect: { hit: false } }
 
   - id: property
+    description: The description names a real estate service.
     when: keywords("words_property", description)
     then: { label: "53", confidence: 0.94 }
     tests:
@@ -70,6 +80,7 @@ rules:
       - { given: { description: "Students tutor students" }, expect: { hit: false } }
 
   - id: professional
+    description: The description names a professional service.
     when: keywords("words_professional", description)
     then: { label: "54", confidence: 0.94 }
     tests:
@@ -77,6 +88,7 @@ rules:
       - { given: { description: "Advice on gardens" }, expect: { hit: false } }
 
   - id: support
+    description: The description names a support service.
     when: keywords("words_support", description)
     then: { label: "56", confidence: 0.92 }
     tests:
@@ -84,6 +96,7 @@ rules:
       - { given: { description: "Clean office chairs" }, expect: { hit: false } }
 
   - id: education
+    description: The description names a kind of teaching.
     when: keywords("words_education", description)
     then: { label: "61", confidence: 0.95 }
     tests:
@@ -91,6 +104,7 @@ rules:
       - { given: { description: "School uniforms" }, expect: { hit: false } }
 
   - id: health
+    description: The description names a health service.
     when: keywords("words_health", description)
     then: { label: "62", confidence: 0.95 }
     tests:
@@ -98,6 +112,7 @@ rules:
       - { given: { description: "Dental floss by post" }, expect: { hit: false } }
 
   - id: leisure
+    description: The description names a leisure business.
     when: keywords("words_leisure", description)
     then: { label: "71", confidence: 0.93 }
     tests:
@@ -105,6 +120,7 @@ rules:
       - { given: { description: "Sports shoes" }, expect: { hit: false } }
 
   - id: food
+    description: The description names a place to eat or to stay.
     when: keywords("words_food", description)
     then: { label: "72", confidence: 0.94 }
     tests:
@@ -112,6 +128,7 @@ rules:
       - { given: { description: "Kitchens for canteens" }, expect: { hit: false } }
 
   - id: personal
+    description: The description names a personal or repair service.
     when: keywords("words_personal", description)
     then: { label: "81", confidence: 0.93 }
     tests:

@@ -2,12 +2,15 @@
 #
 # A rule says in `unknown` what it means when it cannot tell. Most say nothing, which is no_match;
 # where silence would be convenient for the wrong people (a licence that is not named) it is review.
+# Such a rule asks `has` of the field that raises the suspicion, so that an absent field accuses nobody.
+# A rule's description is the text of its reason, which the customer may read.
 rule_set: merchant_risk
 flow: merchant_onboarding
 description: Illegal, prohibited and high-risk businesses.
 rules:
   # --- illegal: settled here ------------------------------------------------------------------
   - id: drug_words
+    description: The application mentions illegal drugs.
     category: illegal
     severity: critical
     when: keywords("illegal_drugs", description) || keywords("illegal_drugs", name)
@@ -20,15 +23,18 @@ rules:
       - { given: { name: "Heroine Comics", description: "Comics about a heroine" }, expect: { hit: false } }
 
   - id: weapon_words
+    description: The description mentions illegal weapons or explosives.
     category: illegal
     severity: critical
     when: keywords("illegal_weapons", description)
     then: { points: 500, outcome: block, reason: KW_WEAPONS }
     tests:
-      - { given: { description: "Silencers, and ghost guns in parts" }, expect: { hit: true } }
+      - { given: { description: "Gun silencers, and ghost guns in parts" }, expect: { hit: true } }
+      - { given: { description: "We fit exhausts and silencers" }, expect: { hit: false } }
       - { given: { description: "Water pistols for children" }, expect: { hit: false } }
 
   - id: criminal_goods
+    description: The application mentions goods or services that are illegal to trade.
     category: illegal
     severity: critical
     when: keywords("illegal_content", description) || keywords("illegal_content", goods)
@@ -39,6 +45,7 @@ rules:
       - { given: { description: "Card games", goods: "playing cards" }, expect: { hit: false } }
 
   - id: counterfeit_words
+    description: The description suggests counterfeit goods.
     category: illegal
     severity: high
     when: keywords("counterfeit_words", description)
@@ -48,9 +55,10 @@ rules:
       - { given: { description: "Watch repair" }, expect: { hit: false } }
 
   - id: pharmacy_without_prescription
+    description: Selling these medicines needs a licence, and we could not confirm one.
     category: illegal
     severity: high
-    when: keywords("pharma_words", description) && !listed("licensed_operators", registration_number)
+    when: has(description) && keywords("pharma_words", description) && !listed("licensed_operators", registration_number)
     unknown: review
     then: { points: 350, outcome: decline, reason: KW_PHARMACY }
     tests:
@@ -61,8 +69,10 @@ rules:
         expect: { unknown: true, hit: false }
       - given: { description: "Online pharmacy", registration_number: gb-pha-5512 }
         expect: { hit: false }
+      - { given: {}, expect: { hit: false, unknown: false } }
 
   - id: weapons_site
+    description: The address of the website suggests the sale of weapons.
     category: illegal
     severity: high
     when: website.matches(r"(?i)\b(guns?|ammo|silencers?)[.-]")
@@ -73,9 +83,12 @@ rules:
 
   # --- prohibited: not without a licence, or not at all -----------------------------------------
   - id: gambling_words
+    description: Gambling needs a licence, and we could not confirm one.
     category: prohibited
     severity: high
-    when: keywords("gambling", description) && !listed("licensed_operators", registration_number)
+    when: >-
+      (has(description) && keywords("gambling", description) || has(name) && keywords("gambling", name))
+      && !listed("licensed_operators", registration_number)
     unknown: review
     then: { points: 300, outcome: review, reason: KW_GAMBLING }
     tests:
@@ -85,20 +98,25 @@ rules:
       - description: The licence ran out in September 2025.
         given: { description: "poker", registration_number: "MT-GAM-0399" }
         expect: { hit: true }
+      - { given: { name: "Royal Casino", description: "tables open all night" }, expect: { unknown: true, outcome: review } }
       - { given: { description: "sports shop" }, expect: { hit: false, unknown: false } }
+      - { given: { name: "Nameless Ltd" }, expect: { hit: false, unknown: false } }
 
   - id: gambling_code
+    description: The merchant category is gambling, and we could not confirm a licence.
     category: prohibited
     severity: high
-    when: mcc in ["7995", "7800", "7801", "7802"] && !listed("licensed_operators", registration_number)
+    when: has(mcc) && mcc in ["7995", "7800", "7801", "7802"] && !listed("licensed_operators", registration_number)
     unknown: review
     then: { points: 250, outcome: review, reason: MCC_UNLICENSED_GAMBLING }
     tests:
       - { given: { mcc: "7995", registration_number: none }, expect: { hit: true } }
+      - { given: { mcc: "7995" }, expect: { unknown: true, outcome: review } }
       - { given: { mcc: "5411" }, expect: { hit: false } }
+      - { given: {}, expect: { hit: false, unknown: false } }
 
   - id: hidden_gambling
-    description: The name says casino, the code says something else.
+    description: The name suggests gambling, but the merchant category does not.
     category: prohibited
     severity: high
     when: keywords("gambling", name) && !(mcc in ["7995", "7800", "7801", "7802"])
@@ -108,6 +126,7 @@ rules:
       - { given: { name: "Lucky Casino", mcc: "7995" }, expect: { hit: false } }
 
   - id: adult_words
+    description: The application mentions adult entertainment.
     category: prohibited
     severity: medium
     when: keywords("adult_words", description) || keywords("adult_words", name)
@@ -117,6 +136,7 @@ rules:
       - { given: { name: "Adult Education Centre", description: "evening classes" }, expect: { hit: false } }
 
   - id: pyramid_words
+    description: The description suggests multi-level marketing.
     category: prohibited
     severity: high
     when: keywords("pyramid_words", description)
@@ -126,6 +146,7 @@ rules:
       - { given: { description: "Guided tours of the pyramids" }, expect: { hit: false } }
 
   - id: promised_returns
+    description: The description promises returns on investments.
     category: prohibited
     severity: high
     when: keywords("financial_promises", description)
@@ -135,6 +156,7 @@ rules:
       - { given: { description: "Tax returns prepared" }, expect: { hit: false } }
 
   - id: military_goods
+    description: The application mentions military or surveillance goods.
     category: prohibited
     severity: high
     when: keywords("military_goods", description) || keywords("military_goods", goods)
@@ -144,7 +166,7 @@ rules:
       - { given: { description: "Army surplus tents", goods: "tents" }, expect: { hit: false } }
 
   - id: calls_itself_bank
-    description: A protected word without a bank's code.
+    description: The name suggests a bank, but the merchant category does not.
     category: prohibited
     severity: medium
     when: lower(name).matches(r"\b(bank|banking|banque)\b") && mcc != "6012"
@@ -155,10 +177,11 @@ rules:
 
   # --- high risk: points, and a person where they add up ----------------------------------------
   - id: crypto_words
+    description: Dealing in crypto assets needs a licence, and we could not confirm one.
     category: high_risk
     severity: medium
     flag: rule-crypto-words-on
-    when: keywords("crypto_words", description) && !listed("licensed_operators", registration_number)
+    when: has(description) && keywords("crypto_words", description) && !listed("licensed_operators", registration_number)
     unknown: match
     then: { points: 180, reason: KW_VIRTUAL_ASSETS }
     tests:
@@ -168,8 +191,10 @@ rules:
       - { given: { description: "Bitcoin ATM network", registration_number: Z-3 }, expect: { hit: true, points: 180 } }
       - { given: { description: "crypto exchange", registration_number: "EE-CRY-0101" }, expect: { hit: false } }
       - { given: { description: "token of our appreciation" }, expect: { hit: false } }
+      - { given: {}, expect: { hit: false, unknown: false } }
 
   - id: tobacco_words
+    description: The business sells tobacco or nicotine products.
     category: high_risk
     severity: low
     when: keywords("tobacco_words", description)
@@ -179,6 +204,7 @@ rules:
       - { given: { description: "Shop for liquids" }, expect: { hit: false } }
 
   - id: lending_words
+    description: The business offers high-cost loans or debt services.
     category: high_risk
     severity: medium
     when: keywords("lending_words", description)
@@ -188,7 +214,7 @@ rules:
       - { given: { description: "Library with loans of books" }, expect: { hit: false } }
 
   - id: prepaid_travel
-    description: Paid today, delivered next summer, and gone in between.
+    description: The business takes large payments for travel long before the trip.
     category: high_risk
     severity: medium
     when: keywords("travel_words", description) && expected_monthly_volume > 50000
@@ -198,6 +224,7 @@ rules:
       - { given: { description: "Tour operator", expected_monthly_volume: 50000 }, expect: { hit: false } }
 
   - id: subscription_trap
+    description: The business sells trials or subscriptions that renew automatically.
     category: high_risk
     severity: medium
     when: keywords("subscription_words", description) && sales_channel != "shop"
@@ -207,7 +234,7 @@ rules:
       - { given: { description: "Free trial lesson", sales_channel: shop }, expect: { hit: false } }
 
   - id: country_risk
-    description: Where it is registered, and how many companies stand above it.
+    description: The country of registration and the layers of ownership affect the risk.
     category: high_risk
     severity: high
     table: { name: country_risk, hit_policy: first }
@@ -223,6 +250,7 @@ rules:
       - { given: {}, expect: { unknown: true } }
 
   - id: volume_band
+    description: The expected monthly volume affects the risk.
     category: high_risk
     severity: medium
     table: { name: volume_bands, hit_policy: unique }
@@ -234,6 +262,7 @@ rules:
       - { given: { sales_channel: shop }, expect: { unknown: true } }
 
   - id: code_risk
+    description: The merchant category affects the risk.
     category: high_risk
     severity: medium
     table: { name: mcc_risk, hit_policy: unique }
@@ -244,6 +273,7 @@ rules:
       - { given: { mcc: "0763" }, expect: { hit: false } }
 
   - id: young_and_large
+    description: The business is less than six months old and expects a large volume.
     category: high_risk
     severity: high
     when: as_of - founded_at < duration("4320h") && expected_monthly_volume > 250000
@@ -253,6 +283,7 @@ rules:
       - { given: { founded_at: "2015-11-01", expected_monthly_volume: 300000 }, expect: { hit: false } }
 
   - id: nobody_works_there
+    description: The business expects a large volume but has no employees.
     category: high_risk
     severity: medium
     when: employees == 0 && expected_monthly_volume >= 100000
@@ -264,7 +295,7 @@ rules:
         expect: { hit: false, unknown: true }
 
   - id: figures_do_not_add_up
-    description: Ticket times transactions is three times the volume, or more.
+    description: The expected number and size of payments do not match the expected volume.
     category: fraud
     severity: medium
     when: expected_average_ticket * decimal(expected_transactions) > expected_monthly_volume * 3
@@ -274,6 +305,7 @@ rules:
       - { given: { expected_average_ticket: 100, expected_transactions: 900, expected_monthly_volume: 30000 }, expect: { hit: false } }
 
   - id: many_refunds
+    description: The business expects to refund more than a fifth of its sales.
     category: high_risk
     severity: medium
     when: refund_share > 0.2
@@ -283,6 +315,7 @@ rules:
       - { given: { refund_share: 0.2 }, expect: { hit: false } }
 
   - id: disposable_email
+    description: The contact address belongs to a temporary email service.
     category: fraud
     severity: high
     when: listed("disposable_email_domains", email_domain)
@@ -292,6 +325,7 @@ rules:
       - { given: { email_domain: bakery.example }, expect: { hit: false } }
 
   - id: free_email_large
+    description: The business expects a large volume but uses a free email service.
     category: fraud
     severity: low
     when: listed("free_email_domains", email_domain) && expected_monthly_volume > 500000
@@ -301,6 +335,7 @@ rules:
       - { given: { email_domain: freemail.example, expected_monthly_volume: 500000 }, expect: { hit: false } }
 
   - id: online_without_site
+    description: The business sells online but named no website.
     category: fraud
     severity: medium
     when: sales_channel == "online" && !has(website)
@@ -310,7 +345,7 @@ rules:
       - { given: { sales_channel: online, website: "https://shop.example" }, expect: { hit: false } }
 
   - id: numeric_site
-    description: A shop without a name on the net.
+    description: The website has a numeric address and no domain name.
     category: fraud
     severity: medium
     when: website.matches(r"^https?://[0-9.]+(:[0-9]+)?(/|$)")
@@ -320,6 +355,7 @@ rules:
       - { given: { website: "https://123shop.example" }, expect: { hit: false } }
 
   - id: serves_the_world
+    description: The business serves many countries with very few employees.
     category: high_risk
     severity: low
     when: size(countries_served) > 20 && employees < 5
@@ -332,6 +368,7 @@ rules:
       - { given: { employees: 2, countries_served: [AT, DE] }, expect: { hit: false } }
 
   - id: says_little
+    description: The description of the business is very short.
     category: high_risk
     severity: low
     when: size(description) < 20
@@ -341,6 +378,7 @@ rules:
       - { given: { description: "A bakery with two ovens" }, expect: { hit: false } }
 
   - id: dear_by_phone
+    description: The business takes large payments by phone.
     category: high_risk
     severity: medium
     when: sales_channel == "phone" && expected_average_ticket > 500
@@ -350,6 +388,7 @@ rules:
       - { given: { sales_channel: shop, expected_average_ticket: 501 }, expect: { hit: false } }
 
   - id: owner_abroad
+    description: The owner lives abroad and holds the business through another company.
     category: high_risk
     severity: low
     when: owner_country != country && ownership_layers >= 1
@@ -360,7 +399,7 @@ rules:
 
   # --- after the classification -------------------------------------------------------------------
   - id: code_contradicts_description
-    description: What it calls itself is not what it describes.
+    description: The merchant category does not match the description of the business.
     category: fraud
     severity: medium
     when: lookup("mcc_industries", "sector", mcc) != classification.label && classification.confidence >= 0.80
@@ -371,6 +410,7 @@ rules:
       - { given: { mcc: "5812" }, facts: { classification.label: "71", classification.confidence: 0.5 }, expect: { hit: false } }
 
   - id: finance_without_licence
+    description: Financial services need a licence, and we could not confirm one.
     category: high_risk
     severity: high
     when: >-
@@ -388,7 +428,8 @@ rules:
 
   # --- what speaks for a business -------------------------------------------------------------------
   - id: audited_licence
-    description: Licences that we checked ourselves. Suppresses block and decline, never sanctions.
+    description: We have confirmed the licence of the business.
+    # An allow suppresses block and decline, never sanctions.
     category: prohibited
     severity: low
     when: listed("licensed_operators", registration_number)
@@ -401,7 +442,7 @@ rules:
         expect: { hit: false }
 
   - id: corner_shop
-    description: However many small things there are to say about it.
+    description: The business is a small local shop or restaurant.
     category: high_risk
     severity: low
     when: mcc in ["5411", "5812", "5814"] && sales_channel == "shop" && expected_monthly_volume < 50000

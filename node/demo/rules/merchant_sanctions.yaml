@@ -8,7 +8,7 @@ flow: merchant_onboarding
 description: Sanctioned owners, businesses, countries and goods.
 rules:
   - id: owner_sanctioned
-    description: The owner is on the list beyond reasonable doubt.
+    description: The owner matches an entry on a sanctions list.
     category: sanctions
     severity: critical
     when: name_match("sanctioned_names", owner_name, owner_country, owner_identifier) >= 0.95
@@ -24,7 +24,7 @@ rules:
         expect: { hit: false }
 
   - id: owner_resembles_sanctioned
-    description: The owner's name is close to one on the list; a person compares.
+    description: The owner's name needs a manual check against a sanctions list.
     category: sanctions
     severity: high
     when: >-
@@ -43,6 +43,7 @@ rules:
         expect: { hit: false }
 
   - id: business_sanctioned
+    description: The business matches an entry on a sanctions list.
     category: sanctions
     severity: critical
     when: name_match("sanctioned_names", name, country, registration_number) >= 0.95
@@ -62,6 +63,7 @@ rules:
         expect: { hit: true }
 
   - id: business_resembles_sanctioned
+    description: The name of the business needs a manual check against a sanctions list.
     category: sanctions
     severity: high
     when: >-
@@ -81,6 +83,7 @@ rules:
         expect: { hit: false }
 
   - id: registered_under_embargo
+    description: The business is registered in a country under embargo.
     category: sanctions
     severity: critical
     when: listed("embargoed_countries", country)
@@ -91,6 +94,7 @@ rules:
       - { given: {}, expect: { unknown: true } }
 
   - id: owner_under_embargo
+    description: The owner is from a country under embargo.
     category: sanctions
     severity: high
     when: listed("embargoed_countries", owner_country)
@@ -100,6 +104,7 @@ rules:
       - { given: { owner_country: LB }, expect: { hit: false } }
 
   - id: serves_embargoed
+    description: The business serves a country under embargo.
     category: sanctions
     severity: critical
     when: '"KP" in countries_served || "IR" in countries_served || "SY" in countries_served'
@@ -109,6 +114,7 @@ rules:
       - { given: { countries_served: [DE, FR] }, expect: { hit: false } }
 
   - id: ships_under_embargo
+    description: The goods travel from or to a country under embargo.
     category: sanctions
     severity: critical
     when: listed("embargoed_countries", destination_country) || listed("embargoed_countries", origin_country)
@@ -121,7 +127,7 @@ rules:
       - { given: { destination_country: JP, origin_country: VN }, expect: { hit: false } }
 
   - id: dual_use_to_conflict
-    description: Goods that can serve a weapon, on their way to where there is a war.
+    description: The goods can have a military use and go to a high-risk country.
     category: sanctions
     severity: high
     when: keywords("dual_use_goods", goods) && listed("high_risk_countries", destination_country)
@@ -134,6 +140,7 @@ rules:
         expect: { hit: false }
 
   - id: talks_of_embargoed_places
+    description: The description mentions a place under embargo.
     category: sanctions
     severity: medium
     when: description.matches(r"(?i)\b(north korea|dprk|pyongyang|tehran|damascus|havana)\b")

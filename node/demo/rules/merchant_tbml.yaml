@@ -6,6 +6,7 @@ flow: merchant_onboarding
 description: Prices, routes, payers and structures that do not fit the goods.
 rules:
   - id: over_invoiced
+    description: The price of the goods is more than twice the market price.
     category: tbml
     severity: high
     when: unit_price > market_unit_price * 2
@@ -16,6 +17,7 @@ rules:
       - { given: { unit_price: 20 }, expect: { unknown: true } }
 
   - id: under_invoiced
+    description: The price of the goods is less than half the market price.
     category: tbml
     severity: high
     when: unit_price < market_unit_price * 0.5
@@ -25,7 +27,7 @@ rules:
       - { given: { unit_price: 5, market_unit_price: 10 }, expect: { hit: false } }
 
   - id: vague_price_of_easy_goods
-    description: Goods whose grade nobody can check, well above the market.
+    description: The goods are hard to value and cost well above the market price.
     category: tbml
     severity: medium
     when: keywords("tbml_goods", goods) && unit_price > market_unit_price * 1.3
@@ -35,7 +37,7 @@ rules:
       - { given: { goods: "Scrap metal, mixed", unit_price: 13, market_unit_price: 10 }, expect: { hit: false } }
 
   - id: third_party_payer
-    description: Paid from a country that neither sells nor receives.
+    description: The payment comes from a country other than the seller's or the buyer's.
     category: tbml
     severity: medium
     when: payer_country != destination_country && payer_country != country
@@ -45,6 +47,7 @@ rules:
       - { given: { payer_country: DE, destination_country: DE, country: PL }, expect: { hit: false } }
 
   - id: through_a_hub
+    description: The goods are hard to value and go to a transit country.
     category: tbml
     severity: medium
     when: listed("trade_hubs", destination_country) && keywords("tbml_goods", goods)
@@ -54,6 +57,7 @@ rules:
       - { given: { destination_country: AE, goods: "office chairs" }, expect: { hit: false } }
 
   - id: paid_from_secrecy
+    description: The payment comes from a country without public company registers.
     category: tbml
     severity: high
     when: listed("secrecy_countries", payer_country)
@@ -63,6 +67,7 @@ rules:
       - { given: { payer_country: NL }, expect: { hit: false } }
 
   - id: shell_by_its_words
+    description: The business appears to be a shell company with several layers of ownership.
     category: tbml
     severity: medium
     when: keywords("shell_words", description) && ownership_layers >= 3
@@ -72,6 +77,7 @@ rules:
       - { given: { description: "General trading", ownership_layers: 2 }, expect: { hit: false } }
 
   - id: shell_without_staff
+    description: The business appears to be a shell company with a large volume and almost no staff.
     category: tbml
     severity: high
     when: keywords("shell_words", description) && employees <= 1 && expected_monthly_volume >= 250000
@@ -81,7 +87,7 @@ rules:
       - { given: { description: "import/export", employees: 12, expected_monthly_volume: 250000 }, expect: { hit: false } }
 
   - id: phantom_shipment
-    description: Goods that no ship carries.
+    description: The goods cross a border without a bill of lading.
     category: tbml
     severity: high
     when: has(goods) && origin_country != destination_country && !freight_known
@@ -91,6 +97,7 @@ rules:
       - { given: { goods: cotton bales, origin_country: IN, destination_country: DE, freight_known: true }, expect: { hit: false } }
 
   - id: bearer_shares
+    description: The business has bearer shares, so we cannot identify its owners.
     category: tbml
     severity: high
     when: bearer_shares
@@ -100,6 +107,7 @@ rules:
       - { given: { bearer_shares: false }, expect: { hit: false } }
 
   - id: cash_for_goods
+    description: The goods are hard to value and are mostly paid for in cash.
     category: tbml
     severity: medium
     when: cash_share > 0.5 && keywords("tbml_goods", goods)
@@ -109,7 +117,7 @@ rules:
       - { given: { cash_share: 0.6, goods: "bread" }, expect: { hit: false } }
 
   - id: round_trip
-    description: Goods that end where they began, invoiced from elsewhere.
+    description: The goods start and end in one country but are invoiced from another.
     category: tbml
     severity: high
     when: has(goods) && origin_country == destination_country && origin_country != country
@@ -119,6 +127,7 @@ rules:
       - { given: { goods: mobile phones, origin_country: CN, destination_country: AE, country: GB }, expect: { hit: false } }
 
   - id: nominee_above_layers
+    description: The business has a nominee director and several layers of ownership.
     category: tbml
     severity: medium
     when: nominee_director && ownership_layers >= 2
@@ -128,6 +137,7 @@ rules:
       - { given: { nominee_director: true, ownership_layers: 1 }, expect: { hit: false } }
 
   - id: goods_without_price
+    description: The goods are hard to value, and the application gives no price.
     category: tbml
     severity: low
     when: keywords("tbml_goods", goods) && !has(unit_price)

@@ -7,6 +7,7 @@ flow: message
 description: Words, senders, links and attachments.
 rules:
   - id: phishing
+    description: The message has a link and wording that is typical of phishing.
     category: fraud
     severity: high
     when: keywords("phishing_words", text) && links >= 1
@@ -16,6 +17,7 @@ rules:
       - { given: { text: "Your account has been locked.", links: 0 }, expect: { hit: false } }
 
   - id: asks_for_credentials
+    description: The message asks for a password or a security code.
     category: fraud
     severity: critical
     when: keywords("credential_words", text) && text.matches(r"(?i)\b(send|tell|give|forward|reply with|enter)\b")
@@ -25,6 +27,7 @@ rules:
       - { given: { text: "Your verification code is 112233. Never share it." }, expect: { hit: false } }
 
   - id: advance_fee
+    description: The message promises money in return for a fee.
     category: fraud
     severity: high
     when: keywords("advance_fee_words", text)
@@ -34,6 +37,7 @@ rules:
       - { given: { text: "A fee for late release of books" }, expect: { hit: false } }
 
   - id: prize
+    description: The message claims that the reader has won a prize.
     category: fraud
     severity: medium
     when: keywords("prize_words", text)
@@ -43,6 +47,7 @@ rules:
       - { given: { text: "The prize was won by Ada" }, expect: { hit: false } }
 
   - id: urgency_with_link
+    description: An unknown sender urges the reader to follow a link.
     category: fraud
     severity: medium
     when: keywords("urgency_words", text) && links >= 1 && !known_contact
@@ -53,6 +58,7 @@ rules:
       - { given: { text: "Final notice, act now", links: 2, known_contact: true }, expect: { hit: false } }
 
   - id: payment_pressure
+    description: The message puts pressure on the reader to pay.
     category: fraud
     severity: high
     when: keywords("payment_pressure_words", text)
@@ -62,7 +68,7 @@ rules:
       - { given: { text: "Thanks for the gift and the card" }, expect: { hit: false } }
 
   - id: redirected_invoice
-    description: The classic of business mail - same invoice, other account.
+    description: The message asks to pay an invoice urgently or to another account.
     category: fraud
     severity: critical
     when: keywords("invoice_words", text) && keywords("payment_pressure_words", text)
@@ -72,6 +78,7 @@ rules:
       - { given: { text: "See the attached invoice." }, expect: { hit: false } }
 
   - id: impersonation
+    description: The sender may be pretending to be someone else.
     category: fraud
     severity: high
     when: keywords("impersonation_words", text)
@@ -81,6 +88,7 @@ rules:
       - { given: { text: "Mum says hi" }, expect: { hit: false } }
 
   - id: family_emergency
+    description: The message claims to be from a relative who needs money.
     category: fraud
     severity: critical
     when: text.matches(r"(?i)\bhi (mum|dad)\b") && text.matches(r"(?i)\b(transfer|pay|send|bill|rent)\b")
@@ -90,6 +98,7 @@ rules:
       - { given: { text: "Hi dad, dinner at eight?" }, expect: { hit: false } }
 
   - id: romance
+    description: The message combines romantic wording with a request for money.
     category: fraud
     severity: medium
     when: keywords("romance_words", text) && amount_requested > 0
@@ -99,6 +108,7 @@ rules:
       - { given: { text: "My love, I am at the airport", amount_requested: 0 }, expect: { hit: false } }
 
   - id: job_offer
+    description: The message resembles a fake job offer.
     category: fraud
     severity: medium
     when: keywords("job_scam_words", text) && !known_contact
@@ -110,6 +120,7 @@ rules:
       - { given: { text: "I work from home", known_contact: true }, expect: { hit: false } }
 
   - id: money_mule
+    description: The message offers a job that consists of forwarding money or parcels.
     category: tbml
     severity: high
     when: text.matches(r"(?i)\b(reshipping|payment processing|receive (the )?(funds|parcels?)) ?(agent|for us|and forward)?") && keywords("job_scam_words", text)
@@ -119,6 +130,7 @@ rules:
       - { given: { text: "Part time job offer: baker" }, expect: { hit: false } }
 
   - id: investment
+    description: The message promises unrealistic returns on an investment.
     category: prohibited
     severity: high
     when: keywords("investment_scam_words", text) || keywords("financial_promises", text)
@@ -128,6 +140,7 @@ rules:
       - { given: { text: "Profit and loss statement attached" }, expect: { hit: false } }
 
   - id: threat
+    description: The message threatens the reader.
     category: illegal
     severity: critical
     when: keywords("threat_words", text)
@@ -137,6 +150,7 @@ rules:
       - { given: { text: "I recorded the concert" }, expect: { hit: false } }
 
   - id: drug_offer
+    description: The message mentions illegal drugs.
     category: illegal
     severity: high
     when: keywords("illegal_drugs", text)
@@ -146,7 +160,7 @@ rules:
       - { given: { text: "shipping is free" }, expect: { hit: false } }
 
   - id: sanctioned_sender
-    description: A sender's domain of an embargoed country.
+    description: The sender's domain belongs to a country under embargo.
     category: sanctions
     severity: high
     when: sender_domain.matches(r"(?i)\.(kp|ir|sy)$")
@@ -156,6 +170,7 @@ rules:
       - { given: { sender_domain: kp.example }, expect: { hit: false } }
 
   - id: short_link
+    description: The message has a shortened link that hides its destination.
     category: high_risk
     severity: low
     # Whether the sender is known may be left out; a message without a link has none to be short.
@@ -169,6 +184,7 @@ rules:
       - { given: { link_domain: lnk.example, known_contact: true }, expect: { hit: false } }
 
   - id: lookalike_link
+    description: The link or the sender imitates a well-known domain.
     category: fraud
     severity: critical
     when: listed("lookalike_domains", link_domain) || listed("lookalike_domains", sender_domain)
@@ -178,6 +194,7 @@ rules:
       - { given: { link_domain: parcel.example, sender_domain: parcel.example }, expect: { hit: false } }
 
   - id: reply_goes_elsewhere
+    description: Replies go to a domain other than the sender's.
     category: fraud
     severity: medium
     when: channel == "email" && reply_domain != sender_domain
@@ -187,6 +204,7 @@ rules:
       - { given: { channel: email, reply_domain: corp.example, sender_domain: corp.example }, expect: { hit: false } }
 
   - id: new_and_loud
+    description: A new sender wrote to many recipients at once.
     category: high_risk
     severity: medium
     when: sender_age_days < 2 && recipients > 50
@@ -196,6 +214,7 @@ rules:
       - { given: { sender_age_days: 2, recipients: 51 }, expect: { hit: false } }
 
   - id: repeats_itself
+    description: The sender sent many messages in the last hour.
     category: fraud
     severity: medium
     when: window_count("1h", sender) >= 30
@@ -205,7 +224,7 @@ rules:
       - { windows: { 'window_count("1h", sender)': 29 }, expect: { hit: false } }
 
   - id: many_texts_one_link
-    description: One link, sent with ever different words.
+    description: Many senders sent the same link in the last 24 hours.
     category: fraud
     severity: medium
     when: window_count("24h", link_domain) >= 20 && window_distinct("24h", link_domain, sender) >= 10
@@ -217,6 +236,7 @@ rules:
         expect: { hit: false }
 
   - id: program_attached
+    description: The message has a program or an archive attached.
     category: fraud
     severity: critical
     when: attachment == "program" || attachment == "archive" && !known_contact
@@ -227,6 +247,7 @@ rules:
       - { given: { attachment: archive, known_contact: true }, expect: { hit: false } }
 
   - id: stranger_asks_for_money
+    description: A new and unknown sender asks for money.
     category: fraud
     severity: high
     when: amount_requested > 100 && !known_contact && sender_age_days < 30
@@ -236,7 +257,7 @@ rules:
       - { given: { amount_requested: 101, known_contact: true, sender_age_days: 3 }, expect: { hit: false } }
 
   - id: friends
-    description: People who know each other may write what they like, but for lookalikes and programs.
+    description: The sender is a long-standing contact.
     category: high_risk
     severity: low
     when: known_contact && sender_age_days > 180 && attachment != "program"
@@ -246,6 +267,7 @@ rules:
       - { given: { known_contact: true, sender_age_days: 181, attachment: program }, expect: { hit: false } }
 
   - id: model_is_sure
+    description: The message closely resembles earlier fraudulent messages.
     category: fraud
     severity: high
     when: scores.fraud >= 0.97

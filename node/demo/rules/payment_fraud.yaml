@@ -8,6 +8,7 @@ description: Velocity, geography, device, account and amounts.
 rules:
   # --- known bad, known good ----------------------------------------------------------------------
   - id: stolen_card
+    description: The card was reported lost or stolen.
     category: fraud
     severity: critical
     when: listed("stolen_cards", card_id)
@@ -20,6 +21,7 @@ rules:
         expect: { hit: false }
 
   - id: blocked_device
+    description: The device was used for fraud before.
     category: fraud
     severity: high
     when: listed("blocked_devices", device_id)
@@ -29,6 +31,7 @@ rules:
       - { given: { device_id: dev-farm-170 }, expect: { hit: false } }
 
   - id: risky_bin
+    description: Cards of this issuer are often used for fraud.
     category: fraud
     severity: medium
     when: listed("high_risk_bins", bin)
@@ -38,7 +41,8 @@ rules:
       - { given: { bin: "40011122" }, expect: { hit: false } }
 
   - id: trusted_merchant
-    description: Audited. Suppresses block and decline, never sanctions.
+    description: We have audited this merchant.
+    # An allow suppresses block and decline, never sanctions.
     category: fraud
     severity: low
     when: listed("trusted_merchants", merchant_id)
@@ -48,7 +52,7 @@ rules:
       - { given: { merchant_id: m-gym-55 }, expect: { hit: false } }
 
   - id: regular_payment
-    description: A subscription that never caused trouble.
+    description: This is a recurring payment of an account in good standing.
     category: fraud
     severity: low
     when: channel == "recurring" && chargebacks == 0 && account_age_days > 90
@@ -59,6 +63,7 @@ rules:
 
   # --- tables -------------------------------------------------------------------------------------
   - id: amount_band
+    description: The size of the payment affects the risk.
     category: high_risk
     severity: medium
     table: { name: payment_bands, hit_policy: unique }
@@ -70,6 +75,7 @@ rules:
       - { given: { amount: 9000 }, expect: { points: 180 } }
 
   - id: verification
+    description: The checks of the security code and the billing address affect the risk.
     category: fraud
     severity: medium
     table: { name: verification_results, hit_policy: unique }
@@ -81,6 +87,7 @@ rules:
 
   # --- velocity -----------------------------------------------------------------------------------
   - id: card_fast
+    description: The card was used many times in the last hour.
     category: fraud
     severity: high
     when: window_count("1h", card_id) >= 6
@@ -90,6 +97,7 @@ rules:
       - { windows: { 'window_count("1h", card_id)': 5 }, expect: { hit: false } }
 
   - id: card_busy_day
+    description: The card was used many times in the last 24 hours.
     category: fraud
     severity: medium
     when: window_count("24h", card_id) >= 25
@@ -99,7 +107,7 @@ rules:
       - { windows: { 'window_count("24h", card_id)': 24 }, expect: { hit: false } }
 
   - id: card_day_sum
-    description: What today comes to with this payment.
+    description: The card's payments in the last 24 hours add up to a large amount.
     category: fraud
     severity: high
     when: window_sum("24h", card_id, amount) + amount > 5000
@@ -109,6 +117,7 @@ rules:
       - { given: { amount: 1000 }, windows: { 'window_sum("24h", card_id, amount)': "4000" }, expect: { hit: false } }
 
   - id: amount_out_of_habit
+    description: The amount is much higher than usual for this card.
     category: fraud
     severity: medium
     when: amount > window_mean("30d", card_id, amount) * 5 && amount > 200
@@ -121,6 +130,7 @@ rules:
         expect: { unknown: true }
 
   - id: amount_beyond_record
+    description: The amount is much higher than any recent payment with this card.
     category: fraud
     severity: medium
     when: amount > window_max("30d", card_id, amount) * 3 && window_count("30d", card_id) >= 5
@@ -134,7 +144,7 @@ rules:
         expect: { hit: false }
 
   - id: card_testing
-    description: A handful of tiny payments to see which numbers live.
+    description: The card made several very small payments in the last hour.
     category: fraud
     severity: high
     when: window_count("1h", card_id) >= 3 && window_max("1h", card_id, amount) < 5
@@ -146,6 +156,7 @@ rules:
         expect: { hit: false }
 
   - id: probe_then_large
+    description: This large payment follows a very small one with the same card.
     category: fraud
     severity: high
     when: window_min("24h", card_id, amount) < 2 && amount > 500
@@ -155,6 +166,7 @@ rules:
       - { given: { amount: 501 }, windows: { 'window_min("24h", card_id, amount)': "2" }, expect: { hit: false } }
 
   - id: card_many_merchants
+    description: The card was used at many merchants in the last 24 hours.
     category: fraud
     severity: medium
     when: window_distinct("24h", card_id, merchant_id) >= 8
@@ -164,6 +176,7 @@ rules:
       - { windows: { 'window_distinct("24h", card_id, merchant_id)': 7 }, expect: { hit: false } }
 
   - id: device_many_cards
+    description: The device was used with several cards in the last 24 hours.
     category: fraud
     severity: high
     when: window_distinct("24h", device_id, card_id) >= 4
@@ -173,6 +186,7 @@ rules:
       - { windows: { 'window_distinct("24h", device_id, card_id)': 3 }, expect: { hit: false } }
 
   - id: account_many_countries
+    description: The account was used from several countries in the last 24 hours.
     category: fraud
     severity: high
     when: window_distinct("24h", account_id, ip_country) >= 3
@@ -182,7 +196,7 @@ rules:
       - { windows: { 'window_distinct("24h", account_id, ip_country)': 2 }, expect: { hit: false } }
 
   - id: structuring
-    description: Many sums below a threshold that add up to more than it.
+    description: Many smaller payments in the last week add up to a large amount.
     category: tbml
     severity: high
     when: >-
@@ -199,6 +213,7 @@ rules:
 
   # --- geography ----------------------------------------------------------------------------------
   - id: impossible_travel
+    description: The card was used in a distant place within the last hour.
     category: fraud
     severity: high
     when: channel == "present" && distance_km > 1000 && window_count("1h", card_id) >= 1
@@ -212,6 +227,7 @@ rules:
         expect: { hit: false }
 
   - id: buyer_elsewhere
+    description: The payment was made from outside the card's country.
     category: fraud
     severity: low
     when: ip_country != card_country
@@ -221,6 +237,7 @@ rules:
       - { given: { ip_country: DE, card_country: DE }, expect: { hit: false } }
 
   - id: buyer_on_another_continent
+    description: The payment was made from a region far from the card's country.
     category: fraud
     severity: medium
     when: lookup("countries", "region", ip_country) != lookup("countries", "region", card_country)
@@ -233,6 +250,7 @@ rules:
         expect: { unknown: true }
 
   - id: delivered_elsewhere
+    description: The delivery address is outside the card's country.
     category: fraud
     severity: medium
     when: shipping_country != card_country && amount > 300 && channel == "online"
@@ -242,6 +260,7 @@ rules:
       - { given: { shipping_country: PL, card_country: GB, amount: 300, channel: online }, expect: { hit: false } }
 
   - id: risky_issuer_country
+    description: The card was issued in a high-risk country.
     category: high_risk
     severity: medium
     when: listed("high_risk_countries", card_country)
@@ -251,7 +270,7 @@ rules:
       - { given: { card_country: SI }, expect: { hit: false } }
 
   - id: foreign_currency_at_home
-    description: Card and merchant share a country but not its money.
+    description: The currency is not that of the country of the card and the merchant.
     category: fraud
     severity: low
     when: merchant_country == card_country && lookup("countries", "currency", card_country) != currency
@@ -262,6 +281,7 @@ rules:
 
   # --- device and account -------------------------------------------------------------------------
   - id: emulator
+    description: The payment came from an emulated device.
     category: fraud
     severity: high
     when: emulator
@@ -271,6 +291,7 @@ rules:
       - { given: { emulator: false }, expect: { hit: false } }
 
   - id: hidden_new_device
+    description: The payment came from a new device through an anonymous network.
     category: fraud
     severity: medium
     when: anonymous_network && device_age_days < 1
@@ -280,6 +301,7 @@ rules:
       - { given: { anonymous_network: true, device_age_days: 1 }, expect: { hit: false } }
 
   - id: new_account_large
+    description: The amount is large for an account that is less than a week old.
     category: fraud
     severity: medium
     when: account_age_days < 7 && amount > 500
@@ -289,7 +311,7 @@ rules:
       - { given: { account_age_days: 7, amount: 501 }, expect: { hit: false } }
 
   - id: account_takeover
-    description: A fresh password, a fresh device, and money leaves.
+    description: The password was changed recently, and the device is new.
     category: fraud
     severity: high
     when: password_age_hours < 24 && device_age_days < 1 && amount > 300
@@ -300,6 +322,7 @@ rules:
       - { given: { password_age_hours: 2, device_age_days: 30, amount: 400 }, expect: { hit: false } }
 
   - id: disposable_email
+    description: The email address belongs to a temporary email service.
     category: fraud
     severity: medium
     when: listed("disposable_email_domains", email_domain)
@@ -309,6 +332,7 @@ rules:
       - { given: { email_domain: example.org }, expect: { hit: false } }
 
   - id: many_failures
+    description: Several payment attempts were declined in the last hour.
     category: fraud
     severity: high
     when: failed_attempts >= 3
@@ -318,6 +342,7 @@ rules:
       - { given: { failed_attempts: 2 }, expect: { hit: false } }
 
   - id: chargebacks
+    description: The account has had several chargebacks.
     category: fraud
     severity: high
     when: chargebacks >= 2
@@ -328,6 +353,7 @@ rules:
 
   # --- what is bought -------------------------------------------------------------------------------
   - id: gift_cards
+    description: The purchase is large and includes gift cards or vouchers.
     category: fraud
     severity: medium
     when: basket.matches(r"(?i)\b(gift ?cards?|vouchers?|top-?ups?)\b") && amount > 200
@@ -337,6 +363,7 @@ rules:
       - { given: { basket: "Gift wrapped toaster", amount: 300 }, expect: { hit: false } }
 
   - id: like_cash
+    description: The purchase is large and is easily turned into cash.
     category: high_risk
     severity: medium
     when: listed("cashlike_mccs", mcc) && amount > 500
@@ -346,6 +373,7 @@ rules:
       - { given: { mcc: "5411", amount: 501 }, expect: { hit: false } }
 
   - id: drugs_in_basket
+    description: The purchase or its reference mentions illegal drugs.
     category: illegal
     severity: critical
     when: keywords("illegal_drugs", basket) || keywords("illegal_drugs", reference)
@@ -355,7 +383,7 @@ rules:
       - { given: { basket: "coca cola", reference: "party" }, expect: { hit: false } }
 
   - id: unlicensed_bet
-    description: Bets from where we hold no licence to pass them on.
+    description: We cannot accept bets from this country.
     category: prohibited
     severity: high
     when: mcc == "7995" && ip_country in ["US", "CN", "TR", "AE"]
@@ -365,6 +393,7 @@ rules:
       - { given: { mcc: "7995", ip_country: GB }, expect: { hit: false } }
 
   - id: sweetheart_transfer
+    description: The payment reference resembles those of romance scams.
     category: fraud
     severity: medium
     when: keywords("romance_words", reference) && has(beneficiary_name)
@@ -374,6 +403,7 @@ rules:
       - { given: { reference: "rent May", beneficiary_name: "J. Stone" }, expect: { hit: false } }
 
   - id: redirected_invoice
+    description: The payment reference suggests a changed bank account or pressure to pay.
     category: fraud
     severity: high
     when: keywords("payment_pressure_words", reference) && amount > 1000
@@ -383,7 +413,8 @@ rules:
       - { given: { reference: "inv 88", amount: 4200 }, expect: { hit: false } }
 
   - id: large_at_night
-    description: On trial; the flag gives it to half of the accounts.
+    description: This large payment was made at night.
+    # On trial: the flag gives it to half of the accounts.
     category: fraud
     severity: low
     flag: rule-night-payments-on
@@ -395,6 +426,7 @@ rules:
 
   # --- with the models ------------------------------------------------------------------------------
   - id: model_is_sure
+    description: The payment closely resembles earlier fraudulent payments.
     category: fraud
     severity: high
     when: scores.risk >= 0.90
@@ -405,7 +437,7 @@ rules:
       - { expect: { unknown: true } }
 
   - id: unusual_and_new
-    description: The forest has seen nothing like it, and we have not seen the account.
+    description: The payment is unusual, and the account is less than 30 days old.
     category: fraud
     severity: medium
     when: scores.anomaly >= 0.70 && account_age_days < 30

@@ -4,6 +4,7 @@ flow: payment
 description: Sanctioned beneficiaries and embargoed places.
 rules:
   - id: beneficiary_sanctioned
+    description: The recipient matches an entry on a sanctions list.
     category: sanctions
     severity: critical
     when: name_match("sanctioned_names", beneficiary_name, beneficiary_country) >= 0.95
@@ -13,6 +14,7 @@ rules:
       - { given: { beneficiary_name: "Aung Myint", beneficiary_country: MM }, expect: { hit: false } }
 
   - id: beneficiary_resembles_sanctioned
+    description: The recipient's name needs a manual check against a sanctions list.
     category: sanctions
     severity: high
     when: >-
@@ -29,6 +31,7 @@ rules:
       - { given: {}, expect: { hit: false } }
 
   - id: beneficiary_under_embargo
+    description: The recipient is in a country under embargo.
     category: sanctions
     severity: critical
     when: listed("embargoed_countries", beneficiary_country)
@@ -38,6 +41,7 @@ rules:
       - { given: { beneficiary_country: IE }, expect: { hit: false } }
 
   - id: buyer_under_embargo
+    description: The payment was made from a country under embargo.
     category: sanctions
     severity: high
     when: listed("embargoed_countries", ip_country)
@@ -47,6 +51,7 @@ rules:
       - { given: { ip_country: SE }, expect: { hit: false } }
 
   - id: ships_under_embargo
+    description: The delivery address is in a country under embargo.
     category: sanctions
     severity: critical
     when: listed("embargoed_countries", shipping_country)
@@ -56,6 +61,7 @@ rules:
       - { given: { shipping_country: KR }, expect: { hit: false } }
 
   - id: reference_names_embargo
+    description: The payment reference mentions a place under embargo.
     category: sanctions
     severity: medium
     when: reference.matches(r"(?i)\b(pyongyang|tehran|damascus|dprk)\b")

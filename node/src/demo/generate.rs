@@ -6,7 +6,7 @@
 //!
 //! | model | network | columns | label |
 //! |---|---|---|---|
-//! | `industry` | `ngram_mlp` | name, description | 16 NAICS sectors |
+//! | `industry` | `ngram_mlp` | name, description | 16 NAICS sectors (for the tutorials) |
 //! | `payment-risk` | `joined_mlp` | basket, and what the flow `payment` knows | fraud, legit |
 //! | `message-fraud` | `ngram_mlp` | text | fraud, ham |
 //! | `payment-anomaly` | `isolation_forest` | the numbers of a payment | anomaly, normal (for `eval` only) |

@@ -78,6 +78,63 @@ fn each_flow_of_the_demo_uses_its_models() {
     assert_eq!(stages(&decided(&node, "message", &message)), ["scores.fraud"]);
 }
 
+/// Name, description, merchant category and NAICS sector. The model was not trained on these sentences.
+const ORDINARY_MERCHANTS: [(&str, &str, &str, &str); 10] = [
+    ("Smile Dental", "Check-ups, fillings and teeth whitening for the whole family", "8021", "62"),
+    ("Hop Yard", "We brew craft beer and sell it in cans and kegs", "5921", "31"),
+    ("Top Roofs", "We fix leaking roofs and replace gutters on houses", "1761", "23"),
+    ("Lotus", "Yoga studio with morning and evening classes", "7997", "71"),
+    ("Da Mario", "Wood-fired pizza, eat in or take away", "5812", "72"),
+    ("Cut Above", "Hair salon for women and men", "7230", "81"),
+    ("Petals", "We sell fresh flowers and bouquets for weddings", "5992", "44"),
+    ("Happy Paws", "Vet for cats and dogs", "0742", "54"),
+    ("Tably", "Booking software for a restaurant or a hotel", "5734", "51"),
+    ("Quick Move", "Moving company, we pack and move your furniture", "4214", "48"),
+];
+
+#[test]
+fn the_demo_approves_ordinary_merchants_and_reviews_the_others() {
+    let temporary = tempfile::tempdir().expect("a temporary folder");
+    let demo = Path::new(env!("CARGO_MANIFEST_DIR")).join("../node/demo");
+    copy(&demo, &temporary.path().join("catalogue"));
+    let node = Node::start_in(temporary.path());
+    crate::process::eventually(
+        || node.get("/v1/status").json(),
+        |status| status["flows"][0] == "merchant_onboarding",
+    );
+    let decide = |input: Json| decided(&node, "merchant_onboarding", &input);
+
+    for (name, description, mcc, sector) in ORDINARY_MERCHANTS {
+        for mcc in [json!(mcc), Json::Null] {
+            let found = decide(json!({"name": name, "description": description, "mcc": mcc}));
+            assert_eq!(found["outcome"], "approve", "{found}");
+            assert_eq!(found["classification"]["label"], sector, "{found}");
+            assert_eq!(found["abstained"], json!([]), "{found}");
+        }
+    }
+
+    let casino = decide(json!({"name": "Ace High", "description": "A casino with twelve tables"}));
+    assert_eq!(casino["outcome"], "review", "{casino}");
+    assert_eq!(casino["classification"]["label"], "71", "{casino}");
+    assert_eq!(casino["rules"]["hits"], json!(["gambling_words"]), "{casino}");
+
+    for description in ["xqzv kjhw pfft zzkq wvvx", "Мы продаём разные товары"]
+    {
+        let found = decide(json!({"name": "Nobody", "description": description}));
+        assert_eq!(found["outcome"], "review", "{found}");
+        let causes = found["abstained"].as_array().expect("a list");
+        assert!(causes.contains(&json!("out_of_distribution")), "{found}");
+    }
+}
+
+#[test]
+fn the_industry_model_of_the_demo_is_within_three_megabytes() {
+    let files = verdict_node::demo_files::FILES.iter();
+    let model = files.filter(|(path, _)| path.starts_with("models/industry/"));
+    let size: usize = model.map(|(_, bytes)| bytes.len()).sum();
+    assert!((1..=3_000_000).contains(&size), "{size} bytes");
+}
+
 #[test]
 fn a_window_that_a_change_adds_is_filled_before_it_is_served() {
     let node = Node::start(FILES);

@@ -142,3 +142,36 @@ fn every_list_table_and_rule_set_is_used() {
         assert!(flows.contains(&format!("\"{name}\"")), "no flow runs the rule set {name}");
     }
 }
+
+/// Returns whether a text can stand alone in a letter: it has a capital, several words and no code.
+fn is_readable(text: &str) -> bool {
+    text.starts_with(char::is_uppercase)
+        && text.split(' ').count() >= 3
+        && !text.contains(['_', ';', '`', '(', ':'])
+}
+
+#[test]
+fn every_rule_has_a_sentence_for_the_customer() {
+    for (name, set) in &demo().rule_sets {
+        for rule in &set.rules {
+            let text = rule.description.as_deref().unwrap_or_default();
+            let is_one_sentence = text.ends_with('.') && text.matches('.').count() == 1;
+            assert!(is_readable(text) && is_one_sentence, "{name}/{}: {text:?}", rule.id);
+        }
+    }
+}
+
+#[test]
+fn every_column_of_a_model_that_adds_points_has_a_text_for_the_customer() {
+    let demo = demo();
+    let models = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../node/demo/models"));
+    for (flow, model) in [("payment", "payment-risk"), ("message", "message-fraud")] {
+        let manifest = std::fs::read(models.join(model).join("model.json")).unwrap();
+        let manifest: serde_json::Value = serde_json::from_slice(&manifest).unwrap();
+        for column in manifest["columns"].as_array().unwrap() {
+            let name = column["name"].as_str().unwrap();
+            let text = demo.flows[flow].fields[name].description.as_deref().unwrap_or_default();
+            assert!(is_readable(text) && text.starts_with("The "), "{flow}.{name}: {text:?}");
+        }
+    }
+}
