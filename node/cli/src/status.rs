@@ -9,7 +9,7 @@ const NAMED_ACTORS_MAX: usize = 5;
 
 /// Shows a node's status.
 pub fn show(node: &str, status: &NodeStatus, output: &Output) {
-    output.print(format!("{} {node}", output.styled(HEAD, "node")));
+    output.print(output.styled(HEAD, node));
     let line = |name: &str, text: String| output.print(format!("  {name:<10} {text}"));
     line("version", status.version.clone());
     line("revision", status.revision.to_string());
