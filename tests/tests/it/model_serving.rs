@@ -147,3 +147,71 @@ fn equal_models_are_shared_and_200_swaps_leave_the_resident_set_flat() {
     println!("a model has {model_bytes} bytes; the resident set went from {early} to {late}");
     assert!(late < early + 20 * model_bytes, "{resident:?}");
 }
+
+#[test]
+fn any_spelling_gets_equal_scores_from_a_file_a_request_and_a_flow() {
+    use rand::seq::IndexedRandom;
+    use rand::{RngExt, SeedableRng};
+
+    let mut data = String::from("vip,tier,amount,label\n");
+    for row in 0..600 {
+        let (vip, tier, amount) = (row % 2, row % 3, row % 7 * 500);
+        let label = if vip + tier + amount / 1_000 > 2 { "bad" } else { "good" };
+        data.push_str(&format!(
+            "{},{},{amount},{label}\n",
+            ["False", "True"][vip],
+            ["a", "b", "c"][tier]
+        ));
+    }
+    let fields = "  vip: { type: symbol }\n  tier: { type: symbol }\n  amount: { type: decimal }\n";
+    let models = "models: { risk: { model: risk, label: bad, points_per_logit: 50 } }";
+    let flow = format!("flow: loan\nfields:\n{fields}{models}\nscore: {{ base: 500 }}\n");
+    let mut random = rand_chacha::ChaCha8Rng::seed_from_u64(7);
+    let (mut file, mut requests, mut learnt) =
+        ("vip;tier;amount\n".to_owned(), Vec::new(), Vec::new());
+    for _ in 0..60 {
+        let words = [["False", "false", "NO", "0"], ["True", "TRUE", "yes", "1.0"]]
+            .choose(&mut random)
+            .unwrap();
+        let (tier, amount) =
+            (["a", "b", "c"].choose(&mut random).unwrap(), random.random_range(0..3_000));
+        let mut vip = || words.choose(&mut random).unwrap();
+        file.push_str(&format!("{}; {tier};{amount},50 €\n", vip()));
+        requests.push(
+            json!({ "vip": vip(), "tier": format!("{tier} "), "amount": format!("{amount}.5") }),
+        );
+        learnt.push(json!({ "vip": words[0], "tier": tier, "amount": f64::from(amount) + 0.5 }));
+    }
+    for network in ["trees", "bag"] {
+        let folder = tempfile::tempdir().unwrap();
+        let here = folder.path();
+        write_files(
+            here,
+            &[("data.csv", &data), ("new.csv", &file), ("catalogue/flows/loan.yaml", &flow)],
+        );
+        verdict(
+            here,
+            &format!(
+                "train --data data.csv --label label --network {network} --positive-label bad --out catalogue/models/risk"
+            ),
+        );
+        verdict(here, "predict --model catalogue/models/risk --data new.csv --out scored.jsonl");
+        let node = Node::start_in(here);
+        let infer = |rows: &[Json]| {
+            node.post("/v1/models/risk:infer", &json!({ "rows": rows })).json()["outputs"].clone()
+        };
+        let expected = infer(&learnt);
+        assert_eq!(infer(&requests), expected, "{network}");
+        let scored = std::fs::read_to_string(here.join("scored.jsonl")).unwrap();
+        assert_eq!(scored.lines().count(), requests.len());
+        for (at, line) in scored.lines().enumerate() {
+            let of_file = serde_json::from_str::<Json>(line).unwrap()["score"].as_f64().unwrap();
+            let of_request = expected[at]["scores"]["bad"].as_f64().unwrap();
+            assert!((of_file - of_request).abs() < 1e-6, "{network}: {line}");
+            let body = json!({ "input": requests[at] });
+            let decision = node.post("/v1/decisions/loan", &body).json();
+            let of_flow = decision["models"][0]["score"].as_f64().expect("a score");
+            assert!((of_flow - of_request).abs() < 1e-5, "{network}: {decision}");
+        }
+    }
+}

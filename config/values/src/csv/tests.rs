@@ -97,17 +97,20 @@ fn headers_are_checked() {
 #[test]
 fn separators_and_encodings_are_detected() {
     for text in [
-        &b"a;\"b, c\"\n1,5;caf\xe9\n"[..],
-        b"\xef\xbb\xbfa;b, c\r\n1,5;caf\xc3\xa9\r\n",
-        b"a\tb, c\n1,5\tcaf\xc3\xa9\n",
-        b"a|b, c\n1,5|caf\xc3\xa9\n",
-        b"sep=;\na;b, c\n1,5;caf\xc3\xa9\n",
-        &"\u{feff}a\tb, c\n1,5\tcafé".encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>(),
+        &b"a;\"b, c\"\n1,5,7;caf\xe9\n"[..],
+        b"\xef\xbb\xbfa;b, c\r\n1,5,7;caf\xc3\xa9\r\n",
+        b"a\tb, c\n1,5,7\tcaf\xc3\xa9\n",
+        b"a|b, c\n1,5,7|caf\xc3\xa9\n",
+        b"sep=;\na;b, c\n1,5,7;caf\xc3\xa9\n",
+        &"\u{feff}a\tb, c\n1,5,7\tcafé"
+            .encode_utf16()
+            .flat_map(u16::to_le_bytes)
+            .collect::<Vec<_>>(),
     ] {
         let table = read_csv(text, &CsvOptions::default()).unwrap();
         let cells: Vec<&str> =
             table.header.iter().chain(table.rows.get(0).unwrap().iter()).collect();
-        assert_eq!(cells, ["a", "b, c", "1,5", "café"], "{}", text.escape_ascii());
+        assert_eq!(cells, ["a", "b, c", "1,5,7", "café"], "{}", text.escape_ascii());
     }
 }
 

@@ -142,7 +142,9 @@ pub fn read_rows(
 ) -> Result<(Dataset, Vec<String>), Failure> {
     let table = options.read(path, Purpose::Summary, output)?;
     let dataset = Dataset::table_for_model(&table, manifest, label);
-    Ok((dataset.map_err(|faults| data::in_file(faults, path))?, tables::columns(&table.header)))
+    let mut dataset = dataset.map_err(|faults| data::in_file(faults, path))?;
+    dataset.sha256 = Some(super::inputs::content_hash(path, &table, options)?);
+    Ok((dataset, tables::columns(&table.header)))
 }
 
 /// Passes a table to `take` in small parts, as the model's input and unchanged, with the number of
