@@ -126,7 +126,9 @@ fn path_of(decision: &Json) -> String {
 
 impl Upgrade {
     fn start(program: &Program) -> Self {
-        let mut cluster = Cluster::up_with(program.clone(), 3, &[]);
+        // A real older program brings its own demo. Today's has a model that early versions lack.
+        let options: &[&str] = if program.version.is_some() { &["--empty"] } else { &[] };
+        let mut cluster = Cluster::up_with(program.clone(), 3, options);
         join_learner(&mut cluster, 4);
         let programs = vec![program.clone(); NODES];
         let mut upgrade = Self {
