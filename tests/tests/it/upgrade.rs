@@ -139,6 +139,10 @@ impl Upgrade {
             names: 0,
             variants: Vec::new(),
         };
+        if !options.is_empty() {
+            let model = concat!(env!("CARGO_MANIFEST_DIR"), "/../node/demo/models/payment-risk");
+            upgrade.admin(0, &["model", "push", "--name", "payment-risk", model]);
+        }
         let flow = json!({ "flow": "visit", "unit": "card", "rules": ["visit"], "fields": {
             "card": { "type": "symbol" }, "holder": { "type": "string", "sensitive": true } } });
         let rules = json!({ "rule_set": "visit", "flow": "visit", "rules": [
