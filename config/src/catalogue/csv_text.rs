@@ -227,7 +227,8 @@ fn write_csv(header: &[&str], rows: impl Iterator<Item = Vec<String>> + Clone) -
     };
     let plain = text(QuoteStyle::Necessary);
     // An unquoted name like `a;b` or `sep=x` would look like another format.
-    if CsvReader::new(plain.as_slice(), &options()).is_ok() {
+    let read = CsvReader::new(plain.as_slice(), &options());
+    if read.is_ok_and(|read| read.layout().separator == b',' && read.layout().line == 1) {
         return plain;
     }
     text(QuoteStyle::Always)

@@ -16,7 +16,7 @@ pub use numbers::DecimalMark;
 pub use roles::{ColumnRole, guess_role, name_words};
 pub use times::DateOrder;
 
-use crate::csv::quote_excerpt;
+use crate::excerpt::quote_excerpt;
 use crate::model::{ColumnKind, ModelValue};
 
 /// Common words for "no value".

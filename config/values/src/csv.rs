@@ -27,6 +27,7 @@
 use std::io::{BufRead, Chain, Cursor, Read};
 
 use crate::cell::Spelling;
+pub use crate::excerpt::quote_excerpt;
 use crate::fault::BoundedFaults;
 use crate::{Code, Fault};
 
@@ -344,24 +345,6 @@ pub fn read_csv(bytes: &[u8], options: &CsvOptions) -> Result<CsvText, Vec<CsvFa
         return Ok(CsvText { header: reader.header, rows, spellings: Vec::new() });
     }
     Err(faults.finish_with(|fault, message| fault.message = message))
-}
-
-/// Formats a text for a message: short, on one line, in backticks.
-#[must_use]
-pub fn quote_excerpt(text: &str) -> String {
-    let mut short: String = text.chars().take(40).flat_map(visible).collect();
-    if text.chars().nth(40).is_some() {
-        short.push('…');
-    }
-    format!("`{short}`")
-}
-
-fn visible(character: char) -> Vec<char> {
-    if character.is_control() || crate::invisible::is_invisible(character) {
-        character.escape_unicode().collect()
-    } else {
-        vec![character]
-    }
 }
 
 #[cfg(test)]

@@ -31,7 +31,7 @@ impl FromStr for Date {
         // The library also reads times and drops them.
         let date = (text.len() == 10).then(|| text.parse().ok()).flatten();
         date.map(Self).ok_or_else(|| {
-            format!("{} is no date; write it like 2026-12-31", crate::csv::quote_excerpt(text))
+            format!("{} is no date; write it like 2026-12-31", crate::excerpt::quote_excerpt(text))
         })
     }
 }

@@ -10,6 +10,7 @@ mod date;
 pub mod encoding;
 pub mod error_messages;
 pub mod evaluation;
+mod excerpt;
 pub mod fault;
 pub mod flags;
 mod invisible;

@@ -48,7 +48,7 @@ fn split_number(text: &str) -> Option<NumberParts<'_>> {
 /// Returns a message that explains why a text is not a number and how to correct it.
 #[must_use]
 pub fn invalid_number_message(text: &str) -> String {
-    let excerpt = crate::csv::quote_excerpt(text);
+    let excerpt = crate::excerpt::quote_excerpt(text);
     let has_digit = text.chars().any(|character| character.is_numeric());
     let advice = if !has_digit {
         "write a number like 1000 or 2.5"
@@ -72,7 +72,7 @@ pub fn parse_decimal(text: &str) -> Result<Decimal, String> {
     let found = split_number(text).filter(|_| text.len() <= NUMBER_BYTES_MAX);
     let Some(parts) = found else { return Err(invalid_number_message(text)) };
     let too_long = || {
-        let excerpt = crate::csv::quote_excerpt(text);
+        let excerpt = crate::excerpt::quote_excerpt(text);
         format!(
             "{excerpt} has more digits than a decimal holds (28): it would be rounded; shorten it"
         )

@@ -242,7 +242,7 @@ pub fn read_value_as(
             // The number itself shows the problem: 1.5, or more digits than the type has.
             (FieldType::Int | FieldType::Float, Json::Number(number)) => number.to_string(),
             (FieldType::Int | FieldType::Float, Json::String(text)) => {
-                format!("the text {}", crate::csv::quote_excerpt(text))
+                format!("the text {}", crate::excerpt::quote_excerpt(text))
             }
             (FieldType::Set, Json::Array(items)) => {
                 let other = items.iter().find(|item| !item.is_string());

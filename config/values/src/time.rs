@@ -34,7 +34,7 @@ impl TimestampMs {
             instant(&format!("9995{}{rest}", &last[4..])).map(|_| Self::FOR_EVER)
         });
         found.ok_or_else(|| {
-            let excerpt = crate::csv::quote_excerpt(text);
+            let excerpt = crate::excerpt::quote_excerpt(text);
             format!("{excerpt} is no time; write it like 2026-01-31T12:00:00Z or 2026-01-31")
         })
     }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use rust_decimal::Decimal;
 
 use super::{Spelling, SpellingEvidence};
-use crate::csv::quote_excerpt;
+use crate::excerpt::quote_excerpt;
 
 /// Maximum length of a cell that is a number or a time in another form than the plain one.
 pub(super) const BYTES_MAX: usize = 64;

@@ -6,7 +6,7 @@ use jiff::tz::TimeZone;
 
 use super::{Spelling, SpellingEvidence};
 use crate::TimestampMs;
-use crate::csv::quote_excerpt;
+use crate::excerpt::quote_excerpt;
 
 /// Dates with one reading. Those with two fields mean the first day of the month.
 const DATES: [&str; 12] = [

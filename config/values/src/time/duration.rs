@@ -50,7 +50,7 @@ impl TryFrom<String> for DurationMs {
     fn try_from(text: String) -> Result<Self, String> {
         let ms = parse_duration_ms(&text).filter(|ms| (0..=DAYS_MAX * DAY_MS).contains(ms));
         ms.map(Self).ok_or_else(|| {
-            let excerpt = crate::csv::quote_excerpt(&text);
+            let excerpt = crate::excerpt::quote_excerpt(&text);
             format!(
                 "{excerpt} is no duration up to {DAYS_MAX}d; write it like 30d, 12h, 15m or 10s"
             )
