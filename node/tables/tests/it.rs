@@ -78,6 +78,17 @@ fn a_shop_named_total_is_a_row_and_a_column_of_sets_has_no_title() {
 }
 
 #[test]
+fn a_point_that_may_group_thousands_is_never_guessed_in_silence() {
+    let options = ReadOptions::default();
+    for text in ["a\tb\n7.500\tx\n", "a;b\n7.500;x\n", "a|b\n7.500|x\n"] {
+        let number = open(text.as_bytes(), &options).unwrap().spelling("a").number("7.500");
+        assert!(number.unwrap_err().contains("--decimal"), "{text}");
+    }
+    let reader = open(b"a,b\n7.500,x\n\"2,5\",y\n", &options).unwrap();
+    assert!(reader.notes()[0].contains("`a` are read with a decimal comma"));
+}
+
+#[test]
 fn rows_without_values_keep_their_place() {
     let options = ReadOptions { keeps_blank_rows: true, ..ReadOptions::default() };
     let lines = |text: &str| -> Vec<u32> {

@@ -6,7 +6,7 @@ use std::io::Seek;
 use std::sync::Arc;
 
 use serde_json::Value as Json;
-use verdict_values::cell::{Spelling, SpellingEvidence};
+use verdict_values::cell::{DecimalMark, Spelling, SpellingEvidence};
 use verdict_values::csv::{CsvFault, CsvRecord, quote_excerpt};
 use verdict_values::fault::FAULTS_MAX;
 
@@ -189,8 +189,7 @@ impl Survey {
         // One program wrote all columns. But between commas, `"1,5"` may as well be a list.
         let marks = self.evidence.iter().filter_map(SpellingEvidence::decimal);
         let has_commas = separator.is_none_or(|separator| separator == b',');
-        let decimal = only(marks)
-            .filter(|mark| !has_commas || *mark == verdict_values::cell::DecimalMark::Point);
+        let decimal = only(marks).filter(|mark| !has_commas || *mark == DecimalMark::Point);
         let date_order = only(self.evidence.iter().filter_map(SpellingEvidence::date_order));
         for (name, evidence) in self.header.iter().zip(&self.evidence) {
             if let [Some(one), Some(other)] = evidence.currencies {
@@ -198,13 +197,20 @@ impl Survey {
                     "column `{name}` has amounts in {one} and in {other}, which are not converted"
                 ));
             }
+            // Between commas, a single stray cell can turn `7.500` into thousands.
+            if has_commas
+                && given.decimal.is_none()
+                && evidence.decimal() == Some(DecimalMark::Comma)
+            {
+                self.notes.push(format!("numbers in column `{name}` are read with a decimal comma: --decimal sets another mark"));
+            }
             let is_typed = separator.is_none() && evidence.decimal().is_some();
             let given_decimal = given.decimal.filter(|_| !is_typed);
             self.spellings.push(Spelling {
                 decimal: given_decimal
                     .or(evidence.decimal())
                     .or(decimal.filter(|_| !evidence.is_mixed())),
-                is_point_doubtful: separator == Some(b';'),
+                is_point_doubtful: !has_commas,
                 date_order: given
                     .date_order
                     .or(evidence.date_order())
