@@ -15,30 +15,31 @@ mod disk;
 mod key;
 mod mass_deletes;
 mod messages;
+mod write_back;
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value as Json;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use verdict_actors::{Handle, Proposal, RuntimeError};
 use verdict_cli::catalogue_dir;
-use verdict_cli::catalogue_dir::{FolderError, batches, write};
-use verdict_config::catalogue::{CatalogueText, plan_files, relax_flag_files};
+use verdict_cli::catalogue_dir::{FolderError, batches};
+use verdict_config::catalogue::{CatalogueText, relax_flag_files};
 use verdict_config::model::{ModelObject, sha256_hex};
-use verdict_config::{Code, Fault, Faults, FromText, ObjectId, ObjectKind};
+use verdict_config::{Code, Fault, Faults, FromText, ObjectKind};
 use verdict_consensus::experiments::Intent;
 use verdict_consensus::{Catalogue, Change, ChangeSet, Op};
 use verdict_supervision::spawn;
 
-use contents::{FolderContents, KnownHashes, agreed_source};
-use disk::{Retries, remove, wait_until_quiet, watch};
+use contents::{FolderContents, KnownHashes};
+use disk::{LINK_INTERVAL, Retries, resolve_links, wait_until_quiet, watch};
 use mass_deletes::reject_mass_deletes;
 use messages::{describe_change, located_faults};
 
 pub use key::FolderKey;
+pub(crate) use key::Secret;
 
 /// Result of a synchronisation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -87,6 +88,9 @@ impl From<Faults> for ApplyError {
 struct AgreedHashes {
     folder: String,
     catalogue: String,
+    /// The variant that the file of a killed flag had.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    off: Option<String>,
 }
 
 /// Synchronisation of one folder with one node.
@@ -100,6 +104,8 @@ pub struct FolderSync {
     rejected: Option<String>,
     /// Whether saved files wait for a cause outside the folder.
     is_waiting: bool,
+    /// Whether the folder refused the last write.
+    is_read_only: bool,
     /// Whether flags must match flagd's schema.
     flags_strict: bool,
     /// Findings about files that were already logged.
@@ -122,6 +128,7 @@ impl FolderSync {
             key,
             rejected: None,
             is_waiting: false,
+            is_read_only: false,
             flags_strict: true,
             logged_remarks: HashSet::new(),
             known_hashes: KnownHashes::new(),
@@ -282,13 +289,22 @@ impl FolderSync {
                 continue;
             }
             let found = catalogue.get(id);
-            let same =
-                catalogue_dir::is_applied(id, &object.body, |id| catalogue.get(id)?.json().ok());
+            // Only a save that changes `off` itself lifts a kill.
+            let off = catalogue_dir::killed_variant(id, &object.body);
+            let keeps_off = off == agreed.and_then(|agreed| agreed.off.as_deref());
+            let present = found.filter(|_| keeps_off && id.kind == ObjectKind::Flag);
+            let held =
+                present.and_then(|it| catalogue_dir::hold_kill(id, &object.body, &it.json().ok()?));
+            if held.is_some() {
+                tracing::warn!(flag = %id.name, "a flag stays killed, although its file differs");
+            }
+            let wanted = held.as_ref().unwrap_or(&object.body);
+            let same = catalogue_dir::is_applied(id, wanted, |id| catalogue.get(id)?.json().ok());
             // A folder that is older than the end of a snooze must remain usable.
             let is_over = found.is_none() && catalogue_dir::is_expired_snooze(id, &object.body);
             if !same && !is_over {
                 let revision = found.map_or(0, |found| found.revision);
-                let change = Change::put(id.kind, id.name.as_str(), body.into_bytes());
+                let change = Change::put(id.kind, id.name.as_str(), wanted.to_string());
                 changes.push(change.expecting(revision));
             }
         }
@@ -331,98 +347,6 @@ impl FolderSync {
         Err(reject(code, error.to_string(), retryable))
     }
 
-    /// Writes files for objects that changed in the catalogue, and stores the new agreed state.
-    async fn write_changes(&mut self, text: &CatalogueText) -> Result<Vec<String>, FolderError> {
-        let catalogue = self.runtime.log().catalogue();
-        let objects: BTreeMap<ObjectId, Json> = catalogue
-            .objects()
-            .filter(|object| catalogue_dir::has_files(object.id.kind))
-            .filter_map(|object| Some((object.id.clone(), object.json().ok()?)))
-            .collect();
-        let plan = match plan_files(text, &objects) {
-            Ok(plan) => plan,
-            Err(faults) => {
-                tracing::warn!(
-                    faults = faults.len(),
-                    "the catalogue cannot be written to the catalogue folder"
-                );
-                return Ok(Vec::new());
-            }
-        };
-        let mut written = Vec::new();
-        for (path, bytes) in &plan.writes {
-            write(&self.dir.join(path), bytes)?;
-            written.push(path.clone());
-        }
-        for path in &plan.deletes {
-            remove(&self.dir.join(path), false)?;
-            written.push(path.clone());
-        }
-        for path in &plan.model_deletes {
-            remove(&self.dir.join(path), true)?;
-            written.push(path.clone());
-        }
-        for (name, hash) in &plan.models {
-            self.write_model(name.as_str(), hash).await?;
-            written.push(format!("models/{name}"));
-        }
-        self.store_agreed(&catalogue, text, &written).await?;
-        Ok(written)
-    }
-
-    async fn write_model(&self, name: &str, hash: &str) -> Result<(), FolderError> {
-        match self.runtime.models().model_files(hash.to_owned()).await {
-            Ok(files) => {
-                let folder = self.dir.join("models").join(name);
-                blocking(move || {
-                    remove(&folder, true)?;
-                    files.iter().try_for_each(|(path, bytes)| write(&folder.join(path), bytes))
-                })
-                .await?
-            }
-            Err(error) => {
-                tracing::warn!(
-                    %error,
-                    model = name,
-                    "a model cannot be written to the catalogue folder"
-                );
-                Ok(())
-            }
-        }
-    }
-
-    /// Records that folder and catalogue match, also on disk.
-    async fn store_agreed(
-        &mut self,
-        catalogue: &Catalogue,
-        text: &CatalogueText,
-        written: &[String],
-    ) -> Result<(), FolderError> {
-        let reread;
-        let after = if written.is_empty() {
-            text
-        } else {
-            // The written files have the formatting of the writer, so they are read again.
-            reread = self.read().await?.parse().unwrap_or_default();
-            &reread
-        };
-        let mut agreed = BTreeMap::new();
-        for object in catalogue.objects() {
-            let Some(source) = agreed_source(&object.id, text, after, written) else { continue };
-            let folder = sha256_hex(source.body.to_string().as_bytes());
-            agreed.insert(
-                object.id.to_string(),
-                AgreedHashes { folder, catalogue: object.hash.to_hex() },
-            );
-        }
-        if agreed != self.agreed {
-            self.agreed = agreed;
-            let bytes = serde_json::to_vec(&self.agreed).unwrap_or_default();
-            write(&self.state_file, &bytes)?;
-        }
-        Ok(())
-    }
-
     /// Synchronises whenever either side changes, until `stop` is cancelled. Reports every result
     /// except "unchanged".
     ///
@@ -434,7 +358,9 @@ impl FolderSync {
         report: impl Fn(&Synced) + Send,
     ) -> Result<(), FolderError> {
         let (events, mut woken) = mpsc::channel(1);
-        let _watcher = watch(&self.dir, events)?;
+        // Without a target, the first look finds what was saved before the watcher began.
+        let mut watched = (None, watch(&self.dir, events.clone())?);
+        let mut link_checks = tokio::time::interval(LINK_INTERVAL);
         let mut revisions = self.runtime.log().watch();
         let mut retries = Retries::default();
         let mut waiting = None;
@@ -454,6 +380,14 @@ impl FolderSync {
                     }
                 }
                 () = retries.due() => {}
+                _ = link_checks.tick() => {
+                    // A watcher stays with the old folder when a link to the folder is swapped.
+                    let target = resolve_links(&self.dir);
+                    if target.is_none() || target == watched.0 {
+                        continue;
+                    }
+                    watched = (target, watch(&self.dir, events.clone())?);
+                }
             }
             if retries.is_paused() {
                 continue;

@@ -6,12 +6,14 @@
 //!          -> SIGTERM, SIGINT -> drain the server -> flush records -> end
 //! ```
 
+mod checks;
 mod events;
 mod folder;
 mod key_files;
 mod runtime;
+mod signals;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,7 +37,8 @@ use verdict_config::settings::Settings;
 use verdict_consensus::Log;
 use verdict_server::admin::{self, AdminParts};
 use verdict_server::http::{Gateway, GatewayOptions, REVISION_WAIT_MAX};
-use verdict_server::listener::{Server, ServerOptions, tls};
+use verdict_server::listener::tls::HttpCertificate;
+use verdict_server::listener::{Server, ServerOptions};
 use verdict_server::metrics;
 use verdict_server::rejections::RecentRejections;
 use verdict_server::telemetry::Telemetry;
@@ -45,6 +48,7 @@ use verdict_supervision::supervisor::ChildSpec;
 use crate::folder_sync::FolderKey;
 
 pub use crate::node_error::NodeError;
+pub use checks::check_settings;
 pub use events::NodeEvent;
 pub use key_files::key_file;
 pub use runtime::{RuntimeParts, open_blobs, start_runtime};
@@ -52,9 +56,13 @@ pub use runtime::{RuntimeParts, open_blobs, start_runtime};
 use events::{EventHandler, ready_event};
 use folder::CatalogueFolder;
 use key_files::{key_ring, local_key, read_folder_key};
+use signals::watch_signals;
 
 /// Time for which the server still accepts connections after a stop.
 const DRAIN_GRACE: Duration = Duration::from_millis(200);
+
+/// Open files that HTTP connections leave to the journal, the log, models, members and operators.
+const FILES_RESERVED: u64 = 512;
 
 /// Options for starting a node.
 pub struct NodeStart {
@@ -64,6 +72,8 @@ pub struct NodeStart {
     pub keys: Vec<KeyEntry>,
     /// The API key of the catalogue folder, unless the settings name a key file.
     pub folder_key: Option<String>,
+    /// Whether the node founds a cluster even where it has signs of an earlier one.
+    pub is_development: bool,
 }
 
 /// Runs a node until it receives a stop signal.
@@ -74,13 +84,8 @@ pub fn run(
     start: NodeStart,
     on_event: impl Fn(NodeEvent) + Send + Sync + 'static,
 ) -> Result<(), NodeError> {
-    verdict_engines::Backend::select(start.settings.inference.device).map_err(|reason| {
-        NodeError::Settings(vec![verdict_config::Fault::new(
-            verdict_config::Code::SettingsInvalid,
-            "inference.device",
-            reason,
-        )])
-    })?;
+    checks::select_device(&start.settings).map_err(|fault| NodeError::Settings(vec![fault]))?;
+    runtime::trim_journal(&start.settings)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("verdict-http")
@@ -101,19 +106,27 @@ struct Member {
 }
 
 async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError> {
-    let NodeStart { settings, mut keys, folder_key } = start;
+    let NodeStart { settings, mut keys, folder_key, is_development } = start;
     keys.extend(local_key(&settings, &keys)?);
     let folder_key = read_folder_key(&settings, folder_key)?;
     let prometheus = metrics::install().map_err(NodeError::Process)?;
     let keys = key_ring(&settings, keys)?;
-    let server = bind(&settings).await?;
+    let certificate = HttpCertificate::open(&settings.http)?;
+    let server = bind(&settings, certificate.clone()).await?;
     let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
-    watch_signals(&tasks, &stop, Arc::clone(&on_event))?;
+    watch_signals(&tasks, &stop, certificate.clone(), Arc::clone(&on_event))?;
     let operators = admin::bind(&settings, server.address()).await?;
     let admin_address = operators.as_ref().and_then(|listener| listener.local_addr().ok());
     let addresses = (server.address(), admin_address);
-    let member = join_cluster(&settings, addresses, &keys, &tasks, &stop).await?;
-    let Member { cluster, runtime, leave } = &member;
+    if !is_development {
+        server.accept_during(start::require_no_other_cluster(&settings, server.address())).await?;
+    }
+    let joining = join_cluster(&settings, addresses, &keys, &tasks, &stop);
+    let Some(member) = server.accept_during(joining).await? else { return Ok(()) };
+    let Member { cluster, runtime, .. } = &member;
+    if let Some(certificate) = certificate {
+        supervise(runtime, certificate.child()).await?;
+    }
 
     let agreed = CatalogueKeys::new(runtime.log().watch());
     let folder_key = FolderKey::new(keys.clone().with_catalogue(agreed), folder_key);
@@ -137,7 +150,7 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
     if let Some(folder) = CatalogueFolder::from_settings(&settings, runtime, folder_key) {
         tokio::select! {
             biased;
-            watching = folder.synchronise(stop.clone(), &on_event) => {
+            watching = server.accept_during(folder.synchronise(stop.clone(), &on_event)) => {
                 supervise(runtime, watching?).await?;
             }
             () = stop.cancelled() => {}
@@ -150,10 +163,10 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
         }
         None => None,
     };
-    enrol_first_operator(&settings, &member).await?;
+    server.accept_during(enrol_first_operator(&settings, &member)).await?;
     supervise(runtime, maintain_metrics(prometheus)).await?;
 
-    exact::take_homes(runtime).await;
+    server.accept_during(exact::take_homes(runtime)).await;
     gateway.set_ready();
     on_event(ready_event(runtime, server.address(), !settings.http.tls_certificate.is_empty()));
     let serving = async {
@@ -173,6 +186,17 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
     if let Some(operators) = operators {
         operators.stop().await;
     }
+    shut_down(&settings, &member, &tasks, telemetry).await
+}
+
+/// Leaves the cluster and flushes what the node holds, after its last request.
+async fn shut_down(
+    settings: &Settings,
+    member: &Member,
+    tasks: &TaskTracker,
+    telemetry: Option<Arc<Telemetry>>,
+) -> Result<(), NodeError> {
+    let Member { cluster, runtime, leave } = member;
     exact::leave_homes(runtime).await;
     cluster.deliver_last_events(runtime).await;
     cluster.step_down().await;
@@ -195,17 +219,20 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
 }
 
 /// Opens the log, joins or creates the cluster, starts the supervision tree with the duties of a
-/// member, and catches up. `addresses` are those of HTTP and of the admin port.
+/// member, and catches up. `addresses` are those of HTTP and of the admin port. Returns `None` if
+/// the node is stopped before its log is open.
 async fn join_cluster(
     settings: &Settings,
     addresses: (std::net::SocketAddr, Option<std::net::SocketAddr>),
     keys: &KeyRing,
     tasks: &TaskTracker,
     stop: &CancellationToken,
-) -> Result<Member, NodeError> {
+) -> Result<Option<Member>, NodeError> {
     let blobs = open_blobs(settings)?;
-    let opened = start::open(settings, addresses.0, addresses.1, &blobs, keys).await?;
-    let OpenedNode { cluster, listener, joined, compiled } = opened;
+    // The next start continues an interrupted join.
+    let opening = start::open(settings, addresses.0, addresses.1, &blobs, keys);
+    let Some(opened) = stop.run_until_cancelled(opening).await else { return Ok(None) };
+    let OpenedNode { cluster, listener, joined, compiled } = opened?;
     let log: Arc<dyn Log> = Arc::clone(cluster.log()) as Arc<dyn Log>;
     let cluster_blobs =
         Arc::new(ClusterBlobs::new(cluster.clone(), tokio::runtime::Handle::current()));
@@ -229,7 +256,7 @@ async fn join_cluster(
         fetch_erasures(&cluster, &runtime).await;
     }
     wait_for_windows(&cluster, &runtime, stop).await;
-    Ok(Member { cluster, runtime, leave })
+    Ok(Some(Member { cluster, runtime, leave }))
 }
 
 /// Adds a child to the root of the supervision tree.
@@ -280,42 +307,34 @@ fn maintain_metrics(prometheus: PrometheusHandle) -> ChildSpec {
     })
 }
 
-async fn bind(settings: &Settings) -> Result<Server, NodeError> {
+/// Raises the process's limit of open files, and returns how many connections fit below it.
+fn connections_max(wanted: usize) -> usize {
+    // Some systems report no hard limit, and refuse a soft one that large.
+    let raised = rlimit::increase_nofile_limit((wanted as u64).saturating_add(1 << 16));
+    let files = raised.or_else(|_| rlimit::Resource::NOFILE.get_soft()).unwrap_or(u64::MAX);
+    let fitting = usize::try_from(files - FILES_RESERVED.min(files / 2)).unwrap_or(usize::MAX);
+    if fitting < wanted {
+        tracing::warn!(
+            files,
+            connections = fitting,
+            "the limit of open files allows fewer connections than http.connections_max: raise it"
+        );
+    }
+    wanted.min(fitting)
+}
+
+async fn bind(
+    settings: &Settings,
+    certificate: Option<Arc<HttpCertificate>>,
+) -> Result<Server, NodeError> {
     let http = &settings.http;
-    let acceptor = if http.tls_certificate.is_empty() {
-        None
-    } else {
-        Some(tls::acceptor(Path::new(&http.tls_certificate), Path::new(&http.tls_key))?)
-    };
     let options = ServerOptions {
         address: http.address,
-        connections_max: http.connections_max,
+        connections_max: connections_max(http.connections_max),
         header_read: Duration::from_millis(http.header_read_timeout_ms),
         idle: Duration::from_millis(http.idle_timeout_ms),
         drain_grace: DRAIN_GRACE,
         drain_wait: Duration::from_millis(settings.node.drain_timeout_ms),
     };
-    Ok(Server::bind(options, acceptor).await?)
-}
-
-fn watch_signals(
-    tasks: &TaskTracker,
-    stop: &CancellationToken,
-    on_event: EventHandler,
-) -> Result<(), NodeError> {
-    use tokio::signal::unix::{SignalKind, signal};
-    let listen = |kind| signal(kind).map_err(|error| NodeError::Process(error.to_string()));
-    let (mut terminate, mut interrupt) =
-        (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
-    let stop = stop.clone();
-    tasks.spawn(async move {
-        tokio::select! {
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
-            () = stop.cancelled() => return,
-        }
-        on_event(NodeEvent::Draining);
-        stop.cancel();
-    });
-    Ok(())
+    Ok(Server::bind(options, certificate).await?)
 }

@@ -68,6 +68,8 @@ mod module_cycles;
 mod monitoring;
 #[path = "it/names.rs"]
 mod names;
+#[path = "it/operating.rs"]
+mod operating;
 #[path = "it/pause.rs"]
 mod pause;
 #[path = "it/process.rs"]

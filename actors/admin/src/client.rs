@@ -12,16 +12,19 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls::{self, CertificateError};
 use verdict_config::{Code, TimestampMs};
 use verdict_consensus::peers::node_of_certificate;
 
-use crate::envelope::{EnvelopeFault, OperatorSigner, RequestEnvelope, Trust};
-use crate::key_file::DecryptedKey;
+use crate::envelope::{
+    EnvelopeFault, OperatorSigner, RequestEnvelope, Trust, unverified_response_body,
+};
+use crate::key_file::{DecryptedKey, KeyFile};
 use crate::renewal::trust_digest;
 use crate::request::Request;
 use crate::service::{Refusal, ResponseBody};
 use crate::session::Session;
-use crate::tls::{ca_server_name, connector};
+use crate::tls::{build_connector, ca_server_name, connector};
 
 /// Validity of a request.
 const VALID_MS: i64 = 60_000;
@@ -93,6 +96,19 @@ enum FailedAttempt {
     NotSent(String),
     Sent(String),
     Rejected(Refusal),
+}
+
+/// Reason for which a connection failed.
+struct ConnectError {
+    detail: String,
+    /// Whether no CA of the key file has signed the node's certificate.
+    has_unknown_issuer: bool,
+}
+
+impl From<String> for ConnectError {
+    fn from(detail: String) -> Self {
+        Self { detail, has_unknown_issuer: false }
+    }
 }
 
 /// A client of a cluster's admin actors.
@@ -203,8 +219,53 @@ impl Client {
         }
     }
 
-    /// Checks whether a node trusts other CAs than the key file. The response to [`Request::Renew`]
-    /// then updates the file.
+    /// Returns the key file with a new certificate and the cluster's present CAs.
+    ///
+    /// The node's CA may be newer than the file, so TLS does not verify the node. The response
+    /// counts only if endorsements lead from a CA of the file to the one behind its signature.
+    ///
+    /// # Errors
+    /// No node sends such a response.
+    pub async fn renew(&self, key: &DecryptedKey) -> Result<KeyFile, CallError> {
+        let connector = build_connector(&self.cluster_id, &key.chain(), key.pkcs8(), None)
+            .map_err(|error| EnvelopeFault::new(Code::OperatorUnknown, error.to_string()))?;
+        let limit = self.options.connect_timeout + self.options.response_timeout;
+        let mut last = String::new();
+        for address in &self.addresses {
+            match timeout(limit, self.renew_at(&connector, address, key.file.clone())).await {
+                Ok(Ok(file)) => return Ok(file),
+                Ok(Err(error)) => last = format!("{address}: {error}"),
+                Err(_) => last = format!("{address}: no response in time"),
+            }
+        }
+        Err(CallError::Unreachable(last))
+    }
+
+    async fn renew_at(
+        &self,
+        connector: &TlsConnector,
+        address: &str,
+        mut file: KeyFile,
+    ) -> Result<KeyFile, Box<dyn std::error::Error + Send + Sync>> {
+        let connecting = timeout(self.options.connect_timeout, self.connect(connector, address));
+        let connected = connecting.await.map_err(|_| "no connection in time")?;
+        let Connection { node_id, mut session, .. } = connected.map_err(|error| error.detail)?;
+        let nonce = generate_nonce()?;
+        let sealed = self.seal(node_id, nonce, &Request::Renew {})?;
+        let bytes = session.call(sealed).await.map_err(|_| "the connection ended")?;
+        match serde_json::from_slice(&unverified_response_body(&bytes)?)? {
+            ResponseBody::Done { answer, .. } => file.renew(serde_json::from_value(answer)?)?,
+            ResponseBody::Refused(refusal) => return Err(CallError::Refused(refusal).into()),
+        }
+        // While a rotation runs, the node signs with the certificates of both CAs.
+        let authorities = file.authorities.iter().filter_map(|text| hex::decode(text).ok());
+        let authorities: Vec<Vec<u8>> = authorities.collect();
+        let trust = Trust { cluster_id: &self.cluster_id, authorities: &authorities, now: now() };
+        trust.read_response(&bytes, node_id, nonce)?;
+        Ok(file)
+    }
+
+    /// Checks whether a node has other CAs than the key file. [`Self::renew`] then updates the file.
     #[must_use]
     pub const fn is_outdated(&self) -> bool {
         self.outdated
@@ -217,9 +278,12 @@ impl Client {
     ) -> Result<Result<AdminResponse, FailedAttempt>, CallError> {
         if self.connection.is_none() {
             let limit = self.options.connect_timeout;
-            match timeout(limit, self.connect(address)).await {
+            match timeout(limit, self.connect(&self.connector, address)).await {
                 Ok(Ok(connection)) => self.connection = Some(connection),
-                Ok(Err(detail)) => return Ok(Err(FailedAttempt::NotSent(detail))),
+                Ok(Err(ConnectError { detail, has_unknown_issuer })) => {
+                    self.outdated |= has_unknown_issuer;
+                    return Ok(Err(FailedAttempt::NotSent(detail)));
+                }
                 Err(_) => {
                     return Ok(Err(FailedAttempt::NotSent("no connection in time".to_owned())));
                 }
@@ -286,7 +350,11 @@ impl Client {
         })
     }
 
-    async fn connect(&self, address: &str) -> Result<Connection, String> {
+    async fn connect(
+        &self,
+        connector: &TlsConnector,
+        address: &str,
+    ) -> Result<Connection, ConnectError> {
         let describe = |error: &dyn std::fmt::Display| {
             verdict_config::error_messages::plain_library_error(error)
         };
@@ -299,11 +367,15 @@ impl Client {
         let known = self.authorities.first().map(|signs| ca_server_name(signs));
         let name = known.unwrap_or_else(|| "node.verdict.internal".to_owned());
         let name = ServerName::try_from(name).map_err(|error| describe(&error))?;
-        let stream = self.connector.connect(name, stream).await.map_err(describe_io)?;
+        let stream = connector.connect(name, stream).await.map_err(|error| {
+            let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
+            let has_unknown_issuer = cause == Some(&CertificateError::UnknownIssuer.into());
+            ConnectError { detail: describe_io(error), has_unknown_issuer }
+        })?;
         let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
         let node_id = certificate
             .and_then(|certificate| node_of_certificate(certificate, &self.cluster_id))
-            .ok_or("the node has no certificate of this cluster")?;
+            .ok_or_else(|| "the node has no certificate of this cluster".to_owned())?;
         let session = Session::open(stream, self.options.response_timeout).await;
         let session = session.map_err(|end| end.to_string())?;
         Ok(Connection { address: address.to_owned(), node_id, session })

@@ -306,6 +306,12 @@ impl NodeSigner {
     }
 }
 
+/// Returns the body of a response without checking who sent it.
+pub(crate) fn unverified_response_body(bytes: &[u8]) -> Result<Vec<u8>, EnvelopeFault> {
+    let sealed: SealedV1 = unseal::<_, RESPONSE_BYTES_MAX>(SEALED_RESPONSE_MAGIC, bytes)?;
+    Ok(unseal::<ResponseEnvelope, RESPONSE_BYTES_MAX>(RESPONSE_MAGIC, &sealed.signed)?.body)
+}
+
 /// Data that a client needs to verify nodes.
 #[derive(Debug, Clone, Copy)]
 pub struct Trust<'a> {

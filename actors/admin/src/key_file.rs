@@ -1,8 +1,9 @@
 //! Key file of an operator: private key, certificates, trusted certificate authorities (CAs),
 //! addresses.
 //!
-//! Only the owner has access to the file (mode 0600). The program rejects a file that others may
-//! read, as ssh does. With a passphrase, the private key is encrypted by ChaCha20-Poly1305 under a
+//! The program writes the file with mode 0600, and rejects one that every user may read. It accepts
+//! access by the file's group, which Kubernetes grants to all files of a volume with `fsGroup`.
+//! With a passphrase, the private key is encrypted by ChaCha20-Poly1305 under a
 //! key that Argon2id derives from the passphrase.
 
 use std::os::unix::fs::MetadataExt;
@@ -25,8 +26,8 @@ use crate::envelope::{EnvelopeFault, OperatorSigner};
 const FORMAT_VERSION: u32 = 1;
 /// Maximum length of a key file in bytes.
 const KEY_FILE_BYTES_MAX: u64 = 256 << 10;
-/// Permission bits of everyone but the owner.
-const OTHERS_MODE_BITS: u32 = 0o077;
+/// Permission bits of everyone but the owner and the group.
+const OTHERS_MODE_BITS: u32 = 0o007;
 
 /// Reason for which a key file cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -63,5 +63,5 @@ pub use request::{
 pub use server::{AdminCounts, AdminServer, AdminServerError, AdminServerOptions};
 pub use service::{AdminService, Refusal, RequestOrigin, ResponseBody, ResponseFuture};
 pub use session::Session;
-pub use tls::{AdminIdentity, SharedAdminIdentity, TlsError, connector};
+pub use tls::{AdminIdentity, IsEnrolled, SharedAdminIdentity, TlsError, connector};
 pub use transfer::{Transfer, TransferPurpose};

@@ -1,8 +1,13 @@
 //! TLS for both ends of an admin connection. Each presents a certificate that the cluster's
-//! certificate authority (CA) has signed.
+//! certificate authority (CA) has signed. A key file from before a rotation of the CA is the
+//! exception: it connects to be renewed.
 
 use std::sync::Arc;
 use std::time::Duration;
+
+mod enrolled;
+
+pub use enrolled::IsEnrolled;
 
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
 use tokio::sync::watch;
@@ -74,7 +79,8 @@ impl std::fmt::Debug for AdminIdentity {
 impl AdminIdentity {
     /// Creates an identity from the node's certificate chain, the chain of the previous CA (empty
     /// unless it is still trusted), the key of both in PKCS#8, and the CA certificates, the current
-    /// one first. Clients that do not name the current CA receive the previous chain.
+    /// one first. Clients that do not name the current CA receive the previous chain. A client whose
+    /// key `is_enrolled` needs no valid certificate.
     ///
     /// # Errors
     /// The parts do not fit together.
@@ -83,6 +89,7 @@ impl AdminIdentity {
         previous: &[Vec<u8>],
         key_pkcs8: &[u8],
         authorities: &[Vec<u8>],
+        is_enrolled: IsEnrolled,
     ) -> Result<Self, TlsError> {
         let mut roots = RootCertStore::empty();
         for authority in certificates(authorities) {
@@ -108,7 +115,10 @@ impl AdminIdentity {
         let server = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&TLS13])
             .map_err(unusable)?
-            .with_client_cert_verifier(Arc::clone(&verifier))
+            .with_client_cert_verifier(Arc::new(enrolled::EnrolledVerifier {
+                by_authority: Arc::clone(&verifier),
+                is_enrolled,
+            }))
             .with_cert_resolver(Arc::new(resolver));
         let both = previous.iter().chain(chain).cloned().collect();
         let signer = NodeSigner::new(key_pkcs8, both).map_err(unusable)?;
@@ -116,7 +126,7 @@ impl AdminIdentity {
         Ok(Self { acceptor, signer: Arc::new(signer), verifier })
     }
 
-    /// Checks whether the node would accept a client with this chain now.
+    /// Checks whether a trusted CA has signed a client's chain.
     fn trusts(&self, chain: &[CertificateDer<'_>]) -> bool {
         chain.split_first().is_some_and(|(leaf, intermediates)| {
             self.verifier.verify_client_cert(leaf, intermediates, UnixTime::now()).is_ok()
@@ -196,10 +206,21 @@ pub fn connector(
     key_pkcs8: &[u8],
     authorities: &[Vec<u8>],
 ) -> Result<TlsConnector, TlsError> {
+    build_connector(cluster_id, chain, key_pkcs8, Some(authorities))
+}
+
+/// Creates the operator's end of a connection. Without `authorities` it accepts any server that
+/// claims to be a node, so the caller must verify the response by other means.
+pub(crate) fn build_connector(
+    cluster_id: &str,
+    chain: &[Vec<u8>],
+    key_pkcs8: &[u8],
+    authorities: Option<&[Vec<u8>]>,
+) -> Result<TlsConnector, TlsError> {
     let provider = Arc::new(ring::default_provider());
     let verifier = ClusterNodeVerifier {
         cluster_id: cluster_id.to_owned(),
-        authorities: authorities.to_vec(),
+        authorities: authorities.map(<[_]>::to_vec),
         provider: Arc::clone(&provider),
     };
     let client = ClientConfig::builder_with_provider(provider)
@@ -217,7 +238,7 @@ pub fn connector(
 #[derive(Debug)]
 struct ClusterNodeVerifier {
     cluster_id: String,
-    authorities: Vec<Vec<u8>>,
+    authorities: Option<Vec<Vec<u8>>>,
     provider: Arc<CryptoProvider>,
 }
 
@@ -232,11 +253,14 @@ impl ServerCertVerifier for ClusterNodeVerifier {
     ) -> Result<ServerCertVerified, Error> {
         let node = node_of_certificate(end_entity.as_ref(), &self.cluster_id);
         let node_id = node.ok_or(Error::InvalidCertificate(CertificateError::NotValidForName))?;
+        let Some(authorities) = &self.authorities else {
+            return Ok(ServerCertVerified::assertion());
+        };
         let mut chain = vec![end_entity.as_ref().to_vec()];
         chain.extend(intermediates.iter().map(|der| der.as_ref().to_vec()));
         let milliseconds = Duration::from_secs(now.as_secs()).as_millis();
         let now = TimestampMs(i64::try_from(milliseconds).unwrap_or(i64::MAX));
-        let trust = Trust { cluster_id: &self.cluster_id, authorities: &self.authorities, now };
+        let trust = Trust { cluster_id: &self.cluster_id, authorities, now };
         trust
             .check_chain(node_id, &chain)
             .map_err(|_| Error::InvalidCertificate(CertificateError::UnknownIssuer))?;

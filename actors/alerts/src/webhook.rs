@@ -9,18 +9,16 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ring::hmac;
 use ureq::http::Uri;
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
+use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
 use ureq::unversioned::transport::DefaultConnector;
-use verdict_config::settings::{
-    AlertFormat, AlertSeverity, AlertTarget, AlertsSettings, SecretText,
-};
+use verdict_config::settings::{AlertFormat, AlertTarget, AlertsSettings, SecretText};
 use verdict_config::{Code, Fault, TimestampMs};
 
 use crate::address::{AddressRefused, CheckedResolver, Network};
 use crate::alert::Notification;
 use crate::template;
 
-const FILE_BYTES_MAX: u64 = 64 << 10;
+const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The failure of one attempt.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -36,9 +34,9 @@ pub struct DeliveryError {
 
 /// A checked target with its secrets.
 pub struct Webhook {
-    name: String,
-    format: AlertFormat,
-    severity_min: AlertSeverity,
+    target: AlertTarget,
+    settings: AlertsSettings,
+    allowed: Vec<Network>,
     url: Uri,
     key: Option<hmac::Key>,
     routing_key: String,
@@ -47,7 +45,7 @@ pub struct Webhook {
 
 impl std::fmt::Debug for Webhook {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(formatter, "Webhook({})", self.name)
+        write!(formatter, "Webhook({})", self.target.name)
     }
 }
 
@@ -83,17 +81,24 @@ impl Webhook {
             .user_agent("verdict")
             .timeout_global(Some(Duration::from_millis(settings.timeout_ms)));
         if let Some(file) = &target.ca_file {
-            let certificate = Certificate::from_pem(read_file("ca_file", file)?.as_bytes())
-                .map_err(|_| invalid("ca_file", format!("{file} is not a certificate in PEM")))?;
-            let roots = RootCerts::from(vec![certificate]);
+            let pem = read_file("ca_file", file)?;
+            let certificates = parse_pem(pem.as_bytes()).filter_map(|item| match item {
+                Ok(PemItem::Certificate(certificate)) => Some(certificate),
+                _ => None,
+            });
+            let certificates: Vec<_> = certificates.collect();
+            if certificates.is_empty() {
+                return Err(invalid("ca_file", format!("{file} is not a certificate in PEM")));
+            }
+            let roots = RootCerts::from(certificates);
             config = config.tls_config(TlsConfig::builder().root_certs(roots).build());
         }
         let routing_key = target.routing_key.as_ref().map(|key| read_secret("routing_key", key));
-        let resolver = CheckedResolver { allowed };
+        let resolver = CheckedResolver { allowed: allowed.clone() };
         Ok(Self {
-            name: target.name.clone(),
-            format: target.format,
-            severity_min: target.severity_min,
+            target: target.clone(),
+            settings: settings.clone(),
+            allowed,
             url: parse_url(&read_secret("url", &target.url)?, &settings.allow_hosts)?,
             key: target.secret.as_ref().map(read_key).transpose()?,
             routing_key: routing_key.transpose()?.unwrap_or_default(),
@@ -104,13 +109,13 @@ impl Webhook {
     /// Returns the name of the target.
     #[must_use]
     pub fn name(&self) -> &str {
-        &self.name
+        &self.target.name
     }
 
     /// Returns whether a notification is severe enough for the target.
     #[must_use]
     pub fn accepts(&self, notification: &Notification) -> bool {
-        notification.alert.severity >= self.severity_min
+        notification.alert.severity >= self.target.severity_min
     }
 
     /// Sends a notification once, signed as version 1 of Standard Webhooks specifies. It blocks for
@@ -124,7 +129,18 @@ impl Webhook {
         cluster_id: &str,
         now: TimestampMs,
     ) -> Result<(), DeliveryError> {
-        let body = match self.format {
+        // A platform may have replaced the files. If they are invalid, those of the start apply.
+        let current = Self::open(&self.target, &self.settings, self.allowed.clone());
+        current.as_ref().unwrap_or(self).post(notification, cluster_id, now)
+    }
+
+    fn post(
+        &self,
+        notification: &Notification,
+        cluster_id: &str,
+        now: TimestampMs,
+    ) -> Result<(), DeliveryError> {
+        let body = match self.target.format {
             AlertFormat::Json => template::plain(notification, cluster_id),
             AlertFormat::Slack => template::slack(notification),
             AlertFormat::PagerDuty => {

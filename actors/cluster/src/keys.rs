@@ -23,7 +23,7 @@ mod stream_token;
 
 pub use catalogue::CatalogueKeys;
 pub use labels::unstated_scopes;
-pub use operators::{operator_key, public_key_of};
+pub use operators::{is_enrolled, operator_key, public_key_of};
 
 /// SHA-256 of a key.
 pub type KeyDigest = [u8; 32];

@@ -22,6 +22,7 @@ use verdict_consensus::{
     BackupInfo, FolderIdentity, Log, NodeAttributes, RaftLogOptions, SurvivorReport, read_backup,
     recover_survivor, restore_backup, rollouts,
 };
+use verdict_journal::note_lost_events;
 use verdict_supervision::clock::now;
 use verdict_supervision::spawn;
 
@@ -209,6 +210,7 @@ pub fn restore(backup: &Path, settings: &Settings) -> Result<(BackupInfo, RowsRe
         })
         .map_err(error_message)?;
         record_restore_time(&raft, info.revision)?;
+        note_lost_events(&data_dir.join("journal")).map_err(error_message)?;
         stored_identity.save(&identity_dir).map_err(error_message)?;
         Ok((info, rows))
     });
@@ -421,6 +423,7 @@ pub fn recover(settings: &Settings) -> Result<(SurvivorReport, RowsReport, PathB
     )
     .map_err(error_message)?;
     record_restore_time(&recovered, report.revision)?;
+    note_lost_events(&data_dir.join("journal")).map_err(error_message)?;
     let before = data_dir.join(format!("raft.before-{}", next.cluster_id));
     std::fs::rename(&raft, &before).map_err(error_message)?;
     std::fs::rename(&recovered, &raft).map_err(error_message)?;

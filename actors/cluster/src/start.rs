@@ -1,5 +1,9 @@
 //! Start of the cluster part of a node: from a state folder to an open log and a bound listener.
 
+mod checks;
+
+pub use checks::{check_settings, require_no_other_cluster};
+
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -156,6 +160,9 @@ pub async fn open(
         files.as_ref().map(|files| files.load(verdict_supervision::clock::now())).transpose();
     let provided = provided.map_err(|error| cluster_error(&error))?;
     let stored_identity = StoredIdentity::load(&folder).map_err(|error| log_error(&error))?;
+    let last_run = last_run_time(&data_dir);
+    let has_run = stored_identity.as_ref().is_some_and(|stored_identity| stored_identity.complete);
+    checks::prepare_journal(&data_dir, has_run)?;
     let (stored_identity, joined) = match stored_identity
         .filter(|stored_identity| stored_identity.node_id != 0)
     {
@@ -187,6 +194,7 @@ pub async fn open(
     let identity = SharedPeerIdentity::from(identity);
     let compiled = LastCompiled::default();
     let mut options = log_options(settings, blobs, compiled.clone());
+    options.last_run = last_run;
     let reaching = PeerClientsOptions {
         routes: settings.cluster.routes(),
         silence_max: PeerClientsOptions::silence_limit(options.heartbeat),
@@ -321,7 +329,6 @@ fn log_options(settings: &Settings, blobs: &BlobStore, compiled: LastCompiled) -
     options.snapshot_entries = settings.cluster.snapshot_entries;
     options.entries_kept = settings.cluster.entries_kept;
     options.clock_bound = Duration::from_secs(settings.cluster.clock_bound_s);
-    options.last_run = last_run_time(Path::new(&settings.node.data_dir));
     options.blobs = Some(Arc::new(blobs.clone()));
     match (settings.cluster.round_trip_ms, settings.cluster.network) {
         (0, NetworkProfile::Lan) => options,

@@ -248,12 +248,13 @@ impl JournalCore {
     /// Starts the next segment, and passes the full one to the maintenance thread.
     fn start_next_segment(&self, writer: &mut Writer) -> Result<(), JournalError> {
         let number = writer.segment.number + 1;
-        let next = match Segment::create(&self.folder, number) {
+        let next = match self.require_room().and_then(|()| Segment::create(&self.folder, number)) {
             Ok(next) => Arc::new(next),
-            Err(error) => {
-                self.sync.fail(&error.to_string());
-                return Err(error);
+            Err(JournalError::Failed(failure)) => {
+                self.sync.fail(&failure);
+                return Err(JournalError::Failed(disk_failure(&failure)));
             }
+            Err(error) => return Err(error),
         };
         self.sync.record_segment();
         self.segments.write().push(Arc::clone(&next));

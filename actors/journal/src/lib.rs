@@ -35,6 +35,7 @@ mod index;
 mod keys;
 mod label_outcomes;
 mod lookup;
+mod lost_events;
 mod maintenance;
 mod options;
 mod outcomes;
@@ -52,6 +53,7 @@ mod segment;
 mod sender;
 mod series_names;
 mod sidecar;
+mod space;
 mod sync;
 mod synced_length;
 mod tail;
@@ -78,6 +80,7 @@ pub use events::slot_of_key;
 pub use id::DecisionId;
 pub use label_outcomes::{LabelTarget, PlacedOutcome};
 pub use label_outcomes::{UnitOutcome, UnitOutcomePage};
+pub use lost_events::note_lost_events;
 pub use options::{
     Clock, CorruptedRange, JournalOptions, JournalRecovery, JournalStatus, MayExpire,
 };
@@ -93,6 +96,7 @@ pub use record::{
 pub use samples::{ArmResult, RolloutSample};
 pub use sender::Sender;
 pub use series_names::KeyWindows;
+pub use space::trim_if_full;
 pub use tail::EventFrame;
 pub use tail::{EventBatch, EventCursor};
 
@@ -187,7 +191,7 @@ impl Journal {
             series_names: series_names::SeriesNames::new(options.window_series_max),
             segments: RwLock::new(recovered.segments),
             writer: Mutex::new(writer),
-            sync: sync::GroupCommit::new(&options),
+            sync: sync::GroupCommit::new(folder, &options)?,
             maintenance: maintenance::MaintenanceQueue::default(),
             in_flight: Arc::default(),
             outcome_turn: Mutex::new(()),

@@ -77,6 +77,7 @@ impl JournalCore {
 
     /// Runs the maintenance thread.
     pub fn run_maintenance(&self) {
+        let mut is_short = self.warn_of_small_disk(false);
         while let Some(full) = self.maintenance.next() {
             let maintained = full
                 .map_or(Ok(()), |segment| self.seal(&segment))
@@ -89,7 +90,21 @@ impl JournalCore {
                     "old records of the journal cannot be removed yet: check the disk"
                 );
             }
+            is_short = self.warn_of_small_disk(is_short);
         }
+    }
+
+    /// Returns whether the journal will fill its disk, and logs it if that is new.
+    fn warn_of_small_disk(&self, was_short: bool) -> bool {
+        let missing_bytes = self.missing_bytes();
+        if missing_bytes > 0 && !was_short {
+            tracing::warn!(
+                missing_bytes,
+                "the disk cannot hold journal.retention_bytes, so decisions will fail when it is \
+                 full: lower the setting, or add space"
+            );
+        }
+        missing_bytes > 0
     }
 
     fn seal(&self, segment: &Segment) -> Result<(), JournalError> {

@@ -13,6 +13,9 @@ use super::index::{Index, OutcomeRow, Span};
 use super::sidecar::Sidecar;
 use super::{DecisionId, JournalError};
 
+/// `ENFILE` and `EMFILE`. They say nothing about the disk, and end when files are closed.
+const NO_FREE_DESCRIPTOR: [i32; 2] = [23, 24];
+
 /// The index of a segment.
 #[derive(Debug)]
 pub enum SegmentIndex {
@@ -53,8 +56,9 @@ impl Segment {
             file.write_all_at(&frame::file_head(number), 0)?;
             Ok(file)
         };
-        let file = make().map_err(|error: std::io::Error| {
-            JournalError::Failed(format!("{}: {error}", path.display()))
+        let file = make().map_err(|error: std::io::Error| match error.raw_os_error() {
+            Some(code) if NO_FREE_DESCRIPTOR.contains(&code) => JournalError::io(&path, &error),
+            _ => JournalError::Failed(format!("{}: {error}", path.display())),
         })?;
         let bytes = AtomicU64::new(frame::FILE_HEAD_BYTES as u64);
         let index = RwLock::new(SegmentIndex::Live(Index::default()));

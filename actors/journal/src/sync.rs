@@ -1,5 +1,7 @@
 //! Group commit: one thread, and one sync for everything written before it.
 
+use std::fs::File;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,7 +12,7 @@ use verdict_consensus::disk_failure;
 use super::keys::Keys;
 use super::segment::Segment;
 use super::synced_length;
-use super::{JournalError, JournalOptions, files};
+use super::{JournalError, JournalOptions};
 
 /// Progress of the syncs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -43,6 +45,8 @@ struct CommitState {
 
 /// Group commit of the journal.
 pub struct GroupCommit {
+    /// The folder. It stays open, so that a sync needs no free file descriptor.
+    folder: File,
     state: Mutex<CommitState>,
     wake: Condvar,
     synced: watch::Sender<SyncProgress>,
@@ -60,15 +64,16 @@ pub struct SyncStatus {
 }
 
 impl GroupCommit {
-    pub fn new(options: &JournalOptions) -> Self {
-        Self {
+    pub fn new(folder: &Path, options: &JournalOptions) -> Result<Self, JournalError> {
+        Ok(Self {
+            folder: File::open(folder).map_err(|error| JournalError::io(folder, &error))?,
             state: Mutex::default(),
             wake: Condvar::new(),
             synced: watch::Sender::new(SyncProgress::default()),
             interval: Duration::from_millis(options.sync_ms_max),
             bytes_max: options.sync_bytes_max,
             unsynced_max: options.unsynced_bytes_max,
-        }
+        })
     }
 
     /// Returns an error if no more data may be written.
@@ -178,10 +183,10 @@ impl GroupCommit {
     }
 
     /// Runs the sync thread until the journal is closed and synced, or the disk fails.
-    pub fn run(&self, folder: &std::path::Path, keys: &Keys) {
+    pub fn run(&self, folder: &Path, keys: &Keys) {
         while let Some(group) = self.next_group() {
             let started = Instant::now();
-            if let Err(error) = sync_group(&group, folder, keys) {
+            if let Err(error) = sync_group(&group, &self.folder, folder, keys) {
                 self.fail(&error.to_string());
                 return;
             }
@@ -237,7 +242,8 @@ struct CommitGroup {
 
 fn sync_group(
     group: &CommitGroup,
-    folder: &std::path::Path,
+    open_folder: &File,
+    folder: &Path,
     keys: &Keys,
 ) -> Result<(), JournalError> {
     // Sync the keys first, so that every durable record can be decrypted.
@@ -246,10 +252,13 @@ fn sync_group(
         segment.file.sync_data().map_err(|error| JournalError::io(&segment.path, &error))?;
     }
     if group.has_new_file {
-        files::sync_folder(folder)?;
+        open_folder.sync_all().map_err(|error| JournalError::io(folder, &error))?;
     }
     if let Some((number, bytes)) = group.ends {
-        synced_length::write(folder, number, bytes)?;
+        // The records are durable. An old mark only detects less.
+        if let Err(error) = synced_length::write(folder, number, bytes) {
+            tracing::debug!(%error, "the synced length cannot be written");
+        }
     }
     Ok(())
 }

@@ -23,6 +23,7 @@ use super::core::JournalCore;
 use super::events::{self, SeriesEvent, SeriesId};
 use super::head::{RecordHead, WindowEventsHead};
 use super::keys::{Keys, WindowKey};
+use super::lost_events::Epochs;
 use super::{Journal, JournalError, request_hash};
 
 /// A position in the journal: segment and offset.
@@ -44,16 +45,13 @@ pub struct Recorded<'a> {
 #[derive(Debug)]
 pub struct Windows {
     pub store: WindowStore,
+    pub epochs: Epochs,
     /// The checkpoint that has begun.
     pending: Mutex<Option<checkpoint::Header>>,
     /// Time and received batches of the last checkpoint. Locked while one is written.
     written: Mutex<(Instant, u64)>,
     /// Lock for frames of events without a decision, so that each id is stored once.
     pub frame_turn: Mutex<()>,
-}
-
-fn new_epoch() -> u64 {
-    rand::rng().next_u64()
 }
 
 fn shared_request_hash(keys: &Keys, request: u128) -> u128 {
@@ -166,7 +164,7 @@ impl Journal {
         };
         core.keys.store_window_key(&core.folder, key)?;
         if key.replaces_key {
-            core.windows.store.clear(new_epoch());
+            core.windows.store.clear(rand::rng().next_u64());
         }
         Ok(())
     }

@@ -23,7 +23,7 @@ mod step;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
@@ -38,7 +38,7 @@ use verdict_supervision::clock;
 use crate::windows::ages::WindowAges;
 use crate::windows::peers::{WindowPeer, WindowPeers};
 use book::Book;
-use coverage::{Coverages, FILLING};
+use coverage::{COMPLETE, Coverages, FILLING};
 use imported::FirstDecisions;
 use ledger::Statement;
 pub(crate) use plan::Plan;
@@ -60,6 +60,8 @@ pub(crate) struct Filling {
     pub peers: Arc<WindowPeers>,
     /// The segments in which this start has found lost records.
     corrupted: Vec<Range<Place>>,
+    /// The time until which the journal lacks events, or [`COMPLETE`].
+    lost_ms: AtomicI64,
     /// Number of window keys that this process has used.
     keys: AtomicU64,
     /// Number of plans that brought a window.
@@ -104,6 +106,7 @@ impl Filling {
             plan: RwLock::default(),
             ages: WindowAges::open(journal.folder(), journal.clone()),
             keys: AtomicU64::new(journal.window_key().is_some().into()),
+            lost_ms: AtomicI64::new(journal.lost_until().map_or(COMPLETE, |until| until.0)),
             corrupted: journal.corrupted_segments(&recovery.damage),
             journal,
             peers,
@@ -156,6 +159,7 @@ impl Filling {
 
     /// Stores the ledger, gives decisions and members the coverage, and wakes the worker.
     fn announce(&self, book: &mut Book) {
+        book.add_lost(Some(self.lost_ms.load(Ordering::SeqCst)).filter(|at| *at != COMPLETE));
         book.store(&self.journal);
         if book.has_gap() {
             self.is_busy.store(true, Ordering::SeqCst);
@@ -330,6 +334,21 @@ impl Filling {
         stored
     }
 
+    /// Records that the journal lacks events until the present. Blocking.
+    pub(crate) fn record_lost_events(&self) {
+        self.lost_ms.fetch_max(self.journal.record_lost_events().0, Ordering::SeqCst);
+        if let Some(book) = &mut self.known.lock().book {
+            self.announce(book);
+        }
+    }
+
+    /// Returns whether a window of a flow may include lost events. It stands in for the ledger.
+    fn includes_lost(&self, served: &ServedFlow) -> bool {
+        let lost_ms = self.lost_ms.load(Ordering::SeqCst);
+        let includes = |window_ms| clock::now().0 < coverage::partial_until_ms(window_ms, lost_ms);
+        lost_ms != COMPLETE && served.flow.windows().iter().any(|read| includes(read.window_ms))
+    }
+
     /// Prepares the read of a session's windows. The coverage is taken first, so that it claims
     /// nothing that the read lacks.
     pub(crate) fn before_read(
@@ -341,7 +360,7 @@ impl Filling {
         let keys = self.keys.load(Ordering::SeqCst);
         if keys == 0 {
             let is_partial = served.windows.get().is_some_and(|it| it.is_partial(session));
-            return BeforeRead { keys, is_partial };
+            return BeforeRead { keys, is_partial: is_partial || self.includes_lost(served) };
         }
         let is_partial = self.is_uncovered(state, served, |windows| windows.is_partial(session));
         if self.has_old_names.load(Ordering::Acquire) {
@@ -369,7 +388,7 @@ impl Filling {
             reads.any(|(read, until_ms)| as_of.0 < *until_ms && is_read(read))
         };
         if self.keys.load(Ordering::SeqCst) == 0 {
-            return served.windows.get().is_some_and(lacks);
+            return served.windows.get().is_some_and(lacks) || self.includes_lost(served);
         }
         self.is_uncovered(state, served, lacks)
     }

@@ -40,6 +40,12 @@ impl Cursor {
         self.paged
     }
 
+    /// Returns the origin's epoch from which the last batch came.
+    #[must_use]
+    pub const fn epoch(&self) -> u64 {
+        self.epoch
+    }
+
     pub(crate) fn is_valid(&self) -> bool {
         self.complete <= self.paged
             && self.withheld.len() <= WITHHELD_MAX

@@ -2,6 +2,7 @@
 
 mod batches;
 mod experiments;
+mod kills;
 mod rollouts;
 mod write;
 
@@ -17,6 +18,8 @@ use verdict_consensus::Change;
 
 pub use batches::batches;
 pub use experiments::is_applied;
+pub(crate) use kills::describe_held_kills;
+pub use kills::{hold_kill, killed_variant};
 pub(crate) use rollouts::exported_value;
 pub use write::write;
 
@@ -169,7 +172,8 @@ pub struct PresentObject {
 }
 
 /// Returns the changes that make a catalogue match a folder: puts of all differing objects and,
-/// with `prune`, deletes of objects that the folder lacks. Expired snoozes are not added.
+/// with `prune`, deletes of objects that the folder lacks. Expired snoozes are not added, and killed
+/// flags stay killed.
 ///
 /// # Errors
 /// A value that does not serialize. Values that were parsed always do.
@@ -181,14 +185,16 @@ pub fn changes(
     let mut changes = Vec::new();
     for (id, object) in &desired.objects {
         let found = present.get(id);
+        let held = found.and_then(|found| hold_kill(id, &object.body, &found.body));
+        let wanted = held.as_ref().unwrap_or(&object.body);
         let needs_no_change = found.map_or_else(
             || is_expired_snooze(id, &object.body),
-            |_| is_applied(id, &object.body, |id| Some(present.get(id)?.body.clone())),
+            |_| is_applied(id, wanted, |id| Some(present.get(id)?.body.clone())),
         );
         if needs_no_change {
             continue;
         }
-        let body = serde_json::to_vec(&object.body)?;
+        let body = serde_json::to_vec(wanted)?;
         let expected = found.map_or(0, |found| found.revision);
         changes.push(Change::put(id.kind, id.name.as_str(), body).expecting(expected));
     }
@@ -197,7 +203,9 @@ pub fn changes(
         let gone = present
             .iter()
             .filter(|(id, _)| has_files(id.kind) && !desired.objects.contains_key(*id))
-            .filter(|(id, _)| !inline.contains(*id));
+            .filter(|(id, found)| {
+                !inline.contains(*id) && killed_variant(id, &found.body).is_none()
+            });
         changes.extend(gone.map(|(id, found)| {
             Change::delete(id.kind, id.name.as_str()).expecting(found.revision)
         }));

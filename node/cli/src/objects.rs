@@ -92,6 +92,9 @@ pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
     let present = fetch_kinds(&mut client, shapes_files)?;
     let changes =
         catalogue_dir::changes(&text, &present, arguments.prune).map_err(anyhow::Error::from)?;
+    for held in catalogue_dir::describe_held_kills(&text, &present, arguments.prune) {
+        output.warn(held);
+    }
     if changes.is_empty() {
         return report_no_changes(output);
     }

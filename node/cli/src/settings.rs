@@ -89,6 +89,7 @@ fn merge(sources: &Sources<'_>, paths: &BTreeMap<String, String>, faults: &mut F
             Some(path) => {
                 figment = figment.merge(SingleValue { path, value, source: "environment" })
             }
+            None if is_service_link(name, value) => {}
             None => faults.push(Fault::new(
                 Code::SettingsInvalid,
                 name.as_str(),
@@ -110,6 +111,18 @@ fn merge(sources: &Sources<'_>, paths: &BTreeMap<String, String>, faults: &mut F
         }
     }
     figment
+}
+
+/// Returns whether a variable has a form that Kubernetes sets for each Service of the namespace,
+/// such as one named `verdict` or `verdict-admin`.
+fn is_service_link(name: &str, value: &str) -> bool {
+    let is_protocol = |word: &str| matches!(&*word.to_lowercase(), "tcp" | "udp" | "sctp");
+    let words: Vec<&str> = name.split('_').collect();
+    let is_port = |words: &[&str]| matches!(words, ["PORT", port, protocol] if port.parse::<u16>().is_ok() && is_protocol(protocol));
+    let is_url = value.split_once("://").is_some_and(|(scheme, _)| is_protocol(scheme));
+    words.windows(2).any(|words| matches!(words, ["SERVICE", "HOST" | "PORT"]))
+        || words.windows(3).any(is_port)
+        || (name.ends_with("_PORT") && is_url)
 }
 
 /// One value with its dotted path. figment parses the value like a variable: as a number, boolean,

@@ -14,7 +14,9 @@ use verdict_admin::{
     SharedAdminIdentity, TlsError,
 };
 use verdict_cluster::Cluster;
+use verdict_cluster::keys::is_enrolled;
 use verdict_config::settings::Settings;
+use verdict_consensus::Log;
 use verdict_supervision::supervisor::{ChildSpec, RestartPolicy, TreeEntry};
 
 use crate::http::Gateway;
@@ -128,7 +130,9 @@ fn supervision_branch(server: &AdminServer, following: ChildSpec) -> ChildSpec {
 fn identity(cluster: &Cluster) -> Result<AdminIdentity, TlsError> {
     let parts = cluster.tls_identity();
     let (chain, previous) = (&parts.chain, &parts.previous_chain);
-    AdminIdentity::new(chain, previous, &parts.key_pkcs8, &parts.authorities)
+    let log = Arc::clone(cluster.log());
+    let is_enrolled = Arc::new(move |key: &[u8]| is_enrolled(&log.catalogue(), key));
+    AdminIdentity::new(chain, previous, &parts.key_pkcs8, &parts.authorities, is_enrolled)
 }
 
 /// Replaces the admin server's identity whenever the node's identity changes.

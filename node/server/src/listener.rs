@@ -14,7 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::http::Request;
+use axum::http::{Request, Response, StatusCode};
+use axum::response::{IntoResponse, Json};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -23,8 +24,7 @@ use hyper_util::server::graceful::GracefulShutdown;
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio_rustls::TlsAcceptor;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SetOnce};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use verdict_config::Code;
@@ -32,6 +32,7 @@ use verdict_config::Code;
 use crate::http::{Gateway, PeerAddress};
 
 use head_timeout::{HeadTimeout, RequestCounters};
+use tls::HttpCertificate;
 
 mod head_timeout;
 pub mod tls;
@@ -82,11 +83,14 @@ impl ServerError {
     }
 }
 
-/// A bound listener that does not accept connections yet.
+/// A bound listener with its connections.
 pub struct Server {
     listener: TcpListener,
-    tls: Option<TlsAcceptor>,
     options: ServerOptions,
+    connection: Arc<Connection>,
+    slots: Arc<Semaphore>,
+    tasks: TaskTracker,
+    graceful: GracefulShutdown,
 }
 
 impl Server {
@@ -96,7 +100,7 @@ impl Server {
     /// [`ServerError::Bind`].
     pub async fn bind(
         options: ServerOptions,
-        tls: Option<TlsAcceptor>,
+        tls: Option<Arc<HttpCertificate>>,
     ) -> Result<Self, ServerError> {
         let address = options.address;
         let listener = TcpListener::bind(address).await.map_err(|source| ServerError::Bind {
@@ -104,7 +108,15 @@ impl Server {
             setting: "http.address",
             source,
         })?;
-        Ok(Self { listener, tls, options })
+        let connection = Arc::new(Connection {
+            gateway: SetOnce::new(),
+            tls,
+            builder: connection_builder(options.idle),
+            header_read: options.header_read,
+        });
+        let slots = Arc::new(Semaphore::new(options.connections_max));
+        let (tasks, graceful) = (TaskTracker::new(), GracefulShutdown::new());
+        Ok(Self { listener, options, connection, slots, tasks, graceful })
     }
 
     /// Returns the bound address.
@@ -113,63 +125,64 @@ impl Server {
         self.listener.local_addr().unwrap_or(self.options.address)
     }
 
-    /// Serves until `stop` is cancelled, then drains. Returns whether every connection ended in
-    /// time.
-    pub async fn run(self, gateway: Arc<Gateway>, stop: CancellationToken) -> bool {
-        let tasks = TaskTracker::new();
-        let graceful = GracefulShutdown::new();
-        let slots = Arc::new(Semaphore::new(self.options.connections_max));
-        let connection = Connection {
-            gateway: Arc::clone(&gateway),
-            tls: self.tls.clone(),
-            builder: connection_builder(self.options.idle),
-            header_read: self.options.header_read,
-        };
-        let connection = Arc::new(connection);
-        let end = wait_for_drain(&gateway, &stop, self.options.drain_grace);
-        tokio::pin!(end);
+    /// Accepts connections until `work` is done. Before [`Self::run`], only `/healthz` and
+    /// `/readyz` get a response, and other requests wait.
+    pub async fn accept_during<T>(&self, work: impl Future<Output = T>) -> T {
+        tokio::pin!(work);
         loop {
             let slot = tokio::select! {
                 biased;
-                () = &mut end => break,
-                slot = Arc::clone(&slots).acquire_owned() => slot,
+                done = &mut work => return done,
+                slot = Arc::clone(&self.slots).acquire_owned() => slot,
             };
-            let Ok(slot) = slot else { break };
+            let Ok(slot) = slot else { return work.await };
             tokio::select! {
                 biased;
                 accepted = self.listener.accept() => match accepted {
-                    Ok(accepted) => connection.start(&tasks, &graceful, accepted, slot),
+                    Ok(accepted) => self.connection.start(&self.tasks, &self.graceful, accepted, slot),
                     Err(error) => pause_after_error(&error).await,
                 },
-                () = &mut end => break,
+                done = &mut work => return done,
             }
         }
-        self.accept_backlog(&slots, |accepted, slot| {
-            connection.start(&tasks, &graceful, accepted, slot);
-        });
-        drop(self.listener);
+    }
+
+    /// Serves until `stop` is cancelled, then drains. Returns whether every connection ended in
+    /// time.
+    pub async fn run(self, gateway: Arc<Gateway>, stop: CancellationToken) -> bool {
+        // This method takes the server, so the gateway is not set yet.
+        let _ = self.connection.gateway.set(Arc::clone(&gateway));
+        self.accept_during(wait_for_drain(&gateway, &stop, self.options.drain_grace)).await;
+        self.accept_backlog();
+        let Self { listener, options, tasks, graceful, .. } = self;
+        drop(listener);
         tasks.close();
         let ended = async {
             graceful.shutdown().await;
             tasks.wait().await;
         };
-        tokio::time::timeout(self.options.drain_wait, ended).await.is_ok()
+        tokio::time::timeout(options.drain_wait, ended).await.is_ok()
     }
 
     /// Serves the clients in the backlog, because they regard themselves as connected.
-    fn accept_backlog(
-        &self,
-        slots: &Arc<Semaphore>,
-        mut start: impl FnMut((TcpStream, SocketAddr), OwnedSemaphorePermit),
-    ) {
+    fn accept_backlog(&self) {
         use futures::FutureExt;
-        while let Ok(slot) = Arc::clone(slots).try_acquire_owned() {
-            match self.listener.accept().now_or_never() {
-                Some(Ok(accepted)) => start(accepted, slot),
-                Some(Err(_)) | None => break,
-            }
+        while let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() {
+            let Some(Ok(accepted)) = self.listener.accept().now_or_never() else { break };
+            self.connection.start(&self.tasks, &self.graceful, accepted, slot);
         }
     }
+}
+
+/// Returns the response to a probe while the node starts: it is alive, but not ready.
+fn respond_to_probe(path: &str) -> Option<Response<Body>> {
+    let (code, status) = match path {
+        "/healthz" => (StatusCode::OK, "ok"),
+        "/readyz" => (StatusCode::SERVICE_UNAVAILABLE, "starting"),
+        _ => return None,
+    };
+    let health = verdict_api::Health { status: status.to_owned(), details: Vec::new() };
+    Some((code, Json(health)).into_response())
 }
 
 /// Completes when the grace period after the stop has passed.
@@ -210,8 +223,9 @@ fn connection_builder(idle: Duration) -> Builder<TokioExecutor> {
 }
 
 struct Connection {
-    gateway: Arc<Gateway>,
-    tls: Option<TlsAcceptor>,
+    /// Empty while the node starts.
+    gateway: SetOnce<Arc<Gateway>>,
+    tls: Option<Arc<HttpCertificate>>,
     builder: Builder<TokioExecutor>,
     header_read: Duration,
 }
@@ -230,7 +244,7 @@ impl Connection {
             // Small responses must not wait for the client's acknowledgement of the previous one.
             let _ = stream.set_nodelay(true);
             let from = PeerAddress(from.ip().to_canonical());
-            match &this.tls {
+            match this.tls.as_deref().map(HttpCertificate::acceptor) {
                 None => this.serve(stream, from, watcher).await,
                 Some(tls) => match tokio::time::timeout(this.header_read, tls.accept(stream)).await
                 {
@@ -244,22 +258,29 @@ impl Connection {
     }
 
     async fn serve<S>(
-        &self,
+        self: &Arc<Self>,
         stream: S,
         from: PeerAddress,
         watcher: hyper_util::server::graceful::Watcher,
     ) where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let gateway = Arc::clone(&self.gateway);
+        let this = Arc::clone(self);
         let requests = Arc::new(RequestCounters::default());
         let stream = HeadTimeout::new(stream, Arc::clone(&requests), self.header_read);
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(from);
-            let gateway = Arc::clone(&gateway);
+            let this = Arc::clone(&this);
             let running = requests.begin();
             async move {
                 let _running = running;
+                let gateway = match this.gateway.get() {
+                    Some(gateway) => gateway,
+                    None => match respond_to_probe(request.uri().path()) {
+                        Some(response) => return Ok(response),
+                        None => this.gateway.wait().await,
+                    },
+                };
                 let response = gateway.handle(request.map(Body::new)).await;
                 // A busy thread first handles the other requests that are ready, and then sends all
                 // responses. Running the same code many times in a row is faster than alternating
@@ -279,7 +300,6 @@ impl Connection {
 mod tests {
     use std::convert::Infallible;
 
-    use axum::http::{Response, StatusCode};
     use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
     use super::*;

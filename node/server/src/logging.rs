@@ -145,6 +145,14 @@ fn filter(directives: &str) -> Result<EnvFilter, String> {
     EnvFilter::try_new(&all).map_err(|_| refused())
 }
 
+/// Checks whether [`start`] would accept the settings.
+///
+/// # Errors
+/// The filter is invalid.
+pub fn check_settings(settings: &LogSettings) -> Result<(), String> {
+    filter(&settings.level).map(|_| ())
+}
+
 /// Starts the log. A second start in the same process has no effect.
 ///
 /// # Errors

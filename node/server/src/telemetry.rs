@@ -67,6 +67,13 @@ pub struct Telemetry {
 }
 
 impl Telemetry {
+    /// Returns the fault that [`Self::new`] would find in the settings and their files.
+    #[must_use]
+    pub fn check(settings: &TelemetrySettings) -> Option<Fault> {
+        let is_on = !settings.endpoint.is_empty();
+        is_on.then(|| Exporter::new(settings, Vec::new()).err()).flatten()
+    }
+
     /// Creates the export, if the settings name a collector.
     pub fn new(
         settings: &TelemetrySettings,

@@ -68,6 +68,10 @@ fn load(arguments: &NodeArgs) -> Result<Settings, Failure> {
 /// Checks a settings file and prints the effective settings.
 pub fn check_config(arguments: &NodeArgs, output: &Output) -> CommandResult {
     let settings = load(arguments)?;
+    let faults = process::check_settings(&settings);
+    if !faults.is_empty() {
+        return Err(Failure::Faults(faults));
+    }
     let redacted = settings::redacted(&settings);
     if output.is_json() {
         output.json(&redacted);
@@ -98,9 +102,10 @@ pub fn node(arguments: &NodeArgs, output: &Output) -> CommandResult {
         tracing::info!("{QUICK_BUILD}");
     }
     let output = output.clone();
-    run(NodeStart { settings, keys: Vec::new(), folder_key: None }, move |event| {
-        log_event(&event, &output)
-    })
+    run(
+        NodeStart { settings, keys: Vec::new(), folder_key: None, is_development: false },
+        move |event| log_event(&event, &output),
+    )
 }
 
 /// Logs a node's events. Faults of the catalogue folder are also printed.
@@ -190,7 +195,9 @@ pub fn dev(arguments: &DevArgs, output: &Output) -> CommandResult {
     let output = output.clone();
     let folder_key = Some(api_key.clone());
     let reporter = DevReporter { output, dir, catalogue, api_key };
-    run(NodeStart { settings, keys: vec![api], folder_key }, move |event| reporter.report(&event))
+    run(NodeStart { settings, keys: vec![api], folder_key, is_development: true }, move |event| {
+        reporter.report(&event)
+    })
 }
 
 /// Writes the demo catalogue to a new folder atomically.

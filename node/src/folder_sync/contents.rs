@@ -14,6 +14,10 @@ use verdict_config::catalogue::{CatalogueText, SourceObject, read_hashed_files};
 use verdict_config::model::{ModelFile, content_hash, sha256_hex};
 use verdict_config::{Faults, ObjectId};
 
+use super::disk::resolve_links;
+
+/// Maximum swaps of a link during one reading of the folder.
+const SWAPS_MAX: usize = 4;
 /// Size in bytes from which only the hash of a model's file is kept.
 const LARGE_BYTES_MIN: u64 = 1 << 20;
 /// Minimum age of a change, in seconds, for reuse of a hash. File times are coarse, so a younger file
@@ -54,7 +58,24 @@ pub(super) struct FolderContents {
 
 impl FolderContents {
     /// Reads a folder. Also returns the hashes that the next call may reuse. Blocking.
-    pub fn read(folder: &Path, mut known: KnownHashes) -> Result<(Self, KnownHashes), FolderError> {
+    pub fn read(folder: &Path, known: KnownHashes) -> Result<(Self, KnownHashes), FolderError> {
+        let mut target = resolve_links(folder);
+        let mut read = Self::read_once(folder, known);
+        // A swap during the read mixes two versions of the folder, or hides files.
+        for _ in 0..SWAPS_MAX {
+            if std::mem::replace(&mut target, resolve_links(folder)) == target {
+                return read;
+            }
+            read = Self::read_once(folder, KnownHashes::new());
+        }
+        let source = std::io::Error::other("its link changes during every read");
+        Err(FolderError::Io { path: folder.to_owned(), source })
+    }
+
+    fn read_once(
+        folder: &Path,
+        mut known: KnownHashes,
+    ) -> Result<(Self, KnownHashes), FolderError> {
         let (mut contents, mut reusable) = (Self::default(), KnownHashes::new());
         let now_s = verdict_supervision::clock::now().0 / 1_000;
         for (relative, path) in list_dir(folder)? {

@@ -1,7 +1,7 @@
 //! Access to the folder on disk: watching, waiting for writes to finish, writing and removing
 //! files.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use notify::{RecommendedWatcher, RecursiveMode, Watcher};
@@ -24,6 +24,15 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// The longest pause for files that wait for the cluster. It is short, because people expect a
 /// result after they save.
 const POSTPONED_MAX: Duration = Duration::from_secs(5);
+
+/// Interval between two looks for a swapped link.
+pub(super) const LINK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Returns the place of a folder's present files. git-sync swaps a link to the folder, and
+/// Kubernetes swaps the link `..data` in it.
+pub(super) fn resolve_links(dir: &Path) -> Option<PathBuf> {
+    dir.join("..data").canonicalize().or_else(|_| dir.canonicalize()).ok()
+}
 
 /// Pauses between attempts after a failure. An attempt changes the folder and so triggers an event
 /// itself. Without a pause, a full disk would be written to and reported many times a second.

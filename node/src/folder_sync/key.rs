@@ -4,7 +4,7 @@
 //! leader checks the key like that of any client, so a learner's folder has no rights beyond its
 //! key.
 
-use std::sync::Arc;
+use std::path::PathBuf;
 
 use verdict_cluster::keys::KeyRing;
 use verdict_config::{Code, Fault};
@@ -14,13 +14,30 @@ use verdict_consensus::{Author, Catalogue, ChangeSet, Denied, Log, PROOF_FROM_VE
 /// Author of a folder's changes while the cluster's version is too old to require a key.
 const AUTHOR: &str = "catalogue-folder";
 
+/// The source of a folder's API key.
+#[derive(Clone)]
+pub(crate) enum Secret {
+    Text(String),
+    /// A file that is read at each use, because a platform may replace it.
+    File(PathBuf),
+}
+
+impl Secret {
+    pub(crate) fn read(&self) -> std::io::Result<String> {
+        match self {
+            Self::Text(text) => Ok(text.clone()),
+            Self::File(path) => Ok(std::fs::read_to_string(path)?.trim().to_owned()),
+        }
+    }
+}
+
 /// The API key of a folder.
 #[derive(Clone, Default)]
 pub struct FolderKey {
     /// The API keys that the node accepts.
     keys: KeyRing,
     /// The key, or `None` if the settings contain none.
-    secret: Option<Arc<str>>,
+    secret: Option<Secret>,
 }
 
 impl std::fmt::Debug for FolderKey {
@@ -31,7 +48,7 @@ impl std::fmt::Debug for FolderKey {
 
 impl FolderKey {
     /// Creates a folder key, which is checked against the node's keys.
-    pub(crate) fn new(keys: KeyRing, secret: Option<Arc<str>>) -> Self {
+    pub(crate) fn new(keys: KeyRing, secret: Option<Secret>) -> Self {
         Self { keys, secret }
     }
 
@@ -54,7 +71,11 @@ impl FolderKey {
                            in node.catalogue_key_file";
             return Err(fault(Code::ProofMissing, message.to_owned()));
         };
-        let caller = self.keys.caller(secret).ok_or_else(|| {
+        let secret = secret.read().map_err(|error| {
+            let message = format!("node.catalogue_key_file cannot be read: {}", error.kind());
+            fault(Code::ProofMissing, message)
+        })?;
+        let caller = self.keys.caller(&secret).ok_or_else(|| {
             let message = "the API key in node.catalogue_key_file is not known here";
             fault(Code::Unauthenticated, message.to_owned())
         })?;

@@ -1,13 +1,13 @@
 //! API keys at the start of a node: from the settings, from files, or created.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use verdict_cli::catalogue_dir::FolderError;
 use verdict_cluster::keys::{KeyEntry, KeyRing, digest};
 use verdict_config::settings::{Role, Settings};
 use verdict_disk::{Access, Durability, write_atomically};
 
+use crate::folder_sync::Secret;
 use crate::node_error::NodeError;
 
 /// Returns the keys that the node accepts.
@@ -47,18 +47,18 @@ pub(super) fn local_key(
     Ok(Some(entry))
 }
 
-/// Reads the catalogue folder's API key from the file that the settings name.
+/// Returns the catalogue folder's API key: the file that the settings name, if it can be read.
 pub(super) fn read_folder_key(
     settings: &Settings,
     provided: Option<String>,
-) -> Result<Option<Arc<str>>, NodeError> {
-    let file = &settings.node.catalogue_key_file;
-    if file.is_empty() {
-        return Ok(provided.map(Into::into));
+) -> Result<Option<Secret>, NodeError> {
+    let path = PathBuf::from(&settings.node.catalogue_key_file);
+    if path.as_os_str().is_empty() {
+        return Ok(provided.map(Secret::Text));
     }
-    let text = std::fs::read_to_string(file);
-    let text = text.map_err(|source| FolderError::Io { path: PathBuf::from(file), source })?;
-    Ok(Some(text.trim().into()))
+    let secret = Secret::File(path.clone());
+    secret.read().map_err(|source| FolderError::Io { path, source })?;
+    Ok(Some(secret))
 }
 
 /// Reads an API key from a file, or creates the key and a file that only its owner can read.

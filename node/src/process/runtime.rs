@@ -13,6 +13,13 @@ use verdict_journal::CorruptedRange;
 
 use crate::node_error::{NodeError, state_error};
 
+/// Makes room on a full disk, as far as the journal's retention allows.
+pub(super) fn trim_journal(settings: &Settings) -> Result<(), NodeError> {
+    let (folder, limits) = (Path::new(&settings.node.data_dir).join("journal"), &settings.journal);
+    verdict_journal::trim_if_full(&folder, limits.retention_bytes, limits.segment_bytes)
+        .map_err(|error| state_error(error.code(), &error))
+}
+
 /// Opens the blob store in the state folder.
 ///
 /// # Errors

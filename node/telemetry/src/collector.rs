@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use http::{HeaderMap, HeaderName, HeaderValue, Request, Response};
-use opentelemetry_http::{Bytes, HttpClient, HttpError};
+use http::{HeaderMap, HeaderName, HeaderValue, Request, Uri};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
+use parking_lot::Mutex;
 use prost::Message;
 use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
 use verdict_config::settings::TelemetrySettings;
@@ -14,13 +14,21 @@ use verdict_config::{Code, Fault};
 const RESPONSE_BYTES_MAX: u64 = 64 << 10;
 
 /// A blocking client. It follows no redirect, because its headers hold secrets.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct Collector {
+    settings: TelemetrySettings,
+    client: Mutex<Client>,
+}
+
+/// A client for one content of the files in the settings.
+#[derive(Debug, Clone)]
+struct Client {
+    ca_pem: Option<String>,
     agent: ureq::Agent,
     headers: HeaderMap,
 }
 
-pub fn invalid(key: &str, message: impl Into<String>) -> Fault {
+fn invalid(key: &str, message: impl Into<String>) -> Fault {
     Fault::new(Code::SettingsInvalid, format!("telemetry.{key}"), message)
 }
 
@@ -29,21 +37,40 @@ fn read(key: &str, path: &str) -> Result<Option<String>, Fault> {
     text.map_err(|error| invalid(key, format!("{path} cannot be read: {}", error.kind())))
 }
 
-fn parse_header(line: &str) -> Option<(HeaderName, HeaderValue)> {
-    let (name, value) = line.split_once(':')?;
-    let mut value: HeaderValue = value.trim().parse().ok()?;
+fn parse_header(name: &str, value: &[u8]) -> Option<(HeaderName, HeaderValue)> {
+    let mut value = HeaderValue::from_bytes(value.trim_ascii()).ok()?;
     value.set_sensitive(true);
     Some((name.trim().parse().ok()?, value))
 }
 
-impl Collector {
-    pub fn new(settings: &TelemetrySettings) -> Result<Self, Fault> {
+fn decode_percents(text: &str) -> Vec<u8> {
+    let mut parts = text.split('%');
+    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
+    for part in parts {
+        let byte = part.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok());
+        bytes.push(byte.unwrap_or(b'%'));
+        bytes.extend(part.bytes().skip(if byte.is_some() { 2 } else { 0 }));
+    }
+    bytes
+}
+
+/// Returns the valid headers among the pairs `name=value` of OpenTelemetry's variable for a signal.
+fn headers_of_environment(signal: &str) -> HeaderMap {
+    let own = std::env::var(format!("OTEL_EXPORTER_OTLP_{}_HEADERS", signal.to_uppercase()));
+    let text = own.or_else(|_| std::env::var("OTEL_EXPORTER_OTLP_HEADERS")).unwrap_or_default();
+    let pairs = text.split(',').filter_map(|pair| pair.split_once('='));
+    pairs.filter_map(|(name, value)| parse_header(name, &decode_percents(value))).collect()
+}
+
+impl Client {
+    fn new(settings: &TelemetrySettings) -> Result<Self, Fault> {
+        let ca_pem = read("ca_file", &settings.ca_file)?;
         let mut config = ureq::Agent::config_builder()
             .timeout_global(Some(Duration::from_millis(settings.timeout_ms)))
             .max_redirects(0)
             .proxy(None)
             .http_status_as_error(false);
-        if let Some(pem) = read("ca_file", &settings.ca_file)? {
+        if let Some(pem) = &ca_pem {
             let roots = parse_pem(pem.as_bytes()).filter_map(|item| match item {
                 Ok(PemItem::Certificate(certificate)) => Some(certificate),
                 _ => None,
@@ -58,34 +85,56 @@ impl Collector {
         let mut headers = HeaderMap::new();
         let lines = read("headers_file", &settings.headers_file)?.unwrap_or_default();
         for (number, line) in (1..).zip(lines.lines()).filter(|(_, line)| !line.trim().is_empty()) {
-            parse_header(line)
+            line.split_once(':')
+                .and_then(|(name, value)| parse_header(name, value.as_bytes()))
                 .and_then(|(name, value)| headers.try_append(name, value).ok())
                 .ok_or_else(|| {
                     invalid("headers_file", format!("line {number}: write `Name: value`"))
                 })?;
         }
-        Ok(Self { agent: config.build().new_agent(), headers })
+        Ok(Self { ca_pem, agent: config.build().new_agent(), headers })
+    }
+}
+
+impl Collector {
+    pub fn new(settings: &TelemetrySettings) -> Result<Self, Fault> {
+        settings.endpoint.parse::<Uri>().map_err(|error| invalid("endpoint", error.to_string()))?;
+        Ok(Self { settings: settings.clone(), client: Mutex::new(Client::new(settings)?) })
     }
 
-    /// Sends one export. A partial success is an error, so that the node counts it.
-    pub fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
-        let (mut head, body) = request.into_parts();
-        head.headers.extend(self.headers.clone());
-        let (head, mut body) = self.agent.run(Request::from_parts(head, &body[..]))?.into_parts();
-        let body = body.with_config().limit(RESPONSE_BYTES_MAX).read_to_vec()?;
+    /// Returns the client for the present files, or the last valid one. A platform may renew them.
+    fn current_client(&self) -> Client {
+        let mut client = self.client.lock();
+        match Client::new(&self.settings) {
+            // The agent keeps its open connection.
+            Ok(next) if next.ca_pem == client.ca_pem => client.headers = next.headers,
+            Ok(next) => *client = next,
+            Err(_) => {}
+        }
+        client.clone()
+    }
+
+    /// Sends one export of a signal. A partial success is an error, so that the node counts it.
+    pub fn send(&self, signal: &str, body: &[u8]) -> Result<(), String> {
+        let Client { agent, headers, .. } = self.current_client();
+        let url = format!("{}/v1/{signal}", self.settings.endpoint.trim_end_matches('/'));
+        let request =
+            Request::post(url).header(http::header::CONTENT_TYPE, "application/x-protobuf");
+        let mut request = request.body(body).map_err(|error| error.to_string())?;
+        request.headers_mut().extend(headers_of_environment(signal));
+        request.headers_mut().extend(headers);
+        let (head, mut body) = agent.run(request).map_err(|error| error.to_string())?.into_parts();
+        let body = body.with_config().limit(RESPONSE_BYTES_MAX).read_to_vec();
+        let body = body.map_err(|error| error.to_string())?;
+        if !head.status.is_success() {
+            return Err(format!("the collector responded with {}", head.status));
+        }
         // The responses for traces and for metrics have the same encoding.
         let partial =
             ExportTraceServiceResponse::decode(&body[..]).ok().and_then(|it| it.partial_success);
         match partial.map_or(0, |partial| partial.rejected_spans) {
-            0 => Ok(Response::from_parts(head, body.into())),
-            count => Err(format!("the collector rejected {count} items").into()),
+            0 => Ok(()),
+            count => Err(format!("the collector rejected {count} items")),
         }
-    }
-}
-
-#[async_trait::async_trait]
-impl HttpClient for Collector {
-    async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
-        self.send(request)
     }
 }

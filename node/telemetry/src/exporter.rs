@@ -2,18 +2,17 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use futures::FutureExt;
 use opentelemetry::KeyValue;
-use opentelemetry_otlp::{Protocol, RetryPolicy, WithExportConfig, WithHttpConfig};
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::metrics::v1::{ResourceMetrics, ScopeMetrics};
+use opentelemetry_proto::transform::trace::tonic::group_spans_by_resource_and_scope;
 use opentelemetry_sdk::Resource;
-use opentelemetry_sdk::trace::SpanExporter;
 use prost::Message;
 use verdict_config::Fault;
 use verdict_config::settings::TelemetrySettings;
 
-use crate::collector::{Collector, invalid};
+use crate::collector::Collector;
 use crate::prometheus::{Period, convert};
 use crate::tracer::Trace;
 
@@ -21,8 +20,6 @@ use crate::tracer::Trace;
 #[derive(Debug)]
 pub struct Exporter {
     collector: Collector,
-    spans: opentelemetry_otlp::SpanExporter,
-    metrics_url: String,
     resource: Resource,
 }
 
@@ -32,19 +29,8 @@ impl Exporter {
     /// # Errors
     /// The setting whose URL or file cannot be used.
     pub fn new(settings: &TelemetrySettings, resource: Vec<KeyValue>) -> Result<Self, Fault> {
-        let (collector, base) =
-            (Collector::new(settings)?, settings.endpoint.trim_end_matches('/'));
-        let mut spans = opentelemetry_otlp::SpanExporter::builder()
-            .with_http()
-            .with_http_client(collector.clone())
-            .with_protocol(Protocol::HttpBinary)
-            .with_retry_policy(RetryPolicy::disabled())
-            .with_endpoint(format!("{base}/v1/traces"))
-            .build()
-            .map_err(|error| invalid("endpoint", error.to_string()))?;
         let resource = Resource::builder().with_attributes(resource).build();
-        spans.set_resource(&resource);
-        Ok(Self { collector, spans, metrics_url: format!("{base}/v1/metrics"), resource })
+        Ok(Self { collector: Collector::new(settings)?, resource })
     }
 
     /// Sends traces in one request.
@@ -52,9 +38,9 @@ impl Exporter {
     /// # Errors
     /// The collector did not accept all of them.
     pub fn send_traces(&self, traces: Vec<Trace>) -> Result<(), String> {
-        let export = self.spans.export(traces.into_iter().flat_map(Trace::into_spans).collect());
-        // The client blocks, so the first poll completes the export.
-        export.now_or_never().ok_or("the export did not end")?.map_err(|error| error.to_string())
+        let spans = traces.into_iter().flat_map(Trace::into_spans).collect();
+        let resource_spans = group_spans_by_resource_and_scope(spans, &(&self.resource).into());
+        self.collector.send("traces", &ExportTraceServiceRequest { resource_spans }.encode_to_vec())
     }
 
     /// Sends every series of a text in Prometheus' format, as cumulative since `start`.
@@ -76,13 +62,7 @@ impl Exporter {
             scope_metrics: vec![ScopeMetrics { metrics, ..Default::default() }],
             ..Default::default()
         }];
-        let request = http::Request::post(&self.metrics_url)
-            .header(http::header::CONTENT_TYPE, "application/x-protobuf")
-            .body(ExportMetricsServiceRequest { resource_metrics }.encode_to_vec().into())
-            .map_err(|error| error.to_string())?;
-        match self.collector.send(request).map_err(|error| error.to_string())?.status() {
-            status if status.is_success() => Ok(()),
-            status => Err(format!("the collector responded with {status}")),
-        }
+        let request = ExportMetricsServiceRequest { resource_metrics };
+        self.collector.send("metrics", &request.encode_to_vec())
     }
 }

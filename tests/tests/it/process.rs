@@ -109,11 +109,17 @@ impl Node {
 
     /// Starts a node with environment variables.
     pub fn spawn_with(folder: &Path, address: String, variables: &[(&str, &Path)]) -> Self {
+        let mut command = Command::new(VERDICT);
+        command.envs(variables.iter().copied());
+        Self::spawn_by(command, folder, address)
+    }
+
+    /// Starts a node by a command that runs the program with the arguments that are added.
+    pub fn spawn_by(mut command: Command, folder: &Path, address: String) -> Self {
         let log = std::fs::File::create(folder.join("node.log")).expect("log");
-        let child = Command::new(VERDICT)
+        let child = command
             .args(["node", "--config"])
             .arg(folder.join("node.toml"))
-            .envs(variables.iter().copied())
             .stdin(Stdio::null())
             .stdout(log.try_clone().expect("log"))
             .stderr(log)

@@ -207,13 +207,11 @@ fn the_ca_is_rotated_under_writes_and_restarts() {
         reported.body
     );
 
-    // The working operator's file still works. The absent operator gets instructions to renew the
-    // other one.
-    operator.run_with(&working, &["status"]).json();
-    assert_eq!(digits(&working), [both[0].clone()]);
-    let reported = operator.run_with(&away, &["status"]);
-    assert_eq!(reported.code, Some(1), "{}", reported.stdout);
-    assert!(reported.stderr.contains("keys renew"), "{}", reported.stderr);
+    // Both files follow, and another operator can still renew one.
+    for file in [&working, &away] {
+        operator.run_with(file, &["status"]).json();
+        assert_eq!(digits(file), [both[0].clone()]);
+    }
     operator.run_with(&working, &["keys", "renew", "operator", "--out", "away.enrolment"]);
     let completed = operator.run_with(&away, &["keys", "enrolled", "away.key", "away.enrolment"]);
     assert_eq!(completed.code, Some(0), "{}", completed.stderr);
@@ -243,6 +241,29 @@ fn the_ca_is_rotated_under_writes_and_restarts() {
         let whys: Vec<&str> = entries.filter_map(|entry| entry["why"].as_str()).collect();
         assert_eq!(whys, expected, "node {node}: {reported}");
     }
+}
+
+#[test]
+fn an_enrolled_key_file_follows_rotations_that_it_missed() {
+    let operator = Operator::new(1);
+    let [away, revoked] =
+        ["away", "revoked"].map(|name| operator.enrol_operator(name, &["--role", "viewer"]));
+    let before = digits(&away);
+    for _ in 0..2 {
+        for (step, next) in [("install", "use"), ("use", "remove"), ("remove", "install")] {
+            operator.run(&["authority", step]);
+            settled(&operator, next);
+        }
+    }
+    let delete = json!({ "request_id": "revoke", "why": "w", "changes": [
+        { "kind": "key", "name": "revoked", "op": "delete" }] });
+    assert_eq!(operator.cluster.post(0, "/v1/changes", &delete, 0).expect("an answer").status, 200);
+
+    operator.run_with(&away, &["status"]).json();
+    assert!(!digits(&away).contains(&before[0]));
+    let refused = operator.run_with(&revoked, &["status"]);
+    assert!(refused.code == Some(1) && refused.stderr.contains("keys renew"), "{}", refused.stderr);
+    assert_eq!(digits(&revoked), before);
 }
 
 #[test]

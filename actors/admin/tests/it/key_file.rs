@@ -18,7 +18,9 @@ fn a_key_file_round_trips_and_only_its_owner_may_read_it() {
     assert!(!read.is_sealed());
     assert_eq!(read.open(None).unwrap().pkcs8(), key.pkcs8());
 
-    std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o640)).unwrap();
+    std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o660)).unwrap();
+    assert_eq!(KeyFile::load(&path).unwrap(), key.file);
+    std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o604)).unwrap();
     let refused = KeyFile::load(&path).unwrap_err();
     assert!(refused.detail.contains("chmod 600"), "{refused}");
 }

@@ -109,8 +109,13 @@ async fn run_server_process(handshakes_max: usize) {
     let node = Arc::new(Node::default());
     let node_identity =
         NodeIdentity { cluster_id: CLUSTER.to_owned(), node_id: NODE, started_at: real_now() };
-    let identity =
-        AdminIdentity::new(&world.node_chain, &[], &world.node_key.pkcs8(), &world.authorities());
+    let identity = AdminIdentity::new(
+        &world.node_chain,
+        &[],
+        &world.node_key.pkcs8(),
+        &world.authorities(),
+        Arc::new(|_| false),
+    );
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let actor = AdminActorOptions {
         node: node_identity,

@@ -12,6 +12,17 @@ pub fn public_key_of(object: &Object) -> Option<Vec<u8>> {
     hex::decode(key.public_key?).ok()
 }
 
+/// Returns whether a catalogue has an operator with this public key, which has not expired.
+#[must_use]
+pub fn is_enrolled(catalogue: &Catalogue, public_key: &[u8]) -> bool {
+    let (wanted, now) = (hex::encode(public_key), verdict_supervision::clock::now());
+    let mut keys = catalogue.of_kind(ObjectKind::Key).filter_map(|object| object.parse().ok());
+    keys.any(|key: KeyDefinition| {
+        key.public_key.is_some_and(|known| known.eq_ignore_ascii_case(&wanted))
+            && key.expires.is_none_or(|expires| now < expires)
+    })
+}
+
 /// Returns the operator's key with the given name in a catalogue.
 #[must_use]
 pub fn operator_key(catalogue: &Catalogue, name: &str) -> Option<OperatorKey> {

@@ -7,9 +7,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use verdict_admin::{AdminAddress, Enrolment, KeyFile};
+use verdict_config::definition::{AUTHORITY_NAME, ClusterAuthority};
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::{
-    Author, Change, ChangeRejected, ChangeSet, Log, Proof, ProofV1, ProposeError,
+    Author, Change, ChangeRejected, ChangeSet, HistoryQuery, Log, Proof, ProofV1, ProposeError,
 };
 
 use crate::keys::{operator_key, public_key_of};
@@ -226,9 +227,28 @@ impl Cluster {
             name: name.to_owned(),
             chain: vec![hex::encode(certificate)],
             authorities: parts.authorities.iter().map(hex::encode).collect(),
-            authority: self.agreed_authorities(&self.log().catalogue()).map(|(_, agreed)| agreed),
+            authority: self.authorities_with_predecessors(),
             addresses: addresses.collect(),
         })
+    }
+
+    /// Returns the trusted CAs after the earlier ones that the history has, oldest first. Each
+    /// endorses the next, so a key file can follow several rotations at once.
+    fn authorities_with_predecessors(&self) -> Option<ClusterAuthority> {
+        let catalogue = self.log().catalogue();
+        let (_, mut agreed) = self.agreed_authorities(&catalogue)?;
+        let (kind, name) = (Some(ObjectKind::Member), Some(AUTHORITY_NAME.to_owned()));
+        let history = catalogue.history(&HistoryQuery { kind, name, limit: 1_000, cursor: None });
+        let entries = history.unwrap_or_default().entries;
+        let bodies = entries.iter().filter_map(|entry| entry.before.as_ref()?.body.as_deref());
+        let earlier = bodies.filter_map(|body| serde_json::from_slice(body).ok());
+        for authority in earlier.flat_map(|earlier: ClusterAuthority| earlier.trusted) {
+            let oldest = agreed.trusted.first().and_then(|oldest| oldest.endorsed.as_ref());
+            if oldest.is_some_and(|endorsed| endorsed.by == authority.sha256) {
+                agreed.trusted.insert(0, authority);
+            }
+        }
+        Some(agreed)
     }
 
     /// Signs an operator's key for a person at another node. The catalogue must have the key under

@@ -7,10 +7,10 @@
 //! the cluster's own authority.
 
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
 
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use verdict_config::model::sha256_hex;
 use verdict_config::settings::ClusterSettings;
 use verdict_config::{Code, TimestampMs};
 use verdict_consensus::peers::{
@@ -40,8 +40,8 @@ pub(crate) struct ProvidedCertificates {
     pub(crate) identity: PeerIdentity,
 }
 
-/// Modification time and size of each file, to detect replaced files.
-pub(crate) type FileStamps = [Option<(SystemTime, u64)>; 3];
+/// The hash of each file, to detect replaced files. A renewed one can have the same time and size.
+pub(crate) type FileStamps = [Option<String>; 3];
 
 fn invalid_file(path: &Path, what: impl std::fmt::Display) -> ClusterError {
     ClusterError {
@@ -92,10 +92,8 @@ impl ProvidedCertificatePaths {
 
     /// Returns the current stamps of the files.
     pub(crate) fn stamps(&self) -> FileStamps {
-        [&self.certificate, &self.key, &self.authorities].map(|path| {
-            let metadata = std::fs::metadata(path).ok()?;
-            Some((metadata.modified().ok()?, metadata.len()))
-        })
+        [&self.certificate, &self.key, &self.authorities]
+            .map(|path| read(path).ok().map(|bytes| sha256_hex(&bytes)))
     }
 }
 

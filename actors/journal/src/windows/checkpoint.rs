@@ -13,9 +13,10 @@ use serde::{Deserialize, Serialize};
 use verdict_config::error_messages::{plain_io_error, plain_library_error};
 use verdict_windows::{OwnSeries, Snapshot, StoreOptions, WindowStore};
 
-use super::{Position, Windows, new_epoch};
+use super::{Position, Windows};
 use crate::core::JournalCore;
 use crate::keys::Keys;
+use crate::lost_events::Epochs;
 use crate::{JournalError, JournalOptions, files};
 
 const FILE_NAME: &str = "windows.checkpoint";
@@ -76,8 +77,8 @@ impl Windows {
             requests_max: options.window_requests_max,
             request_ms: u64::from(options.request_hours) * 3_600_000,
         };
-        let key = keys.window_key();
-        let (stored, damage) = match read(&folder.join(FILE_NAME), options)? {
+        let (key, epochs) = (keys.window_key(), Epochs::begin(folder));
+        let (stored, damage) = match read(&folder.join(FILE_NAME), options, epochs.current)? {
             Ok(stored) => (stored, None),
             Err(detail) => (None, Some(detail)),
         };
@@ -91,10 +92,10 @@ impl Windows {
             (stored, _) => stored,
         };
         let (store, from, _) =
-            kept.unwrap_or_else(|| (WindowStore::new(options, new_epoch()), (0, 0), None));
+            kept.unwrap_or_else(|| (WindowStore::new(options, epochs.current), (0, 0), None));
         store.set_shared(key.is_some_and(|key| key.is_shared));
         let (pending, written) = (Mutex::new(None), Mutex::new((Instant::now(), 0)));
-        let windows = Self { store, pending, written, frame_turn: Mutex::new(()) };
+        let windows = Self { store, epochs, pending, written, frame_turn: Mutex::new(()) };
         Ok(Loaded { windows, from, damage })
     }
 
@@ -182,6 +183,7 @@ fn encode(header: Header, snapshot: Snapshot) -> Result<Vec<u8>, String> {
 fn read(
     path: &Path,
     options: StoreOptions,
+    epoch: u64,
 ) -> Result<Result<Option<Stored>, String>, JournalError> {
     let bytes = match std::fs::read(path) {
         Ok(bytes) => bytes,
@@ -192,7 +194,7 @@ fn read(
         Ok((found, _)) if found > VERSION => {
             Err(JournalError::Newer { folder: path.display().to_string(), found, known: VERSION })
         }
-        Ok((version, payload)) => Ok(decode(version, payload, options).map(Some)),
+        Ok((version, payload)) => Ok(decode(version, payload, options, epoch).map(Some)),
         Err(detail) => Ok(Err(detail.to_owned())),
     }
 }
@@ -208,7 +210,12 @@ fn split_version(bytes: &[u8]) -> Result<(u32, &[u8]), &'static str> {
     Ok((u32::from_le_bytes(*version), payload))
 }
 
-fn decode(version: u32, payload: &[u8], options: StoreOptions) -> Result<Stored, String> {
+fn decode(
+    version: u32,
+    payload: &[u8],
+    options: StoreOptions,
+    epoch: u64,
+) -> Result<Stored, String> {
     fn split<T: DeserializeOwned>(payload: &[u8]) -> Result<(T, &[u8]), String> {
         let config = bincode::config::standard().with_limit::<{ 1 << 30 }>();
         let (value, consumed) = bincode::serde::decode_from_slice(payload, config)
@@ -217,12 +224,12 @@ fn decode(version: u32, payload: &[u8], options: StoreOptions) -> Result<Stored,
     }
     if version == VERSION {
         let (HeadV2 { position, key }, snapshot) = split(payload)?;
-        let store = WindowStore::restore(options, new_epoch(), snapshot);
+        let store = WindowStore::restore(options, epoch, snapshot);
         return Ok((store.map_err(|error| error.to_string())?, position, Some(key)));
     }
     match split(payload)? {
         (CheckpointV1 { position, series }, []) => {
-            Ok((WindowStore::from_own_series(options, new_epoch(), series), position, None))
+            Ok((WindowStore::from_own_series(options, epoch, series), position, None))
         }
         _ => Err("bytes too many".to_owned()),
     }

@@ -7,6 +7,7 @@ use verdict_decisions::OpenRecord;
 use verdict_journal::Journal;
 use verdict_supervision::spawn;
 use verdict_supervision::supervisor::ChildSpec;
+use verdict_windows::Cursor;
 
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
@@ -30,6 +31,25 @@ impl Windows<'_> {
     pub async fn install_window_key(self, key: [u8; 32]) -> Result<(), RuntimeError> {
         let _admitted = self.handle.admit()?;
         self.handle.blocking("window key", move |core| Ok(core.filling.install_key(key)?)).await
+    }
+
+    /// Makes all windows partial if a member's cursor proves the state folder to be an old copy.
+    ///
+    /// # Errors
+    /// The node is shutting down.
+    pub async fn check_for_old_copy(self, cursor: &Cursor) -> Result<(), RuntimeError> {
+        if !self.window_journal().detect_old_copy(cursor) {
+            return Ok(());
+        }
+        tracing::error!(
+            "the state folder is an old copy, and the records after it are lost: decisions say \
+             windows_partial until their events have left the windows"
+        );
+        let record = |core: &RuntimeCore| {
+            core.filling.record_lost_events();
+            Ok(())
+        };
+        self.handle.blocking("lost events", record).await
     }
 
     /// Waits until this node has filled its own parts of all windows, at most `windows.fill_wait_ms`.

@@ -124,6 +124,12 @@ impl Book {
         }
     }
 
+    /// Records that every window lacks events until a time.
+    pub fn add_lost(&mut self, until_ms: Option<i64>) {
+        let entries = self.ledger.windows.values_mut();
+        entries.for_each(|entry| entry.lost_ms = entry.lost_ms.max(until_ms));
+    }
+
     /// Takes a statement about a window, unless it has a newer one.
     pub fn adopt(&mut self, id: WindowId, statement: Statement) {
         if let Some(entry) = self.ledger.windows.get_mut(&id) {

@@ -37,6 +37,8 @@ pub(super) enum Cause {
     RemovedMember,
     /// Counts from before the window key, for which no record gives the new name.
     NotCarried,
+    /// The state folder is from a backup or an old copy.
+    Restored,
 }
 
 /// Events that a window lacks for good.
@@ -85,6 +87,9 @@ pub(super) struct Entry {
     pub renamed_since_ms: Option<i64>,
     /// Time of the last removal of a member whose records the window lacks.
     pub removal_ms: Option<i64>,
+    /// Time until which the journal lacks records, because it is from a backup or an old copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost_ms: Option<i64>,
     pub statement: Option<Statement>,
 }
 
@@ -117,6 +122,7 @@ impl Entry {
             of_fill.cloned().map(|loss| Loss { until_ms: loss.until_ms.min(renamed_ms), ..loss });
         let others = [
             (self.removal_ms, Cause::RemovedMember),
+            (self.lost_ms, Cause::Restored),
             (left_ms.filter(|_| self.is_carried), Cause::NotCarried),
         ];
         let others =

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use verdict_admin::{CallError, ClientOptions, DecryptedKey, Enrolment, KeyFile, Request};
+use verdict_admin::{CallError, ClientOptions, DecryptedKey, KeyFile, Request};
 use verdict_api::{AuthorityStatus, RotationStep};
 
 use super::{Client, Response, WrittenFile, faults_of, pieces};
@@ -110,18 +110,22 @@ pub struct AdminClient {
 
 impl Client for AdminClient {
     fn call(&mut self, request: &Request) -> Result<Response, Failure> {
-        let response = self.runtime.block_on(self.client.call(request)).map_err(to_failure)?;
+        let mut response = self.runtime.block_on(self.client.call(request));
         if self.client.is_outdated() && !self.renewed {
             self.renewed = true;
-            if let Err(error) = self.renew() {
-                // The request itself has succeeded.
-                let text = format!(
-                    "{} was not renewed, and can be used until its certificate ends: {error}",
-                    self.key_path.display()
-                );
-                crate::output::write_err(&text);
+            match self.renew() {
+                // No node has received the request, so it runs once.
+                Ok(()) if matches!(response, Err(CallError::Unreachable(_))) => {
+                    response = self.runtime.block_on(self.client.call(request));
+                }
+                Ok(()) => {}
+                Err(error) => {
+                    let path = self.key_path.display();
+                    crate::output::write_err(&format!("{path} was not renewed: {error}"));
+                }
             }
         }
+        let response = response.map_err(to_failure)?;
         Ok(Response { node_id: Some(response.node_id), json: response.answer })
     }
 
@@ -212,23 +216,14 @@ impl AdminClient {
 
     /// Renews the key file after a change of the cluster's certificate authority, with a new
     /// certificate and the trusted authorities.
-    fn renew(&mut self) -> Result<(), String> {
-        let message_of = |error: &dyn std::fmt::Display| error.to_string();
-        let renewal = self.runtime.block_on(self.client.call(&Request::Renew {}));
-        let renewal = renewal.map_err(|error| message_of(&error))?.answer;
-        let renewal: Enrolment =
-            serde_json::from_value(renewal).map_err(|error| message_of(&error))?;
-        let mut file = self.key.file.clone();
-        file.renew(renewal).map_err(|error| message_of(&error))?;
-        file.save(&self.key_path).map_err(|error| message_of(&error))?;
-        self.key.file = file;
-        let options = ClientOptions::default();
-        let client = self.runtime.block_on(verdict_admin::Client::new(
-            &self.key,
-            self.nodes.clone(),
-            options,
-        ));
-        self.client = client.map_err(|error| message_of(&error))?;
+    fn renew(&mut self) -> Result<(), CallError> {
+        self.key.file = self.runtime.block_on(self.client.renew(&self.key))?;
+        if let Err(error) = self.key.file.save(&self.key_path) {
+            crate::output::write_err(&format!("the key is renewed for this command only: {error}"));
+        }
+        let client =
+            verdict_admin::Client::new(&self.key, self.nodes.clone(), ClientOptions::default());
+        self.client = self.runtime.block_on(client)?;
         Ok(())
     }
 }

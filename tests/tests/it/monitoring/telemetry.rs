@@ -31,6 +31,7 @@ impl Received {
     fn add(&mut self, path: &str, headers: &HeaderMap, body: Bytes) {
         assert_eq!(headers["content-type"], "application/x-protobuf");
         assert_eq!(headers["authorization"], "Bearer collector-secret");
+        assert_eq!(headers["x-tenant"], "risk eu");
         if path == "/v1/traces" {
             let mut request = ExportTraceServiceRequest::decode(body).unwrap();
             self.spans.append(&mut request.resource_spans[0].scope_spans[0].spans);
@@ -52,6 +53,9 @@ fn export_to(node: &mut Node, listener: &TcpListener, setting: (&str, &str)) -> 
         ("VERDICT_TELEMETRY_ENDPOINT", Path::new(&endpoint)),
         ("VERDICT_TELEMETRY_HEADERS_FILE", &headers),
         ("VERDICT_TELEMETRY_METRICS_INTERVAL_MS", Path::new("300")),
+        // A platform sets such variables for all its programs.
+        ("OTEL_EXPORTER_OTLP_HEADERS", Path::new("x-tenant=risk%20eu,authorization=other")),
+        ("OTEL_EXPORTER_OTLP_COMPRESSION", Path::new("gzip")),
         (setting.0, Path::new(setting.1)),
     ];
     Node::spawn_with(&node.folder, node.address.clone(), &variables)

@@ -73,6 +73,7 @@ pub(super) async fn respond(
     if !request.is_current && exchange.link(from, |link| link.is_unreachable) {
         exchange.member_returned.notify_waiters();
     }
+    runtime.windows().check_for_old_copy(&request.cursor).await?;
     let not_yet = |detail: &str| ClusterError::new(Code::NotReady, detail, true);
     let has_key = || journal.window_key().is_some_and(|own| key::fingerprint(&own) == request.key);
     if !has_key() || !exchange.is_sharing.load(Ordering::Acquire) {

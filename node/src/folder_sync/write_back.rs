@@ -1,0 +1,146 @@
+//! The way from the catalogue to the folder, and the record of what both agree on.
+//!
+//! A read-only folder gets no files. A change by the API then lasts until the folder changes the
+//! same object.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+
+use serde_json::Value as Json;
+use verdict_cli::catalogue_dir::{self, FolderError, write};
+use verdict_config::ObjectId;
+use verdict_config::catalogue::{CatalogueText, FilePlan, SourceObject, plan_files};
+use verdict_config::model::sha256_hex;
+use verdict_consensus::Catalogue;
+
+use super::contents::agreed_source;
+use super::disk::remove;
+use super::{AgreedHashes, FolderSync, blocking};
+
+impl FolderSync {
+    /// Writes files for objects that changed in the catalogue, and stores the new agreed state.
+    pub(super) async fn write_changes(
+        &mut self,
+        text: &CatalogueText,
+    ) -> Result<Vec<String>, FolderError> {
+        let catalogue = self.runtime.log().catalogue();
+        let objects: BTreeMap<ObjectId, Json> = catalogue
+            .objects()
+            .filter(|object| catalogue_dir::has_files(object.id.kind))
+            .filter_map(|object| Some((object.id.clone(), object.json().ok()?)))
+            .collect();
+        let plan = match plan_files(text, &objects) {
+            Ok(plan) => plan,
+            Err(faults) => {
+                tracing::warn!(
+                    faults = faults.len(),
+                    "the catalogue cannot be written to the catalogue folder"
+                );
+                return Ok(Vec::new());
+            }
+        };
+        let mut written = Vec::new();
+        let is_read_only = match self.write_plan(&plan, &mut written).await {
+            Err(FolderError::Io { source, .. })
+                if matches!(
+                    source.kind(),
+                    ErrorKind::ReadOnlyFilesystem | ErrorKind::PermissionDenied
+                ) =>
+            {
+                true
+            }
+            other => other.map(|()| false)?,
+        };
+        if is_read_only && !self.is_read_only {
+            tracing::warn!(
+                "the catalogue folder is read-only and lacks changes by the API: add them to its source"
+            );
+        }
+        self.is_read_only = is_read_only;
+        self.store_agreed(&catalogue, text, &written).await?;
+        Ok(written)
+    }
+
+    async fn write_plan(
+        &self,
+        plan: &FilePlan,
+        written: &mut Vec<String>,
+    ) -> Result<(), FolderError> {
+        for (path, bytes) in &plan.writes {
+            write(&self.dir.join(path), bytes)?;
+            written.push(path.clone());
+        }
+        for path in &plan.deletes {
+            remove(&self.dir.join(path), false)?;
+            written.push(path.clone());
+        }
+        for path in &plan.model_deletes {
+            remove(&self.dir.join(path), true)?;
+            written.push(path.clone());
+        }
+        for (name, hash) in &plan.models {
+            self.write_model(name.as_str(), hash).await?;
+            written.push(format!("models/{name}"));
+        }
+        Ok(())
+    }
+
+    async fn write_model(&self, name: &str, hash: &str) -> Result<(), FolderError> {
+        match self.runtime.models().model_files(hash.to_owned()).await {
+            Ok(files) => {
+                let folder = self.dir.join("models").join(name);
+                blocking(move || {
+                    remove(&folder, true)?;
+                    files.iter().try_for_each(|(path, bytes)| write(&folder.join(path), bytes))
+                })
+                .await?
+            }
+            Err(error) => {
+                tracing::warn!(
+                    %error,
+                    model = name,
+                    "a model cannot be written to the catalogue folder"
+                );
+                Ok(())
+            }
+        }
+    }
+
+    /// Records that folder and catalogue match, also on disk.
+    async fn store_agreed(
+        &mut self,
+        catalogue: &Catalogue,
+        text: &CatalogueText,
+        written: &[String],
+    ) -> Result<(), FolderError> {
+        let reread;
+        let after = if written.is_empty() {
+            text
+        } else {
+            // The written files have the formatting of the writer, so they are read again.
+            reread = self.read().await?.parse().unwrap_or_default();
+            &reread
+        };
+        let hashes = |source: &SourceObject, catalogue: String| AgreedHashes {
+            folder: sha256_hex(source.body.to_string().as_bytes()),
+            catalogue,
+            off: catalogue_dir::killed_variant(&source.id, &source.body).map(str::to_owned),
+        };
+        let mut agreed = BTreeMap::new();
+        if self.is_read_only {
+            // The file of a deleted object stays, and must not count as a new save.
+            let sources = text.objects.values();
+            agreed.extend(sources.map(|it| (it.id.to_string(), hashes(it, String::new()))));
+        }
+        for object in catalogue.objects() {
+            let Some(source) = agreed_source(&object.id, text, after, written) else { continue };
+            agreed.insert(object.id.to_string(), hashes(source, object.hash.to_hex()));
+        }
+        if agreed != self.agreed {
+            self.agreed = agreed;
+            let bytes = serde_json::to_vec(&self.agreed).unwrap_or_default();
+            write(&self.state_file, &bytes)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,41 @@
+//! Checks of the settings against this machine, by the functions that a start uses.
+
+use std::path::Path;
+
+use verdict_config::settings::Settings;
+use verdict_config::{Code, Fault, Faults};
+use verdict_server::listener::tls::HttpCertificate;
+use verdict_server::logging;
+use verdict_server::telemetry::Telemetry;
+
+use super::key_files::read_folder_key;
+
+fn invalid(path: &str, error: impl ToString) -> Fault {
+    Fault::new(Code::SettingsInvalid, path, error.to_string())
+}
+
+/// Selects the device of inference for this process.
+pub(super) fn select_device(settings: &Settings) -> Result<(), Fault> {
+    let selected = verdict_engines::Backend::select(settings.inference.device);
+    selected.map_err(|reason| invalid("inference.device", reason))
+}
+
+/// Returns the faults in valid settings, and in the files that they name, that would stop a start.
+/// It writes nothing and opens no port, so it can run beside the node.
+#[must_use]
+pub fn check_settings(settings: &Settings) -> Faults {
+    let check_folder = |setting, path: &str| {
+        let file = Path::new(path).ancestors().find(|path| path.is_file())?;
+        Some(invalid(setting, format!("{} is a file: name a folder", file.display())))
+    };
+    let faults = [
+        check_folder("node.data_dir", &settings.node.data_dir),
+        check_folder("node.catalogue_dir", &settings.node.catalogue_dir),
+        read_folder_key(settings, None).err().map(|it| invalid("node.catalogue_key_file", it)),
+        HttpCertificate::open(&settings.http).err().map(|it| invalid("http.tls_certificate", it)),
+        logging::check_settings(&settings.log).err().map(|it| invalid("log.level", it)),
+        Telemetry::check(&settings.telemetry),
+        select_device(settings).err(),
+    ];
+    faults.into_iter().flatten().chain(verdict_cluster::start::check_settings(settings)).collect()
+}

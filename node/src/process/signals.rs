@@ -1,0 +1,49 @@
+//! Signals of a node process: SIGTERM and SIGINT drain it, and SIGHUP reloads its certificate.
+
+use std::io::IsTerminal;
+use std::sync::Arc;
+
+use tokio::signal::unix::{SignalKind, signal};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use verdict_server::listener::tls::HttpCertificate;
+use verdict_supervision::spawn;
+
+use super::events::{EventHandler, NodeEvent};
+use crate::node_error::NodeError;
+
+/// Handles signals until one of them, or another task, cancels `stop`.
+pub(super) fn watch_signals(
+    tasks: &TaskTracker,
+    stop: &CancellationToken,
+    certificate: Option<Arc<HttpCertificate>>,
+    on_event: EventHandler,
+) -> Result<(), NodeError> {
+    let listen = |kind| signal(kind).map_err(|error| NodeError::Process(error.to_string()));
+    let mut terminate = listen(SignalKind::terminate())?;
+    let mut interrupt = listen(SignalKind::interrupt())?;
+    let mut hangup = listen(SignalKind::hangup())?;
+    let (stop, had_terminal) = (stop.clone(), std::io::stdout().is_terminal());
+    tasks.spawn(async move {
+        loop {
+            tokio::select! {
+                _ = terminate.recv() => break,
+                _ = interrupt.recv() => break,
+                _ = hangup.recv() => {}
+                () = stop.cancelled() => return,
+            }
+            // A terminal that closes sends SIGHUP, too. The node must not outlive it unseen.
+            if had_terminal && !std::io::stdout().is_terminal() {
+                return stop.cancel();
+            }
+            tracing::info!("SIGHUP: certificates are read again; other settings need a restart");
+            if let Some(certificate) = certificate.clone() {
+                // A panic is counted, and the previous certificate stays.
+                let _ = spawn::blocking("certificate", move || certificate.reload()).await;
+            }
+        }
+        on_event(NodeEvent::Draining);
+        stop.cancel();
+    });
+    Ok(())
+}
