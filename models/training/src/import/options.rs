@@ -29,7 +29,7 @@ pub struct ColumnMapping {
 }
 
 /// Choices of an import. With the defaults, the model's files decide everything.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct ImportOptions {
     /// Purpose of the model.
     pub task: Option<ImportTask>,
@@ -39,6 +39,8 @@ pub struct ImportOptions {
     pub positive_label: Option<String>,
     /// Mapping from columns to inputs.
     pub columns: ColumnMapping,
+    /// Number that meant a missing value in training.
+    pub missing: Option<f64>,
     /// Choices for a Hugging Face folder.
     pub encoder: EncoderOptions,
 }

@@ -58,6 +58,10 @@ pub struct ConversionArgs {
     /// JSON file that maps the columns of a table to the model's inputs.
     #[arg(long, value_name = "FILE.json")]
     columns: Option<PathBuf>,
+    /// Number that meant a missing value when an XGBoost model was trained, such as -999, or 0 for
+    /// sparse matrices. Its file does not store that.
+    #[arg(long, value_name = "VALUE", allow_negative_numbers = true)]
+    missing: Option<f64>,
     /// Rows with the original's outputs: `score` (of the last label) or `e0`, `e1` and so on. The
     /// import fails unless it reproduces them to 1e-5.
     #[arg(long, value_name = "FILE.csv")]
@@ -109,6 +113,7 @@ impl ConversionArgs {
                 windows: self.windows,
             },
             positive_label: self.positive_label.clone(),
+            missing: self.missing,
             columns: self.columns.as_deref().map(read_mapping).transpose()?.unwrap_or_default(),
         })
     }
