@@ -15,6 +15,8 @@ pub enum ModelTask {
     Anomaly,
     /// A vector whose distance to others measures likeness.
     Embedding,
+    /// One number of any size, such as an expected loss.
+    Regression,
 }
 
 /// Device that computes models, written `auto`, `cpu` or `gpu:N`.
@@ -109,7 +111,7 @@ pub struct ModelManifest {
     pub task: ModelTask,
     /// The network, which selects the engine: for example `ngram_mlp`, `trees` or `bert`.
     pub network: String,
-    /// Labels in the order of scores; empty for anomaly models (one score).
+    /// Labels in the order of scores; empty for anomaly and regression models (one score).
     pub labels: Vec<String>,
     /// The label whose probability is the risk score, for two-class models.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -222,7 +224,8 @@ pub struct Embedding {
 /// Scores of a model for one row.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ModelScores {
-    /// Calibrated probability of each label; one anomaly score in 0 to 1 for anomaly models.
+    /// Calibrated probability of each label; one anomaly score in 0 to 1 for anomaly models; the
+    /// predicted number for regression models.
     pub scores: Vec<f32>,
     /// Distance from the training data, if the model supports it.
     pub ood_distance: Option<f32>,

@@ -1,7 +1,7 @@
 //! The gate for models and keys of flows that programs before cluster version 6 cannot serve.
 //!
 //! Such a program would stay at its last good revision, or ignore a file and compute other scores.
-//! The lists below describe that program, so they never grow.
+//! The lists below describe that program, so they never grow. Models of the format 3 wait for version 11.
 
 use serde_json::Value as Json;
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
@@ -10,6 +10,8 @@ use crate::catalogue::Catalogue;
 
 /// The first cluster version without this gate.
 const MODEL_FEATURES_SINCE: u16 = 6;
+/// The first cluster version that reads a `model.json` of the format 3.
+const FORMAT_3_SINCE: u16 = 11;
 
 const OLDER_NETWORKS: [&str; 4] = ["ngram_mlp", "tabular_mlp", "joined_mlp", "isolation_forest"];
 const OLDER_FILES: [&str; 3] = ["model.json", "features.json", "weights.safetensors"];
@@ -17,21 +19,33 @@ const OLDER_METHODS: [&str; 4] = ["weighted_average", "voting", "stacking", "bes
 /// Endings of files that are for people and never affect a score.
 const DOCUMENTS: [&str; 4] = ["card.json", ".html", ".md", "LICENSE"];
 
-/// Rejects the objects that need version 6 until the cluster has it.
+/// Rejects the objects that need a later version until the cluster has it.
 pub(super) fn check(next: &Catalogue, touched: &[ObjectId]) -> Faults {
-    if next.version() >= MODEL_FEATURES_SINCE {
+    if next.version() >= FORMAT_3_SINCE {
         return Faults::new();
     }
     let fault = |(position, id): (usize, &ObjectId)| {
-        let feature = find_feature(id.kind, &next.get(id)?.body)?;
+        let body = &next.get(id)?.body;
+        let (feature, since) = if id.kind == ObjectKind::Model && has_format_3(body) {
+            ("the format of this model.json".to_owned(), FORMAT_3_SINCE)
+        } else if next.version() < MODEL_FEATURES_SINCE {
+            (find_feature(id.kind, body)?, MODEL_FEATURES_SINCE)
+        } else {
+            return None;
+        };
         let message = format!(
-            "{feature} needs version {MODEL_FEATURES_SINCE} of the cluster, which has version {}: \
+            "{feature} needs version {since} of the cluster, which has version {}: \
              upgrade every node first, and release the version if it is held",
             next.version()
         );
         Some(Fault::new(Code::UnknownKey, format!("changes[{position}].body"), message))
     };
     touched.iter().enumerate().filter_map(fault).collect()
+}
+
+fn has_format_3(model: &[u8]) -> bool {
+    let model = serde_json::from_slice::<Json>(model).unwrap_or_default();
+    model["manifest"]["format"] == 3 || model["manifest"]["task"] == "regression"
 }
 
 /// Returns the first part of a value that an older program cannot serve.
@@ -100,6 +114,23 @@ mod tests {
     use super::*;
     use crate::command::{Author, Change, ChangeSet, Command, Propose};
     use crate::validate::DefinitionValidator;
+
+    #[test]
+    fn a_regression_and_the_format_3_wait_for_cluster_version_11() {
+        let model = ObjectKind::Model.object_type().properties().example.1;
+        for (old, new) in [(r#""format":1"#, r#""format":3"#), ("classification", "regression")] {
+            let change = Change::put(ObjectKind::Model, "x", model.replace(old, new));
+            let change_set = ChangeSet::new("r", "w", vec![change]);
+            let propose = Propose { change_set, author: Author::named("ann"), at: TimestampMs(1) };
+            let command = Command::Propose(propose);
+            let [before, after] = [10, 11].map(|version| {
+                let catalogue = Catalogue::default().at_version(version);
+                crate::apply(&catalogue, &command, 1, &DefinitionValidator).err()
+            });
+            assert!(format!("{before:?}").contains("needs version 11"), "{before:?}");
+            assert!(after.is_none(), "{after:?}");
+        }
+    }
 
     #[test]
     fn what_older_programs_cannot_serve_waits_for_cluster_version_6() {

@@ -91,7 +91,7 @@ impl ModelInterface {
     pub fn scores_len(&self) -> usize {
         match self.task {
             ModelTask::Classification => self.labels.len(),
-            ModelTask::Anomaly => 1,
+            ModelTask::Anomaly | ModelTask::Regression => 1,
             ModelTask::Embedding => 0,
         }
     }

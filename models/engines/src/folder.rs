@@ -25,6 +25,8 @@ pub const WEIGHTS: &str = "weights.safetensors";
 pub const FORMAT: u32 = 1;
 /// Format version of a manifest whose folder has a calibration file.
 pub const FORMAT_CALIBRATED: u32 = 2;
+/// Format version of a manifest whose model needs cluster version 11. It has no calibration file.
+pub const FORMAT_CLUSTER_11: u32 = 3;
 /// Maximum size of a JSON file in bytes.
 const JSON_BYTES_MAX: usize = 16 << 20;
 
@@ -57,7 +59,7 @@ fn to_json(written: Result<Vec<u8>, serde_json::Error>) -> Vec<u8> {
 /// Reads and checks the manifest of a folder.
 pub fn read_manifest(files: &ModelFiles) -> Result<ModelManifest, NeuralError> {
     let manifest: ModelManifest = read_json(files, MANIFEST)?;
-    check_format(MANIFEST, manifest.format, FORMAT_CALIBRATED)?;
+    check_format(MANIFEST, manifest.format, FORMAT_CLUSTER_11)?;
     check_manifest(&manifest)?;
     Ok(manifest)
 }
@@ -154,9 +156,8 @@ fn check_manifest(manifest: &ModelManifest) -> Result<(), NeuralError> {
     }
     match manifest.task {
         ModelTask::Classification if manifest.labels.len() < 2 => refuse("fewer than two labels"),
-        ModelTask::Anomaly | ModelTask::Embedding if !manifest.labels.is_empty() => {
-            refuse("only a classification model has labels")
-        }
-        ModelTask::Classification | ModelTask::Anomaly | ModelTask::Embedding => Ok(()),
+        ModelTask::Classification => Ok(()),
+        _ if !manifest.labels.is_empty() => refuse("only a classification model has labels"),
+        ModelTask::Anomaly | ModelTask::Embedding | ModelTask::Regression => Ok(()),
     }
 }

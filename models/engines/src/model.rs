@@ -236,6 +236,7 @@ impl Model {
             }
             ModelTask::Anomaly => evaluation::anomaly(&self.manifest, outputs, dataset),
             ModelTask::Embedding => Err(NeuralError::training("an embedding model has no labels")),
+            ModelTask::Regression => Err(NeuralError::training("a regression model has no labels")),
         }
     }
 

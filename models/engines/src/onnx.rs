@@ -20,6 +20,7 @@ macro_rules! ensure {
 }
 pub use ensure;
 
+mod attributes;
 mod bounds;
 mod call;
 mod classifiers;
@@ -34,12 +35,15 @@ mod wire;
 
 use std::collections::{HashMap, HashSet};
 
+pub use attributes::unknown_attributes;
 pub use call::Budget;
 use call::{Call, Operator};
 use file::Node;
 pub use file::{GraphFile, GraphInput};
+pub use preprocessing::missing_category;
 pub use standard::on_helper_thread;
 pub use tensor::{Data, ElementType, Tensor};
+pub use text::{ASCII_WORDS, UNICODE_WORDS};
 
 /// Result whose error is a sentence for the user.
 pub type Result<T> = std::result::Result<T, String>;
@@ -73,11 +77,12 @@ impl std::fmt::Debug for Graph {
 }
 
 impl Graph {
-    /// Compiles the nodes that lead to an output.
+    /// Compiles the nodes that lead to an output. With `finds_missing`, encoders take the empty string
+    /// as their [`missing_category`].
     ///
     /// # Errors
     /// For an unknown operator, invalid attributes, or a value that no earlier node computes.
-    pub fn new(file: &GraphFile<'_>, output: &str) -> Result<Self> {
+    pub fn new(file: &GraphFile<'_>, output: &str, finds_missing: bool) -> Result<Self> {
         let constants: Vec<Tensor> =
             file.constants.iter().map(|(_, tensor)| tensor.clone()).collect();
         let names = file.constants.iter().map(|(name, _)| *name);
@@ -91,7 +96,7 @@ impl Graph {
         for node in needed_nodes(file, output) {
             let title = node.title();
             let located = |detail: String| format!("{title}: {detail}");
-            let operator = match compile_own(node, &mut bytes).map_err(located)? {
+            let operator = match compile_own(node, finds_missing, &mut bytes).map_err(located)? {
                 Some(operator) => operator,
                 None => {
                     uses_rten = true;
@@ -165,7 +170,7 @@ impl Graph {
 }
 
 /// Returns the nodes that an output depends on, in the file's order.
-fn needed_nodes<'a>(file: &'a GraphFile<'a>, output: &str) -> Vec<&'a Node<'a>> {
+pub fn needed_nodes<'a>(file: &'a GraphFile<'a>, output: &str) -> Vec<&'a Node<'a>> {
     let mut needed = HashSet::from([output]);
     let mut nodes = Vec::new();
     for node in file.nodes.iter().rev() {
@@ -179,7 +184,11 @@ fn needed_nodes<'a>(file: &'a GraphFile<'a>, output: &str) -> Vec<&'a Node<'a>> 
 }
 
 /// Compiles an operator of this module and adds its size to `bytes`. Returns `None` for the others.
-fn compile_own(node: &Node<'_>, bytes: &mut usize) -> Result<Option<Operator>> {
+fn compile_own(
+    node: &Node<'_>,
+    finds_missing: bool,
+    bytes: &mut usize,
+) -> Result<Option<Operator>> {
     const ML: &str = "ai.onnx.ml";
     let operator = match (node.domain, node.operator) {
         (ML, "TreeEnsembleClassifier" | "TreeEnsembleRegressor") => {
@@ -196,9 +205,9 @@ fn compile_own(node: &Node<'_>, bytes: &mut usize) -> Result<Option<Operator>> {
         (ML, "Binarizer") => preprocessing::binarizer(node),
         (ML, "FeatureVectorizer") => preprocessing::feature_vectorizer(node),
         (ML, "Imputer") => preprocessing::imputer(node),
-        (ML, "LabelEncoder") => preprocessing::label_encoder(node)?,
+        (ML, "LabelEncoder") => preprocessing::label_encoder(node, finds_missing)?,
         (ML, "Normalizer") => preprocessing::normalizer(node)?,
-        (ML, "OneHotEncoder") => preprocessing::one_hot_encoder(node)?,
+        (ML, "OneHotEncoder") => preprocessing::one_hot_encoder(node, finds_missing)?,
         (ML, "Scaler") => preprocessing::scaler(node),
         (ML, "LinearClassifier") => classifiers::linear(node)?,
         (ML, "SVMClassifier") => classifiers::support_vectors(node)?,

@@ -49,6 +49,7 @@ impl Subject<'_> {
     pub fn is_valid(&self, output: &[f32]) -> bool {
         let in_range = output.iter().all(|score| (-1e-5..=1.00001).contains(score));
         match self.manifest().task {
+            ModelTask::Regression => matches!(output, [value] if value.is_finite()),
             ModelTask::Embedding => output.iter().all(|value| value.is_finite()),
             ModelTask::Anomaly => in_range && output.len() == 1,
             ModelTask::Classification => in_range && output.len() == self.manifest().labels.len(),

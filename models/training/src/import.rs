@@ -7,11 +7,13 @@
 //! Importers read data and never run code from a model. The content of a file decides its format.
 
 mod catboost_binary;
+mod doubts;
 mod golden;
 pub mod hugging_face;
 mod mlflow;
 mod onnx;
 mod options;
+mod outdated;
 mod source;
 pub mod trees;
 
@@ -22,8 +24,10 @@ use verdict_engines::{Model, ModelFiles, NeuralError};
 
 pub use golden::{GOLDEN_TOLERANCE, GoldenReport};
 pub use options::{ColumnMapping, ImportOptions, ImportTask, Imported};
+pub use outdated::find_outdated;
 pub use source::{ENCODER_SETTINGS, is_manifest, is_onnx, needed_files};
 
+use doubts::Doubts;
 use source::Layout;
 
 /// Converts the files of another program's model. A single file is a folder with one entry. The
@@ -31,14 +35,39 @@ use source::Layout;
 ///
 /// # Errors
 /// [`NeuralError::Folder`] if the format is unknown, or the model is corrupted or does not fit the
-/// options.
+/// options, or if only golden rows could show that the import is right.
 pub fn import(files: &ModelFiles, options: &ImportOptions) -> Result<Imported, NeuralError> {
+    let mut doubts = Doubts::default();
+    let imported = convert(files, options, &mut doubts)?;
+    doubts.refuse().map(|()| imported)
+}
+
+/// Like [`import`], but also converts a model with unknown keys or a guessed part, and notes them.
+/// The caller must drop the model unless [`Imported::verify`] succeeds.
+///
+/// # Errors
+/// The other errors of [`import`].
+pub fn import_to_verify(
+    files: &ModelFiles,
+    options: &ImportOptions,
+) -> Result<Imported, NeuralError> {
+    let mut doubts = Doubts::default();
+    let mut imported = convert(files, options, &mut doubts)?;
+    imported.notes.extend(doubts.into_notes());
+    Ok(imported)
+}
+
+fn convert(
+    files: &ModelFiles,
+    options: &ImportOptions,
+    doubts: &mut Doubts,
+) -> Result<Imported, NeuralError> {
     check_options(options)?;
     let names: Vec<&str> = files.keys().map(String::as_str).collect();
     let Imported { mut model, notes } = match Layout::of(&names)? {
-        Layout::Mlflow => mlflow::import(files, options)?,
+        Layout::Mlflow => mlflow::import(files, options, doubts)?,
         Layout::HuggingFace => hugging_face::import(files, options)?,
-        Layout::File(name) => import_file(name, files, options)?,
+        Layout::File(name) => import_file(name, files, options, doubts)?,
     };
     complete_manifest(model.manifest_mut(), options)?;
     // Golden rows must test what a node will load, and not the importer's state.
@@ -52,12 +81,13 @@ fn import_file(
     name: &str,
     files: &ModelFiles,
     options: &ImportOptions,
+    doubts: &mut Doubts,
 ) -> Result<Imported, NeuralError> {
     let bytes = verdict_engines::folder::read_file(files, name)?;
     let imported = if is_onnx(bytes) {
-        onnx::import(bytes, files, options)
+        onnx::import(bytes, files, options, doubts)
     } else {
-        import_trees(name, bytes, options)
+        import_trees(name, bytes, options, doubts)
     };
     // Importers get bytes without the name that the user knows.
     imported.map_err(|error| match error {
@@ -72,13 +102,14 @@ fn import_trees(
     name: &str,
     bytes: &[u8],
     options: &ImportOptions,
+    doubts: &mut Doubts,
 ) -> Result<Imported, NeuralError> {
     check_encoder_options(options, [false; 3])?;
     if bytes.starts_with(catboost_binary::MAGIC) {
-        return trees::import(&catboost_binary::to_json(name, bytes)?, options);
+        return trees::convert(&catboost_binary::to_json(name, bytes)?, options, doubts);
     }
     source::refuse_other_formats(name, bytes)?;
-    trees::import(bytes, options)
+    trees::convert(bytes, options, doubts)
 }
 
 /// Refuses the options of Hugging Face folders that another model does not use.
@@ -139,6 +170,12 @@ fn complete_manifest(
     }
     if manifest.task == ModelTask::Embedding && !options.labels.is_empty() {
         return refuse("the model gives vectors: leave out --labels");
+    }
+    if manifest.task == ModelTask::Regression && !options.labels.is_empty() {
+        return refuse("the model predicts a number: leave out --labels");
+    }
+    if options.missing.is_some() && manifest.network != verdict_engines::engine::trees::NAME {
+        return refuse(trees::ONLY_XGBOOST);
     }
     manifest.positive_label = match (manifest.labels.as_slice(), &options.positive_label) {
         ([_, last], None) => Some(last.clone()),

@@ -23,6 +23,8 @@ mod folders;
 mod heads;
 #[path = "it/hosts.rs"]
 mod hosts;
+#[path = "it/import_options.rs"]
+mod import_options;
 #[path = "it/imports.rs"]
 mod imports;
 #[path = "it/layer_folders.rs"]

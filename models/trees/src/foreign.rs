@@ -1,12 +1,15 @@
 //! Readers of the model files of XGBoost, LightGBM and CatBoost.
 //!
-//! Each reader reproduces the probabilities of its library, or refuses the file. Files are untrusted:
-//! no count in a file decides how much memory is taken before it is checked.
+//! Each reader reproduces the predictions of its library, or refuses the file. It knows every key
+//! of the parts that compute, and reports any other as a doubt. Files are untrusted: no count in a
+//! file decides how much memory is taken before it is checked.
 
 mod catboost;
 mod json;
 mod lightgbm;
 mod xgboost;
+
+use std::collections::BTreeSet;
 
 use serde_json::Value;
 
@@ -16,6 +19,14 @@ use crate::inputs::{Encoding, Inputs};
 
 /// Maximum size of a model file in bytes.
 pub const FILE_BYTES_MAX: usize = 256 << 20;
+/// Newest release of XGBoost that `scripts/verify-imports` has passed.
+pub const XGBOOST_TESTED: &str = "3.4";
+/// Newest such release of LightGBM.
+pub const LIGHTGBM_TESTED: &str = "4.7";
+/// Newest such release of CatBoost.
+pub const CATBOOST_TESTED: &str = "1.2.10";
+/// Maximum number of unknown keys that a reader reports.
+const UNKNOWN_KEYS_MAX: usize = 10;
 /// Maximum number of JSON values or category codes in a file. They take more memory than bytes.
 const VALUES_MAX: usize = 1 << 25;
 
@@ -56,20 +67,21 @@ impl Format {
         }
     }
 
-    /// Reads a classifier in this format.
+    /// Reads a model in this format.
     ///
     /// # Errors
     /// [`TreeError::Invalid`] for a corrupted or too large file. [`TreeError::Unsupported`] for a
-    /// model that gives no probabilities, or has parts other than trees with constant leaves.
+    /// model with an unknown objective, or with parts other than trees with constant leaves.
     pub fn read(self, bytes: &[u8]) -> Result<ForeignModel, TreeError> {
         ensure!(bytes.len() <= FILE_BYTES_MAX, "the file has more than {FILE_BYTES_MAX} bytes");
-        let model = match self {
+        let mut model = match self {
             Self::XgboostJson => xgboost::read(&json::replace_non_finite(bytes)),
             Self::XgboostUbjson => xgboost::read(&json::from_ubjson(bytes)?),
             Self::Lightgbm => lightgbm::read(bytes),
             Self::Catboost => catboost::read(bytes),
         }?;
         model.inputs.check()?;
+        model.inputs.synonyms = model.inputs.find_synonyms(&model.forest);
         let (names, columns) = (model.names.len(), model.inputs.columns.len());
         ensure!(names == 0 || names == columns, "it has {names} names for {columns} inputs");
         Ok(model)
@@ -92,6 +104,10 @@ pub struct ForeignModel {
     /// Number of columns whose category names the library stored in a way that cannot be used. The
     /// user must supply them.
     pub lost_categories: usize,
+    /// Whether the lists of categories in the file could also belong to other columns.
+    pub has_guessed_categories: bool,
+    /// Keys that this reader does not know, in parts that compute. They may change the predictions.
+    pub unknown_keys: BTreeSet<String>,
     /// Assumptions of the reader, as sentences without a full stop.
     pub notes: Vec<String>,
 }
@@ -108,6 +124,8 @@ impl ForeignModel {
             labels: Vec::new(),
             unnamed_codes: Vec::new(),
             lost_categories: 0,
+            has_guessed_categories: false,
+            unknown_keys: BTreeSet::new(),
             notes: Vec::new(),
         }
     }
@@ -115,8 +133,25 @@ impl ForeignModel {
 
 fn unsupported_objective(name: &str, supported: &str) -> TreeError {
     TreeError::Unsupported(format!(
-        "the objective `{name:.60}` gives no probabilities of classes: train with {supported}"
+        "the objective `{name:.60}` is not supported: train with {supported}"
     ))
+}
+
+/// Returns a warning if a library is newer than the tested version. Only as many parts of the
+/// version count as `tested` has.
+#[must_use]
+pub fn warn_if_newer(library: &str, version: &str, tested: &str) -> Option<String> {
+    let parts = |text: &str| -> Vec<u32> {
+        let parts = text.split('.').take(tested.split('.').count());
+        let digits = parts.filter_map(|part| part.split(|it: char| !it.is_ascii_digit()).next());
+        digits.map_while(|part| part.parse().ok()).collect()
+    };
+    (parts(version) > parts(tested)).then(|| {
+        format!(
+            "warning: the file is from {library} {version:.20}, which is newer than the tested \
+             version {tested}. Compare it with the original by --golden"
+        )
+    })
 }
 
 /// Name of a category or a label: a JSON text, number or bool.

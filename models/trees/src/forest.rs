@@ -10,7 +10,7 @@ use packed::Packed;
 use tree::VALUE_MAX;
 pub use tree::{Node, Test, Tree};
 
-/// Function from margins to the probabilities of labels.
+/// Function from margins to the probabilities of labels, or to the value of a regression.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Link {
     /// The logistic function of each margin. A single margin gives `[1 - p, p]`.
@@ -19,10 +19,20 @@ pub enum Link {
     Softmax,
     /// Margins are probabilities, and are clamped to 0 to 1. A single margin gives `[1 - p, p]`.
     Identity,
+    /// The single margin is the value of a regression.
+    Value,
+    /// The single margin is the logarithm of the value of a regression.
+    Exponential,
 }
 
 impl Link {
-    /// Returns the probability of each label.
+    /// Returns whether the result is one number of any size.
+    #[must_use]
+    pub const fn is_regression(self) -> bool {
+        matches!(self, Self::Value | Self::Exponential)
+    }
+
+    /// Returns the probability of each label, or the value of a regression.
     #[must_use]
     pub fn probabilities(self, margins: &[f64]) -> Vec<f64> {
         let logistic = |margin: f64| 1.0 / (1.0 + (-margin).exp());
@@ -31,6 +41,8 @@ impl Link {
             (Self::Logistic, _) => margins.iter().copied().map(logistic).collect(),
             (Self::Identity, [margin]) => self.probabilities(&[1.0 - margin, *margin]),
             (Self::Identity, _) => margins.iter().map(|margin| margin.clamp(0.0, 1.0)).collect(),
+            (Self::Value, _) => margins.to_vec(),
+            (Self::Exponential, _) => margins.iter().map(|margin| margin.exp()).collect(),
             (Self::Softmax, _) => {
                 let highest = margins.iter().copied().fold(f64::MIN, f64::max);
                 let mut shares: Vec<f64> =
@@ -104,6 +116,7 @@ impl Forest {
         let nodes = parts.trees.iter().map(|tree| tree.nodes.len()).sum();
         Self::check_size(parts.features, outputs, nodes)?;
         ensure!(parts.link != Link::Softmax || outputs > 1, "a softmax needs two or more outputs");
+        ensure!(!parts.link.is_regression() || outputs == 1, "a regression needs one output");
         ensure!(
             parts.base.iter().all(|base| base.abs() <= VALUE_MAX),
             "the base score is not a number of at most {VALUE_MAX:e}"
@@ -142,10 +155,11 @@ impl Forest {
         &self.parts
     }
 
-    /// Returns the number of labels: that of the margins, or two for a single margin.
+    /// Returns the number of labels: that of the margins, two for a single margin, and none for a
+    /// regression.
     #[must_use]
     pub fn labels(&self) -> usize {
-        self.parts.base.len().max(2)
+        if self.parts.link.is_regression() { 0 } else { self.parts.base.len().max(2) }
     }
 
     /// Returns the largest number of nodes that scoring a row can visit.

@@ -5,6 +5,7 @@
 
 mod city_hash;
 pub(crate) mod statistics;
+mod synonyms;
 
 use std::collections::BTreeMap;
 
@@ -13,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{TreeError, ensure};
 use crate::table::{Column, Table};
 pub use statistics::Statistics;
+pub use synonyms::Synonym;
 
 /// Maximum number of values that the derived columns and statistics of a row read.
 const READS_MAX: usize = 1 << 20;
@@ -143,6 +145,12 @@ pub struct Inputs {
     pub derived: Vec<Derived>,
     /// CatBoost's statistics.
     pub statistics: Vec<Statistics>,
+    /// Number that means a missing value in every column, as XGBoost's `missing`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missing: Option<f32>,
+    /// Other spellings of CatBoost's categories.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub synonyms: Vec<Synonym>,
 }
 
 impl Inputs {
@@ -151,7 +159,9 @@ impl Inputs {
     /// # Errors
     /// [`TreeError::Invalid`] with the step.
     pub fn check(&self) -> Result<(), TreeError> {
-        let mut reads = 0;
+        let mut reads = self.synonyms.len();
+        let has_column = |synonym: &Synonym| synonym.column < self.columns.len();
+        ensure!(self.synonyms.iter().all(has_column), "a synonym belongs to no column");
         for (index, Derived { operation, inputs }) in self.derived.iter().enumerate() {
             let is_pair = matches!(operation, Operation::Ratio | Operation::Difference);
             ensure!(
@@ -186,12 +196,19 @@ impl Inputs {
             Encoding::Number | Encoding::CatBoostHash | Encoding::Text => 0,
         });
         let tables = self.statistics.iter().map(|table| table.hashes.len() * (8 + 4 * table.width));
-        64 * self.features() + codes.chain(tables).sum::<usize>()
+        64 * self.features()
+            + size_of_val(self.synonyms.as_slice())
+            + codes.chain(tables).sum::<usize>()
     }
 
     /// Appends the other features to a row that has the encoded value of each column.
     pub fn complete(&self, row: &mut Vec<f64>) {
         row.resize(self.columns.len(), f64::NAN);
+        if let Some(marker) = self.missing {
+            let marked = row.iter_mut().filter(|value| **value as f32 == marker);
+            marked.for_each(|value| *value = f64::NAN);
+        }
+        self.synonyms.iter().for_each(|synonym| synonym.apply(row));
         for derived in &self.derived {
             row.push(derived.compute(|input| row[input]));
         }

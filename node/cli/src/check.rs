@@ -59,7 +59,8 @@ fn check_folder(
     let mut objects = CatalogueObjects::from(&text);
     // The check has no clock; flags expire relative to this time.
     objects.at_ms = verdict_supervision::clock::now().0;
-    let report = check_catalogue_with_models(&objects, None, RuleLimits::default(), &models);
+    let mut report = check_catalogue_with_models(&objects, None, RuleLimits::default(), &models);
+    report.findings.extend(models.find_outdated());
     bar.finish_and_clear();
     Ok((text, report))
 }

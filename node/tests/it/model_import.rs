@@ -79,6 +79,20 @@ fn only_golden_rows_that_match_end_the_finding() {
     run(here, "model import snapshot --out snapshot", 1);
 }
 
+#[test]
+fn check_names_a_folder_that_a_new_import_would_score_otherwise() {
+    let folder = tempfile::tempdir().unwrap();
+    let here = folder.path();
+    for name in ["model.onnx", "golden.csv"] {
+        fs::write(here.join(name), fixture(&format!("options/onnx_nan/{name}"))).unwrap();
+    }
+    run(here, "model import model.onnx --out catalogue/models/risk --golden golden.csv", 0);
+    assert_eq!(run(here, "check catalogue", 0)["findings"], json!([]));
+    let path = here.join("catalogue/models/risk/onnx.json");
+    fs::write(&path, fs::read_to_string(&path).unwrap().replace("true", "false")).unwrap();
+    assert_eq!(run(here, "check catalogue", 0)["findings"][0]["kind"], "model_outdated");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn the_activation_of_an_unverified_model_has_a_finding() {
     let graph = ModelFiles::from([("model.onnx".to_owned(), fixture("mlp_2.onnx"))]);

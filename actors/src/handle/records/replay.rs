@@ -207,7 +207,7 @@ impl Records<'_> {
             let label = position_of_highest(&scores.bits);
             let name = match model.interface.task {
                 ModelTask::Classification => model.interface.labels.get(label).cloned(),
-                ModelTask::Anomaly | ModelTask::Embedding => None,
+                ModelTask::Anomaly | ModelTask::Embedding | ModelTask::Regression => None,
             };
             Some(async move {
                 let explained = self.core.inference.explain(

@@ -28,6 +28,10 @@ pub(super) struct Reading {
 impl Reading {
     /// Reads scores. `risk` is the one that the flow used as a risk, if it used one.
     pub fn new(model: Option<&ModelInterface>, scores: &[f32], risk: Option<f64>) -> Option<Self> {
+        // The scales of the monitor end at 1.
+        if model.is_some_and(|model| model.task == ModelTask::Regression) {
+            return None;
+        }
         let shown = |position: usize| {
             scores.get(position).map(|score| shown_probability(f64::from(*score)))
         };

@@ -150,7 +150,10 @@ impl CompiledFlow {
         match stage {
             Stage::Classify => class_incompatibility(model)
                 .or_else(|| self.classify.as_ref()?.hierarchy.misfit(model)),
-            Stage::Risk(risk) => risk_incompatibility(model, self.risk_label(risk)),
+            Stage::Risk(risk) => {
+                let points = self.risks.get(risk).map_or(0.0, |stage| stage.points_per_logit);
+                risk_incompatibility(model, self.risk_label(risk), points)
+            }
         }
     }
 
@@ -175,12 +178,23 @@ impl CompiledFlow {
 /// Returns the reason why a model cannot classify.
 pub(crate) fn class_incompatibility(model: &FlowModel) -> Option<String> {
     let name = &model.interface.name;
-    (!model.classifies()).then(|| format!("model {name} finds anomalies; it has no labels"))
+    let purpose = if model.is_regression() { "predicts a number" } else { "finds anomalies" };
+    (!model.classifies()).then(|| format!("model {name} {purpose}; it has no labels"))
 }
 
 /// Returns the reason why a model cannot score: it has no label whose probability is the risk.
-pub(crate) fn risk_incompatibility(model: &FlowModel, label: Option<&str>) -> Option<String> {
+pub(crate) fn risk_incompatibility(
+    model: &FlowModel,
+    label: Option<&str>,
+    points_per_logit: f64,
+) -> Option<String> {
     let name = &model.interface.name;
+    if model.is_regression() && points_per_logit != 0.0 {
+        return Some(format!(
+            "model {name} predicts a number, which has no logit: leave out `points_per_logit`, and \
+             read the score in a rule"
+        ));
+    }
     match (model.risk_position(label), label) {
         (Some(_), _) => None,
         (None, Some(label)) => Some(format!("model {name} has no label {label:?}")),

@@ -113,7 +113,12 @@ impl<'a> EnsembleScope<'a> {
         let unknown = named.find(|label| !known.contains(label.as_str()));
         let unknown =
             unknown.map(|label| format!("no model of the ensemble has the label {label:?}"));
-        unknown.into_iter().chain(self.check_segment(ensemble)).collect()
+        let mut models = ensemble.members.iter().filter_map(|member| self.find_model(member));
+        let regression = models.find(|model| model.is_regression()).map(|model| {
+            let name = &model.interface.name;
+            format!("model {name} predicts a number, and an ensemble combines probabilities")
+        });
+        unknown.into_iter().chain(regression).chain(self.check_segment(ensemble)).collect()
     }
 
     /// Checks an ensemble of a score, which combines only the risk and its opposite.

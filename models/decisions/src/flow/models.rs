@@ -81,12 +81,18 @@ impl FlowModel {
     pub(crate) fn risk_position(&self, label: Option<&str>) -> Option<usize> {
         match self.interface.task {
             ModelTask::Anomaly => Some(0),
+            ModelTask::Regression => label.is_none().then_some(0),
             ModelTask::Embedding => None,
             ModelTask::Classification => {
                 let wanted = label.or(self.interface.positive_label.as_deref())?;
                 self.interface.labels.iter().position(|label| label.as_ref() == wanted)
             }
         }
+    }
+
+    /// Returns whether the model returns a number of any size, and not probabilities.
+    pub(crate) fn is_regression(&self) -> bool {
+        self.interface.task == ModelTask::Regression
     }
 
     /// Returns whether the model returns labels.

@@ -206,6 +206,12 @@ impl Session {
             if needs_anomaly && !is_anomaly(&fallback.name) && !self.replays_older_program {
                 continue;
             }
+            // The value of a regression has a unit of its own.
+            let is_regression =
+                |name: &str| inputs.flow.models.get(name).is_some_and(|it| it.is_regression());
+            if is_regression(&fallback.name) || uses().any(|used| is_regression(&used.name)) {
+                continue;
+            }
             self.add_use(ModelUse {
                 stage,
                 role: ModelRole::Fallback,

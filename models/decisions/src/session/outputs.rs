@@ -23,6 +23,7 @@ pub(crate) struct ClassOutput {
 /// Output of a scoring stage.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct RiskOutput {
+    /// The probability, or the value of a regression in a stage without points.
     pub probability: f64,
     /// The origins of the probability, each with its share of the stage's points, 0 to 1.
     pub shares: SmallVec<[(Voter, f64); 1]>,
@@ -40,13 +41,17 @@ pub(crate) enum Voter {
 }
 
 /// Checks the output of a model: it must have one score per label, and all scores must be
-/// probabilities.
+/// probabilities. The value of a regression must be finite.
 pub(crate) fn check_output(
     model: &FlowModel,
     output: ModelScores,
 ) -> Result<ModelScores, ModelFailure> {
+    let is_valid = |score: &f32| match model.is_regression() {
+        true => score.is_finite(),
+        false => (-1e-6..=1.000_001).contains(score),
+    };
     let fits = output.scores.len() == model.interface.scores_len()
-        && output.scores.iter().all(|score| (-1e-6..=1.000_001).contains(score))
+        && output.scores.iter().all(is_valid)
         && output.ood_distance.is_none_or(|distance| !distance.is_nan());
     if fits { Ok(output) } else { Err(ModelFailure::Failed) }
 }
@@ -128,9 +133,9 @@ pub(crate) fn risk_of(
     output: &ModelScores,
     label: Option<&str>,
 ) -> Option<RiskOutput> {
-    let score = output.scores.get(model.risk_position(label)?)?;
+    let score = f64::from(*output.scores.get(model.risk_position(label)?)?);
     Some(RiskOutput {
-        probability: f64::from(*score).clamp(0.0, 1.0),
+        probability: if model.is_regression() { score } else { score.clamp(0.0, 1.0) },
         shares: SmallVec::new(),
         source: Arc::clone(&model.source),
         out_of_distribution: is_ood(model, output),

@@ -38,7 +38,10 @@ impl Session {
     #[must_use]
     pub fn risk_probability(&self, key: &str) -> Option<f64> {
         let risk = self.inputs.flow.definition.models.get_index_of(key)?;
-        self.risk_output(risk).map(|output| output.probability)
+        let output = self.risk_output(risk)?;
+        let mut models = self.calls.iter().map(|call| &call.model);
+        let is_regression = models.any(|it| it.is_regression() && it.source == output.source);
+        (!is_regression).then_some(output.probability)
     }
 
     /// Returns the size of the input as canonical JSON in bytes.

@@ -115,7 +115,8 @@ fn parse_output(
             return wrong(what.to_owned());
         }
     };
-    if scores.iter().any(|share| !(0.0..=1.0).contains(share)) {
+    let is_regression = interface.task == ModelTask::Regression;
+    if !is_regression && scores.iter().any(|share| !(0.0..=1.0).contains(share)) {
         return wrong("a probability is a number from 0 to 1".to_owned());
     }
     #[expect(clippy::cast_possible_truncation, reason = "a probability")]
@@ -131,7 +132,7 @@ fn scores_for_label(
     call: &ModelCall,
     share: f64,
 ) -> Result<Vec<f64>, String> {
-    if interface.task == ModelTask::Anomaly {
+    if matches!(interface.task, ModelTask::Anomaly | ModelTask::Regression) {
         return Ok(vec![share]);
     }
     let risk = flow.risks.iter().find(|risk| risk.fact == call.stage);

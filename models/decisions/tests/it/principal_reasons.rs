@@ -140,6 +140,34 @@ fn an_embedding_model_fits_no_flow() {
 }
 
 #[test]
+fn rules_read_the_value_of_a_regression_and_nothing_takes_it_for_a_probability() {
+    let regression = |stage: Json| {
+        let rules =
+            json!([{"id": "loss", "when": "scores.risk > 900.0", "then": {"outcome": "review"}}]);
+        let mut world =
+            world(rules).with("models", json!({"risk": stage})).risk_model("spare", 0.1);
+        let interface = model(&mut world);
+        (interface.task, interface.labels) = (ModelTask::Regression, Vec::new());
+        world
+    };
+    for (value, outcome) in [(1_250.5, "review"), (-3.0, "approve")] {
+        let world = regression(json!({"model": "m"})).answer("m", &[value], None);
+        let sealed = world.decide(json!({"amount": 0})).seal(1, false).unwrap();
+        assert_eq!(json!(sealed.decision.outcome), outcome);
+        assert_eq!(sealed.decision.models[0].score, Some(value.into()));
+        world.assert_replays(&sealed.record);
+    }
+    regression(json!({"model": "m", "points_per_logit": 100})).assert_fault("has no logit");
+    let ensemble = json!({"method": "voting", "members": [{"model": "m"}, {"model": "spare"}]});
+    regression(json!({"model": {"ensemble": ensemble}})).assert_fault("combines probabilities");
+    let failed = regression(json!({"model": "m"}))
+        .with("on_failure", json!({"model": "fallback_model", "fallback_model": "spare"}))
+        .fails("m", ModelFailure::Failed);
+    let degraded = &failed.answer_to(json!({"amount": 0}))["degraded"];
+    assert_eq!(degraded, &json!(["model_failed:m@7", "without_model:scores.risk"]));
+}
+
+#[test]
 fn a_classifier_replaces_a_failed_anomaly_model_only_in_older_records() {
     let mut world = reviewed()
         .with("on_failure", json!({"model": "fallback_model", "fallback_model": "spare"}))

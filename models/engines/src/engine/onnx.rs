@@ -74,7 +74,12 @@ pub enum InputForm {
 pub enum OutputForm {
     Probabilities,
     Logits,
-    Embedding { pooling: Option<Pooling>, normalised: bool },
+    /// The value of a regression.
+    Value,
+    Embedding {
+        pooling: Option<Pooling>,
+        normalised: bool,
+    },
 }
 
 /// A row as tensors.
@@ -117,7 +122,8 @@ impl BoundGraph {
                 TextFeed::new(&file.inputs, tokenizer, *length_max).map(Box::new).map(Feed::Text)
             }
         };
-        let graph = Graph::new(file, &binding.output).map_err(invalid)?;
+        let finds_missing = matches!(&binding.input, InputForm::Table(it) if it.learnt_missing);
+        let graph = Graph::new(file, &binding.output, finds_missing).map_err(invalid)?;
         Ok(Self { graph, feed: feed.map_err(invalid)? })
     }
 
@@ -206,6 +212,7 @@ impl OnnxModel {
         let width = reduce(&output, meaning, 1).map_err(invalid)?.len();
         let fits = match meaning {
             OutputForm::Embedding { .. } => manifest.task == ModelTask::Embedding,
+            OutputForm::Value => manifest.task == ModelTask::Regression && width == 1,
             OutputForm::Probabilities | OutputForm::Logits => manifest.labels.len() == width.max(2),
         };
         if !fits {
@@ -229,6 +236,7 @@ impl OnnxModel {
                 ensure!(are_probabilities(&values), "the outputs are not probabilities");
                 Link::Identity
             }
+            OutputForm::Value => Link::Value,
             OutputForm::Logits if self.width == 1 => Link::Logistic,
             OutputForm::Logits => Link::Softmax,
         };
@@ -315,7 +323,10 @@ impl Engine for OnnxModel {
     ) -> Result<Vec<Contribution>, NeuralError> {
         let log_odds = |row: &GraphRow| match self.run(manifest, &[row])?.pop() {
             Some(ModelOutput::Scores(output)) if label < output.scores.len() => {
-                Ok(occlusion::log_odds(&output.scores, label))
+                Ok(match self.meaning {
+                    OutputForm::Value => output.scores[label],
+                    _ => occlusion::log_odds(&output.scores, label),
+                })
             }
             _ => Err(NeuralError::input(format!("the model has no label {label}"))),
         };

@@ -72,11 +72,17 @@ impl Engine for TreeModel {
         let rows: Vec<&[f64]> = inputs.iter().map(|row| row.as_slice()).collect();
         let margins = self.forest.margins(&rows).map_err(input_error)?;
         let parts = self.forest.parts();
-        let outputs = margins.chunks(parts.base.len()).map(|margins| {
-            let scores = parts.link.probabilities(margins).iter().map(|one| *one as f32).collect();
-            ModelOutput::Scores(ModelScores { scores, ood_distance: None, kernel: NAME.to_owned() })
+        let outputs = margins.chunks(parts.base.len()).enumerate().map(|(row, margins)| {
+            let scores: Vec<f32> =
+                parts.link.probabilities(margins).iter().map(|one| *one as f32).collect();
+            // The value of a regression can overflow.
+            if !scores.iter().all(|score| score.is_finite()) {
+                return Err(NeuralError::Input { row, detail: NeuralError::NOT_FINITE.to_owned() });
+            }
+            let kernel = NAME.to_owned();
+            Ok(ModelOutput::Scores(ModelScores { scores, ood_distance: None, kernel }))
         });
-        Ok(outputs.collect())
+        outputs.collect()
     }
 
     /// Returns the SHAP value of each column for the label's margin, before any calibration.
@@ -88,6 +94,7 @@ impl Engine for TreeModel {
     ) -> Result<Vec<Contribution>, NeuralError> {
         let outputs = self.forest.parts().base.len();
         let (output, sign) = match (outputs, label) {
+            _ if self.forest.parts().link.is_regression() => (label, 1.0),
             (1, 0) => (0, -1.0),
             (1, 1) => (0, 1.0),
             _ => (label, 1.0),

@@ -49,7 +49,7 @@ pub(super) fn read(
     let refuse = |detail: &str| Err(NeuralError::folder(CALIBRATION_FILE, detail));
     if manifest.format != FORMAT_CALIBRATED {
         if files.contains_key(CALIBRATION_FILE) {
-            return refuse("a folder of format 1 has no such file: remove it, or train again");
+            return refuse("a folder of this format has no such file: remove it, or train again");
         }
         return Ok(Calibration::Identity);
     }

@@ -86,13 +86,14 @@ fn read_kernel(node: &Node<'_>) -> Result<Kernel> {
     })
 }
 
-/// Compiles a machine for each pair of classes, with Platt's probabilities.
+/// Compiles a machine for each pair of classes. Without Platt's coefficients its scores are the
+/// margins, which later nodes can calibrate.
 pub fn support_vectors(node: &Node<'_>) -> Result<Operator> {
     let (labels, link, kernel) = (read_labels(node)?, read_link(node)?, read_kernel(node)?);
     let (vectors, weights) = (node.numbers("support_vectors")?, node.numbers("coefficients")?);
     let (slopes, offsets) = (node.numbers("prob_a")?, node.numbers("prob_b")?);
     let biases = node.numbers("rho")?;
-    ensure!(!slopes.is_empty(), "it gives no probabilities: train it with `probability=True`");
+    ensure!(!slopes.is_empty() || link.is_none(), "its margins have a post_transform");
     let (classes, mut count) = (labels.len(), 0);
     ensure!(classes <= PAIRED_CLASSES_MAX, "it has more than {PAIRED_CLASSES_MAX} classes");
     let mut members: Vec<Range<usize>> = Vec::new();
@@ -103,7 +104,8 @@ pub fn support_vectors(node: &Node<'_>) -> Result<Operator> {
     }
     let fits = members.len() == classes
         && weights.len() == (classes - 1) * count
-        && [slopes.len(), offsets.len(), biases.len()] == [classes * (classes - 1) / 2; 3];
+        && biases.len() == classes * (classes - 1) / 2
+        && [[0; 2], [biases.len(); 2]].contains(&[slopes.len(), offsets.len()]);
     ensure!(fits, "the lengths of its attributes do not match");
     Ok(Box::new(move |call| {
         let row = read_row(call)?;
@@ -115,16 +117,38 @@ pub fn support_vectors(node: &Node<'_>) -> Result<Operator> {
             let own = &members[class];
             dot(&weights[rival * count + own.start..], &likeness[own.clone()])
         };
-        let mut wins = vec![vec![0.0; classes]; classes];
         let pairs = (0..classes).flat_map(|first| (first + 1..classes).map(move |it| (first, it)));
-        for (pair, (first, second)) in pairs.enumerate() {
-            let margin = sum(first, second - 1) + sum(second, first) + biases[pair];
+        let margins = pairs.zip(&biases).map(|((first, second), bias)| {
+            (first, second, sum(first, second - 1) + sum(second, first) + bias)
+        });
+        if slopes.is_empty() {
+            return vote(&labels, margins);
+        }
+        let mut wins = vec![vec![0.0; classes]; classes];
+        for (pair, (first, second, margin)) in margins.enumerate() {
             let share = 1.0 / (1.0 + (margin * slopes[pair] + offsets[pair]).exp());
             wins[first][second] = share.clamp(1e-7, 1.0 - 1e-7);
             wins[second][first] = 1.0 - wins[first][second];
         }
         classify(&labels, link, &couple(&wins))
     }))
+}
+
+/// Returns the label that wins most pairs, and the margins. As in ONNX Runtime, the single margin of
+/// two classes follows its negative.
+fn vote(labels: &Data, pairs: impl Iterator<Item = (usize, usize, f64)>) -> Result<Vec<Tensor>> {
+    let (mut votes, mut margins) = (vec![0.0; labels.len()], Vec::new());
+    for (first, second, margin) in pairs {
+        votes[if margin > 0.0 { first } else { second }] += 1.0;
+        margins.push(margin);
+    }
+    if let [margin] = margins[..] {
+        margins.insert(0, -margin);
+    }
+    let mut outputs = classify(labels, None, &votes)?;
+    let shape = vec![1, margins.len()];
+    outputs[1] = Tensor::new(shape, Data::from_numbers(margins, ElementType::Float))?;
+    Ok(outputs)
 }
 
 /// Returns probabilities of classes from those of pairs (Wu, Lin and Weng 2004, algorithm 2). It

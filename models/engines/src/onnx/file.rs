@@ -111,6 +111,8 @@ pub struct GraphInput {
 pub struct GraphFile<'a> {
     /// Name of the program that wrote the file.
     pub producer: &'a str,
+    /// Version of that program.
+    pub producer_version: &'a str,
     /// Version of the standard operators.
     pub opset: Option<i64>,
     pub inputs: Vec<GraphInput>,
@@ -132,6 +134,7 @@ impl<'a> GraphFile<'a> {
         for field in Field::Bytes(bytes).fields()? {
             match field? {
                 (2, field) => file.producer = field.text()?,
+                (3, field) => file.producer_version = field.text()?,
                 (7, field) => graph = Some(field),
                 (8, field) => {
                     has_opset = true;

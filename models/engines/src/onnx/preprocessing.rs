@@ -124,17 +124,41 @@ fn read_positions(node: &Node<'_>, prefix: &str) -> Result<HashMap<Category, usi
     Ok(positions)
 }
 
+/// Returns the position and the name of the category that an encoder learnt for missing strings,
+/// unless it has the empty string. scikit-learn lists `None` and then NaN last, and skl2onnx writes
+/// them as texts.
+pub fn missing_category<'a>(node: &Node<'a>) -> Option<(usize, &'a str)> {
+    let names = match node.operator {
+        "OneHotEncoder" => node.texts("cats_strings"),
+        "LabelEncoder" => node.texts("keys_strings"),
+        _ => return None,
+    };
+    let last = names.len().checked_sub(1).filter(|last| names[*last] == "None");
+    let position = names.iter().position(|name| *name == "nan").or(last)?;
+    (!names.contains(&"")).then(|| (position, names[position]))
+}
+
+/// Adds the empty string as a name of the [`missing_category`].
+fn add_missing(node: &Node<'_>, positions: &mut HashMap<Category, usize>) {
+    let found = missing_category(node).filter(|(position, _)| *position < positions.len());
+    positions.extend(found.map(|(position, _)| (Category::Text("".into()), position)));
+}
+
 fn input_categories(call: &mut Call<'_>) -> Result<Vec<Category>> {
     let input = call.input(0)?;
     call.reserve(input.bytes())?;
     categories(input.data())
 }
 
-pub fn one_hot_encoder(node: &Node<'_>) -> Result<Operator> {
-    let positions = read_positions(node, "cats_")?;
+pub fn one_hot_encoder(node: &Node<'_>, finds_missing: bool) -> Result<Operator> {
+    let mut positions = read_positions(node, "cats_")?;
+    let width = positions.len();
+    if finds_missing {
+        add_missing(node, &mut positions);
+    }
     let allows_unknown = node.integer("zeros") != Some(0);
     Ok(Box::new(move |call| {
-        let (input, width) = (call.input(0)?, positions.len());
+        let input = call.input(0)?;
         call.reserve(input.size().saturating_mul(width))?;
         let mut values = vec![0.0; input.data().len() * width];
         for (row, category) in input_categories(call)?.iter().enumerate() {
@@ -153,8 +177,8 @@ pub fn one_hot_encoder(node: &Node<'_>) -> Result<Operator> {
     }))
 }
 
-pub fn label_encoder(node: &Node<'_>) -> Result<Operator> {
-    let positions = read_positions(node, "keys_")?;
+pub fn label_encoder(node: &Node<'_>, finds_missing: bool) -> Result<Operator> {
+    let mut positions = read_positions(node, "keys_")?;
     let values = node.list("values_").filter(|values| values.len() == positions.len());
     let values = values.ok_or("it has not one value for each key")?;
     let default = node.list("default_tensor").unwrap_or_else(|| match values {
@@ -162,6 +186,9 @@ pub fn label_encoder(node: &Node<'_>) -> Result<Operator> {
         Data::Integer(_) => Data::Integer(vec![node.integer("default_int64").unwrap_or(-1)]),
         _ => Data::Float(vec![node.float("default_float").unwrap_or(-0.0)]),
     });
+    if finds_missing {
+        add_missing(node, &mut positions);
+    }
     let unknown = values.len();
     let values = values.join([(&values, 0..unknown), (&default, 0..1)].into_iter())?;
     Ok(Box::new(move |call| {

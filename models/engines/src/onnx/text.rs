@@ -11,8 +11,12 @@ use super::{Data, Node, Operator, Result, Tensor};
 const GRAM_MAX: usize = 16;
 /// Maximum length of a pattern, in bytes.
 const PATTERN_BYTES_MAX: usize = 1_024;
-/// Maximum size of a compiled pattern, in bytes.
-const AUTOMATON_BYTES_MAX: usize = 1 << 16;
+/// Maximum size of a compiled pattern, in bytes. The class of all letters alone takes about 2^16.
+const AUTOMATON_BYTES_MAX: usize = 1 << 19;
+/// Pattern of words that skl2onnx writes by default. It matches only ASCII.
+pub const ASCII_WORDS: &str = "[a-zA-Z0-9_]+";
+/// Pattern that finds the words of scikit-learn's vectorizers in every script.
+pub const UNICODE_WORDS: &str = r"[\p{L}\p{N}_]{2,}";
 
 pub fn normalizer(node: &Node<'_>) -> Operator {
     // ONNX Runtime maps each character to one character.
@@ -58,7 +62,7 @@ pub fn tokenizer(node: &Node<'_>) -> Result<Operator> {
     let pattern = node.text("tokenexp").filter(|_| node.integer("mark") != Some(1));
     let pattern = pattern.ok_or("only `tokenexp` without marks is supported")?;
     ensure!(pattern.len() <= PATTERN_BYTES_MAX, "its pattern is too long");
-    let is_linear = [".", "[a-zA-Z0-9_]+"].contains(&pattern);
+    let is_linear = [".", ASCII_WORDS, UNICODE_WORDS].contains(&pattern);
     let pattern =
         RegexBuilder::new(&with_ascii_classes(pattern)).size_limit(AUTOMATON_BYTES_MAX).build();
     let pattern = pattern.map_err(|_| "its pattern is invalid or too large")?;

@@ -28,8 +28,10 @@ const TREES_LEAF_WEIGHTS: usize = 9;
 const TREES_SCALE: usize = 14;
 const TREES_BIAS: usize = 15;
 const TREES_BIASES: usize = 16;
-/// Asymmetric trees, texts and estimated features.
-const TREES_UNSUPPORTED: [usize; 3] = [10, 12, 13];
+/// Asymmetric trees, texts, estimated features and embeddings.
+const TREES_UNSUPPORTED: [usize; 4] = [10, 12, 13, 18];
+/// Fields that a later version of CatBoost could add.
+const TREES_UNKNOWN: std::ops::Range<usize> = 19..64;
 const FEATURE_COLUMN: usize = 2;
 const FEATURE_BORDERS: usize = 3;
 const FEATURE_NAME: usize = 4;
@@ -143,6 +145,8 @@ fn convert(core: Table<'_>, trees: Table<'_>) -> Option<Json> {
         {
             let text = entry.text(1).filter(|text| text.len() <= 1 << 20)?;
             info.insert(key.to_owned(), serde_json::from_str(text).ok()?);
+        } else if let key @ "catboost_version_info" = entry.text(0)? {
+            info.insert(key.to_owned(), entry.text(1)?.into());
         }
     }
     let mut splits = Vec::new();
@@ -162,6 +166,10 @@ fn convert(core: Table<'_>, trees: Table<'_>) -> Option<Json> {
     });
     model["oblivious_trees"] = convert_trees(trees, &splits)?;
     model["ctr_data"] = convert_counts(core)?;
+    // The reader of JSON reports these keys as unknown.
+    for field in TREES_UNKNOWN.filter(|field| trees.locate(*field).is_some()) {
+        model[format!("field_{field}")] = Json::Null;
+    }
     Some(model)
 }
 

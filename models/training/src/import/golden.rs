@@ -9,7 +9,8 @@ use verdict_engines::{Dataset, Model, NeuralError, reference_profile};
 
 use super::{Imported, refuse};
 
-/// Largest allowed absolute difference from a golden value.
+/// Largest allowed absolute difference from a golden value. For a regression it is a share of the
+/// largest golden value.
 pub const GOLDEN_TOLERANCE: f64 = 1e-5;
 /// Number of differing rows that an error lists.
 const SHOWN_MAX: usize = 5;
@@ -19,7 +20,7 @@ const SHOWN_MAX: usize = 5;
 pub struct GoldenReport {
     /// Number of compared rows, at least 1.
     pub rows: usize,
-    /// Largest absolute difference of a value, at most [`GOLDEN_TOLERANCE`].
+    /// Largest absolute difference of a value, within [`GOLDEN_TOLERANCE`].
     pub difference_max: f64,
 }
 
@@ -41,6 +42,15 @@ impl Imported {
         let is_last_score = names.iter().all(|name| name.ends_with("score"));
         let dataset = self.read_rows(csv, &names, "golden")?;
         let mut report = GoldenReport { rows: dataset.rows.len(), difference_max: 0.0 };
+        // The rounding errors of a regression grow with its values.
+        let scale = match self.model.manifest().task {
+            ModelTask::Regression => {
+                let values = dataset.rows.iter().filter_map(|row| number(row.last()?));
+                values.map(f64::abs).fold(0.0, f64::max)
+            }
+            _ => 1.0,
+        };
+        let tolerance = GOLDEN_TOLERANCE * scale;
         let (mut differing, mut examples) = (0, String::new());
         for (mut row, position) in dataset.rows.into_iter().zip(1..) {
             let failed = |detail: &str| refuse(format!("golden row {position}: {detail}"));
@@ -62,7 +72,7 @@ impl Imported {
             let largest = differences.enumerate().max_by(|left, right| left.1.total_cmp(&right.1));
             let (worst, difference) = largest.unwrap_or_default();
             report.difference_max = report.difference_max.max(difference);
-            if difference > GOLDEN_TOLERANCE || difference.is_nan() {
+            if difference > tolerance || difference.is_nan() {
                 differing += 1;
                 if differing <= SHOWN_MAX {
                     let (name, expected, computed) =
@@ -76,10 +86,11 @@ impl Imported {
         if differing > 0 {
             let advice = match self.model.manifest().labels.last() {
                 Some(label) => format!("that `score` is the probability of the label `{label}`"),
+                None if is_last_score => "that `score` is the predicted value".to_owned(),
                 None => "the pooling, normalisation and truncation".to_owned(),
             };
             return refuse(format!(
-                "{differing} of {} golden rows differ by more than {GOLDEN_TOLERANCE:e}, at most by \
+                "{differing} of {} golden rows differ by more than {tolerance:.0e}, at most by \
                  {:.1e}. Check the order of the columns, and {advice}.{examples}",
                 report.rows, report.difference_max
             ));

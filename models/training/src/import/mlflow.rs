@@ -5,9 +5,10 @@ use serde_json::Value as Json;
 use verdict_config::model::{ColumnKind, ModelColumn};
 use verdict_engines::folder::read_file;
 use verdict_engines::{ModelFiles, NeuralError};
+use verdict_trees::foreign::{LIGHTGBM_TESTED, warn_if_newer};
 
 use super::source::{is_pickle_name, pickle_error};
-use super::{ImportOptions, Imported, check_names, import_file};
+use super::{Doubts, ImportOptions, Imported, check_names, import_file};
 
 /// File that describes an MLflow model.
 pub const MLMODEL: &str = "MLmodel";
@@ -30,7 +31,11 @@ fn invalid(detail: impl Into<String>) -> NeuralError {
     NeuralError::folder(MLMODEL, detail)
 }
 
-pub fn import(files: &ModelFiles, options: &ImportOptions) -> Result<Imported, NeuralError> {
+pub fn import(
+    files: &ModelFiles,
+    options: &ImportOptions,
+    doubts: &mut Doubts,
+) -> Result<Imported, NeuralError> {
     let description = read_description(read_file(files, MLMODEL)?)?;
     let name = find_model_file(&description)?;
     let signature = read_signature(&description)?;
@@ -42,7 +47,7 @@ pub fn import(files: &ModelFiles, options: &ImportOptions) -> Result<Imported, N
     if !is_mapped {
         options.columns.columns.clone_from(&names);
     }
-    let mut imported = import_file(name, files, &options).map_err(|error| match error {
+    let mut imported = import_file(name, files, &options, doubts).map_err(|error| match error {
         NeuralError::Folder { file, detail } if !is_mapped && detail.contains("--columns") => {
             let count = names.len();
             NeuralError::folder(
@@ -53,6 +58,9 @@ pub fn import(files: &ModelFiles, options: &ImportOptions) -> Result<Imported, N
         other => other,
     })?;
     check_types(&signature, &imported.model.manifest().columns)?;
+    // LightGBM's own file names only the version of its format.
+    let version = description["flavors"]["lightgbm"]["lgb_version"].as_str().unwrap_or_default();
+    imported.notes.extend(warn_if_newer("LightGBM", version, LIGHTGBM_TESTED));
     if !names.is_empty() && options.columns.columns != names {
         imported.notes.push(format!("--columns replaces the signature's {}", names.join(", ")));
     }

@@ -1,22 +1,26 @@
 //! Import of ONNX files: the choice of inputs and output, and the meaning of that output.
 
-mod columns;
+pub(super) mod columns;
 mod encoder;
 
 use verdict_config::model::{ModelManifest, ModelTask};
 use verdict_engines::engine::onnx::{
-    BINDING, Binding, BoundGraph, GRAPH, NETWORK, OnnxModel, OutputForm, TOKEN_IDS, TOKENIZER,
-    are_probabilities, invalid,
+    BINDING, Binding, BoundGraph, GRAPH, InputForm, NETWORK, OnnxModel, OutputForm, TOKEN_IDS,
+    TOKENIZER, are_probabilities, invalid,
 };
+use verdict_engines::folder::FORMAT_CLUSTER_11;
 use verdict_engines::onnx::{self, Data, GraphFile, Tensor, ensure};
 use verdict_engines::{Model, ModelFiles, NeuralError};
+use verdict_trees::foreign::warn_if_newer;
 
-use super::{ImportOptions, ImportTask, Imported, check_encoder_options};
+use super::{Doubts, ImportOptions, ImportTask, Imported, check_encoder_options};
 
 /// Parts of the names of outputs with scores, best first.
 const SCORE_NAMES: [&str; 3] = ["prob", "logit", "score"];
 /// Parts of the names of outputs with vectors, best first.
 const VECTOR_NAMES: [&str; 3] = ["sentence_embedding", "last_hidden_state", "embed"];
+/// Newest release of skl2onnx that `scripts/verify-imports` has passed.
+const SKL2ONNX_TESTED: &str = "1.20";
 /// Operators that move the values of their first input without a change.
 const MOVING: [&str; 9] =
     ["Identity", "Cast", "Reshape", "Flatten", "Squeeze", "Unsqueeze", "Gather", "Slice", "Clip"];
@@ -26,10 +30,21 @@ pub fn import(
     bytes: &[u8],
     files: &ModelFiles,
     options: &ImportOptions,
+    doubts: &mut Doubts,
 ) -> Result<Imported, NeuralError> {
     let file = GraphFile::read(bytes).map_err(invalid)?;
     let mut notes = Vec::new();
     let output = choose_output(&file, options.task, &mut notes).map_err(invalid)?;
+    doubts.add_unknown_keys(&onnx::unknown_attributes(&file, output));
+    if file.producer == "skl2onnx" {
+        notes.extend(warn_if_newer(file.producer, file.producer_version, SKL2ONNX_TESTED));
+        let mut values = file.nodes.iter().flat_map(|node| &node.outputs);
+        if values.any(|name| name.starts_with("nearest_x_index")) {
+            let note = "skl2onnx turns an isotonic calibration into steps, so the scores differ \
+                        from those of scikit-learn";
+            notes.push(note.to_owned());
+        }
+    }
     let is_encoder = file.inputs.iter().any(|input| input.name == TOKEN_IDS);
     let (columns, input) = match is_encoder {
         true => encoder::bind(files, options, &mut notes)?,
@@ -55,8 +70,23 @@ pub fn import(
         return Err(invalid(format!(
             "`{output}` has a vector for each token: use --task embedding"
         )));
+    } else if is_regressor(&file, output) && trials[0].data().len() == 1 && options.task.is_none() {
+        (manifest.task, binding.meaning) = (ModelTask::Regression, OutputForm::Value);
+        // skl2onnx leaves out the exponential function of a Poisson loss, for example.
+        doubts
+            .add(format!("`{output}` is the value of a regression, which exporters can get wrong"));
     } else {
         binding.meaning = score_form(&file, output, &trials, &mut notes).map_err(invalid)?;
+        let is_stated = is_encoder
+            || options.task.is_some()
+            || names_logits(output)
+            || last_operator(&file, output) == "LogSoftmax";
+        if matches!(binding.meaning, OutputForm::Logits) && !is_stated {
+            doubts.add(format!(
+                "the graph does not show whether `{output}` has logits or the values of a \
+                 regression: for logits, give --task classification"
+            ));
+        }
         let own = if is_encoder { encoder::labels(files)? } else { own_labels(&file) };
         manifest.labels = options.labels_for(trials[0].data().len().max(2), own)?;
     }
@@ -70,7 +100,14 @@ pub fn import(
         files.get(TOKENIZER).filter(|_| is_encoder).map(|it| (TOKENIZER.into(), it.clone())),
     );
     let engine = OnnxModel::new(bound, binding.meaning, &manifest, own)?;
-    Ok(Imported { model: Model::new(manifest, engine), notes })
+    let is_new = manifest.task == ModelTask::Regression
+        || needs_cluster_11(&file)
+        || matches!(&binding.input, InputForm::Table(layout) if layout.learnt_missing);
+    let mut model = Model::new(manifest, engine);
+    if is_new {
+        model.manifest_mut().format = FORMAT_CLUSTER_11;
+    }
+    Ok(Imported { model, notes })
 }
 
 fn choose_output<'a>(
@@ -107,6 +144,29 @@ fn last_operator<'a>(file: &GraphFile<'a>, mut output: &'a str) -> &'a str {
     ""
 }
 
+/// Returns whether a graph has a node that earlier programs may refuse: a support vector machine
+/// without probabilities, or a pattern with Unicode classes.
+fn needs_cluster_11(file: &GraphFile<'_>) -> bool {
+    file.nodes.iter().any(|node| match node.operator {
+        "SVMClassifier" => node.floats("prob_a").is_empty(),
+        _ => node.text("tokenexp").is_some_and(|it| it.contains(r"\p") || it.contains(r"\P")),
+    })
+}
+
+fn names_logits(output: &str) -> bool {
+    output.to_lowercase().contains("logit")
+}
+
+/// Returns whether an output is the value of regression trees. Exporters also build classifiers from
+/// such trees, but name their outputs or end them with a function that gives probabilities.
+pub(super) fn is_regressor(file: &GraphFile<'_>, output: &str) -> bool {
+    let nodes = onnx::needed_nodes(file, output);
+    nodes.iter().any(|node| node.operator == "TreeEnsembleRegressor")
+        && !matches!(last_operator(file, output), "Sigmoid" | "Softmax" | "ZipMap")
+        && !output.to_lowercase().contains("prob")
+        && !names_logits(output)
+}
+
 /// Decides whether an output has probabilities or logits.
 fn score_form(
     file: &GraphFile<'_>,
@@ -123,8 +183,11 @@ fn score_form(
     let is_single = trials[0].data().len() == 1;
     let is_from_scikit = file.producer == "skl2onnx";
     ensure!(
-        !(operator.ends_with("Regressor") || (is_from_scikit && is_single)),
-        "the model is no classifier, and Verdict needs probabilities of labels"
+        !(operator.ends_with("Regressor")
+            || is_regressor(file, output)
+            || (is_from_scikit && is_single)),
+        "the model is no classifier. Of regressors, Verdict imports trees with one output, without \
+         --task"
     );
     let mut rows = vec![trials[0].data().to_numbers()?, trials[1].data().to_numbers()?];
     rows.retain(|row| row.iter().all(|value| value.is_finite()));

@@ -4,11 +4,14 @@ use std::collections::BTreeMap;
 
 use verdict_config::model::{ModelColumn, ModelManifest, ModelTask};
 use verdict_engines::engine::trees::{NAME, TreeModel, column_kind};
+use verdict_engines::folder::FORMAT_CLUSTER_11;
 use verdict_engines::{Model, NeuralError};
 use verdict_trees::foreign::{ForeignModel, Format};
 use verdict_trees::inputs::Encoding;
 
-use super::{ImportOptions, ImportTask, Imported};
+use super::{Doubts, ImportOptions, ImportTask, Imported};
+
+pub(super) const ONLY_XGBOOST: &str = "--missing has an effect only on XGBoost: leave it out";
 
 fn refuse(detail: impl Into<String>) -> NeuralError {
     NeuralError::folder("", detail)
@@ -17,8 +20,19 @@ fn refuse(detail: impl Into<String>) -> NeuralError {
 /// Imports a model file, whose content shows its library.
 ///
 /// # Errors
-/// [`NeuralError::Folder`] if the file is unknown, corrupted or unsupported, and as [`from_foreign`].
+/// [`NeuralError::Folder`] if the file is unknown, corrupted, unsupported or doubtful, or if the
+/// options do not fit the inputs and outputs of the trees.
 pub fn import(bytes: &[u8], options: &ImportOptions) -> Result<Imported, NeuralError> {
+    let mut doubts = Doubts::default();
+    let imported = convert(bytes, options, &mut doubts)?;
+    doubts.refuse().map(|()| imported)
+}
+
+pub(super) fn convert(
+    bytes: &[u8],
+    options: &ImportOptions,
+    doubts: &mut Doubts,
+) -> Result<Imported, NeuralError> {
     let format = Format::detect(bytes).ok_or_else(|| {
         refuse(
             "the file is no model of XGBoost, LightGBM or CatBoost. Write it with `save_model`, not \
@@ -26,19 +40,32 @@ pub fn import(bytes: &[u8], options: &ImportOptions) -> Result<Imported, NeuralE
         )
     })?;
     let model = format.read(bytes);
-    from_foreign(model.map_err(|error| refuse(format!("{}: {error}", format.library())))?, options)
+    let mut model = model.map_err(|error| refuse(format!("{}: {error}", format.library())))?;
+    match (format, options.missing) {
+        (Format::XgboostJson | Format::XgboostUbjson, None) => model.notes.push(
+            "XGBoost does not store which value is missing, so only an empty one is. After training \
+             with `missing=-999` give --missing -999, and after a sparse matrix --missing 0"
+                .to_owned(),
+        ),
+        (Format::XgboostJson | Format::XgboostUbjson, Some(marker)) => {
+            model.inputs.missing = Some(marker as f32).filter(|marker| marker.is_finite());
+        }
+        (Format::Lightgbm | Format::Catboost, Some(_)) => return Err(refuse(ONLY_XGBOOST)),
+        (Format::Lightgbm | Format::Catboost, None) => {}
+    }
+    doubts.add_unknown_keys(&model.unknown_keys);
+    from_foreign(model, options, doubts)
 }
 
 /// Creates a model of the engine `trees`.
-///
-/// # Errors
-/// [`NeuralError::Folder`] if the options do not fit the inputs and outputs of the trees.
-pub fn from_foreign(
+fn from_foreign(
     mut model: ForeignModel,
     options: &ImportOptions,
+    doubts: &mut Doubts,
 ) -> Result<Imported, NeuralError> {
-    if options.task.is_some_and(|task| task != ImportTask::Classification) {
-        return Err(refuse("trees only classify rows: leave out --task"));
+    let is_regression = model.forest.parts().link.is_regression();
+    if options.task.is_some_and(|task| is_regression || task != ImportTask::Classification) {
+        return Err(refuse("the objective of trees decides their task: leave out --task"));
     }
     if !options.columns.inputs.is_empty() {
         return Err(refuse(
@@ -46,14 +73,45 @@ pub fn from_foreign(
         ));
     }
     let names = choose_names(&mut model, &options.columns.columns)?;
+    settle_guess(&mut model, &options.columns.categories, doubts);
     set_categories(&mut model, &names, &options.columns.categories)?;
     let ForeignModel { forest, mut inputs, labels, notes, .. } = model;
     inputs.columns.iter_mut().for_each(add_trimmed_names);
     let columns = names.into_iter().zip(&inputs.columns);
     let columns = columns.map(|(name, encoding)| ModelColumn { name, kind: column_kind(encoding) });
-    let mut manifest = ModelManifest::new(ModelTask::Classification, NAME, columns.collect());
-    manifest.labels = options.labels_for(forest.labels(), labels)?;
-    Ok(Imported { model: Model::new(manifest, TreeModel { forest, inputs, text: None }), notes })
+    let mut manifest = ModelManifest::new(ModelTask::Regression, NAME, columns.collect());
+    if !is_regression {
+        manifest.task = ModelTask::Classification;
+        manifest.labels = options.labels_for(forest.labels(), labels)?;
+    }
+    let is_new = is_regression || inputs.missing.is_some() || !inputs.synonyms.is_empty();
+    let mut model = Model::new(manifest, TreeModel { forest, inputs, text: None });
+    if is_new {
+        model.manifest_mut().format = FORMAT_CLUSTER_11;
+    }
+    Ok(Imported { model, notes })
+}
+
+/// Replaces a guessed assignment of categories to columns by the user's, if that has every list.
+fn settle_guess(
+    model: &mut ForeignModel,
+    given: &BTreeMap<String, Vec<String>>,
+    doubts: &mut Doubts,
+) {
+    if !model.has_guessed_categories {
+        return;
+    }
+    let columns = &mut model.inputs.columns;
+    let coded: Vec<usize> =
+        (0..columns.len()).filter(|column| columns[*column] != Encoding::Number).collect();
+    if given.len() < coded.len() {
+        return doubts.add(
+            "LightGBM does not store which columns its pandas categories belong to, and several \
+             fit: list the `cat.categories` of each such column under `categories` in --columns",
+        );
+    }
+    columns.fill(Encoding::Number);
+    model.unnamed_codes = coded;
 }
 
 /// Returns the names of the columns, after a check of the given ones against the model's signature.
@@ -76,9 +134,12 @@ fn choose_names(model: &mut ForeignModel, given: &[String]) -> Result<Vec<String
             given.len()
         )));
     }
-    let own: BTreeMap<&String, usize> = model.names.iter().zip(1..).collect();
-    for (name, position) in given.iter().zip(1..) {
-        if let Some(expected) = own.get(name).filter(|expected| **expected != position) {
+    // LightGBM writes the spaces in a name as underscores.
+    let simplify = |name: &String| name.replace(' ', "_");
+    let own: BTreeMap<String, usize> = model.names.iter().map(simplify).zip(1..).collect();
+    for ((name, own_name), position) in given.iter().zip(&model.names).zip(1..) {
+        let is_moved = simplify(name) != simplify(own_name);
+        if let Some(expected) = own.get(&simplify(name)).filter(|_| is_moved) {
             return Err(refuse(format!(
                 "--columns has `{name}` at position {position}, but the model reads it at \
                  {expected}: keep the model's order"
@@ -121,7 +182,7 @@ fn set_categories(
     if supplied < model.lost_categories {
         return Err(refuse(format!(
             "the file does not store the categories of {} pandas columns in a usable form (LightGBM: \
-             ordered categories; XGBoost: names beyond ASCII). List the `cat.categories` of each \
+             ordered categories; XGBoost before 3.4: names beyond ASCII). List the `cat.categories` of each \
              column under `categories` in --columns",
             model.lost_categories
         )));

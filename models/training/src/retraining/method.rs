@@ -30,6 +30,7 @@ pub fn resolve_method(
         ModelTask::Classification => {}
         ModelTask::Anomaly => return refuse("an anomaly model"),
         ModelTask::Embedding => return refuse("an embedding model"),
+        ModelTask::Regression => return refuse("a regression model"),
     }
     if let Some(fault) = options.faults().first() {
         return Err(format!("the option `{}` is out of range: {}", fault.path, fault.message));

@@ -18,7 +18,7 @@ fn text(name: &str) -> String {
 }
 
 /// Reads a file or a folder.
-fn files(name: &str) -> ModelFiles {
+pub fn files(name: &str) -> ModelFiles {
     let paths = match std::fs::read_dir(path(name)) {
         Ok(entries) => entries.map(|entry| entry.unwrap().path()).collect(),
         Err(_) => vec![path(name)],
@@ -32,13 +32,16 @@ fn mapped(mapping: Json) -> ImportOptions {
 }
 
 fn options(name: &str) -> ImportOptions {
-    mapped(match name {
+    let mapping = mapped(match name {
         "gaps.onnx" => json!({ "inputs": { "X": ["gaps", "b"] } }),
         "named.onnx" => json!({ "columns": ["code", "b", "home.city", "channel", "gaps"] }),
         "text.onnx" => json!({ "columns": ["text"] }),
         _ if name.starts_with("mlflow") => json!({}),
         _ => json!({ "columns": ["a", "b", "c", "d"] }),
-    })
+    });
+    // This graph does not show that its output is a logit.
+    let task = (name == "convolution.onnx").then_some(ImportTask::Classification);
+    ImportOptions { task, ..mapping }
 }
 
 pub fn open(name: &str) -> Imported {
@@ -63,7 +66,7 @@ fn verify(imported: &mut Imported, csv: &str) -> Result<usize, NeuralError> {
 }
 
 #[track_caller]
-fn assert_refused<T>(result: Result<T, NeuralError>, expected: &str) {
+pub fn assert_refused<T>(result: Result<T, NeuralError>, expected: &str) {
     let Err(error) = result else { panic!("no error with {expected:?}") };
     assert!(error.to_string().contains(expected), "{error}");
 }
@@ -166,7 +169,9 @@ fn explanations_name_words_and_unusual_columns() {
 #[test]
 fn hostile_graphs_are_refused_before_they_take_memory() {
     for (name, bytes) in files("hostile") {
-        let result = import(&ModelFiles::from([(name.clone(), bytes)]), &ImportOptions::default());
+        let options =
+            ImportOptions { task: Some(ImportTask::Classification), ..ImportOptions::default() };
+        let result = import(&ModelFiles::from([(name.clone(), bytes)]), &options);
         match name.as_str() {
             "by_row.onnx" => {
                 let row = vec![ModelValue::Number(1e6)];

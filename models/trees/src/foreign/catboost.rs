@@ -11,13 +11,42 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use super::{ForeignModel, Name, json, unsupported_objective};
+use super::{CATBOOST_TESTED, ForeignModel, Name, json, unsupported_objective, warn_if_newer};
 use crate::error::{TreeError, ensure};
 use crate::forest::{Forest, ForestParts, Link, Node, Precision, Tree};
 use features::{CountTable, Features, FeaturesInfo, Split};
 
 /// CatBoost's own limit for the depth of a symmetric tree.
 const DEPTH_MAX: usize = 16;
+
+/// `model_info` describes the training, and belongs to the user.
+const KEYS: &json::KnownKeys = &[
+    ("file", "ctr_data features_info model_info oblivious_trees scale_and_bias trees"),
+    ("ctr_data", "*"),
+    ("*", "counter_denominator hash_map hash_stride"),
+    (
+        "features_info",
+        "cat_features_hash categorical_features ctrs embedding_features float_features \
+         text_features",
+    ),
+    (
+        "float_features categorical_features",
+        "borders feature_id feature_index feature_name flat_feature_index has_nans \
+         nan_value_treatment values",
+    ),
+    (
+        "ctrs",
+        "borders ctr_type elements identifier prior_denomerator prior_numerator scale shift \
+         target_border_idx",
+    ),
+    (
+        "elements split splits",
+        "border cat_feature_index combination_element ctr_target_border_idx float_feature_index \
+         split_index split_type value",
+    ),
+    ("oblivious_trees", "leaf_values leaf_weights splits"),
+    ("trees left right", "left right split value weight"),
+];
 
 #[derive(Deserialize)]
 struct File {
@@ -37,6 +66,8 @@ struct ModelInfo {
     params: Option<Parameters>,
     class_params: Option<Classes>,
     binclass_probability_threshold: Option<IgnoredAny>,
+    #[serde(default)]
+    catboost_version_info: String,
 }
 
 #[derive(Deserialize)]
@@ -96,13 +127,17 @@ pub fn read(bytes: &[u8]) -> Result<ForeignModel, TreeError> {
     let file: File = json::parse(bytes)?;
     let (scale, base) = (file.scale_and_bias.0, file.scale_and_bias.1.as_slice().to_vec());
     let loss = file.model_info.params.and_then(|parameters| parameters.loss_function);
-    let (link, is_binary) = match loss.as_ref().map_or("unknown", |loss| &loss.r#type) {
+    let (link, is_single) = match loss.as_ref().map_or("unknown", |loss| &loss.r#type) {
         "Logloss" | "CrossEntropy" | "Focal" => (Link::Logistic, true),
         "MultiClass" => (Link::Softmax, false),
         "MultiClassOneVsAll" => (Link::Logistic, false),
-        other => return Err(unsupported_objective(other, "Logloss or MultiClass")),
+        "RMSE" | "MAE" | "MAPE" | "Quantile" | "Expectile" | "Huber" | "Lq" | "LogCosh" => {
+            (Link::Value, true)
+        }
+        "Poisson" | "Tweedie" => (Link::Exponential, true),
+        other => return Err(unsupported_objective(other, "Logloss, MultiClass or RMSE")),
     };
-    ensure!(is_binary == (base.len() == 1), "`scale_and_bias` does not fit the loss function");
+    ensure!(is_single == (base.len() == 1), "`scale_and_bias` does not fit the loss function");
     let features = Features::new(&file.features_info, file.ctr_data)?;
     let values: usize = file.oblivious_trees.iter().map(|tree| tree.leaf_values.len()).sum();
     let count = features.inputs.features();
@@ -122,6 +157,10 @@ pub fn read(bytes: &[u8]) -> Result<ForeignModel, TreeError> {
     let parts = ForestParts { features: count, base, trees, link, precision: Precision::Double };
     let mut model = ForeignModel::new(Forest::new(parts)?);
     (model.inputs, model.names) = (features.inputs, features.names);
+    model.unknown_keys = json::find_unknown_keys(bytes, KEYS);
+    let release = file.model_info.catboost_version_info.split_once("tags/v");
+    let version = release.and_then(|(_, rest)| rest.split_whitespace().next()).unwrap_or_default();
+    model.notes.extend(warn_if_newer("CatBoost", version, CATBOOST_TESTED));
     let Classes { mut class_names, class_to_label } =
         file.model_info.class_params.unwrap_or_default();
     let take_name = |class: f64| match class_names.get_mut(class as usize) {
@@ -129,7 +168,7 @@ pub fn read(bytes: &[u8]) -> Result<ForeignModel, TreeError> {
         None => class.to_string(),
     };
     model.labels = class_to_label.into_iter().take(Forest::OUTPUTS_MAX).map(take_name).collect();
-    if link == Link::Logistic && !is_binary {
+    if link == Link::Logistic && !is_single {
         model.notes.push("the probabilities of `MultiClassOneVsAll` do not add up to 1".to_owned());
     }
     if file.model_info.binclass_probability_threshold.is_some() {

@@ -1,8 +1,12 @@
-//! Conversion of XGBoost's two dialects to standard JSON, so that one typed parser reads both.
+//! JSON of models: its parser, the search for unknown keys, and the conversion of XGBoost's two
+//! dialects to standard JSON, so that one typed parser reads both.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
-use super::VALUES_MAX;
+use serde_json::value::RawValue;
+
+use super::{UNKNOWN_KEYS_MAX, VALUES_MAX};
 use crate::error::{TreeError, ensure};
 
 /// Maximum nesting of a UBJSON file. XGBoost needs 9 levels.
@@ -16,6 +20,37 @@ pub fn parse<'a, T: serde::Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, TreeEr
     ensure!(values <= VALUES_MAX, "it has more than {VALUES_MAX} values: train a smaller model");
     serde_json::from_slice(bytes)
         .map_err(|error| TreeError::invalid(format!("corrupted: {:.200}", error.to_string())))
+}
+
+/// The parts of a format that compute: the keys that lead to an object or a list of objects, and the
+/// keys in such an object. The file itself is `file`, and `*` stands for any key.
+pub type KnownKeys = [(&'static str, &'static str)];
+
+/// Returns the keys that a format does not have, each as `part.key`. Call it after [`parse`], which
+/// bounds the nesting.
+pub fn find_unknown_keys(bytes: &[u8], known: &KnownKeys) -> BTreeSet<String> {
+    let mut unknown = BTreeSet::new();
+    let file = serde_json::from_slice::<&RawValue>(bytes);
+    let mut waiting = Vec::from_iter(file.map(|file| ("file".to_owned(), file)));
+    let has = |words: &str, word: &str| words.split_ascii_whitespace().any(|it| it == word);
+    let keys_of = |part: &str| known.iter().find(|(parts, _)| has(parts, part)).map(|it| it.1);
+    while let Some((part, value)) = waiting.pop() {
+        let keys = keys_of(&part).unwrap_or_default();
+        let objects = serde_json::from_str(value.get()).unwrap_or_else(|_| vec![value]);
+        for object in objects {
+            let fields: BTreeMap<String, &RawValue> =
+                serde_json::from_str(object.get()).unwrap_or_default();
+            for (key, value) in fields {
+                let key = if keys == "*" { keys.to_owned() } else { key };
+                if !has(keys, &key) && unknown.len() < UNKNOWN_KEYS_MAX {
+                    unknown.insert(format!("{part}.{key:.60}"));
+                } else if has(keys, &key) && keys_of(&key).is_some() {
+                    waiting.push((key, value));
+                }
+            }
+        }
+    }
+    unknown
 }
 
 /// Replaces the words `NaN` and `Infinity`, which XGBoost writes and JSON does not have.

@@ -4,10 +4,12 @@
 //! values in training reads them as 0. The listed categories go left, missing ones right. The base
 //! score is part of the first trees.
 
+mod categories;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
-use super::{ForeignModel, Name, VALUES_MAX, encode_categories, json, unsupported_objective};
+use super::{ForeignModel, UNKNOWN_KEYS_MAX, VALUES_MAX, unsupported_objective, warn_if_newer};
 use crate::error::{TreeError, ensure};
 use crate::forest::{Forest, ForestParts, Link, Node, Precision, Test, Tree};
 
@@ -17,6 +19,14 @@ const SECTION_LINES_MAX: usize = 100;
 const CATEGORICAL: u8 = 1;
 /// Bit of `decision_type` for missing values that go left.
 const DEFAULT_LEFT: u8 = 2;
+/// Newest version of the text format that `scripts/verify-imports` has passed.
+const FORMAT_TESTED: &str = "4";
+const HEADER_KEYS: &str = "tree version num_class num_tree_per_iteration label_index \
+    max_feature_idx objective average_output feature_names monotone_constraints feature_infos \
+    tree_sizes";
+const TREE_KEYS: &str = "num_leaves num_cat split_feature split_gain threshold decision_type \
+    left_child right_child leaf_value leaf_weight leaf_count internal_value internal_weight \
+    internal_count cat_boundaries cat_threshold is_linear shrinkage";
 
 /// The lines `key=value` of the header or of a tree.
 struct Section<'a>(BTreeMap<&'a str, &'a str>);
@@ -36,6 +46,14 @@ impl<'a> Section<'a> {
         ensure!(found == count, "`{key}` has {found} values and needs {count}");
         let refuse = |word| TreeError::invalid(format!("`{key}` cannot be `{word:.40}`"));
         self.words(key).map(|word| word.parse().map_err(|_| refuse(word))).collect()
+    }
+
+    /// Adds the keys that are not among the `known` ones. A tree begins with its number.
+    fn find_unknown(&self, part: &str, known: &str, unknown: &mut BTreeSet<String>) {
+        let keys = self.0.keys().filter(|key| !key.bytes().all(|byte| byte.is_ascii_digit()));
+        let others = keys.filter(|key| !known.split(' ').any(|it| it == **key));
+        let room = UNKNOWN_KEYS_MAX.saturating_sub(unknown.len());
+        unknown.extend(others.take(room).map(|key| format!("{part}.{key:.60}")));
     }
 
     fn count(&self, key: &str) -> Result<usize, TreeError> {
@@ -63,7 +81,9 @@ pub fn read(bytes: &[u8]) -> Result<ForeignModel, TreeError> {
         count > 0 && count % outputs == 0 && (listed == 0 || listed == count),
         "corrupted: its {count} trees do not fit `tree_sizes` and `num_tree_per_iteration`"
     );
-    let (link, mut factor) = read_link(&header, outputs)?;
+    let mut unknown_keys = BTreeSet::new();
+    header.find_unknown("header", HEADER_KEYS, &mut unknown_keys);
+    let (link, mut factor) = read_link(&header, outputs, &mut unknown_keys)?;
     if header.0.contains_key("average_output") {
         factor /= (count / outputs) as f64;
     }
@@ -76,32 +96,50 @@ pub fn read(bytes: &[u8]) -> Result<ForeignModel, TreeError> {
         codes += bit_sets.map(|bits| bits.count_ones() as usize).sum::<usize>();
         ensure!(codes <= VALUES_MAX, "its splits list more than {VALUES_MAX} categories");
         let nodes = read_nodes(&section, factor).map_err(in_tree)?;
+        section.find_unknown("tree", TREE_KEYS, &mut unknown_keys);
         trees.push(Tree { output: (index % outputs) as u32, nodes });
     }
     let base = vec![0.0; outputs];
     let parts = ForestParts { features, base, trees, link, precision: Precision::Double };
-    let mut model = ForeignModel::new(Forest::new(parts)?);
+    let mut model = ForeignModel { unknown_keys, ..ForeignModel::new(Forest::new(parts)?) };
+    let version = header.words("version").next().unwrap_or_default().trim_start_matches('v');
+    model.notes.extend(warn_if_newer("LightGBM", version, FORMAT_TESTED));
     model.names = header.list("feature_names", features)?;
     if link == Link::Logistic && outputs > 1 {
         model.notes.push("the probabilities of `multiclassova` do not add up to 1".to_owned());
     }
-    read_categories(&header, footer, &mut model)?;
+    categories::read(header.words("feature_infos"), footer, &mut model)?;
     Ok(model)
 }
 
 /// Returns the link and the factor of the margins.
-fn read_link(header: &Section<'_>, outputs: usize) -> Result<(Link, f64), TreeError> {
+fn read_link(
+    header: &Section<'_>,
+    outputs: usize,
+    unknown_keys: &mut BTreeSet<String>,
+) -> Result<(Link, f64), TreeError> {
     let mut words = header.words("objective");
-    let (link, is_binary) = match words.next().unwrap_or("custom") {
+    let (link, is_single) = match words.next().unwrap_or("custom") {
         "binary" | "cross_entropy" | "xentropy" => (Link::Logistic, true),
         "multiclass" => (Link::Softmax, false),
         "multiclassova" => (Link::Logistic, false),
-        other => return Err(unsupported_objective(other, "binary or multiclass")),
+        "regression" | "regression_l1" | "huber" | "fair" | "quantile" | "mape" => {
+            (Link::Value, true)
+        }
+        "poisson" | "gamma" | "tweedie" => (Link::Exponential, true),
+        other => return Err(unsupported_objective(other, "binary, multiclass or regression")),
     };
     ensure!(
-        is_binary == (outputs == 1) && header.count("num_class")? == outputs,
+        is_single == (outputs == 1) && header.count("num_class")? == outputs,
         "`objective`, `num_class` and `num_tree_per_iteration` do not fit each other"
     );
+    match words.clone().find(|it| !it.starts_with("sigmoid:") && !it.starts_with("num_class:")) {
+        Some("sqrt") => {
+            let detail = "it predicts the square of its margin: train without `reg_sqrt`";
+            return Err(TreeError::Unsupported(detail.to_owned()));
+        }
+        other => unknown_keys.extend(other.map(|word| format!("objective.{word:.60}"))),
+    }
     let sigmoid = words.find_map(|word| word.strip_prefix("sigmoid:"));
     let factor = sigmoid.map_or(1.0, |text| text.parse().unwrap_or(f64::NAN));
     ensure!(factor > 0.0, "`sigmoid` of the objective is not a number above 0");
@@ -173,34 +211,4 @@ fn read_category_sets(
         Some(codes.map(|code| code as u32).collect())
     };
     Ok(bounds.windows(2).map(read_set).collect())
-}
-
-/// Assigns the category names that the Python package appends. It lists them in the order of the
-/// columns, but does not name the columns.
-fn read_categories(
-    header: &Section<'_>,
-    footer: &str,
-    model: &mut ForeignModel,
-) -> Result<(), TreeError> {
-    let find_line = |prefix: &str| footer.lines().rev().find_map(|line| line.strip_prefix(prefix));
-    let features = model.names.len();
-    let ranges = header.words("feature_infos").take(features).enumerate();
-    let coded = ranges.filter(|(_, range)| *range != "none" && !range.starts_with('['));
-    // Only the parameter shows a column of categories that training found useless.
-    let declared = find_line("[categorical_feature: ").unwrap_or_default().split([',', ']']);
-    let declared = declared.filter_map(|word| word.parse().ok()).filter(|index| *index < features);
-    let columns: BTreeSet<usize> = coded.map(|(column, _)| column).chain(declared).collect();
-    let lists: Option<Vec<Vec<Name>>> =
-        json::parse(find_line("pandas_categorical:").unwrap_or("null").as_bytes())
-            .map_err(|error| error.at("`pandas_categorical`"))?;
-    let lists = lists.unwrap_or_default();
-    if lists.len() == columns.len() {
-        for (column, names) in columns.into_iter().zip(lists) {
-            model.inputs.columns[column] = encode_categories(names);
-        }
-    } else {
-        model.unnamed_codes = columns.into_iter().collect();
-        model.lost_categories = lists.len();
-    }
-    Ok(())
 }

@@ -1,20 +1,58 @@
 //! Reader of XGBoost's models.
 //!
 //! XGBoost rounds values to 32 bits and sends `value < threshold` left. The listed categories of a
-//! split go right. The base score of a logistic model is a probability, that of a softmax a margin.
+//! split go right. The base score of a logistic model is a probability, that of a softmax a margin,
+//! and that of a regression a value.
 
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use super::{ForeignModel, Name, encode_categories, json, unsupported_objective};
+use super::{
+    ForeignModel, Name, XGBOOST_TESTED, encode_categories, json, unsupported_objective,
+    warn_if_newer,
+};
 use crate::error::{TreeError, ensure};
 use crate::forest::{Forest, ForestParts, Link, Node, Precision, Test, Tree};
 use crate::inputs::Encoding;
 
+/// First version that counts the bytes of category names. Earlier ones count characters, which
+/// shifts and cuts names beyond ASCII.
+const UTF8_NAMES_SINCE: [u32; 2] = [3, 4];
+
+/// The parameters of an objective affect only training, and `attributes` belong to the user.
+const KEYS: &json::KnownKeys = &[
+    ("file", "learner version"),
+    (
+        "learner",
+        "attributes feature_names feature_types gradient_booster learner_model_param objective",
+    ),
+    ("learner_model_param", "base_score boost_from_average num_class num_feature num_target"),
+    (
+        "objective",
+        "name reg_loss_param softmax_multiclass_param poisson_regression_param pseudo_huber_param \
+         quantile_loss_param tweedie_regression_param",
+    ),
+    ("gradient_booster", "name model gbtree weight_drop"),
+    ("gbtree", "name model"),
+    ("model", "cats gbtree_model_param iteration_indptr tree_info trees weight_drop"),
+    ("gbtree_model_param", "num_parallel_tree num_trees size_leaf_vector"),
+    ("cats", "enc feature_segments sorted_idx is_ref sorted"),
+    ("enc", "offsets type values"),
+    (
+        "trees",
+        "base_weights categories categories_nodes categories_segments categories_sizes \
+         default_left id leaf_child_counts leaf_weights left_children loss_changes parents \
+         right_children split_conditions split_indices split_type sum_hessian tree_param",
+    ),
+    ("tree_param", "num_deleted num_feature num_nodes size_leaf_vector"),
+];
+
 #[derive(Deserialize)]
 struct File {
     learner: Learner,
+    #[serde(default)]
+    version: [u32; 3],
 }
 
 #[derive(Deserialize)]
@@ -62,6 +100,8 @@ struct Trees {
     tree_info: Vec<u32>,
     iteration_indptr: Vec<usize>,
     cats: Option<Categories>,
+    /// Newer versions keep the weights of `dart` here.
+    weight_drop: Option<Vec<f32>>,
 }
 
 #[derive(Deserialize)]
@@ -73,7 +113,9 @@ struct Categories {
 #[derive(Deserialize)]
 struct CategoryNames {
     offsets: Option<Vec<usize>>,
-    values: Vec<i64>,
+    /// XGBoost's number for the type of the array.
+    r#type: Option<u8>,
+    values: Vec<i128>,
 }
 
 /// Old versions write bools, new ones numbers.
@@ -108,7 +150,7 @@ struct TreeArrays {
 }
 
 pub fn read(bytes: &[u8]) -> Result<ForeignModel, TreeError> {
-    let File { learner } = json::parse(bytes)?;
+    let File { learner, version: [major, minor, patch] } = json::parse(bytes)?;
     let features = learner.learner_model_param.count("num_feature")?.unwrap_or(0);
     let (link, base) = read_link(&learner, features)?;
     let Booster { name, model, gbtree, weight_drop } = learner.gradient_booster;
@@ -117,8 +159,10 @@ pub fn read(bytes: &[u8]) -> Result<ForeignModel, TreeError> {
             "the booster `{name:.60}` has no trees: train with gbtree or dart"
         )));
     }
-    let model = model.or_else(|| gbtree?.model).unwrap_or_default();
+    let mut model = model.or_else(|| gbtree?.model).unwrap_or_default();
     let count = model.trees.len();
+    let weight_drop = weight_drop.or(model.weight_drop.take());
+    ensure!(name != "dart" || weight_drop.is_some(), "the booster `dart` has no `weight_drop`");
     let weights = weight_drop.unwrap_or_else(|| vec![1.0; count]);
     ensure!(
         model.gbtree_model_param.count("num_trees")? == Some(count)
@@ -128,7 +172,8 @@ pub fn read(bytes: &[u8]) -> Result<ForeignModel, TreeError> {
     );
     let nodes = model.trees.iter().map(|tree| tree.left_children.len()).sum();
     Forest::check_size(features, base.len(), nodes)?;
-    let mut notes = Vec::new();
+    let version = format!("{major}.{minor}.{patch}");
+    let mut notes = Vec::from_iter(warn_if_newer("XGBoost", &version, XGBOOST_TESTED));
     let used = count_used_trees(&learner.attributes, &model, base.len(), &mut notes)?;
     let mut trees = Vec::with_capacity(used);
     for (index, arrays) in model.trees.iter().take(used).enumerate() {
@@ -142,11 +187,13 @@ pub fn read(bytes: &[u8]) -> Result<ForeignModel, TreeError> {
     let parts = ForestParts { features, base, trees, link, precision: Precision::Single };
     let names = learner.feature_names;
     let mut foreign = ForeignModel { names, notes, ..ForeignModel::new(Forest::new(parts)?) };
+    foreign.unknown_keys = json::find_unknown_keys(bytes, KEYS);
+    let has_utf8 = [major, minor] >= UTF8_NAMES_SINCE;
     let stored = model.cats.map_or_else(Vec::new, |categories| categories.enc);
     let types = learner.feature_types.iter().take(features).enumerate();
     for (column, _) in types.filter(|(_, kind)| *kind == "c") {
         let names = stored.get(column).filter(|names| !names.values.is_empty());
-        match names.and_then(CategoryNames::encoding) {
+        match names.and_then(|names| names.encoding(has_utf8)) {
             Some(encoding) => foreign.inputs.columns[column] = encoding,
             None => {
                 foreign.unnamed_codes.push(column);
@@ -165,7 +212,17 @@ fn read_link(learner: &Learner, features: usize) -> Result<(Link, Vec<f64>), Tre
         "multi:softprob" | "multi:softmax" => {
             (Link::Softmax, parameters.count("num_class")?.unwrap_or(0))
         }
-        other => return Err(unsupported_objective(other, "binary:logistic or multi:softprob")),
+        "reg:squarederror"
+        | "reg:linear"
+        | "reg:squaredlogerror"
+        | "reg:pseudohubererror"
+        | "reg:absoluteerror"
+        | "reg:quantileerror" => (Link::Value, 1),
+        "count:poisson" | "reg:gamma" | "reg:tweedie" => (Link::Exponential, 1),
+        other => {
+            let supported = "binary:logistic, multi:softprob or reg:squarederror";
+            return Err(unsupported_objective(other, supported));
+        }
     };
     if parameters.count("num_target")?.is_some_and(|targets| targets > 1) {
         let detail = "the model has several targets: train one model for each";
@@ -175,7 +232,11 @@ fn read_link(learner: &Learner, features: usize) -> Result<(Link, Vec<f64>), Tre
     let scores = parameters.0.get("base_score").map_or("", |text| text.trim_matches(['[', ']']));
     let to_margin = |text: &str| {
         let score = text.trim().parse::<f32>().map_or(f64::NAN, f64::from);
-        if link == Link::Logistic { (score / (1.0 - score)).ln() } else { score }
+        match link {
+            Link::Logistic => (score / (1.0 - score)).ln(),
+            Link::Exponential => score.ln(),
+            Link::Softmax | Link::Identity | Link::Value => score,
+        }
     };
     let base: Vec<f64> = scores.split(',').take(outputs + 1).map(to_margin).collect();
     ensure!(base.len() == 1 || base.len() == outputs, "`base_score` does not fit the classes");
@@ -202,7 +263,7 @@ fn count_used_trees(
     }
     if attributes.0.contains_key("scikit_learn") {
         notes.push(format!(
-            "training stopped early: the best {best} of {all} trees are used, as in `predict_proba`"
+            "training stopped early: the best {best} of {all} trees are used, as in `predict`"
         ));
         return Ok(best);
     }
@@ -214,15 +275,24 @@ fn count_used_trees(
 }
 
 impl CategoryNames {
-    /// Returns `None` for texts beyond ASCII. XGBoost 3.2 counts their characters as bytes, which
-    /// shifts and cuts the names.
-    fn encoding(&self) -> Option<Encoding> {
+    /// Returns `None` for names that the file does not store whole.
+    fn encoding(&self, has_utf8: bool) -> Option<Encoding> {
         let Some(offsets) = &self.offsets else {
-            let name = |value: &i64| Name { text: value.to_string(), number: Some(*value as f64) };
-            return Some(encode_categories(self.values.iter().map(name).collect()));
+            // UBJSON has no unsigned integers above 8 bits, so only the declared type shows them.
+            let mask = match self.r#type {
+                Some(10) => u8::MAX.into(),
+                Some(12) => u16::MAX.into(),
+                Some(14) => u32::MAX.into(),
+                Some(16) => u64::MAX.into(),
+                Some(9 | 11 | 13 | 15) | None => -1,
+                Some(_) => return None,
+            };
+            let values = self.values.iter().map(|value| value & mask);
+            let name = |value: i128| Name { text: value.to_string(), number: Some(value as f64) };
+            return Some(encode_categories(values.map(name).collect()));
         };
-        let to_ascii = |byte: &i64| u8::try_from(*byte).ok().filter(u8::is_ascii).map(char::from);
-        let text: String = self.values.iter().map(to_ascii).collect::<Option<_>>()?;
+        let text = String::from_utf8(self.values.iter().map(|byte| *byte as u8).collect());
+        let text = text.ok().filter(|text| has_utf8 || text.is_ascii())?;
         let names = offsets.windows(2).map(|ends| text.get(ends[0]..ends[1]).map(str::to_owned));
         Some(Encoding::from_names(&names.collect::<Option<Vec<_>>>()?))
     }

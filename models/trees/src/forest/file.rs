@@ -12,7 +12,8 @@ use super::{Forest, ForestParts, Link, Node, Precision, Test, Tree};
 use crate::error::{TreeError, ensure};
 
 const MAGIC: [u8; 4] = *b"VTR1";
-const LINKS: [Link; 3] = [Link::Logistic, Link::Softmax, Link::Identity];
+const LINKS: [Link; 5] =
+    [Link::Logistic, Link::Softmax, Link::Identity, Link::Value, Link::Exponential];
 const PRECISIONS: [Precision; 2] = [Precision::Single, Precision::Double];
 
 impl ForestParts {

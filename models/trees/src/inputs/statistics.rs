@@ -13,6 +13,20 @@ use crate::forest::Test;
 /// Factor with which CatBoost combines the parts of a key.
 const HASH_FACTOR: u64 = 0x4906_ba49_4954_cb65;
 
+/// Widens the hash of a category as a signed number, as CatBoost does.
+fn widen(hash: u32) -> u64 {
+    i64::from(hash.cast_signed()).cast_unsigned()
+}
+
+const fn combine(hash: u64, part: u64) -> u64 {
+    hash.wrapping_add(part.wrapping_mul(HASH_FACTOR)).wrapping_mul(HASH_FACTOR)
+}
+
+/// Returns the hash of a key whose only part is a category.
+pub(super) fn key_of_category(hash: u32) -> u64 {
+    combine(0, widen(hash))
+}
+
 /// Part of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
@@ -32,8 +46,7 @@ impl KeyPart {
     fn value(self, row: &[f64]) -> u64 {
         let cell = row[self.column()];
         match self {
-            // CatBoost widens the hash as a signed number.
-            Self::Category { .. } => i64::from((cell as u32).cast_signed()).cast_unsigned(),
+            Self::Category { .. } => widen(cell as u32),
             Self::Above { threshold, missing_left, .. } => {
                 u64::from(!Test::AtMost(threshold).goes_left(cell, missing_left))
             }
@@ -84,9 +97,7 @@ impl Statistics {
     }
 
     pub(super) fn append(&self, row: &mut Vec<f64>) {
-        let hash = self.key.iter().fold(0_u64, |hash, part| {
-            hash.wrapping_add(part.value(row).wrapping_mul(HASH_FACTOR)).wrapping_mul(HASH_FACTOR)
-        });
+        let hash = self.key.iter().map(|part| part.value(row)).fold(0, combine);
         let counts = self.hashes.binary_search(&hash).map(|key| &self.counts[key * self.width..]);
         let sum = |range: &Range<usize>| -> f32 {
             counts.map_or(0.0, |counts| counts[range.clone()].iter().sum())

@@ -56,6 +56,7 @@ pub fn assert_close(found: &[f64], expected: &[f64], what: &str) {
 fn probabilities_equal_those_of_the_libraries() {
     for (name, expected) in expected() {
         let model = read(&fixture(&name)).expect(&name);
+        assert!(model.unknown_keys.is_empty(), "{name}: {:?}", model.unknown_keys);
         let stored = Forest::from_bytes(&model.forest.parts().to_bytes()).unwrap();
         assert_eq!(stored.parts(), model.forest.parts());
         let rows = rows(&model);
@@ -108,7 +109,7 @@ fn corrupted_and_unsupported_files_are_refused_with_the_reason() {
         (xgboost, "num_feature\":\"3", "num_feature\":\"1", "the model has 1 inputs"),
         (xgboost, "num_trees\":\"11", "num_trees\":\"12", "`num_trees`"),
         (xgboost, "base_score\":\"[", "base_score\":\"[9", "the base score"),
-        (xgboost, "binary:logistic", "reg:squarederror", "train with binary:logistic"),
+        (xgboost, "binary:logistic", "rank:ndcg", "train with binary:logistic"),
         (xgboost, "num_target\":\"1", "num_target\":\"2", "several targets"),
         (xgboost, "\"gbtree\"", "\"gblinear\"", "has no trees"),
         (lightgbm, "left_child=1 ", "left_child=0 ", "tree 0: the tree points to itself"),
@@ -120,7 +121,10 @@ fn corrupted_and_unsupported_files_are_refused_with_the_reason() {
         (lightgbm, "end of parameters", "", "ends early"),
         (catboost, "leaf_values\":[", "leaf_values\":[1,", "tree 0: 9 leaf values"),
         (catboost, "float_feature_index\":0", "float_feature_index\":7", "does not fit"),
-        (catboost, "Logloss", "RMSE", "`RMSE`"),
+        (catboost, "Logloss", "YetiRank", "`YetiRank`"),
+        (catboost, "AsFalse", "AsZero", "`AsZero`"),
+        (lightgbm, "num_class:3", "num_class:3 sqrt", "`reg_sqrt`"),
+        ("xgboost_dart.json", "weight_drop", "weights", "no `weight_drop`"),
         (catboost, "features_info\":{", "features_info\":{\"text_features\":[{}],", "text or"),
     ] {
         let error = read_edited(name, old, new).map(|_| ()).expect_err(new).to_string();
@@ -147,6 +151,44 @@ fn dialects_are_read_and_unusable_category_names_are_reported() {
     assert_eq!(read_edited(lightgbm, "7995]", "7995], [1]").unwrap().lost_categories, 3);
 }
 
+#[test]
+fn unknown_keys_are_reported_in_the_parts_that_compute() {
+    let (xgboost, lightgbm) = ("xgboost_dart.json", "lightgbm_binary.txt");
+    for (name, part, expected) in [
+        (xgboost, "\"learner\":{", "learner.new"),
+        (xgboost, "\"model\":{", "model.new"),
+        (xgboost, "\"trees\":[{", "trees.new"),
+        (xgboost, "\"learner_model_param\":{", "learner_model_param.new"),
+        (xgboost, "\"attributes\":{", ""),
+        ("catboost_binary.json", "\"splits\":[{", "splits.new"),
+        ("catboost_binary.json", "\"model_info\":{", ""),
+        ("catboost_depthwise.json", "\"right\":{", "right.new"),
+        (lightgbm, "label_index=0\n", "header.new"),
+        (lightgbm, "Tree=2\n", "tree.new"),
+    ] {
+        let key = if name == lightgbm { "new=1\n" } else { "\"new\":\"1\"," };
+        let model = read_edited(name, part, &format!("{part}{key}")).unwrap();
+        assert_eq!(Vec::from_iter(model.unknown_keys).join(" "), expected, "{name}: {part}");
+    }
+}
+
+#[test]
+fn a_newer_library_gets_a_warning() {
+    let catboost =
+        |version| format!(r#"model_info":{{"catboost_version_info":"tags/v{version}\n","#);
+    for (name, old, new, is_newer) in [
+        ("xgboost_binary.json", "[3,2,0]", "[3,4,9]".to_owned(), false),
+        ("xgboost_binary.json", "[3,2,0]", "[3,10,0]".to_owned(), true),
+        ("lightgbm_binary.txt", "version=v4", "version=v3".to_owned(), false),
+        ("lightgbm_binary.txt", "version=v4", "version=v5".to_owned(), true),
+        ("catboost_binary.json", "model_info\":{", catboost("1.2.8"), false),
+        ("catboost_binary.json", "model_info\":{", catboost("2.0"), true),
+    ] {
+        let notes = read_edited(name, old, &new).unwrap().notes;
+        assert_eq!(notes.concat().contains("newer than the tested"), is_newer, "{new}");
+    }
+}
+
 fn mutate(bytes: &[u8], random: &mut SeededRandom) -> Vec<u8> {
     let mut bytes = bytes.to_vec();
     let start = random.below(bytes.len());
@@ -164,7 +206,9 @@ fn mutate(bytes: &[u8], random: &mut SeededRandom) -> Vec<u8> {
 }
 
 fn assert_usable(forest: &Forest, row: &[f64]) {
-    assert!(forest.probabilities(row).unwrap().iter().all(|one| (0.0..=1.0).contains(one)));
+    let are_probabilities =
+        forest.probabilities(row).unwrap().iter().all(|one| (0.0..=1.0).contains(one));
+    assert!(are_probabilities || forest.parts().link.is_regression());
     assert!(forest.shap_values(row, 0).unwrap().iter().all(|one| one.is_finite()));
 }
 

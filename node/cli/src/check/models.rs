@@ -1,12 +1,16 @@
-//! Models of a catalogue folder, each loaded when a flow's test first needs it.
+//! Models of a catalogue folder, each loaded when a flow's test first needs it, and the findings
+//! about their files.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use verdict_compiler::ObjectFinding;
 use verdict_config::model::ModelScores;
+use verdict_config::{ObjectId, ObjectKind, ObjectName};
 use verdict_decisions::{ModelCall, TestScorer};
 use verdict_engines::Model;
+use verdict_training::import::find_outdated;
 
 use crate::catalogue_dir::model_files;
 
@@ -24,6 +28,25 @@ impl FolderModels {
     pub fn new(mut files: BTreeMap<String, Vec<u8>>) -> Self {
         files.retain(|path, _| path.starts_with("models/"));
         Self { files, loaded: Mutex::default() }
+    }
+
+    /// Returns a finding for each imported folder that a new import would score otherwise.
+    pub fn find_outdated(&self) -> Vec<ObjectFinding> {
+        let paths = self.files.keys();
+        let names = paths.filter_map(|it| it.strip_prefix("models/")?.strip_suffix("/model.json"));
+        let kind = ObjectKind::Model;
+        let find = |name: &str| {
+            let id = ObjectId { kind, name: ObjectName::new(kind, name).ok()? };
+            let reasons = find_outdated(&model_files(&self.files, name));
+            let message = format!(
+                "a new import of the model {name} would score otherwise, because {}: import the \
+                 original again",
+                reasons.join(", and ")
+            );
+            let path = "manifest.verified".to_owned();
+            (!reasons.is_empty()).then(|| ObjectFinding::new(id, "model_outdated", path, message))
+        };
+        names.filter_map(find).collect()
     }
 
     fn model(&self, name: &str) -> LoadedModel {

@@ -341,7 +341,7 @@ fn put_model(definition: &mut FlowDefinition, manifest: &ModelManifest) {
                 levels: Vec::new(),
             });
         }
-        ModelTask::Embedding => {}
+        ModelTask::Embedding | ModelTask::Regression => {}
         ModelTask::Anomaly => {
             let risk =
                 json!({ "model": manifest.name, "points_per_logit": 100.0, "reason": "UNUSUAL" });

@@ -104,6 +104,7 @@ fn scores_output(model: &ModelInterface, output: ModelScores) -> api::RowOutput 
     let labels: Vec<String> = match model.task {
         ModelTask::Classification => model.labels.iter().map(ToString::to_string).collect(),
         ModelTask::Anomaly => vec![ANOMALY.to_owned()],
+        ModelTask::Regression => vec!["value".to_owned()],
         ModelTask::Embedding => Vec::new(),
     };
     let distance = output.ood_distance;

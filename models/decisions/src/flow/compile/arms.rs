@@ -121,9 +121,7 @@ impl Compiler<'_> {
             });
             Stage::Classify
         } else if let Some((position, _, risk)) = definition.models.get_full(key) {
-            self.check_selection(&selection, path, |model| {
-                risk_problem(model, risk.label.as_deref(), path)
-            });
+            self.check_selection(&selection, path, |model| risk_problem(model, risk, path));
             Stage::Risk(position)
         } else {
             let keys = definition.models.keys().map(String::as_str);

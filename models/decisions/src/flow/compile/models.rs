@@ -36,8 +36,12 @@ pub(super) fn classes_problem(
     Some(Problem { code: Code::InvalidValue, path: path.to_owned(), message })
 }
 
-pub(super) fn risk_problem(model: &FlowModel, label: Option<&str>, path: &str) -> Option<Problem> {
-    let message = risk_incompatibility(model, label)?;
+pub(super) fn risk_problem(
+    model: &FlowModel,
+    stage: &RiskModelDefinition,
+    path: &str,
+) -> Option<Problem> {
+    let message = risk_incompatibility(model, stage.label.as_deref(), stage.points_per_logit)?;
     Some(Problem { code: Code::InvalidValue, path: path.to_owned(), message })
 }
 
@@ -172,7 +176,7 @@ impl Compiler<'_> {
                 let label_path = format!("models.{key}.label");
                 let label = definition.label.as_deref();
                 self.check_selection(selection, &path, |model| {
-                    risk_problem(model, label, &label_path)
+                    risk_problem(model, definition, &label_path)
                 });
                 if let Some(ensemble) = &selection.ensemble
                     && let Some(message) = self.ensemble_scope().check_risk(ensemble, label)
@@ -217,8 +221,7 @@ impl Compiler<'_> {
         let (definition, path) = (self.definition, "on_failure.fallback_model");
         let mut found = Vec::new();
         if let Some(model) = self.models.get(name) {
-            let of_risk =
-                |risk: &RiskModelDefinition| risk_problem(model, risk.label.as_deref(), path);
+            let of_risk = |risk: &RiskModelDefinition| risk_problem(model, risk, path);
             let classify = definition.classify.as_ref().filter(|stage| stage.model.is_some());
             let problems = classify
                 .and_then(|_| classes_problem(model, &Hierarchy::default(), path))

@@ -19,6 +19,9 @@ pub struct TableLayout {
     pub inputs: BTreeMap<String, Vec<String>>,
     /// Values of each column that the graph reads as a code.
     pub categories: BTreeMap<String, Vec<String>>,
+    /// Whether a missing string is the category that an encoder learnt for it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub learnt_missing: bool,
 }
 
 /// Returns the number of values that an input takes from a row, or `None` if it is free.

@@ -47,8 +47,10 @@ pub fn write(model: &TreeModel) -> ModelFiles {
 }
 
 pub fn read(manifest: &ModelManifest, files: &ModelFiles) -> Result<TreeModel, NeuralError> {
-    if manifest.task != ModelTask::Classification || manifest.temperature != 1.0 {
-        let detail = "trees have the `task` classification and the `temperature` 1";
+    let is_regression = manifest.task == ModelTask::Regression;
+    if !(is_regression || manifest.task == ModelTask::Classification) || manifest.temperature != 1.0
+    {
+        let detail = "trees have the `task` classification or regression, and the `temperature` 1";
         return Err(NeuralError::folder("model.json", detail));
     }
     let FeaturesFile { format, trees_sha256, inputs, texts } =

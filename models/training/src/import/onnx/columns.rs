@@ -1,10 +1,13 @@
 //! Assignment of a table's columns to the inputs of a graph.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use verdict_config::model::{ColumnKind, ModelColumn};
 use verdict_engines::engine::onnx::{COLUMNS_MAX, InputForm, TableLayout, row_width};
-use verdict_engines::onnx::{ElementType, GraphFile, GraphInput, Result, ensure};
+use verdict_engines::onnx::{
+    ASCII_WORDS, ElementType, GraphFile, GraphInput, Result, UNICODE_WORDS, ensure,
+    missing_category,
+};
 
 use crate::import::{ColumnMapping, ImportOptions, ImportTask};
 
@@ -50,7 +53,30 @@ pub fn bind(
             }
         }
     }
-    Ok((columns, InputForm::Table(TableLayout { inputs, categories: categories.clone() })))
+    let missing = find_missing_categories(file);
+    notes.extend(missing.iter().map(|name| {
+        format!("a missing category counts as `{name}` in the columns that learnt this category")
+    }));
+    notes.extend(note_unreachable_word(file));
+    let learnt_missing = !missing.is_empty();
+    let layout = TableLayout { inputs, categories: categories.clone(), learnt_missing };
+    Ok((columns, InputForm::Table(layout)))
+}
+
+/// Returns the names under which the encoders of a graph learnt missing strings.
+pub fn find_missing_categories<'a>(file: &GraphFile<'a>) -> BTreeSet<&'a str> {
+    file.nodes.iter().filter_map(missing_category).map(|(_, name)| name).collect()
+}
+
+/// Returns a note if the vocabulary has a word that the tokenizer cannot find.
+fn note_unreachable_word(file: &GraphFile<'_>) -> Option<String> {
+    file.nodes.iter().find(|node| node.text("tokenexp") == Some(ASCII_WORDS))?;
+    let mut words = file.nodes.iter().flat_map(|node| node.texts("pool_strings"));
+    let word = words.find(|word| !word.is_ascii())?;
+    Some(format!(
+        "the graph reads only ASCII, so unlike scikit-learn it never finds words such as \
+         `{word:.40}`: export it with the option `tokenexp` set to `{UNICODE_WORDS}`"
+    ))
 }
 
 /// Returns the values that reach a tokenizer.

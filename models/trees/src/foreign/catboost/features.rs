@@ -25,10 +25,19 @@ pub struct FeaturesInfo {
 struct ColumnInfo {
     flat_feature_index: usize,
     feature_id: Option<String>,
-    nan_value_treatment: Option<String>,
+    nan_value_treatment: Option<NanTreatment>,
     borders: Option<Vec<IgnoredAny>>,
     /// Categories that splits test one by one.
     values: Option<Vec<IgnoredAny>>,
+}
+
+/// Result of a split for a missing number.
+#[derive(Deserialize, PartialEq)]
+enum NanTreatment {
+    #[serde(rename = "AsIs", alias = "AsFalse")]
+    Below,
+    #[serde(rename = "AsTrue")]
+    Above,
 }
 
 #[derive(Deserialize)]
@@ -158,7 +167,7 @@ impl FeaturesInfo {
                 Some(KeyPart::Above {
                     column: column.flat_feature_index,
                     threshold: widen(split.border?),
-                    missing_left: column.nan_value_treatment.as_deref() != Some("AsTrue"),
+                    missing_left: column.nan_value_treatment != Some(NanTreatment::Above),
                 })
             }
             "OneHotFeature" | "cat_feature_exact_value" => {
