@@ -20,6 +20,8 @@ mod folder;
 mod gateway;
 #[path = "it/heads.rs"]
 mod heads;
+#[path = "it/hub.rs"]
+mod hub;
 #[path = "it/keys.rs"]
 mod keys;
 #[path = "it/model_import.rs"]

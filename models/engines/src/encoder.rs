@@ -1,4 +1,4 @@
-//! Pretrained text encoders: BERT, DistilBERT and RoBERTa.
+//! Pretrained text encoders: BERT, DistilBERT, RoBERTa and MPNet.
 //!
 //! ```text
 //! text ── tokens ──> windows ── packed engine, or burn graph on a GPU ──> states ── pooling ──> vector
@@ -9,8 +9,10 @@
 pub mod config;
 mod device;
 pub mod graph;
+pub mod origin;
 pub mod packed;
 pub mod pooling;
+pub mod published_tokenizer;
 pub mod settings;
 pub mod tokenizer;
 pub mod tokens;
@@ -30,10 +32,11 @@ use crate::folder::{read_file, read_json};
 use crate::{ModelFiles, NeuralError};
 use config::{CONFIG, Config};
 use device::{OnDevice, StateSink};
+use origin::Origin;
 use packed::Packed;
 use settings::{SETTINGS, Settings};
 use tokenizer::TOKENIZER;
-use tokens::{Splitter, TokenRows};
+use tokens::{Splitter, TokenRows, prompted};
 use weights::{WEIGHTS, Weights};
 
 /// Number of tokens that the packed engine takes at once. Their states stay in the processor's cache.
@@ -48,7 +51,7 @@ pub struct TextEncoder {
     pub packed: Arc<Packed>,
     pub splitter: Arc<Splitter>,
     pub settings: Settings,
-    /// `config.json` and `tokenizer.json`, unchanged.
+    /// `config.json` and `tokenizer.json`.
     pub sources: Arc<ModelFiles>,
     on_device: Option<Arc<OnDevice>>,
     fingerprint: String,
@@ -62,12 +65,15 @@ impl TextEncoder {
     /// [`NeuralError::Folder`] if a file is missing or corrupted, or the files do not fit together.
     pub fn from_files(files: &ModelFiles) -> Result<Self, NeuralError> {
         let config = Config::read(files)?;
-        let settings = if files.contains_key(SETTINGS) {
-            read_json(files, SETTINGS)?
+        let weights = Weights::read(files, config.family)?;
+        let (encoder, _) = if files.contains_key(SETTINGS) {
+            Self::assemble(files, weights, read_json(files, SETTINGS)?)?
         } else {
-            Settings::derive(files, &config, &EncoderOptions::default())?.0
+            let (options, mut origin) = (EncoderOptions::default(), Origin::default());
+            let (settings, sources) = Settings::derive(files, &config, &options, &mut origin)?;
+            origin.settle(&options)?;
+            Self::assemble(&sources, weights, settings)?
         };
-        let (encoder, _) = Self::assemble(files, Weights::read(files, config.family)?, settings)?;
         Ok(match Backend::gpu() {
             Some(gpu) => encoder.on(gpu),
             None => encoder,
@@ -86,7 +92,7 @@ impl TextEncoder {
         let tokenizer = read_file(files, TOKENIZER)?;
         let splitter = Arc::new(Splitter::new(tokenizer, config, &settings)?);
         let packed = Packed::shared(config, weights)?;
-        let hash = Sha256::new_with_prefix(packed.hash).chain_update(format!("{settings:?}"));
+        let hash = Sha256::new_with_prefix(packed.hash).chain_update(settings.identity());
         let fingerprint = hex::encode(hash.chain_update(tokenizer).finalize());
         let sources = [(CONFIG, read_file(files, CONFIG)?), (TOKENIZER, tokenizer)];
         let sources = Arc::new(sources.map(|(name, bytes)| (name.into(), bytes.into())).into());
@@ -166,7 +172,8 @@ impl TextEncoder {
     /// # Errors
     /// [`NeuralError::Input`] if the tokenizer fails, or gives tokens that the model does not have.
     pub fn tokenize(&self, first: &str, second: Option<&str>) -> Result<Tokens, NeuralError> {
-        self.splitter.split(first, second).map_err(NeuralError::input)
+        let first = prompted(&self.settings.prompt, first);
+        self.splitter.split(&first, second).map_err(NeuralError::input)
     }
 
     /// Returns an embedding `[width]` for each text, pooled and normalised as the folder says.

@@ -36,7 +36,12 @@ fn build_stack(width: usize, layers: usize, is_quantized: bool) -> Stack {
         norms: [norm.clone(), norm.clone()],
     };
     let layers = (0..layers).map(layer).collect();
-    let options = StackOptions { first_norm: norm, heads: 12, activation: Activation::Gelu };
+    let options = StackOptions {
+        first_norm: norm,
+        heads: 12,
+        activation: Activation::Gelu,
+        distance_bias: Vec::new(),
+    };
     Stack::new(layers, options).unwrap()
 }
 

@@ -9,10 +9,11 @@ use crate::vector::Softmax;
 const QUERIES_AT_ONCE: usize = 24;
 
 /// Attention with its working memory.
-pub struct Attention {
+pub struct Attention<'a> {
     set: InstructionSet,
     width: usize,
     head_width: usize,
+    distance_bias: &'a [Vec<f32>],
     keys: Vec<FloatBlock>,
     values: Vec<FloatBlock>,
     /// Minus infinity for the lanes behind the last key.
@@ -20,10 +21,15 @@ pub struct Attention {
     scores: Vec<f32>,
 }
 
-impl Attention {
-    pub fn new(set: InstructionSet, width: usize, heads: usize) -> Self {
+impl<'a> Attention<'a> {
+    pub fn new(
+        set: InstructionSet,
+        width: usize,
+        heads: usize,
+        distance_bias: &'a [Vec<f32>],
+    ) -> Self {
         let (keys, values, mask, scores) = Default::default();
-        Self { set, width, head_width: width / heads, keys, values, mask, scores }
+        Self { set, width, head_width: width / heads, distance_bias, keys, values, mask, scores }
     }
 
     /// Replaces each query by its context. All arguments are `[tokens, width]`.
@@ -41,7 +47,7 @@ impl Attention {
         for first in (0..width).step_by(head_width) {
             pack(view(&keys[first..], tokens, head_width, width).transposed(), &mut self.keys);
             pack(view(&values[first..], tokens, head_width, width), &mut self.values);
-            for queries in queries.chunks_mut(QUERIES_AT_ONCE * width) {
+            for (group, queries) in queries.chunks_mut(QUERIES_AT_ONCE * width).enumerate() {
                 let rows = queries.len() / width;
                 let head = &mut queries[first..];
                 let scores = &mut self.scores[..rows * padded];
@@ -51,6 +57,11 @@ impl Attention {
                     bias: &self.mask,
                     target: Target::dense(scores, padded),
                 });
+                if let Some(bias) = self.distance_bias.get(first / head_width) {
+                    for (query, row) in (group * QUERIES_AT_ONCE..).zip(scores.chunks_mut(padded)) {
+                        add_bias(&mut row[..tokens], query, bias, scale);
+                    }
+                }
                 set.run(Softmax { rows: scores, width: padded, scale });
                 set.run(FloatProduct {
                     input: view(scores, rows, tokens, padded),
@@ -60,6 +71,14 @@ impl Attention {
                 });
             }
         }
+    }
+}
+
+/// Adds the bias of each distance to the scores of a query, which the softmax will multiply by `scale`.
+fn add_bias(scores: &mut [f32], query: usize, bias: &[f32], scale: f32) {
+    for (key, score) in scores.iter_mut().enumerate() {
+        let at = (bias.len() / 2 + key).saturating_sub(query).min(bias.len() - 1);
+        *score += bias[at] / scale;
     }
 }
 

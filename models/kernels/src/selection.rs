@@ -42,7 +42,12 @@ fn run_trial(set: InstructionSet) -> Result<Vec<f32>, KernelError> {
         projections: std::array::from_fn(|at| Arc::clone(&kinds[at % 2])),
         norms: [norm.clone(), norm.clone()],
     };
-    let options = StackOptions { first_norm: norm, heads: 2, activation: Activation::Gelu };
+    let options = StackOptions {
+        first_norm: norm,
+        heads: 2,
+        activation: Activation::Gelu,
+        distance_bias: Vec::new(),
+    };
     let mut states = numbers(TOKENS * WIDTH);
     Stack::new(vec![layer], options)?.run(set, &mut states, &[TOKENS], &mut |_, _| ())?;
     Ok(states)

@@ -31,6 +31,9 @@ pub struct StackOptions {
     pub heads: usize,
     /// The function between the feed-forward layers.
     pub activation: Activation,
+    /// For each head, what a key's position minus a query's adds to their score, with the distance 0 in
+    /// the middle. A greater distance takes the first or last value. Empty if there is no such bias.
+    pub distance_bias: Vec<Vec<f32>>,
 }
 
 /// A place inside a [`Stack`] whose values an observer sees.
@@ -60,6 +63,9 @@ impl Stack {
         let inner_width = layers.first().map_or(0, |layer| layer.projections[4].outputs());
         require(width > 0 && inner_width > 0, "the encoder is empty")?;
         require(width.is_multiple_of(options.heads), "the heads do not divide the width")?;
+        let bias = &options.distance_bias;
+        let has_middle = bias.iter().all(|values| values.len() % 2 == 1);
+        require(has_middle && [0, options.heads].contains(&bias.len()), "the bias does not fit")?;
         let mut norms =
             layers.iter().flat_map(|layer| &layer.norms).chain(Some(&options.first_norm));
         let norms_fit = norms.all(|norm| norm.scale.len() == width && norm.shift.len() == width);
@@ -112,7 +118,7 @@ impl Stack {
         lengths: &[usize],
         observe: &mut dyn FnMut(Probe, &[f32]),
     ) -> Result<(), KernelError> {
-        let StackOptions { first_norm, heads, activation } = &self.options;
+        let StackOptions { first_norm, heads, activation, distance_bias } = &self.options;
         let width = first_norm.scale.len();
         let tokens = lengths.iter().fold(0_usize, |sum, length| sum.saturating_add(*length));
         let fits = tokens.checked_mul(width) == Some(states.len()) && !lengths.contains(&0);
@@ -121,7 +127,7 @@ impl Stack {
         let mut memory = vec![0.0; tokens * (width + self.inner_width.max(2 * width)) + LANES];
         let aligned = memory.as_ptr().align_offset(64).min(LANES);
         let (first, rest) = memory[aligned..].split_at_mut(states.len());
-        let mut attention = Attention::new(set, width, *heads);
+        let mut attention = Attention::new(set, width, *heads, distance_bias);
         let mut levels = Levels::default();
         set.run(Normalise { norm: first_norm, rows: states, added: &[] });
         for (number, layer) in self.layers.iter().enumerate() {

@@ -115,7 +115,7 @@ proptest! {
         });
         let norm = Norm { scale: numbers.take(width), shift: numbers.take(width), epsilon: 1e-5 };
         let layer = Layer { projections, norms: [norm.clone(), norm.clone()] };
-        let options = StackOptions { first_norm: norm, heads, activation };
+        let options = StackOptions { first_norm: norm, heads, activation, distance_bias: Vec::new() };
         let stack = Stack::new(vec![layer], options).unwrap();
         let mut texts: Vec<_> = lengths.iter().map(|length| numbers.take(length * width)).collect();
         let batch = texts.concat();

@@ -13,6 +13,8 @@ mod compression;
 mod data_checks;
 #[path = "it/encoder_faults.rs"]
 mod encoder_faults;
+#[path = "it/encoder_settings.rs"]
+mod encoder_settings;
 #[path = "it/encoders.rs"]
 mod encoders;
 #[path = "it/ensembles.rs"]

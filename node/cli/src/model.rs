@@ -1,6 +1,7 @@
 //! The commands below `verdict model`, which work on model folders.
 
 mod embed;
+mod hub;
 mod import;
 mod lineage;
 mod quantize;
@@ -15,6 +16,7 @@ use super::connect::OverHttp;
 use super::{CommandResult, admin};
 use crate::output::Output;
 
+pub use hub::locate_encoder;
 pub use import::{ConversionArgs, import_for_push};
 
 /// Commands for model folders.

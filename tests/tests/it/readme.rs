@@ -285,10 +285,11 @@ fn two_printed_lines_put_an_encoder_into_the_running_demo() {
     let page = std::fs::read_to_string(root.join(ENCODER_TUTORIAL)).expect(ENCODER_TUTORIAL);
     let [fetch, train] = &commands(&page, "## Give it an encoder")[..] else { panic!("two lines") };
     let readme_run = ReadmeRun::new(root);
-    // The script finds its folder complete, so the test needs no network.
-    for (name, target) in [("scripts", root.join("scripts")), ("minilm", encoder)] {
-        std::os::unix::fs::symlink(target, readme_run.path(name)).expect("a link");
-    }
+    // The cache has the model, so the test needs no network.
+    let cache = readme_run.path("hub/models--sentence-transformers--all-MiniLM-L6-v2/snapshots");
+    std::fs::create_dir_all(&cache).expect("a cache");
+    std::os::unix::fs::symlink(encoder, cache.join("main")).expect("a link");
+    let fetch = &format!("export HF_HUB_CACHE=hub HF_HUB_OFFLINE=1; {fetch}");
     // Other tests use the same cores, and this one is not about time.
     let _node = readme_run.serve("verdict dev --set inference.timeout_ms=5000");
     assert!(readme_run.command(fetch).output().expect("a shell").status.success());

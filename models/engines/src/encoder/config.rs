@@ -11,13 +11,28 @@ pub const WORDS: &str = "embeddings.word_embeddings.weight";
 pub const POSITIONS: &str = "embeddings.position_embeddings.weight";
 pub const SEGMENTS: &str = "embeddings.token_type_embeddings.weight";
 pub const FIRST_NORM: &str = "embeddings.LayerNorm";
+/// MPNet's table `[BUCKETS, heads]` of what a distance between two tokens adds to their attention.
+pub const DISTANCES: &str = "encoder.relative_attention_bias.weight";
+/// Number of rows of that table. transformers uses so many whatever `config.json` says.
+pub const BUCKETS: usize = 32;
+/// Distance from which all tokens on one side share a bucket.
+pub const DISTANCE_MAX: isize = 128;
 
-/// Family of an encoder. The three have one graph, and differ in names, positions and head.
+/// Returns the bucket of a key's position minus a query's (Raffel et al. 2020, section 2.1). Each side
+/// has eight buckets of one distance, and then two for each doubling.
+pub fn distance_bucket(distance: isize) -> usize {
+    let size = distance.unsigned_abs().min(DISTANCE_MAX.unsigned_abs());
+    let bucket = if size < 8 { size } else { 8 + (size * size / 64).ilog2() as usize };
+    bucket.min(BUCKETS / 2 - 1) + if distance > 0 { BUCKETS / 2 } else { 0 }
+}
+
+/// Family of an encoder. All have one graph, and differ in names, positions and head.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Family {
     Bert,
     DistilBert,
     Roberta,
+    Mpnet,
 }
 
 impl Family {
@@ -27,7 +42,13 @@ impl Family {
             Self::Bert => "bert",
             Self::DistilBert => "distilbert",
             Self::Roberta => "roberta",
+            Self::Mpnet => "mpnet",
         }
+    }
+
+    /// Returns whether positions begin after the id of the padding.
+    pub const fn counts_from_padding(self) -> bool {
+        matches!(self, Self::Roberta | Self::Mpnet)
     }
 
     /// Returns the names of the two linear layers of a classification head.
@@ -35,33 +56,37 @@ impl Family {
         match self {
             Self::Bert => ["pooler.dense", "classifier"],
             Self::DistilBert => ["pre_classifier", "classifier"],
-            Self::Roberta => ["classifier.dense", "classifier.out_proj"],
+            Self::Roberta | Self::Mpnet => ["classifier.dense", "classifier.out_proj"],
         }
     }
 
     /// Returns the name of a projection, counted over all layers.
     pub fn projection(self, number: usize) -> String {
-        const NAMES: [[&str; 2]; PROJECTIONS] = [
-            ["attention.self.query", "attention.q_lin"],
-            ["attention.self.key", "attention.k_lin"],
-            ["attention.self.value", "attention.v_lin"],
-            ["attention.output.dense", "attention.out_lin"],
-            ["intermediate.dense", "ffn.lin1"],
-            ["output.dense", "ffn.lin2"],
+        const NAMES: [[&str; 3]; PROJECTIONS] = [
+            ["attention.self.query", "attention.q_lin", "attention.attn.q"],
+            ["attention.self.key", "attention.k_lin", "attention.attn.k"],
+            ["attention.self.value", "attention.v_lin", "attention.attn.v"],
+            ["attention.output.dense", "attention.out_lin", "attention.attn.o"],
+            ["intermediate.dense", "ffn.lin1", "intermediate.dense"],
+            ["output.dense", "ffn.lin2", "output.dense"],
         ];
         self.in_layer(number / PROJECTIONS, NAMES[number % PROJECTIONS])
     }
 
     /// Returns the names of the two normalisations of a layer.
     pub fn norms(self, layer: usize) -> [String; 2] {
-        [["attention.output.LayerNorm", "sa_layer_norm"], ["output.LayerNorm", "output_layer_norm"]]
-            .map(|names| self.in_layer(layer, names))
+        [
+            ["attention.output.LayerNorm", "sa_layer_norm", "attention.LayerNorm"],
+            ["output.LayerNorm", "output_layer_norm", "output.LayerNorm"],
+        ]
+        .map(|names| self.in_layer(layer, names))
     }
 
-    fn in_layer(self, layer: usize, [bert, distilbert]: [&str; 2]) -> String {
+    fn in_layer(self, layer: usize, [bert, distilbert, mpnet]: [&str; 3]) -> String {
         match self {
             Self::Bert | Self::Roberta => format!("encoder.layer.{layer}.{bert}"),
             Self::DistilBert => format!("transformer.layer.{layer}.{distilbert}"),
+            Self::Mpnet => format!("encoder.layer.{layer}.{mpnet}"),
         }
     }
 }
@@ -76,9 +101,9 @@ pub struct Config {
     pub layers: usize,
     pub heads: usize,
     pub positions: usize,
-    /// Number of token types; DistilBERT has none.
+    /// Number of token types; DistilBERT and MPNet have none.
     pub segments: usize,
-    /// RoBERTa counts positions from the id after this one.
+    /// RoBERTa and MPNet count positions from the id after this one.
     pub padding_id: u32,
     pub epsilon: f32,
     pub activation: Activation,
@@ -104,6 +129,7 @@ impl Config {
         let family = functions.family()?;
         let json: serde_json::Value = read_json(files, CONFIG)?;
         let is_distilled = family == Family::DistilBert;
+        let is_mpnet = family == Family::Mpnet;
         let size = |keys: [&str; 2], most: u64| {
             let key = keys[usize::from(is_distilled)];
             let size = json[key].as_u64().filter(|size| (1..=most).contains(size));
@@ -118,8 +144,8 @@ impl Config {
             layers: size(["num_hidden_layers", "n_layers"], 48)?,
             heads: size(["num_attention_heads", "n_heads"], 64)?,
             positions: size(["max_position_embeddings"; 2], 8_194)?,
-            segments: if is_distilled { 0 } else { size(["type_vocab_size"; 2], 256)? },
-            padding_id: functions.pad_token_id.unwrap_or(1).into(),
+            segments: if is_distilled || is_mpnet { 0 } else { size(["type_vocab_size"; 2], 256)? },
+            padding_id: functions.pad_token_id.filter(|_| !is_mpnet).unwrap_or(1).into(),
             epsilon: functions.layer_norm_eps.filter(|_| !is_distilled).unwrap_or(1e-12),
             activation: functions.activation(family)?,
         };
@@ -135,7 +161,7 @@ impl Config {
 
     /// Returns the position of the first token.
     pub fn first_position(&self) -> usize {
-        if self.family == Family::Roberta { self.padding_id as usize + 1 } else { 0 }
+        if self.family.counts_from_padding() { self.padding_id as usize + 1 } else { 0 }
     }
 
     /// Returns the number of tokens that have a position.
@@ -176,14 +202,15 @@ impl Functions {
             "bert" => Ok(Family::Bert),
             "distilbert" => Ok(Family::DistilBert),
             "roberta" | "xlm-roberta" => Ok(Family::Roberta),
-            other => Err(unsupported("model_type", other, "bert, distilbert and roberta")),
+            "mpnet" => Ok(Family::Mpnet),
+            other => Err(unsupported("model_type", other, "bert, distilbert, roberta and mpnet")),
         }
     }
 
     fn activation(&self, family: Family) -> Result<Activation, NeuralError> {
         let (key, name) = match family {
             Family::DistilBert => ("activation", &self.activation),
-            Family::Bert | Family::Roberta => ("hidden_act", &self.hidden_act),
+            Family::Bert | Family::Roberta | Family::Mpnet => ("hidden_act", &self.hidden_act),
         };
         match name.as_deref().unwrap_or("gelu") {
             "gelu" | "gelu_python" => Ok(Activation::Gelu),
@@ -202,4 +229,19 @@ fn unsupported(key: &str, value: &str, known: &str) -> NeuralError {
     refuse(format!(
         "`{key}` is {value:?}, and Verdict runs {known}: export the model to ONNX and import that"
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn buckets_begin_where_those_of_transformers_do() {
+        let firsts = [0, 1, 2, 3, 4, 5, 6, 7, 8, 12, 16, 23, 32, 46, 64, 91];
+        for size in 1..600 {
+            let bucket = firsts.iter().rposition(|first| *first <= size).unwrap();
+            assert_eq!([-size, size].map(distance_bucket), [bucket, bucket + 16], "{size}");
+        }
+        assert_eq!(distance_bucket(0), 0);
+    }
 }

@@ -5,7 +5,7 @@ use burn::module::{Module, Param};
 use burn::tensor::{Device, Int, Tensor, TensorData, activation, module};
 use verdict_kernels::{Activation, PROJECTIONS};
 
-use super::config::Config;
+use super::config::{Config, DISTANCES, distance_bucket};
 use super::tokens::TokenRows;
 use super::weights::Weights;
 use crate::network::tensor_values;
@@ -32,6 +32,7 @@ struct Norm {
 /// The weights of an encoder on one device. Pooling and heads are small, and run on the CPU.
 #[derive(Module, Debug)]
 pub struct Graph {
+    /// The tables of embeddings, and then that of distances if the family has one.
     tables: Vec<Param<Tensor<2>>>,
     dense: Vec<Dense>,
     norms: Vec<Norm>,
@@ -78,7 +79,8 @@ impl Graph {
             let scale = load(weights, &format!("{name}.weight"), device)?;
             Some(Norm { scale, shift: load(weights, &format!("{name}.bias"), device)? })
         });
-        let tables = config.tables().filter_map(|(name, _)| load(weights, name, device));
+        let tables = config.tables().map(|(name, _)| name).chain([DISTANCES]);
+        let tables = tables.filter_map(|name| load(weights, name, device));
         // The tables are not trained: a word that the training rows lack stays near its synonyms.
         let tables = tables.map(|table| table.set_require_grad(false));
         Self { tables: tables.collect(), dense: dense.collect(), norms: norms.collect() }
@@ -111,10 +113,18 @@ impl Graph {
             module::layer_norm(states, scale.val(), Some(shift.val()), config.epsilon.into())
         };
         let look_up = |at: usize| module::embedding(self.tables[at].val(), batch.rows[at].clone());
-        let embedded = (1..self.tables.len()).fold(look_up(0), |sum, at| sum + look_up(at));
+        let embeddings = config.tables().count();
+        let embedded = (1..embeddings).fold(look_up(0), |sum, at| sum + look_up(at));
         let mut states = normalise(0, embedded.reshape([count * length, width]));
-        let mask =
+        let mut mask =
             batch.mask.clone().sub_scalar(1.0).mul_scalar(1e30).reshape([count, 1, 1, length]);
+        if let Some(table) = self.tables.get(embeddings) {
+            let distance = |at: usize| (at % length).cast_signed() - (at / length).cast_signed();
+            let buckets = (0..length * length).map(|at| distance_bucket(distance(at)) as i32);
+            let buckets = TensorData::new(buckets.collect::<Vec<i32>>(), [length, length]);
+            let bias = module::embedding(table.val(), Tensor::from_data(buckets, &mask.device()));
+            mask = mask + bias.permute([2, 0, 1]).reshape([1, heads, length, length]);
+        }
         let mut outputs = Vec::with_capacity(config.layers);
         for (number, layer) in self.dense.as_chunks::<PROJECTIONS>().0.iter().enumerate() {
             let [query, key, value, output, widen, narrow] = layer;

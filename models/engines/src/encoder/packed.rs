@@ -8,7 +8,7 @@ use verdict_kernels::{
     InstructionSet, KernelError, Layer, Linear, Norm, Probe, QuantizedWeights, Stack, StackOptions,
 };
 
-use super::config::{Config, FIRST_NORM, Family};
+use super::config::{Config, DISTANCE_MAX, DISTANCES, FIRST_NORM, Family, distance_bucket};
 use super::tokens::TokenRows;
 use super::weights::{Array, Weights};
 use crate::NeuralError;
@@ -61,7 +61,15 @@ impl Packed {
             norms: config.family.norms(number).map(|name| norm(&name)),
         });
         let Config { heads, activation, .. } = config;
-        let options = StackOptions { first_norm: norm(FIRST_NORM), heads, activation };
+        let table = rest.0.get(DISTANCES).map(Array::floats);
+        let of_head = |table: &[f32], head: usize| {
+            let buckets = (-DISTANCE_MAX..=DISTANCE_MAX).map(distance_bucket);
+            buckets.map(|bucket| table[bucket * heads + head]).collect()
+        };
+        let distance_bias = table.map(|table| (0..heads).map(|at| of_head(&table, at)).collect());
+        let distance_bias = distance_bias.unwrap_or_default();
+        let options =
+            StackOptions { first_norm: norm(FIRST_NORM), heads, activation, distance_bias };
         let stack = Stack::new(layers.collect(), options).map_err(unfit)?;
         let head =
             config.family.head().into_iter().filter(|name| rest.part(name, "bias").is_some());
@@ -122,7 +130,7 @@ impl Packed {
         for value in &mut hidden {
             *value = match self.config.family {
                 Family::DistilBert => value.max(0.0),
-                Family::Bert | Family::Roberta => f64::from(*value).tanh() as f32,
+                Family::Bert | Family::Roberta | Family::Mpnet => f64::from(*value).tanh() as f32,
             };
         }
         output.apply(&hidden, &mut logits).map_err(unfit)?;

@@ -3,19 +3,28 @@
 //! A model folder has them in `encoder.json`. A Hugging Face folder spreads them over the files of its
 //! tokenizer and of sentence-transformers.
 
+use std::num::NonZeroUsize;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::config::Config;
+use super::config::{CONFIG, Config};
+use super::origin::{self, Origin};
+use super::published_tokenizer::{ADDED_TOKENS, PublishedTokenizer, SPECIAL_TOKENS};
 use super::tokenizer::TOKENIZER;
-use crate::folder::read_json;
+use crate::folder::read_file;
 use crate::{ModelFiles, NeuralError};
 
 pub const SETTINGS: &str = "encoder.json";
+pub const TRANSFORMER_CONFIG: &str = "sentence_bert_config.json";
+pub const SENTENCE_CONFIG: &str = "config_sentence_transformers.json";
 const MODULES: &str = "modules.json";
-const SENTENCE_CONFIG: &str = "sentence_bert_config.json";
-const TOKENIZER_CONFIG: &str = "tokenizer_config.json";
+/// Files of a Hugging Face folder that change a result, but do not identify the folder as one.
+pub const FURTHER_FILES: [&str; 4] =
+    [SENTENCE_CONFIG, SPECIAL_TOKENS, ADDED_TOKENS, "2_Normalize/config.json"];
 
+/// Maximum size of a prompt in bytes.
+const PROMPT_BYTES_MAX: usize = 4_096;
 /// Maximum number of tokens in all windows of a row.
 const ROW_TOKENS_MAX: usize = 8_192;
 
@@ -50,10 +59,13 @@ pub struct EncoderOptions {
     pub max_tokens: Option<usize>,
     /// Maximum number of windows of a long text. With 1, the text is truncated.
     pub windows: Option<usize>,
+    /// Whether golden rows will test the model. Only then may its files have unknown fields.
+    pub has_golden_rows: bool,
 }
 
-/// The content of `encoder.json`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+/// The content of `encoder.json`. Unused choices are left out, so that older nodes read the file. Those
+/// nodes refuse a file with a choice that they would not apply.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {
     pub pooling: Pooling,
@@ -62,60 +74,124 @@ pub struct Settings {
     pub windows: usize,
     /// Number of outputs of the classification head; 0 without one.
     pub classes: usize,
+    /// Whether each output of the head has a sigmoid of its own in place of a softmax over all.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub multi_label: bool,
+    /// Text that precedes the first text of each row.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub prompt: String,
+    /// Number of leading values that an embedding model returns, if not all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dimensions: Option<NonZeroUsize>,
 }
 
-/// Assumptions that the settings of a Hugging Face folder rest on, and the files that they come from.
-#[derive(Default)]
-pub struct Origin {
-    pub notes: Vec<String>,
-    pub files: Vec<String>,
+/// The settings of sentence-transformers around a graph.
+pub struct SentenceSettings {
+    pub prompt: String,
+    pub dimensions: Option<NonZeroUsize>,
 }
 
-impl Origin {
-    /// Reads a file that a folder need not have.
-    fn read(&mut self, files: &ModelFiles, name: &str) -> Result<Json, NeuralError> {
-        self.files.push(name.to_owned());
-        if files.contains_key(name) { read_json(files, name) } else { Ok(Json::Null) }
+impl SentenceSettings {
+    pub fn read(files: &ModelFiles, origin: &mut Origin) -> Result<Self, NeuralError> {
+        origin.read_known(files, TRANSFORMER_CONFIG, origin::TRANSFORMER_FIELDS)?;
+        let json = origin.read_known(files, SENTENCE_CONFIG, origin::SENTENCE_FIELDS)?;
+        let version = &json["__version__"]["sentence_transformers"];
+        origin.check_version(origin::SENTENCE_TRANSFORMERS, version);
+        let refuse = |detail: String| NeuralError::folder(SENTENCE_CONFIG, detail);
+        let mut prompt = "";
+        if let Some(name) = json["default_prompt_name"].as_str() {
+            let found = json["prompts"][name].as_str().filter(|it| it.len() <= PROMPT_BYTES_MAX);
+            prompt = found.ok_or(refuse(format!(
+                "`prompts` has no text of up to {PROMPT_BYTES_MAX} bytes for the default {name:?}"
+            )))?;
+            origin.notes.push(format!("each text gets the default prompt {prompt:?}"));
+        }
+        let dimensions = serde_json::from_value(json["truncate_dim"].clone());
+        let dimensions = dimensions.map_err(|error| refuse(format!("`truncate_dim`: {error}")))?;
+        Ok(Self { prompt: prompt.to_owned(), dimensions })
+    }
+
+    /// Returns the pooling, and whether an embedding is normalised.
+    pub fn read_modules(
+        &self,
+        files: &ModelFiles,
+        options: &EncoderOptions,
+        origin: &mut Origin,
+    ) -> Result<(Pooling, bool), NeuralError> {
+        let (mut normalise, mut pooling_file) = (false, None);
+        for module in origin.read(files, MODULES)?.as_array().into_iter().flatten() {
+            let [kind, path] = ["type", "path"].map(|key| module[key].as_str().unwrap_or_default());
+            let file = format!("{path}/config.json");
+            match kind.rsplit('.').next() {
+                Some("Transformer") => {}
+                Some("Normalize") => {
+                    origin.read_known(files, &file, origin::MODULE_FIELDS)?;
+                    normalise = true;
+                }
+                Some("Pooling") => pooling_file = Some(file),
+                _ => {
+                    let detail = format!(
+                        "Verdict has no module {kind:?}: export the model to ONNX, with the module \
+                         as part of the graph"
+                    );
+                    return Err(NeuralError::folder(MODULES, detail));
+                }
+            }
+            if !kind.starts_with("sentence_transformers.") {
+                origin.doubts.push(format!("the code of the module {kind}"));
+            }
+        }
+        let file = pooling_file.as_deref().unwrap_or("1_Pooling/config.json");
+        let modes = origin.read_known(files, file, origin::MODULE_FIELDS)?;
+        if modes["include_prompt"] == false && !self.prompt.is_empty() {
+            origin.doubts.push(format!("`include_prompt` of {file}"));
+        }
+        let is_unstated = modes.is_null() && pooling_file.is_none();
+        let own = if is_unstated { Some(Pooling::Mean) } else { read_pooling(&modes) };
+        let detail = "the file is missing, or its pooling is not one of mean, cls and max: choose \
+                      one with --pooling";
+        let pooling = options.pooling.or(own).ok_or(NeuralError::folder(file, detail))?;
+        Ok((pooling, options.normalise.unwrap_or(normalise)))
     }
 }
 
 impl Settings {
-    /// Derives the settings of a Hugging Face folder, without a head.
+    /// Derives the settings of a Hugging Face folder, without a head. Also returns the `config.json`
+    /// and `tokenizer.json` that belong to them. The caller settles the doubts of `origin`.
     pub fn derive(
         files: &ModelFiles,
         config: &Config,
         options: &EncoderOptions,
-    ) -> Result<(Self, Origin), NeuralError> {
-        let mut origin = Origin::default();
-        let (mut pooling, mut normalise) = (options.pooling, false);
-        let mut pooling_file = "1_Pooling/config.json".to_owned();
-        for module in origin.read(files, MODULES)?.as_array().into_iter().flatten() {
-            let [kind, path] = ["type", "path"].map(|key| module[key].as_str().unwrap_or_default());
-            match kind.rsplit('.').next() {
-                Some("Transformer") => {}
-                Some("Normalize") => normalise = true,
-                Some("Pooling") => pooling_file = format!("{path}/config.json"),
-                _ => {
-                    let detail =
-                        format!("Verdict has no module {kind:?}: export the model to ONNX");
-                    return Err(NeuralError::folder(MODULES, detail));
-                }
-            }
-        }
-        let modes = origin.read(files, &pooling_file)?;
-        if pooling.is_none() && !modes.is_null() {
-            let detail = "the pooling is not one of mean, cls and max: choose one with --pooling";
-            pooling = Some(read_pooling(&modes).ok_or(NeuralError::folder(&pooling_file, detail))?);
-        }
-        let max_tokens = read_length(files, config, options.max_tokens, &mut origin)?;
+        origin: &mut Origin,
+    ) -> Result<(Self, ModelFiles), NeuralError> {
+        let model = origin.read_known(files, CONFIG, origin::MODEL_FIELDS)?;
+        origin.check_version(origin::TRANSFORMERS, &model["transformers_version"]);
+        let sentence = SentenceSettings::read(files, origin)?;
+        let (pooling, normalise) = sentence.read_modules(files, options, origin)?;
+        let tokenizer = PublishedTokenizer::read(files, origin)?;
+        let length = tokenizer.length.unwrap_or(u64::MAX).min(config.tokens_max() as u64);
         let settings = Self {
-            pooling: pooling.unwrap_or(Pooling::Mean),
-            normalise: options.normalise.unwrap_or(normalise),
-            max_tokens,
+            pooling,
+            normalise,
+            max_tokens: options.max_tokens.unwrap_or(length as usize),
             windows: options.windows.unwrap_or(1),
             classes: 0,
+            multi_label: false,
+            prompt: sentence.prompt,
+            dimensions: sentence.dimensions,
         };
-        Ok((settings, origin))
+        let sources = [(CONFIG, read_file(files, CONFIG)?.to_vec()), (TOKENIZER, tokenizer.bytes)];
+        Ok((settings, sources.map(|(name, bytes)| (name.to_owned(), bytes)).into()))
+    }
+
+    /// Returns the settings that change the states of a text. Stored embeddings and checkpoints are
+    /// named by the hash of this text, so its form must stay.
+    pub fn identity(&self) -> String {
+        let Self { pooling, normalise, max_tokens, windows, classes, prompt, .. } = self;
+        format!(
+            "Settings {{ pooling: {pooling:?}, normalise: {normalise}, max_tokens: {max_tokens}, \
+             windows: {windows}, classes: {classes} }}{prompt}"
+        )
     }
 
     pub fn check(&self, config: &Config) -> Result<(), NeuralError> {
@@ -126,6 +202,8 @@ impl Settings {
         } else if !(1..=ROW_TOKENS_MAX / max_tokens).contains(&windows) {
             let most = ROW_TOKENS_MAX / max_tokens;
             format!("a text has {windows} windows: give 1 to {most} with --windows")
+        } else if self.prompt.len() > PROMPT_BYTES_MAX {
+            format!("the prompt has more than {PROMPT_BYTES_MAX} bytes")
         } else {
             return Ok(());
         };
@@ -134,7 +212,7 @@ impl Settings {
 }
 
 /// Reads the pooling of sentence-transformers: one name, or one flag for each method.
-pub fn read_pooling(modes: &Json) -> Option<Pooling> {
+fn read_pooling(modes: &Json) -> Option<Pooling> {
     if let Some(name) = modes["pooling_mode"].as_str() {
         return name.parse().ok();
     }
@@ -145,37 +223,4 @@ pub fn read_pooling(modes: &Json) -> Option<Pooling> {
         ["max_tokens"] => Some(Pooling::Max),
         _ => None,
     }
-}
-
-/// Returns the number of tokens after which the tokenizer truncates.
-fn read_length(
-    files: &ModelFiles,
-    config: &Config,
-    chosen: Option<usize>,
-    origin: &mut Origin,
-) -> Result<usize, NeuralError> {
-    #[derive(Default, Deserialize)]
-    struct Outline {
-        truncation: Json,
-    }
-    let advice = "is missing: create it in Python with \
-                  `AutoTokenizer.from_pretrained(DIR).save_pretrained(DIR)`";
-    let bytes = files.get(TOKENIZER).ok_or_else(|| NeuralError::folder(TOKENIZER, advice))?;
-    // The reader of the tokenizer reports a corrupted file.
-    let outline: Outline = serde_json::from_slice(bytes).unwrap_or_default();
-    let sentence = origin.read(files, SENTENCE_CONFIG)?;
-    let of_tokenizer = origin.read(files, TOKENIZER_CONFIG)?["model_max_length"].as_u64();
-    let of_sentences = sentence["max_seq_length"].as_u64();
-    let stated = outline.truncation["max_length"].as_u64().or(of_sentences).or(of_tokenizer);
-    let length = stated.unwrap_or(u64::MAX).min(config.tokens_max() as u64);
-    if let Some(other) = of_sentences.filter(|other| *other != length && chosen.is_none()) {
-        origin.notes.push(format!(
-            "the tokenizer cuts texts at {length} tokens, and {SENTENCE_CONFIG} at {other}: \
-             --max-tokens chooses"
-        ));
-    }
-    if sentence["do_lower_case"] == true {
-        origin.notes.push(format!("`do_lower_case` of {SENTENCE_CONFIG} is ignored"));
-    }
-    Ok(chosen.unwrap_or(length as usize))
 }

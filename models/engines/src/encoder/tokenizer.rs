@@ -14,7 +14,7 @@ use crate::NeuralError;
 
 pub const TOKENIZER: &str = "tokenizer.json";
 
-const FILE_BYTES_MAX: usize = 64 << 20;
+pub(super) const FILE_BYTES_MAX: usize = 64 << 20;
 const PATTERN_BYTES_MAX: usize = 512;
 const TEMPLATE_BYTES_MAX: usize = 4_096;
 const STEPS_MAX: usize = 32;

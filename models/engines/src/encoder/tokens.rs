@@ -1,5 +1,7 @@
 //! Conversion of texts to windows of token ids.
 
+use std::borrow::Cow;
+
 use tokenizers::utils::truncation::truncate_encodings;
 use tokenizers::{Encoding, PostProcessor, Tokenizer, TruncationDirection, TruncationParams};
 
@@ -40,6 +42,11 @@ impl Tokens {
     pub const fn is_cut(&self) -> bool {
         self.is_cut
     }
+}
+
+/// Returns a text behind its prompt.
+pub fn prompted<'a>(prompt: &str, text: &'a str) -> Cow<'a, str> {
+    if prompt.is_empty() { text.into() } else { format!("{prompt}{text}").into() }
 }
 
 /// A tokenizer that fits an encoder.
@@ -153,8 +160,8 @@ impl Splitter {
             if id as usize >= config.vocabulary || segment as usize >= config.segments.max(1) {
                 return Err(format!("the model has no token {id} of the type {segment}"));
             }
-            // RoBERTa does not count a padding token, also where a text spells one.
-            let is_padding = config.family == Family::Roberta && id == config.padding_id;
+            // RoBERTa and MPNet do not count a padding token, also where a text spells one.
+            let is_padding = config.family.counts_from_padding() && id == config.padding_id;
             rows.push([id, if is_padding { id } else { next }, segment]);
             next += u32::from(!is_padding);
         }

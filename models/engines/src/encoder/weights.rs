@@ -8,12 +8,12 @@ use half::{bf16, f16};
 use safetensors::tensor::{Dtype, TensorView};
 use serde::Deserialize;
 
-use super::config::{Config, Family};
+use super::config::{BUCKETS, Config, DISTANCES, Family};
 use crate::folder::{read_json, tensors};
 use crate::{ModelFiles, NeuralError};
 
 pub const WEIGHTS: &str = "model.safetensors";
-const INDEX: &str = "model.safetensors.index.json";
+pub const INDEX: &str = "model.safetensors.index.json";
 
 /// One array, in the type of its file.
 #[derive(Clone)]
@@ -151,6 +151,9 @@ impl Weights {
         let width = config.width;
         let tables = config.tables().map(|(name, rows)| (name.to_owned(), vec![rows, width]));
         let mut shapes: BTreeMap<_, _> = tables.collect();
+        if config.family == Family::Mpnet {
+            shapes.insert(DISTANCES.to_owned(), vec![BUCKETS, config.heads]);
+        }
         let mut expect = |layer: &str, part: &str, shape: &[usize]| {
             shapes.insert(format!("{layer}.{part}"), shape.to_vec());
         };

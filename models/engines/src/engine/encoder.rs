@@ -13,7 +13,7 @@ use crate::encoder::{TextEncoder, Tokens};
 use crate::{ModelFiles, NeuralError, occlusion};
 
 pub const ENTRY: EngineEntry = EngineEntry {
-    networks: &["bert", "distilbert", "roberta"],
+    networks: &["bert", "distilbert", "roberta", "mpnet"],
     read: |manifest, files| {
         Ok(Arc::new(EncoderEngine::new(manifest, TextEncoder::from_files(files)?)?))
     },
@@ -50,6 +50,14 @@ impl EncoderEngine {
     ) -> Result<Vec<Vec<f32>>, NeuralError> {
         let mut rows = self.0.logits(texts)?;
         for row in &mut rows {
+            if self.0.settings.multi_label && row.len() > 1 {
+                for logit in row {
+                    let mut odds = [0.0, *logit];
+                    softmax(&mut odds, manifest.temperature);
+                    *logit = odds[1];
+                }
+                continue;
+            }
             // A single output is the log-odds of the second label.
             if row.len() == 1 {
                 row.insert(0, 0.0);
@@ -101,9 +109,10 @@ impl Engine for EncoderEngine {
     ) -> Result<Vec<ModelOutput>, NeuralError> {
         let embeds = manifest.task == ModelTask::Embedding;
         let rows = if embeds { self.0.embed(texts) } else { self.probabilities(manifest, texts) }?;
-        let output = |values| {
+        let output = |mut values: Vec<f32>| {
             let kernel = self.0.engine().to_owned();
             if embeds {
+                values.truncate(self.0.settings.dimensions.map_or(usize::MAX, usize::from));
                 ModelOutput::Embedding(Embedding { values, kernel })
             } else {
                 ModelOutput::Scores(ModelScores { scores: values, ood_distance: None, kernel })
@@ -126,7 +135,11 @@ impl Engine for EncoderEngine {
             let texts = rows.iter().map(|row| tokenize_row(&self.0, row));
             let texts = texts.collect::<Result<Vec<_>, _>>()?;
             let rows = self.probabilities(manifest, &texts.iter().collect::<Vec<_>>())?;
-            Ok(rows.iter().map(|row| occlusion::log_odds(row, label)).collect())
+            let log_odds = |row: &Vec<f32>| match self.0.settings.multi_label {
+                true => occlusion::log_odds(&[1.0 - row[label], row[label]], 1),
+                false => occlusion::log_odds(row, label),
+            };
+            Ok(rows.iter().map(log_odds).collect())
         })
     }
 

@@ -65,6 +65,9 @@ pub enum InputForm {
     /// The tokens of one text or a pair.
     Tokens {
         length_max: usize,
+        /// Text that precedes the first text of each row.
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        prompt: String,
     },
 }
 
@@ -117,9 +120,10 @@ impl BoundGraph {
             InputForm::Table(layout) => {
                 TableFeed::new(&file.inputs, layout, &manifest.columns).map(Feed::Table)
             }
-            InputForm::Tokens { length_max } => {
+            InputForm::Tokens { length_max, prompt } => {
                 let tokenizer = crate::encoder::read_tokenizer(read_file(files, TOKENIZER)?)?;
-                TextFeed::new(&file.inputs, tokenizer, *length_max).map(Box::new).map(Feed::Text)
+                let feed = TextFeed::new(&file.inputs, tokenizer, *length_max, prompt.clone());
+                feed.map(Box::new).map(Feed::Text)
             }
         };
         let finds_missing = matches!(&binding.input, InputForm::Table(it) if it.learnt_missing);

@@ -1,10 +1,11 @@
-//! Import of BERT, DistilBERT and RoBERTa from an unchanged Hugging Face folder.
+//! Import of BERT, DistilBERT, RoBERTa and MPNet from an unchanged Hugging Face folder.
 
 use serde_json::Value as Json;
 use verdict_config::model::{ColumnKind, ModelColumn, ModelManifest, ModelTask, ModelValue};
 use verdict_engines::dataset::LABELS_MAX;
 use verdict_engines::encoder::config::{CONFIG, Config};
-use verdict_engines::encoder::settings::Settings;
+use verdict_engines::encoder::origin::Origin;
+use verdict_engines::encoder::settings::{SENTENCE_CONFIG, Settings};
 use verdict_engines::encoder::weights::{Weights, weight_files};
 use verdict_engines::encoder::{Pooling, TextEncoder};
 use verdict_engines::engine::encoder::EncoderEngine;
@@ -23,8 +24,9 @@ pub fn import(files: &ModelFiles, options: &ImportOptions) -> Result<Imported, N
     let config = Config::read(files)?;
     let json: Json = read_json(files, CONFIG)?;
     let weights = Weights::read(files, config.family)?;
-    let (mut settings, origin) = Settings::derive(files, &config, &options.encoder)?;
-    let mut notes = origin.notes;
+    let mut origin = Origin::default();
+    let (mut settings, sources) = Settings::derive(files, &config, &options.encoder, &mut origin)?;
+    let mut notes = vec![format!("the model reads {} tokens at once", settings.max_tokens)];
     let head = weights.part(config.family.head()[1], "weight");
     let classes = head.and_then(|array| array.shape.first().copied());
     let classifies = classes.is_some() || architecture(&json).ends_with("Classification");
@@ -48,17 +50,23 @@ pub fn import(files: &ModelFiles, options: &ImportOptions) -> Result<Imported, N
         manifest.labels =
             options.labels_for(settings.classes.max(2), own.map(Into::into).collect())?;
         manifest.task = ModelTask::Classification;
+        settings.multi_label = has_several_labels(files, settings.classes, &mut origin)?;
+        if settings.multi_label {
+            notes.push("each label has a score of its own, so they do not add up to 1".to_owned());
+        }
         if settings.classes == 1 {
             let label = &manifest.labels[1];
             notes.push(format!("the model has one output; its sigmoid is the score of `{label}`"));
         }
     }
-    let (encoder, unused) = TextEncoder::assemble(files, weights, settings)?;
+    origin.settle(&options.encoder)?;
+    notes.append(&mut origin.notes);
+    let (encoder, unused) = TextEncoder::assemble(&sources, weights, settings)?;
     if !unused.is_empty() {
         notes.push(format!("these weights are unused: {}", unused.join(", ")));
     }
     let mut read = weight_files(files)?;
-    read.extend(origin.files.into_iter().chain(encoder.sources.keys().cloned()));
+    read.extend(origin.files);
     let unread: Vec<_> = files.keys().filter(|name| !read.contains(*name)).cloned().collect();
     if !unread.is_empty() {
         notes.push(format!("these files are unused: {}", unread.join(", ")));
@@ -79,6 +87,33 @@ fn architecture(config: &Json) -> &str {
     config["architectures"][0].as_str().unwrap_or_default()
 }
 
+/// Returns whether each of a head's outputs has a sigmoid of its own. Doubts a function of the outputs
+/// that is neither this nor a softmax.
+pub(super) fn has_several_labels(
+    files: &ModelFiles,
+    outputs: usize,
+    origin: &mut Origin,
+) -> Result<bool, NeuralError> {
+    let config = origin.read(files, CONFIG)?;
+    let problem = config["problem_type"].as_str().unwrap_or("single_label_classification");
+    let is_multiple = problem == "multi_label_classification";
+    if !is_multiple && problem != "single_label_classification" {
+        origin.doubts.push(format!("the `problem_type` {problem} of {CONFIG}"));
+    }
+    let functions = [
+        &origin.read(files, SENTENCE_CONFIG)?["activation_fn"],
+        &config["sentence_transformers"]["activation_fn"],
+        &config["sbert_ce_default_activation_function"],
+    ];
+    if let Some(function) = functions.into_iter().find_map(Json::as_str) {
+        let has_sigmoid = is_multiple || outputs == 1;
+        if !(function.ends_with(".Identity") || (has_sigmoid && function.ends_with(".Sigmoid"))) {
+            origin.doubts.push(format!("the `activation_fn` {function}"));
+        }
+    }
+    Ok(is_multiple && outputs > 1)
+}
+
 fn check_classifier(
     config: &Json,
     has_head: bool,
@@ -88,8 +123,6 @@ fn check_classifier(
     let is_other_head = name.contains("For") && !name.ends_with("ForSequenceClassification");
     let problem = if !has_head || is_other_head {
         "the model has no head that classifies a whole text (`classifier.weight`)"
-    } else if config["problem_type"] == "multi_label_classification" {
-        "the model gives a text several labels, and a decision takes one"
     } else if config["problem_type"] == "regression" && !config["id2label"]["1"].is_null() {
         "the model predicts numbers and not labels"
     } else if options.encoder.pooling.is_some() || options.encoder.normalise.is_some() {

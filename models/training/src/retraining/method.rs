@@ -62,7 +62,7 @@ pub fn resolve_method(
 
 /// Returns whether a model has a pretrained encoder that can carry a new head.
 pub(super) fn can_get_head(model: &ModelManifest) -> bool {
-    matches!(model.network.as_str(), "encoder_head" | "bert" | "distilbert" | "roberta")
+    matches!(model.network.as_str(), "encoder_head" | "bert" | "distilbert" | "roberta" | "mpnet")
         && (1..=TEXTS_MAX).contains(&count_texts(&model.columns))
 }
 

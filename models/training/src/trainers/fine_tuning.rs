@@ -90,7 +90,7 @@ pub(super) fn train(
     let mut weights = encoder.packed.weights();
     fitted.network.graph.store(&encoder.packed.config, &mut weights);
     // A classification head of the original would not fit the new weights.
-    let settings = Settings { classes: 0, ..encoder.settings };
+    let settings = Settings { classes: 0, ..encoder.settings.clone() };
     let (tuned, _) = TextEncoder::assemble(&encoder.sources, weights, settings)?;
     let mut options = options.clone();
     (options.epochs_max, options.batch_size, options.learning_rate) = (None, None, None);

@@ -29,7 +29,6 @@ fn a_configuration_that_does_not_fit_names_the_weights_or_the_key() {
         ("model_type", json!("gpt2"), "export the model to ONNX"),
         ("position_embedding_type", json!("relative_key"), "absolute positions"),
         ("architectures", json!(["BertForTokenClassification"]), "no head that classifies"),
-        ("problem_type", json!("multi_label_classification"), "several labels"),
     ] {
         assert_refused(&edited("bert", "config.json", key, value), expected);
     }

@@ -111,9 +111,9 @@ fn compare(
 }
 
 #[test]
-fn three_families_classify_texts_and_pairs_as_pytorch_does() {
-    // The files are f32 in shards, f16 and bf16.
-    for name in ["bert", "distilbert", "roberta"] {
+fn four_families_classify_texts_and_pairs_as_pytorch_does() {
+    // The files are f32 in shards, f16, bf16 and f16.
+    for name in ["bert", "distilbert", "roberta", "mpnet"] {
         let model = imported(&folder(name), None, EncoderOptions::default());
         compare(&model, name, |own, texts| own.logits(texts).unwrap(), |row| row.logits.clone());
         compare(&model, name, |own, all| own.layer_means(all, 1).unwrap(), |row| row.mean.clone());

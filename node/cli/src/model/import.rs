@@ -8,14 +8,14 @@ use verdict_config::model::{ColumnKind, ModelObject};
 use verdict_engines::{EncoderOptions, ModelFiles, NeuralError, Pooling};
 use verdict_training::import::{ColumnMapping, GoldenReport, ImportOptions, ImportTask, Imported};
 
-use super::{source, target};
+use super::{hub, source, target};
 use crate::drift::with_file_profile;
 use crate::output::{GOOD, Output};
 use crate::train::{kind_name, plain_name};
 use crate::{CommandResult, EXIT_OK, Failure, data};
 
 pub const HELP: &str = r#"Examples:
-  verdict model import ./all-MiniLM-L6-v2 --out ./encoder
+  verdict model import sentence-transformers/all-MiniLM-L6-v2 --out ./encoder
   verdict model import booster.json --labels good,bad --golden golden.csv --out ./credit
   verdict model import pipeline.onnx --columns columns.json --out ./credit
 
@@ -30,9 +30,13 @@ const ROWS_BYTES_MAX: u64 = 1 << 30;
 /// Arguments of `model import`.
 #[derive(Debug, Args)]
 pub struct ImportArgs {
-    /// Hugging Face or MLflow folder, or a file of XGBoost, LightGBM, CatBoost or ONNX.
-    #[arg(value_name = "DIR|FILE")]
+    /// Hugging Face or MLflow folder, a file of XGBoost, LightGBM, CatBoost or ONNX, or the name of a
+    /// model at the Hugging Face hub.
+    #[arg(value_name = "DIR|FILE|OWNER/NAME")]
     source: PathBuf,
+    /// Branch, tag or commit of a model at the hub; default: main.
+    #[arg(long, value_name = "REVISION")]
+    revision: Option<String>,
     /// Folder for the model. An earlier model in it is replaced.
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
@@ -79,7 +83,7 @@ pub struct ConversionArgs {
     /// Whether an embedding is scaled to the length 1; default: as its folder says, or false.
     #[arg(long, value_name = "true|false")]
     normalise: Option<bool>,
-    /// Number of tokens after which an encoder cuts a text; default: as its tokenizer says.
+    /// Number of tokens after which an encoder cuts a text; default: as its folder says.
     #[arg(long, value_name = "N")]
     max_tokens: Option<usize>,
     /// Read a long text in up to N overlapping windows; default: 1.
@@ -107,6 +111,7 @@ impl ConversionArgs {
             }),
             labels: self.labels.iter().map(|label| label.trim().to_owned()).collect(),
             encoder: EncoderOptions {
+                has_golden_rows: self.golden.is_some(),
                 pooling: self.pooling,
                 normalise: self.normalise,
                 max_tokens: self.max_tokens,
@@ -229,7 +234,7 @@ pub fn import_for_push(
 
 /// Imports a model and writes its folder. All checks run before anything is written.
 pub fn import(arguments: &ImportArgs, output: &Output) -> CommandResult {
-    let ImportArgs { source, out, name, conversion } = arguments;
+    let ImportArgs { source, revision, out, name, conversion } = arguments;
     if source::is_model_folder(source) {
         let advice = "use it as it is, or import the original model again";
         return Err(Failure::new(format!(
@@ -239,7 +244,8 @@ pub fn import(arguments: &ImportArgs, output: &Output) -> CommandResult {
     }
     target::check(out)?;
     let name = name.as_deref().or_else(|| out.file_name()?.to_str()).unwrap_or("model");
-    let (imported, golden) = convert(source, name, conversion, output)?;
+    let source = hub::locate(source, revision.as_deref(), output)?;
+    let (imported, golden) = convert(&source, name, conversion, output)?;
     let files = imported.model.to_files();
     target::replace(out, &files).map_err(|error| Failure::new(data::unwritable(out, &error)))?;
     print_imported(&imported, golden, &files, out, output);

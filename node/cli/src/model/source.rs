@@ -6,15 +6,19 @@ use std::io::Read;
 use std::path::Path;
 
 use verdict_engines::ModelFiles;
+use verdict_engines::encoder::origin::Origin;
+use verdict_engines::encoder::published_tokenizer::{PublishedTokenizer, VOCABULARIES};
+use verdict_engines::encoder::settings::FURTHER_FILES;
+use verdict_engines::encoder::tokenizer::TOKENIZER;
 use verdict_training::import::{ENCODER_SETTINGS, is_manifest, is_onnx, needed_files};
 
 use super::import::refused;
 use crate::{Failure, data};
 
 /// Maximum size of the files that are read, together.
-const MODEL_BYTES_MAX: u64 = 2 << 30;
+pub const MODEL_BYTES_MAX: u64 = 2 << 30;
 /// Maximum size of a manifest or of an encoder's settings.
-const SETTINGS_BYTES_MAX: u64 = 64 << 20;
+pub const SETTINGS_BYTES_MAX: u64 = 64 << 20;
 /// Maximum number of entries in a folder.
 const ENTRIES_MAX: usize = 4_096;
 /// Number of unread files that a note lists.
@@ -50,12 +54,35 @@ pub fn is_model_folder(path: &Path) -> bool {
 
 /// Reads a model's file, or the needed files of its folder.
 pub fn read(path: &Path) -> Result<Source, Failure> {
-    if !path.is_dir() {
-        return Ok(Source { files: read_single(path)?, note: None });
+    let mut source = if path.is_dir() {
+        read_folder(path)?
+    } else {
+        Source { files: read_single(path)?, note: None }
+    };
+    // The importer of graphs stores the tokenizer as it gets it, and reports any fault of its files.
+    if source.files.keys().any(|name| name.ends_with(".onnx"))
+        && let Ok(tokenizer) = PublishedTokenizer::read(&source.files, &mut Origin::default())
+    {
+        source.files.insert(TOKENIZER.to_owned(), tokenizer.bytes);
     }
+    Ok(source)
+}
+
+/// Returns the names of the small files that can describe an encoder.
+pub fn encoder_files(has_tokenizer: bool) -> impl Iterator<Item = &'static str> {
+    let vocabularies = VOCABULARIES.into_iter().filter(move |_| !has_tokenizer);
+    ENCODER_SETTINGS.into_iter().chain(FURTHER_FILES).chain(vocabularies)
+}
+
+fn read_folder(path: &Path) -> Result<Source, Failure> {
     let names = list(path)?;
     let mut names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let needed = needed_files(&names).map_err(|error| refused(error, path))?;
+    let mut needed = needed_files(&names).map_err(|error| refused(error, path))?;
+    let has_tokenizer = needed.contains(&TOKENIZER);
+    if has_tokenizer || needed.contains(&"config.json") {
+        let is_setting = |name: &str| encoder_files(has_tokenizer).any(|it| it == name);
+        needed = names.iter().copied().filter(|it| needed.contains(it) || is_setting(it)).collect();
+    }
     let sizes = needed.iter().map(|name| file_size(&path.join(name)));
     let sizes: Vec<u64> = sizes.collect::<Result<_, _>>()?;
     if sizes.iter().copied().fold(0, u64::saturating_add) > MODEL_BYTES_MAX {
@@ -99,8 +126,10 @@ fn read_single(path: &Path) -> Result<ModelFiles, Failure> {
     let levels = if path.parent().is_some_and(|folder| folder.ends_with("onnx")) { 2 } else { 1 };
     let folders: Vec<&Path> = path.ancestors().skip(1).take(levels).collect();
     let find = |name: &str| folders.iter().map(|it| it.join(name)).find(|path| path.is_file());
-    if is_onnx(&bytes) && find("tokenizer.json").is_some() {
-        for (setting, path) in ENCODER_SETTINGS.iter().filter_map(|it| Some((*it, find(it)?))) {
+    let has_tokenizer = find(TOKENIZER).is_some();
+    let has_vocabulary = VOCABULARIES.iter().any(|it| find(it).is_some());
+    if is_onnx(&bytes) && (has_tokenizer || (has_vocabulary && find("config.json").is_some())) {
+        for (setting, path) in encoder_files(has_tokenizer).filter_map(|it| Some((it, find(it)?))) {
             files.insert(setting.to_owned(), read_bounded(&path, SETTINGS_BYTES_MAX)?);
         }
         // Among several files, the ending identifies the model.

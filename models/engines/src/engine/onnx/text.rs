@@ -6,6 +6,7 @@ use verdict_config::model::{ModelRow, ModelValue};
 
 use super::GraphRow;
 use crate::encoder::tokenizer::guarded;
+use crate::encoder::tokens::prompted;
 use crate::features::text;
 use crate::onnx::{Data, ElementType, GraphInput, Result, Tensor, ensure};
 
@@ -30,10 +31,16 @@ pub struct TextFeed {
     truncation: TruncationParams,
     /// Number of tokens, if the graph takes only one.
     fixed_length: Option<usize>,
+    prompt: String,
 }
 
 impl TextFeed {
-    pub fn new(inputs: &[GraphInput], mut tokenizer: Tokenizer, length_max: usize) -> Result<Self> {
+    pub fn new(
+        inputs: &[GraphInput],
+        mut tokenizer: Tokenizer,
+        length_max: usize,
+        prompt: String,
+    ) -> Result<Self> {
         let fixed_length = inputs.iter().find_map(|input| *input.shape.get(1)?);
         let length_max = fixed_length.map_or(length_max, |fixed| fixed.min(length_max));
         let added =
@@ -55,14 +62,15 @@ impl TextFeed {
         let own = tokenizer.get_truncation().cloned().unwrap_or_default();
         let truncation = TruncationParams { max_length: length_max, stride: 0, ..own };
         tokenizer.with_padding(None).with_truncation(None).map_err(|it| it.to_string())?;
-        Ok(Self { tokenizer, inputs, truncation, fixed_length })
+        Ok(Self { tokenizer, inputs, truncation, fixed_length, prompt })
     }
 
     /// Returns the tokens of one text or a pair, and whether a text was cut.
     fn tokenize(&self, row: &ModelRow) -> tokenizers::Result<(Encoding, bool)> {
         let mut is_cut = false;
-        let mut parts = row.iter().map(|cell| {
-            let whole = text(cell).unwrap_or("");
+        let mut parts = row.iter().enumerate().map(|(at, cell)| {
+            let prompt = if at == 0 { self.prompt.as_str() } else { "" };
+            let whole = prompted(prompt, text(cell).unwrap_or(""));
             let most = self.truncation.max_length * BYTES_PER_TOKEN;
             is_cut |= whole.len() > most;
             let part = match self.truncation.direction {

@@ -1,23 +1,21 @@
 //! Settings of an encoder's graph, from the Hugging Face files beside it.
 
-use serde_json::Value as Json;
 use verdict_config::model::{ColumnKind, ModelColumn};
-use verdict_engines::encoder::settings::read_pooling;
-use verdict_engines::encoder::{EncoderOptions, Pooling};
+use verdict_engines::encoder::EncoderOptions;
+use verdict_engines::encoder::config::CONFIG;
+use verdict_engines::encoder::origin::Origin;
+use verdict_engines::encoder::published_tokenizer::PublishedTokenizer;
+use verdict_engines::encoder::settings::{SENTENCE_CONFIG, SentenceSettings};
 use verdict_engines::engine::onnx::{InputForm, OutputForm, TOKENIZER, invalid};
-use verdict_engines::folder::read_json;
 use verdict_engines::{ModelFiles, NeuralError};
 
+use crate::import::hugging_face::has_several_labels;
 use crate::import::{ImportOptions, ImportTask};
 
-/// Limit of tokens if the tokenizer has none.
+/// Limit of tokens if no file has one.
 const DEFAULT_LENGTH_MAX: u64 = 512;
-const POOLING: &str = "1_Pooling/config.json";
-
-/// Returns a file's JSON, or null if there is no such file.
-fn read_optional(files: &ModelFiles, name: &str) -> Result<Json, NeuralError> {
-    if files.contains_key(name) { read_json(files, name) } else { Ok(Json::Null) }
-}
+/// Limit of tokens that the engine has.
+const LENGTH_MAX: u64 = 8_192;
 
 /// Returns the model's columns and their conversion.
 pub fn bind(
@@ -38,19 +36,27 @@ pub fn bind(
     names.iter_mut().zip(&mapping.columns).for_each(|(name, given)| *name = given);
     let column = |name: &&str| ModelColumn { name: (*name).to_owned(), kind: ColumnKind::Text };
 
-    let config = read_optional(files, "config.json")?;
-    let is_roberta = config["model_type"].as_str().is_some_and(|name| name.contains("roberta"));
-    let reserved = if is_roberta { 2 } else { 0 };
+    let mut origin = Origin::default();
+    let SentenceSettings { prompt, dimensions } = SentenceSettings::read(files, &mut origin)?;
+    origin.doubts.extend(dimensions.map(|_| format!("`truncate_dim` of {SENTENCE_CONFIG}")));
+    let tokenizer = PublishedTokenizer::read(files, &mut origin)?;
+    if files.get(TOKENIZER) != Some(&tokenizer.bytes) {
+        origin
+            .doubts
+            .push(format!("the settings in other files that replace those of {TOKENIZER}"));
+    }
+    let config = origin.read(files, CONFIG)?;
+    let family = config["model_type"].as_str().unwrap_or_default();
+    let reserved = if family.contains("roberta") || family == "mpnet" { 2 } else { 0 };
     let positions =
         config["max_position_embeddings"].as_u64().map(|it| it.saturating_sub(reserved));
-    let own = read_optional(files, TOKENIZER)?["truncation"]["max_length"].as_u64();
-    let sentence = read_optional(files, "sentence_bert_config.json")?["max_seq_length"].as_u64();
-    let model = read_optional(files, "tokenizer_config.json")?["model_max_length"].as_u64();
-    let wanted = own.or(sentence).unwrap_or(DEFAULT_LENGTH_MAX);
-    let length_max = [positions, model].into_iter().flatten().fold(wanted, u64::min) as usize;
-    let length_max = options.encoder.max_tokens.unwrap_or(length_max);
+    let stated = [tokenizer.length, positions].into_iter().flatten().min();
+    let stated = stated.unwrap_or(DEFAULT_LENGTH_MAX).min(LENGTH_MAX);
+    let length_max = options.encoder.max_tokens.unwrap_or(stated as usize);
+    origin.settle(&options.encoder)?;
+    notes.append(&mut origin.notes);
     notes.push(format!("the model reads at most {length_max} tokens of a row"));
-    Ok((names.iter().map(column).collect(), InputForm::Tokens { length_max }))
+    Ok((names.iter().map(column).collect(), InputForm::Tokens { length_max, prompt }))
 }
 
 /// Returns how the vectors of the tokens become one.
@@ -59,31 +65,33 @@ pub fn pooling(
     options: &EncoderOptions,
     notes: &mut Vec<String>,
 ) -> Result<OutputForm, NeuralError> {
-    let config = read_optional(files, POOLING)?;
-    let own = if config.is_null() { Some(Pooling::Mean) } else { read_pooling(&config) };
-    let detail = "the pooling is not one of mean, cls and max: choose one with --pooling";
-    let pooling = options.pooling.or(own).ok_or(NeuralError::folder(POOLING, detail))?;
-    let mut normalised = false;
-    for module in read_optional(files, "modules.json")?.as_array().into_iter().flatten() {
-        match module["type"].as_str().and_then(|name| name.rsplit('.').next()).unwrap_or("") {
-            "Transformer" | "Pooling" => {}
-            "Normalize" => normalised = true,
-            other => {
-                let detail = format!("the module `{other}` must be exported as part of the graph");
-                return Err(NeuralError::folder("modules.json", detail));
-            }
-        }
-    }
-    let normalised = options.normalise.unwrap_or(normalised);
+    // `bind` has reported what these settings assume.
+    let sentence = SentenceSettings::read(files, &mut Origin::default())?;
+    let mut origin = Origin::default();
+    let (pooling, normalised) = sentence.read_modules(files, options, &mut origin)?;
+    origin.settle(options)?;
+    notes.append(&mut origin.notes);
     let name = format!("{pooling:?}").to_lowercase();
     let length = if normalised { "normalised" } else { "not normalised" };
     notes.push(format!("embeddings use {name} pooling and are {length}"));
     Ok(OutputForm::Embedding { pooling: Some(pooling), normalised })
 }
 
-/// Returns the labels of `config.json`.
+/// Returns the labels of `config.json`, if they exclude each other.
 pub fn labels(files: &ModelFiles) -> Result<Vec<String>, NeuralError> {
-    let config = read_optional(files, "config.json")?;
+    let mut origin = Origin::default();
+    let config = origin.read(files, CONFIG)?;
     let label = |class: usize| config["id2label"][class.to_string()].as_str().map(str::to_owned);
-    Ok((0..).map_while(label).collect())
+    let labels: Vec<String> = (0..).map_while(label).collect();
+    // transformers leaves out the names of two labels that have only their numbers.
+    let outputs = if labels.is_empty() { 2 } else { labels.len() };
+    if has_several_labels(files, outputs, &mut origin)? {
+        let detail = "the model gives a text several labels, and the outputs of a graph must \
+                      exclude each other: import its folder with model.safetensors";
+        return Err(NeuralError::folder(CONFIG, detail));
+    }
+    match origin.doubts.first() {
+        Some(doubt) => Err(invalid(format!("{doubt} gives no probabilities of labels"))),
+        None => Ok(labels),
+    }
 }
