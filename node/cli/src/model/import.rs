@@ -163,7 +163,10 @@ fn convert(
     let options = arguments.options()?;
     let bar = output.progress(0, "reading the model");
     let imported = source::read(path).and_then(|source| {
-        let imported = verdict_training::import::import(&source.files, &options);
+        let imported = match arguments.golden {
+            Some(_) => verdict_training::import::import_to_verify(&source.files, &options),
+            None => verdict_training::import::import(&source.files, &options),
+        };
         let Imported { model, mut notes } = imported.map_err(|error| refused(error, path))?;
         notes.extend(source.note);
         let version = arguments.model_version.as_deref().unwrap_or("1");
@@ -275,6 +278,9 @@ fn print_imported(
     let rows = manifest.columns.iter().map(|it| vec![it.name.clone(), kind_name(it.kind).into()]);
     output.table(&["column", "read as"], rows.collect());
     let result = match manifest.labels.len() {
+        0 if manifest.task == verdict_config::model::ModelTask::Regression => {
+            "one number".to_owned()
+        }
         0 => "embeddings".to_owned(),
         1..=10 => format!("the labels {}", manifest.labels.join(", ")),
         count => format!("{count} labels"),
