@@ -23,7 +23,7 @@ pub use history::{
 pub(crate) use snapshot::Bytes;
 pub use snapshot::{SNAPSHOT_BYTES_MAX, decode_snapshot, encode_snapshot};
 
-use crate::command::{COMMAND_VERSION, EVALUATION_V2_SINCE, INLINE_BYTES_MAX};
+use crate::command::{COMMAND_VERSION, EVALUATION_V2_SINCE, EVALUATION_V3_SINCE, INLINE_BYTES_MAX};
 use crate::digest::{ContentHash, PartsHasher};
 use crate::error::ShortHash;
 
@@ -131,7 +131,11 @@ pub struct Catalogue {
 
 /// Returns the version of rule evaluation for a cluster version.
 const fn evaluation_of(version: u16) -> EvaluationVersion {
-    if version < EVALUATION_V2_SINCE { EvaluationVersion::V1 } else { EvaluationVersion::V2 }
+    match version {
+        ..EVALUATION_V2_SINCE => EvaluationVersion::V1,
+        EVALUATION_V2_SINCE..EVALUATION_V3_SINCE => EvaluationVersion::V2,
+        EVALUATION_V3_SINCE.. => EvaluationVersion::V3,
+    }
 }
 
 impl Default for Catalogue {

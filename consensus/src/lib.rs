@@ -54,9 +54,9 @@ pub use catalogue::{
 pub use checkpoints::{CHECKPOINT_BYTES_MAX, CHECKPOINTS_BYTES_MAX, Checkpoints};
 pub use command::{
     AppliedChange, Author, BODY_BYTES_MAX, BlobRef, CHANGES_MAX, COMMAND_VERSION, Change,
-    ChangeSet, Command, EVALUATION_V2_SINCE, EXPERIMENTS_SINCE, EnvelopeError, Evidence,
-    INLINE_BYTES_MAX, LEARNING_SINCE, Op, Propose, REGIONS_SINCE, ROLLOUTS_SINCE, Requirement,
-    Restores, STORED_BYTES_MAX,
+    ChangeSet, Command, EVALUATION_V2_SINCE, EVALUATION_V3_SINCE, EXPERIMENTS_SINCE, EnvelopeError,
+    Evidence, INLINE_BYTES_MAX, LEARNING_SINCE, Op, Propose, REGIONS_SINCE, ROLLOUTS_SINCE,
+    Requirement, Restores, STORED_BYTES_MAX,
 };
 pub use digest::ContentHash;
 pub use durable::{EngineBatch, EngineOpener, LogEngine, open_sled};

@@ -1,7 +1,7 @@
 //! Versions of the evaluation rules for names, case folding, patterns, numbers and time zones.
 //!
 //! Two programs that serve one revision must return equal results, so every change of these rules
-//! gets a new version number. A program supports its own version and the previous one. The
+//! gets a new version number. A program supports its own version and all earlier ones. The
 //! cluster's version determines which one is active.
 
 use serde::{Deserialize, Serialize};
@@ -17,13 +17,15 @@ pub enum EvaluationVersion {
     V1,
     /// Names that cannot be compared are unknown, patterns follow RE2 classes, text is case-folded
     /// on both sides, and times have zones (cluster version 3).
-    #[default]
     V2,
+    /// Code lists read each run of white space as one space (cluster version 11).
+    #[default]
+    V3,
 }
 
 impl EvaluationVersion {
     /// The version that this program prefers.
-    pub const CURRENT: Self = Self::V2;
+    pub const CURRENT: Self = Self::V3;
 
     /// Returns the version number for records.
     #[must_use]
@@ -31,6 +33,7 @@ impl EvaluationVersion {
         match self {
             Self::V1 => 1,
             Self::V2 => 2,
+            Self::V3 => 3,
         }
     }
 
@@ -40,6 +43,7 @@ impl EvaluationVersion {
         match number {
             1 => Some(Self::V1),
             2 => Some(Self::V2),
+            3 => Some(Self::V3),
             _ => None,
         }
     }

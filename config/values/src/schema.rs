@@ -129,7 +129,7 @@ impl Schema {
     pub const fn evaluated_by(mut self, version: EvaluationVersion) -> Self {
         self.decimals = match version {
             EvaluationVersion::V1 => Decimals::Rounded,
-            EvaluationVersion::V2 => Decimals::Exact,
+            EvaluationVersion::V2 | EvaluationVersion::V3 => Decimals::Exact,
         };
         self
     }

@@ -37,6 +37,8 @@ pub const ROLLOUTS_SINCE: u16 = 8;
 pub const EXPERIMENTS_SINCE: u16 = 7;
 /// The first cluster version that evaluates rules by [`verdict_config::EvaluationVersion::V2`].
 pub const EVALUATION_V2_SINCE: u16 = 3;
+/// The first cluster version that evaluates rules by [`verdict_config::EvaluationVersion::V3`].
+pub const EVALUATION_V3_SINCE: u16 = 11;
 /// The newest binary format of a command. A command is written in the oldest format that can hold
 /// it. Format 2 is used only if the cluster version allows it.
 const COMMAND_FORM: u16 = 2;

@@ -1,10 +1,12 @@
 //! Code lists: exact look-ups of whole texts in lists whose entries can expire.
 //!
 //! Entries and texts are compared after trimming white space, removing invisible characters,
-//! applying normal form C and folding case, so `gb `, `GB` and `Gb` are one code. (The first
-//! version of evaluation only trims and converts to lower case, character by character.) Hyphens,
-//! marks and widths count. Keyword lists find texts inside other texts, and name lists find names
-//! with several spellings; both have their own matchers.
+//! applying normal form C and folding case, so `gb `, `GB` and `Gb` are one code. Each run of
+//! inner white space is one space. (Version 2 of evaluation keeps inner white space, and version 1
+//! only trims and converts to lower case, character by character.) Hyphens, marks and widths count.
+//!
+//! Keyword lists find texts inside other texts, and name lists find names with several spellings;
+//! both have their own matchers.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -87,7 +89,7 @@ impl CodeList {
     }
 
     /// Checks whether a text is an entry that has not expired at `as_of`. Does not allocate for
-    /// ASCII texts of at most 64 bytes.
+    /// ASCII texts of at most 64 bytes with single spaces.
     #[must_use]
     pub fn contains(&self, text: &str, as_of: TimestampMs) -> bool {
         self.find(text, as_of).is_some()
@@ -155,10 +157,18 @@ fn fold(text: &str, evaluation: EvaluationVersion) -> Cow<'_, str> {
     let trimmed = text.trim();
     let plain = trimmed.bytes().all(|byte| byte.is_ascii() && !byte.is_ascii_uppercase());
     match evaluation {
-        _ if plain => Cow::Borrowed(trimmed),
+        _ if plain && has_single_spaces(trimmed) => Cow::Borrowed(trimmed),
         EvaluationVersion::V1 => Cow::Owned(lower(trimmed)),
         EvaluationVersion::V2 => Cow::Owned(fold_code(trimmed)),
+        EvaluationVersion::V3 => {
+            Cow::Owned(fold_code(trimmed).split_whitespace().collect::<Vec<_>>().join(" "))
+        }
     }
+}
+
+/// Checks that an ASCII text has no other white space than single spaces.
+fn has_single_spaces(text: &str) -> bool {
+    !text.bytes().any(|byte| byte < b' ') && !text.contains("  ")
 }
 
 /// Converts each character to lower case by itself, so that a final sigma becomes the ordinary one.
@@ -166,10 +176,10 @@ fn lower(text: &str) -> String {
     text.chars().flat_map(char::to_lowercase).collect()
 }
 
-/// Folds a short ASCII text into `buffer`. Returns `None` if the text is longer or not ASCII.
+/// Folds a short ASCII text into `buffer`. Returns `None` for any text that needs more work.
 fn fold_short_ascii<'b>(trimmed: &str, buffer: &'b mut [u8; 64]) -> Option<&'b str> {
     let target = buffer.get_mut(..trimmed.len())?;
-    if !trimmed.is_ascii() {
+    if !trimmed.is_ascii() || !has_single_spaces(trimmed) {
         return None;
     }
     target.copy_from_slice(trimmed.as_bytes());
@@ -240,6 +250,24 @@ mod tests {
     }
 
     #[test]
+    fn all_white_space_is_one_space_from_version_3_on() {
+        let contains = |value: &str, text: &str, version| {
+            let codes = CodeList::build_for(&list(vec![entry(value, None)]), version).unwrap();
+            codes.contains(text, TimestampMs(0))
+        };
+        let spaces = ('\0'..=char::MAX).filter(|char| char.is_whitespace() && *char != ' ');
+        let runs = ["  ", " \u{a0}", " \u{200b} "].map(String::from);
+        for space in spaces.map(String::from).chain(runs) {
+            let (plain, odd) = ("Quillon Trading", &*format!("quillon{space}trading"));
+            for (value, text) in [(plain, odd), (odd, plain)] {
+                assert!(contains(value, text, EvaluationVersion::V3), "{odd:?}");
+                assert!(!contains(value, text, EvaluationVersion::V2), "{odd:?}");
+            }
+            assert!(contains(odd, odd, EvaluationVersion::V2), "{odd:?}");
+        }
+    }
+
+    #[test]
     fn an_invisible_entry_matches_nothing() {
         let definition = list(vec![entry("\u{200b}", None), entry("a", None)]);
         let codes = CodeList::build(&definition).unwrap();
@@ -288,7 +316,7 @@ mod tests {
             let naive = definition
                 .entries
                 .iter()
-                .any(|entry| fold_code(&entry.value) == fold_code(&text));
+                .any(|entry| fold_code(&entry.value).split_whitespace().eq(fold_code(&text).split_whitespace()));
             let codes = CodeList::build(&definition).unwrap();
             prop_assert_eq!(codes.contains(&text, TimestampMs(0)), naive);
         }

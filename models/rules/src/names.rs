@@ -182,7 +182,9 @@ impl NameList {
     ) -> Result<Self, Faults> {
         let matcher = match version {
             EvaluationVersion::V1 => Matcher::V1(Box::new(v1::NameList::build(definition)?)),
-            EvaluationVersion::V2 => Matcher::V2(Box::new(list::NameList::build(definition)?)),
+            EvaluationVersion::V2 | EvaluationVersion::V3 => {
+                Matcher::V2(Box::new(list::NameList::build(definition)?))
+            }
         };
         Ok(Self { matcher })
     }
@@ -228,7 +230,7 @@ impl NameList {
         }
     }
 
-    /// Returns the version of evaluation that the list is compiled for.
+    /// Returns the first version of evaluation that has the list's matcher.
     pub(crate) fn evaluation(&self) -> EvaluationVersion {
         match &self.matcher {
             Matcher::V1(_) => EvaluationVersion::V1,

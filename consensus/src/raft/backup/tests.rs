@@ -38,7 +38,7 @@ fn restoring_an_older_version_makes_a_new_revision() {
     let (backup, to) = (backup_of(dir.path(), 2), dir.path().join("raft"));
     assert_eq!(restore(&backup, &to).unwrap().revision, 7);
     let catalogue = restored(&to);
-    assert_eq!(catalogue.evaluation(), EvaluationVersion::V2);
+    assert_eq!(catalogue.evaluation(), EvaluationVersion::CURRENT);
     assert_eq!((catalogue.revision(), catalogue.next_revision()), (1_000_000, 1_000_001));
 }
 

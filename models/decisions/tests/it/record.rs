@@ -22,6 +22,7 @@ fn sealed() -> DecisionRecord {
     let mut record = world.decide_request(request).seal(38, false).unwrap().record;
     // The hash depends on the encoding of rules, but this test is about the envelope.
     record.open.flow_hash = [7; 32];
+    record.open.evaluation = 2;
     record.open.cost_units = 1_234;
     record.open.answer = b"{}".to_vec();
     record

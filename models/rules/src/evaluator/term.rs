@@ -174,7 +174,9 @@ impl<'a> Evaluator<'a, '_> {
                 Ok(Operand::Text(match evaluation {
                     _ if lower => text,
                     EvaluationVersion::V1 => Cow::Owned(text.to_lowercase()),
-                    EvaluationVersion::V2 => Cow::Owned(folding::lower(&text)),
+                    EvaluationVersion::V2 | EvaluationVersion::V3 => {
+                        Cow::Owned(folding::lower(&text))
+                    }
                 }))
             }
             Term::NameScore(call) => self.exact_name_score(*call).map(Operand::Float),
