@@ -51,6 +51,15 @@ impl Default for Span {
 }
 
 impl Span {
+    /// The `id_min` of a segment with imported events. It excludes no id, so every program that
+    /// reads the sidecar still finds them.
+    const WITH_IMPORTS: i64 = i64::MIN;
+
+    /// Returns whether the segment has imported events.
+    pub const fn has_imports(&self) -> bool {
+        self.id_min == Self::WITH_IMPORTS
+    }
+
     fn widen(&mut self, at: i64, id: Option<i64>) {
         self.at_min = self.at_min.min(at);
         self.at_max = self.at_max.max(at);
@@ -88,6 +97,9 @@ impl Index {
             self.requests.insert(request, row);
         }
         self.span.widen(head.at_ms, Some(super::DecisionId(head.id).at().0));
+        if head.flow.starts_with(super::IMPORT_PREFIX) {
+            self.span.id_min = Span::WITH_IMPORTS;
+        }
         self.columns.push(&mut self.numbers, head, offset);
     }
 

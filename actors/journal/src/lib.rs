@@ -414,6 +414,7 @@ impl Journal {
             let piece = |segment: &Arc<segment::Segment>| retention_estimate::SegmentSize {
                 bytes: segment.length(),
                 first_ms: segment.span().at_min,
+                has_imports: segment.span().has_imports(),
             };
             segments.iter().map(piece).collect()
         };

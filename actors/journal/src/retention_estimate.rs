@@ -14,6 +14,8 @@ pub struct SegmentSize {
     pub bytes: u64,
     /// Arrival time of its first record; `i64::MAX` if it has none.
     pub first_ms: i64,
+    /// Whether it has imported events. An import happens once, so it says nothing about the rate.
+    pub has_imports: bool,
 }
 
 /// Returns how many days of records fit into `bytes_max` at the rate of the newest pieces, at most
@@ -25,17 +27,19 @@ pub fn estimate_days(
     bytes_max: u64,
     days_max: u32,
 ) -> Option<f64> {
-    let mut bytes = 0u64;
-    let mut since = i64::MAX;
+    let (mut bytes, mut measured, mut until) = (0u64, 0i64, now_ms);
     for piece in pieces.iter().rev().filter(|piece| piece.first_ms != i64::MAX) {
-        if since != i64::MAX && now_ms.saturating_sub(since) >= MEASURED_MAX_MS {
+        if measured >= MEASURED_MAX_MS {
             break;
         }
-        bytes = bytes.saturating_add(piece.bytes);
-        since = since.min(piece.first_ms);
+        let since = until.min(piece.first_ms);
+        if !piece.has_imports {
+            bytes = bytes.saturating_add(piece.bytes);
+            measured = measured.saturating_add(until.saturating_sub(since));
+        }
+        until = since;
     }
-    let measured = now_ms.saturating_sub(since);
-    if since == i64::MAX || measured < MEASURED_MIN_MS || bytes == 0 {
+    if measured < MEASURED_MIN_MS || bytes == 0 {
         return None;
     }
     let bytes_a_day = bytes as f64 / measured as f64 * DAY_MS;
@@ -51,7 +55,11 @@ mod tests {
     fn check(pieces: &[(u64, i64)], now_ms: i64, expected: Option<f64>) {
         let pieces: Vec<SegmentSize> = pieces
             .iter()
-            .map(|(bytes, first_ms)| SegmentSize { bytes: *bytes, first_ms: *first_ms })
+            .map(|(bytes, first_ms)| SegmentSize {
+                bytes: *bytes,
+                first_ms: *first_ms,
+                has_imports: false,
+            })
             .collect();
         let days = estimate_days(&pieces, now_ms, 2 << 30, 90);
         let close = match (days, expected) {
@@ -71,6 +79,15 @@ mod tests {
         check(&[(1_000, 0)], HOUR, Some(90.0));
         // A busy day long ago does not count.
         check(&[(rate * 100, 0), (1_000, 240 * HOUR)], 300 * HOUR, Some(90.0));
+    }
+
+    #[test]
+    fn a_segment_with_imports_counts_with_neither_its_bytes_nor_its_time() {
+        let live = SegmentSize { bytes: 38_000 * 3_600, first_ms: 0, has_imports: false };
+        let import = SegmentSize { bytes: 1 << 30, first_ms: HOUR, has_imports: true };
+        let days = |pieces: &[SegmentSize], now_ms| estimate_days(pieces, now_ms, 2 << 30, 90);
+        assert_eq!(days(&[import], 2 * HOUR), None);
+        assert_eq!(days(&[live, import], 2 * HOUR), days(&[live], HOUR));
     }
 
     #[test]
