@@ -9,6 +9,8 @@ use crate::{DriftReport, FeatureDrift, Severity};
 
 /// Drift ends when the effect falls to this share of the floor.
 const LEAVING_EFFECT: f64 = 0.5;
+/// A warning needs this share of the floor, because enough rows make every difference significant.
+const WARNING_EFFECT: f64 = 0.25;
 
 /// The tolerance for false alarms.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -63,7 +65,7 @@ impl DriftReport {
         for (test, adjusted) in self.tests_mut().filter(|it| it.p_value.is_some()).zip(adjusted) {
             test.adjusted_p_value = Some(adjusted);
             test.priority = test.distance * test.importance.unwrap_or(1.0);
-            if adjusted <= level {
+            if adjusted <= level && test.effect > WARNING_EFFECT {
                 test.severity = if test.effect > 1.0 { Severity::Drift } else { Severity::Warning };
             }
         }
@@ -111,7 +113,7 @@ impl Alarm {
             let key = format!("{:?}/{}", test.kind, test.name);
             let mut history = earlier.get(&key).copied().unwrap_or_default();
             if let Some(adjusted) = test.adjusted_p_value {
-                history.push(adjusted <= level, test.effect);
+                history.push(adjusted <= level && test.effect > WARNING_EFFECT, test.effect);
             }
             test.severity = history.severity;
             self.histories.insert(key, history);

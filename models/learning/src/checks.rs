@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use verdict_config::definition::{GateResult, LearningGates};
+use verdict_config::model::{ModelRow, ModelValue};
 use verdict_drift::measures::total_variation;
 use verdict_drift::{Accumulator, Profile, Reference, Thresholds, compare};
 use verdict_engines::Dataset;
@@ -20,6 +21,8 @@ const NEW_ROWS_MIN: usize = 50;
 const SAMPLE_MAX: usize = 10_000;
 /// The fewest old rows that show a shift.
 const OLD_ROWS_MIN: usize = 100;
+/// The change of a column's share of missing values that is a shift at any number of rows.
+const MISSING_CHANGE_MIN: f64 = 0.25;
 
 /// Runs all checks. Without enough labels it leaves out those that need rows.
 pub fn run(table: &Table<'_>, split: &Split<'_>, limits: &LearningGates) -> Vec<GateResult> {
@@ -194,16 +197,30 @@ fn describe_shifts(table: &Table<'_>) -> GateResult {
     manifest.reference_profile = Some(Profile::of_rows(&manifest.columns, &old).to_json());
     let reference = Reference::of_model(&manifest, None);
     let mut window = Accumulator::new(&reference);
-    for row in thin(table.recent(), SAMPLE_MAX) {
-        window.observe(&reference, &table.input(&row), None);
+    let recent = table.inputs(&thin(table.recent(), SAMPLE_MAX));
+    for row in &recent {
+        window.observe(&reference, row, None);
     }
     let Ok(drift) = compare(&reference, &window, &Thresholds::default()) else {
         return result("shifts", true, "Not measured: the rows give no valid profile.");
     };
-    let drifted = drift.features.iter().filter(|feature| feature.drifted);
-    let detail = match list(drifted.map(|feature| &feature.name)) {
+    // Distances compare only the values that are present.
+    let missing_share = |rows: &[ModelRow], column: usize| {
+        let missing = rows.iter().filter(|row| row[column] == ModelValue::Missing);
+        missing.count() as f64 / rows.len().max(1) as f64
+    };
+    let differs = |(position, name): &(usize, &String)| {
+        let change = missing_share(&old, *position) - missing_share(&recent, *position);
+        change.abs() > MISSING_CHANGE_MIN
+            || drift.features.iter().any(|feature| feature.drifted && feature.name == **name)
+            || drift.quality.iter().any(|finding| finding.serious && finding.column == **name)
+    };
+    let names = manifest.columns.iter().map(|column| &column.name);
+    let shifted: Vec<&String> = names.enumerate().filter(differs).map(|(_, name)| name).collect();
+    let share = shifted.len() as f64 / manifest.columns.len().max(1) as f64;
+    let detail = match list(shifted) {
         names if names.is_empty() => "No column differs between old and recent rows.".to_owned(),
         names => format!("Columns that differ between old and recent rows: {names}."),
     };
-    measured(result("shifts", true, detail), drift.drifted_share, None)
+    measured(result("shifts", true, detail), share, None)
 }

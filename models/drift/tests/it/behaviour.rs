@@ -229,3 +229,19 @@ fn a_shift_of_embeddings_is_found() {
         assert_eq!(comparison.finish(&Thresholds::default()).severity, severity);
     }
 }
+
+#[test]
+fn a_significant_but_tiny_change_is_no_warning() {
+    let columns = &columns()[..1];
+    let flags =
+        |ones: usize| Vec::from_iter((0..50_000).map(|row| vec![Number(f64::from(row < ones))]));
+    let (before, thresholds) = (flags(25_000), Thresholds::default());
+    for (ones, severity) in [(25_800, Severity::None), (28_000, Severity::Warning)] {
+        let reference = reference(columns, &before);
+        let (mut report, mut alarm) = (live(&reference, &flags(ones)), Alarm::default());
+        assert!(named(&report, "x").adjusted_p_value < Some(1e-4), "{report:?}");
+        assert_eq!(report.severity, severity);
+        (0..3).for_each(|_| alarm.update(&mut report, &thresholds));
+        assert_eq!(report.severity, severity);
+    }
+}

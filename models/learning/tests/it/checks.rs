@@ -78,11 +78,17 @@ fn repeated_decisions_requests_and_units_fail() {
 #[test]
 fn a_shift_is_named_and_stops_nothing() {
     assert!(find(&learn_changed(|_| ()), "shifts").detail.starts_with("No column"));
-    let learned = learn_changed(|set| {
-        set.rows[..2_000].iter_mut().for_each(|row| row.cells[1] = ModelValue::Number(3.0));
-    });
-    let shifts = find(&learned, "shifts");
-    assert!(shifts.passed && shifts.detail.ends_with(": `distance`."), "{shifts:?}");
+    for (rows, value) in [
+        (0..2_000, ModelValue::Number(3.0)),
+        (0..2_000, ModelValue::Missing),
+        (2_000..4_000, ModelValue::Missing),
+    ] {
+        let learned = learn_changed(|set| {
+            set.rows[rows].iter_mut().for_each(|row| row.cells[1] = value.clone());
+        });
+        let shifts = find(&learned, "shifts");
+        assert!(shifts.passed && shifts.detail.ends_with(": `distance`."), "{shifts:?}");
+    }
 }
 
 #[test]
