@@ -248,7 +248,7 @@ pub fn guarded_difference(control: &Estimate, arm: &Estimate) -> Result<Estimate
     Ok(Estimate { variance: plain.variance.max(floor), ..plain })
 }
 
-/// Returns the lift `(m_B - m_A) / m_A`, where 0.1 means 10 %.
+/// Returns the lift `(m_B - m_A) / |m_A|`, where 0.1 means 10 %. It has the sign of the difference.
 ///
 /// The variance is `V_B / m_A^2 + V_A m_B^2 / m_A^4` by the delta method (Deng, Knoblich and Lu
 /// 2018). The degrees of freedom are those of the [`difference`], as in GrowthBook.
@@ -259,5 +259,5 @@ pub fn relative_lift(control: &Estimate, arm: &Estimate) -> Result<Estimate, Und
     require(control.value != 0.0, Undefined::ZeroBaseline)?;
     let (absolute, ratio) = (difference(control, arm), arm.value / control.value);
     let variance = (arm.variance + control.variance * ratio * ratio) / control.value.powi(2);
-    Estimate { value: absolute.value / control.value, variance, ..absolute }.checked()
+    Estimate { value: absolute.value / control.value.abs(), variance, ..absolute }.checked()
 }

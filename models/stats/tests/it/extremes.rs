@@ -25,6 +25,7 @@ fn degenerate_data_give_their_reason() -> Result<(), Undefined> {
     assert_eq!(t_test(&constant), Err(Undefined::ZeroVariance));
     assert_eq!(t_interval(&constant, 0.05), Err(Undefined::ZeroVariance));
     assert_eq!(relative_lift(&mean(&[1.0, -1.0])?, &constant), Err(Undefined::ZeroBaseline));
+    assert_eq!(relative_lift(&mean(&[-9.0, -11.0])?, &mean(&[-4.0, -6.0])?)?.value, 0.5);
     assert_eq!(two_proportion_z(rate(0, 9), rate(0, 7)), Err(Undefined::ZeroVariance));
     assert_eq!(two_proportion_z(rate(3, 9), rate(0, 0)), Err(Undefined::EmptyArm));
     let ratio = |pairs: &[(f64, f64)]| Estimate::ratio(&PairedMoments::of(pairs));

@@ -115,7 +115,7 @@ impl<'a> Analysis<'a> {
         }
         let estimate = self.plain_effect(arm).ok().map(|effect| effect.value);
         let estimate = estimate.or_else(|| Some(arm.value? - control.value?));
-        let relative = estimate.zip(control.value).map(|(estimate, base)| estimate / base);
+        let relative = estimate.zip(control.value).map(|(estimate, base)| estimate / base.abs());
         comparison.estimate = estimate.filter(|value| value.is_finite());
         comparison.relative = relative.filter(|value| value.is_finite());
         comparison.effect_size = self.effect_size(arm);
@@ -229,7 +229,7 @@ impl<'a> Analysis<'a> {
         let base = self.control().value.ok_or(Undefined::NotFinite)?;
         let control = Estimate { value: base, ..self.control().estimate? };
         let arm = Estimate { value: base + effect, ..arm.estimate? };
-        Ok(Estimate { value: effect / base, ..testing::relative_lift(&control, &arm)? })
+        Ok(Estimate { value: effect / base.abs(), ..testing::relative_lift(&control, &arm)? })
     }
 
     fn ranks(&self, arm: &Arm, alpha: f64) -> Result<RankTest, Undefined> {
