@@ -22,6 +22,7 @@ mod input;
 mod options;
 mod power;
 mod report;
+mod units;
 
 /// The most p-values of one family. Hommel's method takes the square of this in steps.
 const P_VALUES_MAX: usize = 20_000;

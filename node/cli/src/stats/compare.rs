@@ -14,7 +14,8 @@ use crate::output::Output;
 
 pub fn run(arguments: &CompareArgs, output: &Output) -> Result<(), Failure> {
     arguments.check()?;
-    let data = input::read(arguments, output)?;
+    let mut data = input::read(arguments, output)?;
+    let mut warnings = Vec::from_iter(join_units(&mut data, arguments));
     let (control, weights) = (find_control(&data, arguments)?, weights_of(&data, arguments)?);
     let analysis = Analysis::new(&data, control, arguments);
     let counts: Vec<u64> = analysis.arms.iter().map(Arm::count).collect();
@@ -23,7 +24,9 @@ pub fn run(arguments: &CompareArgs, output: &Output) -> Result<(), Failure> {
         _ => sample_ratio(&counts, &weights),
     };
 
-    let mut warnings = Vec::new();
+    if let count @ 1.. = data.covariates_missing {
+        warnings.push(format!("rows without a covariate: {count}; it counts as 0, as on a node"));
+    }
     if let Some(line) = data.first_skipped_line {
         let count = data.rows_skipped;
         warnings
@@ -62,6 +65,15 @@ pub fn run(arguments: &CompareArgs, output: &Output) -> Result<(), Failure> {
     };
     report.print(output);
     Ok(())
+}
+
+/// Applies `--unit`, and returns a warning about repeated units.
+fn join_units(data: &mut Data, arguments: &CompareArgs) -> Option<String> {
+    if arguments.unit.is_none() {
+        return data.row_units.describe_repeats();
+    }
+    let mixed = data.row_units.join(&mut data.arms, arguments.kind);
+    (mixed > 0).then(|| format!("units in several arms: {mixed}; each counts in its first arm"))
 }
 
 fn find_control(data: &Data, arguments: &CompareArgs) -> Result<usize, Failure> {

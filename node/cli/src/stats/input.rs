@@ -8,6 +8,7 @@ use verdict_config::{Code, Fault};
 use verdict_tables::TableReader;
 
 use super::options::{CompareArgs, Kind};
+use super::units::{RowUnits, guess_column};
 use super::{Failure, invalid_option};
 use crate::output::Output;
 use crate::tables::{self, Meter, Purpose};
@@ -34,6 +35,8 @@ pub struct Data {
     /// The rows with an empty cell in a column that is used.
     pub rows_skipped: u64,
     pub first_skipped_line: Option<u32>,
+    pub covariates_missing: u64,
+    pub row_units: RowUnits,
 }
 
 /// The positions and meanings of a file's columns.
@@ -44,6 +47,9 @@ struct Columns<'a> {
     metric: usize,
     companion: Option<usize>,
     pair: Option<usize>,
+    /// The column `--unit`, or else one whose name suggests a unit.
+    unit: Option<usize>,
+    has_covariate: bool,
     is_binary: bool,
 }
 
@@ -53,6 +59,8 @@ pub fn read(arguments: &CompareArgs, output: &Output) -> Result<Data, Failure> {
     let file = &tables::name_of(&arguments.data);
     let columns = Columns::find(&reader, file, arguments)?;
     let (mut data, mut faults) = (Data::default(), Vec::new());
+    let unit_name = columns.unit.and_then(|index| reader.header().get(index));
+    data.row_units.column = unit_name.unwrap_or_default().to_owned();
     let mut meter = Meter::new(output, "comparing");
     for done in 0.. {
         let is_open = faults.len() < FAULTS_MAX && data.arms.len() <= ARMS_MAX;
@@ -112,9 +120,15 @@ impl<'a> Columns<'a> {
             })
         };
         let companion = arguments.denominator.as_ref().or(arguments.covariate.as_ref());
+        let used = [Some(&arguments.arm), Some(&arguments.metric), companion];
+        let is_used = |name: &str| used.iter().flatten().any(|used| *used == name);
+        let others = header.iter().map(|name| if is_used(name) { "" } else { name });
+        let guessed = guess_column(others).filter(|_| arguments.pair.is_none());
         Ok(Self {
             file,
             spellings: table.spellings().to_vec(),
+            unit: arguments.unit.as_ref().map(find).transpose()?.or(guessed),
+            has_covariate: arguments.covariate.is_some(),
             arm: find(&arguments.arm)?,
             metric: find(&arguments.metric)?,
             companion: companion.map(find).transpose()?,
@@ -141,7 +155,10 @@ impl<'a> Columns<'a> {
         if !arm.is_empty() && !data.arms.contains_key(arm) {
             data.arms.insert(arm.to_owned(), Units::default());
         }
-        let mut used = [Some(self.metric), self.companion, self.pair].into_iter().flatten();
+        // New units have no covariate. Leaving them out would compare only the others.
+        let lacks_covariate = self.has_covariate && self.companion.map(cell) == Some("");
+        let companion = self.companion.filter(|_| !lacks_covariate);
+        let mut used = [Some(self.metric), companion, self.pair].into_iter().flatten();
         let is_complete = used.all(|index| !cell(index).is_empty());
         let Some(units) = data.arms.get_mut(arm).filter(|_| is_complete) else {
             data.rows_skipped += 1;
@@ -160,8 +177,13 @@ impl<'a> Columns<'a> {
             let pair = quote_excerpt(cell(index));
             return Err(fault_at(index, format!("the arm has {pair} twice: remove one row")));
         }
-        units.companions.extend(self.companion.map(number_at).transpose()?);
+        let companion = companion.map(number_at).transpose()?;
+        units.companions.extend(companion.or(lacks_covariate.then_some(0.0)));
         units.values.push(value);
+        data.covariates_missing += u64::from(lacks_covariate);
+        if let Some(index) = self.unit {
+            data.row_units.push(cell(index), arm);
+        }
         Ok(())
     }
 }

@@ -27,6 +27,9 @@ pub struct CompareArgs {
     /// The type of the metric. `count`, `sum` and `duration` compare the means of the units.
     #[arg(long, value_enum)]
     pub kind: Kind,
+    /// The column that names the unit. The rows of a unit are joined, in the arm of its first row.
+    #[arg(long, value_name = "COLUMN", conflicts_with = "pair")]
+    pub unit: Option<String>,
     /// The column with the denominator of a ratio.
     #[arg(long, value_name = "COLUMN", required_if_eq("kind", "ratio"))]
     pub denominator: Option<String>,

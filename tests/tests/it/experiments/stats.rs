@@ -12,8 +12,13 @@ const COMPARE: &str = "compare --data - --arm arm --metric y --kind";
 /// Runs a command on rows of `arm,y,x` that are separated by spaces, and checks its exit status.
 #[track_caller]
 fn stats(arguments: &str, rows: &str, status: i32) -> Json {
+    stats_with_header("arm,y,x", arguments, rows, status)
+}
+
+#[track_caller]
+fn stats_with_header(header: &str, arguments: &str, rows: &str, status: i32) -> Json {
     let mut input = tempfile::tempfile().unwrap();
-    write!(input, "arm,y,x\n{}", rows.replace(' ', "\n")).unwrap();
+    write!(input, "{header}\n{}", rows.replace(' ', "\n")).unwrap();
     input.rewind().unwrap();
     let mut command = Command::new(VERDICT);
     let output = command.args(["stats", "--json"]).args(arguments.split(' ')).stdin(input).output();
@@ -134,4 +139,43 @@ fn bad_cells_and_unused_options_are_refused_with_their_place() {
         assert_eq!(stats(arguments, "a,1,1 b,0,2", 3)["faults"][0]["path"], option);
     }
     stats("adjust --p 0.1,1.5", "", 2);
+}
+
+#[test]
+fn a_lift_has_the_sign_of_the_difference() {
+    let result = compare("mean", "a,-9, a,-11, b,-4, b,-6,");
+    check(&result["relative"], 0.5);
+    assert!(result["lift"]["statistic"].as_f64().unwrap() > 0.0, "{result}");
+}
+
+#[test]
+fn a_missing_covariate_counts_as_zero() {
+    let run = |missing: &str| {
+        let rows = format!("a,1,2 a,4,5 a,2,{missing} b,2,2 b,4,4 b,9,{missing}");
+        stats(&format!("{COMPARE} mean --covariate x"), &rows, 0)
+    };
+    let (empty, zero) = (run(""), run("0"));
+    assert_eq!((&empty["comparisons"], &empty["rows_skipped"]), (&zero["comparisons"], &json!(0)));
+    assert!(empty["warnings"].to_string().contains("without a covariate: 2"), "{empty}");
+}
+
+#[test]
+fn the_rows_of_a_unit_are_reported_or_joined() {
+    let rows = "b,1,1,u a,0,1,v a,1,2,u b,0,3,w a,0,1,v b,1,1,u a,1,1,x b,1,1,w";
+    let run = |options: &str| {
+        stats_with_header("arm,y,x,userId", &format!("{COMPARE} {options}"), rows, 0)
+    };
+    assert!(run("binary")["warnings"].to_string().contains("add --unit userId"));
+    for (options, joined) in [
+        ("binary", "b,1, a,0, b,1, a,1,"),
+        ("sum", "b,3, a,0, b,1, a,1,"),
+        ("mean", "b,1, a,0, b,0.5, a,1,"),
+        ("duration", "b,1, a,0, b,0, a,1,"),
+        ("ratio --denominator x", "b,3,4 a,0,2 b,1,4 a,1,1"),
+        ("sum --covariate x", "b,3,1 a,0,1 b,1,3 a,1,1"),
+    ] {
+        let result = run(&format!("{options} --unit userId"));
+        assert_eq!(result["comparisons"][0], compare(options, joined), "{options}");
+        assert!(result["warnings"].to_string().contains("several arms: 1"), "{result}");
+    }
 }
