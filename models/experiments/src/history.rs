@@ -29,7 +29,7 @@ pub struct History {
     pub(crate) looks: BTreeMap<String, Looks>,
     /// By the name of the metric.
     pub(crate) arrivals: BTreeMap<String, LastArrival>,
-    /// The metrics that were added after a checkpoint with units, and may lack earlier values.
+    /// The metrics that were added after units had been exposed, and may lack earlier values.
     #[serde(default)]
     pub(crate) late_metrics: BTreeSet<String>,
     pub(crate) last: Option<ExperimentResult>,
@@ -92,6 +92,14 @@ pub(crate) struct LastArrival {
 pub struct HistoryError(#[from] serde_json::Error);
 
 impl History {
+    /// Records that a metric of a run was created after units had been exposed.
+    pub fn add_late_metric(&mut self, run: u64, metric: &str) {
+        if self.run != run {
+            *self = Self::new(run);
+        }
+        self.late_metrics.insert(metric.to_owned());
+    }
+
     pub(crate) fn new(run: u64) -> Self {
         Self { run, ..Self::default() }
     }

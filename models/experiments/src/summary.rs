@@ -276,7 +276,7 @@ impl Summary {
     }
 
     /// Returns the cap of a winsorised metric at the quantile `level` of all arms together, or
-    /// `None` without units.
+    /// `None` without units. The cap is higher if that quantile would erase all larger values.
     #[must_use]
     pub fn winsor_cap(&self, metric: usize, level: f64) -> Option<Cap> {
         self.metric(metric, Selection::default()).by_value.cap(level)

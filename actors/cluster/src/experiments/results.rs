@@ -6,9 +6,9 @@
 use std::sync::Arc;
 
 use verdict_actors::Handle;
-use verdict_config::definition::ExperimentState;
-use verdict_config::{Code, TimestampMs};
-use verdict_consensus::Checkpoints;
+use verdict_config::definition::{ExperimentDefinition, ExperimentState};
+use verdict_config::{Code, ObjectKind, TimestampMs};
+use verdict_consensus::{Catalogue, Checkpoints, HistoryQuery, Log};
 use verdict_experiments::analysis::analyse;
 use verdict_experiments::coverage::Coverage;
 use verdict_experiments::design::Design;
@@ -19,6 +19,9 @@ use verdict_supervision::spawn;
 
 use crate::experiments::checkpoint::{RunCheckpoint, Stage, keeps_rows, name_of};
 use crate::{Cluster, ClusterError};
+
+/// The most entries of a metric's history in which its creation is searched.
+const EDITS_MAX: usize = 100;
 
 /// All that is known about a run at one time.
 pub struct GatheredRun {
@@ -48,9 +51,14 @@ impl Cluster {
         let (summary, mut coverage) =
             if has_rows { self.gather(runtime, &design).await } else { Default::default() };
         // The final checkpoint may have arrived meanwhile, and homes may have deleted the rows.
-        let checkpoints = self.log().checkpoints();
+        let (checkpoints, catalogue) = (self.log().checkpoints(), self.log().catalogue());
         let work = move || {
-            let checkpoint = RunCheckpoint::read(&checkpoints, &name_of(&design.experiment))?;
+            let mut checkpoint = RunCheckpoint::read(&checkpoints, &name_of(&design.experiment))?;
+            for name in design.metrics.iter().map(|metric| &metric.metric) {
+                if is_created_late(&catalogue, name, &design, &summary) == Some(true) {
+                    checkpoint.history.add_late_metric(design.experiment.run_id(), name);
+                }
+            }
             coverage.carry_over(&checkpoint.coverage);
             let now = clock::now();
             Ok(evaluate(GatheredRun { design, summary, coverage, checkpoint, checkpoints, now }))
@@ -61,6 +69,26 @@ impl Cluster {
             Err(ClusterError::new(Code::Internal, detail, false))
         })
     }
+}
+
+/// Returns whether a metric was created after the first exposure; `None` if it was not, or the
+/// history does not show it. A checkpoint misses such a metric if the run has had none before.
+fn is_created_late(
+    catalogue: &Catalogue,
+    metric: &str,
+    design: &Design,
+    summary: &Summary,
+) -> Option<bool> {
+    let (kind, name) = (Some(ObjectKind::Metric), Some(metric.to_owned()));
+    let page = catalogue.history(&HistoryQuery { kind, name, limit: EDITS_MAX, cursor: None });
+    let entries = page.ok()?.entries;
+    let created = &entries.iter().find(|entry| entry.before.is_none())?.head;
+    summary.health.period.first_ms.filter(|first_ms| *first_ms < created.at.0)?;
+    // Clocks of nodes differ, so the order of revisions must agree.
+    let before = catalogue.at_revision(created.revision.checked_sub(1)?).ok()?;
+    let mut experiments = before.of_kind(ObjectKind::Experiment);
+    let earlier = experiments.find(|it| it.id.name.as_str() == design.experiment.experiment)?;
+    Some(earlier.parse::<ExperimentDefinition>().ok()?.started_at == design.experiment.started_at)
 }
 
 impl GatheredRun {

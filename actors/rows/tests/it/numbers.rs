@@ -53,7 +53,9 @@ proptest! {
         let summary = summarise(&design, &Vec::from_iter((0..).zip(&values).flat_map(events)), 0);
         let cap = summary.winsor_cap(0, level).unwrap();
         let quantile = values[f64::ceil((values.len() - 1) as f64 * level) as usize];
-        prop_assert!((-1e-16..=quantile.abs() / 16.0).contains(&(cap.value - quantile)));
+        let may_be_raised = quantile.abs() < 1e-15 || quantile - values[0] <= quantile.abs() / 8.0;
+        let excess_max = if may_be_raised { f64::MAX } else { quantile.abs() / 16.0 };
+        prop_assert!((-1e-16..=excess_max).contains(&(cap.value - quantile)));
         let mut expected = Sums::default();
         values.iter().for_each(|value| expected.merge(&Sums::repeated(value.min(cap.value), 0.0, 1)));
         prop_assert_eq!(summary.metric(0, ALL).capped(Some(cap)), expected);

@@ -107,7 +107,15 @@ impl<'a> Analysis<'a> {
     pub(super) fn estimator(&'a self, test: &MetricTest<'a>) -> Estimator<'a> {
         let level = test.metric.winsorize;
         let cap = level.and_then(|level| self.summary.winsor_cap(test.position, level));
+        let is_ratio = test.metric.r#type == MetricType::Ratio;
+        let cap = cap.map(|cap| if is_ratio { cap.for_ratio() } else { cap });
         Estimator { analysis: self, test: *test, cap, is_covariate: false }
+    }
+
+    /// Returns the comparisons of a winsorised metric without its cap, and none for other metrics.
+    pub(super) fn uncapped_pairs(&'a self, test: &MetricTest<'a>) -> Vec<Pair> {
+        let estimator = Estimator { analysis: self, test: *test, cap: None, is_covariate: false };
+        test.metric.winsorize.map(|_| estimator.estimate(None).pairs).unwrap_or_default()
     }
 
     pub(super) fn estimates(&'a self, test: &MetricTest<'a>) -> MetricEstimates<'a> {

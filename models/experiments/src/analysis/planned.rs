@@ -22,11 +22,14 @@ impl Analysis<'_> {
         for (MetricEstimates { test, pairs, .. }, metric) in estimates.iter().zip(&mut *metrics) {
             let looks = self.history.looks.get(&test.key());
             metric.looks = looks.map(|looks| looks.taken.clone()).unwrap_or_default();
+            let uncapped = self.uncapped_pairs(test);
             for (index, pair) in pairs.iter().enumerate() {
                 let stored = looks.and_then(|looks| *looks.evidence.get(index)?);
                 let stored =
                     stored.map(|stored| self.refutation(test, pair, &stored).unwrap_or(stored));
-                family.push((test, stored.map_or_else(|| self.evidence(test, pair), Ok)));
+                let own = stored.map_or_else(|| self.evidence(test, pair), Ok);
+                let hidden = uncapped.get(index).and_then(|it| self.harm_above_cap(test, it, &own));
+                family.push((test, hidden.unwrap_or(own)));
             }
         }
         let p_values: Vec<_> = (family.iter())
@@ -71,6 +74,29 @@ impl Analysis<'_> {
         (present.p_value <= alpha && (is_reversal || is_new_harm)).then_some(present)
     }
 
+    /// Returns the evidence without winsorisation, if the cap hides a proven loss. A single outlier
+    /// also raises the variance, so it proves nothing and the cap still removes it.
+    fn harm_above_cap(
+        &self,
+        test: &MetricTest<'_>,
+        uncapped: &Pair,
+        capped: &Result<Evidence, String>,
+    ) -> Option<Result<Evidence, String>> {
+        let alpha = plan::comparison_alpha(self.design);
+        let is_harm = |it: &Evidence| test.distance(it.estimate) < 0.0 && it.p_value <= alpha;
+        let difference = uncapped.guarded().ok()?;
+        if capped.as_ref().is_ok_and(is_harm) || test.distance(difference.value) >= 0.0 {
+            return None;
+        }
+        let against_margin = self.always_valid(test, &difference).ok()?;
+        if is_harm(&against_margin) {
+            return Some(Ok(against_margin));
+        }
+        let against_zero = self.always_valid(&MetricTest { margin: None, ..*test }, &difference);
+        let reason = "without `winsorize` the arm is worse, and may lose more than the margin";
+        (against_zero.ok()?.p_value <= alpha).then(|| Err(reason.to_owned()))
+    }
+
     /// Runs an always-valid test, or returns the reason why a test is pending.
     fn evidence(&self, test: &MetricTest<'_>, pair: &Pair) -> Result<Evidence, String> {
         let difference = pair.guarded();
@@ -90,6 +116,12 @@ impl Analysis<'_> {
         // One value in all units shows no harm, though it cannot prove a margin.
         let is_constant = difference == Err(Undefined::ZeroVariance)
             && pair.difference().is_ok_and(|difference| difference.value == 0.0);
+        let value = pair.control.estimate.ok().map(|estimate| estimate.value);
+        if is_constant && value.is_some() && value == test.metric.cap {
+            return Err(
+                "both arms are at the metric's `cap`, which hides any difference".to_owned()
+            );
+        }
         if is_constant && test.role == MetricRole::Guardrail && test.margin.is_none() {
             let (estimate, p_value) = (0.0, 1.0);
             return Ok(Evidence {

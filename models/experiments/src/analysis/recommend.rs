@@ -172,6 +172,18 @@ impl Analysis<'_> {
 
     fn ship(&self, claims: &[Claim<'_>], other_winners: usize) -> Option<Recommendation> {
         let (experiment, primary) = (&self.design.experiment, claims.first()?);
+        let decides = |claim: &&Claim<'_>| claim.plan.role != MetricRole::Secondary;
+        let mut deciding = claims.iter().filter(decides).map(|claim| &claim.plan.metric.metric);
+        if let Some(late) = deciding.find(|name| self.late_metrics().any(|late| late == *name)) {
+            let sentence = format!(
+                "Do not ship on this result alone: {} {}, but {late} was added after the start and \
+                 may lack the values that show harm. Send its earlier outcomes again and judge its \
+                 numbers, or start a new experiment.",
+                primary.arm,
+                primary.predicate()
+            );
+            return Some(advise(Action::Inconclusive, sentence));
+        }
         let verb = if experiment.shipped_arm.is_some() { "The data support" } else { "Ship" };
         let mut sentence = format!("{verb} {}: it {}", primary.arm, primary.predicate());
         if other_winners > 0 {

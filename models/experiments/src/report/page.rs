@@ -48,9 +48,17 @@ fn cell(cell: &Cell) -> Markup {
     match cell {
         Cell::Text(text, Tone::Plain) => html! { td { (text) } },
         Cell::Text(text, tone) => html! { td class=(class(*tone)) { (text) } },
-        Cell::Bar(Bar { low, high }, tone) => {
+        Cell::Bar(Bar { low, high, margin, axis }, tone) => {
             let place = format!("left:{:.1}%;width:{:.1}%", 100.0 * low, 100.0 * (high - low));
-            html! { td { span class={ "bar " (class(*tone)) } { i style=(place) {} } } }
+            html! {
+                td {
+                    span class={ "bar " (class(*tone)) } {
+                        i style=(place) {}
+                        @if let Some(at) = margin { b style=(format!("left:{:.1}%", 100.0 * at)) {} }
+                    }
+                    span.axis { span { (axis[0]) } span { "0" } span { (axis[1]) } }
+                }
+            }
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The tables of a result, without markup.
 
-use verdict_config::definition::Direction;
+use verdict_config::definition::{Direction, MetricType};
 
 use super::text::{self, count, p_value, probability, words};
 use crate::plan::sign;
@@ -33,13 +33,17 @@ impl From<RecommendedAction> for Tone {
     }
 }
 
-/// An interval, as positions from 0 to 1. The middle is the null hypothesis: zero, or the margin.
-#[derive(Debug, Clone, Copy, PartialEq)]
+/// An interval, as positions from 0 to 1. The middle is a difference of zero.
+#[derive(Debug, Clone, PartialEq)]
 pub struct Bar {
     /// The lower end.
     pub low: f64,
     /// The upper end.
     pub high: f64,
+    /// The margin, if the test has one.
+    pub margin: Option<f64>,
+    /// The differences at the positions 0 and 1.
+    pub axis: [String; 2],
 }
 
 /// A cell of a table.
@@ -116,13 +120,29 @@ pub fn tables(result: &ExperimentResult) -> Vec<Table> {
     builders.iter().map(|build| build(result)).filter(|table| !table.rows.is_empty()).collect()
 }
 
-/// Draws one of the intervals `all` on their common scale.
-fn bar(ends: Option<[f64; 2]>, all: &[[f64; 2]], null: f64, tone: Tone) -> Cell {
-    let reach = all.iter().flatten().map(|end| (end - null).abs()).fold(0.0, f64::max);
-    ends.filter(|_| reach > 0.0).map_or(plain(""), |ends| {
-        let [low, high] = ends.map(|end| 0.5 + 0.5 * (end - null) / reach);
-        Cell::Bar(Bar { low, high }, tone)
-    })
+/// The scale that all intervals of one metric share.
+struct Axis {
+    kind: MetricType,
+    /// The largest distance from zero.
+    reach: f64,
+    /// The difference at the margin.
+    margin: Option<f64>,
+}
+
+impl Axis {
+    fn new(kind: MetricType, intervals: &[[f64; 2]], margin: Option<f64>) -> Self {
+        let reach = intervals.iter().flatten().chain(&margin).map(|end| end.abs());
+        Self { kind, reach: reach.fold(0.0, f64::max), margin }
+    }
+
+    fn bar(&self, ends: Option<[f64; 2]>, tone: Tone) -> Cell {
+        let place = |value: f64| 0.5 + 0.5 * value / self.reach;
+        ends.filter(|_| self.reach > 0.0).map_or(plain(""), |ends| {
+            let [low, high] = ends.map(place);
+            let axis = [-self.reach, self.reach].map(|end| text::difference(self.kind, end));
+            Cell::Bar(Bar { low, high, margin: self.margin.map(place), axis }, tone)
+        })
+    }
 }
 
 fn name_with_direction(metric: &MetricResult) -> Cell {
@@ -134,21 +154,24 @@ fn planned(result: &ExperimentResult) -> Table {
     let mut rows = Vec::new();
     let mut hints = vec![
         "These tests decide. Their intervals hold for all looks, metrics and arms together.".into(),
-        "An arrow shows the better direction. The line in a bar is zero, or the margin.".into(),
+        "An arrow shows the better direction. The solid line in a bar is zero, a dashed one the margin.".into(),
     ];
     for metric in &result.metrics {
         let (name, kind) = (&metric.metric, metric.r#type);
         let tests =
             || metric.comparisons.iter().filter_map(|each| Some((&each.arm, each.test.as_ref()?)));
         let all: Vec<_> = tests().filter_map(|(_, test)| test.ci).collect();
-        let null = -sign(metric.direction) * metric.margin.unwrap_or(0.0);
-        if metric.margin.is_some() {
-            hints.push(format!("The margin of {name} is {}.", text::difference(kind, null)));
+        let margin = metric.margin.map(|margin| -sign(metric.direction) * margin);
+        let axis = Axis::new(kind, &all, margin);
+        if let Some(margin) = margin {
+            hints.push(format!("The margin of {name} is {}.", text::difference(kind, margin)));
         }
         for (arm, test) in tests() {
+            let loses = test.estimate.is_some_and(|value| sign(metric.direction) * value < 0.0);
             let tone = match test.finding {
                 TestFinding::Worse => Tone::Bad,
                 _ if result.recommendation.action == RecommendedAction::Blocked => Tone::Plain,
+                TestFinding::NonInferior if loses => Tone::Plain,
                 TestFinding::Better | TestFinding::NonInferior => Tone::Good,
                 TestFinding::Undecided | TestFinding::Pending => Tone::Plain,
             };
@@ -160,7 +183,7 @@ fn planned(result: &ExperimentResult) -> Table {
                 plain(arm),
                 optional(test.estimate, |value| text::difference(kind, value)),
                 optional(test.ci, |ends| text::interval(kind, ends)),
-                bar(test.ci, &all, null, tone),
+                axis.bar(test.ci, tone),
                 optional(test.p_adjusted, p_value),
                 Cell::Text(words(test.finding) + &look, tone),
             ]);
@@ -237,6 +260,7 @@ fn segments(result: &ExperimentResult) -> Table {
             found.extend(own.map(|each| (&segment.segment, each)));
         }
         let all: Vec<_> = found.iter().filter_map(|(_, each)| each.ci).collect();
+        let axis = Axis::new(metric.r#type, &all, None);
         rows.extend(found.into_iter().map(|(segment, each)| {
             vec![
                 name_with_direction(metric),
@@ -245,7 +269,7 @@ fn segments(result: &ExperimentResult) -> Table {
                 plain(count(each.n_arm)),
                 optional(each.estimate, |value| text::difference(metric.r#type, value)),
                 optional(each.ci, |ends| text::interval(metric.r#type, ends)),
-                bar(each.ci, &all, 0.0, Tone::Plain),
+                axis.bar(each.ci, Tone::Plain),
                 optional(each.p_adjusted, p_value),
             ]
         }));

@@ -130,6 +130,16 @@ pub struct Cap {
     /// and exceeds that by at most 1/16 of its magnitude.
     pub value: f64,
     bucket: i32,
+    scales_x: bool,
+}
+
+impl Cap {
+    /// Returns the cap for a ratio. It shrinks a unit's denominator with its numerator, so that a
+    /// busy unit loses weight and keeps its ratio.
+    #[must_use]
+    pub const fn for_ratio(self) -> Self {
+        Self { scales_x: true, ..self }
+    }
 }
 
 /// Sums for each bucket of `y`, from which the sums under any cap at a bucket's end follow.
@@ -154,14 +164,24 @@ impl SumsByValue {
         other.0.iter().for_each(|(key, sums)| self.add_bucket(*key, sums));
     }
 
+    /// Returns the cap at a quantile. A cap at 0 or at the lowest value would erase rare values, so
+    /// the quantile of the values above takes its place.
     pub(super) fn cap(&self, level: f64) -> Option<Cap> {
-        let count = self.0.values().fold(0_u64, |sum, sums| sum.saturating_add(sums.count()));
+        let cap = self.quantile_from(i32::MIN, level)?;
+        let erases = cap.value == 0.0 || self.0.keys().next() == Some(&cap.bucket);
+        let raised = erases.then(|| self.quantile_from(cap.bucket.checked_add(1)?, level));
+        raised.flatten().or(Some(cap))
+    }
+
+    fn quantile_from(&self, first_bucket: i32, level: f64) -> Option<Cap> {
+        let buckets = self.0.range(first_bucket..);
+        let count = buckets.clone().fold(0_u64, |sum, (_, sums)| sum.saturating_add(sums.count()));
         let mut rank = (count.checked_sub(1)? as f64 * level.clamp(0.0, 1.0)).ceil() as u64;
-        for (&bucket, sums) in &self.0 {
+        for (&bucket, sums) in buckets {
             if rank < sums.count() {
                 let end = value_at(bucket, 0, WINSOR_SHIFT);
                 let value = if sums.variance_y() == 0.0 { sums.mean_y() } else { end };
-                return Some(Cap { value, bucket });
+                return Some(Cap { value, bucket, scales_x: false });
             }
             rank -= sums.count();
         }
@@ -169,13 +189,17 @@ impl SumsByValue {
     }
 
     pub(super) fn capped(&self, cap: Cap) -> Sums {
-        let (mut below, mut above) = (Sums::default(), Sums::default());
+        let mut all = Sums::default();
         for (bucket, sums) in &self.0 {
-            let side = if *bucket <= cap.bucket { &mut below } else { &mut above };
-            side.merge(sums);
+            all.merge(&if *bucket <= cap.bucket {
+                *sums
+            } else if cap.scales_x && cap.value > 0.0 {
+                sums.with_scaled_x(cap.value / sums.mean_y()).with_y(cap.value)
+            } else {
+                sums.with_y(cap.value)
+            });
         }
-        below.merge(&above.with_y(cap.value));
-        below
+        all
     }
 
     pub(super) fn memory_bytes(&self) -> usize {

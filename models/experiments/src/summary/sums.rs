@@ -60,6 +60,13 @@ impl Sums {
         Self { y: sum, yy: sum * y, xy: self.x * y, ..*self }
     }
 
+    /// Returns the sums of the same units with every `x` multiplied by a factor from 0 to 1.
+    pub(super) fn with_scaled_x(&self, factor: f64) -> Self {
+        let scale = |sum: Wide, factor: f64| Wide::from_f64(sum.to_f64() * factor);
+        let (x, xy) = (scale(self.x, factor), scale(self.xy, factor));
+        Self { x, xy, xx: scale(self.xx, factor * factor), ..*self }
+    }
+
     /// Returns the number of units.
     #[must_use]
     pub const fn count(&self) -> u64 {

@@ -18,6 +18,12 @@ impl Wide {
         (first as u128 | (second as u128) << 64, third as u128 | (fourth as u128) << 64)
     }
 
+    pub(super) fn from_f64(value: f64) -> Self {
+        let (magnitude, half) = (value.abs(), u128::MAX as f64);
+        let wide = Self::from_halves((magnitude % half) as u128, (magnitude / half) as u128);
+        if value < 0.0 { -wide } else { wide }
+    }
+
     pub(super) fn to_f64(self) -> f64 {
         let (sign, magnitude) = if self.0[3] >> 63 == 1 { (-1.0, -self) } else { (1.0, self) };
         let (low, high) = magnitude.halves();

@@ -1,5 +1,6 @@
 //! Tests of the analysis, on summaries that they fill directly.
 
+mod caps;
 mod decisions;
 mod health;
 mod history;
@@ -61,6 +62,11 @@ impl Run {
                 "sum" | "ratio" => json!({ "type": name }),
                 "cuped" => json!({ "type": "sum", "covariate": { "field": "x" } }),
                 "capped" => json!({ "type": "sum", "winsorize": 0.99 }),
+                "capped_loss" => {
+                    json!({ "type": "sum", "direction": "decrease", "winsorize": 0.99 })
+                }
+                "capped_ratio" => json!({ "type": "ratio", "winsorize": 0.9 }),
+                "capped_median" => json!({ "type": "quantile", "quantile": 0.5, "cap": 1 }),
                 "median" => json!({ "type": "quantile", "quantile": 0.5 }),
                 _ => json!({}),
             };

@@ -39,3 +39,22 @@ fn the_command_shows_a_result_and_writes_its_files() {
     assert!(text.lines().last().unwrap().starts_with("Ship strict: it is better"), "{text}");
     assert_ne!(operator.run_with(&operator.key, &["experiment", "results", "other"]).code, Some(0));
 }
+
+#[test]
+fn a_guardrail_that_is_newer_than_its_outcomes_is_named_before_any_checkpoint() {
+    use super::support::{change, decide, draft, put, result_when, start};
+    let cluster = crate::cluster::harness::Cluster::up(1, &["--empty"]);
+    decide(&cluster, 0, 0, start(&cluster, &draft("e")));
+    result_when(&cluster, 0, "e", |result| result["units"] == 1);
+    let loss = json!({ "metric": "loss", "type": "sum", "source": { "outcome": "loss" } });
+    let mut experiment = cluster.get(0, "/v1/objects/experiment/e", 0).unwrap().body["body"].take();
+    experiment["guardrails"] = json!([{ "metric": "loss" }]);
+    change(&cluster, &[put("metric", "loss", &loss), put("experiment", "e", &experiment)]);
+    let result =
+        result_when(&cluster, 0, "e", |result| result["metrics"][1]["arms"][0].is_object());
+    let health = result["health"].to_string();
+    assert!(
+        health.contains("loss was added after") && !health.contains("converted was"),
+        "{health}"
+    );
+}

@@ -111,7 +111,7 @@ fn decisions_without_the_denominators_field_do_not_hide_the_numerator() {
 }
 
 #[test]
-fn a_guardrail_that_was_added_late_qualifies_the_advice_for_good() {
+fn a_guardrail_that_was_added_late_prevents_the_advice_to_ship() {
     let mut before = Run::new(json!({}));
     before.both(5_000, &[500], &[750]).checkpoint();
     let mut run = Run::new(json!({ "guardrails": [{ "metric": "fraud", "margin": 0.03 }] }));
@@ -119,7 +119,7 @@ fn a_guardrail_that_was_added_late_qualifies_the_advice_for_good() {
     run.advises(Action::Ship, "passes every guardrail.");
     run.history = before.history;
     for _ in 0..3 {
-        run.advises(Action::Ship, "check for missing values of fraud, added after the start");
+        run.advises(Action::Inconclusive, "fraud was added after the start");
         assert_eq!(run.result().health.last().unwrap().status, HealthCheckStatus::Warning);
         run.both(100, &[10, 1], &[15, 1]).checkpoint();
     }

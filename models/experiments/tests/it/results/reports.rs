@@ -1,6 +1,6 @@
 //! The chart and the page.
 
-use verdict_experiments::report::{html, svg};
+use verdict_experiments::report::{html, svg, tables};
 use verdict_stats::random::SeededRandom;
 
 use super::simulation::binomial;
@@ -55,4 +55,15 @@ fn the_page_bounds_tiny_losses_and_explains_numbers_that_move() {
     run.design.experiment.stopped_at = Some(run.now);
     run.checkpoint();
     assert!(html(&run.both(1, &[1], &[1]).result()).contains("dilute"));
+}
+
+#[test]
+fn a_loss_within_the_margin_is_left_of_zero_and_not_green() {
+    let mut run = Run::new(json!({ "guardrails": [{ "metric": "kept", "margin": 0.05 }] }));
+    let result = run.both(50_000, &[5_000, 45_000], &[7_000, 43_900]).result();
+    run.advises(Action::Ship, "passes");
+    let tables::Cell::Bar(bar, tone) = &tables::tables(&result)[0].rows[1][5] else { panic!() };
+    assert!(0.0 < bar.low && bar.high < 0.5, "{bar:?}");
+    assert_eq!((bar.margin, *tone), (Some(0.0), tables::Tone::Plain));
+    assert!(bar.axis[0].starts_with("-5") && html(&result).contains(&bar.axis[1]), "{bar:?}");
 }

@@ -63,7 +63,7 @@ fn show(result: &ExperimentResult, output: &Output) {
     };
     let cell = |cell: &Cell| match cell {
         Cell::Text(text, tone) => paint(*tone, text),
-        Cell::Bar(bar, tone) => paint(*tone, &draw(*bar)),
+        Cell::Bar(bar, tone) => paint(*tone, &draw(bar)),
     };
     output.print(format!(
         "{}: {}",
@@ -89,18 +89,21 @@ fn show(result: &ExperimentResult, output: &Output) {
 }
 
 /// Draws an interval. Its ends are rounded away from the middle, so that the bar touches the line
-/// only if the interval contains the null hypothesis.
-fn draw(bar: Bar) -> String {
-    let [low, high] = [bar.low, bar.high].map(|end| {
-        let offset = (2.0 * end - 1.0) * f64::from(BAR_SIDE);
+/// only if the interval contains zero. The value after it is the end of the axis.
+fn draw(bar: &Bar) -> String {
+    let column_of = |position: f64| {
+        let offset = (2.0 * position - 1.0) * f64::from(BAR_SIDE);
         offset.abs().ceil().copysign(offset) as i32
-    });
+    };
+    let [low, high] = [bar.low, bar.high].map(column_of);
     let character = |column| match (column, (low..=high).contains(&column)) {
+        _ if Some(column) == bar.margin.map(column_of) => '╎',
         _ if column == low.midpoint(high) => '●',
         (0, true) => '┿',
         (0, false) => '│',
         (_, true) => '━',
         (_, false) => '·',
     };
-    (-BAR_SIDE..=BAR_SIDE).map(character).collect()
+    let line: String = (-BAR_SIDE..=BAR_SIDE).map(character).collect();
+    format!("{line} {}", bar.axis[1])
 }
