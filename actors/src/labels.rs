@@ -170,6 +170,11 @@ impl Outcomes {
         Some((truth, delay_ms.try_into().unwrap_or(0)))
     }
 
+    /// Returns whether the decision has a label only because no outcome before `end` matches.
+    pub(crate) fn is_labelled_by_silence(&self, label: &Label, end: Place) -> bool {
+        matches!(self.truth_by(label, |outcome| outcome.place < end), Some((_, None)))
+    }
+
     /// Returns the label of the mature decision by the outcomes that count, with the outcome that
     /// decided it unless silence did. Among outcomes of one rank, the latest gives the class.
     pub(crate) fn truth_by(

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use verdict_compiler::ServingState;
-use verdict_config::definition::LabelDefinition;
+use verdict_config::definition::{LabelDefinition, Outcome};
 use verdict_config::{Code, TimestampMs};
 use verdict_decisions::OpenRecord;
 use verdict_experiments::event::UnitId;
@@ -51,6 +51,8 @@ pub struct LabelBatch {
     pub skipped: u64,
     /// Labels that may be missing: unreadable or dropped records, and outcomes of forgotten units.
     pub lost: u64,
+    /// Mature declines that are left out because they have no outcome.
+    pub declined: u64,
     /// Whether more decisions are waiting.
     pub is_behind: bool,
 }
@@ -128,6 +130,18 @@ struct Joined {
     record: OpenRecord,
     unit: Option<u128>,
     outcomes: Outcomes,
+    was_stopped: bool,
+}
+
+impl Joined {
+    /// Returns whether silence would label a decline. Its unit had no chance to cause an outcome.
+    fn is_silent_decline(&self, label: &Label, end: Place) -> bool {
+        self.was_stopped && self.outcomes.is_labelled_by_silence(label, end)
+    }
+
+    fn truth(&self, label: &Label, end: Place) -> Option<(Truth, u64)> {
+        self.outcomes.truth(label, end).filter(|_| !self.is_silent_decline(label, end))
+    }
 }
 
 impl Pass<'_> {
@@ -161,7 +175,8 @@ impl Pass<'_> {
         let unit = (self.unit_key.zip(record.unit()))
             .map(|(key, unit)| u128::from_le_bytes(UnitId::new(&key, unit).0));
         let outcomes = self.outcomes.read(Subject { id, at_ms: stored.at.0, unit })?;
-        Ok(outcomes.map(|outcomes| Joined { record: record.open, unit, outcomes }))
+        let was_stopped = stored.outcome >= Outcome::Decline;
+        Ok(outcomes.map(|outcomes| Joined { record: record.open, unit, outcomes, was_stopped }))
     }
 
     fn push(
@@ -271,12 +286,13 @@ impl FlowFeed {
         let known = self.sampler.weight_at(place);
         let weight = known.unwrap_or(self.sampler.last_weight());
         if is_sampled(id, weight)
-            && let Some(Joined { record, outcomes, .. }) = pass.read(id)?
+            && let Some(joined) = pass.read(id)?
         {
-            let before = outcomes.truth(&self.label, self.applied).map(|truth| truth.0);
+            let before = joined.truth(&self.label, self.applied).map(|truth| truth.0);
             // The reader cannot take back a label from before the feed began.
             if known.is_some() || before.is_none() {
-                pass.push(record, before, outcomes.truth(&self.label, self.applying), weight);
+                let after = joined.truth(&self.label, self.applying);
+                pass.push(joined.record, before, after, weight);
             }
         }
         Ok(())
@@ -308,9 +324,13 @@ impl FlowFeed {
                     (DecisionId(row.id), self.sampler.count(place, row.at_ms, per_second));
                 if !is_sampled(id, weight) {
                     pass.batch.skipped += 1;
-                } else if let Some(Joined { record, unit, outcomes }) = pass.read(id)? {
-                    self.remember(unit, id);
-                    pass.push(record, None, outcomes.truth(&self.label, self.applied), weight);
+                } else if let Some(joined) = pass.read(id)? {
+                    self.remember(joined.unit, id);
+                    if joined.is_silent_decline(&self.label, self.applied) {
+                        pass.batch.declined += u64::from(weight);
+                    }
+                    let truth = joined.truth(&self.label, self.applied);
+                    pass.push(joined.record, None, truth, weight);
                 }
             }
             (self.mature, self.waiting_ms) = (page.next, None);

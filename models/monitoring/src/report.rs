@@ -11,6 +11,9 @@ use verdict_drift::{Baseline, DriftReport, Severity};
 
 pub use retraining::*;
 
+/// The reason in `dropped` for declines that matured without an outcome.
+pub const DECLINED_WITHOUT_LABEL: &str = "declined_without_label";
+
 /// The monitoring of one model version over the whole cluster.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 pub struct ModelMonitoring {

@@ -8,8 +8,8 @@ use verdict_drift::DriftReport;
 use verdict_html::cells;
 
 use crate::report::{
-    Breakdown, FlagMeasures, FlowMonitoring, Measures, ModelMonitoring, MonitoredWindow,
-    MonitoringCoverage, MonitoringOverview, RuleMeasures,
+    Breakdown, DECLINED_WITHOUT_LABEL, FlagMeasures, FlowMonitoring, Measures, ModelMonitoring,
+    MonitoredWindow, MonitoringCoverage, MonitoringOverview, RuleMeasures,
 };
 
 /// The newest windows that a table shows.
@@ -63,11 +63,17 @@ impl Page {
         let nodes = nodes.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
         let lost = (!dropped.is_empty())
             .then(|| format!("Dropped in all flows and models: {}.", largest(dropped)));
+        let declined = dropped.get(DECLINED_WITHOUT_LABEL).map(|count| {
+            format!(
+                "{count} declined decisions had no outcome when they matured. Figures with labels \
+                 leave them out, because a decline prevents its outcome."
+            )
+        });
         Self {
             title,
             subtitle: format!("from {from} until {until}; nodes: {nodes}"),
             tables: Vec::new(),
-            notes: notes.iter().cloned().chain(lost).collect(),
+            notes: notes.iter().cloned().chain(lost).chain(declined).collect(),
         }
     }
 

@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::Value as Json;
+use verdict_config::definition::{MetricDefinition, MetricType};
 use verdict_config::{Code, Fault, TimestampMs};
+use verdict_experiments::event::OutcomeValue;
 
 use super::NewOutcomeInput;
 use crate::serving::ServingState;
@@ -81,6 +83,30 @@ impl<'a> Readers<'a> {
         };
         Some(Fault::new(Code::OutcomeInvalid, "value", message))
     }
+}
+
+/// Returns whether a metric or a label gives a meaning to the value of an outcome. False and 0
+/// always mean that nothing happened.
+pub(super) fn is_value_read(state: &ServingState, outcome: &NewOutcomeInput) -> bool {
+    let value = OutcomeValue::from_json(&outcome.value);
+    let takes = |name: &String, values: &[Json]| {
+        let is_listed = || values.iter().any(|listed| OutcomeValue::from_json(listed) == value);
+        let is_zero = value == Some(OutcomeValue::Number(0.0));
+        *name == outcome.metric && (values.is_empty() || is_zero || is_listed())
+    };
+    let mut rules = state.experiments.labels.values().flat_map(|label| &label.outcomes);
+    let is_read_by = |metric: &Arc<MetricDefinition>| {
+        // In a mean, a value that is not listed counts as 0.
+        let takes_all = matches!(metric.r#type, MetricType::Mean | MetricType::Quantile);
+        let mut covariate = metric.covariate.iter().flat_map(|covariate| &covariate.outcome);
+        covariate.any(|name| takes(name, &[]))
+            || metric.sources().any(|(_, source)| {
+                let values = if takes_all { &[] } else { &source.values[..] };
+                source.outcome.as_ref().is_some_and(|name| takes(name, values))
+            })
+    };
+    rules.any(|rule| takes(&rule.outcome, &rule.values))
+        || state.experiments.metrics.values().any(is_read_by)
 }
 
 /// Rejects an outcome of a unit if a window counts its label. It would label every earlier decision

@@ -7,7 +7,7 @@ use verdict_config::{Code, Fault, Faults, TimestampMs};
 use verdict_experiments::event::{Event, EventKind, OutcomeEvent, OutcomeValue, TextHash, UnitId};
 use verdict_journal::{DecisionId, KnownOutcome, NewOutcome, OutcomeState};
 
-use super::{NewOutcomeInput, OUTCOMES_MAX, check_outcome, labels, too_many_outcomes};
+use super::{NewOutcomeInput, OUTCOMES_MAX, check_outcome, labels, meaning, too_many_outcomes};
 use crate::error::RuntimeError;
 use crate::handle::parts::Outcomes;
 use crate::windows::labels::TimedOutcome;
@@ -32,6 +32,15 @@ impl Outcomes<'_> {
     #[must_use]
     pub fn reads_outcome(self, name: &str) -> bool {
         self.handle.serving().experiments.outcome_names.contains(name)
+    }
+
+    /// Returns why an outcome counts nowhere: `unread` for its name, or `unknown_value`.
+    #[must_use]
+    pub fn uncounted_reason(self, outcome: &NewOutcomeInput) -> Option<&'static str> {
+        if !self.reads_outcome(&outcome.metric) {
+            return Some("unread");
+        }
+        (!meaning::is_value_read(&self.handle.serving(), outcome)).then_some("unknown_value")
     }
 
     /// Returns the events of an outcome that is received now, for the given units.

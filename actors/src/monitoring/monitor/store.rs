@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use verdict_config::TimestampMs;
 use verdict_config::settings::MonitoringSettings;
 use verdict_consensus::{Log, ROLLOUTS_SINCE};
+use verdict_monitoring::report::DECLINED_WITHOUT_LABEL;
 use verdict_monitoring::{
     Counts, DIRECT_CALLS, Gathered, Merge, ModelKey, Name, Query, ReportScope, Summary, Usage,
     Windows,
@@ -140,6 +141,7 @@ impl Store {
         self.windows.expire(now);
         let labels = self.labels.take(&self.plans.state, self.sources.log.unit_key(), now);
         self.count_dropped("labels_lost", labels.lost, now);
+        self.count_dropped(DECLINED_WITHOUT_LABEL, labels.declined, now);
         labels.decisions.iter().for_each(|labelled| self.add_labelled(labelled, now));
         if labels.is_behind {
             intake.filling.notify_one();

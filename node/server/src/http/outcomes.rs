@@ -47,9 +47,10 @@ pub(super) async fn post_outcomes(
         body.outcomes.into_iter().map(|one| outcome_input(one, key.clone())).collect();
     let (runtime, flows) = (&services.runtime, caller.scope().flows);
     let names = outcomes.iter().map(|outcome| &outcome.metric);
-    caller.require_outcomes(&runtime.serving(), names.clone().map(String::as_str))?;
-    let mut unread: Vec<String> =
-        names.filter(|name| !runtime.outcomes().reads_outcome(name)).cloned().collect();
+    caller.require_outcomes(&runtime.serving(), names.map(String::as_str))?;
+    let (reasons, mut unread): (Vec<_>, Vec<_>) = (outcomes.iter())
+        .filter_map(|one| Some((runtime.outcomes().uncounted_reason(one)?, one.metric.clone())))
+        .unzip();
     let receipts = match &services.cluster {
         Some(cluster) => cluster.record_outcomes(runtime, flows, outcomes).await?,
         None => {
@@ -58,8 +59,11 @@ pub(super) async fn post_outcomes(
         }
     };
     let outcomes = receipts.into_iter().map(outcome_result).collect();
-    metrics::counter!("verdict_outcomes_uncounted_total", "reason" => "unread")
-        .increment(unread.len() as u64);
+    for reason in ["unread", "unknown_value"] {
+        let count = reasons.iter().filter(|found| **found == reason).count();
+        metrics::counter!("verdict_outcomes_uncounted_total", "reason" => reason)
+            .increment(count as u64);
+    }
     unread.sort_unstable();
     unread.dedup();
     json(&api::OutcomesResponse { outcomes, unread })

@@ -304,3 +304,27 @@ fn sampling_and_restarts_cause_no_false_finding() {
     restart_with(&mut cluster, "-TERM", &[("VERDICT_MONITORING_ENABLED", "false")]);
     assert_eq!(check(&cluster)["watched_since"], Json::Null);
 }
+
+#[test]
+fn a_decline_counts_only_with_an_outcome_and_a_misspelt_label_is_reported() {
+    let (cluster, path) = (node_with_rules(), "/v1/flows/pay/monitoring");
+    let label = json!({ "label": "fraud", "mature_after": "0s", "outcomes": [
+        { "outcome": "review", "values": ["fraud"], "means": "positive" }] });
+    change(&cluster, &[put("label", "fraud", &label)]);
+    // The monitor has followed the new label once it counts silence.
+    let approve = || {
+        spend(&cluster, &[5]);
+        read(&cluster, 0, path)
+    };
+    eventually(approve, |found| found["realised"]["n"].as_u64() > Some(0));
+    let declines = spend(&cluster, &[1_000, 2_000]);
+    let found =
+        eventually(|| read(&cluster, 0, path), |it| it["dropped"]["declined_without_label"] == 2);
+    assert_eq!(found["rules"]["huge"]["precision"], Json::Null);
+    for (value, unread) in [("Fraud", json!(["review"])), ("fraud", json!([]))] {
+        let id = &declines[0]["decision_id"];
+        let outcome = json!({ "id": value, "decision_id": id, "metric": "review", "value": value });
+        assert_eq!(report(&cluster, 0, &[outcome]).body["unread"], unread);
+    }
+    eventually(|| read(&cluster, 0, path), |found| found["rules"]["huge"]["precision"] == 1.0);
+}
