@@ -28,13 +28,13 @@ use verdict_config::{
 use crate::catalogue::{Catalogue, Object};
 use crate::command::Change;
 
-pub use challenger::{challenger, embedded_models};
+pub use challenger::{challenger, embedded_models, restored_challengers};
 pub use gates::{gate_message, read_answer};
 pub use plan::plan;
 pub(crate) use plan::{plan_deletions, reach};
 pub use rules::SILENT_MEMBER_REQUEST;
 pub(crate) use rules::{Commit, check_freeze, check_version, is_timely};
-pub use start::begin;
+pub use start::{begin, label_delay};
 pub use verb::RolloutChange;
 
 /// The objects of a catalogue or of a folder.

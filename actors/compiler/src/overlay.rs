@@ -5,6 +5,7 @@ use std::sync::Arc;
 use verdict_config::ObjectId;
 use verdict_consensus::{Change, Object};
 
+use super::rollouts::masks::Masks;
 use super::{CatalogueObjects, CheckReport, CompileOptions, ServingState, compile};
 
 /// The objects that an overlay replaces; `None` removes one.
@@ -58,6 +59,8 @@ pub struct Overlay {
     pub score: Option<String>,
     /// Content hashes of the models that the rollout's flow calls in the overlay.
     pub models: Vec<Arc<str>>,
+    /// The conditions under which the challenger cannot act in the rollout's flow.
+    pub masks: Masks,
     /// The positive labels of the flow's models in the catalogue, and in the overlay.
     positive_labels: [Vec<String>; 2],
 }
@@ -80,7 +83,8 @@ impl Overlay {
             let called = state.models.values().filter(|it| hashes.contains(&it.content_hash));
             called.filter_map(|model| model.positive_label.clone()).collect()
         });
-        Ok(Self { state: Arc::new(state), replacements, score, models, positive_labels })
+        let masks = flow.map(|flow| Masks::find(base, &state, flow)).unwrap_or_default();
+        Ok(Self { state: Arc::new(state), replacements, score, models, masks, positive_labels })
     }
 
     /// Returns the champion's positive labels. They apply to both arms: training takes the rarer

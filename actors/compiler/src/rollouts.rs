@@ -5,6 +5,7 @@
 
 pub(crate) mod checks;
 pub mod health;
+pub mod masks;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

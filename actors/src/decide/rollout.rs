@@ -8,7 +8,8 @@
 //! shadow    catalogue ──> record ──> queue ──> overlay ──> sample of both
 //! ```
 //!
-//! Each request has one record, which counts in the windows of both flows.
+//! A request on which the challenger cannot act is in `rest`. Each request has one record,
+//! which counts in the windows of both flows.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -107,6 +108,26 @@ impl<'a> RolloutRequest<'a> {
         assigned
     }
 
+    /// Moves a request to `rest` if an experiment or a flag masks the challenger for it.
+    fn leave_if_masked(&mut self, overlay: &Overlay, request: &DecideRequest) -> bool {
+        if overlay.masks.is_empty() {
+            return false;
+        }
+        let (own, received_at) = (&self.own, self.own.timing.received_at);
+        let unit = own.served.flow.unit_in(request).map(|(unit, _)| unit);
+        let context = EvaluationContext::new(unit.as_deref(), &request.input)
+            .in_region(own.core.region_in(own.state))
+            .received_at(received_at);
+        let is_masked = overlay.masks.apply_to(&context, request.as_of.unwrap_or(received_at));
+        if is_masked && self.rollout.splits() {
+            self.own.arm = Some(self.observed(RolloutArm::Rest));
+            if let Some(exposure) = &mut self.exposure {
+                exposure.arm = RolloutArm::Rest.as_str().into();
+            }
+        }
+        is_masked
+    }
+
     fn observed(&self, arm: RolloutArm) -> ObservedArm {
         ObservedArm { key: Arc::clone(&self.rollout.key), arm, shadow: false }
     }
@@ -123,6 +144,7 @@ impl<'a> RolloutRequest<'a> {
     /// Decides for the control. It gives evidence only while this node's canary does.
     async fn decide_control(&mut self, request: DecideRequest) -> DecisionResult {
         let overlay = self.wait_for_overlay().await.ok();
+        let overlay = overlay.filter(|overlay| !self.leave_if_masked(overlay, &request));
         let Some(overlay) = overlay.filter(|_| !self.rollout.health.breaker.lock().is_open())
         else {
             return self.decide_unsampled(request, None).await;
@@ -137,7 +159,12 @@ impl<'a> RolloutRequest<'a> {
     }
 
     async fn decide_canary(&mut self, request: DecideRequest) -> DecisionResult {
-        let (mut challenger, admission) = match self.admit(request.test).await {
+        let overlay = self.wait_for_overlay().await;
+        if overlay.as_ref().is_ok_and(|overlay| self.leave_if_masked(overlay, &request)) {
+            return self.decide_unsampled(request, None).await;
+        }
+        let (mut challenger, admission) = match overlay.and_then(|it| self.admit(it, request.test))
+        {
             Ok(admitted) => admitted,
             Err(fallback) => return self.decide_unsampled(request, Some(fallback)).await,
         };
@@ -168,8 +195,11 @@ impl<'a> RolloutRequest<'a> {
     }
 
     /// Returns the decision by the challenger if it may run. A test is never a probe.
-    async fn admit(&self, is_test: bool) -> Result<(Decision<'a>, Admission), Fallback> {
-        let overlay = self.wait_for_overlay().await?;
+    fn admit(
+        &self,
+        overlay: &'a Overlay,
+        is_test: bool,
+    ) -> Result<(Decision<'a>, Admission), Fallback> {
         let mut challenger = self.in_overlay(overlay).ok_or(Fallback::Unready)?;
         challenger.arm = Some(self.observed(RolloutArm::Canary));
         let mut breaker = self.rollout.health.breaker.lock();
@@ -191,6 +221,9 @@ impl<'a> RolloutRequest<'a> {
             rollout.health.count_dropped_shadow();
             return self.decide_unsampled(request, None).await;
         };
+        if self.leave_if_masked(overlay, &request) {
+            return self.decide_unsampled(request, None).await;
+        }
         // The record of this request changes the windows, so the other flow reads them before it.
         let mut session = begin(&mut other, self.id, request.clone(), None).ok().map(|it| it.0);
         let begun = begin(&mut self.own, self.id, request, self.exposure.clone());

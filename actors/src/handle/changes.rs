@@ -10,9 +10,10 @@ use verdict_config::definition::{RolloutAction, RolloutPhase};
 use verdict_config::kinds::CompiledInto;
 use verdict_config::model::{ModelObject, ModelScores};
 use verdict_config::{Code, Fault, FromText, ObjectId, ObjectKind, ObjectName};
-use verdict_consensus::rollouts::{is_withdrawal, overlay, written_state};
+use verdict_consensus::rollouts::{is_withdrawal, overlay, restored_challengers, written_state};
 use verdict_consensus::{
-    Applied, Author, Change, ChangeRejected, ChangeSet, DryRun, Op, ProposeError, plan_rollback,
+    Applied, Author, Catalogue, Change, ChangeRejected, ChangeSet, DryRun, Op, ProposeError,
+    plan_rollback,
 };
 
 use verdict_compiler::{
@@ -171,6 +172,9 @@ impl Changes<'_> {
                     // A flag can select a model.
                     check.findings = crate::suites::untested_models(&log.catalogue(), changes);
                 }
+                check
+                    .findings
+                    .extend(withdrawn_challengers(&log.catalogue(), &proposal.change_set));
                 return Ok(CheckedProposal { fresh: true, check, ..CheckedProposal::default() });
             }
             if let Ok(found) = self.check_proposal(proposal).await {
@@ -265,6 +269,7 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
     let options = CompileOptions { limits: core.options.limits, check: tested };
     let compilation = compile(&objects, Some(&serving), options);
     let mut report = compilation.report;
+    report.findings.extend(withdrawn_challengers(&catalogue, &change_set));
     if change_set.restores.is_none() {
         let put = change_set.changes.iter().filter(|change| change.op == Op::Put);
         let put: Vec<ObjectId> = put.filter_map(|change| change.object().ok()).collect();
@@ -296,6 +301,20 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
         report.faults.extend(crate::handle::learning::checks::check(&catalogue, &change_set));
     }
     (report, activation)
+}
+
+/// Returns a finding for each withdrawn challenger that a change set brings back. It is no fault,
+/// because an emergency may require the change.
+fn withdrawn_challengers(catalogue: &Catalogue, change_set: &ChangeSet) -> Vec<ObjectFinding> {
+    let describe = |(key, object)| {
+        let message = format!(
+            "all units get the challenger that the rollout {key} withdrew, without guardrails: if \
+             you do not want that, restore revision {}",
+            catalogue.revision()
+        );
+        ObjectFinding::new(object, "withdrawn_challenger", String::new(), message)
+    };
+    restored_challengers(catalogue, change_set).into_iter().map(describe).collect()
 }
 
 /// Loads every model that the changes add. Returns a fault for each that cannot be loaded here.

@@ -8,11 +8,12 @@ use serde_json::{Value as Json, json};
 use verdict_config::definition::RolloutDefinition;
 use verdict_config::kinds::Ownership;
 use verdict_config::model::ModelObject;
-use verdict_config::{Fault, ObjectKind};
+use verdict_config::{Fault, ObjectId, ObjectKind};
 
-use super::Objects;
 use super::edits::Edits;
-use crate::command::Change;
+use super::{Objects, read_all, read_automation, written_state};
+use crate::catalogue::Catalogue;
+use crate::command::{Change, ChangeSet};
 use crate::digest::ContentHash;
 
 /// Returns the changes that turn the champion into the challenger. A ramp has none.
@@ -69,6 +70,29 @@ pub(super) fn identity(challenger: &Edits<'_>, rollout: &RolloutDefinition) -> S
     let mut all = json!(rollout.targets().into_iter().map(describe).collect::<BTreeMap<_, _>>());
     all.sort_all_objects();
     ContentHash::of(all.to_string().as_bytes()).to_hex()
+}
+
+/// Returns the rollouts whose withdrawn challenger a change set gives to all units, by their keys,
+/// each with one of the changed objects.
+#[must_use]
+pub fn restored_challengers(catalogue: &Catalogue, set: &ChangeSet) -> BTreeMap<String, ObjectId> {
+    let withdrawn = read_automation(catalogue).account.withdrawn;
+    if withdrawn.is_empty() || written_state(&set.changes).is_some() {
+        return BTreeMap::new();
+    }
+    let (before, mut after) = (Edits::new(&catalogue.objects), Edits::new(&catalogue.objects));
+    after.changes.clone_from(&set.changes);
+    // The restored revision still has a rollout that was deleted or edited since.
+    let older = set.restores.as_ref().and_then(|it| catalogue.at_revision(it.to_revision).ok());
+    let rollouts = read_all(catalogue).chain(older.iter().flat_map(|older| read_all(older)));
+    let restored = rollouts.map(|rollout| rollout.definition).filter_map(|rollout| {
+        let targets = rollout.targets();
+        let change = set.changes.iter().find(|it| targets.contains(&(it.kind, &*it.name)))?;
+        let (hash, object) = (identity(&after, &rollout), change.object().ok()?);
+        let is_restored = withdrawn.contains(&hash) && hash != identity(&before, &rollout);
+        is_restored.then(|| (rollout.rollout.clone(), object))
+    });
+    restored.collect()
 }
 
 /// Returns the models that the rollout's objects name on one side: the champion's or the challenger's.

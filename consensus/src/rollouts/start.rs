@@ -8,6 +8,7 @@ use verdict_config::definition::{
     RolloutDefinition, RolloutState, Transition,
 };
 use verdict_config::kinds::Kind;
+use verdict_config::time::DurationMs;
 use verdict_config::{Fault, FromText, ObjectKind, TimestampMs};
 
 use super::challenger::{edits_of, identity, named_models};
@@ -24,6 +25,8 @@ use crate::digest::PartsHasher;
 const LIVE_MAX: usize = 32;
 /// The most models that a state watches.
 const MODELS_MAX: usize = 16;
+/// The first cluster version in which every leader prolongs a default step by the label's delay.
+const LABEL_DELAY_SINCE: u16 = 11;
 
 /// Returns the first state of a rollout that waits. If the rollout cannot start, the state is `failed`
 /// with the reason, so that the controller tries only once.
@@ -107,6 +110,13 @@ fn label_of(champion: &Edits<'_>, rollout: &RolloutDefinition) -> Option<LabelDe
     serde_json::from_value(champion.get(ObjectKind::Label, flow["label"].as_str()?)).ok()
 }
 
+/// Returns the time after a decision of the rollout's flow at which its label is mature.
+#[must_use]
+pub fn label_delay(catalogue: &Catalogue, rollout: &RolloutDefinition) -> DurationMs {
+    let label = label_of(&Edits::new(&catalogue.objects), rollout);
+    label.map(|label| label.mature_after).unwrap_or_default()
+}
+
 /// Adds the facts on which the default guardrails depend.
 fn with_facts(
     state: RolloutState,
@@ -127,6 +137,7 @@ fn check_labels(
     champion: &Edits<'_>,
     challenger: &Edits<'_>,
     rollout: &RolloutDefinition,
+    version: u16,
 ) -> Result<(), Fault> {
     let labelled =
         [Measure::Brier, Measure::Misclassification, Measure::MissedRate, Measure::FalseAlarmRate];
@@ -141,7 +152,8 @@ fn check_labels(
     };
     let steps = rollout.steps();
     let waiting = steps.iter().find(|step| !step.shadow).or(steps.last());
-    if let Some(step) = waiting.filter(|step| step.duration_max <= label.mature_after) {
+    let delay = if version < LABEL_DELAY_SINCE { DurationMs(0) } else { label.mature_after };
+    if let Some(step) = waiting.filter(|step| step.expiry(delay) <= label.mature_after) {
         let message = format!(
             "a step expires after {}, but its labels take {}: raise `duration_max`, or list \
              `guardrails` that need no labels",
@@ -188,7 +200,7 @@ pub(super) fn check_start(
     } else {
         check_flows(catalogue, rollout)?;
     }
-    check_labels(&champion, &challenger, rollout)?;
+    check_labels(&champion, &challenger, rollout, catalogue.version())?;
     check_leads_away(&champion, &challenger, rollout)?;
     let mut way_back = champion;
     way_back.fall_back(rollout)?;

@@ -7,7 +7,7 @@ use verdict_config::TimestampMs;
 use verdict_config::definition::{RolloutAction, RolloutMode, RolloutPhase, RolloutStep};
 use verdict_config::time::DurationMs;
 
-use crate::evidence::Evidence;
+use crate::evidence::{Evidence, needs_labels};
 use crate::guardrails::Assessment;
 use crate::proof::{Proof, Test};
 use crate::rollout::Rollout;
@@ -115,7 +115,11 @@ impl Round<'_> {
         if self.phase() == RolloutPhase::Champion {
             return DurationMs(self.rollout.definition.watch_for.0.saturating_add(step_max.0));
         }
-        if self.phase().is_preparing() { step_max.max(PREPARATION_MAX) } else { step_max }
+        if self.phase().is_preparing() {
+            return step_max.max(PREPARATION_MAX);
+        }
+        let has_labels = self.rollout.guardrails.iter().any(|it| needs_labels(&it.measure));
+        if has_labels { self.step.expiry(self.evidence.label_delay) } else { step_max }
     }
 
     fn passed(&self) -> Cause {

@@ -9,6 +9,7 @@ mod tally;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
+use verdict_config::time::DurationMs;
 
 pub(crate) use latency::bucket_end_us;
 pub use sample::{Action, Arm, Sample, needs_labels, scale};
@@ -29,6 +30,8 @@ pub struct Evidence {
     pub obsolete: Option<String>,
     /// The findings of the experiment that the rollout ramps.
     pub experiment: Option<ExperimentEvidence>,
+    /// The time after a decision at which its label is mature.
+    pub label_delay: DurationMs,
     /// The cluster's limits on automatic actions.
     pub limits: Limits,
     /// [`crate::StepVerdict::clears_suspicion`] of the previous verdict. A new leader passes `false`.
@@ -98,6 +101,8 @@ pub struct ExperimentEvidence {
     pub units: u64,
     /// Why the result cannot be trusted now, such as missing rows or a wrong sample ratio.
     pub incomplete: Option<String>,
+    /// Why a guardrail could miss harm, such as values that never arrived. It holds the last step.
+    pub blind: Option<String>,
     /// A guardrail with proven harm.
     pub harm: Option<ExperimentHarm>,
 }

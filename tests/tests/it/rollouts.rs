@@ -4,6 +4,8 @@
 pub mod controller;
 #[path = "rollouts/evidence.rs"]
 mod evidence;
+#[path = "rollouts/masks.rs"]
+mod masks;
 #[path = "rollouts/serving.rs"]
 mod serving;
 #[path = "rollouts/story.rs"]

@@ -12,7 +12,7 @@ use verdict_config::definition::{
     RolloutDefinition, RolloutGuardrail, RolloutMode, RolloutPhase, RolloutState, allows_region,
 };
 use verdict_config::{ObjectKind, TimestampMs};
-use verdict_consensus::rollouts::{Rollout, changed_base, read_automation};
+use verdict_consensus::rollouts::{Rollout, changed_base, label_delay, read_automation};
 use verdict_consensus::{Catalogue, Log};
 use verdict_rollouts::evidence::{Check, Evidence, ExperimentEvidence, Limits};
 use verdict_rollouts::{StepVerdict, Wait, WaitKind, step};
@@ -97,6 +97,7 @@ impl LiveRun {
                 SuiteGate::Failed(detail) => Check::Failed(detail),
             },
             obsolete: self.obsolete(&catalogue),
+            label_delay: label_delay(&catalogue, &self.definition),
             limits: Limits {
                 frozen: automation.is_frozen(),
                 spent_budget: (automation.budget_left(now) == 0)

@@ -38,5 +38,10 @@ fn summarise(result: &ExperimentResult) -> ExperimentEvidence {
             })
         })
     });
-    ExperimentEvidence { units, incomplete, harm }
+    // A missing outcome counts as 0, so a broken feed would look like equal arms.
+    let empty =
+        guardrails().find(|metric| metric.arms.iter().all(|arm| arm.sums.sum_squares == 0.0));
+    let blind =
+        empty.map(|metric| format!("the guardrail {} is still 0 in all arms", metric.metric));
+    ExperimentEvidence { units, incomplete, blind, harm }
 }

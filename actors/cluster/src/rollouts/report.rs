@@ -94,6 +94,15 @@ impl Cluster {
                 .warnings
                 .push("the experiment has no guardrail, so no harm stops the ramp".into());
         }
+        let served = runtime.serving().rollouts.get(run.key()).cloned();
+        let overlay = served.as_ref().and_then(|served| served.overlay.get());
+        let masks = overlay.map(|overlay| overlay.masks.describe()).unwrap_or_default();
+        report.warnings.extend(masks.into_iter().map(|(mask, is_total)| {
+            format!(
+                "{mask}, so {} count",
+                if is_total { "no decisions" } else { "only the other decisions" }
+            )
+        }));
         let (reports, cluster) = (run.gather(self, runtime).await, self.clone());
         compute(move || Some(add_evidence(report, &run, reports, &cluster))).await
     }

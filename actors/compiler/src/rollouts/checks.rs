@@ -10,6 +10,7 @@ use verdict_consensus::rollouts::{Rollout, challenger, written_state};
 use verdict_consensus::{Change, Op};
 use verdict_decisions::TestScorer;
 
+use super::masks::Masks;
 use crate::compile::ineffective_experiments::variables_of;
 use crate::{CompileOptions, ObjectFault, Replacements, ServingState, compile, run_flow_tests};
 
@@ -74,7 +75,7 @@ fn check_challenger(
     faults
 }
 
-/// Returns the segments and flags with which the rollout would pass without a test.
+/// Returns the segments, flags and masks with which the rollout would pass without a test.
 fn find_ineffective_parts(
     definition: &RolloutDefinition,
     base: &ServingState,
@@ -90,6 +91,10 @@ fn find_ineffective_parts(
         refuse(format!("flags.{flag}"), message);
     }
     let Some(flow) = &definition.flow else { return faults };
+    let masks = Masks::find(base, overlay, flow).describe();
+    for (mask, _) in masks.into_iter().filter(|(_, is_total)| *is_total) {
+        refuse("flow".to_owned(), format!("{mask}, so no decision would test it: end that first"));
+    }
     let sides = [base, overlay].map(|state| state.flows.get(flow));
     let is_field = |name: &str| {
         sides.iter().flatten().any(|it| it.flow.definition().fields.contains_key(name))

@@ -169,17 +169,21 @@ impl Round<'_> {
         if self.phase() == RolloutPhase::Shadow && !self.is_last {
             return;
         }
+        let experiment = self.evidence.experiment.as_ref().filter(|_| self.is_last);
+        waits.add(WaitKind::Labels, experiment.and_then(|it| it.blind.clone()));
         for (position, guardrail) in applicable(self.rollout) {
             let subject = Subject::mean(position, guardrail);
             let totals = self.assessment.counts.measure(position, None).map(|arm| arm.total());
+            // A missing outcome counts as 0, and silence as a negative label. So a broken feed would
+            // look like two equal arms.
+            let is_blind = self.is_last && totals.iter().all(|arm| arm.sum == 0);
             let (kind, values) = match &guardrail.measure {
-                measure if needs_labels(measure) => (WaitKind::Labels, "labels"),
-                Measure::EstimatedMisclassification => (WaitKind::Samples, "scores"),
-                // A missing outcome counts as 0, so a broken feed would look like two equal arms.
-                Measure::Outcome(_) if self.is_last && totals.iter().all(|arm| arm.sum == 0) => {
+                Measure::Outcome(_) | Measure::MissedRate if is_blind => {
                     waits.add(WaitKind::Labels, format!("the {subject} is still 0 in both arms"));
                     continue;
                 }
+                measure if needs_labels(measure) => (WaitKind::Labels, "labels"),
+                Measure::EstimatedMisclassification => (WaitKind::Samples, "scores"),
                 _ => continue,
             };
             let name = format!("{values} for {subject}");

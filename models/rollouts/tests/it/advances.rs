@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use verdict_config::definition::{RolloutAction, RolloutMode, RolloutPhase};
-use verdict_rollouts::evidence::{Arm, Check, Sample};
+use verdict_rollouts::evidence::{Arm, Check, ExperimentEvidence, Sample};
 use verdict_rollouts::{WaitKind, findings};
 
 use crate::cluster::Cluster;
@@ -135,4 +135,42 @@ fn all_tests_of_a_run_share_one_alpha() {
         spent += findings.iter().map(|finding| finding.alpha).sum::<f64>();
     }
     assert!((0.009..=0.01).contains(&spent), "{spent}");
+}
+
+#[test]
+fn a_default_step_outlasts_the_delay_of_its_labels() {
+    for (step, expiry_ms) in [
+        (json!({"share": 5}), 3 * WEEK_MS),
+        (json!({"share": 5, "duration_max": "28d"}), 4 * WEEK_MS),
+    ] {
+        let mut cluster = canary(json!({"steps": [step]}));
+        cluster.evidence.label_delay.0 = 2 * WEEK_MS;
+        cluster.send(1_000, |_, sample| sample.label = None);
+        assert_eq!(cluster.waits(expiry_ms - 1), [WaitKind::Labels]);
+        cluster.tick(1);
+        assert_eq!(cluster.state.phase, RolloutPhase::Failed);
+    }
+}
+
+#[test]
+fn a_ramp_does_not_end_while_a_guardrail_has_no_values() {
+    let steps = [50, 100].map(|share| json!({"share": share}));
+    let mut cluster = canary(json!({"aliases": {}, "experiment": "checkout", "steps": steps}));
+    let blind = Some("the guardrail loss is still 0 in all arms".to_owned());
+    cluster.evidence.experiment =
+        Some(ExperimentEvidence { units: 1_000, blind, ..Default::default() });
+    assert_eq!(cluster.waits(STEP_MS), []);
+    assert_eq!(cluster.waits(STEP_MS), [WaitKind::Labels]);
+    cluster.evidence.experiment.as_mut().unwrap().blind = None;
+    assert_eq!(cluster.waits(0), []);
+}
+
+#[test]
+fn silence_alone_does_not_show_that_no_fraud_is_missed() {
+    let guardrails = json!([{"measure": "missed_rate"}]);
+    let mut cluster = canary(json!({"guardrails": guardrails, "steps": [{"share": 5}]}));
+    cluster.send(1_000, healthy);
+    assert_eq!(cluster.waits(STEP_MS), [WaitKind::Labels]);
+    cluster.send(10, |_, sample| sample.label = Some(true));
+    assert_eq!(cluster.waits(0), []);
 }

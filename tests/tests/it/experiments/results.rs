@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::support::{decide, draft, report, result_when, start};
+use super::support::{change, decide, draft, put, report, result_when, start};
 use crate::admin::Operator;
 use crate::cluster::harness::{Cluster, Program};
 
@@ -42,8 +42,7 @@ fn the_command_shows_a_result_and_writes_its_files() {
 
 #[test]
 fn a_guardrail_that_is_newer_than_its_outcomes_is_named_before_any_checkpoint() {
-    use super::support::{change, decide, draft, put, result_when, start};
-    let cluster = crate::cluster::harness::Cluster::up(1, &["--empty"]);
+    let cluster = Cluster::up(1, &["--empty"]);
     decide(&cluster, 0, 0, start(&cluster, &draft("e")));
     result_when(&cluster, 0, "e", |result| result["units"] == 1);
     let loss = json!({ "metric": "loss", "type": "sum", "source": { "outcome": "loss" } });

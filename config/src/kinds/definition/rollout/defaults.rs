@@ -9,7 +9,19 @@ use super::plan::{duration_max_default, duration_min_default, samples_min_defaul
 use super::{Harm, Measure, RolloutDefinition, RolloutGuardrail, RolloutState, RolloutStep};
 use crate::flags::Percent;
 use crate::kinds::{Kind, Ownership};
+use crate::time::DurationMs;
 use crate::{ObjectKind, TimestampMs};
+
+impl RolloutStep {
+    /// Returns the time after which the step expires, if it waits for labels that take
+    /// `label_delay`. The default `duration_max` begins when the first labels can be mature.
+    #[must_use]
+    pub fn expiry(&self, label_delay: DurationMs) -> DurationMs {
+        let is_default = self.duration_max == duration_max_default();
+        let delay_ms = if is_default { label_delay.0 } else { 0 };
+        DurationMs(self.duration_max.0.saturating_add(delay_ms))
+    }
+}
 
 impl RolloutDefinition {
     /// Returns the steps. By default they are shadow for all units, then 1, 5, 25 and 50 percent.

@@ -116,7 +116,9 @@ fn a_model_behind_a_flag_is_judged_by_its_scores() {
 #[test]
 fn a_step_must_outlast_the_delay_of_its_labels() {
     let put = |members| labelled_after("60d").put("ann", "rollout/r", &rollout(members));
-    assert_refused(put(json!({})), "expires after 7d, but its labels take 60d");
+    put(json!({})).unwrap();
+    let short = json!({ "steps": [{ "share": 5, "duration_max": "30d" }] });
+    assert_refused(put(short), "expires after 30d, but its labels take 60d");
     put(json!({ "steps": [{ "share": 5, "duration_max": "70d" }] })).unwrap();
     put(json!({ "guardrails": [{ "measure": "error_rate" }] })).unwrap();
 }
