@@ -54,7 +54,11 @@ impl<'a> Cells<'a> {
 
     /// Returns the position of a column, or adds a fault that lists the existing columns.
     pub fn column(&self, name: &str, role: &str, faults: &mut Faults) -> Option<usize> {
-        let found = self.names.iter().position(|candidate| candidate == name);
+        // LightGBM writes the spaces of a name as underscores.
+        let mut spaced =
+            (0..self.names.len()).filter(|at| self.names[*at].replace(' ', "_") == name);
+        let only = || spaced.next().filter(|_| spaced.next().is_none());
+        let found = self.names.iter().position(|candidate| candidate == name).or_else(only);
         if found.is_none() {
             let names = || self.names.iter().map(String::as_str);
             let known: Vec<&str> = names().take(100).collect();

@@ -102,7 +102,8 @@ pub fn import(
     let engine = OnnxModel::new(bound, binding.meaning, &manifest, own)?;
     let is_new = manifest.task == ModelTask::Regression
         || needs_cluster_11(&file)
-        || matches!(&binding.input, InputForm::Table(layout) if layout.learnt_missing);
+        || matches!(&binding.input, InputForm::Table(layout) if layout.learnt_missing)
+        || matches!(&binding.input, InputForm::Tokens { prompt, .. } if !prompt.is_empty());
     let mut model = Model::new(manifest, engine);
     if is_new {
         model.manifest_mut().format = FORMAT_CLUSTER_11;

@@ -20,7 +20,8 @@ use crate::tables::{self, Purpose, TableArgs};
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Heads and ensembles")]
 pub(super) struct HeadArgs {
-    /// Train a head over this encoder (a Hugging Face or an imported folder), n-grams and columns.
+    /// Train a head over this encoder, n-grams and columns. The encoder is a folder, or OWNER/NAME[@REVISION] of
+    /// the Hugging Face hub.
     #[arg(long, value_name = "DIR")]
     encoder: Option<PathBuf>,
     /// Train the encoder too. --epochs, --batch-size and --learning-rate then apply to it.
@@ -142,7 +143,9 @@ impl HeadArgs {
         if self.level_table.is_some() && levels.iter().all(is_prefix) {
             return Err(Failure::new("no level reads --level-table: add --level NAME=COLUMN"));
         }
-        let encoder = self.encoder.as_deref().map(|path| open(path, out, TextEncoder::from_files));
+        let encoder = self.encoder.as_deref().map(|path| {
+            open(&crate::model::locate_encoder(path, output)?, out, TextEncoder::from_files)
+        });
         Ok(HeadOptions {
             encoder: encoder.transpose()?,
             fine_tune: self.fine_tune,
