@@ -84,7 +84,7 @@ pub fn restored_challengers(catalogue: &Catalogue, set: &ChangeSet) -> BTreeMap<
     after.changes.clone_from(&set.changes);
     // The restored revision still has a rollout that was deleted or edited since.
     let older = set.restores.as_ref().and_then(|it| catalogue.at_revision(it.to_revision).ok());
-    let rollouts = read_all(catalogue).chain(older.iter().flat_map(|older| read_all(older)));
+    let rollouts = read_all(catalogue).chain(older.iter().flat_map(read_all));
     let restored = rollouts.map(|rollout| rollout.definition).filter_map(|rollout| {
         let targets = rollout.targets();
         let change = set.changes.iter().find(|it| targets.contains(&(it.kind, &*it.name)))?;

@@ -40,7 +40,7 @@ fn respond(path: &str, has_token: bool) -> (String, Vec<u8>) {
 fn start_hub() -> (String, Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());
-    let (sender, requests) = channel();
+    let (sender, requests) = sync_channel(1_000);
     let serve = move |mut stream: TcpStream| {
         let lines = BufReader::new(&stream).lines().map(Result::unwrap);
         let lines: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
