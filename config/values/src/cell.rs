@@ -1,8 +1,10 @@
-//! The grammar of a table's cells: missing values, booleans, numbers and times.
+//! The grammar of a table's cells: missing values, booleans, numbers, durations and times.
 //!
 //! `1,234` and `01/02/2026` have two readings. A [`Spelling`] says which one a column has.
 
+mod durations;
 mod numbers;
+mod ranges;
 mod roles;
 #[cfg(test)]
 mod tests;
@@ -61,6 +63,8 @@ pub struct Spelling {
     pub decimal: Option<DecimalMark>,
     /// Whether `1.234` has two readings while no mark is known, as in a file with semicolons.
     pub is_point_doubtful: bool,
+    /// Whether one number with a unit, such as `5m`, is a duration.
+    pub has_durations: bool,
     /// The order of day and month.
     pub date_order: Option<DateOrder>,
     /// The zone of times that name none; UTC if absent.
@@ -68,7 +72,8 @@ pub struct Spelling {
 }
 
 impl Spelling {
-    /// Converts a text to a model's input. Files and requests share this function.
+    /// Converts a text to a model's input. Files and requests share this function. A range counts as
+    /// its middle.
     ///
     /// # Errors
     /// A sentence, if the column holds numbers and the text is none.
@@ -77,7 +82,9 @@ impl Spelling {
             ColumnKind::Category if text.is_empty() => ModelValue::Missing,
             ColumnKind::Text | ColumnKind::Category => ModelValue::Text(text.to_owned()),
             ColumnKind::Number => {
-                self.number(text)?.map_or(ModelValue::Missing, ModelValue::Number)
+                let number =
+                    self.number(text).or_else(|why| self.middle(text).map(Some).ok_or(why));
+                number?.map_or(ModelValue::Missing, ModelValue::Number)
             }
         })
     }
@@ -110,6 +117,12 @@ pub struct SpellingEvidence {
     marks: [bool; 2],
     /// Whether a date can be read only with the day first, and only with the month first.
     orders: [bool; 2],
+    /// The unit of the first cell that is one number with a unit of time.
+    unit: Option<u32>,
+    /// Whether a cell can only be a duration, or two cells have different units of time.
+    pub has_durations: bool,
+    /// Whether a cell is a range.
+    pub has_ranges: bool,
     /// Whether a time of day names no zone.
     pub lacks_zone: bool,
     /// The first sign of a currency, and a different one.

@@ -176,6 +176,11 @@ impl<R: BufRead> CsvReader<R> {
             return Err(CsvFault::new((1, 1), message).mark_final());
         }
         header.trim();
+        if layout.lacks_corner {
+            let names = std::mem::take(&mut header);
+            header.push("", names.position(0));
+            names.iter().enumerate().for_each(|(at, name)| header.push(name, names.position(at)));
+        }
         header::check_names(&header, options).map_err(CsvFault::mark_final)?;
         reader.header = header;
         Ok(reader)

@@ -81,7 +81,7 @@ impl TableArgs {
                 if it == Order::Dmy { DateOrder::DayFirst } else { DateOrder::MonthFirst }
             }),
             zone: zone.map_err(|reason| Failure::new(format!("--time-zone: {reason}")))?,
-            is_point_doubtful: false,
+            ..Spelling::default()
         };
         let options = ReadOptions {
             spelling,

@@ -122,6 +122,13 @@ impl TableReader {
         })
     }
 
+    /// Returns whether a cell of a column is a range of numbers.
+    #[must_use]
+    pub fn has_ranges(&self, name: &str) -> bool {
+        let evidence = self.header().find_column(name).and_then(|at| self.survey.evidence.get(at));
+        evidence.is_some_and(|evidence| evidence.has_ranges)
+    }
+
     /// Returns the next row or its fault, or `None` at the end.
     pub fn read(&mut self) -> Option<Result<Row, Fault>> {
         let row = match self.ahead.take().map(Ok).or_else(|| self.read_line())? {

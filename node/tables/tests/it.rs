@@ -42,7 +42,7 @@ fn every_form_gives_the_clean_rows() {
         r#"{"day":"2026-02-13","shop":"B","amount":7.5}"#,
         r#"{"shop":"C","amount":null,"day":"2026-02-14"}"#,
     ];
-    let forms: [(Vec<u8>, &str); 16] = [
+    let forms: [(Vec<u8>, &str); 18] = [
         (b"shop;amount;day\r\nCaf\xe9;1.234;01.02.2026\r\nB;7,5;13.02.2026\r\nC;NA;14.02.2026\r\n".into(), "Windows-1252"),
         ("shop,amount,day\nCafé,\"$1,234\",2/1/2026\nB,$7.50,2/13/2026\nC,,2/14/2026".into(), ""),
         (format!("\u{feff}{}", CLEAN.replace(',', "\t")).encode_utf16().flat_map(u16::to_le_bytes).collect(), ""),
@@ -52,6 +52,8 @@ fn every_form_gives_the_clean_rows() {
         (format!("Sales of February\n\n{CLEAN}").into(), "line 3 is read as the header"),
         (format!("Sales,,\n,,\n{CLEAN}Total,1241.5,\n,,\n,,\n").into(), "line 7 holds totals"),
         (",shop,amount,day\n0,Café,1234,2026-02-01\n1,B,7.5,2026-02-13\n2,C,,2026-02-14\n".into(), "`index`"),
+        ("\"shop\",\"amount\",\"day\"\n\"8\",\"Café\",1234,2026-02-01\n\"3\",\"B\",7.5,2026-02-13\n\"5\",\"C\",NA,2026-02-14\n".into(), "`index`"),
+        (format!("{CLEAN}\n\nSource: the till\nSum of all shops: 1241.5\n").into(), "from 7 on are remarks"),
         (CLEAN.replace('\n', ",\n").into(), ""),
         (CLEAN.replace("\nB", "\n,,\n  \n,,,,\nB").into(), "without any value"),
         (include_bytes!("files/openpyxl.xlsx").into(), "title"),
@@ -108,6 +110,9 @@ fn faults_name_their_line_and_cause() {
         (b"{}\n{\"a\":1,\"a\":2}\n", Some(2), "`a` occurs twice"),
         (b"[{\"a\":1},", None, "ends too early"),
         (b"a,b\n1,\"2\n3,4\n", Some(2), "never closed"),
+        (b"a,b\n1,2\n3\n", Some(3), "1 cell"),
+        (b"a,b\n1,2\n\n3\n4,5\n", Some(4), "1 cell"),
+        (b"id,amount\n1,12,50\n2,7,25\n3,1,10\n", Some(2), "3 cells"),
         (b"a,,b\n1,2,3\n", Some(1), "column 2 has no name"),
         (b"PK\x03\x04....", None, "ZIP"),
         (b"PAR1\x15...", None, "cannot be read"),

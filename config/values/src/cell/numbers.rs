@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use rust_decimal::Decimal;
 
+use super::durations::Duration;
 use super::{Spelling, SpellingEvidence};
 use crate::excerpt::quote_excerpt;
 
@@ -97,14 +98,6 @@ impl<'a> Written<'a> {
     }
 }
 
-/// Returns the seconds of a duration such as `1:30:00`.
-fn clock_seconds(cell: &str) -> Option<u64> {
-    let [hours, minutes, seconds] = cell.split(':').collect::<Vec<_>>()[..] else { return None };
-    let sixtieths = |text: &str| text.parse::<u64>().ok().filter(|it| text.len() == 2 && *it < 60);
-    let hours = u64::from(hours.parse::<u32>().ok()?);
-    Some((hours * 60 + sixtieths(minutes)?) * 60 + sixtieths(seconds)?)
-}
-
 impl Spelling {
     /// Returns a number in the form `-1234.5` without losing a digit, or `None` if the cell is no
     /// number. `12%` is 0.12, and `0:01:30` is 90.
@@ -122,8 +115,10 @@ impl Spelling {
         if cell.len() > BYTES_MAX {
             return Ok(None);
         }
-        if let Some(seconds) = clock_seconds(cell) {
-            return Ok(Some(seconds.to_string().into()));
+        if let Some(duration) = Duration::new(cell)
+            && (self.has_durations || duration.only_unit.is_none())
+        {
+            return Ok(Some(duration.seconds.to_string().into()));
         }
         let Some(written) = Written::new(cell) else { return Ok(None) };
         if let Some(mark) = self.decimal {
@@ -149,6 +144,13 @@ impl SpellingEvidence {
         if cell.bytes().all(is_plain) {
             return;
         }
+        if !self.has_durations
+            && let Some(Duration { only_unit, .. }) = Duration::new(cell)
+        {
+            self.has_durations =
+                only_unit.is_none_or(|unit| *self.unit.get_or_insert(unit) != unit);
+        }
+        self.has_ranges = self.has_ranges || Spelling::default().range(cell).is_some();
         let Some(written) = Written::new(cell) else { return };
         let [point, comma] = written.readings().map(|plain| plain.is_some());
         self.marks[0] |= point && !comma && written.digits.contains(['.', ',']);

@@ -6,6 +6,7 @@ fn of_column(cells: &[&str]) -> Spelling {
     Spelling {
         decimal: evidence.decimal(),
         date_order: evidence.date_order(),
+        has_durations: evidence.has_durations,
         ..Spelling::default()
     }
 }
@@ -28,6 +29,10 @@ fn numbers_are_read_as_people_write_them() {
         ("−7", -7.0),
         ("12.34%", 0.1234),
         ("1:01:30", 3690.0),
+        ("0 days 00:01:30.500000", 90.5),
+        ("2 days, 1:00:00", 176_400.0),
+        ("P1DT1H30M", 91_800.0),
+        ("1h 30m", 5400.0),
         ("Yes", 1.0),
         ("FALSE", 0.0),
     ] {
@@ -57,6 +62,38 @@ fn the_other_cells_or_an_option_settle_two_readings() {
     assert_eq!(day(of_column(&["13/02/2026"])).unwrap(), "2026-02-01T00:00:00Z");
     assert_eq!(day(of_column(&["2/13/2026 9:00"])).unwrap(), "2026-01-02T00:00:00Z");
     assert!(day(of_column(&["13/02/2026", "02/13/2026"])).is_err());
+}
+
+#[test]
+fn one_number_with_a_unit_is_a_duration_only_beside_other_units() {
+    assert_eq!(of_column(&["45s", "5m"]).number("5m"), Ok(Some(300.0)));
+    assert_eq!(of_column(&["1:30:00"]).number("1.5 hours"), Ok(Some(5400.0)));
+    assert!(of_column(&["5m", "12m"]).number("5m").is_err());
+    for cell in ["36 months", "P1MT1H", "30m1h", "1:60:00", "5 1:00:00", "2026-01-31 12:00:00"] {
+        assert!(of_column(&["1h30m"]).number(cell).is_err(), "{cell}");
+    }
+}
+
+#[test]
+fn a_range_is_its_middle_for_a_model() {
+    let spelling = Spelling::default();
+    let value = |cell: &str| spelling.value(cell, ColumnKind::Number).ok();
+    for (cell, middle) in [
+        ("735-739", 737.0),
+        ("$1,000 to $2,000", 1500.0),
+        ("(0, 10]", 5.0),
+        ("25-75%", 0.5),
+        ("65+", 65.0),
+    ] {
+        assert_eq!(value(cell), Some(ModelValue::Number(middle)), "{cell}");
+    }
+    for cell in ["2026-12", "01-05", "1-2-3", "5-5", "a-b"] {
+        assert_eq!(value(cell), None, "{cell}");
+    }
+    let are_ranges = |cells: &[&str]| spelling.are_ranges(cells.iter().copied());
+    assert!(are_ranges(&["<18", "18-24", "25-34", "35-64", "65+", ""]));
+    assert!(!are_ranges(&["555-1234", "555-9876", "212-4000"]));
+    assert!(!are_ranges(&["1-2", "3-4", "5-6", "other"]));
 }
 
 #[test]

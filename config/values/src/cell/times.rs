@@ -114,6 +114,13 @@ fn read_epoch(cell: &str) -> Option<TimestampMs> {
 }
 
 impl Spelling {
+    /// Returns whether a cell is a date with two readings.
+    #[must_use]
+    pub fn has_two_dates(&self, cell: &str) -> bool {
+        let dates = Written::new(cell.trim()).map(|written| written.dates);
+        self.date_order.is_none() && matches!(dates, Some([Some(one), Some(other)]) if one != other)
+    }
+
     /// Reads a time.
     ///
     /// # Errors

@@ -19,6 +19,8 @@ pub struct Layout {
     /// The line at which reading begins, from 1.
     pub line: u32,
     pub(super) start: usize,
+    /// Whether the header lacks the cell above the names of the rows, as R's `write.table` writes it.
+    pub(super) lacks_corner: bool,
 }
 
 /// A line that is not empty. A line break inside quotes does not end it.
@@ -104,6 +106,13 @@ impl Layout {
         let (separator, at) =
             best.map_or((separators[0], 0), |(separator, (at, _))| (separator, at));
         let (start, line) = lines.get(at).map_or((start, 1), |line| (line.start, line.number));
-        Self { separator, has_title: at > 0, line, start }
+        // The last line may be cut. R quotes every name, which a stray separator would not explain.
+        let whole = lines.get(at..lines.len().saturating_sub(1)).unwrap_or_default();
+        let lacks_corner = may_have_title
+            && matches!(whole, [header, rows @ ..] if !rows.is_empty()
+                && whole.iter().all(|line| line.text.starts_with(b"\""))
+                && rows.iter().any(|row| row.text.last() != Some(&separator))
+                && rows.iter().all(|row| row.cells(separator).0 == header.cells(separator).0 + 1));
+        Self { separator, has_title: at > 0, line, start, lacks_corner }
     }
 }

@@ -79,6 +79,11 @@ pub fn infer(cells: &Cells<'_>, column: usize, may_be_text: bool) -> InferredKin
     }
     let words: usize = cells.cells(column).map(|(_, cell)| cell.split_whitespace().count()).sum();
     let distinct: BTreeSet<&str> = cells.cells(column).map(|(_, cell)| cell).collect();
+    let trimmed: BTreeSet<&str> = distinct.iter().map(|cell| cell.trim()).collect();
+    if cells.spellings[column].are_ranges(trimmed.into_iter()) && code_word(name).is_none() {
+        let note = format!("column `{name}` is read as numbers: each range counts as its middle");
+        return InferredKind { kind: ColumnKind::Number, note: Some(note) };
+    }
     let rows = cells.records.len();
     let sentences = words >= 3 * rows && distinct.len() * 2 > rows && rows >= 20;
     let kind = if may_be_text && sentences { ColumnKind::Text } else { ColumnKind::Category };
@@ -122,6 +127,10 @@ pub fn check_numbers(cells: &Cells<'_>, column: usize) -> Result<Option<String>,
 /// A number with two readings counts, so that its column reports it.
 pub fn is_number(cell: &str, spelling: &Spelling) -> bool {
     is_missing(cell) || !matches!(spelling.plain_number(cell), Ok(None))
+}
+
+fn code_word(name: &str) -> Option<String> {
+    name_words(name).into_iter().find(|word| CODE_WORDS.contains(&word.as_str()))
 }
 
 /// Counts of the cells of a column, by their form as numbers.
@@ -182,8 +191,7 @@ impl NumberCounts {
         if let Some(cell) = &self.leading_zero {
             return Some(format!("{} begins with 0", quote_excerpt(cell)));
         }
-        let word = name_words(name).into_iter().find(|word| CODE_WORDS.contains(&word.as_str()))?;
-        Some(format!("its name has the word `{word}`"))
+        Some(format!("its name has the word `{}`", code_word(name)?))
     }
 
     fn unreadable_text(&self) -> String {
@@ -256,6 +264,12 @@ mod tests {
         ] {
             check("amount", &cells, ColumnKind::Number, None);
         }
+        check(
+            "score",
+            &["735-739", "640-644", "810-814", "NA"],
+            ColumnKind::Number,
+            Some("middle"),
+        );
         check("address", &["10.0.0.1", "10.0.0.2"], ColumnKind::Category, None);
         check("day", &["2026-01-31", "2026-02-01"], ColumnKind::Category, None);
         check("phone", &["030 1234", "030 5678"], ColumnKind::Category, None);

@@ -31,8 +31,8 @@ pub(super) fn read(cells: &Cells<'_>, column: usize) -> Result<Vec<f64>, Faults>
                         quote_excerpt(text)
                     )
                 };
-                let detail =
-                    date().err().filter(|it| it.contains("--date-order")).unwrap_or_else(other);
+                let is_doubtful = cells.spellings[column].has_two_dates(text);
+                let detail = date().err().filter(|_| is_doubtful).unwrap_or_else(other);
                 faults.push(fault_at(cells, row, column, &detail));
             }
         }

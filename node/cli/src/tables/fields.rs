@@ -12,12 +12,15 @@ use crate::output::Output;
 pub struct FieldReader(Vec<(String, FieldType, Spelling)>);
 
 impl FieldReader {
-    /// Notes the fields whose times are taken as UTC.
+    /// Notes the fields whose times are taken as UTC, and those whose ranges become numbers.
     #[must_use]
     pub fn new(flow: &FlowDefinition, table: &TableReader, output: &Output) -> Self {
         let fields = flow.fields.iter().map(|(name, field)| {
             if field.field_type == FieldType::Time {
                 super::note_zone(table, name, output);
+            }
+            if field.field_type == FieldType::Float && table.has_ranges(name) {
+                output.note(format!("Note: a range in column `{name}` counts as its middle."));
             }
             (name.clone(), field.field_type, table.spelling(name))
         });
@@ -49,7 +52,7 @@ impl FieldReader {
 pub fn plain_time(cell: &str, spelling: &Spelling) -> Result<String, String> {
     match spelling.time(cell) {
         Ok(time) if TimestampMs::parse(cell) != Ok(time) => Ok(time.to_string()),
-        Err(reason) if reason.contains("--date-order") => Err(reason),
+        Err(reason) if spelling.has_two_dates(cell) => Err(reason),
         Ok(_) | Err(_) => Ok(cell.to_owned()),
     }
 }
@@ -83,7 +86,10 @@ fn typed_value(field_type: FieldType, value: &Json, spelling: &Spelling) -> Resu
         FieldType::Time => plain_time(plain, spelling)?.into(),
         FieldType::Decimal => spelling.plain_number(plain)?.as_deref().unwrap_or(plain).into(),
         FieldType::Int | FieldType::Float => {
-            let Some(plain) = spelling.plain_number(plain)? else { return Ok(value.clone()) };
+            let Some(plain) = spelling.plain_number(plain)? else {
+                let middle = spelling.middle(plain).filter(|_| field_type == FieldType::Float);
+                return Ok(middle.map_or_else(|| value.clone(), Json::from));
+            };
             let whole = plain.strip_suffix(".0").filter(|_| field_type == FieldType::Int);
             let number = serde_json::from_str::<serde_json::Number>(whole.unwrap_or(&plain)).ok();
             let float = || plain.parse::<f64>().ok().and_then(serde_json::Number::from_f64);
@@ -117,6 +123,8 @@ mod tests {
             check(FieldType::Decimal, cell, Json::Null);
         }
         check(FieldType::Decimal, "$1,500.10", serde_json::json!("1500.10"));
+        check(FieldType::Float, "735-739", serde_json::json!(737.0));
+        check(FieldType::Int, "735-739", serde_json::json!("735-739"));
         check(FieldType::Int, "3.0", serde_json::json!(3));
         check(FieldType::Time, "2026-01-31 12:00", serde_json::json!("2026-01-31T12:00:00Z"));
         check(FieldType::Symbol, "NA", serde_json::json!("NA"));

@@ -17,6 +17,8 @@ use crate::rows::{Row, Rows, beyond_limit, options};
 /// Words with which a row of totals begins.
 const TOTALS: [&str; 8] =
     ["total", "totals", "grand total", "sum", "summe", "gesamt", "totaal", "totale"];
+/// Maximum number of lines of remarks below a table.
+const REMARK_LINES_MAX: u32 = 20;
 /// Number of rows between two reports of the progress.
 const PROGRESS_ROWS: u64 = 4_096;
 
@@ -26,7 +28,7 @@ pub struct Survey {
     pub spellings: Vec<Spelling>,
     pub evidence: Vec<SpellingEvidence>,
     pub rows: u64,
-    /// The first line that is not read: totals, or the padding of a spreadsheet.
+    /// The first line that is not read: totals, remarks, or the padding of a spreadsheet.
     pub end_line: u32,
     pub notes: Vec<String>,
 }
@@ -43,6 +45,9 @@ struct Pass {
     blank_rows: u64,
     /// The first line of the blank rows at the end, and their number.
     padding: (u32, u64),
+    /// Lines of one cell that stand apart below the last row: the first line, the number of faults
+    /// before it, and their number.
+    remarks: Option<(u32, usize, u32)>,
 }
 
 impl Survey {
@@ -61,8 +66,16 @@ impl Survey {
         }
         let bytes = file.metadata().map_or(0, |metadata| metadata.len());
         while faults.len() < FAULTS_MAX {
-            match rows
-                .read(&mut row)
+            let read = rows.read(&mut row);
+            let is_remark = read.as_ref().is_err_and(|fault| !fault.is_final)
+                && row.cells.len() == 1
+                && row.line > pass.last.line.saturating_add(1);
+            if is_remark && survey.rows > 0 {
+                pass.remarks.get_or_insert((row.line, faults.len(), 0)).2 += 1;
+            } else if read.is_err() || (read == Ok(true) && !row.is_blank()) {
+                pass.remarks = None;
+            }
+            match read
                 .and_then(|more| if more { survey.add(&mut pass, &mut row) } else { Ok(false) })
             {
                 Ok(false) => break,
@@ -77,6 +90,14 @@ impl Survey {
                 Err(_) if given.passes_faults => pass.padding.1 = 0,
                 Err(fault) => faults.push(fault),
             }
+        }
+        if let Some((line, faults_before, lines)) = pass.remarks
+            && faults.len() < FAULTS_MAX
+            && lines <= REMARK_LINES_MAX
+        {
+            faults.truncate(faults_before);
+            survey.end_line = line;
+            survey.notes.push(format!("the lines from {line} on are remarks, and are ignored"));
         }
         if !faults.is_empty() {
             return Err(faults);
@@ -211,6 +232,7 @@ impl Survey {
                     .or(evidence.decimal())
                     .or(decimal.filter(|_| !evidence.is_mixed())),
                 is_point_doubtful: !has_commas,
+                has_durations: evidence.has_durations,
                 date_order: given
                     .date_order
                     .or(evidence.date_order())
@@ -234,7 +256,7 @@ impl Survey {
             self.notes.push(format!("{ignored} rows without any value are ignored"));
         }
         if padding > 1 {
-            self.end_line = line;
+            self.end_line = self.end_line.min(line);
         }
         let Row { cells, line, .. } = &pass.last;
         let first = cells.iter().map(str::trim).find(|cell| !cell.is_empty()).unwrap_or_default();
