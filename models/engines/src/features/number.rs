@@ -34,6 +34,11 @@ impl NumberBins {
         edges.dedup();
         let bins_max = bins_max.clamp(1, BINS_MAX);
         if edges.len() > bins_max + 1 {
+            // A value that most rows have, such as a gain of 0, must not take most of the bins.
+            let copies_max = sorted.len().div_ceil(bins_max);
+            let runs = sorted.chunk_by(|left, right| left == right);
+            let sorted: Vec<f32> =
+                runs.flat_map(|run| run.iter().take(copies_max)).copied().collect();
             let last = sorted.len() - 1;
             edges = (0..=bins_max).map(|index| sorted[index * last / bins_max]).collect();
             edges.dedup();
@@ -201,5 +206,11 @@ mod tests {
             assert!((trained[0] - served[0]).abs() < 1e-3, "{value:?}");
             assert!((trained[1] - served[1]).abs() < 1e-3, "{value:?}");
         }
+    }
+
+    #[test]
+    fn a_frequent_value_leaves_the_bins_to_the_others() {
+        let values: Vec<f64> = (0..1000).map(|row| f64::from((row - 900).max(0))).collect();
+        assert!(NumberBins::fit(&values, 32).edges.len() > 20);
     }
 }
