@@ -20,9 +20,9 @@ use rows::{Converter, RowReader};
 
 /// Help text after the options.
 pub const HELP: &str = "\
-Columns with the name of a field of the flow are the input. Windows that a later change adds count the
-imported events too. A second import of a file adds nothing, also at another node. Import only requests
-that Verdict has not decided, or name the column with their request_id by --id.
+Columns with the name of a field of the flow are the input. Windows that a later change adds count \
+the imported events too. A second import of a file adds nothing, also at another node. Import only \
+requests that Verdict has not decided, or name the column with their request_id by --id.
 
 Example: verdict import events payments.csv --flow payment --time paid_at --outcome result
          verdict import events payments.csv --flow payment --complete-from 2026-01-01";
