@@ -13,6 +13,7 @@ mod times;
 use std::borrow::Cow;
 
 use jiff::tz::TimeZone;
+use unicode_normalization::{UnicodeNormalization, is_nfc};
 
 pub use numbers::DecimalMark;
 pub use roles::{ColumnRole, guess_role, name_words};
@@ -44,7 +45,7 @@ pub fn parse_bool(cell: &str) -> Option<bool> {
 }
 
 /// Returns the other texts for the same category: without spaces around it, a whole number with or
-/// without `.0`, and the other words for a boolean.
+/// without `.0`, the other words for a boolean, and accents as one character or as two.
 pub fn other_spellings(text: &str) -> impl Iterator<Item = Cow<'_, str>> {
     let trimmed = text.trim();
     let whole = trimmed.strip_suffix(".0").unwrap_or(trimmed);
@@ -53,6 +54,8 @@ pub fn other_spellings(text: &str) -> impl Iterator<Item = Cow<'_, str>> {
     let numbers = is_whole.then(|| [Cow::from(whole), Cow::from(format!("{whole}.0"))]);
     let booleans = parse_bool(trimmed).map(|truth| BOOLEANS[usize::from(truth)].map(Cow::from));
     let others = numbers.into_iter().flatten().chain(booleans.into_iter().flatten());
+    let accents = (!text.is_ascii()).then(|| [trimmed.nfc().collect(), trimmed.nfd().collect()]);
+    let others = others.chain(accents.into_iter().flatten().map(Cow::Owned));
     std::iter::once(Cow::from(trimmed)).chain(others).filter(move |other| other != text)
 }
 
@@ -121,6 +124,8 @@ pub struct SpellingEvidence {
     unit: Option<u32>,
     /// Whether a cell can only be a duration, or two cells have different units of time.
     pub has_durations: bool,
+    /// Whether a letter and its accent are two characters, as in file names of macOS.
+    pub has_loose_accents: bool,
     /// Whether a cell is a range.
     pub has_ranges: bool,
     /// Whether a time of day names no zone.
@@ -133,6 +138,7 @@ impl SpellingEvidence {
     /// Takes a cell into account.
     pub fn add(&mut self, cell: &str) {
         let cell = cell.trim();
+        self.has_loose_accents = self.has_loose_accents || !(cell.is_ascii() || is_nfc(cell));
         if cell.len() <= numbers::BYTES_MAX && cell.bytes().any(|byte| byte.is_ascii_digit()) {
             self.add_number(cell);
             self.add_time(cell);

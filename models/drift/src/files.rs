@@ -18,7 +18,7 @@ use crate::{
     DriftReport, FeatureDrift, FeatureKind, Finding, FurtherMeasures, Thresholds, features,
     measures,
 };
-pub use reading::{CellReader, column_findings};
+pub use reading::{CellReader, column_findings, match_spellings};
 
 /// A report in the making. The correction for many tests needs all of them, so it comes last.
 #[derive(Debug)]

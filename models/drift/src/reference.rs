@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use verdict_config::cell::other_spellings;
 use verdict_config::kinds::definition::{ProfileSource, ProfileValue};
 use verdict_config::model::{ColumnKind, ModelManifest};
 
@@ -60,6 +61,12 @@ pub(crate) struct Series {
 }
 
 impl Series {
+    /// Returns the bin of a listed category, in any of its spellings.
+    pub fn position(&self, name: &str) -> Option<usize> {
+        let listed = |name: &str| self.positions.get(name).copied();
+        listed(name).or_else(|| other_spellings(name).find_map(|other| listed(&other)))
+    }
+
     fn new(
         name: &str,
         kind: ColumnKind,

@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io::{Read, Seek};
 use std::sync::Arc;
 
-use verdict_values::cell::Spelling;
+use verdict_values::cell::{Spelling, SpellingEvidence};
 use verdict_values::csv::{CsvFault, CsvRecord, CsvText};
 use verdict_values::{Fault, Faults};
 
@@ -116,17 +116,16 @@ impl TableReader {
     /// Returns a note if a column has times of day without a zone, and the options name none.
     #[must_use]
     pub fn zone_note(&self, name: &str) -> Option<String> {
-        let lacks_zone = self.survey.evidence.get(self.header().find_column(name)?)?.lacks_zone;
-        (lacks_zone && self.spelling(name).zone.is_none()).then(|| {
+        (self.evidence(name).lacks_zone && self.spelling(name).zone.is_none()).then(|| {
             format!("column `{name}` has times without a zone, which are read as UTC: --time-zone sets another")
         })
     }
 
-    /// Returns whether a cell of a column is a range of numbers.
+    /// Returns what the cells of a column show.
     #[must_use]
-    pub fn has_ranges(&self, name: &str) -> bool {
-        let evidence = self.header().find_column(name).and_then(|at| self.survey.evidence.get(at));
-        evidence.is_some_and(|evidence| evidence.has_ranges)
+    pub fn evidence(&self, name: &str) -> SpellingEvidence {
+        let found = self.header().find_column(name).and_then(|at| self.survey.evidence.get(at));
+        found.copied().unwrap_or_default()
     }
 
     /// Returns the next row or its fault, or `None` at the end.

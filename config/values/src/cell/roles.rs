@@ -49,7 +49,9 @@ pub fn guess_role<'a>(name: &str, cells: impl Iterator<Item = &'a str>) -> Optio
         return None;
     }
     // A price index and an amount can differ in every row, too.
-    let is_code = |cell: &str| cell.chars().all(|it| it.is_alphanumeric() || "-_".contains(it));
+    let is_code = |cell: &str| {
+        cell.trim_end_matches(".0").chars().all(|it| it.is_alphanumeric() || "-_".contains(it))
+    };
     let is_mixed = |cell: &str| {
         cell.len() >= 8 && cell.contains(char::is_alphabetic) && cell.parse::<f64>().is_err()
     };

@@ -139,6 +139,7 @@ fn ids_and_times_are_recognised() {
         guess_role(name, cells.iter().map(String::as_str))
     };
     assert_eq!(role("PassengerId", |row| row.to_string()), Some(ColumnRole::Id));
+    assert_eq!(role("order_id", |row| format!("{row}.0")), Some(ColumnRole::Id));
     assert_eq!(role("customer", |row| format!("75{row:02}-VHVEG")), Some(ColumnRole::Id));
     assert_eq!(role("day", |row| format!("2026-05-{:02}", row % 28 + 1)), Some(ColumnRole::Time));
     assert_eq!(role("paid_at", |row| format!("17698608{row:02}")), Some(ColumnRole::Time));
@@ -151,5 +152,6 @@ fn ids_and_times_are_recognised() {
 fn a_category_has_other_spellings() {
     let has = |text: &str, other: &str| other_spellings(text).any(|it| it == other);
     assert!(has("true", "True") && has("1", "Yes") && has("3.0", "3") && has("3", "3.0"));
+    assert!(has("Cafe\u{301}", "Café") && has("Café", "Cafe\u{301}"));
     assert!(has(" cook", "cook") && !has("true", "False") && !has("3.5", "3") && !has("03", "3"));
 }

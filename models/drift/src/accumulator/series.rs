@@ -61,8 +61,8 @@ impl SeriesCounts {
                 is_outside = range.is_some_and(|[low, high]| number < low || number > high);
                 self.bins.get_mut(profile.bins().and_then(|bins| bins.bin(number)).unwrap_or(0))
             }
-            Cell::Category(name) => match series.positions.get(name) {
-                Some(position) => self.bins.get_mut(*position),
+            Cell::Category(name) => match series.position(name) {
+                Some(position) => self.bins.get_mut(position),
                 None => {
                     is_outside = profile.category.as_ref().is_some_and(|list| list.other == 0);
                     self.add_unlisted(name, 1);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use verdict_config::cell::{Spelling, is_missing, parse_bool};
+use verdict_config::cell::{Spelling, is_missing, other_spellings, parse_bool};
 use verdict_config::csv::CsvText;
 use verdict_config::model::{ColumnKind, ModelColumn, ModelRow, ModelValue};
 
@@ -63,6 +63,22 @@ impl CellReader {
         let is_truth = parse_bool(cell).is_some() && cell.parse::<f64>().is_err();
         let value = spelling.value(cell, kind).ok().filter(|_| self.has_truth_values || !is_truth);
         value.unwrap_or_else(|| ModelValue::Text(cell.to_owned()))
+    }
+}
+
+/// Gives each new category the spelling that it has in the reference, such as `True` for `true`.
+pub fn match_spellings<'a>(
+    reference: impl Iterator<Item = &'a ModelValue>,
+    current: impl Iterator<Item = &'a mut ModelValue>,
+) {
+    let known: BTreeSet<&str> = reference.filter_map(crate::cells::text).collect();
+    for cell in current {
+        let new = crate::cells::text(cell).filter(|text| !known.contains(text));
+        let kept =
+            new.and_then(|text| other_spellings(text).find_map(|it| known.get(&*it).copied()));
+        if let Some(kept) = kept {
+            *cell = ModelValue::Text(kept.to_owned());
+        }
     }
 }
 

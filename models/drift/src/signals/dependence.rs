@@ -4,6 +4,7 @@
 //! Here each column becomes one bit, and only counts of pairs of bits are stored.
 
 use serde::{Deserialize, Serialize};
+use verdict_config::cell::other_spellings;
 use verdict_config::model::ModelValue;
 
 use crate::error::{COUNT_MAX, add_counts};
@@ -54,6 +55,9 @@ impl PairCounts {
         for (at, split) in splits.iter().enumerate().take(SPLITS_MAX) {
             let is_set = match (row.get(split.column), &split.at) {
                 (Some(ModelValue::Number(number)), ModelValue::Number(edge)) => number >= edge,
+                (Some(ModelValue::Text(text)), ModelValue::Text(category)) => {
+                    text == category || other_spellings(text).any(|other| other == *category)
+                }
                 (cell, category) => cell == Some(category),
             };
             if is_set && let Some(counts) = self.both.get_mut(triangle(at)..triangle(at + 1)) {

@@ -49,6 +49,20 @@ fn only_the_joint_tests_find_a_changed_correlation() {
 }
 
 #[test]
+fn another_spelling_of_a_category_is_no_drift() {
+    let number = ModelColumn { name: "x".to_owned(), kind: ColumnKind::Number };
+    let columns = [number, ModelColumn { name: "vip".to_owned(), kind: ColumnKind::Category }];
+    let spelt = |words: [&str; 2]| -> Vec<ModelRow> {
+        let row = |x: u32| vec![Number(x.into()), Text(words[usize::from(x > 600)].to_owned())];
+        (0..1_000).map(row).collect()
+    };
+    let (before, mut now) = (spelt(["False", "True"]), spelt(["no", "true"]));
+    assert_eq!(drifted(&live(&reference(&columns, &before), &now)), [""; 0]);
+    verdict_drift::files::match_spellings(before.iter().flatten(), now.iter_mut().flatten());
+    assert_eq!(now, before);
+}
+
+#[test]
 fn a_rare_flag_that_becomes_common_drifts() {
     let flagged = |seed, limit: f64| mapped(rows(seed, 1_000), 0, |x| f64::from(x > limit));
     // The shares rise from about 1 percent, and from none, to 8 percent: below the floor of KS.

@@ -6,7 +6,7 @@ use clap::Args;
 use verdict_config::cell::guess_role;
 use verdict_config::csv::CsvText;
 use verdict_config::model::{ColumnKind, ModelColumn};
-use verdict_drift::files::{CellReader, Comparison, column_findings};
+use verdict_drift::files::{CellReader, Comparison, column_findings, match_spellings};
 use verdict_drift::{
     Accumulator, DriftReport, FeatureDrift, Reference, ReferenceSource, Severity, Thresholds,
 };
@@ -166,13 +166,18 @@ fn compare_files(
     };
     tables.iter().try_for_each(|table| check_numbers(table, &columns))?;
     let bar = output.progress(0, "comparing the files");
-    let rows = tables.map(|table| reader.rows(table, &columns));
+    let [before, mut now] = tables.map(|table| reader.rows(table, &columns));
+    for at in (0..columns.len()).filter(|at| columns[*at].kind == ColumnKind::Category) {
+        match_spellings(before.iter().map(|row| &row[at]), now.iter_mut().map(|row| &mut row[at]));
+    }
+    let rows = [before, now];
     let mut comparison = Comparison::new(&columns, [&rows[0], &rows[1]]);
     bar.finish_and_clear();
     let truth = arguments.label.as_ref().map(|name| {
-        let truth = tables.map(|table| labels(table, name));
-        comparison.add_labels(name, [&truth[0], &truth[1]]);
-        truth
+        let [before, mut now] = tables.map(|table| labels(table, name, model));
+        match_spellings(before.iter(), now.iter_mut());
+        comparison.add_labels(name, [&before, &now]);
+        [before, now]
     });
     let mut performance = [None; 2];
     if let Some(model) = model {
@@ -220,7 +225,7 @@ fn compare_with_profile(
         window.observe(&reference, row, scores);
     }
     scored.embeddings.iter().for_each(|vector| window.observe_embedding(vector));
-    let truth = label.map(|name| labels(table, name));
+    let truth = label.map(|name| labels(table, name, Some(model)));
     for name in truth.iter().flatten().filter_map(label_name) {
         window
             .observe_label(&reference, manifest.labels.iter().take_while(|it| *it != name).count());

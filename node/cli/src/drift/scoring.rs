@@ -7,7 +7,7 @@ use verdict_config::model::{
     ColumnKind, ModelColumn, ModelOutput, ModelRow, ModelScores, ModelValue,
 };
 use verdict_drift::Baseline;
-use verdict_drift::files::CellReader;
+use verdict_drift::files::{CellReader, match_spellings};
 use verdict_engines::{Dataset, Lane, Model};
 use verdict_stats::random::SeededRandom;
 use verdict_training::ModelCard;
@@ -34,10 +34,12 @@ pub struct Scored {
 }
 
 /// Returns the cells of a label column.
-pub fn labels(table: &CsvText, name: &str) -> Vec<ModelValue> {
-    READER
-        .rows(table, &[ModelColumn { name: name.to_owned(), kind: ColumnKind::Category }])
-        .concat()
+pub fn labels(table: &CsvText, name: &str, model: Option<&Model>) -> Vec<ModelValue> {
+    let column = ModelColumn { name: name.to_owned(), kind: ColumnKind::Category };
+    let mut labels = READER.rows(table, &[column]).concat();
+    let known = model.iter().flat_map(|model| model.manifest().labels.iter().cloned());
+    match_spellings(Vec::from_iter(known.map(ModelValue::Text)).iter(), labels.iter_mut());
+    labels
 }
 
 pub fn label_name(cell: &ModelValue) -> Option<&String> {

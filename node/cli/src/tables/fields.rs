@@ -12,14 +12,21 @@ use crate::output::Output;
 pub struct FieldReader(Vec<(String, FieldType, Spelling)>);
 
 impl FieldReader {
-    /// Notes the fields whose times are taken as UTC, and those whose ranges become numbers.
+    /// Notes the fields whose cells may mean something else than the user expects.
     #[must_use]
     pub fn new(flow: &FlowDefinition, table: &TableReader, output: &Output) -> Self {
         let fields = flow.fields.iter().map(|(name, field)| {
             if field.field_type == FieldType::Time {
                 super::note_zone(table, name, output);
             }
-            if field.field_type == FieldType::Float && table.has_ranges(name) {
+            let evidence = table.evidence(name);
+            if evidence.has_loose_accents {
+                output.warn(format!(
+                    "column `{name}` has accents as separate characters, so `==` and keys of windows \
+                     tell its texts from those that people type. Save the file in Unicode's form NFC."
+                ));
+            }
+            if field.field_type == FieldType::Float && evidence.has_ranges {
                 output.note(format!("Note: a range in column `{name}` counts as its middle."));
             }
             (name.clone(), field.field_type, table.spelling(name))
