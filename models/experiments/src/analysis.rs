@@ -160,14 +160,6 @@ impl<'a> Analysis<'a> {
                 ));
             }
         }
-        let ratios = self.design.metrics.iter().filter(|metric| metric.denominator.is_some());
-        for metric in ratios.filter(|metric| metric.cap.is_some()) {
-            notes.push(format!(
-                "The cap of {} cuts only the numerator, so it lowers the ratio of busy units. \
-                 `winsorize` keeps their ratio.",
-                metric.metric
-            ));
-        }
         let has_later_values =
             (self.design.metrics.iter().zip(&self.summary.arrivals)).any(|(metric, values)| {
                 let times = self.design.experiment.stopped_at.zip(values.period.last_ms);

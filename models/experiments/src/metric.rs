@@ -308,6 +308,8 @@ pub(crate) struct Measurement {
     pub is_mature: bool,
     /// The value, and the denominator or covariate, if the unit counts.
     pub pair: Option<(f64, f64)>,
+    /// The value before `cap`, if that has cut it.
+    pub uncut: Option<f64>,
     pub covariate: Option<f64>,
     pub arrivals: Arrivals,
     /// The next time at which the measurement changes without a new event.
@@ -370,13 +372,16 @@ impl Metric {
             if value.abs() < 1.0 / VALUE_MAX { 0.0 } else { value.clamp(-VALUE_MAX, VALUE_MAX) }
         };
         let covariate = self.covariate.as_ref().map(|covariate| bound(covariate.value(unit)));
-        let pair = above.aggregate(self.kind, self.window_ms).filter(|_| counts).map(|value| {
+        let value = above.aggregate(self.kind, self.window_ms).filter(|_| counts);
+        let uncut = value.zip(self.cap).map(|(value, cap)| (value.min(VALUE_MAX), cap));
+        let uncut = uncut.and_then(|(value, cap)| (value > cap).then_some(value));
+        let pair = value.map(|value| {
             let second = if is_ratio { bound(below.sum) } else { covariate.unwrap_or(0.0) };
             (bound(value.min(self.cap.unwrap_or(value))), second)
         });
         let next_ms =
             lag_ms.map_or(NEVER, |lag| above.next_ms.min(below.next_ms).saturating_add(lag));
         let due_ms = if is_mature { next_ms } else { mature_ms };
-        Measurement { is_mature, pair, covariate, arrivals, due_ms }
+        Measurement { is_mature, pair, uncut, covariate, arrivals, due_ms }
     }
 }

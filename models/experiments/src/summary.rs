@@ -96,7 +96,8 @@ pub struct MetricCell {
     pub sums: Sums,
     /// The covariate, as `y`, of all exposed units. No arm can influence it, so it shows imbalance.
     pub covariate: Sums,
-    /// With `winsorize`: `sums`, split by the size of the value.
+    /// With `winsorize`: `sums`, split by the size of the value. With `cap`: the units above it,
+    /// with their whole values. A unit that is absent here counts as exactly at the cap.
     pub by_value: SumsByValue,
     /// For a quantile: the distribution of the values.
     pub histogram: Histogram,
@@ -107,6 +108,27 @@ impl MetricCell {
     #[must_use]
     pub fn capped(&self, cap: Option<Cap>) -> Sums {
         cap.map_or(self.sums, |cap| self.by_value.capped(cap))
+    }
+
+    /// Returns the sums of a metric with `cap` as they would be without it.
+    #[must_use]
+    pub fn without_cap(&self, cap: f64) -> Sums {
+        self.replace_cut_units(cap, |whole| *whole)
+    }
+
+    /// Returns the sums of a ratio with `cap`, in which a busy unit keeps its ratio.
+    #[must_use]
+    pub fn capped_ratio(&self, cap: f64) -> Sums {
+        self.replace_cut_units(cap, |whole| whole.shrunk_to(cap))
+    }
+
+    fn replace_cut_units(&self, cap: f64, replace: impl Fn(&Sums) -> Sums) -> Sums {
+        let mut sums = self.sums;
+        for whole in self.by_value.buckets() {
+            sums.merge(&whole.with_y(cap).negated());
+            sums.merge(&replace(whole));
+        }
+        sums
     }
 
     /// Adds the statistics of other units.

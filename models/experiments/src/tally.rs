@@ -171,6 +171,8 @@ fn add_unit(cell: &mut Cell, metrics: &[Metric], measurements: &[Measurement], w
         }
         if metric.kind == MetricType::Quantile {
             cell.histogram.add(y, weight);
+        } else if let Some(uncut) = measurement.uncut {
+            cell.by_value.add(uncut, &Sums::repeated(uncut, x, weight));
         }
     }
 }

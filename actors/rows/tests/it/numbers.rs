@@ -46,6 +46,17 @@ proptest! {
     }
 
     #[test]
+    fn a_fixed_cap_keeps_the_exact_sums_without_it(values in sorted_values(), cap in 0.5..1e5) {
+        let plain = json!({ "type": "sum", "source": { "outcome": "paid" } });
+        let mut capped = plain.clone();
+        capped["cap"] = json!(cap);
+        let design = design("e", &[capped, plain]);
+        let events = |(unit, value): (u64, &f64)| [exposure(&design, unit, 0), paid(unit, 0, *value, 0)];
+        let summary = summarise(&design, &Vec::from_iter((0..).zip(&values).flat_map(events)), 0);
+        prop_assert_eq!(summary.metric(0, ALL).without_cap(cap), summary.metric(1, ALL).sums);
+    }
+
+    #[test]
     fn winsorised_sums_are_exact_for_their_cap(values in sorted_values(), level in 0.5..1.0) {
         let metric = json!({ "type": "sum", "source": { "outcome": "paid" }, "winsorize": level });
         let design = design("e", &[metric]);

@@ -92,6 +92,7 @@ pub(super) struct Estimator<'a> {
     analysis: &'a Analysis<'a>,
     test: MetricTest<'a>,
     cap: Option<Cap>,
+    ignores_cap: bool,
     is_covariate: bool,
 }
 
@@ -109,13 +110,17 @@ impl<'a> Analysis<'a> {
         let cap = level.and_then(|level| self.summary.winsor_cap(test.position, level));
         let is_ratio = test.metric.r#type == MetricType::Ratio;
         let cap = cap.map(|cap| if is_ratio { cap.for_ratio() } else { cap });
-        Estimator { analysis: self, test: *test, cap, is_covariate: false }
+        Estimator { analysis: self, test: *test, cap, ignores_cap: false, is_covariate: false }
     }
 
-    /// Returns the comparisons of a winsorised metric without its cap, and none for other metrics.
+    /// Returns the comparisons of a capped or winsorised metric without its cap, and none for other
+    /// metrics. The histogram of a quantile has only the capped values.
     pub(super) fn uncapped_pairs(&'a self, test: &MetricTest<'a>) -> Vec<Pair> {
-        let estimator = Estimator { analysis: self, test: *test, cap: None, is_covariate: false };
-        test.metric.winsorize.map(|_| estimator.estimate(None).pairs).unwrap_or_default()
+        let metric = test.metric;
+        if metric.winsorize.or(metric.cap).is_none() || metric.r#type == MetricType::Quantile {
+            return Vec::new();
+        }
+        Estimator { cap: None, ignores_cap: true, ..self.estimator(test) }.estimate(None).pairs
     }
 
     pub(super) fn estimates(&'a self, test: &MetricTest<'a>) -> MetricEstimates<'a> {
@@ -123,7 +128,7 @@ impl<'a> Analysis<'a> {
     }
 
     pub(super) fn covariate_pairs(&'a self, test: &MetricTest<'a>) -> Vec<Pair> {
-        Estimator { analysis: self, test: *test, cap: None, is_covariate: true }
+        Estimator { analysis: self, test: *test, cap: None, ignores_cap: true, is_covariate: true }
             .estimate(None)
             .pairs
     }
@@ -189,7 +194,12 @@ impl<'a> Estimator<'a> {
         let cells = self.analysis.summary.select(Selection { segment, ..Selection::arm(arm) });
         let parts = cells.filter_map(|(key, cell)| {
             let cell: &MetricCell = cell.metrics.get(self.test.position)?;
-            let sums = if self.is_covariate { cell.covariate } else { cell.capped(self.cap) };
+            let sums = match self.test.metric.cap {
+                _ if self.is_covariate => cell.covariate,
+                Some(cap) if self.ignores_cap => cell.without_cap(cap),
+                Some(cap) if self.kind() == MetricType::Ratio => cell.capped_ratio(cap),
+                _ => cell.capped(self.cap),
+            };
             let slice = key.slice as usize;
             let share = self.analysis.slices.share(slice, arm);
             Some(Part { slice, share, sums, histogram: &cell.histogram })

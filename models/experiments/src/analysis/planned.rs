@@ -3,7 +3,7 @@
 //! Each test is two-sided, against zero or against the margin. So one p-value can prove either
 //! non-inferiority or harm, and each direction has half of alpha.
 
-use verdict_config::definition::AnalysisMethod;
+use verdict_config::definition::{AnalysisMethod, Direction, MetricType};
 use verdict_stats::testing::{Estimate, Undefined};
 
 use super::estimates::{MetricEstimates, Pair};
@@ -11,6 +11,9 @@ use super::{Analysis, correction, finite};
 use crate::history::Evidence;
 use crate::plan::{self, MetricTest, UNITS_MIN};
 use crate::result::{MetricResult, MetricRole, PlannedTest, TestFinding};
+
+/// The relative error of an order statistic of a histogram.
+const QUANTILE_ERROR: f64 = 1.0 / 128.0;
 
 impl Analysis<'_> {
     pub(super) fn add_planned_tests(
@@ -29,6 +32,7 @@ impl Analysis<'_> {
                     stored.map(|stored| self.refutation(test, pair, &stored).unwrap_or(stored));
                 let own = stored.map_or_else(|| self.evidence(test, pair), Ok);
                 let hidden = uncapped.get(index).and_then(|it| self.harm_above_cap(test, it, &own));
+                let hidden = hidden.or_else(|| self.quantile_at_cap(test, pair, &own).map(Err));
                 family.push((test, hidden.unwrap_or(own)));
             }
         }
@@ -74,7 +78,7 @@ impl Analysis<'_> {
         (present.p_value <= alpha && (is_reversal || is_new_harm)).then_some(present)
     }
 
-    /// Returns the evidence without winsorisation, if the cap hides a proven loss. A single outlier
+    /// Returns the evidence without the metric's cap, if that hides a proven loss. A single outlier
     /// also raises the variance, so it proves nothing and the cap still removes it.
     fn harm_above_cap(
         &self,
@@ -83,7 +87,7 @@ impl Analysis<'_> {
         capped: &Result<Evidence, String>,
     ) -> Option<Result<Evidence, String>> {
         let alpha = plan::comparison_alpha(self.design);
-        let is_harm = |it: &Evidence| test.distance(it.estimate) < 0.0 && it.p_value <= alpha;
+        let is_harm = |it: &Evidence| self.proves_harm(test, it);
         let difference = uncapped.guarded().ok()?;
         if capped.as_ref().is_ok_and(is_harm) || test.distance(difference.value) >= 0.0 {
             return None;
@@ -93,8 +97,30 @@ impl Analysis<'_> {
             return Some(Ok(against_margin));
         }
         let against_zero = self.always_valid(&MetricTest { margin: None, ..*test }, &difference);
-        let reason = "without `winsorize` the arm is worse, and may lose more than the margin";
+        let reason = "without the metric's cap the arm is worse, and may lose more than the margin";
         (against_zero.ok()?.p_value <= alpha).then(|| Err(reason.to_owned()))
+    }
+
+    /// Returns why a test is pending, if the cap of a quantile has lowered the side on which a higher
+    /// value is a loss. The true loss can then have any size.
+    fn quantile_at_cap(
+        &self,
+        test: &MetricTest<'_>,
+        pair: &Pair,
+        capped: &Result<Evidence, String>,
+    ) -> Option<String> {
+        let cap = test.metric.cap.filter(|_| test.metric.r#type == MetricType::Quantile)?;
+        let side =
+            if test.metric.direction == Direction::Decrease { pair.arm } else { pair.control };
+        let is_at_cap = side.estimate.ok()?.value >= cap * (1.0 - QUANTILE_ERROR);
+        let is_harm = capped.as_ref().is_ok_and(|it| self.proves_harm(test, it));
+        let reason = "a quantile is at the metric's `cap`, which can hide a loss";
+        (is_at_cap && !is_harm).then(|| reason.to_owned())
+    }
+
+    fn proves_harm(&self, test: &MetricTest<'_>, evidence: &Evidence) -> bool {
+        test.distance(evidence.estimate) < 0.0
+            && evidence.p_value <= plan::comparison_alpha(self.design)
     }
 
     /// Runs an always-valid test, or returns the reason why a test is pending.

@@ -164,6 +164,10 @@ impl SumsByValue {
         other.0.iter().for_each(|(key, sums)| self.add_bucket(*key, sums));
     }
 
+    pub(super) fn buckets(&self) -> impl Iterator<Item = &Sums> {
+        self.0.values()
+    }
+
     /// Returns the cap at a quantile. A cap at 0 or at the lowest value would erase rare values, so
     /// the quantile of the values above takes its place.
     pub(super) fn cap(&self, level: f64) -> Option<Cap> {
@@ -194,7 +198,7 @@ impl SumsByValue {
             all.merge(&if *bucket <= cap.bucket {
                 *sums
             } else if cap.scales_x && cap.value > 0.0 {
-                sums.with_scaled_x(cap.value / sums.mean_y()).with_y(cap.value)
+                sums.shrunk_to(cap.value)
             } else {
                 sums.with_y(cap.value)
             });

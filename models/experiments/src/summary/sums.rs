@@ -60,11 +60,17 @@ impl Sums {
         Self { y: sum, yy: sum * y, xy: self.x * y, ..*self }
     }
 
-    /// Returns the sums of the same units with every `x` multiplied by a factor from 0 to 1.
-    pub(super) fn with_scaled_x(&self, factor: f64) -> Self {
+    /// Returns the sums that take these units back.
+    pub(super) fn negated(&self) -> Self {
+        let count = self.count.wrapping_neg();
+        Self { count, y: -self.y, x: -self.x, yy: -self.yy, xx: -self.xx, xy: -self.xy }
+    }
+
+    /// Returns the sums of the same units with a lower `y`, and with `x` lowered in proportion.
+    pub(super) fn shrunk_to(&self, y: f64) -> Self {
+        let factor = y / self.mean_y();
         let scale = |sum: Wide, factor: f64| Wide::from_f64(sum.to_f64() * factor);
-        let (x, xy) = (scale(self.x, factor), scale(self.xy, factor));
-        Self { x, xy, xx: scale(self.xx, factor * factor), ..*self }
+        Self { x: scale(self.x, factor), xx: scale(self.xx, factor * factor), ..*self }.with_y(y)
     }
 
     /// Returns the number of units.

@@ -67,6 +67,8 @@ impl Run {
                 }
                 "capped_ratio" => json!({ "type": "ratio", "winsorize": 0.9 }),
                 "capped_median" => json!({ "type": "quantile", "quantile": 0.5, "cap": 1 }),
+                "cut_loss" => json!({ "type": "sum", "direction": "decrease", "cap": 1 }),
+                "cut_ratio" => json!({ "type": "ratio", "cap": 2 }),
                 "median" => json!({ "type": "quantile", "quantile": 0.5 }),
                 _ => json!({}),
             };
@@ -90,12 +92,16 @@ impl Run {
 
     /// Gives exposed units a value and a covariate.
     fn measure(&mut self, key: CellKey, metric: usize, [y, x]: [f64; 2], units: u64) {
+        let (whole, cap) = (y, self.design.metrics[metric].cap);
+        let y = cap.map_or(whole, |cap| whole.min(cap));
         let (count, sums) = (units as i64, Sums::repeated(y, x, units as i64));
         let cell = &mut self.summary.cells.get_mut(&key).unwrap().metrics[metric];
         cell.mature += units;
         cell.sums.merge(&sums);
         cell.covariate.merge(&Sums::repeated(x, 0.0, count));
-        cell.by_value.add(y, &sums);
+        if cap.is_none_or(|cap| whole > cap) {
+            cell.by_value.add(whole, &Sums::repeated(whole, x, count));
+        }
         cell.histogram.add(y, count);
         self.summary.arrivals.resize_with(self.design.metrics.len(), Default::default);
         if y != 0.0 && units > 0 {

@@ -30,12 +30,15 @@ fn rare_losses_are_not_capped_at_the_usual_value() {
 fn harm_above_the_cap_counts_and_one_outlier_does_not() {
     let control: &[_] = &[(1.0, 500)];
     let harmful: &[_] = &[(1.0, 440), (100.0, 60)];
-    for (margin, action) in [(None, Action::KeepControl), (Some(1.0), Action::Continue)] {
-        let guardrail = json!({ "metric": "capped_loss", "margin": margin });
-        let run = guarded(guardrail.clone(), 0.0, [control, harmful]);
-        assert_eq!(run.result().metrics[1].winsorized_at, Some(1.0));
-        run.advises(action, "capped_loss");
-        guarded(guardrail, 0.0, [control, &[(1.0, 499), (1e9, 1)]]).advises(Action::Ship, "passes");
+    let outlier: &[_] = &[(1.0, 499), (1e9, 1)];
+    for (metric, winsorized_at) in [("capped_loss", Some(1.0)), ("cut_loss", None)] {
+        for (margin, action) in [(None, Action::KeepControl), (Some(1.0), Action::Continue)] {
+            let guardrail = json!({ "metric": metric, "margin": margin });
+            let run = guarded(guardrail.clone(), 0.0, [control, harmful]);
+            assert_eq!(run.result().metrics[1].winsorized_at, winsorized_at);
+            run.advises(action, metric);
+            guarded(guardrail, 0.0, [control, outlier]).advises(Action::Ship, "passes");
+        }
     }
 }
 
@@ -46,18 +49,27 @@ fn a_guardrail_whose_arms_are_at_its_cap_does_not_pass() {
 }
 
 #[test]
+fn a_quantile_at_its_cap_proves_no_margin() {
+    let guardrail = json!({ "metric": "capped_median", "margin": 0.5 });
+    let run = guarded(guardrail, 100.0, [&[], &[(0.89, 2_490), (0.9, 2_510)]]);
+    run.advises(Action::Continue, "a quantile is at the metric's `cap`");
+}
+
+#[test]
 fn a_busy_unit_keeps_its_ratio() {
-    let mut run = Run::new(json!({ "metrics": ["capped_ratio"] }));
-    for (arm, busy) in [(0, 10.0), (1, 1_000.0)] {
-        run.expose(cell(0, arm), 1_000);
-        for (attempts, units) in [(2.0, 500), (4.0, 450), (busy, 50)] {
-            run.measure(cell(0, arm), 0, [attempts / 2.0, attempts], units);
+    for (name, winsorized_at) in [("capped_ratio", Some(2.0)), ("cut_ratio", None)] {
+        let mut run = Run::new(json!({ "metrics": [name] }));
+        for (arm, busy) in [(0, 10.0), (1, 1_000.0)] {
+            run.expose(cell(0, arm), 1_000);
+            for (attempts, units) in [(2.0, 500), (4.0, 450), (busy, 50)] {
+                run.measure(cell(0, arm), 0, [attempts / 2.0, attempts], units);
+            }
         }
+        let metric = &run.result().metrics[0];
+        assert_eq!(metric.winsorized_at, winsorized_at);
+        for arm in &metric.arms {
+            assert!((arm.value.unwrap() - 0.5).abs() < 1e-12, "{arm:?}");
+        }
+        run.advises(Action::Continue, "running");
     }
-    let metric = &run.result().metrics[0];
-    assert_eq!(metric.winsorized_at, Some(2.0));
-    for arm in &metric.arms {
-        assert!((arm.value.unwrap() - 0.5).abs() < 1e-12, "{arm:?}");
-    }
-    run.advises(Action::Continue, "running");
 }
