@@ -7,7 +7,7 @@ use verdict_api::{
     RolloutEvent, RolloutHistory, RolloutList, RolloutNode, RolloutReport, RolloutSummary,
     ShadowComparison,
 };
-use verdict_config::definition::{RolloutDefinition, RolloutPhase, RolloutState};
+use verdict_config::definition::{Measure, RolloutDefinition, RolloutPhase, RolloutState};
 use verdict_config::{FromText, ObjectKind};
 use verdict_consensus::rollouts::{Rollout, is_frozen, read, read_all, read_automation};
 use verdict_consensus::{Catalogue, HistoryEntry, HistoryQuery};
@@ -245,6 +245,13 @@ fn add_evidence(
     let judgement = run.judge(cluster, reports, false);
     if judgement.lacks_suite && !state.phase.is_promoted() {
         report.warnings.push("the model has no suite, so only live traffic tests it".to_owned());
+    }
+    let guards = |measure| run.view().guardrails.iter().any(|it| it.measure == measure);
+    let judges_scores = guards(Measure::Brier) || guards(Measure::Misclassification);
+    if judges_scores && !guards(Measure::MissedRate) && total.declines[1] > 0 {
+        let warning = "a decline without an outcome may count as good, which favours a challenger \
+                       that approves what the control declines: guard `missed_rate` as well";
+        report.warnings.push(warning.to_owned());
     }
     if state.traffic.is_some() {
         report.guardrails = findings(&run.view(), &judgement.evidence);

@@ -179,6 +179,7 @@ impl Measurer {
                     Some((name, _)) => truth.confirms(name, result.other_class.as_ref()),
                     None => Some(truth.positive),
                 }),
+                is_plain_negative: truth.is_some_and(|it| !it.positive && it.class.is_none()),
                 outcomes: self.sums.iter().filter_map(sum).collect(),
             }
         };

@@ -186,8 +186,12 @@ impl Round<'_> {
                 Measure::EstimatedMisclassification => (WaitKind::Samples, "scores"),
                 _ => continue,
             };
-            let name = format!("{values} for {subject}");
+            let (name, open) = (format!("{values} for {subject}"), waits.0.len());
             waits.require_count(kind, &name, totals.map(|arm| arm.count), self.samples_min());
+            let has_enough_labels = kind == WaitKind::Labels && waits.0.len() == open;
+            if self.is_last && has_enough_labels && self.assessment.counts.positives <= 0 {
+                waits.add(kind, format!("{name}: none is positive, so their source may be broken"));
+            }
         }
     }
 

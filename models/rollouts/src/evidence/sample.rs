@@ -57,11 +57,18 @@ pub struct Sample {
     pub is_class: bool,
     /// Whether the mature label is positive.
     pub label: Option<bool>,
+    /// Whether the mature label is negative and names no class, as silence gives it.
+    pub is_plain_negative: bool,
     /// The sums of the reported outcomes, by name.
     pub outcomes: Vec<(String, f64)>,
 }
 
 impl Sample {
+    /// Returns whether the label is positive or names a class. Silence gives no such label.
+    pub(super) fn has_positive(&self) -> bool {
+        self.label.is_some_and(|label| if self.is_class { !self.is_plain_negative } else { label })
+    }
+
     /// Returns the measure's value times its [`scale`], or `None` if the decision has no such value.
     #[must_use]
     pub fn value(&self, measure: &Measure) -> Option<i64> {

@@ -131,6 +131,9 @@ pub struct Counts {
     pub declines: [i64; 2],
     /// The reviews.
     pub reviews: [i64; 2],
+    /// The samples of both arms with a label that is positive or names a class.
+    #[serde(default)]
+    pub(crate) positives: i64,
     pub(crate) latencies: [Latencies; 2],
     /// By `cell_key`, because the keys of JSON cannot be pairs.
     measures: BTreeMap<u32, [Groups; 2]>,
@@ -151,6 +154,7 @@ impl Counts {
     /// Adds other counts.
     pub fn merge(&mut self, other: &Self) {
         self.disagreements = self.disagreements.plus(other.disagreements);
+        self.positives = self.positives.saturating_add(other.positives);
         for arm in 0..2 {
             self.declines[arm] = self.declines[arm].saturating_add(other.declines[arm]);
             self.reviews[arm] = self.reviews[arm].saturating_add(other.reviews[arm]);
@@ -165,6 +169,7 @@ impl Counts {
     fn add(&mut self, guardrails: &[RolloutGuardrail], sample: &Sample, count: i64) {
         let (arm, group) = (sample.arm as usize, sample.group);
         self.decisions[arm].add(group, Sum { count, sum: count * i64::from(sample.nan) });
+        self.positives = self.positives.saturating_add(count * i64::from(sample.has_positive()));
         match sample.action {
             Action::Approve => {}
             Action::Review => self.reviews[arm] = self.reviews[arm].saturating_add(count),

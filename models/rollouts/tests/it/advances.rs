@@ -166,11 +166,24 @@ fn a_ramp_does_not_end_while_a_guardrail_has_no_values() {
 }
 
 #[test]
-fn silence_alone_does_not_show_that_no_fraud_is_missed() {
-    let guardrails = json!([{"measure": "missed_rate"}]);
-    let mut cluster = canary(json!({"guardrails": guardrails, "steps": [{"share": 5}]}));
-    cluster.send(1_000, healthy);
-    assert_eq!(cluster.waits(STEP_MS), [WaitKind::Labels]);
-    cluster.send(10, |_, sample| sample.label = Some(true));
-    assert_eq!(cluster.waits(0), []);
+fn silence_alone_promotes_nothing() {
+    for (measure, is_class) in [
+        ("missed_rate", false),
+        ("false_alarm_rate", false),
+        ("brier", false),
+        ("brier", true),
+        ("misclassification", false),
+        ("misclassification", true),
+    ] {
+        let guardrails = json!([{"measure": measure}]);
+        let mut cluster = canary(json!({"guardrails": guardrails, "steps": [{"share": 5}]}));
+        // Silence confirms a classifier that chose the negative class.
+        cluster.send(1_000, |_, sample| {
+            (sample.is_class, sample.label) = (is_class, Some(is_class));
+            sample.is_plain_negative = true;
+        });
+        assert_eq!(cluster.waits(STEP_MS), [WaitKind::Labels], "{measure}");
+        cluster.send(10, |_, sample| (sample.is_class, sample.label) = (is_class, Some(true)));
+        assert_eq!(cluster.waits(0), [], "{measure}");
+    }
 }

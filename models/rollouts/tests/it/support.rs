@@ -19,7 +19,12 @@ pub fn canary(mut fields: Json) -> Cluster {
     Cluster::started(fields, 3)
 }
 
-pub fn healthy(_: usize, _: &mut Sample) {}
+/// Makes the first label positive, with the same Brier score as the others.
+pub fn healthy(number: usize, sample: &mut Sample) {
+    if number == 0 {
+        (sample.score, sample.label) = (Some(0.9), Some(true));
+    }
+}
 
 pub fn failing(_: usize, sample: &mut Sample) {
     sample.failed = sample.arm == Arm::Canary;
