@@ -364,6 +364,7 @@ impl FolderSync {
         let mut revisions = self.runtime.log().watch();
         let mut retries = Retries::default();
         let mut waiting = None;
+        let mut key = self.key.current();
         if self.is_waiting {
             retries.postpone();
         }
@@ -383,14 +384,19 @@ impl FolderSync {
                 _ = link_checks.tick() => {
                     // A watcher stays with the old folder when a link to the folder is swapped.
                     let target = resolve_links(&self.dir);
-                    if target.is_none() || target == watched.0 {
+                    if target.is_some() && target != watched.0 {
+                        watched = (target, watch(&self.dir, events.clone())?);
+                    } else if key == self.key.current() {
                         continue;
                     }
-                    watched = (target, watch(&self.dir, events.clone())?);
                 }
             }
             if retries.is_paused() {
                 continue;
+            }
+            // A platform may deliver the files before the key that they need.
+            if std::mem::replace(&mut key, self.key.current()) != key {
+                self.rejected = None;
             }
             match self.synchronise().await {
                 Ok(Synced::Waiting(faults)) => {

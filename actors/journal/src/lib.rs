@@ -80,7 +80,7 @@ pub use events::slot_of_key;
 pub use id::DecisionId;
 pub use label_outcomes::{LabelTarget, PlacedOutcome};
 pub use label_outcomes::{UnitOutcome, UnitOutcomePage};
-pub use lost_events::note_lost_events;
+pub use lost_events::{note_if_copied, note_lost_events};
 pub use options::{
     Clock, CorruptedRange, JournalOptions, JournalRecovery, JournalStatus, MayExpire,
 };

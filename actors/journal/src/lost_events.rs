@@ -5,6 +5,7 @@
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::UNIX_EPOCH;
 
 use rand::Rng;
 use verdict_config::TimestampMs;
@@ -16,6 +17,8 @@ use super::{Journal, JournalError, files};
 const LOST_FILE: &str = "windows.lost";
 /// The file with the epoch of the folder's last run.
 const EPOCH_FILE: &str = "windows.epoch";
+/// The file that holds its own time of creation. A copy of it has another one.
+const ORIGINAL_FILE: &str = "windows.original";
 /// Maximum distance between an epoch and that of a later run. A random epoch of an older program is
 /// this near with a chance of 2^-20.
 const LATER_EPOCHS: u64 = 1 << 44;
@@ -31,6 +34,33 @@ fn read_number<T: std::str::FromStr>(folder: &Path, name: &str) -> Option<T> {
 pub fn note_lost_events(folder: &Path) -> Result<(), JournalError> {
     files::make_folder(folder)?;
     files::replace_file(folder, LOST_FILE, b"")
+}
+
+/// Notes lost events if a closed journal's files are copies, because the original may have later
+/// records. It misses a snapshot of a whole disk, and needs a file system with times of creation.
+///
+/// # Errors
+/// The disk fails.
+pub fn note_if_copied(folder: &Path) -> Result<(), JournalError> {
+    let path = folder.join(ORIGINAL_FILE);
+    let created_ns =
+        || Some(path.metadata().ok()?.created().ok()?.duration_since(UNIX_EPOCH).ok()?.as_nanos());
+    let stored_ns = read_number::<u128>(folder, ORIGINAL_FILE);
+    if stored_ns.zip(created_ns()).is_some_and(|(stored, created)| stored != created) {
+        tracing::error!(
+            "the state folder is a copy and may lack later records: decisions say windows_partial \
+             until such events have left the windows"
+        );
+        note_lost_events(folder)?;
+    }
+    // Each start makes a new file, because a copy over an existing one keeps that one's time.
+    // Without the file the next start only detects less.
+    if files::replace_file(folder, ORIGINAL_FILE, b"").is_ok()
+        && let Some(created) = created_ns()
+    {
+        let _ = std::fs::write(&path, created.to_string());
+    }
+    Ok(())
 }
 
 /// The epochs of a folder's last run and of this one. Each run adds a random step, so the epoch in

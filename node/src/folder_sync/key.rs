@@ -52,6 +52,11 @@ impl FolderKey {
         Self { keys, secret }
     }
 
+    /// Returns the key as it is at present, if it can be read.
+    pub(super) fn current(&self) -> Option<String> {
+        self.secret.as_ref()?.read().ok()
+    }
+
     /// Returns the author of a change set of the folder.
     ///
     /// # Errors

@@ -11,7 +11,7 @@ use verdict_alerts::Webhook;
 use verdict_config::settings::Settings;
 use verdict_config::{Code, Fault, Faults};
 use verdict_consensus::peers::StoredIdentity;
-use verdict_journal::{files, note_lost_events};
+use verdict_journal::{files, note_if_copied, note_lost_events};
 
 use super::{StartError, state_error};
 use crate::membership::provided_certificates::ProvidedCertificatePaths;
@@ -117,5 +117,7 @@ pub(super) fn prepare_journal(data_dir: &Path, has_run: bool) -> Result<(), Star
     let folder = data_dir.join("journal");
     let is_lost = has_run && !folder.exists();
     let prepared = if is_lost { note_lost_events(&folder) } else { files::make_folder(&folder) };
-    prepared.map_err(|error| state_error(error.code(), &error))
+    prepared
+        .and_then(|()| note_if_copied(&folder))
+        .map_err(|error| state_error(error.code(), &error))
 }

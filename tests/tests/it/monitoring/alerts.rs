@@ -109,6 +109,22 @@ fn the_signature_equals_that_of_the_standard_webhooks_library() {
 }
 
 #[test]
+fn each_delivery_reads_the_file_of_a_secret_again() {
+    let (receiver, folder) = (Receiver::start(&[]), tempfile::tempdir().unwrap());
+    let file = folder.path().join("secret");
+    std::fs::write(&file, "whsec_AQECAwQFBgcICQoLDA0ODxAREhMUFRYX").unwrap();
+    let target = json!({ "url": receiver.url(), "secret": format!("file:{}", file.display()) });
+    let webhooks = Webhook::open_all(&settings(target, "127.0.0.1", &["127.0.0.1/32"])).unwrap();
+    webhooks[0].send(&notification(), "c", NOW).unwrap();
+    std::fs::write(&file, SECRET).unwrap();
+    webhooks[0].send(&notification(), "c", NOW).unwrap();
+    receiver.deliver(json!({ "secret": SECRET }), &notification()).unwrap();
+    let signature = |position: usize| receiver.all()[position].headers["webhook-signature"].clone();
+    assert_ne!(signature(0), signature(1));
+    assert_eq!(signature(1), signature(2));
+}
+
+#[test]
 fn slack_gets_no_mention_and_pagerduty_resolves_the_same_incident() {
     let receiver = Receiver::start(&[]);
     receiver.deliver(json!({ "format": "slack" }), &notification()).unwrap();

@@ -1,5 +1,6 @@
 //! The export by OTLP, from a real node to a receiver made of `opentelemetry-proto`.
 
+use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 use std::path::Path;
 use std::sync::Arc;
@@ -156,4 +157,20 @@ fn a_collector_that_hangs_and_dies_costs_only_counted_traces() {
     assert_eq!(node.terminate(), Some(0));
     let log = node.log();
     assert!(log.contains("an export failed") && !log.contains("collector-secret"), "{log}");
+}
+
+#[test]
+fn a_renewed_file_of_headers_reaches_the_collector() {
+    let (mut first, listener) = (Node::start(FILES), TcpListener::bind("127.0.0.1:0").unwrap());
+    let node = export_to(&mut first, &listener, ("VERDICT_TELEMETRY_SAMPLE_RATIO", "1"));
+    listener.set_nonblocking(true).unwrap();
+    let next_head = || {
+        let Ok((stream, _)) = listener.accept() else { return String::new() };
+        stream.set_nonblocking(false).unwrap();
+        let lines = BufReader::new(stream).lines().map_while(Result::ok);
+        lines.take_while(|line| !line.is_empty()).collect::<String>()
+    };
+    eventually(next_head, |head| head.contains("Bearer collector-secret"));
+    write_files(&node.folder, &[("headers", "Authorization: Bearer renewed\n")]);
+    eventually(next_head, |head| head.contains("Bearer renewed"));
 }

@@ -15,7 +15,7 @@ use super::run_at;
 use crate::admin::Operator;
 use crate::cluster::harness::Cluster;
 use crate::fixture::FILES;
-use crate::process::{Node, VERDICT, eventually, write_files};
+use crate::process::{KEY, Node, VERDICT, eventually, write_files};
 
 const FLAGS_FILE: &str = "flags/flags.flagd.json";
 
@@ -82,6 +82,36 @@ fn a_swapped_link_to_the_folder_is_followed() {
         publish(default);
         eventually(|| stored_flag(&node), |stored| stored["defaultVariant"] == default);
     }
+}
+
+#[test]
+fn a_folder_is_followed_when_its_data_link_is_swapped_as_kubernetes_does() {
+    let folder = tempfile::tempdir().unwrap();
+    let catalogue = folder.path().join("catalogue");
+    let publish = |default: &str| {
+        let version = format!("..{default}");
+        write_flag(&catalogue.join(&version), default);
+        symlink(version, catalogue.join("..data_tmp")).unwrap();
+        std::fs::rename(catalogue.join("..data_tmp"), catalogue.join("..data")).unwrap();
+    };
+    publish("a");
+    symlink("..data/flags", catalogue.join("flags")).unwrap();
+    let node = Node::start_in(folder.path());
+    for (old, new) in [("..a", "b"), ("..b", "c")] {
+        publish(new);
+        std::fs::remove_dir_all(catalogue.join(old)).unwrap();
+        eventually(|| stored_flag(&node), |stored| stored["defaultVariant"] == new);
+    }
+}
+
+#[test]
+fn a_save_that_came_before_its_renewed_key_is_applied() {
+    let node = Node::start(&[]);
+    write_files(&node.folder, &[("folder-key", "a-key-that-was-revoked")]);
+    write_flag(&node.folder.join("catalogue"), "b");
+    eventually(|| node.log(), |log| log.contains("is not known here"));
+    write_files(&node.folder, &[("folder-key", KEY)]);
+    eventually(|| stored_flag(&node), |stored| stored["defaultVariant"] == "b");
 }
 
 #[test]

@@ -63,6 +63,28 @@ fn windows_are_partial_after_a_restore_until_an_import_completes_them() {
 }
 
 #[test]
+fn a_single_node_says_that_the_windows_of_a_copied_folder_are_partial() {
+    let mut first = Node::start(FILES);
+    let is_partial = |node: &Node| {
+        node.post("/v1/decisions/payment", &payment()).json()["windows"]["partial"] == true
+    };
+    eventually(|| is_partial(&first), |is_partial| !*is_partial);
+    first.terminate();
+    let (data, old) = (first.folder.join("data"), first.folder.join("old"));
+    assert!(Command::new("cp").arg("-a").args([&data, &old]).status().unwrap().success());
+
+    let start = || Node::spawn(&first.folder, first.address.clone());
+    let mut node = start();
+    eventually(|| is_partial(&node), |is_partial| !*is_partial);
+    node.terminate();
+    std::fs::remove_dir_all(&data).unwrap();
+    std::fs::rename(old, data).unwrap();
+    let node = start();
+    assert!(is_partial(&node));
+    eventually(|| node.get("/v1/status").text, |status| status.contains("an old copy"));
+}
+
+#[test]
 fn windows_are_partial_on_all_nodes_after_one_starts_from_an_old_copy() {
     let mut cluster = Cluster::up(2, &["--empty"]);
     let dir = cluster.nodes[1].dir.clone();
@@ -93,6 +115,8 @@ fn windows_are_partial_on_all_nodes_after_one_starts_from_an_old_copy() {
 
     cluster.signal(1, "-KILL");
     std::fs::remove_dir_all(&journal).unwrap();
+    // A snapshot of a disk does not look like a copy.
+    std::fs::remove_file(old.join("windows.original")).unwrap();
     std::fs::rename(old, journal).unwrap();
     cluster.restart(1);
     for (node, warning) in [(1, "an old copy"), (0, "lacks events on node 2")] {
