@@ -194,6 +194,26 @@ tests:
     alert_rule_test:
       - { alertname: VerdictModelNotANumber, eval_time: 1h, exp_alerts: [] }
 
+  - name: UnknownCategories fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_model_unknown_categories_total{job="verdict",instance="a",model="risk",column="mcc"}', values: 0+60x60 }
+      - { series: 'verdict_model_category_rows_total{job="verdict",instance="a",model="risk"}', values: 0+1000x60 }
+    alert_rule_test:
+      - alertname: VerdictUnknownCategories
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict, model: risk, column: mcc }
+            exp_annotations:
+              summary: At least 5 % of the rows have a category in this column that the model has not learnt.
+  - name: UnknownCategories does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_model_unknown_categories_total{job="verdict",instance="a",model="risk",column="mcc"}', values: 0+40x60 }
+      - { series: 'verdict_model_category_rows_total{job="verdict",instance="a",model="risk"}', values: 0+1000x60 }
+    alert_rule_test:
+      - { alertname: VerdictUnknownCategories, eval_time: 1h, exp_alerts: [] }
+
   - name: ModelAccuracyLoss fires
     interval: 1m
     input_series:

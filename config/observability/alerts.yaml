@@ -69,6 +69,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The model returns NaN. Withdraw it.
+      - alert: VerdictUnknownCategories
+        expr: >-
+          sum by (job, model, column) (rate(verdict_model_unknown_categories_total{model!="(other)"}[15m]))
+          / on (job, model) group_left sum by (job, model) (rate(verdict_model_category_rows_total[15m])) >= 0.05
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: At least 5 % of the rows have a category in this column that the model has not learnt.
       - alert: VerdictModelAccuracyLoss
         expr: >-
           avg by (job, model) ((verdict_model_estimated_accuracy >= 0) - (verdict_model_accuracy >= 0)) > 0.05

@@ -27,6 +27,7 @@
 mod aside;
 mod breaker;
 mod cache;
+mod categories;
 mod compute;
 mod cost;
 mod explanation;

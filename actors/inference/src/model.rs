@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 use verdict_config::model::ModelOutput;
 use verdict_engines::{Lane, Model, PreparedRow, RowCost};
 
+use super::categories::CategoryPeriod;
 use super::queue::RowQueue;
 use super::{BatchCost, Breaker, BreakerOptions, InferenceError, ResultKey};
 
@@ -57,6 +58,7 @@ pub(super) struct ModelState {
     pub queue: Mutex<ModelQueue>,
     pub breaker: Mutex<Breaker>,
     pub cost: Mutex<BatchCost>,
+    pub categories: Mutex<CategoryPeriod>,
     /// The model, while it is in memory.
     pub loaded: ArcSwapOption<Model>,
     /// The lane, once the model has been loaded. It stays known after the model is unloaded.
@@ -76,6 +78,7 @@ impl ModelState {
             queue: Mutex::default(),
             breaker: Mutex::new(Breaker::new(breaker)),
             cost: Mutex::default(),
+            categories: Mutex::default(),
             loaded: ArcSwapOption::empty(),
             lane: OnceLock::new(),
             loading: Mutex::default(),

@@ -8,6 +8,7 @@ use parking_lot::{Mutex, RwLock};
 use verdict_engines::{Lane, Model, TextEncoder};
 use verdict_supervision::supervisor::Gauge;
 
+use super::categories::CategoryCounts;
 use super::explanation::{self, ExplanationCache};
 use super::lane::LaneState;
 use super::model::ModelState;
@@ -20,6 +21,7 @@ pub(crate) struct InferenceState {
     pub(super) models: RwLock<HashMap<Arc<str>, Arc<ModelState>>>,
     pub(super) cache: ResultCache,
     pub(super) explanations: ExplanationCache,
+    pub(super) categories: CategoryCounts,
     /// The lanes in the order of [`Lane::ALL`].
     pub(super) lanes: [Arc<LaneState>; 3],
     pub(super) resident_bytes: AtomicU64,
@@ -51,6 +53,7 @@ impl InferenceState {
             resident_bytes: AtomicU64::new(0),
             resident: Mutex::default(),
             explanations: explanation::new_cache(),
+            categories: CategoryCounts::default(),
             preferred: Mutex::default(),
             clock: AtomicU64::new(0),
         }

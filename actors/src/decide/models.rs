@@ -36,7 +36,9 @@ impl RuntimeCore {
                 let output = if in_shadow {
                     self.inference.infer_aside(&call.content_hash, call.row, until).await
                 } else {
-                    self.inference.infer(&call.content_hash, call.row, until).await
+                    self.inference
+                        .infer_counted(&call.model, &call.content_hash, call.row, until)
+                        .await
                 };
                 let is_cached = output.as_ref().is_ok_and(TimedOutput::is_cached);
                 let output = output.and_then(|timed| scores(timed.output)).and_then(require_finite);

@@ -24,8 +24,13 @@ const COUNTERS: &[(&str, &str)] = &[
     ("verdict_inferred_rows_total", "Rows of requests to a model without a flow, by result."),
     ("verdict_journal_events_dropped_total", "Events that retention dropped before delivery."),
     ("verdict_journal_flow_failures_total", "Attempts to store a flow in the journal that failed."),
+    ("verdict_model_category_rows_total", "Rows for a model that reads categories."),
     ("verdict_model_failures_total", "Model calls that failed, by reason."),
     ("verdict_model_loads_total", "Models loaded from the store."),
+    (
+        "verdict_model_unknown_categories_total",
+        "Categories that a model has not learnt, by column.",
+    ),
     ("verdict_observations_dropped_total", "Observations that a subscriber had no room for."),
     ("verdict_windows_labels_uncounted_total", "Labels that count in no window, by reason."),
     ("verdict_outcomes_uncounted_total", "Outcomes that count in no experiment, by reason."),

@@ -1,6 +1,7 @@
 //! Trained model, read from a folder and checked.
 
 mod calibration;
+mod category_tally;
 pub mod ensemble;
 mod evaluation;
 mod profile;
@@ -16,6 +17,7 @@ use verdict_config::model::{
 use verdict_stats::calibration::Calibration;
 
 pub use calibration::CALIBRATION_FILE;
+pub use category_tally::{CategoryTally, is_unknown_share_high};
 pub use evaluation::EvaluationReport;
 pub use evaluation::highest;
 pub use profile::reference_profile;

@@ -300,6 +300,9 @@ struct Summary {
     flow: String,
     out: Option<PathBuf>,
     columns: ColumnReport,
+    /// Rows with an unknown category by model and column. Only offline decisions have it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    unknown_categories: BTreeMap<String, BTreeMap<String, usize>>,
     #[serde(skip)]
     first_problem: Option<String>,
 }

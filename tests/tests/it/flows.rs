@@ -168,3 +168,43 @@ fn a_window_that_a_change_adds_is_filled_before_it_is_served() {
     let answer = node.post("/v1/decisions/payment", &body).json();
     assert_eq!((&answer["outcome"], &answer["degraded"]), (&json!("block"), &json!([])));
 }
+
+#[test]
+fn a_node_and_decide_report_unknown_categories() {
+    let temporary = tempfile::tempdir().expect("a temporary folder");
+    let demo = Path::new(env!("CARGO_MANIFEST_DIR")).join("../node/demo");
+    copy(&demo, &temporary.path().join("catalogue"));
+
+    let rows = "amount,currency,card_country\n5,EUR,DE\n5,EUR,DE\n5,EUR,~~\n";
+    std::fs::write(temporary.path().join("rows.csv"), rows).expect("a file");
+    let line = "decide --catalogue catalogue --flow payment --data rows.csv --json";
+    let output = crate::commands::run(temporary.path(), "", &Vec::from_iter(line.split(' ')));
+    let warning = "warning: Model payment-risk: 1 of 3 rows have a category in `card_country` that \
+                   the model has not learnt, such as `~~`.";
+    assert!(String::from_utf8_lossy(&output.stderr).contains(warning), "{output:?}");
+    let summary: Json = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert_eq!(summary["unknown_categories"], json!({"payment-risk": {"card_country": 1}}));
+
+    let node = Node::start_in(temporary.path());
+    crate::process::eventually(
+        || node.get("/v1/status").json(),
+        |status| status["flows"][0] == "merchant_onboarding",
+    );
+    let row = json!({"amount": 5, "currency": "EUR", "card_country": "~~"});
+    decided(&node, "payment", &row);
+    // Most of these rows come from the cache of results, and they count too.
+    let inferred = node.post("/v1/models/payment-risk:infer", &json!({"rows": vec![row; 99]}));
+    assert_eq!(inferred.status, 200, "{inferred:?}");
+    let metrics = node.get("/metrics").text;
+    let mut counts: Vec<&str> = metrics.lines().collect();
+    counts.retain(|line| line.starts_with("verdict_model_") && line.contains("categor"));
+    counts.sort_unstable();
+    let expected = [
+        r#"verdict_model_category_rows_total{model="payment-risk"} 100"#,
+        r#"verdict_model_unknown_categories_total{model="payment-risk",column="card_country"} 100"#,
+    ];
+    assert_eq!(counts, expected);
+    let warning = || node.log().lines().find(|line| line.contains("not learnt")).map(str::to_owned);
+    let warning = crate::process::eventually(warning, Option::is_some).expect("a warning");
+    assert!(warning.contains("card_country") && !warning.contains("~~"), "{warning}");
+}

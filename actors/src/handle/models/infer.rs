@@ -1,5 +1,6 @@
 //! Questions to a model without a flow. They are not recorded and cause no exposure.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use serde_json::Value as Json;
 use verdict_config::model::{FALLBACK_KERNEL_SUFFIX, ModelOutput};
 use verdict_config::{Code, Faults};
 use verdict_decisions::ModelInterface;
+use verdict_engines::model::CategoryTally;
 use verdict_inference::{InferenceError, read_row};
 
 use crate::error::RuntimeError;
@@ -81,7 +83,8 @@ impl Models<'_> {
         let outputs = rows.into_iter().enumerate().map(|(number, json)| async move {
             let row = read_row(&model.columns, &json, &format!("rows[{number}]"));
             let row = row.map_err(RowError::Invalid)?;
-            let call = |row| inference.infer(&model.content_hash, row, deadline);
+            let call =
+                |row| inference.infer_counted(&model.name, &model.content_hash, row, deadline);
             Ok(match self.core.monitor.intake() {
                 Some(intake) => {
                     intake.watch_call(model, row, options.timing.received_at, call).await?
@@ -109,6 +112,17 @@ impl Models<'_> {
             computed: timed().map(|timed| timed.computed).sum(),
             outputs: outputs.into_iter().map(|output| output.map(|timed| timed.output)).collect(),
         })
+    }
+
+    /// Begins to tally unknown categories with examples, for a process that decides one file.
+    pub fn start_category_tallies(self) {
+        self.core.inference.start_category_tallies();
+    }
+
+    /// Returns the tallies since [`Self::start_category_tallies`], by the model's name.
+    #[must_use]
+    pub fn category_tallies(self) -> BTreeMap<String, CategoryTally> {
+        self.core.inference.category_tallies()
     }
 }
 

@@ -67,7 +67,7 @@ async fn serve(
     folder: &Path,
     run: Run<'_>,
 ) -> Result<Summary, Failure> {
-    let arguments = run.arguments;
+    let Run { arguments, output, .. } = run;
     let memory = folder.join("memory.json");
     let mut sync = FolderSync::new(catalogue.to_owned(), memory, handle.clone());
     match sync.apply_folder().await.map_err(|error| Failure::new(error.to_string()))? {
@@ -97,6 +97,7 @@ async fn serve(
     })?;
     let definition = served.flow.definition();
     let mut run = run.start(definition)?;
+    handle.models().start_category_tallies();
     while let Some(requests) = run.next_requests(BATCH_RECORDS)? {
         let requests =
             requests.iter().map(|it| parse_body(&serde_json::to_vec(it).unwrap_or_default()));
@@ -107,7 +108,18 @@ async fn serve(
             .map_err(|error| Failure::new(error.to_string()))?;
         responses.into_iter().try_for_each(|response| run.take(&to_result(response, defined)?))?;
     }
-    run.finish()
+    let mut summary = run.finish()?;
+    for (model, tally) in handle.models().category_tallies() {
+        for (note, is_high) in tally.notes() {
+            let text = format!("Model {model}: {note}");
+            if is_high { output.warn(text) } else { output.note(text) }
+        }
+        let columns = tally.by_column();
+        if !columns.is_empty() {
+            summary.unknown_categories.insert(model, columns);
+        }
+    }
+    Ok(summary)
 }
 
 /// Changes the flow so that its decisions contain all labels, because the measures need all

@@ -17,7 +17,7 @@ use super::{COLUMNS, DecideArgs, DecisionResult, RecordRequest, Summary, cells};
 /// A table whose flow is not known yet.
 pub struct Run<'a> {
     pub arguments: &'a DecideArgs,
-    output: &'a Output,
+    pub output: &'a Output,
     reader: TableReader,
     columns: Vec<String>,
     added: [String; COLUMNS.len()],
