@@ -11,7 +11,7 @@ fields:
   amount:              { type: decimal, need: required, min: 0, description: "The amount of the payment" }
   currency:            { type: symbol, need: required, max_chars: 3, description: "The currency of the payment" }
   account_id:          { type: symbol, sensitive: true, max_chars: 64 }
-  card_id:             { type: symbol, sensitive: true, max_chars: 64, description: "A token, never the number" }
+  card_id:             { type: symbol, sensitive: true, max_chars: 64 }   # a token, never the number
   bin:                 { type: symbol, max_chars: 8 }
   merchant_id:         { type: symbol, max_chars: 64 }
   mcc:                 { type: symbol, max_chars: 4, description: "The merchant's category" }
@@ -28,7 +28,7 @@ fields:
   device_id:           { type: symbol, max_chars: 64 }
   device_age_days:     { type: int, min: 0, description: "The time since the device was first used" }
   emulator:            { type: bool }
-  anonymous_network:   { type: bool, description: "VPN, proxy or onion exit" }
+  anonymous_network:   { type: bool, description: "The use of a VPN or another anonymous network" }
   email_domain:        { type: symbol, max_chars: 253 }
   account_age_days:    { type: int, min: 0, description: "The age of the account" }
   password_age_hours:  { type: int, min: 0 }

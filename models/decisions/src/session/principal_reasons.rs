@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::Value as Json;
+use verdict_config::EvaluationVersion;
 use verdict_config::definition::{Outcome, PrincipalReasonsDefinition};
 use verdict_config::model::ModelRow;
 
@@ -24,6 +25,9 @@ use crate::score::{Tally, positive_shares};
 
 /// Entry of `degraded` for a decision whose model columns are not ranked.
 const REASONS_PARTIAL: &str = "reasons_partial";
+/// Text of a stage's reason code. No single field explains these points, so it names none.
+const WHOLE_MODEL_TEXT: &str =
+    "The details of the request, taken together, indicate a higher risk.";
 
 /// Request for the contribution of each column of a row to a label.
 #[derive(Debug, Clone, PartialEq)]
@@ -46,6 +50,8 @@ struct ModelPoints {
     source: Arc<str>,
     /// The stage's reason code. It gets the points if no column raised them.
     code: Arc<str>,
+    /// Text of the stage's reason code.
+    text: Option<Arc<str>>,
     /// Descriptions of the columns.
     texts: Vec<Option<Arc<str>>>,
 }
@@ -127,7 +133,8 @@ impl PendingReasons {
                 Some(vec![1.0])
             };
             let Some(shares) = shares else {
-                *sums.entry((&model.source, &*model.code, None)).or_default() += model.points;
+                *sums.entry((&model.source, &*model.code, model.text.as_ref())).or_default() +=
+                    model.points;
                 continue;
             };
             for ((column, text), share) in
@@ -229,6 +236,8 @@ impl Session {
             direction: stage.points_per_logit.signum(),
             source: Arc::clone(&output.source),
             code: Arc::clone(&stage.reason),
+            text: (self.inputs.flow.evaluation >= EvaluationVersion::V3)
+                .then(|| WHOLE_MODEL_TEXT.into()),
             texts: model.columns.iter().map(|column| describe(column.slot)).collect(),
         })
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
+use verdict_config::EvaluationVersion;
 use verdict_config::model::{ColumnKind, ModelColumn, ModelTask};
 use verdict_decisions::replay::RecomputedOutput;
 use verdict_decisions::{
@@ -81,6 +82,19 @@ fn rules_and_columns_are_ranked_by_points_after_the_settling_rule() {
         weights(&decide(&two, Some([0.0, -1.0, f64::NAN]))),
         [("STOP", 0), ("MODEL_RISK", 400)]
     );
+}
+
+#[test]
+fn the_reason_of_a_whole_model_has_a_text_from_version_3_on() {
+    let sentence = "The details of the request, taken together, indicate a higher risk.";
+    for (version, text) in [(EvaluationVersion::V2, None), (EvaluationVersion::V3, Some(sentence))]
+    {
+        let mut world = reviewed();
+        world.evaluation = version;
+        let decision = decide(&world, Some([0.0, -1.0, 0.0]));
+        let reason = &decision.principal_reasons[1];
+        assert_eq!((&*reason.code, reason.text.as_deref()), ("MODEL_RISK", text));
+    }
 }
 
 #[test]
