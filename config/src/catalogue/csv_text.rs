@@ -4,7 +4,7 @@ use ::csv::{QuoteStyle, WriterBuilder};
 
 use crate::csv::{
     CsvFault, CsvOptions, CsvReader, CsvRecord, CsvRow, CsvText, ExpectedColumns, check_header,
-    read_csv,
+    decode_table, read_csv,
 };
 use crate::definition::{COLUMNS_MAX, ListDefinition, ListEntry, ROWS_MAX, TableDefinition};
 use crate::fault::BoundedFaults;
@@ -46,6 +46,11 @@ fn options() -> CsvOptions {
         rows_max: ROWS_MAX as u64,
         ..CsvOptions::default()
     }
+}
+
+/// A row of only separators is no entry. In a table it would match every input, so it stays a fault.
+fn list_options() -> CsvOptions {
+    CsvOptions { skip_blank_rows: true, ..options() }
 }
 
 fn read_records(file: &str, bytes: &[u8], options: &CsvOptions) -> Result<CsvText, Faults> {
@@ -98,7 +103,7 @@ pub fn suggest_qualifier(name: &str) -> Option<&'static str> {
 /// # Errors
 /// Every fault with its line and column.
 pub fn read_list(file: &str, bytes: &[u8], remarks: &mut Faults) -> Result<ListDefinition, Faults> {
-    let text = read_records(file, bytes, &CsvOptions { skip_blank_rows: true, ..options() })?;
+    let text = read_records(file, bytes, &list_options())?;
     let known = known_columns();
     let wanted = ExpectedColumns { required: &["value"], known: &known, synonyms: &SYNONYMS };
     let others = check_header(&text.header, &wanted).map_err(|found| {
@@ -173,7 +178,12 @@ fn read_entry(header: &CsvRecord, row: CsvRow<'_>) -> Result<ListEntry, (usize, 
 pub fn read_table(file: &str, bytes: &[u8]) -> Result<TableDefinition, Faults> {
     let columns = CsvOptions { columns_max: COLUMNS_MAX, ..options() };
     let text = read_records(file, bytes, &columns)?;
-    let faults = reject_line_breaks(file, &text, |name| name.starts_with('#'));
+    let mut faults = reject_line_breaks(file, &text, |name| name.starts_with('#'));
+    let has_commas = CsvReader::new(&decode_table(bytes)[..], &columns)
+        .is_ok_and(|reader| reader.layout().separator == b',');
+    if !has_commas {
+        reject_doubtful_points(file, &text, &mut faults);
+    }
     if !faults.is_empty() {
         return Err(faults.finish());
     }
@@ -184,6 +194,41 @@ pub fn read_table(file: &str, bytes: &[u8]) -> Result<TableDefinition, Faults> {
     })
 }
 
+/// Adds a fault for each number like `1.500` in a decision table. Programs that do not separate cells
+/// by commas often mean 1500. Look-up tables are left alone, because their cells are texts.
+fn reject_doubtful_points(file: &str, text: &CsvText, faults: &mut BoundedFaults) {
+    const OPERATORS: [char; 7] = ['<', '>', '=', '[', ']', '(', ')'];
+    let has_outputs = text.header.iter().any(|name| name.starts_with("then."));
+    for row in text.rows.iter() {
+        for (column, (name, cell)) in text.header.iter().zip(row.iter()).enumerate() {
+            if name.starts_with('#') || !(has_outputs || cell.starts_with(OPERATORS)) {
+                continue;
+            }
+            let words = cell.split(|c| c == ' ' || c == ',' || OPERATORS.contains(&c));
+            let mut numbers = words.flat_map(|word| word.split(".."));
+            let Some(number) = numbers.find(|number| has_doubtful_point(number)) else { continue };
+            let message = format!(
+                "{number} has two readings in a file that is not separated by commas: write {} or \
+                 {number}0, or save the file with commas",
+                number.replace('.', "")
+            );
+            let (line, position) = row.position(column);
+            faults.push(Fault::new(Code::InvalidValue, "", message).at(file, line, position));
+        }
+    }
+}
+
+/// Returns whether a text is a number whose point may separate thousands.
+fn has_doubtful_point(text: &str) -> bool {
+    text.trim_start_matches(['+', '-']).split_once('.').is_some_and(|(whole, fraction)| {
+        let is_digits = whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit());
+        is_digits
+            && (1..=3).contains(&whole.len())
+            && !whole.starts_with('0')
+            && fraction.len() == 3
+    })
+}
+
 /// Positions in a CSV text, for faults detected in the value that was read from it.
 #[derive(Debug, Clone)]
 pub struct Positions(CsvText);
@@ -191,8 +236,9 @@ pub struct Positions(CsvText);
 impl Positions {
     /// Reads a text. Returns `None` if the text itself has faults.
     #[must_use]
-    pub fn parse(bytes: &[u8]) -> Option<Self> {
-        read_csv(bytes, &options()).ok().map(Self)
+    pub fn parse(file: &str, bytes: &[u8]) -> Option<Self> {
+        let options = if file.starts_with("lists/") { list_options() } else { options() };
+        read_csv(bytes, &options).ok().map(Self)
     }
 
     /// Returns the line and column of `entries[N].KEY`, `rows[N].columns[KEY]`, `rows[N]` or
@@ -301,7 +347,9 @@ mod tests {
         let fault = &read_table("t.csv", b"a,b\n1,2\n3\n").unwrap_err()[0];
         assert_eq!(fault.line, Some(3));
         let check = |text: &str, path: &str, expected: Option<(u32, u32)>| {
-            assert_eq!(Positions::parse(text.as_bytes()).unwrap().find(path), expected, "{path}");
+            let file = if path.starts_with("entries") { "lists/a.csv" } else { "tables/a.csv" };
+            let positions = Positions::parse(file, text.as_bytes()).unwrap();
+            assert_eq!(positions.find(path), expected, "{path}");
         };
         check("a,b\n1,2\n3,4\n", "rows[1].columns[b]", Some((3, 3)));
         check("a,b\n1,2\n3,4\n", "rows[1]", Some((3, 1)));
@@ -310,6 +358,25 @@ mod tests {
         check("value,aliases\n1,2\n", "entries[0].qualifiers.aliases", Some((2, 3)));
         check("value,aliases\n1,2\n", "entries[0].value", Some((2, 1)));
         check("value\n1\n", "entries[5].value", None);
+        check("value,comment\n,\na,\n,,\nb,\n", "entries[1].value", Some((5, 1)));
+        check("a,b\n,\n1,2\n", "rows[1]", Some((3, 1)));
+    }
+
+    #[test]
+    fn a_point_that_may_separate_thousands_needs_a_file_with_commas() {
+        let read = |text: String| read_table("t.csv", text.as_bytes());
+        for cell in ["1.500", "> 1.500", "[10..12.500)", "not(-1.500)"] {
+            assert!(read(format!("amount,then.points\n{cell},5\n")).is_ok(), "{cell}");
+            for separator in [';', '\t'] {
+                let text = format!("amount{separator}then.points\n{cell}{separator}5\n");
+                let fault = &read(text).unwrap_err()[0];
+                assert!(fault.message.contains("two readings") && fault.line == Some(2), "{fault}");
+            }
+        }
+        for cell in ["1.5", "1.5000", "0.125", "1500.250", "v1.200", "2026-01-31T12:00:10.500Z"] {
+            assert!(read(format!("amount;then.points\n{cell};5\n")).is_ok(), "{cell}");
+        }
+        assert!(read("code;risk\n250.100;high\n".to_owned()).is_ok());
     }
 
     #[test]

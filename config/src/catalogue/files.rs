@@ -90,7 +90,7 @@ impl SourceText {
 impl Positions {
     fn parse(file: &str, bytes: &[u8]) -> Self {
         if file.ends_with(".csv") {
-            return csv_text::Positions::parse(bytes).map_or(Self::None, Self::Csv);
+            return csv_text::Positions::parse(file, bytes).map_or(Self::None, Self::Csv);
         }
         // JSON is valid YAML 1.2, so one reader locates faults in both.
         let text = decode_utf8(bytes).ok();

@@ -297,8 +297,12 @@ fn width_message(record: &CsvRecord, columns: usize) -> String {
             "{begins}: the first line must name every column (remove a title above that line), and a \
              cell that contains a comma needs quotes"
         ),
-        None if cells > columns => format!("{begins}: put a cell that contains a comma in quotes"),
-        None => format!("{begins}: add the cells that are missing (an empty one is two commas)"),
+        None if cells > columns => {
+            format!("{begins}: put a cell that contains the separator in quotes")
+        }
+        None => format!(
+            "{begins}: add the cells that are missing (an empty one also needs its separator)"
+        ),
     }
 }
 

@@ -86,7 +86,7 @@ pub fn check_header(
 /// Rejects names that are empty, repeated, or contain an invisible character.
 pub(super) fn check_names(header: &CsvRecord, options: &CsvOptions) -> Result<(), CsvFault> {
     if header.len() > 2 && header.iter().skip(1).all(str::is_empty) {
-        let message = "the first line must name the columns, and only its first cell may hold a text: \
+        let message = "the first line must name the columns, but only its first cell has a text: \
                        remove titles and empty rows above the line of names";
         return Err(CsvFault::new(header.position(0), message));
     }
@@ -98,7 +98,8 @@ pub(super) fn check_names(header: &CsvRecord, options: &CsvOptions) -> Result<()
         }
         if name.is_empty() {
             return fault(format!(
-                "column {} has no name: name it, or remove it (a comma at the end of each line?)",
+                "column {} has no name: name it, or remove it (is there a separator at the end of each line, or a \
+                 title above the names?)",
                 column + 1
             ));
         }
