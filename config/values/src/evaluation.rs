@@ -18,7 +18,8 @@ pub enum EvaluationVersion {
     /// Names that cannot be compared are unknown, patterns follow RE2 classes, text is case-folded
     /// on both sides, and times have zones (cluster version 3).
     V2,
-    /// Code lists read each run of white space as one space (cluster version 11).
+    /// Code lists and tables read each run of white space as one space, tables ignore invisible
+    /// characters, and the reason of a whole model has a text (cluster version 11).
     #[default]
     V3,
 }

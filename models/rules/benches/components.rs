@@ -14,7 +14,7 @@ use std::hint::black_box;
 
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use verdict_config::definition::{Effect, HitPolicy, ListDefinition, ListEntry, TableDefinition};
-use verdict_config::{FieldType, TimestampMs, Value};
+use verdict_config::{EvaluationVersion, FieldType, TimestampMs, Value};
 use verdict_rules::keywords::{KeywordHits, KeywordMatcher, KeywordScratch, normalise_into};
 use verdict_rules::lists::CodeList;
 use verdict_rules::names::{NameList, NameQuery, NameScratch};
@@ -165,7 +165,12 @@ fn tables(criterion: &mut Criterion) {
             Some(ColumnTarget { slot, field_type, field: None })
         };
         let base = Effect::default();
-        let context = TableContext { resolve: &resolve, hit_policy: HitPolicy::First, base: &base };
+        let context = TableContext {
+            resolve: &resolve,
+            hit_policy: HitPolicy::First,
+            base: &base,
+            evaluation: EvaluationVersion::CURRENT,
+        };
         let Ok(table) = DecisionTable::compile(&table, &context) else { return };
         let facts = [Value::Text("C7".into()), Value::Decimal(0.into())];
         criterion.bench_function(&format!("tables/first/{rows}"), |bencher| {

@@ -1,4 +1,4 @@
-//! Case folding of text, so that both sides of a comparison that ignores case get the same form.
+//! Folding of case and white space, so that both sides of a comparison get the same form.
 
 use std::borrow::Cow;
 
@@ -20,6 +20,28 @@ pub(crate) fn fold_code(text: &str) -> String {
         fold_char(char, &mut folded);
     }
     if is_nfc(&folded) { folded } else { folded.nfc().collect() }
+}
+
+/// Returns a text in the form in which tables compare it: without invisible characters and outer
+/// white space, with one space for each run of white space, in normal form C. Case counts.
+pub(crate) fn fold_key(text: &str) -> Cow<'_, str> {
+    let trimmed = text.trim();
+    if trimmed.is_ascii() && has_single_spaces(trimmed) {
+        return trimmed.into();
+    }
+    let visible: String = trimmed.chars().filter(|char| !is_invisible(*char)).collect();
+    let spaced = single_spaces(&visible);
+    Cow::Owned(if is_nfc(&spaced) { spaced } else { spaced.nfc().collect() })
+}
+
+/// Returns the words of a text with one space between them.
+pub(crate) fn single_spaces(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+/// Checks that an ASCII text has no other white space than single spaces.
+pub(crate) fn has_single_spaces(text: &str) -> bool {
+    !text.bytes().any(|byte| byte < b' ') && !text.contains("  ")
 }
 
 /// Returns the characters of a character with folded case. Lower case comes first because of the

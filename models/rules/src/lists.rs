@@ -14,7 +14,7 @@ use std::collections::HashMap;
 use verdict_config::definition::ListDefinition;
 use verdict_config::{Code, EvaluationVersion, Fault, Faults, TimestampMs};
 
-use crate::folding::fold_code;
+use crate::folding::{fold_code, has_single_spaces, single_spaces};
 
 /// Maximum number of entries of a list.
 pub const ENTRIES_MAX: usize = 1_000_000;
@@ -160,15 +160,8 @@ fn fold(text: &str, evaluation: EvaluationVersion) -> Cow<'_, str> {
         _ if plain && has_single_spaces(trimmed) => Cow::Borrowed(trimmed),
         EvaluationVersion::V1 => Cow::Owned(lower(trimmed)),
         EvaluationVersion::V2 => Cow::Owned(fold_code(trimmed)),
-        EvaluationVersion::V3 => {
-            Cow::Owned(fold_code(trimmed).split_whitespace().collect::<Vec<_>>().join(" "))
-        }
+        EvaluationVersion::V3 => Cow::Owned(single_spaces(&fold_code(trimmed))),
     }
-}
-
-/// Checks that an ASCII text has no other white space than single spaces.
-fn has_single_spaces(text: &str) -> bool {
-    !text.bytes().any(|byte| byte < b' ') && !text.contains("  ")
 }
 
 /// Converts each character to lower case by itself, so that a final sigma becomes the ordinary one.

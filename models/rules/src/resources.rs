@@ -221,6 +221,7 @@ impl<'e> ResourcesBuilder<'e> {
             return Some(*known);
         }
         let built = LookupTable::build(self.environment.tables.get(name)?);
+        let built = built.map(|table| table.evaluated_by(self.environment.limits.evaluation));
         let built = self.collect_faults(built, "tables", name);
         let id = built.map(|table| {
             self.built.lookup_tables.push((name.into(), table));

@@ -28,7 +28,7 @@
 
 use smallvec::SmallVec;
 use verdict_config::definition::{Effect, HitPolicy, TableDefinition};
-use verdict_config::{Code, Fault, Faults, Field, FieldType, Value};
+use verdict_config::{Code, EvaluationVersion, Fault, Faults, Field, FieldType, Value};
 
 mod bits;
 mod cell;
@@ -70,6 +70,8 @@ pub struct TableContext<'c> {
     pub hit_policy: HitPolicy,
     /// The rule's own effect, which supplies the outputs that a row omits.
     pub base: &'c Effect,
+    /// The version of evaluation, which determines how texts are compared.
+    pub evaluation: EvaluationVersion,
 }
 
 /// A compiled decision table.

@@ -198,7 +198,12 @@ fn check_table(
         let field = environment.schema.field(slot).map(|(_, field)| field);
         Some(ColumnTarget { slot, field_type, field })
     };
-    let context = TableContext { resolve: &resolve, hit_policy: uses.hit_policy, base: &rule.then };
+    let context = TableContext {
+        resolve: &resolve,
+        hit_policy: uses.hit_policy,
+        base: &rule.then,
+        evaluation: environment.limits.evaluation,
+    };
     match DecisionTable::compile(definition, &context) {
         Ok(table) => {
             reads.extend_from_slice(table.slots());

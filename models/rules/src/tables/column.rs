@@ -1,13 +1,15 @@
 //! A condition column, with an index that finds the rows whose cell a value satisfies.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 
 use smallvec::SmallVec;
-use verdict_config::{Code, Fault, Faults, FieldType, Value};
+use verdict_config::{Code, EvaluationVersion, Fault, Faults, FieldType, Value};
 
 use super::bits::Bits;
 use super::cell::{Cell, OrderedValue, Range, Test};
 use super::{ColumnTarget, TableContext};
+use crate::folding::fold_key;
 
 /// Maximum size of an index over intervals in 64-bit words. Beyond it, each row is compared.
 const INTERVAL_WORDS_MAX: usize = 1 << 17;
@@ -20,6 +22,8 @@ pub struct Column {
     pub(super) field_type: FieldType,
     pub(super) limits: ValueLimits,
     pub(super) index: Index,
+    /// Whether texts are compared by [`fold_key`].
+    folds_texts: bool,
     missing_true: Bits,
     missing_unknown: Bits,
     /// Whether some cell has the word `unknown`.
@@ -113,9 +117,13 @@ impl Column {
                 Cell::Tests { .. } => missing_unknown.insert(row),
             }
         }
+        // Declared symbols have one spelling, because the schema rejects all others.
+        let folds_texts = context.evaluation >= EvaluationVersion::V3 && limits.symbols.is_none();
         let index = match target.field_type {
             FieldType::Bool => index_bools(&parsed),
-            FieldType::Symbol | FieldType::String | FieldType::Set => index_texts(&parsed),
+            FieldType::Symbol | FieldType::String | FieldType::Set => {
+                index_texts(&parsed, folds_texts)
+            }
             FieldType::Int | FieldType::Decimal | FieldType::Float | FieldType::Time => {
                 index_numbers(parsed)
             }
@@ -126,6 +134,7 @@ impl Column {
             field_type: target.field_type,
             limits,
             index,
+            folds_texts,
             missing_true,
             missing_unknown,
             handles_missing,
@@ -156,13 +165,15 @@ impl Column {
             }
             (Index::Texts { others, named }, Value::Text(text)) => {
                 rows.copy(others);
-                apply_change(named.get(text), rows);
+                apply_change(named.get(&*key(text, self.folds_texts)), rows);
             }
             (Index::Texts { others, named }, Value::Set(items)) => {
                 rows.copy(others);
                 // A cell either requires texts or excludes them, never both, so the order of the
                 // items does not matter.
-                items.iter().for_each(|item| apply_change(named.get(item), rows));
+                for item in items.iter() {
+                    apply_change(named.get(&*key(item, self.folds_texts)), rows);
+                }
             }
             (Index::Intervals { ends, regions }, value) => {
                 match OrderedValue::of(value, self.field_type) {
@@ -255,7 +266,12 @@ fn index_bools(cells: &[Cell]) -> Index {
     Index::Bools([rows(false), rows(true)])
 }
 
-fn index_texts(cells: &[Cell]) -> Index {
+/// Returns the form of a text in the index.
+fn key(text: &str, folds: bool) -> Cow<'_, str> {
+    if folds { fold_key(text) } else { text.into() }
+}
+
+fn index_texts(cells: &[Cell], folds: bool) -> Index {
     let mut others = Bits::none(cells.len());
     let mut named: HashMap<Box<str>, RowChange> = HashMap::new();
     for (row, cell) in (0u32..).zip(cells) {
@@ -271,7 +287,7 @@ fn index_texts(cells: &[Cell]) -> Index {
         }
         for test in tests {
             if let Test::Text(text) = test {
-                let change = named.entry(text.clone()).or_default();
+                let change = named.entry(key(text, folds).into()).or_default();
                 if negated { change.remove.push(row) } else { change.add.push(row) }
             }
         }

@@ -3,13 +3,17 @@
 use std::collections::HashMap;
 
 use verdict_config::definition::TableDefinition;
-use verdict_config::{Code, Fault, Faults};
+use verdict_config::{Code, EvaluationVersion, Fault, Faults};
 
-/// A table keyed by one of its columns. Keys and cells are trimmed and otherwise compared exactly.
+use crate::folding::fold_key;
+
+/// A table keyed by one of its columns. Keys and cells are trimmed, and case counts.
 #[derive(Debug, Clone, Default)]
 pub struct LookupTable {
     columns: HashMap<Box<str>, u32>,
     rows: HashMap<Box<str>, u32>,
+    /// The rows whose key changes by [`fold_key`], by the result. `None` if keys must be exact.
+    folded_rows: Option<HashMap<Box<str>, u32>>,
     cells: Vec<Box<str>>,
 }
 
@@ -73,7 +77,39 @@ impl LookupTable {
             }
             cells.extend(row.iter().map(|cell| Box::from(cell.trim())));
         }
-        if faults.is_empty() { Ok(Self { columns, rows, cells }) } else { Err(faults) }
+        if faults.is_empty() {
+            Ok(Self { columns, rows, folded_rows: None, cells })
+        } else {
+            Err(faults)
+        }
+    }
+
+    /// Returns the table for a version of evaluation. From version 3 on, a key without an exact
+    /// match finds a row that differs only in white space, invisible characters or the encoding of
+    /// accents. Exact matches go first, so a table with two such spellings stays valid.
+    #[must_use]
+    pub fn evaluated_by(mut self, version: EvaluationVersion) -> Self {
+        self.folded_rows = (version >= EvaluationVersion::V3).then(|| {
+            let mut folded_rows = HashMap::<Box<str>, u32>::new();
+            for (key, row) in &self.rows {
+                let folded = fold_key(key);
+                if *folded != **key && !folded.is_empty() {
+                    let first = folded_rows.entry(folded.into()).or_insert(*row);
+                    *first = (*first).min(*row);
+                }
+            }
+            folded_rows
+        });
+        self
+    }
+
+    fn find_row(&self, key: &str) -> Option<u32> {
+        let row = self.rows.get(key.trim()).or_else(|| {
+            let folded_rows = self.folded_rows.as_ref()?;
+            let folded = fold_key(key);
+            self.rows.get(&*folded).or_else(|| folded_rows.get(&*folded))
+        });
+        row.copied()
     }
 
     /// Returns the position of a column.
@@ -96,7 +132,7 @@ impl LookupTable {
         if column as usize >= width {
             return None;
         }
-        let row = self.rows.get(key.trim()).copied()? as usize;
+        let row = self.find_row(key)? as usize;
         let cell = self.cells.get(row * width + column as usize)?;
         (!cell.is_empty()).then_some(cell.as_ref())
     }
@@ -144,6 +180,36 @@ mod tests {
         assert_eq!(codes.len(), 2);
         let by_mcc = LookupTable::build_keyed(&table("naics|mcc\n72|5812"), "mcc").unwrap();
         assert_eq!(by_mcc.get("naics", "5812"), Some("72"));
+    }
+
+    #[test]
+    fn keys_that_look_the_same_match_from_version_3_on() {
+        let get = |rows: &str, key: &str, version| {
+            let built = LookupTable::build(&table(&format!("name|risk\n{rows}"))).unwrap();
+            built.evaluated_by(version).get("risk", key).map(str::to_owned)
+        };
+        let plain = "Caf\u{e9} Bleu";
+        for odd in [
+            "Caf\u{e9}\u{a0}Bleu",
+            "Caf\u{e9} \tBleu",
+            "Caf\u{e9}\u{200b} Bleu",
+            "Cafe\u{301} Bleu",
+        ] {
+            for (cell, key) in [(plain, odd), (odd, plain)] {
+                let row = format!("{cell}|high");
+                assert_eq!(
+                    get(&row, key, EvaluationVersion::V3).as_deref(),
+                    Some("high"),
+                    "{odd:?}"
+                );
+                assert_eq!(get(&row, key, EvaluationVersion::V2), None, "{odd:?}");
+            }
+            let both = format!("{plain}|high\n{odd}|low");
+            assert_eq!(get(&both, odd, EvaluationVersion::V3).as_deref(), Some("low"), "{odd:?}");
+        }
+        for (row, other) in [("A B|x", "a b"), ("A B|x", "AB"), ("\u{200b}|x", "")] {
+            assert_eq!(get(row, other, EvaluationVersion::V3), None, "{other:?}");
+        }
     }
 
     #[test]

@@ -6,6 +6,7 @@ use verdict_config::schema::Presence;
 use super::*;
 
 mod properties;
+mod spellings;
 
 /// Builds a table from lines of cells separated by `|`. The first line is the header.
 fn table(text: &str) -> TableDefinition {
@@ -44,6 +45,15 @@ fn fields() -> BTreeMap<&'static str, (u32, Field)> {
 }
 
 fn compile(text: &str, hit_policy: HitPolicy, base: &Effect) -> Result<DecisionTable, Faults> {
+    compile_for(text, hit_policy, base, EvaluationVersion::CURRENT)
+}
+
+fn compile_for(
+    text: &str,
+    hit_policy: HitPolicy,
+    base: &Effect,
+    evaluation: EvaluationVersion,
+) -> Result<DecisionTable, Faults> {
     let fields = fields();
     let resolve = |name: &str| {
         fields.get(name).map(|(slot, field)| ColumnTarget {
@@ -52,7 +62,10 @@ fn compile(text: &str, hit_policy: HitPolicy, base: &Effect) -> Result<DecisionT
             field: Some(field),
         })
     };
-    DecisionTable::compile(&table(text), &TableContext { resolve: &resolve, hit_policy, base })
+    DecisionTable::compile(
+        &table(text),
+        &TableContext { resolve: &resolve, hit_policy, base, evaluation },
+    )
 }
 
 type Given = [Option<Value>; 8];

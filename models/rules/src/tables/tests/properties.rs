@@ -265,7 +265,7 @@ proptest! {
             let resolve = |name: &str| fields().get(name).map(|(slot, field)| ColumnTarget {
                 slot: *slot, field_type: field.field_type, field: None,
             });
-            let context = TableContext { resolve: &resolve, hit_policy: HitPolicy::First, base: &Effect::default() };
+            let context = TableContext { resolve: &resolve, hit_policy: HitPolicy::First, base: &Effect::default(), evaluation: EvaluationVersion::CURRENT };
             if let Ok(table) = DecisionTable::compile(&definition, &context) {
                 let _ = (table.findings(), evaluate(&table, &Given::default()));
             }
