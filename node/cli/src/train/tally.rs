@@ -2,14 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use verdict_config::csv::quote_excerpt;
 use verdict_config::model::ModelRow;
+use verdict_engines::model::CategoryTally;
 use verdict_engines::{Lane, Model, PreparedRow};
 
 use crate::output::Output;
-
-/// Share of unknown categories in a column from which its note is a warning.
-const UNKNOWN_SHARE_HIGH: f64 = 0.05;
 
 /// What the rows so far have shown.
 pub struct RowTally<'m> {
@@ -18,13 +15,12 @@ pub struct RowTally<'m> {
     pub rows: usize,
     /// Number of rows with a text that is too long for the model's encoder.
     pub cut: usize,
-    /// For each column, the number of unknown categories and the first one.
-    unknown: BTreeMap<usize, (usize, String)>,
+    categories: CategoryTally,
 }
 
 impl<'m> RowTally<'m> {
-    pub const fn new(model: &'m Model) -> Self {
-        Self { model, rows: 0, cut: 0, unknown: BTreeMap::new() }
+    pub fn new(model: &'m Model) -> Self {
+        Self { model, rows: 0, cut: 0, categories: CategoryTally::default() }
     }
 
     pub fn add(&mut self, rows: &[ModelRow]) {
@@ -33,18 +29,12 @@ impl<'m> RowTally<'m> {
             let prepared = rows.iter().filter_map(|row| self.model.prepare(row).ok());
             self.cut += prepared.filter(PreparedRow::is_cut).count();
         }
-        for (column, text) in rows.iter().flat_map(|row| self.model.unknown_categories(row)) {
-            self.unknown.entry(column).or_insert_with(|| (0, quote_excerpt(text))).0 += 1;
-        }
+        rows.iter().for_each(|row| self.categories.add(self.model, row));
     }
 
     /// Returns the number of unknown categories by the name of their column.
-    pub fn unknown_by_column(&self) -> BTreeMap<&str, usize> {
-        self.unknown.iter().map(|(column, (count, _))| (self.name(*column), *count)).collect()
-    }
-
-    fn name(&self, column: usize) -> &str {
-        &self.model.manifest().columns[column].name
+    pub fn unknown_by_column(&self) -> BTreeMap<String, usize> {
+        self.categories.by_column()
     }
 
     /// Prints the counts.
@@ -56,16 +46,8 @@ impl<'m> RowTally<'m> {
                  --max-tokens or --windows."
             ));
         }
-        for (column, (count, first)) in &self.unknown {
-            let text = format!(
-                "{count} of {rows} rows have a category in `{}` that the model has not learnt, such as {first}.",
-                self.name(*column)
-            );
-            if *count as f64 >= UNKNOWN_SHARE_HIGH * rows as f64 {
-                output.warn(text)
-            } else {
-                output.note(text)
-            }
+        for (text, is_high) in self.categories.notes() {
+            if is_high { output.warn(text) } else { output.note(text) }
         }
     }
 }
