@@ -38,8 +38,7 @@ use std::collections::{HashMap, HashSet};
 pub use attributes::unknown_attributes;
 pub use call::Budget;
 use call::{Call, Operator};
-use file::Node;
-pub use file::{GraphFile, GraphInput};
+pub use file::{GraphFile, GraphInput, Node};
 pub use preprocessing::missing_category;
 pub use standard::on_helper_thread;
 pub use tensor::{Data, ElementType, Tensor};
@@ -145,10 +144,25 @@ impl Graph {
     /// # Errors
     /// For the first node that fails or exceeds the budget.
     pub fn run(&self, inputs: &[Tensor], budget: &mut Budget) -> Result<Tensor> {
+        self.run_watched(inputs, budget, &mut |_, _| ())
+    }
+
+    /// Like [`Self::run`]. `watch` gets the position of each step among the [`needed_nodes`], and its
+    /// first input.
+    pub fn run_watched(
+        &self,
+        inputs: &[Tensor],
+        budget: &mut Budget,
+        watch: &mut dyn FnMut(usize, &Tensor),
+    ) -> Result<Tensor> {
         let mut values: Vec<Option<Tensor>> = inputs.iter().cloned().map(Some).collect();
         let mut held: usize = inputs.iter().map(Tensor::size).sum();
-        for step in &self.steps {
-            let inputs = step.inputs.iter().map(|slot| self.value(&values, (*slot)?)).collect();
+        for (position, step) in self.steps.iter().enumerate() {
+            let inputs: Vec<Option<&Tensor>> =
+                step.inputs.iter().map(|slot| self.value(&values, (*slot)?)).collect();
+            if let Some(Some(first)) = inputs.first() {
+                watch(position, first);
+            }
             let results = (step.operator)(&mut Call::new(inputs, budget, held));
             let results = results.map_err(|detail| format!("{}: {detail}", step.title))?;
             ensure!(results.len() >= step.outputs.len(), "{} has too many outputs", step.title);

@@ -42,6 +42,13 @@ impl Encoding {
         Self::Codes(names.iter().cloned().zip(0..).collect())
     }
 
+    /// Returns whether the empty text has a code that no other category has.
+    #[must_use]
+    pub fn has_empty(&self) -> bool {
+        let Self::Codes(codes) = self else { return false };
+        codes.get("").is_some_and(|own| codes.values().filter(|code| *code == own).count() == 1)
+    }
+
     /// Returns the feature of a cell with text, or of a missing cell.
     #[must_use]
     pub fn encode_text(&self, text: Option<&str>) -> f64 {
@@ -151,6 +158,9 @@ pub struct Inputs {
     /// Other spellings of CatBoost's categories.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub synonyms: Vec<Synonym>,
+    /// Whether a missing category is the empty text, in the columns that have a code for it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub missing_is_empty: bool,
 }
 
 impl Inputs {

@@ -185,6 +185,12 @@ impl ColumnPoints {
         self.categories.get(name).copied().or(self.rest).unwrap_or(0)
     }
 
+    /// Returns whether a category has a line of its own, or `None` if no category has one.
+    #[must_use]
+    pub fn lists(&self, name: &str) -> Option<bool> {
+        (!self.categories.is_empty()).then(|| self.categories.contains_key(name))
+    }
+
     /// Returns the points of a missing value.
     #[must_use]
     pub fn for_missing(&self) -> i32 {

@@ -80,6 +80,24 @@ fn only_golden_rows_that_match_end_the_finding() {
 }
 
 #[test]
+fn golden_and_reference_rows_may_be_any_table() {
+    let folder = tempfile::tempdir().unwrap();
+    let here = folder.path();
+    fs::write(here.join("model.onnx"), fixture("options/onnx_nan/model.onnx")).unwrap();
+    let golden = String::from_utf8(fixture("options/onnx_nan/golden.csv")).unwrap();
+    let german = golden.replace(',', ";").replace('.', ",");
+    fs::write(here.join("german.csv"), format!("Scores of March\n\n{german}")).unwrap();
+    let row = json!({ "amount": 0.5, "age": 0.25, "job": "clerk" });
+    fs::write(here.join("rows.jsonl"), format!("{row}\n{row}\n")).unwrap();
+    let plain = "model import model.onnx --out risk --decimal comma";
+    assert!(run(here, plain, 1)["error"].to_string().contains("need --golden"));
+    assert_eq!(run(here, &format!("{plain} --golden german.csv"), 0)["golden"]["rows"], 30);
+    run(here, "model import model.onnx --out risk --reference rows.jsonl", 0);
+    let manifest = fs::read(here.join("risk/model.json")).unwrap();
+    assert_eq!(serde_json::from_slice::<Json>(&manifest).unwrap()["reference_profile"]["rows"], 2);
+}
+
+#[test]
 fn check_names_a_folder_that_a_new_import_would_score_otherwise() {
     let folder = tempfile::tempdir().unwrap();
     let here = folder.path();

@@ -100,6 +100,27 @@ impl PublishedTokenizer {
     }
 }
 
+/// Returns whether the last call of a tokenizer cut texts at a length.
+pub fn has_length(tokenizer: &[u8], length: usize) -> bool {
+    #[derive(serde::Deserialize)]
+    struct Outline {
+        truncation: Json,
+    }
+    serde_json::from_slice(tokenizer).is_ok_and(|it: Outline| it.truncation["max_length"] == length)
+}
+
+/// Returns a tokenizer whose last call has not the length of its model. The engines ignore that call.
+/// Equal lengths thus mark a folder of an earlier release, which took its length from there.
+pub fn drop_length(tokenizer: Vec<u8>, length: usize) -> Vec<u8> {
+    if !has_length(&tokenizer, length) {
+        return tokenizer;
+    }
+    let mut json: Json = serde_json::from_slice(&tokenizer).unwrap_or_default();
+    let Some(own) = json.pointer_mut("/truncation/max_length") else { return tokenizer };
+    *own = u32::MAX.into();
+    json.to_string().into_bytes()
+}
+
 fn find_class(config: &Json, model: &Json, origin: &mut Origin) -> Class {
     let named = config["tokenizer_class"].as_str().or(model["tokenizer_class"].as_str());
     let name = named.or(model["model_type"].as_str()).unwrap_or_default().to_lowercase();

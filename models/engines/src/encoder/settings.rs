@@ -10,7 +10,7 @@ use serde_json::Value as Json;
 
 use super::config::{CONFIG, Config};
 use super::origin::{self, Origin};
-use super::published_tokenizer::{ADDED_TOKENS, PublishedTokenizer, SPECIAL_TOKENS};
+use super::published_tokenizer::{ADDED_TOKENS, PublishedTokenizer, SPECIAL_TOKENS, drop_length};
 use super::tokenizer::TOKENIZER;
 use crate::folder::read_file;
 use crate::{ModelFiles, NeuralError};
@@ -180,7 +180,8 @@ impl Settings {
             prompt: sentence.prompt,
             dimensions: sentence.dimensions,
         };
-        let sources = [(CONFIG, read_file(files, CONFIG)?.to_vec()), (TOKENIZER, tokenizer.bytes)];
+        let tokenizer = drop_length(tokenizer.bytes, settings.max_tokens);
+        let sources = [(CONFIG, read_file(files, CONFIG)?.to_vec()), (TOKENIZER, tokenizer)];
         Ok((settings, sources.map(|(name, bytes)| (name.to_owned(), bytes)).into()))
     }
 

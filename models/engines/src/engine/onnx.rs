@@ -3,6 +3,7 @@
 //! Each row runs through the graph alone. A graph may mix the rows of a batch, as dynamic
 //! quantization does, so no other way keeps the bits of a row independent of its batch.
 
+mod categories;
 mod table;
 mod text;
 
@@ -10,8 +11,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::model::{
-    Contribution, Embedding, ModelManifest, ModelOutput, ModelRow, ModelScores, ModelTask,
-    ModelValue,
+    ColumnKind, Contribution, Embedding, ModelManifest, ModelOutput, ModelRow, ModelScores,
+    ModelTask, ModelValue,
 };
 use verdict_trees::Link;
 
@@ -23,6 +24,7 @@ use crate::encoder::Pooling;
 use crate::folder::{read_file, read_json};
 use crate::onnx::{self, Budget, Graph, GraphFile, Tensor, ensure};
 use crate::{ModelFiles, NeuralError, occlusion};
+use categories::LearntCategories;
 use table::TableFeed;
 use text::TextFeed;
 
@@ -77,6 +79,10 @@ pub enum InputForm {
 pub enum OutputForm {
     Probabilities,
     Logits,
+    /// Labels that do not exclude each other. A logit gets a sigmoid of its own.
+    SeveralLabels {
+        are_logits: bool,
+    },
     /// The value of a regression.
     Value,
     Embedding {
@@ -106,6 +112,7 @@ enum Feed {
 pub struct BoundGraph {
     graph: Graph,
     feed: Feed,
+    categories: LearntCategories,
 }
 
 impl BoundGraph {
@@ -128,7 +135,17 @@ impl BoundGraph {
         };
         let finds_missing = matches!(&binding.input, InputForm::Table(it) if it.learnt_missing);
         let graph = Graph::new(file, &binding.output, finds_missing).map_err(invalid)?;
-        Ok(Self { graph, feed: feed.map_err(invalid)? })
+        let feed = feed.map_err(invalid)?;
+        let mut bound = Self { graph, feed, categories: LearntCategories::default() };
+        if let Feed::Table(feed) = &bound.feed
+            && manifest.columns.iter().any(|column| column.kind == ColumnKind::Category)
+        {
+            let nodes = onnx::needed_nodes(file, &binding.output);
+            let (inputs, columns) = (feed.mark().map_err(invalid)?, manifest.columns.len());
+            let trace = || LearntCategories::trace(&bound.graph, &nodes, &inputs, columns);
+            bound.categories = bound.on_best_thread(trace);
+        }
+        Ok(bound)
     }
 
     /// Returns the output and the work of an invented row: every number is `level`, and a text has
@@ -218,6 +235,7 @@ impl OnnxModel {
             OutputForm::Embedding { .. } => manifest.task == ModelTask::Embedding,
             OutputForm::Value => manifest.task == ModelTask::Regression && width == 1,
             OutputForm::Probabilities | OutputForm::Logits => manifest.labels.len() == width.max(2),
+            OutputForm::SeveralLabels { .. } => manifest.labels.len() == width,
         };
         if !fits {
             return Err(invalid(format!("its {width} outputs do not fit the task and the labels")));
@@ -240,6 +258,8 @@ impl OnnxModel {
                 ensure!(are_probabilities(&values), "the outputs are not probabilities");
                 Link::Identity
             }
+            OutputForm::SeveralLabels { are_logits: true } => Link::Logistic,
+            OutputForm::SeveralLabels { are_logits: false } => Link::Identity,
             OutputForm::Value => Link::Value,
             OutputForm::Logits if self.width == 1 => Link::Logistic,
             OutputForm::Logits => Link::Softmax,
@@ -290,6 +310,11 @@ impl Engine for OnnxModel {
         converted.map_err(NeuralError::input)
     }
 
+    fn knows(&self, _: &ModelManifest, column: usize, category: &str) -> Option<bool> {
+        let Feed::Table(feed) = &self.bound.feed else { return None };
+        feed.has_code(column, category).or_else(|| self.bound.categories.knows(column, category))
+    }
+
     fn is_cut(&self, row: &GraphRow) -> bool {
         row.is_cut
     }
@@ -329,6 +354,10 @@ impl Engine for OnnxModel {
             Some(ModelOutput::Scores(output)) if label < output.scores.len() => {
                 Ok(match self.meaning {
                     OutputForm::Value => output.scores[label],
+                    OutputForm::SeveralLabels { .. } => {
+                        let score = output.scores[label];
+                        occlusion::log_odds(&[1.0 - score, score], 1)
+                    }
                     _ => occlusion::log_odds(&output.scores, label),
                 })
             }
@@ -350,7 +379,8 @@ impl Engine for OnnxModel {
     }
 
     fn bytes(&self) -> usize {
-        self.bound.graph.bytes() + self.files.values().map(Vec::len).sum::<usize>()
+        let files: usize = self.files.values().map(Vec::len).sum();
+        self.bound.graph.bytes() + self.bound.categories.bytes + files
     }
 
     fn lane(&self) -> Lane {

@@ -137,6 +137,10 @@ impl Engine for ScorecardModel {
         NAME
     }
 
+    fn knows(&self, _: &ModelManifest, column: usize, category: &str) -> Option<bool> {
+        self.columns.get(column)?.lists(category)
+    }
+
     fn prepare(&self, manifest: &ModelManifest, row: &ModelRow) -> Result<i64, NeuralError> {
         check_row(manifest, row)?;
         let points = self.columns.iter().zip(row).map(|(column, cell)| points_of(column, cell));

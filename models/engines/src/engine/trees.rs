@@ -45,14 +45,16 @@ impl Engine for TreeModel {
     }
 
     fn knows(&self, _: &ModelManifest, column: usize, category: &str) -> Option<bool> {
-        let Encoding::Codes(codes) = self.inputs.columns.get(column)? else { return None };
-        Some(codes.contains_key(category))
+        self.inputs.knows(column, category)
     }
 
     fn prepare(&self, manifest: &ModelManifest, row: &ModelRow) -> Result<Vec<f64>, NeuralError> {
         check_row(manifest, row)?;
         let mut features = Vec::with_capacity(self.forest.parts().features);
-        features.extend(self.inputs.columns.iter().zip(row).map(|(how, cell)| encode(how, cell)));
+        features.extend(self.inputs.columns.iter().zip(row).map(|(how, cell)| match cell {
+            ModelValue::Missing if self.inputs.missing_is_empty => how.encode_text(Some("")),
+            _ => encode(how, cell),
+        }));
         self.inputs.complete(&mut features);
         if let Some(text) = &self.text {
             features.extend(text.score(&text.encode(row)).into_iter().map(f64::from));

@@ -2,7 +2,7 @@
 //! its usual input.
 
 use serde::Serialize;
-use verdict_config::csv::{CsvOptions, CsvReader};
+use verdict_config::csv::{CsvRecord, CsvText};
 use verdict_config::model::{ColumnKind, ModelColumn, ModelOutput, ModelRow, ModelTask};
 use verdict_engines::features::number;
 use verdict_engines::{Dataset, Model, NeuralError, reference_profile};
@@ -27,7 +27,7 @@ pub struct GoldenReport {
 impl Imported {
     /// Compares the model with the outputs of its original, and marks it as verified.
     ///
-    /// The CSV file has the model's columns, and `score` (the probability of the last label) or
+    /// The table has the model's columns, and `score` (the probability of the last label) or
     /// `e0`, `e1` and so on (the whole output). If an input has such a name, the expected column has
     /// the prefix `verdict_`. `on_row` gets the numbers of compared rows and of all rows.
     ///
@@ -35,12 +35,12 @@ impl Imported {
     /// [`NeuralError::Data`] for faults of the file; [`NeuralError::Folder`] if a row fails or differs.
     pub fn verify(
         &mut self,
-        csv: &[u8],
+        table: &CsvText,
         on_row: &mut dyn FnMut(usize, usize),
     ) -> Result<GoldenReport, NeuralError> {
-        let names = self.expected_columns(&read_header(csv));
+        let names = self.expected_columns(&table.header);
         let is_last_score = names.iter().all(|name| name.ends_with("score"));
-        let dataset = self.read_rows(csv, &names, "golden")?;
+        let dataset = self.read_rows(table, &names, "golden")?;
         let mut report = GoldenReport { rows: dataset.rows.len(), difference_max: 0.0 };
         // The rounding errors of a regression grow with its values.
         let scale = match self.model.manifest().task {
@@ -102,9 +102,9 @@ impl Imported {
     /// Stores the distribution of typical rows in the manifest, for drift and explanations.
     ///
     /// # Errors
-    /// [`NeuralError::Data`] if the CSV file has faults or lacks a column of the model.
-    pub fn set_reference(&mut self, csv: &[u8]) -> Result<(), NeuralError> {
-        let dataset = self.read_rows(csv, &[], "reference")?;
+    /// [`NeuralError::Data`] if the table has faults or lacks a column of the model.
+    pub fn set_reference(&mut self, table: &CsvText) -> Result<(), NeuralError> {
+        let dataset = self.read_rows(table, &[], "reference")?;
         let mut profile = reference_profile(&dataset);
         for (index, column) in dataset.columns.iter().enumerate() {
             let mut values: Vec<f64> =
@@ -119,7 +119,7 @@ impl Imported {
     }
 
     /// Returns the columns with expected values, at least one.
-    fn expected_columns(&self, header: &[String]) -> Vec<String> {
+    fn expected_columns(&self, header: &CsvRecord) -> Vec<String> {
         let manifest = self.model.manifest();
         let own_name = |name: String| match manifest.columns.iter().any(|it| it.name == name) {
             true => format!("verdict_{name}"),
@@ -127,8 +127,9 @@ impl Imported {
         };
         let score = own_name("score".to_owned());
         let vector = (0..).map(|index| own_name(format!("e{index}")));
-        let count = vector.clone().take_while(|name| header.contains(name)).count();
-        if manifest.task != ModelTask::Embedding && (count == 0 || header.contains(&score)) {
+        let has = |name: &String| header.iter().any(|own| own == name);
+        let count = vector.clone().take_while(has).count();
+        if manifest.task != ModelTask::Embedding && (count == 0 || has(&score)) {
             return vec![score];
         }
         vector.take(count.max(1)).collect()
@@ -137,33 +138,29 @@ impl Imported {
     /// Reads the model's columns and then further ones with numbers, and notes the file's others.
     fn read_rows(
         &mut self,
-        csv: &[u8],
+        table: &CsvText,
         further: &[String],
         role: &str,
     ) -> Result<Dataset, NeuralError> {
         let mut manifest = self.model.manifest().clone();
         let column = |name: &String| ModelColumn { name: name.clone(), kind: ColumnKind::Number };
         manifest.columns.extend(further.iter().map(column));
-        let mut dataset = Dataset::for_model(csv, &manifest, None).map_err(|mut faults| {
-            // Without names for its inputs, a model misses every column in the same way.
-            faults.truncate(SHOWN_MAX);
-            NeuralError::Data(faults)
-        })?;
+        let mut dataset =
+            Dataset::table_for_model(table, &manifest, None).map_err(|mut faults| {
+                // Without names for its inputs, a model misses every column in the same way.
+                faults.truncate(SHOWN_MAX);
+                NeuralError::Data(faults)
+            })?;
         self.notes.append(&mut dataset.notes);
-        let mut unread = read_header(csv);
-        unread.retain(|name| !manifest.columns.iter().any(|column| column.name == *name));
+        let is_read = |name: &str| manifest.columns.iter().any(|column| column.name == name);
+        let mut unread: Vec<&str> = table.header.iter().collect();
+        // LightGBM writes the spaces of a name as underscores.
+        unread.retain(|name| !is_read(name) && !is_read(&name.replace(' ', "_")));
         if !unread.is_empty() {
             self.notes.push(format!("the {role} rows have unused columns: {}", unread.join(", ")));
         }
         Ok(dataset)
     }
-}
-
-/// Returns the names of a file's columns. The reader of the rows reports any fault.
-fn read_header(csv: &[u8]) -> Vec<String> {
-    let options = CsvOptions { columns_max: 4_096, ..CsvOptions::default() };
-    let reader = CsvReader::new(csv, &options);
-    reader.map(|reader| reader.header().iter().map(str::to_owned).collect()).unwrap_or_default()
 }
 
 fn compute(model: &Model, row: &ModelRow) -> Result<Vec<f32>, NeuralError> {

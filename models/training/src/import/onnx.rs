@@ -1,9 +1,11 @@
 //! Import of ONNX files: the choice of inputs and output, and the meaning of that output.
 
 pub(super) mod columns;
-mod encoder;
+pub(super) mod encoder;
 
 use verdict_config::model::{ModelManifest, ModelTask};
+use verdict_engines::encoder::config::CONFIG;
+use verdict_engines::encoder::published_tokenizer::drop_length;
 use verdict_engines::engine::onnx::{
     BINDING, Binding, BoundGraph, GRAPH, InputForm, NETWORK, OnnxModel, OutputForm, TOKEN_IDS,
     TOKENIZER, are_probabilities, invalid,
@@ -57,6 +59,17 @@ pub fn import(
     let trials = [bound.try_row(1)?.0, bound.try_row(if is_encoder { i16::MAX } else { 0 })?.0];
     let has_tokens = is_encoder && trials[0].shape().len() == 3;
     let has_vectors = has_tokens || VECTOR_NAMES.iter().any(|part| output.contains(part));
+    if !has_tokens && trials[0].data().len() != trials[1].data().len() {
+        return Err(invalid(format!(
+            "the number of values in `{output}` depends on the row: export a model that classifies \
+             or embeds a whole row"
+        )));
+    }
+    if has_tokens && names_logits(output) && options.task.is_none() {
+        doubts.add(format!(
+            "`{output}` has scores of each token: to pool them, give --task embedding"
+        ));
+    }
     if options.task.map_or(has_vectors, |task| task == ImportTask::Embedding) {
         manifest.task = ModelTask::Embedding;
         binding.meaning = match has_tokens {
@@ -76,19 +89,28 @@ pub fn import(
         doubts
             .add(format!("`{output}` is the value of a regression, which exporters can get wrong"));
     } else {
-        binding.meaning = score_form(&file, output, &trials, &mut notes).map_err(invalid)?;
-        let is_stated = is_encoder
-            || options.task.is_some()
-            || names_logits(output)
-            || last_operator(&file, output) == "LogSoftmax";
+        let outputs = trials[0].data().len();
+        let (own, has_several) =
+            if is_encoder { encoder::labels(files, outputs)? } else { (own_labels(&file), false) };
+        binding.meaning = match has_several {
+            true => several_labels_form(&file, output, &mut notes, doubts),
+            false => score_form(&file, output, &trials, &mut notes).map_err(invalid)?,
+        };
+        let is_stated = options.task.is_some() || last_operator(&file, output) == "LogSoftmax";
         if matches!(binding.meaning, OutputForm::Logits) && !is_stated {
-            doubts.add(format!(
-                "the graph does not show whether `{output}` has logits or the values of a \
-                 regression: for logits, give --task classification"
-            ));
+            if is_encoder && !files.contains_key(CONFIG) {
+                doubts.add(format!(
+                    "the graph does not show which function turns `{output}` into scores: put its \
+                     {CONFIG} beside it, or give --task classification for one label a text"
+                ));
+            } else if !is_encoder && !names_logits(output) {
+                doubts.add(format!(
+                    "the graph does not show whether `{output}` has logits or the values of a \
+                     regression: for logits, give --task classification"
+                ));
+            }
         }
-        let own = if is_encoder { encoder::labels(files)? } else { own_labels(&file) };
-        manifest.labels = options.labels_for(trials[0].data().len().max(2), own)?;
+        manifest.labels = options.labels_for(outputs.max(2), own)?;
     }
     let embeds = manifest.task == ModelTask::Embedding;
     check_encoder_options(options, [has_tokens, embeds, is_encoder])?;
@@ -96,12 +118,15 @@ pub fn import(
         (GRAPH.to_owned(), bytes.to_vec()),
         (BINDING.to_owned(), serde_json::to_vec_pretty(&binding).unwrap_or_default()),
     ]);
-    own.extend(
-        files.get(TOKENIZER).filter(|_| is_encoder).map(|it| (TOKENIZER.into(), it.clone())),
-    );
+    if let (InputForm::Tokens { length_max, .. }, Some(tokenizer)) =
+        (&binding.input, files.get(TOKENIZER))
+    {
+        own.insert(TOKENIZER.to_owned(), drop_length(tokenizer.clone(), *length_max));
+    }
     let engine = OnnxModel::new(bound, binding.meaning, &manifest, own)?;
     let is_new = manifest.task == ModelTask::Regression
         || needs_cluster_11(&file)
+        || matches!(binding.meaning, OutputForm::SeveralLabels { .. })
         || matches!(&binding.input, InputForm::Table(layout) if layout.learnt_missing)
         || matches!(&binding.input, InputForm::Tokens { prompt, .. } if !prompt.is_empty());
     let mut model = Model::new(manifest, engine);
@@ -166,6 +191,22 @@ pub(super) fn is_regressor(file: &GraphFile<'_>, output: &str) -> bool {
         && !matches!(last_operator(file, output), "Sigmoid" | "Softmax" | "ZipMap")
         && !output.to_lowercase().contains("prob")
         && !names_logits(output)
+}
+
+/// Decides whether the labels of an output, which do not exclude each other, still need a sigmoid.
+fn several_labels_form(
+    file: &GraphFile<'_>,
+    output: &str,
+    notes: &mut Vec<String>,
+    doubts: &mut Doubts,
+) -> OutputForm {
+    let operator = last_operator(file, output);
+    let are_logits = operator != "Sigmoid";
+    if are_logits && (operator.ends_with("Softmax") || !names_logits(output)) {
+        doubts.add(format!("the graph does not show whether `{output}` has logits"));
+    }
+    notes.push("each label has a score of its own, so they do not add up to 1".to_owned());
+    OutputForm::SeveralLabels { are_logits }
 }
 
 /// Decides whether an output has probabilities or logits.

@@ -3,7 +3,12 @@
 //! A folder keeps its scores, because decisions were recorded with them.
 
 use verdict_config::model::ModelManifest;
-use verdict_engines::engine::onnx::{self, BINDING, Binding, GRAPH, InputForm, OutputForm};
+use verdict_engines::encoder::config::Config;
+use verdict_engines::encoder::published_tokenizer::has_length;
+use verdict_engines::encoder::settings::{SETTINGS, Settings};
+use verdict_engines::engine::onnx::{
+    self, BINDING, Binding, GRAPH, InputForm, OutputForm, TOKENIZER,
+};
 use verdict_engines::engine::trees::{self, TreeModel};
 use verdict_engines::folder::{read_json, read_manifest};
 use verdict_engines::onnx::GraphFile;
@@ -11,9 +16,9 @@ use verdict_engines::{Model, ModelFiles};
 use verdict_trees::inputs::Encoding;
 use verdict_trees::{Node, Test};
 
-use super::onnx::{columns::find_missing_categories, is_regressor};
+use super::onnx::{columns::find_missing_categories, encoder::DEFAULT_LENGTH_MAX, is_regressor};
 
-/// Returns the reasons why a new import would score otherwise, as sentences without a full stop. A
+/// Returns the reasons why a new import can score otherwise, as sentences without a full stop. A
 /// folder that was not imported or does not open has none.
 #[must_use]
 pub fn find_outdated(files: &ModelFiles) -> Vec<String> {
@@ -21,7 +26,10 @@ pub fn find_outdated(files: &ModelFiles) -> Vec<String> {
     let found = manifest.and_then(|manifest| match manifest.network.as_str() {
         trees::NAME => Some(find_in_trees(Model::from_files(files).ok()?.engine_as()?, &manifest)),
         onnx::NETWORK => find_in_graph(files),
-        _ => None,
+        _ => {
+            let settings: Settings = read_json(files, SETTINGS).ok()?;
+            find_in_tokenizer(files, settings.max_tokens, Config::read(files).ok()?.tokens_max())
+        }
     });
     found.unwrap_or_default()
 }
@@ -38,6 +46,9 @@ fn find_in_trees(
             format!("column `{name}` knows only one spelling of booleans or of a missing value")
         }));
     }
+    if !inputs.missing_is_empty && inputs.columns.iter().any(Encoding::has_empty) {
+        reasons.push("a missing category does not count as the learnt empty text".to_owned());
+    }
     for node in forest.parts().trees.iter().flat_map(|tree| &tree.nodes) {
         if let Node::Split { feature, test: Test::OneOf(tested), .. } = node
             && let Some(Encoding::Codes(codes) | Encoding::NumberCodes(codes)) =
@@ -53,11 +64,23 @@ fn find_in_trees(
     reasons
 }
 
+/// A last call with the model's `longest` text was not shortened by its caller, so it is no sign.
+fn find_in_tokenizer(files: &ModelFiles, length: usize, longest: usize) -> Option<Vec<String>> {
+    (length < longest && has_length(files.get(TOKENIZER)?, length)).then(|| {
+        vec![format!(
+            "its limit of {length} tokens is that of the last call in {TOKENIZER}, which the \
+             original's other files can replace"
+        )]
+    })
+}
+
 fn find_in_graph(files: &ModelFiles) -> Option<Vec<String>> {
-    let Binding { input: InputForm::Table(layout), output, meaning } =
-        read_json(files, BINDING).ok()?
-    else {
-        return None;
+    let Binding { input, output, meaning } = read_json(files, BINDING).ok()?;
+    let layout = match input {
+        InputForm::Table(layout) => layout,
+        InputForm::Tokens { length_max, .. } => {
+            return find_in_tokenizer(files, length_max, DEFAULT_LENGTH_MAX as usize);
+        }
     };
     let file = GraphFile::read(files.get(GRAPH)?).ok()?;
     let mut reasons = Vec::new();

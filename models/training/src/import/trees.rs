@@ -75,7 +75,13 @@ fn from_foreign(
     let names = choose_names(&mut model, &options.columns.columns)?;
     settle_guess(&mut model, &options.columns.categories, doubts);
     set_categories(&mut model, &names, &options.columns.categories)?;
-    let ForeignModel { forest, mut inputs, labels, notes, .. } = model;
+    let ForeignModel { forest, mut inputs, labels, mut notes, .. } = model;
+    // A table cannot distinguish the empty text from a missing value.
+    for (name, _) in names.iter().zip(&inputs.columns).filter(|(_, encoding)| encoding.has_empty())
+    {
+        inputs.missing_is_empty = true;
+        notes.push(format!("a missing `{name}` counts as the empty text, which is a category"));
+    }
     inputs.columns.iter_mut().for_each(add_trimmed_names);
     let columns = names.into_iter().zip(&inputs.columns);
     let columns = columns.map(|(name, encoding)| ModelColumn { name, kind: column_kind(encoding) });
@@ -84,7 +90,10 @@ fn from_foreign(
         manifest.task = ModelTask::Classification;
         manifest.labels = options.labels_for(forest.labels(), labels)?;
     }
-    let is_new = is_regression || inputs.missing.is_some() || !inputs.synonyms.is_empty();
+    let is_new = is_regression
+        || inputs.missing.is_some()
+        || inputs.missing_is_empty
+        || !inputs.synonyms.is_empty();
     let mut model = Model::new(manifest, TreeModel { forest, inputs, text: None });
     if is_new {
         model.manifest_mut().format = FORMAT_CLUSTER_11;
@@ -200,7 +209,7 @@ fn set_categories(
 /// Lets ` Private` also match `Private`: pandas keeps spaces that our CSV reader removes.
 fn add_trimmed_names(encoding: &mut Encoding) {
     if let Encoding::Codes(codes) = encoding {
-        for (name, code) in codes.clone() {
+        for (name, code) in codes.clone().into_iter().filter(|(name, _)| !name.trim().is_empty()) {
             codes.entry(name.trim().to_owned()).or_insert(code);
         }
     }

@@ -5,9 +5,10 @@ use serde::Deserialize;
 use serde_json::{Value as Json, json};
 use verdict_config::model::ModelOutput;
 use verdict_engines::{EncoderOptions, Model, ModelFiles, TextEncoder};
-use verdict_training::import::{ImportOptions, ImportTask, import};
+use verdict_training::import::{ImportOptions, ImportTask, find_outdated, import};
 
 use crate::encoders::{assert_close, edited, folder, imported, row};
+use crate::imports::assert_refused;
 
 #[derive(Deserialize)]
 struct Variant {
@@ -134,11 +135,34 @@ fn a_graph_gets_the_prompt_and_no_guessed_softmax() {
     let plain = graph("embedding.onnx", json!({})).unwrap().model;
     assert_eq!(output(&prompted.unwrap().model, &["cash"]), output(&plain, &["win cash"]));
     assert_ne!(output(&plain, &["cash"]), output(&plain, &["win cash"]));
-    for (problem, expected) in
-        [("multi_label_classification", "several labels"), ("regression", "no probabilities")]
-    {
-        let refused = graph("pair.onnx", json!({ "config.json": { "problem_type": problem } }));
-        let error = refused.unwrap_err().to_string();
-        assert!(error.contains(expected), "{error}");
+    let stated =
+        |problem: &str| graph("pair.onnx", json!({ "config.json": { "problem_type": problem } }));
+    assert_refused(stated("regression"), "no probabilities");
+    assert_refused(graph("pair.onnx", json!({})), "put its config.json beside it");
+    let one = output(&stated("single_label_classification").unwrap().model, &["cash"]);
+    let model = stated("multi_label_classification").unwrap().model;
+    assert_eq!(model.manifest().format, 3);
+    let several = output(&model, &["cash"]);
+    assert!((several[0] + several[1] - 1.0).abs() > 1e-3, "{several:?}");
+    // The softmax of the logits behind the sigmoids is the score of one label.
+    let odds = [several[0], several[1]].map(|score| score / (1.0 - score));
+    assert_close(&[odds[1] / (odds[0] + odds[1])], &one[1..], "the softmax");
+}
+
+#[test]
+fn only_an_earlier_import_has_the_length_of_the_last_call_and_is_named() {
+    let mut graph = folder("../imports/encoders");
+    graph.retain(|file, _| file == "embedding.onnx" || file == "tokenizer.json");
+    for mut files in [folder("bert"), graph] {
+        let mut tokenizer: Json = serde_json::from_slice(&files["tokenizer.json"]).unwrap();
+        tokenizer["truncation"] = json!({ "direction": "Right", "strategy": "LongestFirst", "max_length": 8, "stride": 0 });
+        let tokenizer = tokenizer.to_string().into_bytes();
+        files.insert("tokenizer.json".to_owned(), tokenizer.clone());
+        let mut options = ImportOptions::default();
+        options.encoder.max_tokens = Some(8);
+        let mut stored = import(&files, &options).unwrap().model.to_files();
+        assert_eq!(find_outdated(&stored), [""; 0]);
+        stored.insert("tokenizer.json".to_owned(), tokenizer);
+        assert!(find_outdated(&stored).concat().contains("limit of 8 tokens"));
     }
 }

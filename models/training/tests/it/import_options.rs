@@ -3,10 +3,10 @@
 
 use serde_json::{Value as Json, json};
 use verdict_config::model::{ModelTask, ModelValue};
-use verdict_engines::{Model, ModelFiles};
+use verdict_engines::{Dataset, Model, ModelFiles};
 use verdict_training::import::{ImportOptions, Imported, find_outdated, import, import_to_verify};
 
-use crate::imports::{assert_refused, files};
+use crate::imports::{assert_refused, files, golden, table};
 
 const CASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/imports/options");
 
@@ -41,7 +41,7 @@ impl Case {
     }
 
     fn verify(&self, mut imported: Imported) -> Result<usize, String> {
-        let report = imported.verify(&self.golden, &mut |_, _| ());
+        let report = imported.verify(&table(&self.golden), &mut |_, _| ());
         report.map(|report| report.rows).map_err(|error| error.to_string())
     }
 }
@@ -83,6 +83,44 @@ fn only_a_model_that_older_nodes_cannot_read_has_the_format_3() {
     for name in ["xgboost_dart", "lightgbm_shifted"] {
         assert_eq!(Case::read(name).import().model.manifest().format, 1, "{name}");
     }
+}
+
+#[test]
+fn a_boolean_or_learnt_category_has_one_score_in_every_spelling() {
+    let graph = Case::read("onnx_nan").edited("clerk", "False").edited("nurse", "123.0");
+    let (tested, counted) = (Case::read("catboost_bool"), Case::read("catboost_bool_counted"));
+    for (case, texts) in [
+        (&graph, ["False", "false", "0", "other"]),
+        (&graph, ["123.0", "123", " 123", "other"]),
+        (&tested, ["True", "1.0", "yes", "0.0"]),
+        (&counted, ["False", "0.0", "No", "1.0"]),
+    ] {
+        let model = case.import().model;
+        let dataset = Dataset::for_model(&case.golden, model.manifest(), None).unwrap();
+        let job = dataset.columns.iter().position(|column| column.name == "job").unwrap();
+        let [learnt, second, third, other] = texts.map(|text| {
+            let mut rows = dataset.rows.clone();
+            rows.iter_mut().for_each(|row| row[job] = ModelValue::Text(text.into()));
+            model.predict(&rows).unwrap()
+        });
+        assert!(learnt == second && learnt == third && learnt != other, "{texts:?}");
+    }
+}
+
+#[test]
+fn an_empty_cell_is_the_empty_category_that_trees_have_learnt() {
+    let model = files("mlflow_lightgbm/model.lgb");
+    let golden = golden("mlflow_lightgbm").replace(",small,", ",,").into_bytes();
+    let case =
+        Case { model, golden, options: ImportOptions::default() }.edited("\"small\"", "\"\"");
+    assert_eq!(case.verify(case.import()), Ok(24));
+    let mut earlier = case.import();
+    let mut folder = earlier.model.to_files();
+    assert_eq!((earlier.model.manifest().format, find_outdated(&folder).len()), (3, 0));
+    edit_json(&mut folder, "features.json", |it| it["inputs"]["missing_is_empty"] = json!(false));
+    assert!(find_outdated(&folder).concat().contains("empty text"));
+    earlier.model = Model::from_files(&folder).unwrap();
+    assert!(case.verify(earlier).unwrap_err().contains("golden rows differ"));
 }
 
 #[test]

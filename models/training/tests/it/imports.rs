@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value as Json, json};
+use verdict_config::csv::{CsvOptions, CsvText, read_csv};
 use verdict_config::model::{ColumnKind, ModelValue};
 use verdict_engines::{Dataset, Lane, ModelFiles, NeuralError};
 use verdict_stats::random::SeededRandom;
@@ -53,7 +54,7 @@ fn model_names() -> Vec<String> {
 }
 
 /// Returns the rows with the original's scores.
-fn golden(name: &str) -> String {
+pub fn golden(name: &str) -> String {
     let column = model_names().iter().position(|other| other == name).unwrap();
     let (rows, scores) = (text("rows.csv"), text("scores.csv"));
     let scores = scores.lines().map(|line| line.split(',').nth(column).unwrap());
@@ -61,8 +62,12 @@ fn golden(name: &str) -> String {
     lines.collect::<Vec<_>>().join("\n").replace(name, "score")
 }
 
+pub fn table(csv: &[u8]) -> CsvText {
+    read_csv(csv, &CsvOptions::default()).unwrap()
+}
+
 fn verify(imported: &mut Imported, csv: &str) -> Result<usize, NeuralError> {
-    imported.verify(csv.as_bytes(), &mut |_, _| ()).map(|report| report.rows)
+    imported.verify(&table(csv.as_bytes()), &mut |_, _| ()).map(|report| report.rows)
 }
 
 #[track_caller]
@@ -155,12 +160,42 @@ fn categories_become_their_codes_and_missing_values_get_no_invented_score() {
 }
 
 #[test]
+fn a_graph_knows_the_categories_of_columns_that_it_joins_and_imputes() {
+    let model = open("named.onnx").model;
+    let row = |city: &str, channel: &str| -> Vec<ModelValue> {
+        let cells = model.manifest().columns.iter().map(|column| match column.name.as_str() {
+            "home.city" => ModelValue::Text(city.into()),
+            "channel" => ModelValue::Text(channel.into()),
+            _ => ModelValue::Number(1.0),
+        });
+        cells.collect()
+    };
+    let scores = model.predict(&[row("Oslo", "web"), row(" Oslo", "web ")]).unwrap();
+    assert_eq!(scores[0], scores[1]);
+    assert_eq!(model.unknown_categories(&row(" Oslo", "web")).count(), 0);
+    let swapped = row("web", "Oslo");
+    assert_eq!(Vec::from_iter(model.unknown_categories(&swapped)), [(2, "web"), (3, "Oslo")]);
+}
+
+#[test]
+fn a_category_with_a_code_has_it_in_every_spelling() {
+    let options = mapped(json!({ "categories": { "X_0": ["True", "3"] } }));
+    let model = import(&files("mlp_2.onnx"), &options).unwrap().model;
+    let row = |text: &str| {
+        [vec![ModelValue::Text(text.into())], vec![ModelValue::Number(0.5); 3]].concat()
+    };
+    let scores = |texts: [&str; 2]| model.predict(&texts.map(row)).unwrap();
+    assert_eq!(scores(["true", "3.0"]), scores(["True", "3"]));
+    assert_eq!(model.unknown_categories(&row("4")).count(), 1);
+}
+
+#[test]
 fn explanations_name_words_and_unusual_columns() {
     let row = vec![ModelValue::Text("see the prize now".into())];
     let parts = open("text.onnx").model.explain(&row, 1, 1).unwrap();
     assert_eq!((parts[0].feature.as_str(), parts[0].span), ("prize", Some([8, 13])));
     let mut imported = open("logistic_2.onnx");
-    imported.set_reference(b"a,b,c,d\n-1,0,0,0\n0,1,2,3\n1,9,9,9").unwrap();
+    imported.set_reference(&table(b"a,b,c,d\n-1,0,0,0\n0,1,2,3\n1,9,9,9")).unwrap();
     let row = [2.0, 1.0, 2.0, 3.0].map(ModelValue::Number).to_vec();
     let parts = imported.model.explain(&row, 1, 4).unwrap();
     assert!(matches!(&parts[..], [part] if part.column == "a" && part.value > 0.0), "{parts:?}");

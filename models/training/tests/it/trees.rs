@@ -71,6 +71,30 @@ fn training_stops_early_and_resumes_to_the_same_bits() {
 }
 
 #[test]
+fn scorecards_and_counted_categories_of_catboost_name_unknown_ones() {
+    for (model, dataset) in models().into_iter().skip(2) {
+        let mut found = 0;
+        for (column, cell) in dataset.rows[1].iter().enumerate() {
+            let ModelValue::Text(text) = cell else { continue };
+            let with = |text: String| {
+                let mut row = dataset.rows[1].clone();
+                row[column] = ModelValue::Text(text);
+                row
+            };
+            let is_unknown =
+                |row: Vec<ModelValue>| model.unknown_categories(&row).any(|(at, _)| at == column);
+            if is_unknown(with("unheard of".into())) && !is_unknown(with(text.clone())) {
+                found += 1;
+                let scores =
+                    model.predict(&[with(text.clone()), with(format!(" {text}"))]).unwrap();
+                assert_eq!(scores[0], scores[1]);
+            }
+        }
+        assert!(found > 0, "{}", model.engine());
+    }
+}
+
+#[test]
 fn contributions_of_real_columns_add_up_to_the_log_odds() {
     for (trained, dataset) in models() {
         let model = Model::from_files(&trained.to_files()).unwrap();

@@ -12,10 +12,20 @@ use super::{Encoding, Inputs};
 use crate::forest::{Forest, Node, Test};
 
 /// Spellings of true and false.
-const BOOLEANS: [[&str; 2]; 4] =
-    [["1", "0"], ["True", "False"], ["true", "false"], ["TRUE", "FALSE"]];
+const BOOLEANS: [[&str; 2]; 8] = [
+    ["1", "0"],
+    ["1.0", "0.0"],
+    ["True", "False"],
+    ["true", "false"],
+    ["TRUE", "FALSE"],
+    ["Yes", "No"],
+    ["yes", "no"],
+    ["YES", "NO"],
+];
 /// The text that `str` makes of a missing value of pandas.
 const MISSING: &str = "nan";
+/// Spellings of a missing value.
+const ABSENT: [&str; 3] = [MISSING, "", "None"];
 
 /// Replacement of the hash of one spelling by that of the spelling which the model learnt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +50,23 @@ fn hash(text: &str) -> u32 {
 }
 
 impl Inputs {
+    /// Returns whether the model has learnt a category of a column, or `None` if it cannot tell. Of
+    /// CatBoost's columns, only one with its own statistics shows all its categories.
+    #[must_use]
+    pub fn knows(&self, column: usize, category: &str) -> Option<bool> {
+        if let Encoding::Codes(codes) = self.columns.get(column)? {
+            return Some(codes.contains_key(category));
+        }
+        let table = self.statistics.iter().find(|it| it.key == [KeyPart::Category { column }])?;
+        let has = |text: &str| table.hashes.binary_search(&key_of_category(hash(text))).is_ok();
+        if has(category) {
+            return Some(true);
+        }
+        // The synonyms spell booleans, so that a folder without them keeps its scores.
+        let words = BOOLEANS.into_iter().flatten().chain(ABSENT);
+        (words.filter(|word| has(word)).count() < table.hashes.len()).then_some(false)
+    }
+
     /// Returns the synonyms that the categories in a forest and in these statistics call for.
     #[must_use]
     pub fn find_synonyms(&self, forest: &Forest) -> Vec<Synonym> {
@@ -53,7 +80,7 @@ impl Inputs {
             if is_learnt(&MISSING) && !is_learnt(&"") {
                 add("", MISSING);
             }
-            let absent = [MISSING, "", "None"].into_iter().filter(is_learnt).count();
+            let absent = ABSENT.into_iter().filter(is_learnt).count();
             let is_whole_column = |pair: &&[&str; 2]| {
                 let found = pair.iter().copied().filter(is_learnt).count();
                 found > 0 && found + absent == keys.len()

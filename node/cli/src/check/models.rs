@@ -39,7 +39,7 @@ impl FolderModels {
             let id = ObjectId { kind, name: ObjectName::new(kind, name).ok()? };
             let reasons = find_outdated(&model_files(&self.files, name));
             let message = format!(
-                "a new import of the model {name} would score otherwise, because {}: import the \
+                "a new import of the model {name} can score otherwise, because {}: import the \
                  original again",
                 reasons.join(", and ")
             );

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use serde_json::json;
+use verdict_config::csv::CsvText;
 use verdict_config::model::{ColumnKind, ModelObject};
 use verdict_engines::{EncoderOptions, ModelFiles, NeuralError, Pooling};
 use verdict_training::import::{ColumnMapping, GoldenReport, ImportOptions, ImportTask, Imported};
@@ -11,6 +12,7 @@ use verdict_training::import::{ColumnMapping, GoldenReport, ImportOptions, Impor
 use super::{hub, source, target};
 use crate::drift::with_file_profile;
 use crate::output::{GOOD, Output};
+use crate::tables::{Purpose, TableArgs};
 use crate::train::{kind_name, plain_name};
 use crate::{CommandResult, EXIT_OK, Failure, data};
 
@@ -24,8 +26,8 @@ The file of --columns:
   {"inputs": {"x": ["age", "job"]}}           columns of each named input of an ONNX graph
   {"categories": {"job": ["cook", "pilot"]}}  values of the codes 0, 1, ...; also beside the others"#;
 
-/// Maximum size of the files of `--columns`, `--golden` and `--reference`, in bytes.
-const ROWS_BYTES_MAX: u64 = 1 << 30;
+/// Maximum size of the file of `--columns`, in bytes.
+const MAPPING_BYTES_MAX: u64 = 1 << 30;
 
 /// Arguments of `model import`.
 #[derive(Debug, Args)]
@@ -92,6 +94,8 @@ pub struct ConversionArgs {
     /// Version of the imported model, for people to read; default: 1.
     #[arg(long, value_name = "TEXT")]
     model_version: Option<String>,
+    #[command(flatten)]
+    table: TableArgs,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, ValueEnum)]
@@ -103,6 +107,9 @@ enum Task {
 
 impl ConversionArgs {
     fn options(&self) -> Result<ImportOptions, Failure> {
+        if self.table != TableArgs::default() && self.golden.is_none() && self.reference.is_none() {
+            return Err(Failure::new("the options of tables need --golden or --reference"));
+        }
         Ok(ImportOptions {
             task: self.task.map(|task| match task {
                 Task::Classification => ImportTask::Classification,
@@ -125,7 +132,7 @@ impl ConversionArgs {
 }
 
 fn read_mapping(path: &Path) -> Result<ColumnMapping, Failure> {
-    let bytes = source::read_bounded(path, ROWS_BYTES_MAX)?;
+    let bytes = source::read_bounded(path, MAPPING_BYTES_MAX)?;
     let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&bytes);
     // serde would take a list as the fields in their order.
     let mapping = match bytes.trim_ascii_start().first() {
@@ -188,10 +195,13 @@ fn apply_rows(
     let manifest = imported.model.manifest();
     let has_numbers = manifest.columns.iter().any(|column| column.kind == ColumnKind::Number);
     if let Some(path) = &arguments.reference {
-        let csv = source::read_bounded(path, ROWS_BYTES_MAX)?;
         let label = arguments.reference_label.as_deref();
+        // A row without any value has no label to compare.
+        let purpose = if label.is_some() { Purpose::Summary } else { Purpose::EachRow };
+        let table = arguments.table.read(path, purpose, output)?;
         // Importances come from explanations, which need the typical values first.
-        imported.set_reference(&csv).map_err(|error| refused(error, path))?;
+        imported.set_reference(&table).map_err(|error| refused(error, path))?;
+        let csv = to_csv(&table).map_err(anyhow::Error::from)?;
         let (model, notes) = with_file_profile(&imported.model, (path, &csv), label, output)?;
         imported.model = model;
         imported.notes.extend(notes);
@@ -200,14 +210,25 @@ fn apply_rows(
         imported.notes.push(note.to_owned());
     }
     let Some(path) = &arguments.golden else { return Ok(None) };
-    let csv = source::read_bounded(path, ROWS_BYTES_MAX)?;
+    // A golden row of missing inputs still has its expected value, so it is never skipped.
+    let table = arguments.table.read(path, Purpose::Summary, output)?;
     let bar = output.progress(0, "comparing golden rows");
-    let report = imported.verify(&csv, &mut |done, rows| {
+    let report = imported.verify(&table, &mut |done, rows| {
         bar.set_length(rows as u64);
         bar.set_position(done as u64);
     });
     bar.finish_and_clear();
     report.map(Some).map_err(|error| refused(error, path))
+}
+
+/// Writes a table as plain CSV.
+fn to_csv(table: &CsvText) -> csv::Result<Vec<u8>> {
+    let mut writer = csv::Writer::from_writer(Vec::new());
+    writer.write_record(table.header.iter())?;
+    for row in table.rows.iter() {
+        writer.write_record(row.iter())?;
+    }
+    Ok(writer.into_inner().map_err(csv::IntoInnerError::into_error)?)
 }
 
 /// Imports a model for `model push` into a temporary folder. Returns `None` if the path already is a

@@ -36,7 +36,7 @@ pub struct QuantizeArgs {
     /// Folder of a model with a pretrained encoder.
     #[arg(long, value_name = "DIR")]
     model: PathBuf,
-    /// CSV file with typical rows that the model did not train on, about 1,000.
+    /// Table with typical rows that the model did not train on, about 1,000.
     #[arg(long, value_name = "FILE")]
     calibration: PathBuf,
     /// Folder for the new model.
@@ -54,12 +54,14 @@ pub struct QuantizeArgs {
     /// Store the matrices that are not int8 in half precision.
     #[arg(long)]
     half: bool,
-    /// Keep only the tokens of the texts in this CSV file, and single characters.
+    /// Keep only the tokens of the texts in this table, and single characters.
     #[arg(long, value_name = "FILE")]
     prune_vocabulary: Option<PathBuf>,
     /// Compute in f32 as before, and only apply --half or --prune-vocabulary.
     #[arg(long)]
     no_int8: bool,
+    #[command(flatten)]
+    table: TableArgs,
 }
 
 fn parse_share(text: &str) -> Result<f64, &'static str> {
@@ -85,7 +87,7 @@ pub fn quantize(arguments: &QuantizeArgs, output: &Output) -> CommandResult {
     let dataset = read_calibration(arguments, &manifest, output)?;
     let corpus = prune_vocabulary
         .as_ref()
-        .map(|path| read_rows(path, &manifest, None, &TableArgs::default(), output));
+        .map(|path| read_rows(path, &manifest, None, &arguments.table, output));
     let corpus = corpus.transpose()?.map(|(corpus, _)| corpus.rows);
     let options = CompressionOptions {
         int8: !no_int8,
@@ -134,7 +136,7 @@ fn read_calibration(
     manifest: &ModelManifest,
     output: &Output,
 ) -> Result<Dataset, Failure> {
-    let table = TableArgs::default().read(&arguments.calibration, Purpose::Summary, output)?;
+    let table = arguments.table.read(&arguments.calibration, Purpose::Summary, output)?;
     let columns = tables::columns(&table.header);
     let is_label = |cell: &str| manifest.labels.iter().any(|label| cell == label);
     let mut candidates = unread(manifest, &columns, None);

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use serde::{Deserialize, Serialize};
 use verdict_config::model::{ColumnKind, ModelColumn, ModelManifest, ModelRow, ModelValue};
 
+use super::categories::marker;
 use crate::features::text;
 use crate::onnx::{Data, ElementType, GraphInput, Result, Tensor, ensure};
 
@@ -101,6 +102,24 @@ impl TableFeed {
             Tensor::new(input.shape.clone(), data)
         };
         self.inputs.iter().map(convert).collect()
+    }
+
+    /// Returns whether a category has a code, or `None` if the column has no codes.
+    pub fn has_code(&self, column: usize, category: &str) -> Option<bool> {
+        let codes = self.codes.get(column).filter(|codes| !codes.is_empty())?;
+        Some(codes.contains_key(category))
+    }
+
+    /// Returns the inputs of a trial in which each string is the [`marker`] of its column.
+    pub fn mark(&self) -> Result<Vec<Tensor>> {
+        let mark = |(input, invented): (&BoundInput, Tensor)| {
+            if input.kind != ElementType::Text {
+                return Ok(invented);
+            }
+            let markers = input.columns.iter().map(|at| marker(*at).into()).collect();
+            Tensor::new(input.shape.clone(), Data::Text(markers))
+        };
+        self.inputs.iter().zip(self.invent(1.0)?).map(mark).collect()
     }
 
     /// Returns the inputs of a trial. Codes and integers are 0, because they may be indices.

@@ -13,7 +13,7 @@ use crate::import::hugging_face::has_several_labels;
 use crate::import::{ImportOptions, ImportTask};
 
 /// Limit of tokens if no file has one.
-const DEFAULT_LENGTH_MAX: u64 = 512;
+pub const DEFAULT_LENGTH_MAX: u64 = 512;
 /// Limit of tokens that the engine has.
 const LENGTH_MAX: u64 = 8_192;
 
@@ -77,21 +77,15 @@ pub fn pooling(
     Ok(OutputForm::Embedding { pooling: Some(pooling), normalised })
 }
 
-/// Returns the labels of `config.json`, if they exclude each other.
-pub fn labels(files: &ModelFiles) -> Result<Vec<String>, NeuralError> {
+/// Returns the labels of `config.json`, and whether a text can have several of them.
+pub fn labels(files: &ModelFiles, outputs: usize) -> Result<(Vec<String>, bool), NeuralError> {
     let mut origin = Origin::default();
     let config = origin.read(files, CONFIG)?;
     let label = |class: usize| config["id2label"][class.to_string()].as_str().map(str::to_owned);
     let labels: Vec<String> = (0..).map_while(label).collect();
-    // transformers leaves out the names of two labels that have only their numbers.
-    let outputs = if labels.is_empty() { 2 } else { labels.len() };
-    if has_several_labels(files, outputs, &mut origin)? {
-        let detail = "the model gives a text several labels, and the outputs of a graph must \
-                      exclude each other: import its folder with model.safetensors";
-        return Err(NeuralError::folder(CONFIG, detail));
-    }
+    let has_several = has_several_labels(files, outputs, &mut origin)?;
     match origin.doubts.first() {
         Some(doubt) => Err(invalid(format!("{doubt} gives no probabilities of labels"))),
-        None => Ok(labels),
+        None => Ok((labels, has_several)),
     }
 }
