@@ -313,7 +313,8 @@ impl Dataset {
 /// # Errors
 /// A sentence, if the column holds numbers and the text is none.
 pub fn read_cell(text: &str, kind: ColumnKind) -> Result<ModelValue, String> {
-    Spelling::default().value(if kind == ColumnKind::Category { text.trim() } else { text }, kind)
+    let is_blank = kind == ColumnKind::Category && text.trim().is_empty();
+    Spelling::default().value(if is_blank { "" } else { text }, kind)
 }
 
 fn labels(cells: &Cells<'_>, column: usize, faults: &mut Faults) -> (Vec<String>, Vec<u32>) {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use verdict_config::cell::other_spellings;
 use verdict_config::definition::TableDefinition;
 use verdict_config::model::ModelRow;
 
@@ -96,7 +97,9 @@ fn read_truth(model: Subject<'_>, labels: &[&str]) -> Result<Vec<u32>, String> {
     let mut truth = Vec::new();
     for (row, label) in labels.iter().map(|label| label.trim()).enumerate() {
         let next = classes.len() as u32;
-        truth.push(*classes.entry(label).or_insert(next));
+        let learnt = |text: &str| known.iter().find(|known| *known == text).map(String::as_str);
+        let spelt = learnt(label).or_else(|| other_spellings(label).find_map(|it| learnt(&it)));
+        truth.push(*classes.entry(spelt.unwrap_or(label)).or_insert(next));
         if label.is_empty() || classes.len() > most {
             return Err(format!("row {}: {label:?} is no label of the model", row + 1));
         }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde::Deserialize;
 use verdict_config::ObjectKind;
+use verdict_config::csv::CsvText;
 use verdict_config::definition::{ProfileSource, ProfileValue};
 use verdict_config::model::{ModelManifest, ModelObject, ModelValue};
 use verdict_drift::Profile;
@@ -56,15 +57,15 @@ pub fn with_training_profile(model: Model, dataset: &Dataset, held_out: &HeldOut
     model.with_reference_profile(profile.to_json())
 }
 
-/// Returns an imported model with the full profile of a CSV file, and notes on what it left out.
+/// Returns an imported model with the full profile of a table, and notes on what it left out.
 pub fn with_file_profile(
     model: &Model,
-    (path, csv): (&Path, &[u8]),
+    (path, table): (&Path, &CsvText),
     label: Option<&str>,
     output: &Output,
 ) -> Result<(Model, Vec<String>), Failure> {
-    let dataset =
-        Dataset::for_model(csv, model.manifest(), label).map_err(|it| data::in_file(it, path))?;
+    let dataset = Dataset::table_for_model(table, model.manifest(), label);
+    let dataset = dataset.map_err(|faults| data::in_file(faults, path))?;
     let (profile, notes) = describe_file(&dataset, model.manifest(), Some(model), output)?;
     Ok((model.clone().with_reference_profile(profile.to_json()), notes))
 }

@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use serde_json::json;
-use verdict_config::csv::CsvText;
 use verdict_config::model::{ColumnKind, ModelObject};
 use verdict_engines::{EncoderOptions, ModelFiles, NeuralError, Pooling};
 use verdict_training::import::{ColumnMapping, GoldenReport, ImportOptions, ImportTask, Imported};
@@ -201,8 +200,7 @@ fn apply_rows(
         let table = arguments.table.read(path, purpose, output)?;
         // Importances come from explanations, which need the typical values first.
         imported.set_reference(&table).map_err(|error| refused(error, path))?;
-        let csv = to_csv(&table).map_err(anyhow::Error::from)?;
-        let (model, notes) = with_file_profile(&imported.model, (path, &csv), label, output)?;
+        let (model, notes) = with_file_profile(&imported.model, (path, &table), label, output)?;
         imported.model = model;
         imported.notes.extend(notes);
     } else if manifest.network == "onnx" && has_numbers && !manifest.labels.is_empty() {
@@ -219,16 +217,6 @@ fn apply_rows(
     });
     bar.finish_and_clear();
     report.map(Some).map_err(|error| refused(error, path))
-}
-
-/// Writes a table as plain CSV.
-fn to_csv(table: &CsvText) -> csv::Result<Vec<u8>> {
-    let mut writer = csv::Writer::from_writer(Vec::new());
-    writer.write_record(table.header.iter())?;
-    for row in table.rows.iter() {
-        writer.write_record(row.iter())?;
-    }
-    Ok(writer.into_inner().map_err(csv::IntoInnerError::into_error)?)
 }
 
 /// Imports a model for `model push` into a temporary folder. Returns `None` if the path already is a
