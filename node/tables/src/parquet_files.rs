@@ -1,9 +1,10 @@
 //! Conversion between Parquet and JSON lines.
 
+use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, BufRead, Write};
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
+use std::panic::{self, AssertUnwindSafe};
+use std::sync::{Arc, Once};
 
 use parquet::basic::{Compression, LogicalType, Repetition, TimeUnit, Type as Physical};
 use parquet::data_type::{BoolType, ByteArray, ByteArrayType, DataType, DoubleType, Int64Type};
@@ -43,7 +44,25 @@ pub fn to_json_lines(file: File, limit: u64, to: &mut impl Write) -> io::Result<
     // The library panics on types that it does not know, and on some damage.
     let unsupported =
         || io::Error::other("the Parquet file is damaged, or has a type such as INTERVAL");
-    catch_unwind(AssertUnwindSafe(convert)).unwrap_or_else(|_| Err(unsupported()))
+    catch_quietly(convert).unwrap_or_else(|| Err(unsupported()))
+}
+
+/// Returns `None` if the work panics, and keeps the panic's message and backtrace off the terminal.
+fn catch_quietly<T>(work: impl FnOnce() -> T) -> Option<T> {
+    thread_local!(static IS_QUIET: Cell<bool> = const { Cell::new(false) });
+    static HOOK: Once = Once::new();
+    HOOK.call_once(|| {
+        let usual = panic::take_hook();
+        panic::set_hook(Box::new(move |info| {
+            if !IS_QUIET.get() {
+                usual(info);
+            }
+        }));
+    });
+    IS_QUIET.set(true);
+    let result = panic::catch_unwind(AssertUnwindSafe(work));
+    IS_QUIET.set(false);
+    result.ok()
 }
 
 fn to_json(field: &Field, logical: Option<&LogicalType>) -> Json {
