@@ -10,7 +10,7 @@ mod times;
 use std::collections::BTreeMap;
 
 use sha2::{Digest, Sha256};
-use verdict_config::cell::{Spelling, guess_role, parse_bool};
+use verdict_config::cell::{ColumnRole, Spelling, guess_role, parse_bool};
 use verdict_config::csv::{CsvRow, CsvText};
 use verdict_config::model::{ColumnKind, ModelColumn, ModelManifest, ModelRow, ModelValue};
 use verdict_config::{Code, Fault, Faults};
@@ -109,7 +109,9 @@ impl Dataset {
             FeatureSelection::None | FeatureSelection::All => {
                 let mut is_input = |column: &usize| {
                     let name = &cells.names[*column];
-                    let role = guess_role(name, table.cells(*column));
+                    // In a file of only names and labels, the names are the task.
+                    let role = guess_role(name, table.cells(*column))
+                        .filter(|role| *role != ColumnRole::Person || cells.names.len() > 3);
                     notes.extend(role.map(|role| {
                         format!(
                             "column `{name}` is {role}, and is left out: --features can name it"

@@ -21,11 +21,17 @@ pub enum ColumnRole {
     Id,
     /// A date or a time.
     Time,
+    /// Names of people, written as `Curie, Marie`.
+    Person,
 }
 
 impl std::fmt::Display for ColumnRole {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str(if *self == Self::Id { "an id" } else { "a time" })
+        formatter.write_str(match self {
+            Self::Id => "an id",
+            Self::Time => "a time",
+            Self::Person => "a person's name",
+        })
     }
 }
 
@@ -45,7 +51,12 @@ pub fn guess_role<'a>(name: &str, cells: impl Iterator<Item = &'a str>) -> Optio
     if most(&is_date) || (is_named(&TIME_WORDS) && most(&is_epoch)) {
         return Some(ColumnRole::Time);
     }
-    if cells.len() < ID_CELLS_MIN || cells.iter().collect::<HashSet<_>>().len() < cells.len() {
+    let distinct = cells.iter().collect::<HashSet<_>>().len();
+    let hardly_repeats = distinct >= ID_CELLS_MIN && distinct * 10 >= cells.len() * 9;
+    if hardly_repeats && is_named(&["name"]) && most(&|cell| cell.contains(", ")) {
+        return Some(ColumnRole::Person);
+    }
+    if cells.len() < ID_CELLS_MIN || distinct < cells.len() {
         return None;
     }
     // A price index and an amount can differ in every row, too.

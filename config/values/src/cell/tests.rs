@@ -143,6 +143,8 @@ fn ids_and_times_are_recognised() {
     assert_eq!(role("customer", |row| format!("75{row:02}-VHVEG")), Some(ColumnRole::Id));
     assert_eq!(role("day", |row| format!("2026-05-{:02}", row % 28 + 1)), Some(ColumnRole::Time));
     assert_eq!(role("paid_at", |row| format!("17698608{row:02}")), Some(ColumnRole::Time));
+    assert_eq!(role("Name", |row| format!("Curie, Marie {row}")), Some(ColumnRole::Person));
+    assert_eq!(role("name", |row| format!("Bakery on street {row}")), None);
     assert_eq!(role("terminal_id", |row| (row % 7).to_string()), None);
     assert_eq!(role("price_index", |row| format!("{row}.5")), None);
     assert_eq!(role("amount", |row| row.to_string()), None);
