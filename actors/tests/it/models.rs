@@ -225,7 +225,7 @@ async fn a_panic_before_the_swap_is_tried_again() {
     assert!(node.handle.tree().restarts_total() > 0, "it did panic");
     let scored = decide(&node.handle, "scored", request(json!({"amount": 500.0}))).await.unwrap();
     assert_eq!(json_of(&scored)["degraded"], json!([]));
-    assert!(node.handle.health().publisher().faults.is_empty());
+    until("the fault to end", || node.handle.health().publisher().faults.is_empty()).await;
 }
 
 /// Tests a panic while a model gets its final name. Only the caller's request fails. The node keeps

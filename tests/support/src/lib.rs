@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 // Only for their features: see Cargo.toml.
-use {chrono as _, ciborium as _};
+use {bumpalo as _, chrono as _, ciborium as _};
 
 /// Maximum wait for a condition. It is generous, because only a failing test waits this long.
 pub const TIMEOUT: Duration = Duration::from_secs(60);

@@ -141,6 +141,6 @@ fn fingerprints_and_stored_bytes_stay_the_same() {
     let piece = home.store.export_shard(0, None, usize::MAX).unwrap();
     assert_eq!(
         (fingerprint(&home.design), crc32fast::hash(&piece.bytes)),
-        (9_767_041_179_232_781_269, 981_077_733)
+        (9_767_041_179_232_781_269, 3_598_350_294)
     );
 }

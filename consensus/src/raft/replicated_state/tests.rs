@@ -233,6 +233,7 @@ fn a_new_evaluation_version_makes_a_revision() {
     assert_eq!(restored.catalogue.evaluation(), EvaluationVersion::V2);
     assert_eq!(state.catalogue.at_revision(1).unwrap().evaluation(), EvaluationVersion::V2);
     assert_eq!(before.evaluation(), EvaluationVersion::V1);
+    apply(&mut state, EntryCommand::RaiseVersionWithKey { version: 9, unit_key: UnitKey([1; 16]) });
     assert_eq!(raise(&mut state, 10), (10, 2, EvaluationVersion::V2));
     assert_eq!(raise(&mut state, 11), (11, 3, EvaluationVersion::V3));
 }
