@@ -69,10 +69,10 @@ pub struct ConversionArgs {
     missing: Option<f64>,
     /// Rows with the original's outputs: `score` (of the last label) or `e0`, `e1` and so on. The
     /// import fails unless it reproduces them to 1e-5.
-    #[arg(long, value_name = "FILE.csv")]
+    #[arg(long, value_name = "FILE")]
     golden: Option<PathBuf>,
     /// Typical rows, such as the training data, as the reference for drift and explanations.
-    #[arg(long, value_name = "FILE.csv")]
+    #[arg(long, value_name = "FILE")]
     reference: Option<PathBuf>,
     /// Column of --reference with true labels, for the baseline of performance. The model should not
     /// have learnt from these rows.

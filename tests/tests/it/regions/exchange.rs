@@ -206,6 +206,10 @@ fn a_restored_cluster_gets_a_new_key_and_keeps_the_counts_of_a_replaced_member()
     old.run(1, &["backup", "backup.tar"]);
     let cluster = Regions::restore(&old.folder.path().join("backup.tar"));
     drop(old);
+    // The backup has no events, so the windows are partial until an import vouches for the past.
+    wait_partial(&cluster, 1, "hour", true);
+    std::fs::write(cluster.folder.path().join("past.csv"), "as_of,card\n2020-01-02,c\n").unwrap();
+    cluster.run(1, &["import", "events", "past.csv", "--flow=hour", "--complete-from=2020-01-01"]);
     let replaced = cluster.add(Place::learner("local", "a"));
     cluster.decide(replaced, "hour", &request("kept"));
     assert_eq!(count(&cluster, 1, "hour", "kept"), 1);

@@ -101,7 +101,11 @@ fn forms(block: &str) -> Vec<String> {
     let name = |form: &str| {
         form.split(' ').next().unwrap().trim_matches(['<', '>', '[', ']', '.']).to_owned()
     };
-    head.split(", ").map(name).collect()
+    // An argument such as `<DIR|FILE>` may get further forms.
+    head.split(", ")
+        .map(name)
+        .flat_map(|it| Vec::from_iter(it.split('|').map(str::to_owned)))
+        .collect()
 }
 
 /// Returns the dotted paths of all settings.

@@ -187,7 +187,9 @@ fn a_rollback_by_outcomes_of_units_verifies_until_its_records_are_gone() {
 fn monitoring_gets_a_label_and_its_correction_from_another_node() {
     let cluster = Cluster::up(2, &[]);
     install(&cluster, &[]);
-    pay(&cluster, 0, 0..20, change(&cluster, &[chargeback_label("1s")]));
+    let paid = pay(&cluster, 0, 0..20, change(&cluster, &[chargeback_label("1s")]));
+    // Silence says nothing about a declined payment.
+    let good = |paid: &[Json]| paid.iter().filter(|it| it["outcome"] != "decline").count() as u64;
     let wait_for = |good: u64, fraud: u64| {
         get_when(&cluster, "/v1/models/champion/monitoring", |report| {
             ["negative", "positive"]
@@ -195,9 +197,9 @@ fn monitoring_gets_a_label_and_its_correction_from_another_node() {
                 == [good, fraud]
         })
     };
-    wait_for(20, 0);
+    wait_for(good(&paid), 0);
     charge_back(&cluster, 1, 0..7);
-    wait_for(13, 7);
+    wait_for(good(&paid[7..]), 7);
 }
 
 #[test]
