@@ -67,7 +67,7 @@ enum Command {
     /// Run the tests in the rule files, and show the rules that no test matches.
     #[command(after_help = "Example: verdict test ./catalogue")]
     Test(check::TestArgs),
-    /// Train a model from a CSV file.
+    /// Train a model from a table.
     #[command(after_help = train::TRAIN_HELP)]
     Train(Box<train::TrainArgs>),
     /// Measure a model on labelled rows.

@@ -32,7 +32,7 @@ pub enum ImportCommand {
     /// Import a flagd file into a catalogue folder or a node.
     #[command(after_help = FLAGD_HELP)]
     Flagd(FlagdArgs),
-    /// Add past events from a CSV or JSON lines file to the velocity windows of a flow.
+    /// Add past events from a table to the velocity windows of a flow.
     #[command(after_help = events::HELP)]
     Events(events::EventsArgs),
 }

@@ -30,7 +30,7 @@ const P_VALUES_MAX: usize = 20_000;
 /// The commands below `verdict stats`.
 #[derive(Debug, Subcommand)]
 pub enum StatsCommand {
-    /// Compare each arm with the control, from a CSV file with one row for each unit.
+    /// Compare each arm with the control, from a table with one row for each unit.
     #[command(
         after_help = "Example: verdict stats compare --data units.csv --arm arm --metric paid --kind binary"
     )]

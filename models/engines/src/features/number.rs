@@ -35,10 +35,11 @@ impl NumberBins {
         let bins_max = bins_max.clamp(1, BINS_MAX);
         if edges.len() > bins_max + 1 {
             // A value that most rows have, such as a gain of 0, must not take most of the bins.
-            let copies_max = sorted.len().div_ceil(bins_max);
-            let runs = sorted.chunk_by(|left, right| left == right);
-            let sorted: Vec<f32> =
-                runs.flat_map(|run| run.iter().take(copies_max)).copied().collect();
+            let start = sorted.partition_point(|value| *value < typical);
+            let end = sorted.partition_point(|value| *value <= typical);
+            if (end - start) * 2 > sorted.len() {
+                sorted.drain(start + 1..end);
+            }
             let last = sorted.len() - 1;
             edges = (0..=bins_max).map(|index| sorted[index * last / bins_max]).collect();
             edges.dedup();

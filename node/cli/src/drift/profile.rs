@@ -25,7 +25,7 @@ pub struct ProfileArgs {
     #[arg(add = completion::object_names(ObjectKind::Model))]
     name: String,
     /// Typical rows. For an honest baseline, the model should not have learnt from them.
-    #[arg(long, value_name = "FILE.csv")]
+    #[arg(long, value_name = "FILE")]
     reference: PathBuf,
     /// The folder of that version, which adds scores, embeddings and importances.
     #[arg(long, value_name = "DIR")]

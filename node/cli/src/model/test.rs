@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use verdict_actors::suites::ModelScorer;
 use verdict_config::catalogue::read_files;
+use verdict_config::cell::Spelling;
 use verdict_config::definition::{
     SuiteDefinition, TableDefinition, TestCheck, TestResultValue, TestStatus,
 };
@@ -16,7 +17,7 @@ use verdict_engines::Model;
 use verdict_suites::{Champion, Tables, conclude, suite_hash, summary, table_hash};
 
 use crate::output::{BAD, GOOD, Output, WARN, as_text};
-use crate::tables::{Purpose, TableArgs, columns};
+use crate::tables::{Purpose, TableArgs, columns, name_of};
 use crate::train::{load, read_folder};
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure, data};
 
@@ -40,12 +41,14 @@ pub struct TestArgs {
     /// Folder of the model that this one would replace.
     #[arg(long, value_name = "DIR")]
     champion: Option<PathBuf>,
-    /// CSV file with rows that the model did not train on, in place of the suite's.
+    /// Table with rows that the model did not train on, in place of the suite's.
     #[arg(long, value_name = "FILE")]
     data: Option<PathBuf>,
     /// Column with the label, in place of the suite's.
     #[arg(long, value_name = "COLUMN")]
     label: Option<String>,
+    #[command(flatten)]
+    table: TableArgs,
 }
 
 /// A loaded model folder.
@@ -118,7 +121,7 @@ fn assemble(arguments: &TestArgs, output: &Output) -> Result<(SuiteDefinition, T
     if let Some(path) = &arguments.data {
         let name = suite.data.get_or_insert_with(|| "data".to_owned());
         suite.pins.remove(name);
-        tables.insert(name.clone(), read_table(path, output)?);
+        tables.insert(name.clone(), read_table(path, &arguments.table, output)?);
     }
     if let Some(path) = &arguments.suite {
         read_tables(path, &suite, &mut tables, output)?;
@@ -166,15 +169,26 @@ pub(super) fn read_tables(
                 ["", "../tables/"].map(|folder| path.with_file_name(format!("{folder}{name}.csv")));
             let file =
                 if !beside.exists() && in_catalogue.exists() { in_catalogue } else { beside };
-            tables.insert(name.to_owned(), read_table(&file, output)?);
+            tables.insert(name.to_owned(), read_table(&file, &TableArgs::default(), output)?);
         }
     }
     Ok(())
 }
 
-fn read_table(path: &Path, output: &Output) -> Result<TableDefinition, Failure> {
-    let table = TableArgs::default().read(path, Purpose::Summary, output)?;
-    let rows = table.rows.iter().map(|row| row.iter().map(str::to_owned).collect()).collect();
+fn read_table(
+    path: &Path,
+    options: &TableArgs,
+    output: &Output,
+) -> Result<TableDefinition, Failure> {
+    let table = options.read(path, Purpose::Summary, output)?;
+    // A suite reads each cell alone, so a number that needs its column gets the plain form.
+    let plain = |(cell, spelling): (&str, &Spelling)| match spelling.plain_number(cell) {
+        number if number == Spelling::default().plain_number(cell) => Ok(cell.to_owned()),
+        Ok(number) => Ok(number.as_deref().unwrap_or(cell).to_owned()),
+        Err(reason) => Err(Failure::new(format!("{}: {reason}", name_of(path)))),
+    };
+    let rows = table.rows.iter().map(|row| row.iter().zip(&table.spellings).map(plain).collect());
+    let rows = rows.collect::<Result<_, _>>()?;
     Ok(TableDefinition { rows, columns: columns(&table.header), ..TableDefinition::default() })
 }
 
@@ -217,4 +231,17 @@ fn table_row(check: &TestCheck, output: &Output) -> Vec<String> {
         check.p_value.map(number).unwrap_or_default(),
         check.detail.clone(),
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_keep_the_decimal_mark_of_their_column() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "shop;amount\na;1.500\nb;2,5\n").unwrap();
+        let table = read_table(file.path(), &TableArgs::default(), &Output::silent()).ok().unwrap();
+        assert_eq!(table.rows, [["a", "1500"], ["b", "2,5"]]);
+    }
 }

@@ -34,7 +34,7 @@ pub(super) struct HeadArgs {
     /// --level-table; can be repeated.
     #[arg(long, value_name = "NAME=N|COLUMN", value_parser = parse_level, requires = "encoder")]
     level: Vec<(String, String)>,
-    /// CSV file with the columns of --level. Its first column has labels or prefixes of labels.
+    /// Table with the columns of --level. Its first column has labels or prefixes of labels.
     #[arg(long, value_name = "FILE", requires = "level")]
     level_table: Option<PathBuf>,
     /// Label of rows that are examples of what is out of scope. The model never predicts it.
