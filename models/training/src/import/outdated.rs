@@ -43,7 +43,9 @@ fn find_in_trees(
     if inputs.synonyms.is_empty() {
         reasons.extend(inputs.find_synonyms(forest).iter().map(|synonym| {
             let name = name(synonym.column);
-            format!("column `{name}` knows only one spelling of booleans or of a missing value")
+            format!(
+                "column `{name}` knows only one spelling of booleans, numbers or a missing value"
+            )
         }));
     }
     if !inputs.missing_is_empty && inputs.columns.iter().any(Encoding::has_empty) {

@@ -1,4 +1,4 @@
-//! Spellings of booleans and of missing values in CatBoost's categories.
+//! Spellings of booleans, whole numbers and missing values in CatBoost's categories.
 //!
 //! CatBoost hashes the bool `True` as `1`, and the text `"True"` as it is. Its file has only hashes,
 //! so the spelling that a model learnt is found by trying the usual ones.
@@ -49,6 +49,15 @@ fn hash(text: &str) -> u32 {
     Encoding::CatBoostHash.encode_text(Some(text)) as u32
 }
 
+/// Returns `3.0` and `3` if only the second is learnt, and the reverse, for codes below 1,000.
+fn spell_numbers(is_learnt: impl Fn(&str) -> bool) -> impl Iterator<Item = [String; 2]> {
+    let pairs = (0..1_000).flat_map(|number| {
+        let [short, long] = [number.to_string(), format!("{number}.0")];
+        [[short.clone(), long.clone()], [long, short]]
+    });
+    pairs.filter(move |[given, learnt]| is_learnt(learnt) && !is_learnt(given))
+}
+
 impl Inputs {
     /// Returns whether the model has learnt a category of a column, or `None` if it cannot tell. Of
     /// CatBoost's columns, only one with its own statistics shows all its categories.
@@ -85,7 +94,14 @@ impl Inputs {
                 let found = pair.iter().copied().filter(is_learnt).count();
                 found > 0 && found + absent == keys.len()
             };
-            let Some(learnt) = BOOLEANS.iter().find(is_whole_column) else { continue };
+            let Some(learnt) = BOOLEANS.iter().find(is_whole_column) else {
+                // A model finds the spellings of a counted column by `knows`.
+                if self.knows(column, "").is_none() {
+                    let pairs = spell_numbers(|text| is_learnt(&text));
+                    pairs.for_each(|[given, learnt]| add(&given, &learnt));
+                }
+                continue;
+            };
             for given in BOOLEANS.iter().filter(|given| *given != learnt) {
                 given.iter().zip(learnt).for_each(|(given, learnt)| add(given, learnt));
             }
@@ -113,5 +129,14 @@ impl Inputs {
         }
         keys.retain(|column, _| self.columns.get(*column) == Some(&Encoding::CatBoostHash));
         keys
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_whole_number_gets_its_other_spelling_unless_that_is_learnt_too() {
+        let pairs = super::spell_numbers(|text| ["2", "3.0", "4", "4.0"].contains(&text));
+        assert_eq!(Vec::from_iter(pairs), [["2.0", "2"], ["3", "3.0"]]);
     }
 }
