@@ -48,11 +48,11 @@ fn start_hub() -> (String, Receiver<String>) {
         let (head, body) = respond(lines[0].split(' ').nth(1).unwrap(), has_token);
         drop(sender.send(lines[0].clone()));
         let length = body.len();
-        write!(stream, "HTTP/1.1 {head}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n")
-            .unwrap();
-        if lines[0].starts_with("GET") {
-            stream.write_all(&body).unwrap();
-        }
+        let head =
+            format!("HTTP/1.1 {head}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n");
+        let body = if lines[0].starts_with("GET") { &body[..] } else { &[] };
+        // A client may leave before the end, for example after a redirect.
+        drop(stream.write_all(&[head.as_bytes(), body].concat()));
     };
     std::thread::spawn(move || listener.incoming().flatten().for_each(serve));
     (address, requests)
