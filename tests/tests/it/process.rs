@@ -1,12 +1,13 @@
 //! A real node process in a temporary folder, and a client for it.
 
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use serde_json::Value as Json;
 use tempfile::TempDir;
+use verdict_harness::ports::PortBlock;
 pub use verdict_test_support::eventually;
 
 /// The program under test.
@@ -43,6 +44,19 @@ pub struct Node {
     _temporary: Option<TempDir>,
 }
 
+/// Returns three neighbouring addresses that no other test and no outgoing connection will take.
+pub fn reserve_addresses() -> [String; 3] {
+    const NODES_PER_BLOCK: u16 = 33;
+    static BLOCKS: Mutex<(Vec<PortBlock>, u16)> = Mutex::new((Vec::new(), 0));
+    let (blocks, nodes) = &mut *BLOCKS.lock().expect("no panic while claiming");
+    if nodes.is_multiple_of(NODES_PER_BLOCK) {
+        blocks.push(PortBlock::claim().expect("free ports"));
+    }
+    let first = blocks.last().expect("a block").first() + 1 + *nodes % NODES_PER_BLOCK * 3;
+    *nodes += 1;
+    [0, 1, 2].map(|next| format!("127.0.0.1:{}", first + next))
+}
+
 pub fn write_files(folder: &Path, files: &[(&str, &str)]) {
     for (path, text) in files {
         let path = folder.join(path);
@@ -76,7 +90,7 @@ impl Node {
     }
 
     fn launch(folder: &Path, with_keys: bool) -> Self {
-        let port = TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("bound");
+        let [port, ..] = reserve_addresses();
         let hash = |key: &str| verdict_config::model::sha256_hex(key.as_bytes());
         let mut config = format!(
             "[node]\nid = 7\ndata_dir = {data:?}\ncatalogue_dir = {catalogue:?}\n\
@@ -98,7 +112,7 @@ impl Node {
         }
         std::fs::create_dir_all(folder.join("catalogue")).expect("folder");
         std::fs::write(folder.join("node.toml"), config).expect("settings");
-        Self::spawn(folder, port.to_string())
+        Self::spawn(folder, port)
     }
 
     /// Starts a node with the settings in `node.toml` of a folder. `address` is the HTTP address in

@@ -1,6 +1,5 @@
 //! The fixtures of one release, and nodes that start from them.
 
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -77,11 +76,8 @@ impl Release {
 
 /// Writes the settings of a node with its state in `folder/state`. Returns its HTTP address.
 pub fn write_settings(folder: &Path) -> String {
-    let address = || {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        listener.local_addr().unwrap().to_string()
-    };
-    let (http, key) = (address(), verdict_config::model::sha256_hex(KEY.as_bytes()));
+    let [http, peer, admin] = crate::process::reserve_addresses();
+    let key = verdict_config::model::sha256_hex(KEY.as_bytes());
     // Other tests use the same cores, and a model that times out would change a decision.
     let settings = format!(
         "[node]\ndata_dir = {state:?}\n[http]\naddress = \"{http}\"\n\
@@ -89,8 +85,6 @@ pub fn write_settings(folder: &Path) -> String {
          [inference]\ntimeout_ms = 5000\n\
          [[keys]]\nname = \"tests\"\nsha256 = \"{key}\"\nrole = \"operator\"\n",
         state = folder.join("state"),
-        peer = address(),
-        admin = address(),
     );
     std::fs::write(folder.join("node.toml"), settings).unwrap();
     http
