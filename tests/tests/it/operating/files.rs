@@ -44,6 +44,8 @@ fn kill_flag(node: &Node) {
 fn a_kill_holds_against_apply() {
     let node = Node::start(&[]);
     kill_flag(&node);
+    // The node's own folder gets the flag and stores this object, which `apply` would also create.
+    eventually(|| node.get("/v1/objects/setting/flag-file.flags").status, |status| *status == 200);
     for default in ["a", "b"] {
         write_flag(&node.folder.join("files"), default);
         let warnings = run_at(&node, &["apply", "files"]);
