@@ -20,6 +20,7 @@ use verdict_supervision::spawn::Spawner;
 use verdict_supervision::supervisor::{SupervisorMessage, TreeEntry};
 
 use crate::error::RuntimeError;
+use crate::journals::KeptJournals;
 use crate::monitoring::counts::Monitoring;
 use crate::monitoring::monitor::Monitor;
 use crate::observation::Subscribers;
@@ -46,6 +47,7 @@ pub(crate) struct CoreOptions {
     pub batch_concurrency: usize,
     pub activation_wait: Duration,
     pub blob_replicas: usize,
+    pub store: Option<verdict_store::Store>,
 }
 
 /// Source of the objects from which a past flow is compiled.
@@ -59,6 +61,23 @@ pub(crate) enum FlowSource {
 
 /// Everything that a request needs.
 pub(crate) struct RuntimeCore {
+    /// The journal that requests read: the node's own, or another one that it keeps.
+    pub recording: Recording,
+    pub shared: Arc<SharedCore>,
+}
+
+impl std::ops::Deref for RuntimeCore {
+    type Target = SharedCore;
+
+    fn deref(&self) -> &SharedCore {
+        &self.shared
+    }
+}
+
+/// What the cores of all journals on a node have in common.
+pub(crate) struct SharedCore {
+    pub journals: KeptJournals,
+    pub copying: crate::journals::Copying,
     /// Whether the cluster refuses the region in this node's settings.
     pub is_misplaced: AtomicBool,
     pub options: CoreOptions,
@@ -68,7 +87,6 @@ pub(crate) struct RuntimeCore {
     pub trips: tokio::sync::watch::Sender<u64>,
     pub rules: Pool<Scratch>,
     pub inference: Inference,
-    pub recording: Recording,
     pub exact: Arc<crate::windows::exact::ExactWindows>,
     pub tallies: Tallies,
     pub window_peers: Arc<WindowPeers>,

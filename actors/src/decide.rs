@@ -157,7 +157,7 @@ impl<'a> Decision<'a> {
         let body_sha256 = request.body_sha256();
         let turn = async {
             match self.core.recording.reserve_request(name, request_id, &body_sha256).await? {
-                RequestTurn::Reserved(guard) if !self.core.window_peers.is_alone() => {
+                RequestTurn::Reserved(guard) => {
                     self.find_elsewhere(guard, request_id, body_sha256).await
                 }
                 turn => Ok(turn),
@@ -169,6 +169,9 @@ impl<'a> Decision<'a> {
             Ok(Ok(RequestTurn::Reserved(guard))) => self.decide_anew(request, Some(guard)).await,
             Ok(Ok(RequestTurn::Decided(answer))) => {
                 metrics::counter!("verdict_decision_retries_total").increment(1);
+                if self.served.flow.record_mode() == RecordMode::Durable {
+                    self.core.copying.wait_if_set(&self.core.recording.journal).await;
+                }
                 Ok(*answer)
             }
         }
@@ -185,12 +188,12 @@ impl<'a> Decision<'a> {
             // The box keeps the future of other flows small.
             return Box::pin(rollout::decide(own, rollout, request, guard)).await;
         }
-        let id = self.core.recording.journal.next_id();
+        let id = self.core.recording.journal.id_for(self.timing.received_at);
         let mut session = self.begin(id, request)?;
-        let features = session.features();
         let series = self.read_windows(&mut session);
         let mut origin = RecordOrigin { request: guard, series, tickets: None };
         self.read_exact(&mut session, &mut origin).await;
+        let features = session.features();
         let decided = self.evaluate(session).await?;
         self.respond(id, decided, features, origin).await
     }
@@ -373,6 +376,7 @@ impl<'a> Decision<'a> {
         };
         if self.served.flow.record_mode() == RecordMode::Durable {
             self.core.recording.journal.synced(appended).await?;
+            self.core.copying.wait_if_set(&self.core.recording.journal).await;
         }
         let ended = Instant::now();
         self.durations.journal = ended - started;

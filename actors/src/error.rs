@@ -81,6 +81,14 @@ pub enum RuntimeError {
         /// Description of the problem.
         detail: String,
     },
+    /// A backtest is refused or cannot go on.
+    #[error("{detail}")]
+    Backtest {
+        /// The stable error code.
+        code: Code,
+        /// Description of the problem.
+        detail: String,
+    },
     /// The journal failed to read or write.
     #[error("{detail}")]
     Journal {
@@ -131,7 +139,9 @@ impl RuntimeError {
             Self::Change(error) => error.code(),
             Self::Check(_) => Code::ChangeInvalid,
             Self::NotReady(_) => Code::NotReady,
-            Self::Model { code, .. } | Self::Journal { code, .. } => *code,
+            Self::Model { code, .. } | Self::Backtest { code, .. } | Self::Journal { code, .. } => {
+                *code
+            }
             Self::Internal(_) => Code::Internal,
         }
     }

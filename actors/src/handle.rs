@@ -2,10 +2,13 @@
 //!
 //! The crate exposes no actor, channel or session.
 
+mod archive;
+pub mod backtests;
 mod batch;
 mod changes;
 mod experiments;
 mod health;
+mod journals;
 mod learning;
 mod models;
 mod outcomes;
@@ -39,16 +42,19 @@ pub use changes::{Proposal, Proposed, Rollback};
 pub use experiments::export::{EventPage, EventQuery};
 pub use experiments::exposures::ExposurePage;
 pub use health::{Readiness, RuntimeStatus};
+pub(crate) use journals::{apply_policy, retention_child};
 pub use learning::sets;
 pub use models::infer::{Inferred, RowError};
 pub use models::inventory::NodeBlobs;
 pub use models::staging::NodeReadiness;
-pub use outcomes::{NewOutcomeInput, PreparedOutcome};
+pub use outcomes::{IdMatch, IdQuery, NewOutcomeInput, OwnId, PreparedOutcome};
 pub use parts::{
-    Changes, Experiments, Health, Learning, Models, Outcomes, Records, Regions, Rollouts, Windows,
+    Backtests, Changes, Experiments, Health, Journals, Learning, Models, Outcomes, Records,
+    Regions, Rollouts, Windows,
 };
-pub use records::export::{ExportPage, ExportedRecord};
 pub use records::replay::{Explained, ModelContributions, ReplayReport, Snapshot};
+pub use records::search;
+pub use records::units::{UnitPage, UnitRecord};
 pub use regions::HomesOfDecisions;
 pub use rollouts::evidence::CopyProgress;
 pub use windows::exact::WindowParts;
@@ -76,6 +82,7 @@ impl DecideOptions {
 #[derive(Clone)]
 pub struct Handle {
     core: Arc<RuntimeCore>,
+    board: Arc<backtests::Board>,
 }
 
 impl std::fmt::Debug for Handle {
@@ -86,7 +93,7 @@ impl std::fmt::Debug for Handle {
 
 impl Handle {
     pub(crate) fn new(core: Arc<RuntimeCore>) -> Self {
-        Self { core }
+        Self { core, board: Arc::default() }
     }
 
     /// Decides one request.
@@ -257,7 +264,9 @@ impl Handle {
         drop(self.core.spawner.spawn_blocking("monitor", move || monitor.close(finished)));
         let storing = async {
             self.core.log.drain().await;
-            self.core.recording.journal.drain().await;
+            for journal in self.core.journals.owned() {
+                journal.drain().await;
+            }
         };
         let stored = tokio::time::timeout_at(until, storing).await.is_ok();
         let left = until.saturating_duration_since(tokio::time::Instant::now());

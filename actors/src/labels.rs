@@ -65,15 +65,21 @@ pub(crate) fn is_mature(label: &Label, at_ms: i64, now: TimestampMs) -> bool {
     !(-DAY_MS..label.mature_after_ms()).contains(&now.0.saturating_sub(at_ms))
 }
 
-/// Returns a warning if the journal drops decisions before they are mature.
-pub(crate) fn retention_warning(journal: &Journal, label: &LabelDefinition) -> Option<String> {
-    let status = journal.status();
-    let held = f64::from(status.retention_days).min(status.days_held.unwrap_or(f64::INFINITY));
+/// Returns a warning if the journal drops a flow's decisions before they are mature. The empty name
+/// stands for the flow that is kept longest.
+pub(crate) fn retention_warning(
+    journal: &Journal,
+    flow: &str,
+    label: &LabelDefinition,
+) -> Option<String> {
+    let held = journal.status().days_held.unwrap_or(f64::INFINITY);
+    let held = held.min(journal.keep_days(flow).into());
     let needed = label.mature_after.0 as f64 / DAY_MS as f64;
     (held < needed).then(|| {
         format!(
             "the journal holds about {held:.1} days, but the label {} matures after {needed:.1}: \
-             raise journal.retention_bytes and journal.retention_days, or lower mature_after",
+             raise journal.retention_bytes and journal.retention_days (or the flow's keep_days), \
+             or lower mature_after",
             label.label
         )
     })
@@ -91,6 +97,8 @@ pub(crate) struct Subject {
 /// A reader of the outcomes that were in the journal when it was created.
 pub(crate) struct OutcomeReader<'a> {
     pub journal: &'a Journal,
+    /// The journal with the copies of the outcomes of units.
+    own: &'a Journal,
     units: BTreeMap<u128, Rc<[PlacedOutcome]>>,
     /// Failed reads of outcomes.
     pub unreadable: u64,
@@ -98,7 +106,12 @@ pub(crate) struct OutcomeReader<'a> {
 
 impl<'a> OutcomeReader<'a> {
     pub(crate) const fn new(journal: &'a Journal) -> Self {
-        Self { journal, units: BTreeMap::new(), unreadable: 0 }
+        Self::beside(journal, journal)
+    }
+
+    /// Creates a reader for any journal of a node. Only the `own` one gets new outcomes of units.
+    pub(crate) const fn beside(journal: &'a Journal, own: &'a Journal) -> Self {
+        Self { journal, own, units: BTreeMap::new(), unreadable: 0 }
     }
 
     /// Returns the outcomes of a decision and its unit; `None` if the unit is erased. Blocking.
@@ -135,6 +148,11 @@ impl<'a> OutcomeReader<'a> {
     fn read_target(&mut self, target: LabelTarget) -> Result<Vec<PlacedOutcome>, JournalError> {
         let (mut outcomes, unreadable) = self.journal.label_outcomes(target)?;
         self.unreadable += unreadable;
+        if matches!(target, LabelTarget::Unit(_)) && self.own.id() != self.journal.id() {
+            let (later, unreadable) = self.own.label_outcomes(target)?;
+            self.unreadable += unreadable;
+            outcomes.extend(later);
+        }
         outcomes.sort_by_key(|outcome| (outcome.event.id, outcome.event.received_ms));
         Ok(outcomes)
     }

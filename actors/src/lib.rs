@@ -15,10 +15,13 @@ mod core;
 mod decide;
 mod error;
 mod handle;
+pub mod holds;
+pub mod journals;
 pub mod labels;
 pub mod monitoring;
 pub mod observation;
 pub mod outbox;
+mod outcome_input;
 mod pace;
 pub mod placement;
 pub mod publisher;
@@ -34,13 +37,14 @@ pub mod windows;
 pub use decide::Timing;
 pub use error::{RuntimeError, StartError};
 pub use handle::{
-    Changes, CopyProgress, DecideOptions, EventImport, EventMark, EventPage, EventQuery,
-    Experiments, Explained, ExportPage, ExportedRecord, ExposurePage, Handle, Health,
-    HomesOfDecisions, ImportResult, Inferred, KnownEvents, Learning, ModelContributions, Models,
-    NewOutcomeInput, NodeBlobs, NodeReadiness, Outcomes, PastEvent, PreparedOutcome, Proposal,
-    Proposed, Readiness, Records, Regions, ReplayReport, Rollback, Rollouts, RowError,
-    RuntimeStatus, Snapshot, WindowParts, Windows, sets,
+    Backtests, Changes, CopyProgress, DecideOptions, EventImport, EventMark, EventPage, EventQuery,
+    Experiments, Explained, ExposurePage, Handle, Health, HomesOfDecisions, IdMatch, IdQuery,
+    ImportResult, Inferred, Journals, KnownEvents, Learning, ModelContributions, Models,
+    NewOutcomeInput, NodeBlobs, NodeReadiness, Outcomes, OwnId, PastEvent, PreparedOutcome,
+    Proposal, Proposed, Readiness, Records, Regions, ReplayReport, Rollback, Rollouts, RowError,
+    RuntimeStatus, Snapshot, WindowParts, Windows, backtests, search, sets,
 };
+pub use handle::{UnitPage, UnitRecord};
 pub use monitoring::descriptions::describe_metrics;
 pub use recording::DecisionResponse;
 pub use runtime::{Runtime, RuntimeOptions, StartReport};

@@ -22,7 +22,7 @@ use tokio::sync::Notify;
 use verdict_config::{Code, TimestampMs};
 use verdict_journal::JournalError;
 
-use crate::handle::NewOutcomeInput;
+use crate::outcome_input::NewOutcomeInput;
 use file::{OutboxFile, Row};
 
 /// An entry for another node.
@@ -259,6 +259,35 @@ impl Outbox {
         rows.into_iter()
             .map(|row| Ok((row.sequence, file::read(&file, &row, &self.folder)?)))
             .collect()
+    }
+
+    /// Returns the newest entry for a node before a sequence number, with its number and its arrival.
+    ///
+    /// # Errors
+    /// A disk error.
+    pub fn last_before(
+        &self,
+        node_id: u64,
+        sequence: u64,
+    ) -> Result<Option<(u64, TimestampMs, OutboxEntry)>, JournalError> {
+        let (row, file) = {
+            let state = self.state.lock();
+            let last = |rows: &VecDeque<Row>| {
+                let older = rows.partition_point(|row| row.sequence < sequence);
+                rows.get(older.checked_sub(1)?).copied()
+            };
+            (state.rows.get(&node_id).and_then(last), state.file.handle())
+        };
+        row.map(|row| Ok((row.sequence, row.at, file::read(&file, &row, &self.folder)?)))
+            .transpose()
+    }
+
+    /// Returns whether an entry waits for any node.
+    #[must_use]
+    pub fn contains(&self, entry: &OutboxEntry) -> bool {
+        let state = self.state.lock();
+        let hashes = state.rows.keys().map(|node_id| file::content_hash_for_node(*node_id, entry));
+        hashes.flatten().any(|hash| state.known.contains_key(&hash))
     }
 
     /// Returns the arrival time of an entry that waits for a node.

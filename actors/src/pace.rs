@@ -1,4 +1,4 @@
-//! The pace of a reader of the journal beside decisions. It is pure.
+//! The pace of a reader of the journal beside decisions.
 //!
 //! A reader that never rests takes a processor from decisions. A low priority is no remedy, because
 //! the reader takes locks of the journal. So it works in short slices, and pauses after each slice
@@ -35,6 +35,14 @@ impl Pace {
         }
         let before = std::mem::replace(self, Self::new(now, records));
         (records != before.records).then(|| worked.saturating_mul(PAUSE_FACTOR).min(PAUSE_MAX))
+    }
+
+    /// Sleeps for the pause that is due. Only this method reads the clock.
+    pub(crate) fn rest(&mut self, records: u64) {
+        if let Some(pause) = self.pause_due(Instant::now(), records) {
+            std::thread::sleep(pause);
+            self.resume(Instant::now());
+        }
     }
 
     /// Begins the slice after a pause. The decisions of the pause count for this slice.

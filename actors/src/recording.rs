@@ -154,6 +154,22 @@ impl Recording {
         }
     }
 
+    /// Returns the first response if this journal has decided the request. It reserves nothing.
+    pub(crate) fn known_response(
+        &self,
+        flow: &str,
+        request_id: &str,
+        body_sha256: &[u8; 32],
+    ) -> Result<Option<DecisionResponse>, RuntimeError> {
+        match self.journal.reserve(flow, request_id, body_sha256)? {
+            Reservation::Known { id, same_body: true } => self.first_response(id).map(Some),
+            Reservation::Known { .. } => {
+                Err(RuntimeError::RequestIdConflict(request_id.to_owned()))
+            }
+            Reservation::New(_) | Reservation::InFlight { .. } => Ok(None),
+        }
+    }
+
     fn first_response(&self, id: DecisionId) -> Result<DecisionResponse, RuntimeError> {
         let missing = || RuntimeError::DecisionNotFound(id.to_string());
         let stored = self.journal.get(id)?.ok_or_else(missing)?;

@@ -1,6 +1,6 @@
 //! Start of the runtime. It builds the supervision tree that `ARCHITECTURE.md` shows.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,16 +11,19 @@ use verdict_consensus::Log;
 use verdict_inference::{
     BlobLoader, BreakerOptions, Inference, InferenceOptions, LaneOptions, ModelLoader,
 };
-use verdict_journal::{Journal, JournalOptions, JournalRecovery};
+use verdict_journal::{
+    Archive, Journal, JournalHost, JournalOptions, JournalRecovery, JournalRole,
+};
 use verdict_rules::RuleLimits;
 use verdict_supervision::admission::Gate;
 use verdict_supervision::pool::{Pool, PoolOptions};
 use verdict_supervision::spawn::Spawner;
 use verdict_supervision::supervisor::{Supervisor, TreeEntry};
 
-use crate::core::{CoreOptions, RuntimeCore};
+use crate::core::{CoreOptions, RuntimeCore, SharedCore};
 use crate::error::StartError;
-use crate::handle::{Handle, filling_child};
+use crate::handle::{Handle, apply_policy, filling_child, retention_child};
+use crate::journals::{Copying, KeptJournals};
 use crate::monitoring::counts::Monitoring;
 use crate::monitoring::metrics_reporter::MetricsReporter;
 use crate::monitoring::monitor::{Monitor, Sources};
@@ -61,6 +64,12 @@ pub struct RuntimeOptions {
     pub model_timeout: Duration,
     /// Options of the journal.
     pub journal: JournalOptions,
+    /// The store for closed segments and backups; none if absent.
+    pub archive: Option<verdict_store::Store>,
+    /// Whether the node copies its journals to another member.
+    pub copy: bool,
+    /// Whether the response of a `durable` flow waits for the copy.
+    pub wait_for_copy: bool,
     /// Settings of windows across nodes.
     pub windows: WindowsSettings,
     /// Settings of monitoring.
@@ -107,11 +116,16 @@ impl RuntimeOptions {
         log: Arc<dyn Log>,
         settings: &Settings,
     ) -> Self {
-        let (inference, journal) = (&settings.inference, &settings.journal);
+        let (inference, journal, data_dir) =
+            (&settings.inference, &settings.journal, data_dir.into());
+        let bytes_max = match journal.retention_bytes {
+            0 => verdict_journal::default_bytes_max(&data_dir.join("journal")),
+            bytes => bytes,
+        };
         Self {
             node_id: settings.node.id,
             region: Some(settings.node.region.clone()).filter(|region| !region.is_empty()),
-            data_dir: data_dir.into(),
+            data_dir,
             log,
             rules_workers: settings.rules.workers,
             rules_queue_max: settings.rules.queue_max,
@@ -145,7 +159,8 @@ impl RuntimeOptions {
             model_timeout: Duration::from_millis(inference.timeout_ms),
             journal: JournalOptions {
                 segment_bytes: journal.segment_bytes,
-                bytes_max: journal.retention_bytes,
+                segment_ms_max: Some(journal.segment_seconds.saturating_mul(1_000)),
+                bytes_max,
                 days_max: journal.retention_days,
                 sync_ms_max: journal.sync_interval_ms,
                 request_hours: journal.request_id_hours,
@@ -153,6 +168,9 @@ impl RuntimeOptions {
                 window_requests_max: settings.windows.request_ids_max,
                 ..JournalOptions::default()
             },
+            archive: None,
+            copy: journal.copy,
+            wait_for_copy: journal.wait_for_copy,
             windows: settings.windows,
             monitoring: settings.monitoring.clone(),
             revision_wait: Duration::from_secs(5),
@@ -189,8 +207,9 @@ impl Runtime {
                 ));
             }
         };
-        let Prepared { options, journal, recovery, blobs, inference, serving, filling, monitor } =
+        let Prepared { options, journals, recovery, blobs, inference, serving, filling, monitor } =
             prepared;
+        let journal = journals.own.clone();
         let rules = Pool::new(PoolOptions {
             name: "rules",
             workers: workers_or_cores(options.rules_workers),
@@ -231,7 +250,9 @@ impl Runtime {
         let is_alone = options.log.members().members.len() <= 1;
         let exact =
             ExactWindows::new(options.node_id.into(), is_alone, options.windows, spawner.clone());
-        let core = RuntimeCore {
+        let shared = SharedCore {
+            journals,
+            copying: Copying::new(options.copy, options.wait_for_copy),
             is_misplaced: false.into(),
             exact: Arc::new(exact),
             options: CoreOptions {
@@ -245,6 +266,7 @@ impl Runtime {
                 batch_concurrency: options.batch_concurrency.clamp(1, 1_024),
                 activation_wait: options.activation_wait,
                 blob_replicas: options.blob_replicas.max(1),
+                store: options.archive,
             },
             staging,
             shadow: Arc::default(),
@@ -253,7 +275,6 @@ impl Runtime {
             serving,
             rules,
             inference,
-            recording: Recording { journal },
             window_peers: Arc::clone(&filling.peers),
             filling: Arc::clone(&filling),
             log: options.log,
@@ -270,15 +291,19 @@ impl Runtime {
             stale: StaleCheck::default(),
             started: Instant::now(),
         };
-        let core = Arc::new(core);
+        let core =
+            Arc::new(RuntimeCore { recording: Recording { journal }, shared: Arc::new(shared) });
+        let first = Arc::clone(&core);
+        let _ = core.spawner.spawn_blocking("retention", move || apply_policy(&first)).await;
         // A slow model in shadow leaves half of the cores to the champion.
         let workers = (workers_or_cores(options.inference.small.threads) / 2).max(1);
         let shadow = crate::decide::shadow_child(&core, workers);
-        let filler = filling_child(&core);
+        let (filler, retention) = (filling_child(&core), retention_child(&core));
         let handle = Handle::new(core);
         // The supervisor retries a start that fails.
         drop(handle.supervise(shadow).await);
         drop(handle.supervise(filler).await);
+        drop(handle.supervise(retention).await);
         filling.wait_for_own_parts().await;
         Ok((handle, StartReport { journal: recovery }))
     }
@@ -293,7 +318,7 @@ pub struct StartReport {
 
 struct Prepared {
     options: RuntimeOptions,
-    journal: Journal,
+    journals: KeptJournals,
     recovery: JournalRecovery,
     blobs: BlobStore,
     inference: Inference,
@@ -308,7 +333,8 @@ fn prepare(options: RuntimeOptions) -> Result<Prepared, StartError> {
         Some(blobs) => blobs.clone(),
         None => BlobStore::open(options.data_dir.join("blobs"))?,
     };
-    let (journal, recovery) = open_journal(&options.data_dir.join("journal"), &options)?;
+    let (journals, recovery) = open_journals(&options)?;
+    let journal = journals.own.clone();
     let loader = match &options.loader {
         Some(loader) => Arc::clone(loader),
         None => Arc::new(BlobLoader::new(blobs.clone())),
@@ -335,23 +361,22 @@ fn prepare(options: RuntimeOptions) -> Result<Prepared, StartError> {
         log: Arc::clone(&options.log),
     };
     let monitor = Monitor::open(&options.data_dir.join("monitoring"), &options.monitoring, sources);
-    Ok(Prepared { options, journal, recovery, blobs, inference, serving, filling, monitor })
+    Ok(Prepared { options, journals, recovery, blobs, inference, serving, filling, monitor })
 }
 
-fn open_journal(
-    folder: &Path,
-    options: &RuntimeOptions,
-) -> Result<(Journal, JournalRecovery), StartError> {
-    let clock = Arc::new(verdict_supervision::clock::now);
+fn open_journals(options: &RuntimeOptions) -> Result<(KeptJournals, JournalRecovery), StartError> {
     let log = Arc::clone(&options.log);
-    Journal::open_expiring(
-        folder,
-        options.journal.clone(),
-        options.node_id,
-        clock,
-        Arc::new(move || log.trusts_clock()),
-    )
-    .map_err(|error| StartError::Journal { code: error.code(), detail: error.to_string() })
+    let host = JournalHost {
+        node: options.node_id,
+        role: JournalRole::Own,
+        clock: Arc::new(verdict_supervision::clock::now),
+        may_expire: Arc::new(move || log.trusts_clock()),
+        archive: options.archive.clone().map(|store| Arc::new(store) as Arc<dyn Archive>),
+    };
+    let (folder, limits) = (options.data_dir.clone(), options.journal.clone());
+    let own = Journal::open_for(&folder.join("journal"), limits.clone(), host.clone());
+    own.and_then(|(own, recovery)| Ok((KeptJournals::open(own, folder, (limits, host))?, recovery)))
+        .map_err(|error| StartError::Journal { code: error.code(), detail: error.to_string() })
 }
 
 fn workers_or_cores(number: usize) -> usize {

@@ -7,6 +7,10 @@
 )]
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "helpers of tests are tests too")]
 
+#[path = "it/archive.rs"]
+mod archive;
+#[path = "it/backtests.rs"]
+mod backtests;
 #[path = "it/changes.rs"]
 mod changes;
 #[path = "it/deciding.rs"]
@@ -23,6 +27,8 @@ mod models;
 mod observations;
 #[path = "it/outbox.rs"]
 mod outbox;
+#[path = "it/search.rs"]
+mod search;
 #[path = "it/sets.rs"]
 mod sets;
 #[path = "it/slow_models.rs"]

@@ -38,6 +38,44 @@ tests:
     alert_rule_test:
       - { alertname: VerdictNoLeader, eval_time: 1h, exp_alerts: [] }
 
+  - name: ArchiveTrouble fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_archive_trouble{job="verdict",instance="a",alert="archive_failing"}', values: 0x50 1x9 }
+    alert_rule_test:
+      - alertname: VerdictArchiveTrouble
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict, instance: a, alert: archive_failing }
+            exp_annotations:
+              summary: The archive fails, lacks a segment or cannot free the disk. /v1/alerts has the cause.
+  - name: ArchiveTrouble does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_archive_trouble{job="verdict",instance="a",alert="archive_failing"}', values: 0x57 1x2 }
+    alert_rule_test:
+      - { alertname: VerdictArchiveTrouble, eval_time: 1h, exp_alerts: [] }
+
+  - name: BackupOld fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_backup_age_seconds{job="verdict",instance="a"}', values: 172800+60x60 }
+      - { series: 'verdict_backup_interval_seconds{job="verdict",instance="a"}', values: 86400x60 }
+    alert_rule_test:
+      - alertname: VerdictBackupOld
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict }
+            exp_annotations:
+              summary: No backup was completed for two intervals. Run `verdict backup` to see why.
+  - name: BackupOld does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_backup_age_seconds{job="verdict",instance="a"}', values: 86400+60x60 }
+      - { series: 'verdict_backup_interval_seconds{job="verdict",instance="a"}', values: 86400x60 }
+    alert_rule_test:
+      - { alertname: VerdictBackupOld, eval_time: 1h, exp_alerts: [] }
+
   - name: StorageFailed fires
     interval: 1m
     input_series:
@@ -57,6 +95,24 @@ tests:
       - { series: 'verdict_log_failed{job="verdict",instance="a"}', values: 0x60 }
     alert_rule_test:
       - { alertname: VerdictStorageFailed, eval_time: 1h, exp_alerts: [] }
+
+  - name: CopyBehind fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_journal_copy_lag_seconds{job="verdict",instance="a"}', values: 0x55 60+60x4 }
+    alert_rule_test:
+      - alertname: VerdictCopyBehind
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict, instance: a }
+            exp_annotations:
+              summary: New records of the node have no second copy. /v1/alerts has the cause.
+  - name: CopyBehind does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_journal_copy_lag_seconds{job="verdict",instance="a"}', values: 0x59 20 }
+    alert_rule_test:
+      - { alertname: VerdictCopyBehind, eval_time: 1h, exp_alerts: [] }
 
   - name: RevisionBehind fires
     interval: 1m

@@ -15,11 +15,29 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The node has no leader, so it gets no changes and no rollbacks. Run `verdict status`.
+      - alert: VerdictBackupOld
+        expr: min by (job) (verdict_backup_age_seconds) > 2 * max by (job) (verdict_backup_interval_seconds > 0)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: No backup was completed for two intervals. Run `verdict backup` to see why.
       - alert: VerdictStorageFailed
         expr: verdict_journal_failed == 1 or verdict_log_failed == 1
         labels: { severity: critical }
         annotations:
           summary: A write to the disk failed. Repair the disk and restart the node.
+      - alert: VerdictArchiveTrouble
+        expr: verdict_archive_trouble == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The archive fails, lacks a segment or cannot free the disk. /v1/alerts has the cause.
+      - alert: VerdictCopyBehind
+        expr: verdict_journal_copy_lag_seconds > 10
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: New records of the node have no second copy. /v1/alerts has the cause.
       - alert: VerdictRevisionBehind
         expr: >-
           verdict_serving_revision

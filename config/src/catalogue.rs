@@ -16,15 +16,17 @@ mod flag_files;
 mod ignored_files;
 mod json_schema;
 mod plan;
+mod sources;
 mod yaml_text;
 
 pub use crate::encoding::decode_utf8;
 pub use csv_text::suggest_qualifier;
 pub use files::{
     CatalogueText, FILE_BYTES_MAX, SourceObject, file_path, read_files, read_hashed_files,
-    write_files,
+    schema_line, write_files,
 };
 pub use flag_files::{FLAG_FILE_ENDING, relax_flag_files};
 pub use json_schema::editor_schemas;
 pub use plan::{FilePlan, are_equivalent, plan_files};
+pub use sources::{fit_text, plain_text};
 pub use yaml_text::{YamlText, read as read_yaml};

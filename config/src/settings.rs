@@ -19,6 +19,9 @@ use crate::{Code, Fault, Faults};
 
 mod admin;
 mod alerts;
+mod archive;
+mod audit;
+mod backup;
 mod cluster;
 mod experiments;
 mod learning;
@@ -29,6 +32,9 @@ mod windows;
 
 pub use admin::AdminSettings;
 pub use alerts::*;
+pub use archive::ArchiveSettings;
+pub use audit::AuditSettings;
+pub use backup::BackupSettings;
 pub use cluster::{ClusterSettings, NetworkProfile};
 pub use experiments::ExperimentsSettings;
 pub use learning::*;
@@ -107,6 +113,10 @@ pub struct Settings {
     pub inference: InferenceSettings,
     /// Records, outcomes and windows.
     pub journal: JournalSettings,
+    /// The store for closed segments, Parquet files and backups.
+    pub archive: ArchiveSettings,
+    /// Backups in that store.
+    pub backup: BackupSettings,
     /// The exchange of velocity windows between nodes.
     pub windows: WindowsSettings,
     /// Rows of units and checkpoints of experiments.
@@ -117,6 +127,8 @@ pub struct Settings {
     pub rollouts: RolloutsSettings,
     /// This node's share in learning jobs.
     pub learning: LearningSettings,
+    /// Retention of the audit, and the reach of a rollback.
+    pub audit: AuditSettings,
     /// Targets of alerts.
     pub alerts: AlertsSettings,
     /// Export of traces and metrics by OTLP.
@@ -220,6 +232,9 @@ impl Settings {
         self.validate_cluster(&mut fault);
         self.telemetry.validate(&mut fault);
         self.alerts.validate(&mut fault);
+        self.audit.validate(&mut fault);
+        self.archive.validate(&mut fault);
+        self.backup.validate(&self.archive, &mut fault);
         self.rollouts.validate(&mut fault);
         self.learning.validate(&mut fault);
         self.windows.validate(&mut fault);
@@ -266,7 +281,7 @@ impl Settings {
     }
 
     /// Returns the numeric settings with their minimum and maximum values.
-    fn ranges(&self) -> [(&'static str, u64, u64, u64); 36] {
+    fn ranges(&self) -> [(&'static str, u64, u64, u64); 37] {
         let (http, rules) = (&self.http, &self.rules);
         let (inference, journal) = (&self.inference, &self.journal);
         [
@@ -299,7 +314,13 @@ impl Settings {
             ("inference.gpu_batch_tokens_max", inference.gpu_batch_tokens_max, 16, 1 << 24),
             ("inference.timeout_ms", inference.timeout_ms, 1, 600_000),
             ("journal.segment_bytes", journal.segment_bytes, 1 << 20, 1 << 30),
-            ("journal.retention_bytes", journal.retention_bytes, 4 << 20, 1 << 44),
+            ("journal.segment_seconds", journal.segment_seconds, 1, 2_592_000),
+            (
+                "journal.retention_bytes",
+                journal.retention_bytes,
+                (4 << 20) * u64::from(journal.retention_bytes > 0),
+                1 << 44,
+            ),
             ("journal.retention_days", u64::from(journal.retention_days), 1, 3_660),
             ("journal.sync_interval_ms", journal.sync_interval_ms, 1, 10_000),
             ("journal.window_keys_max", journal.window_keys_max as u64, 1_000, 100_000_000),

@@ -391,6 +391,9 @@ fn record_history(
             before: before.map(|object| Version::from(&*object)),
             after: next.get(id).map(|object| Version::from(&**object)),
         };
+        if let Some(chain) = &mut next.audit {
+            chain.push_change(position, &entry);
+        }
         next.history.push(position, entry);
     }
     if trims {

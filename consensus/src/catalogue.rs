@@ -3,6 +3,7 @@
 //! Every collection is an [`OrderedMap`]. It is cheap to clone, readers keep their own version, and
 //! iteration has the same order on every node.
 
+pub mod audit;
 mod gaps;
 mod history;
 pub(crate) mod reference_index;
@@ -127,6 +128,7 @@ pub struct Catalogue {
     pub(crate) limits: Limits,
     /// Revisions that this cluster never made, oldest first.
     pub(crate) gaps: Vec<RevisionGap>,
+    pub(crate) audit: Option<audit::Chain>,
 }
 
 /// Returns the version of rule evaluation for a cluster version.
@@ -159,6 +161,7 @@ impl Catalogue {
             requests_by_revision: OrderedMap::default(),
             limits,
             gaps: Vec::new(),
+            audit: None,
         }
     }
 

@@ -26,6 +26,7 @@ mod durable;
 pub mod election;
 mod error;
 pub mod experiments;
+mod fault_paths;
 mod json;
 pub mod learning;
 mod log;
@@ -40,6 +41,7 @@ mod references;
 pub mod regions;
 mod rollback;
 pub mod rollouts;
+pub mod sources;
 mod state_folder;
 mod status;
 mod transport;
@@ -49,7 +51,7 @@ mod validate;
 pub use apply::{Applied, Difference, DryRun, LogPosition, Transition, apply, apply_at, dry_run};
 pub use catalogue::{
     Catalogue, ChangeHead, ChangeSummary, HistoryEntry, HistoryError, HistoryPage, HistoryQuery,
-    Limits, Object, REVISION_STEP, RevisionGap, Version,
+    Limits, Object, REVISION_STEP, RevisionGap, Version, audit,
 };
 pub use checkpoints::{CHECKPOINT_BYTES_MAX, CHECKPOINTS_BYTES_MAX, Checkpoints};
 pub use command::{
@@ -61,6 +63,7 @@ pub use command::{
 pub use digest::ContentHash;
 pub use durable::{EngineBatch, EngineOpener, LogEngine, open_sled};
 pub use error::{ChangeRejected, Conflict, LogError, ProposeError, ReadError, disk_failure};
+pub use fault_paths::split_fault_path;
 pub use json::compact_json;
 pub use log::{Log, LogFuture, NO_CONTACT};
 pub use members::{Member, MemberCommand, Members, NodeAttributes, NodeId};
@@ -80,5 +83,6 @@ pub use state_folder::{check_state_folder, write_whole};
 pub use status::{ClockDoubt, ClusterStatus, LogStatus, PeerStatus};
 pub use transport::{NoPeers, Peer, PeerChannel, PeerError, PeerFuture, PeerTransport};
 pub use unit_key::UnitKey;
+pub use validate::holds::HOLDS_SINCE;
 pub use validate::{DefinitionValidator, NoValidation, Validator};
 pub use verdict_config::OrderedMap;

@@ -3,7 +3,9 @@
 //! Checks are pure and equal on every node. The proposer does deeper checks, such as compiling
 //! rules and flows. Their assumptions are part of the change set as its requirements.
 
+mod detection_limits;
 mod duration_spellings;
+pub mod holds;
 mod learning_features;
 mod learning_steps;
 mod model_features;
@@ -94,9 +96,11 @@ impl Validator for DefinitionValidator {
     }
 
     fn check_steps(&self, next: &Catalogue, replaced: Replaced<'_>) -> Faults {
-        let faults = experiments::check_rules(next, replaced);
+        let mut faults = experiments::check_rules(next, replaced);
+        faults.extend(crate::sources::check_version(next, replaced.touched));
         let faults = if faults.is_empty() { regions::check(next, replaced) } else { faults };
         let faults = if faults.is_empty() { rollout_steps::check(next, replaced) } else { faults };
+        let faults = if faults.is_empty() { holds::check(next, replaced) } else { faults };
         if faults.is_empty() { learning_steps::check(next, replaced) } else { faults }
     }
 
@@ -106,6 +110,7 @@ impl Validator for DefinitionValidator {
         faults.extend(learning_features::check(next, touched));
         faults.extend(window_features::check(next, touched));
         faults.extend(duration_spellings::check(next, touched));
+        faults.extend(detection_limits::check(next, touched));
         for (position, snooze) in snoozes_of(next, touched) {
             let path = format!("changes[{position}].body");
             let found = check_snooze(next, &snooze).into_iter();

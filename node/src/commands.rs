@@ -80,6 +80,15 @@ enum Command {
         after_help = "Example: verdict predict --model ./model --data rows.csv --out scored.csv"
     )]
     Predict(train::PredictArgs),
+    /// Write a first catalogue for a file of past decisions: fields, label, windows, features, a rule.
+    #[command(after_help = verdict_cli::init::INIT_HELP)]
+    Init(verdict_cli::init::InitArgs),
+    /// Write the windows, features and label that each row of a history had at its time.
+    #[command(after_help = verdict_cli::features::FEATURES_HELP)]
+    Features(verdict_cli::features::FeaturesArgs),
+    /// Decide a history under a draft catalogue, and compare it with a base.
+    #[command(after_help = verdict_cli::backtest::BACKTEST_HELP)]
+    Backtest(Box<verdict_cli::backtest::BacktestArgs>),
     /// Decide a file of records, offline with a catalogue or on a node.
     #[command(after_help = decide::DECIDE_HELP)]
     Decide(decide::DecideArgs),
@@ -98,9 +107,12 @@ enum Command {
     /// Write a node's catalogue to a folder.
     #[command(after_help = "Example: verdict export ./catalogue")]
     Export(objects::ExportArgs),
-    /// Write a node's decisions with their input and outcomes, one line of JSON each.
+    /// Find and count the decisions of the cluster, show a unit, and place holds.
+    #[command(after_help = verdict_cli::decisions::HELP, mut_args = share_target)]
+    Decisions(Box<OverHttp<verdict_cli::decisions::DecisionsArgs>>),
+    /// Write decisions with their input and outcomes, one line of JSON each.
     #[command(after_help = export_decisions::HELP)]
-    ExportDecisions(OverHttp<export_decisions::ExportDecisionsArgs>),
+    ExportDecisions(Box<OverHttp<export_decisions::ExportDecisionsArgs>>),
     /// Import files of other systems into a catalogue folder or a node.
     #[command(subcommand)]
     Import(import::ImportCommand),
@@ -110,11 +122,11 @@ enum Command {
     /// Run a cluster on this machine.
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
-    /// Download a backup of the cluster's state with the models.
-    #[command(after_help = "Example: verdict backup verdict-2026-11-24.tar")]
+    /// Back up the cluster to its store or to a file, or verify a backup.
+    #[command(after_help = recovery::BACKUP_HELP)]
     Backup(OverHttp<recovery::BackupArgs>),
     /// Create a new cluster from a backup. The node in the settings must have no state.
-    #[command(after_help = "Example: verdict restore verdict-2026-11-24.tar --config node.toml")]
+    #[command(after_help = "Example: verdict restore --config node.toml")]
     Restore(recovery::RestoreArgs),
     /// Create a new cluster from one node's state after the majority is permanently lost.
     #[command(after_help = recovery::RECOVER_HELP)]
@@ -147,6 +159,12 @@ enum Command {
     /// Run one learning job for the node that started this process.
     #[command(hide = true, after_help = "Example: verdict learning-worker")]
     LearningWorker,
+}
+
+/// Lets the options that name the node also follow a subcommand.
+fn share_target(argument: clap::Arg) -> clap::Arg {
+    let is_target = matches!(argument.get_id().as_str(), "url" | "key" | "api_key" | "ca");
+    argument.global(is_target)
 }
 
 /// A folder as the only argument.
@@ -246,20 +264,29 @@ fn dispatch(command: Command, output: &Output) -> CommandResult {
         Command::Train(arguments) => train::train(&arguments, output),
         Command::Eval(arguments) => train::eval(&arguments, output),
         Command::Predict(arguments) => train::predict(&arguments, output),
+        Command::Init(arguments) => verdict_cli::init::init(&arguments, output),
+        Command::Features(arguments) => verdict_cli::features::features(&arguments, output),
+        Command::Backtest(arguments) => verdict_cli::backtest::backtest(&arguments, output),
         Command::Decide(arguments) => decide::decide(&arguments, output),
         Command::Model(command) => model::run(&command, output),
         Command::Drift(command) => drift::run(&command, output),
         Command::Stats(command) => stats::run(&command, output),
         Command::Apply(arguments) => objects::apply(&arguments, output),
         Command::Export(arguments) => objects::export(&arguments, output),
-        Command::ExportDecisions(OverHttp { arguments, target }) => {
-            export_decisions::export(&arguments, &mut target.connect()?, output)
+        Command::Decisions(over) => {
+            verdict_cli::decisions::run(&over.arguments, &mut over.target.connect()?, output)
+        }
+        Command::ExportDecisions(over) => {
+            export_decisions::export(&over.arguments, &mut over.target.connect()?, output)
         }
         Command::Explain(OverHttp { arguments, target }) => {
             explanation::explain(&arguments, &mut target.connect()?, output)
         }
         Command::Backup(OverHttp { arguments, target }) => {
-            recovery::backup(&arguments, &mut target.connect()?, output)
+            match arguments.run_without_node(output) {
+                Some(result) => result,
+                None => recovery::backup(&arguments, &mut target.connect()?, output),
+            }
         }
         Command::Restore(arguments) => recovery::restore(&arguments, output),
         Command::Import(command) => import::run(&command, output),
@@ -301,7 +328,7 @@ fn completions(shell: &str) -> Result<String, Failure> {
 
 /// Writes each demo model's training data, and prints the command that trains the model.
 fn demo_data(folder: &Folder, output: &Output) -> CommandResult {
-    use crate::demo::generate::{MODELS, SEED, training_set};
+    use crate::demo::generate::{MODELS, SEED, history_files, training_set};
 
     let failed = |error: std::io::Error| Failure::new(data::unwritable(&folder.dir, &error));
     std::fs::create_dir_all(&folder.dir).map_err(failed)?;
@@ -326,6 +353,10 @@ fn demo_data(folder: &Folder, output: &Output) -> CommandResult {
         output.print(&command);
         sets.push(serde_json::json!({ "model": set.model, "data": data, "train": command }));
     }
+    for (name, text) in history_files(SEED) {
+        std::fs::write(folder.dir.join(name), text).map_err(failed)?;
+    }
+    output.note("payments.csv and chargebacks.csv are a history for `verdict init`.");
     if output.is_json() {
         output.json(&sets);
     }

@@ -2,3 +2,4 @@
 //! except `industry`, which `scripts/train-demo-industry` trains on a public index.
 
 pub mod generate;
+pub mod live;

@@ -15,6 +15,7 @@ mod disk;
 mod key;
 mod mass_deletes;
 mod messages;
+mod texts;
 mod write_back;
 
 use std::collections::{BTreeMap, HashSet};
@@ -25,7 +26,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use verdict_actors::{Handle, Proposal, RuntimeError};
 use verdict_cli::catalogue_dir;
-use verdict_cli::catalogue_dir::{FolderError, batches};
+use verdict_cli::catalogue_dir::{FolderError, accompanies, batches_with_sources};
 use verdict_config::catalogue::{CatalogueText, relax_flag_files};
 use verdict_config::model::{ModelObject, sha256_hex};
 use verdict_config::{Code, Fault, Faults, FromText, ObjectKind};
@@ -242,7 +243,14 @@ impl FolderSync {
     ) -> Result<Option<(u64, Vec<String>)>, ApplyError> {
         let catalogue = self.runtime.log().catalogue();
         let changes = self.saved_changes(text, &catalogue);
-        if changes.is_empty() {
+        let mut sources = self.saved_texts(text, &catalogue, &changes);
+        // Comments alone are no reason to refuse a folder whose key may not store them.
+        sources.retain(|source| {
+            let alone = || ChangeSet::new("text", "text", vec![source.clone()]);
+            accompanies(source, &changes)
+                || self.key.author(&**self.runtime.log(), &alone(), &catalogue).is_ok()
+        });
+        if changes.is_empty() && sources.is_empty() {
             return Ok(None);
         }
         let faults = reject_mass_deletes(&changes, text, &catalogue);
@@ -254,10 +262,11 @@ impl FolderSync {
                 self.stage(change).await?;
             }
         }
+        let alone = sources.iter().filter(|source| !accompanies(source, &changes));
         let descriptions =
-            changes.iter().map(|change| describe_change(change, &catalogue)).collect();
+            changes.iter().chain(alone).map(|change| describe_change(change, &catalogue)).collect();
         let mut revision = 0;
-        for part in batches(changes) {
+        for part in batches_with_sources(changes, sources) {
             revision = self.propose(text, part).await?;
         }
         Ok(Some((revision, descriptions)))

@@ -6,6 +6,7 @@
 //! ```
 
 pub mod commands;
+mod console_files;
 pub mod demo;
 pub mod demo_files;
 pub mod folder_sync;

@@ -36,6 +36,7 @@ use verdict_cluster::{Agent, Cluster};
 use verdict_config::settings::Settings;
 use verdict_consensus::Log;
 use verdict_server::admin::{self, AdminParts};
+use verdict_server::http::console::Console;
 use verdict_server::http::{Gateway, GatewayOptions, REVISION_WAIT_MAX};
 use verdict_server::listener::tls::HttpCertificate;
 use verdict_server::listener::{Server, ServerOptions};
@@ -45,6 +46,7 @@ use verdict_server::telemetry::Telemetry;
 use verdict_supervision::spawn;
 use verdict_supervision::supervisor::ChildSpec;
 
+use crate::demo::live::LiveDemo;
 use crate::folder_sync::FolderKey;
 
 pub use crate::node_error::NodeError;
@@ -74,6 +76,10 @@ pub struct NodeStart {
     pub folder_key: Option<String>,
     /// Whether the node founds a cluster even where it has signs of an earlier one.
     pub is_development: bool,
+    /// The console.
+    pub console: Console,
+    /// The generator of `dev --live`.
+    pub live: Option<LiveDemo>,
 }
 
 /// Runs a node until it receives a stop signal.
@@ -106,7 +112,7 @@ struct Member {
 }
 
 async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError> {
-    let NodeStart { settings, mut keys, folder_key, is_development } = start;
+    let NodeStart { settings, mut keys, folder_key, is_development, console, live } = start;
     keys.extend(local_key(&settings, &keys)?);
     let folder_key = read_folder_key(&settings, folder_key)?;
     let prometheus = metrics::install().map_err(NodeError::Process)?;
@@ -167,6 +173,10 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
     supervise(runtime, maintain_metrics(prometheus)).await?;
 
     server.accept_during(exact::take_homes(runtime)).await;
+    gateway.set_console(console);
+    if let Some(live) = live {
+        supervise(runtime, live.child(runtime.clone())).await?;
+    }
     gateway.set_ready();
     on_event(ready_event(runtime, server.address(), !settings.http.tls_certificate.is_empty()));
     let serving = async {
@@ -200,6 +210,7 @@ async fn shut_down(
     exact::leave_homes(runtime).await;
     cluster.deliver_last_events(runtime).await;
     cluster.step_down().await;
+    cluster.wait_for_copies(runtime).await;
     leave.cancel();
     tasks.close();
     let wait = Duration::from_millis(settings.node.drain_timeout_ms);

@@ -10,6 +10,8 @@
 
 #[path = "it/access.rs"]
 mod access;
+#[path = "it/backtest.rs"]
+mod backtest;
 #[path = "it/encoders.rs"]
 mod encoders;
 #[path = "it/flag_events.rs"]
@@ -22,6 +24,8 @@ mod gateway;
 mod heads;
 #[path = "it/hub.rs"]
 mod hub;
+#[path = "it/init.rs"]
+mod init;
 #[path = "it/keys.rs"]
 mod keys;
 #[path = "it/model_import.rs"]

@@ -15,8 +15,10 @@ pub mod catalogue;
 pub mod episode;
 pub mod fault_runner;
 pub mod history;
+pub mod journals;
 pub mod load;
 pub mod oracle;
+pub mod records;
 pub mod regions;
 pub mod schedule;
 

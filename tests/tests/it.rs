@@ -26,6 +26,10 @@ mod attacks_proof;
 mod attacks_topics;
 #[path = "it/attacks_unknown_server.rs"]
 mod attacks_unknown_server;
+#[path = "it/audit.rs"]
+mod audit;
+#[path = "it/backtests.rs"]
+mod backtests;
 #[path = "it/bad_input.rs"]
 mod bad_input;
 #[path = "it/bugs.rs"]
@@ -42,6 +46,10 @@ mod cluster_blobs;
 mod cluster_semantics;
 #[path = "it/commands.rs"]
 mod commands;
+#[path = "it/console.rs"]
+mod console;
+#[path = "it/copies.rs"]
+mod copies;
 #[path = "it/dependencies.rs"]
 mod dependencies;
 #[path = "it/durability.rs"]
@@ -90,8 +98,12 @@ mod responses;
 mod rollouts;
 #[path = "it/rotation.rs"]
 mod rotation;
+#[path = "it/search.rs"]
+mod search;
 #[path = "it/source_paths.rs"]
 mod source_paths;
+#[path = "it/units.rs"]
+mod units;
 #[path = "it/upgrade.rs"]
 mod upgrade;
 #[path = "it/wrong_files.rs"]

@@ -330,7 +330,8 @@ impl Request {
             }
             Self::Objects { kind, names_only } => {
                 let bodies = names_only.then_some(false);
-                let parameters = api::ObjectListParameters { kind: *kind, revision: None, bodies };
+                let parameters =
+                    api::ObjectListParameters { kind: *kind, revision: None, bodies, export: None };
                 api::LIST_OBJECTS.call(&parameters)
             }
             Self::Object { kind, name, revision } => {

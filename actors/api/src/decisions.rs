@@ -11,6 +11,7 @@ pub use verdict_config::model::Contribution;
 pub use verdict_decisions::decision::Detail;
 pub use verdict_decisions::{Decision, Explanation, Replayed};
 
+use crate::search::{FIELD_FILTERS, FoundLabel, PageEnd, SearchParameters};
 use crate::{Area, Content, Problem, ReportedOutcome, Response, Role, Route, is_false};
 
 /// A request for one decision.
@@ -107,8 +108,9 @@ pub struct ModelContributions {
 pub struct DecisionPage {
     /// The decisions. A page can have fewer than the limit although another page follows.
     pub decisions: Vec<FoundDecision>,
-    /// Cursor of the next page; `null` on the last page.
-    pub next: Option<String>,
+    /// The cursor, and what the search did not cover.
+    #[serde(flatten)]
+    pub end: PageEnd,
 }
 
 /// A decision in the search results.
@@ -126,6 +128,30 @@ pub struct FoundDecision {
     pub reasons: Vec<String>,
     /// Whether it was a test request.
     pub test: bool,
+    /// The unit, which is treated like its field. This and the later fields need `input=true`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unit: Option<String>,
+    /// The client's id of the request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request_id: Option<String>,
+    /// The risk score.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub score: Option<i32>,
+    /// The revision of the catalogue.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision: Option<u64>,
+    /// The label.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<FoundLabel>,
+    /// Whether the unit was erased.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub erased: Option<bool>,
+    /// The input. Sensitive fields are redacted below the role `operator`, and absent if `erased`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub input: Option<Map<String, Json>>,
+    /// The reason why the record cannot be read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unreadable: Option<String>,
 }
 
 /// A page of records, newest first.
@@ -135,8 +161,9 @@ pub struct RecordPage {
     pub records: Vec<ExportedDecision>,
     /// The records of this page that the node cannot read.
     pub unreadable: Vec<UnreadableRecord>,
-    /// Cursor of the next page; `null` on the last page.
-    pub next: Option<String>,
+    /// The cursor, and what the search did not cover.
+    #[serde(flatten)]
+    pub end: PageEnd,
 }
 
 /// The record of a decision.
@@ -150,6 +177,13 @@ pub struct ExportedDecision {
     pub flow_hash: String,
     /// The input. Sensitive fields are redacted below the role `operator`, and absent if `erased`.
     pub input: Map<String, Json>,
+    /// The flow's named windows; `null` is unknown. Sensitive ones are treated like such fields. A window
+    /// with the name of a field is `windows.NAME`. Absent if the flow has none, or its version is gone.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    pub windows: Map<String, Json>,
+    /// The flow's features, likewise.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    pub features: Map<String, Json>,
     /// The unit, which is treated like its field.
     pub unit: Option<String>,
     /// Whether the unit was erased.
@@ -191,29 +225,6 @@ pub struct DecideParameters {
     pub detail: Option<Detail>,
 }
 
-/// Filters of [`SEARCH_DECISIONS`] and [`EXPORT_DECISIONS`].
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
-pub struct DecisionFilter {
-    /// Only this flow.
-    pub flow: Option<String>,
-    /// Only this outcome.
-    pub outcome: Option<Outcome>,
-    /// Only decisions with this reason code.
-    pub reason: Option<String>,
-    /// Only requests that arrived then or later.
-    pub since: Option<TimestampMs>,
-    /// Only requests that arrived before then.
-    pub until: Option<TimestampMs>,
-    /// `next` of the previous page.
-    pub cursor: Option<String>,
-    /// Maximum number of decisions of the page; 50 if absent.
-    #[schemars(range(min = 1, max = 1000))]
-    pub limit: Option<u64>,
-    /// Whether to include test decisions.
-    pub test: Option<bool>,
-}
-
 /// The body of [`DECIDE`]: one request, a batch (`:batch`), or nothing (`:replay`).
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
@@ -240,23 +251,27 @@ pub enum DecideResponse {
 pub const SEARCH_DECISIONS: Route = Route::get(
     "/v1/decisions",
     "search_decisions",
-    "Lists the decisions that this node made by flow, outcome, reason and time, newest first.",
+    "Lists the decisions of this node or of the cluster that match some filters, newest first.",
 )
 .area(Area::Deciding)
 .role(Role::Viewer)
-.parameters::<DecisionFilter>()
-.returns::<DecisionPage>("A page.");
+.describe(FIELD_FILTERS)
+.parameters::<SearchParameters>()
+.returns::<DecisionPage>("A page.")
+.refuses(&[421, 422]);
 
 /// Export of decisions.
 pub const EXPORT_DECISIONS: Route = Route::get(
     "/v1/records",
     "export_decisions",
-    "Returns the decisions that this node made with their input and outcomes, newest first.",
+    "Returns the decisions of a search with their input and outcomes, newest first.",
 )
 .area(Area::Deciding)
 .role(Role::Viewer)
-.parameters::<DecisionFilter>()
-.returns::<RecordPage>("A page.");
+.describe(FIELD_FILTERS)
+.parameters::<SearchParameters>()
+.returns::<RecordPage>("A page.")
+.refuses(&[421, 422]);
 
 /// Explanation of a decision.
 pub const GET_DECISION: Route = Route::get(

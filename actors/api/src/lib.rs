@@ -16,10 +16,14 @@
 //! and no HTTP library.
 
 mod alerts;
+mod audit;
 mod authority;
+mod backtests;
+mod backups;
 mod call;
 mod changes;
 mod decisions;
+mod drafts;
 mod experiments;
 mod flags;
 mod learning;
@@ -32,16 +36,23 @@ mod outcomes;
 mod problem;
 mod rollouts;
 mod route;
+mod search;
+mod sessions;
 mod status;
 mod transfers;
 mod triggers;
+mod units;
 mod windows;
 
 pub use alerts::*;
+pub use audit::*;
 pub use authority::*;
+pub use backtests::*;
+pub use backups::*;
 pub use call::*;
 pub use changes::*;
 pub use decisions::*;
+pub use drafts::*;
 pub use experiments::exposures::*;
 pub use experiments::results::*;
 pub use experiments::*;
@@ -59,9 +70,12 @@ pub use rollouts::recounts::*;
 pub use rollouts::reports::*;
 pub use rollouts::*;
 pub use route::*;
+pub use search::*;
+pub use sessions::*;
 pub use status::*;
 pub use transfers::*;
 pub use triggers::*;
+pub use units::*;
 pub use windows::imports::*;
 pub use windows::*;
 

@@ -108,6 +108,8 @@ pub struct ObjectListParameters {
     pub revision: Option<u64>,
     /// Whether to return the values; true if absent. Otherwise `body` is `null`.
     pub bodies: Option<bool>,
+    /// Whether the request belongs to an export of the catalogue, which the audit then records.
+    pub export: Option<bool>,
 }
 
 /// The object of [`GET_OBJECT`].

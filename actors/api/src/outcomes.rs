@@ -16,10 +16,12 @@ pub struct OutcomesRequest {
     pub outcomes: Vec<ReportedOutcome>,
 }
 
-/// What became of a decision or of a unit. It names either a decision or a unit.
+/// What became of a decision or of a unit. It has a `decision_id`, a `request_id` or a `unit`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(extend("oneOf" = [{ "required": ["decision_id"] }, { "required": ["unit"] }]))]
+#[schemars(extend("oneOf" = [
+    { "required": ["decision_id"] }, { "required": ["unit"] }, { "required": ["request_id"] }
+]))]
 pub struct ReportedOutcome {
     /// The client's id. Each id counts once.
     #[schemars(length(min = 1, max = 128))]
@@ -28,6 +30,14 @@ pub struct ReportedOutcome {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String", regex(pattern = "^[0-7][0-9A-HJKMNP-TV-Z]{25}$"))]
     pub decision_id: Option<String>,
+    /// The `request_id` of the decision, or the id of an imported event.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String", length(min = 1, max = 128))]
+    pub request_id: Option<String>,
+    /// The flow of the `request_id`. It may be absent if only one flow has that id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String", length(min = 1, max = 128))]
+    pub flow: Option<String>,
     /// The unit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String", length(min = 1, max = 256))]
@@ -140,4 +150,4 @@ pub const ERASE_UNIT: Route = Route::delete(
         &[Content::json::<ErasedUnit>()],
     )],
 )
-.refuses(&[404]);
+.refuses(&[404, 409]);

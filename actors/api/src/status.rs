@@ -201,6 +201,9 @@ pub struct JournalStatus {
     /// Days of records that fit into the size limit at the rate of the last day, at most
     /// `retention_days`; `null` until a minute is measured.
     pub days_held: Option<f64>,
+    /// The second copy of the node's records; absent if none is wanted, as on a single node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy: Option<JournalCopy>,
     /// Configured retention in days.
     pub retention_days: u32,
     /// Number of records written since the start.
@@ -227,6 +230,17 @@ pub struct JournalStatus {
     pub segments_dropped: u64,
     /// The reason why the journal accepts no more records until the next start.
     pub failed: Option<String>,
+}
+
+/// The second copy of a node's records.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct JournalCopy {
+    /// The member that has it; `null` while none takes it.
+    pub holder: Option<u64>,
+    /// Milliseconds since a holder had all new records.
+    pub lag_ms: u64,
+    /// Whether the holder also has all older records.
+    pub complete: bool,
 }
 
 /// Counts of fetched and corrupted blobs since the start.

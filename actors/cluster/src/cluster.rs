@@ -20,6 +20,8 @@ use verdict_consensus::{
 
 use crate::ClusterError;
 use crate::alerts::Alerts;
+use crate::audit_store::AuditStore;
+use crate::backups::shared::Backups;
 use crate::experiments::home::{Home, HomeSet};
 use crate::learning::job_board::JobBoard;
 use crate::membership::provided_certificates::ProvidedCertificatePaths;
@@ -54,7 +56,9 @@ pub(crate) struct Inner {
     pub(crate) checkpoint_interval: Duration,
     pub(crate) attributes: NodeAttributes,
     pub(crate) outbox: Arc<Outbox>,
+    pub(crate) backups: Backups,
     pub(crate) alerts: Alerts,
+    pub(crate) audit: Arc<AuditStore>,
     /// Interval between two polls of a member for the evidence of a rollout.
     pub(crate) rollout_interval: Duration,
     /// The number of notices of open circuit breakers, by their sender.
@@ -105,6 +109,8 @@ pub(crate) struct ClusterParts {
     pub(crate) checkpoint_interval: Duration,
     pub(crate) attributes: NodeAttributes,
     pub(crate) outbox: Outbox,
+    pub(crate) backups: Backups,
+    pub(crate) audit: AuditStore,
     pub(crate) rollout_interval: Duration,
     pub(crate) alerts: Alerts,
     pub(crate) jobs: JobBoard,
@@ -126,7 +132,9 @@ impl Cluster {
             checkpoint_interval: parts.checkpoint_interval,
             attributes: parts.attributes,
             outbox: Arc::new(parts.outbox),
+            backups: parts.backups,
             alerts: parts.alerts,
+            audit: Arc::new(parts.audit),
             rollout_interval: parts.rollout_interval,
             trip_notices: watch::Sender::default(),
             jobs: parts.jobs,

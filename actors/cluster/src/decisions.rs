@@ -1,5 +1,5 @@
-//! Reading of decisions. The id of a decision names the node that made it, and only that node has
-//! its record.
+//! Reading of decisions. The id of a decision names the node that made it. If that node is away or
+//! lacks the record, a copy or an inherited journal may have it.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
@@ -9,17 +9,33 @@ use verdict_api::{self as api, ExplainedDecision, ReplayedDecision};
 use verdict_config::Code;
 use verdict_consensus::{EXPERIMENTS_SINCE, Log, Proof};
 use verdict_decisions::ExplainOptions;
+use verdict_journal::DecisionId;
 
 use crate::order_format::{DecisionRead, Order};
 use crate::orders::{invalid_proof, with_local_times};
+use crate::reading::{Part, candidates, open_journal};
 use crate::topic::{Incoming, Senders, TOPICS_VERSION, Topic};
 use crate::{Cluster, ClusterError};
 
-/// Reads a decision made by this node, as JSON.
+/// Reads a decision from the journals that this node writes, as JSON.
 ///
 /// # Errors
 /// The decision is unknown, its unit was erased, or it cannot be replayed.
 pub async fn read_here(
+    runtime: &Handle,
+    id: &str,
+    read: DecisionRead,
+) -> Result<Vec<u8>, ClusterError> {
+    let mut body = read_record(runtime, id, read).await;
+    for journal in runtime.journals().owned().into_iter().skip(1) {
+        if body.as_ref().is_err_and(|error| error.code == Code::DecisionNotFound) {
+            body = read_record(&runtime.journals().open(journal.id()).await?, id, read).await;
+        }
+    }
+    body
+}
+
+async fn read_record(
     runtime: &Handle,
     id: &str,
     read: DecisionRead,
@@ -70,7 +86,7 @@ impl Cluster {
         owner.filter(|node_id| *node_id != self.node_id())
     }
 
-    /// Reads a decision, on this node or on the member that made it, as JSON.
+    /// Reads a decision as JSON, at the member that made it or else from another journal of its node.
     ///
     /// # Errors
     /// Those of [`read_here`]; the member cannot be reached, or the person may not read it.
@@ -84,13 +100,49 @@ impl Cluster {
         // Older programs have no exposure records, and cannot decode a request for one.
         let may_forward = !matches!(read, DecisionRead::Exposure { .. })
             || self.log().command_version() >= EXPERIMENTS_SINCE;
-        let Some(node_id) = self.deciding_member(&self.placement(), id).filter(|_| may_forward)
-        else {
-            return read_here(runtime, id, read).await;
+        let named = self.deciding_member(&self.placement(), id).filter(|_| may_forward);
+        let named = named.unwrap_or_else(|| self.node_id());
+        let first = if self.is_known_away(named).await {
+            Err(away_error(named))
+        } else {
+            self.read_part(runtime, proof, Part::Member(named), id, read).await
         };
-        let request = self.request_to_read(runtime, proof, id, read).await?;
-        let response = self.request(node_id, &request).await;
-        response.map_err(|error| from_deciding_node(node_id, error))
+        let node = id.parse().ok().map(DecisionId::node).filter(|_| self.serves_any_journal());
+        let (mut failure, node) = match (first, node) {
+            (Err(error), Some(node)) if is_away(&error) || is_absent(&error) => (error, node),
+            (response, _) => return response,
+        };
+        let away = Some(named).filter(|_| is_away(&failure));
+        let sources = self.sources_without(runtime, away).await;
+        for source in candidates(&sources, node).collect::<Vec<_>>() {
+            match self.read_part(runtime, proof, Part::Other(source), id, read).await {
+                Err(error) if is_absent(&error) => {}
+                // Another journal may still have the record.
+                Err(error) if error.retryable || error.code == Code::RequestInvalid => {
+                    failure = ClusterError::new(Code::PeerUnreachable, error.detail, true);
+                }
+                response => return response,
+            }
+        }
+        let silent = self.silent_keeper(&sources, node).filter(|_| is_absent(&failure));
+        Err(silent.map_or(failure, away_error))
+    }
+
+    async fn read_part(
+        &self,
+        runtime: &Handle,
+        proof: Option<&Proof>,
+        part: Part,
+        id: &str,
+        read: DecisionRead,
+    ) -> Result<Vec<u8>, ClusterError> {
+        if part.member() != self.node_id() {
+            let request = self.request_to_read(runtime, proof, id, read).await?;
+            let response = self.ask_part(runtime, part, request).await;
+            return response.map_err(|error| from_deciding_node(part.member(), error));
+        }
+        let Part::Other(source) = part else { return read_record(runtime, id, read).await };
+        read_record(&open_journal(Some(self), runtime, source.journal).await?, id, read).await
     }
 
     /// Builds the request to the node that made a decision. Once reading needs proof, a voter signs
@@ -123,8 +175,21 @@ impl Cluster {
             let detail = "The node is starting. Try again.";
             return Err(ClusterError::new(Code::PeerUnreachable, detail, true));
         }
-        read_here(runtime, id, read).await
+        read_record(runtime, id, read).await
     }
+}
+
+const fn is_away(error: &ClusterError) -> bool {
+    matches!(error.code, Code::PeerUnreachable | Code::Draining)
+}
+
+const fn is_absent(error: &ClusterError) -> bool {
+    matches!(error.code, Code::DecisionNotFound)
+}
+
+fn away_error(node_id: u64) -> ClusterError {
+    let detail = format!("Node {node_id} is away, and no other member has the record. Try again.");
+    ClusterError::new(Code::PeerUnreachable, detail, true)
 }
 
 /// Adds the deciding node to an error about that node. An error about the decision stays as it is,
@@ -137,7 +202,8 @@ fn from_deciding_node(node_id: u64, error: ClusterError) -> ClusterError {
         | Code::MembershipRefused
         | Code::ProofMissing
         | Code::ProofInvalid => {
-            let detail = format!("Node {node_id} made it: {}.", error.detail.trim_end_matches('.'));
+            let detail =
+                format!("Node {node_id} has the record: {}.", error.detail.trim_end_matches('.'));
             ClusterError { detail, ..error }
         }
         _ => error,
@@ -166,6 +232,7 @@ impl Topic for DecisionRequest {
     const NAME: &'static str = "decisions";
     const VERSION: u16 = 1;
     const SINCE: u16 = TOPICS_VERSION;
+    const FOR_ANY_JOURNAL: bool = true;
     type Response = Vec<u8>;
 
     fn senders(&self) -> Senders {
@@ -180,7 +247,9 @@ impl Topic for DecisionRequest {
         let (id, read) = match self {
             Self::Read { sealed } => match cluster.read_order(from, &sealed)? {
                 Order::ReadDecision { id, read, .. } => (id, read),
-                Order::EraseUnit { .. } | Order::ExportExperiment { .. } => {
+                Order::EraseUnit { .. }
+                | Order::ExportExperiment { .. }
+                | Order::ReadBacktests { .. } => {
                     return Err(invalid_proof("the order is not one to read"));
                 }
             },

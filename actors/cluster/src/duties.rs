@@ -2,6 +2,7 @@
 
 mod addresses;
 mod allocation;
+mod archive;
 mod blob_check;
 mod certificate_files;
 mod checkpoints;
@@ -16,6 +17,7 @@ mod outbox;
 mod preferred_region;
 mod promotions;
 mod proofs;
+mod records;
 mod replacements;
 mod rollouts;
 mod rotation;
@@ -38,6 +40,12 @@ pub(crate) const DUTIES: &[DutyRow] = &[
     always::<certificate_files::ReloadCertificates>(),
     always::<addresses::PublishAddresses>(),
     always::<outbox::DeliverOutbox>(),
+    always::<crate::backups::notes::UploadErasures>(),
+    always::<crate::backups::jobs::WatchBackups>(),
+    always::<crate::audit::upkeep::ReportAccesses>(),
+    always::<crate::audit::upkeep::KeepAudit>(),
+    always::<crate::copies::PushCopies>(),
+    always::<crate::copies::KeepCopies>(),
     always::<crate::rollouts::trips::ReportTrips>(),
     always::<crate::windows::exchange::KeepWindowKey>(),
     always::<crate::windows::exchange::ExchangeWindows>(),
@@ -52,6 +60,7 @@ pub(crate) const DUTIES: &[DutyRow] = &[
     always::<jobs::RunJobs>(),
     always::<connections::CloseConnections>(),
     always::<status_metrics::RecordMetrics>(),
+    always::<archive::KeepArchive>(),
     always::<blob_check::CheckBlobs>(),
     always::<proofs::ReportMissingProofs>(),
     leading::<membership_audit::CorrectAudit>(),
@@ -61,6 +70,9 @@ pub(crate) const DUTIES: &[DutyRow] = &[
     leading::<dead_members::RemoveDeadMembers>(),
     leading::<preferred_region::PreferRegion>(),
     leading::<rollouts::ControlRollouts>(),
+    leading::<records::WatchRecords>(),
+    leading::<crate::backups::jobs::RunBackups>(),
+    leading::<crate::backups::keys::EraseKeys>(),
     leading::<webhooks::DeliverAlerts>(),
     leading::<suites::RunSuites>(),
     leading::<model_health::JudgeModels>(),

@@ -9,12 +9,14 @@ use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
 use verdict_actors::outbox::OutboxEntry;
 use verdict_config::Code;
-use verdict_consensus::{Log, Proof};
+use verdict_consensus::Log;
 
+use crate::audit::{Access, record_access};
+use crate::keys::Caller;
 use crate::order_format::Order;
 use crate::orders::{Erasure, invalid_proof, with_local_times};
 use crate::topic::{Incoming, Senders, TOPICS_VERSION, Topic};
-use crate::{Cluster, ClusterError};
+use crate::{Cluster, ClusterError, holds};
 
 /// Result of an erasure.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,20 +43,25 @@ impl Cluster {
     /// Once erasures need proof, a voter signs the order before anything is erased.
     ///
     /// # Errors
-    /// The person may not erase units, the journal failed, or too few members know of the erasure.
+    /// The person may not erase units, the unit has a hold, the journal failed, or too few members know
+    /// of the erasure.
     pub async fn erase_unit(
         &self,
         runtime: &Handle,
-        proof: Option<&Proof>,
+        caller: &Caller,
         unit: &str,
     ) -> Result<ErasureResult, ClusterError> {
+        holds::check_erasure(runtime, unit).await?;
         let order = if self.log().needs_proof() {
             let order = Order::EraseUnit { unit: unit.to_owned(), issued_ms: 0 };
-            Some(self.request_signature(with_local_times(runtime, order), proof).await?)
+            Some(self.request_signature(with_local_times(runtime, order), caller.proof()).await?)
         } else {
             None
         };
-        let found_here = runtime.outcomes().erase_unit(unit).await?;
+        // The entry comes first, because an erasure that fails half-way has still destroyed keys.
+        let subject = format!("unit/{}", holds::unit_hash(runtime, unit).unwrap_or_default());
+        record_access(Some(self), runtime, caller, Access::Erasure { subject }).await?;
+        let found_here = self.erase_with_notes(runtime, (unit, None)).await?;
         let placement = self.placement();
         let owners = placement.owners_of_unit(unit);
         let request = match &order {
@@ -201,9 +208,9 @@ impl Topic for ErasureRequest {
         let Incoming { from, cluster, .. } = incoming;
         let read_erasure = |sealed: &[u8]| match cluster.read_order(from, sealed)? {
             Order::EraseUnit { unit, issued_ms } => Ok((unit, issued_ms)),
-            Order::ReadDecision { .. } | Order::ExportExperiment { .. } => {
-                Err(invalid_proof("the order is not one to erase"))
-            }
+            Order::ReadDecision { .. }
+            | Order::ExportExperiment { .. }
+            | Order::ReadBacktests { .. } => Err(invalid_proof("the order is not one to erase")),
         };
         match self {
             Self::Erase { sealed } => {
@@ -235,9 +242,14 @@ async fn erase_for_peer(
     incoming: Incoming<'_>,
     erasure: Erasure,
 ) -> Result<ErasureResponse, ClusterError> {
-    let found = erasure.perform(incoming.runtime).await?;
+    // The clock may be corrected during the erasure.
+    let was_trusted = incoming.cluster.log().trusts_clock();
+    let found = erasure.perform(incoming.cluster, incoming.runtime).await?;
     // If this node's clock is ahead, the unit's key may only seem to be newer than the order.
-    if !found && erasure.issued_ms.is_some() && !incoming.cluster.log().trusts_clock() {
+    // A key that was found in another journal says nothing about this one.
+    let is_left = incoming.runtime.journals().owned().iter().any(|it| it.has_key(&erasure.unit));
+    let is_trusted = was_trusted && incoming.cluster.log().trusts_clock();
+    if (is_left || !found) && erasure.issued_ms.is_some() && !is_trusted {
         let detail = "the clock of this node is in doubt: it erases the unit once it is not";
         return Err(ClusterError::new(Code::ClockDoubtful, detail, true));
     }

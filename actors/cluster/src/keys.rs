@@ -183,6 +183,13 @@ impl Caller {
         Err(Denied::new(Code::OutOfScope, detail))
     }
 
+    /// Returns what the key may read in a backtest.
+    #[must_use]
+    pub fn grant(&self) -> verdict_actors::backtests::Grant {
+        let (key, flows) = (self.name.clone(), self.known.flows.clone());
+        verdict_actors::backtests::Grant { key, flows, sees_sensitive: self.role >= Role::Operator }
+    }
+
     /// Returns whether the key is limited to some flows.
     #[must_use]
     pub fn is_limited(&self) -> bool {

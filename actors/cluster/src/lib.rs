@@ -12,15 +12,22 @@
 
 pub mod alerts;
 pub mod archive;
+pub mod audit;
+mod audit_store;
+pub mod backtests;
+pub mod backups;
 pub mod blobs;
 pub mod catch_up;
 mod cluster;
+mod copies;
 pub mod decisions;
 mod duties;
 mod duty;
 pub mod erasures;
 mod error;
 pub mod experiments;
+pub mod holds;
+pub mod journals;
 pub mod keys;
 pub mod learning;
 pub mod legacy;
@@ -33,14 +40,17 @@ pub mod outbox;
 pub mod outcomes;
 pub mod program_version;
 pub mod proof;
+mod reading;
 pub mod recovery;
 pub mod request_ids;
 pub mod rollouts;
+pub mod search;
 pub mod service;
 pub mod start;
 #[cfg(test)]
 mod test_node;
 pub mod topic;
+pub mod units;
 pub mod windows;
 pub mod wire;
 

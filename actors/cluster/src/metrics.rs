@@ -56,9 +56,16 @@ const GAUGES: &[(&str, Unit, &str)] = &[
         Unit::Count,
         "1 while the authority that a removed voter had is being replaced.",
     ),
+    (
+        "verdict_journal_copy_lag_seconds",
+        Unit::Seconds,
+        "Time since another member had all records of this node; 0 if no copy is wanted.",
+    ),
     ("verdict_outbox_entries", Unit::Count, "What waits for nodes that are away."),
     ("verdict_outbox_bytes", Unit::Bytes, "Bytes of what waits for nodes that are away."),
     ("verdict_outbox_oldest_seconds", Unit::Seconds, "Age of the oldest of what waits."),
+    ("verdict_backup_age_seconds", Unit::Seconds, "Age of the last backup, or else of the node."),
+    ("verdict_backup_interval_seconds", Unit::Seconds, "Time between two backups; 0 for none."),
     ("verdict_rows", Unit::Count, "Rows of units on this node."),
     ("verdict_rows_unexposed", Unit::Count, "Rows that have only outcomes."),
     ("verdict_rows_memory_bytes", Unit::Bytes, "Memory of the rows."),
@@ -87,6 +94,7 @@ pub fn describe() {
         ("verdict_alerts_dropped_total", "Notifications that were given up, by target."),
         ("verdict_rollout_transitions_total", "Actions on rollouts while this node led."),
         ("verdict_raft_transfers_total", "Leadership transfers that this node began, by reason."),
+        ("verdict_journal_copy_waits_missed_total", "Waits for a copy that ended without it."),
         ("verdict_rows_events_total", "Events that arrived at the rows, by result."),
         ("verdict_rows_shard_steps_total", "Copies of shards that were merged, dropped or lost."),
         ("verdict_suite_runs_total", "Runs of test suites on the leader, by result."),
@@ -97,6 +105,8 @@ pub fn describe() {
     ] {
         describe_counter!(name, Unit::Count, help);
     }
+    let copied = "Bytes of this node's journals that a holder has taken.";
+    describe_counter!("verdict_journal_copy_bytes_total", Unit::Bytes, copied);
     let delivered = "What waited and was delivered, since the start.";
     describe_counter!("verdict_outbox_delivered_total", Unit::Count, delivered);
     let refused = "Outcomes that waited and were refused by their node, since the start.";

@@ -38,6 +38,15 @@ pub enum Order {
         /// The expiry of the order in milliseconds since the epoch.
         expires_ms: i64,
     },
+    /// Reads records for a backtest, and reads or cancels backtests.
+    ReadBacktests {
+        /// What the person may read.
+        grant: verdict_actors::backtests::Grant,
+        /// The node that may do so on behalf of the person.
+        reader: u64,
+        /// The expiry of the order in milliseconds since the epoch.
+        expires_ms: i64,
+    },
 }
 
 impl std::fmt::Debug for Order {
@@ -47,6 +56,7 @@ impl std::fmt::Debug for Order {
             Self::ExportExperiment { key, reader, .. } => {
                 write!(formatter, "ExportExperiment({key}, by {reader})")
             }
+            Self::ReadBacktests { reader, .. } => write!(formatter, "ReadBacktests(by {reader})"),
             Self::ReadDecision { id, read, reader, .. } => {
                 write!(formatter, "ReadDecision({id}, {read:?}, by {reader})")
             }

@@ -22,7 +22,8 @@ use crate::topic::{Incoming, Senders, TOPICS_VERSION, Topic};
 use crate::{Cluster, ClusterError};
 
 /// Validity of an order to read a decision, in milliseconds. The clocks of two nodes may differ by
-/// almost as much. The order shows one decision to a node that has already read it.
+/// almost as much. The order shows one decision to a node that has already read it. An order
+/// for backtests lasts as long, because a job may wait and then read slowly beside decisions.
 const READ_ORDER_VALIDITY_MS: i64 = 7_200_000;
 /// Validity of an order to export, in milliseconds. It is short, because it covers new records too.
 const EXPORT_ORDER_VALIDITY_MS: i64 = 300_000;
@@ -43,7 +44,7 @@ pub(crate) fn with_local_times(runtime: &Handle, mut order: Order) -> Order {
         Order::EraseUnit { unit, issued_ms } => {
             *issued_ms = runtime.outcomes().next_erasure_time(unit).0
         }
-        Order::ReadDecision { expires_ms, .. } => {
+        Order::ReadDecision { expires_ms, .. } | Order::ReadBacktests { expires_ms, .. } => {
             *expires_ms =
                 verdict_supervision::clock::now().0.saturating_add(READ_ORDER_VALIDITY_MS);
         }
@@ -67,8 +68,12 @@ impl Erasure {
     ///
     /// # Errors
     /// An error of the journal.
-    pub(crate) async fn perform(&self, runtime: &Handle) -> Result<bool, RuntimeError> {
-        runtime.outcomes().erase_unit_before(&self.unit, self.issued_ms.map(TimestampMs)).await
+    pub(crate) async fn perform(
+        &self,
+        cluster: &Cluster,
+        runtime: &Handle,
+    ) -> Result<bool, RuntimeError> {
+        cluster.erase_with_notes(runtime, (&self.unit, self.issued_ms.map(TimestampMs))).await
     }
 }
 
@@ -154,9 +159,12 @@ impl Cluster {
     pub(crate) fn erasure_time_ms(&self, sealed: &[u8]) -> i64 {
         match self.read_order(self.node_id(), sealed) {
             Ok(Order::EraseUnit { issued_ms, .. }) => issued_ms,
-            Ok(Order::ReadDecision { .. } | Order::ExportExperiment { .. }) | Err(_) => {
-                verdict_supervision::clock::now().0
-            }
+            Ok(
+                Order::ReadDecision { .. }
+                | Order::ExportExperiment { .. }
+                | Order::ReadBacktests { .. },
+            )
+            | Err(_) => verdict_supervision::clock::now().0,
         }
     }
 
@@ -216,6 +224,7 @@ impl Cluster {
         let order = Order::decode(&statement.body)
             .map_err(|error| Denied::new(Code::ProofInvalid, error.to_string()))?;
         if let Order::ReadDecision { reader, expires_ms, .. }
+        | Order::ReadBacktests { reader, expires_ms, .. }
         | Order::ExportExperiment { reader, expires_ms, .. } = &order
             && (*reader != from || now.0 >= *expires_ms)
         {
@@ -253,6 +262,11 @@ impl Topic for OrderRequest {
     async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
         let Incoming { from, cluster, runtime } = incoming;
         let Self::Sign { order, proof } = self;
-        cluster.sign_order_for(from, &with_local_times(runtime, order), &proof.into())
+        let order = with_local_times(runtime, order);
+        let sealed = cluster.sign_order_for(from, &order, &proof.into())?;
+        if let Order::EraseUnit { unit, .. } = &order {
+            crate::holds::check_erasure(runtime, unit).await?;
+        }
+        Ok(sealed)
     }
 }

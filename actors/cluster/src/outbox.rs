@@ -202,7 +202,7 @@ pub(crate) async fn deliver_to(
     cluster.mark_delivered(node_id, last).await
 }
 
-/// Records outcomes on their node, or on this node if that one was removed. Returns `false` if they
+/// Records outcomes on their node, or at its heir if it was removed. Returns `false` if they
 /// are rejected.
 async fn deliver_outcomes(
     cluster: &Cluster,
@@ -221,7 +221,7 @@ async fn deliver_outcomes(
             recorded => recorded,
         }
     } else {
-        cluster.record_with_rows(runtime, Arrival::Outbox, outcomes.to_vec()).await
+        cluster.record_routed(runtime, Arrival::Outbox, outcomes.to_vec(), None).await
     };
     let receipts = match recorded {
         Ok(receipts) => receipts,
@@ -326,9 +326,9 @@ async fn request_erasures(
         Order::EraseUnit { unit, issued_ms } => {
             Ok((sequence, Erasure { unit, issued_ms: Some(issued_ms) }))
         }
-        Order::ReadDecision { .. } | Order::ExportExperiment { .. } => {
-            Err(ClusterError::unexpected_response())
-        }
+        Order::ReadDecision { .. }
+        | Order::ExportExperiment { .. }
+        | Order::ReadBacktests { .. } => Err(ClusterError::unexpected_response()),
     };
     orders.into_iter().map(unit).collect()
 }
@@ -347,7 +347,7 @@ async fn perform_erasures_from(
             if sequence <= after {
                 return Err(ClusterError::refused("the answer goes back"));
             }
-            let erased = erasure.perform(runtime).await;
+            let erased = erasure.perform(cluster, runtime).await;
             erased.map_err(|error| storage_error(&error))?;
             (after, count) = (sequence, count + 1);
         }

@@ -1,18 +1,24 @@
 //! Recording of outcomes on the node that holds their decision.
 //!
-//! An acknowledged outcome is durable, either at its destination or in this node's outbox until the
-//! destination is back. Outcomes count once by their id. If a metric reads an outcome, the rows of
-//! two nodes have it too.
+//! An acknowledged outcome is on two disks if another member can be reached: in a journal and its
+//! copy, or in two outboxes until the journal's owner is back. Outcomes count once by their id. If a
+//! metric reads an outcome, the rows of two nodes have it too.
 
+mod own_ids;
+mod routing;
 mod rows;
 
 use std::collections::BTreeMap;
 
+use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
+use verdict_actors::outbox::OutboxEntry;
 use verdict_actors::{Handle, NewOutcomeInput};
 use verdict_config::{Code, Faults};
-use verdict_journal::OutcomeState;
+use verdict_journal::{JournalRole, OutcomeState};
 
+pub(crate) use own_ids::IdRequest;
+pub use own_ids::resolve_ids;
 pub(crate) use rows::Arrival;
 
 use crate::topic::{Incoming, Senders, TOPICS_VERSION, Topic};
@@ -51,11 +57,38 @@ impl From<OutcomeState> for ReceiptState {
     }
 }
 
-/// Outcomes for one node, with their positions in the request.
-type NodeOutcomes = Vec<(usize, NewOutcomeInput)>;
+type Receipts = Result<Vec<OutcomeReceipt>, ClusterError>;
 
-/// Records outcomes of this node's decisions and of units. `flows` are those that the reporter's
-/// key is limited to.
+/// Records outcomes in groups with one destination each, and returns the receipts in their order.
+/// Those without a destination come last, so that outcomes of units are not recorded after a refusal.
+async fn record_in_groups<'a, T: Copy + PartialEq>(
+    outcomes: Vec<NewOutcomeInput>,
+    destination_of: impl Fn(&NewOutcomeInput) -> Option<T>,
+    record: impl Fn(Option<T>, Vec<NewOutcomeInput>) -> BoxFuture<'a, Receipts>,
+) -> Receipts {
+    let mut groups: Vec<(Option<T>, Vec<usize>, Vec<NewOutcomeInput>)> = Vec::new();
+    for (position, outcome) in outcomes.into_iter().enumerate() {
+        let destination = destination_of(&outcome);
+        match groups.iter_mut().find(|group| group.0 == destination) {
+            Some((_, positions, outcomes)) => {
+                positions.push(position);
+                outcomes.push(outcome);
+            }
+            None => groups.push((destination, vec![position], vec![outcome])),
+        }
+    }
+    groups.sort_by_key(|group| group.0.is_none());
+    let mut receipts = BTreeMap::new();
+    for (destination, positions, outcomes) in groups {
+        let recorded = record(destination, outcomes).await;
+        let recorded = recorded.map_err(|error| with_request_positions(error, &positions))?;
+        receipts.extend(positions.into_iter().zip(recorded));
+    }
+    Ok(receipts.into_values().collect())
+}
+
+/// Records outcomes on a node without a cluster, each in the journal of its decision. `flows` are
+/// those that the reporter's key is limited to.
 ///
 /// # Errors
 /// An outcome is invalid, or the journal cannot store it.
@@ -64,6 +97,26 @@ pub async fn record_here(
     flows: Option<&[String]>,
     outcomes: Vec<NewOutcomeInput>,
 ) -> Result<Vec<OutcomeReceipt>, ClusterError> {
+    let mut inherited = Vec::new();
+    for journal in runtime.journals().owned().into_iter().skip(1) {
+        let opened = runtime.journals().open(journal.id()).await?;
+        inherited.push((opened.outcomes().absent_decisions(&outcomes).await?, opened));
+    }
+    let journal_of = |outcome: &NewOutcomeInput| {
+        let id = outcome.decision()?.0;
+        inherited.iter().position(|(absent, _)| absent.binary_search(&id).is_err())
+    };
+    record_in_groups(outcomes, journal_of, |journal, outcomes| {
+        Box::pin(record_in_journal(journal.map_or(runtime, |at| &inherited[at].1), flows, outcomes))
+    })
+    .await
+}
+
+async fn record_in_journal(
+    runtime: &Handle,
+    flows: Option<&[String]>,
+    outcomes: Vec<NewOutcomeInput>,
+) -> Receipts {
     if let Some(flows) = flows {
         runtime.outcomes().check_outcome_flows(&outcomes, flows).await?;
     }
@@ -86,31 +139,20 @@ impl Cluster {
         outcomes: Vec<NewOutcomeInput>,
     ) -> Result<Vec<OutcomeReceipt>, ClusterError> {
         runtime.outcomes().check_outcomes(&outcomes)?;
-        self.check_deciding_nodes(runtime, &outcomes)?;
+        self.check_deciding_nodes(runtime, &outcomes).await?;
         let placement = self.placement();
-        let mut groups: BTreeMap<Option<u64>, NodeOutcomes> = BTreeMap::new();
-        for (position, outcome) in outcomes.into_iter().enumerate() {
-            let decision = outcome.decision_id.as_deref();
-            let owner = decision.and_then(|id| self.deciding_member(&placement, id));
-            groups.entry(owner).or_default().push((position, outcome));
-        }
-        let mut receipts = BTreeMap::new();
-        // This node comes last, so that outcomes of units are not recorded if another node refuses.
-        for (owner, group) in groups.into_iter().rev() {
-            let (positions, outcomes): (Vec<usize>, Vec<_>) = group.into_iter().unzip();
-            let recorded = match owner {
-                Some(node_id) => self.record_on_node(runtime, node_id, flows, outcomes).await,
-                None => self.record_with_rows(runtime, Arrival::Request(flows), outcomes).await,
-            };
-            let recorded = recorded.map_err(|error| with_request_positions(error, &positions))?;
-            receipts.extend(positions.into_iter().zip(recorded));
-        }
-        Ok(receipts.into_values().collect())
+        let member_of = |outcome: &NewOutcomeInput| {
+            self.deciding_member(&placement, outcome.decision_id.as_deref()?)
+        };
+        record_in_groups(outcomes, member_of, |member, outcomes| match member {
+            Some(node_id) => Box::pin(self.record_on_node(runtime, node_id, flows, outcomes)),
+            None => Box::pin(self.record_routed(runtime, Arrival::Request(flows), outcomes, None)),
+        })
+        .await
     }
 
-    /// Records outcomes on the node of their decisions. If it is away or earlier outcomes are still
-    /// waiting for it, they are stored in this node's outbox. Outcomes of a key that is limited to
-    /// flows are rejected then, because only that node can check them.
+    /// Records outcomes on the node of their decisions, unless it is away or earlier outcomes are
+    /// still waiting for it.
     async fn record_on_node(
         &self,
         runtime: &Handle,
@@ -120,7 +162,7 @@ impl Cluster {
     ) -> Result<Vec<OutcomeReceipt>, ClusterError> {
         // Below this version, a member may run a program that cannot read the limit.
         let flows = flows.filter(|_| self.log().needs_proof());
-        if !self.outbox().waits_for(node_id) {
+        if !self.outbox().waits_for(node_id) && !self.is_known_away(node_id).await {
             match self.send_outcomes(node_id, flows, &outcomes).await {
                 // The node may be stopping or its disk may be full, so delivery is tried again
                 // later.
@@ -130,12 +172,7 @@ impl Cluster {
                 recorded => return recorded,
             }
         }
-        if flows.is_some() {
-            let detail =
-                format!("Node {node_id} made the decision and is away. Send the outcome again.");
-            return Err(ClusterError::new(Code::PeerUnreachable, detail, true));
-        }
-        self.store_pending(runtime, node_id, outcomes).await
+        self.record_routed(runtime, Arrival::Request(flows), outcomes, Some(node_id)).await
     }
 
     /// Sends outcomes to the node of their decisions.
@@ -149,8 +186,7 @@ impl Cluster {
         flows: Option<&[String]>,
         outcomes: &[NewOutcomeInput],
     ) -> Result<Vec<OutcomeReceipt>, ClusterError> {
-        let (flows, outcomes) = (flows.map(<[String]>::to_vec), outcomes.to_vec());
-        self.request(node_id, &OutcomeRequest::Record { flows, outcomes }).await
+        self.request(node_id, &OutcomeRequest::of(Arrival::Request(flows), outcomes.to_vec())).await
     }
 }
 
@@ -189,26 +225,64 @@ pub enum OutcomeRequest {
     /// Records acknowledged outcomes in spite of the limits of rows. It follows a refusal for such
     /// a limit, so no program from before experiments receives it.
     RecordAcknowledged(#[serde(with = "crate::wire::as_json")] Vec<NewOutcomeInput>),
+    /// Compares outcomes with a copy, and stores nothing. From cluster version 11 on.
+    Check {
+        /// The flows that the reporter's key is limited to.
+        flows: Option<Vec<String>>,
+        /// The outcomes.
+        #[serde(with = "crate::wire::as_json")]
+        outcomes: Vec<NewOutcomeInput>,
+    },
+    /// Stores outcomes in the called node's outbox, without receipts. From cluster version 11 on.
+    Keep {
+        /// The node for which they wait.
+        node_id: u64,
+        /// The outcomes.
+        #[serde(with = "crate::wire::as_json")]
+        outcomes: Vec<NewOutcomeInput>,
+    },
+}
+
+impl OutcomeRequest {
+    fn of(arrival: Arrival<'_>, outcomes: Vec<NewOutcomeInput>) -> Self {
+        match arrival {
+            Arrival::Request(flows) => Self::Record { flows: flows.map(<[_]>::to_vec), outcomes },
+            Arrival::Outbox => Self::RecordAcknowledged(outcomes),
+        }
+    }
 }
 
 impl Topic for OutcomeRequest {
     const NAME: &'static str = "outcomes";
     const VERSION: u16 = 1;
     const SINCE: u16 = TOPICS_VERSION;
+    const FOR_ANY_JOURNAL: bool = true;
     type Response = Vec<OutcomeReceipt>;
 
     fn senders(&self) -> Senders {
-        match self {
-            Self::Record { .. } | Self::RecordAcknowledged(_) => Senders::Members,
-        }
+        Senders::Members
     }
 
     async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
+        let Incoming { cluster, runtime, .. } = incoming;
         let (arrival, outcomes) = match self {
             Self::Record { ref flows, outcomes } => (Arrival::Request(flows.as_deref()), outcomes),
             Self::RecordAcknowledged(outcomes) => (Arrival::Outbox, outcomes),
+            Self::Check { flows, outcomes } => {
+                return cluster.check_at_copy(runtime, flows.as_deref(), outcomes).await;
+            }
+            Self::Keep { node_id, .. } if node_id == cluster.node_id() => {
+                return Err(ClusterError::refused("no outcome waits for this node itself"));
+            }
+            Self::Keep { node_id, outcomes } => {
+                let entries = outcomes.into_iter().map(OutboxEntry::Outcome).collect();
+                return cluster.store_for(vec![node_id], entries).await.map(|()| Vec::new());
+            }
         };
-        incoming.cluster.record_with_rows(incoming.runtime, arrival, outcomes).await
+        if runtime.journals().current().role() == JournalRole::Copy {
+            return Err(ClusterError::refused("a copy records no outcome"));
+        }
+        cluster.record_routed(runtime, arrival, outcomes, None).await
     }
 }
 

@@ -152,6 +152,15 @@ impl ForwardedRequestAuthoriser {
                     Some(_) => Err(invalid("the signed request does not read this decision")),
                 }
             }
+            Order::ReadBacktests { grant, reader, .. } => {
+                require_role(&caller, Role::Viewer, "a backtest")?;
+                let is_own = *reader == sender.from && *grant == caller.grant();
+                // No admin request starts a backtest, so a signed request cannot cover this order.
+                let is_valid = is_own && signed.is_none();
+                is_valid
+                    .then_some(())
+                    .ok_or_else(|| invalid("the order is not that of this key and node"))
+            }
             Order::ExportExperiment { key, sees_units, reader, .. } => {
                 let needs = if *sees_units { Role::Operator } else { Role::Viewer };
                 require_role(&caller, needs, "this export")?;

@@ -1,10 +1,10 @@
 //! Backups, and new clusters from a backup or from the only surviving node.
 //!
 //! A backup is a tar stream: `backup.json` (a list of the contents, with hashes), `state`
-//! (a snapshot of the log, with checkpoints and the key of units), and `blobs/HASH/...` (the model
-//! folders that the state refers to). It is sent while it is packed, and read back file by file.
-//! Journals and rows stay on their nodes. Restore and recovery create a new cluster with its own
-//! certificate authority, so that it rejects returning nodes of the old cluster.
+//! (a snapshot of the log, with checkpoints and the key of units), `audit/NAME`, and `blobs/HASH/...`
+//! (the model folders that the state refers to). It is sent while it is packed, and read back file by
+//! file. Only a backup in the store has journals and rows. Restore and recovery create a new cluster
+//! with its own certificate authority, so that it rejects returning nodes of the old cluster.
 
 mod rows;
 
@@ -51,9 +51,10 @@ struct Contents<'own> {
 pub struct PreparedBackup {
     /// Description of the backup.
     pub info: BackupInfo,
-    state: File,
-    hashes: Vec<String>,
-    store: BlobStore,
+    pub(crate) state: File,
+    pub(crate) audit: Vec<(String, PathBuf)>,
+    pub(crate) hashes: Vec<String>,
+    pub(crate) store: BlobStore,
 }
 
 impl Cluster {
@@ -72,6 +73,7 @@ impl Cluster {
         let path = folder.join(format!("{}.state", ulid::Ulid::generate()));
         let info = self.log().backup(&path).await.map_err(error_message)?;
         let (hashes, store) = (model_hashes(&self.log().catalogue()), store.clone());
+        let audit = crate::audit::backup_files(self, &info).await.map_err(error_message);
         let opening = spawn::blocking("recovery", move || {
             let opened = File::open(&path).map_err(error_message);
             std::fs::remove_file(&path).map_err(error_message)?;
@@ -79,7 +81,7 @@ impl Cluster {
                 let here = store.list_or_fetch(hash);
                 here.map_err(|error| format!("model {hash}: {error}"))?;
             }
-            Ok::<_, String>(PreparedBackup { info, state: opened?, hashes, store })
+            Ok::<_, String>(PreparedBackup { info, state: opened?, audit: audit?, hashes, store })
         });
         opening.await.map_err(error_message)?
     }
@@ -96,6 +98,9 @@ impl PreparedBackup {
         let json = serde_json::to_vec_pretty(&contents)?;
         archive::append(&mut tar, "backup.json", json.len() as u64, &json[..])?;
         archive::append(&mut tar, "state", self.info.bytes, self.state)?;
+        for (name, path) in &self.audit {
+            archive::append_file(&mut tar, &format!("audit/{name}"), path)?;
+        }
         for hash in &self.hashes {
             let files = self.store.list(hash).map_err(std::io::Error::other)?;
             for (path, place) in files {
@@ -162,18 +167,43 @@ pub fn check_restore(
     settings: &Settings,
 ) -> Result<(BackupInfo, RowsReport), String> {
     require_no_state(Path::new(&settings.node.data_dir))?;
-    let scratch = std::env::temp_dir().join(format!("verdict-restore-{}", ulid::Ulid::generate()));
-    std::fs::create_dir(&scratch).map_err(error_message)?;
-    let unpacked = unpack(backup, &scratch.join("state"), &scratch.join("blobs"));
-    let state = read_backup(&scratch.join("state"));
-    let removed = std::fs::remove_dir_all(&scratch).map_err(error_message);
-    let info = unpacked?;
-    new_cluster_identity(settings, u64::from(settings.node.id), &info.cluster_id)?;
-    let (catalogue, mut checkpoints) = state.map_err(error_message)?;
-    removed.map(|()| (info, RowsReport::record_restore(&catalogue, &mut checkpoints, now())))
+    unpack_for_trial(backup, |state, info| {
+        check_state(state, &info, settings, false).map(|rows| (info, rows))
+    })
 }
 
-fn require_no_state(data_dir: &Path) -> Result<(), String> {
+/// Restores a backup into a temporary folder, and compares all hashes.
+///
+/// # Errors
+/// A description of what is missing or corrupted.
+pub fn verify_file(backup: &Path) -> Result<BackupInfo, String> {
+    unpack_for_trial(backup, |_, info| Ok(info))
+}
+
+fn unpack_for_trial<T>(
+    backup: &Path,
+    read: impl FnOnce(&Path, BackupInfo) -> Result<T, String>,
+) -> Result<T, String> {
+    let scratch = std::env::temp_dir().join(format!("verdict-restore-{}", ulid::Ulid::generate()));
+    std::fs::create_dir(&scratch).map_err(error_message)?;
+    let state = scratch.join("state");
+    let result = unpack(backup, &state, &scratch.join("blobs")).and_then(|info| read(&state, info));
+    std::fs::remove_dir_all(&scratch).map_err(error_message).and(result)
+}
+
+/// Returns what [`begin_cluster`] would, and writes nothing.
+pub(crate) fn check_state(
+    state: &Path,
+    info: &BackupInfo,
+    settings: &Settings,
+    has_rows: bool,
+) -> Result<RowsReport, String> {
+    new_cluster_identity(settings, u64::from(settings.node.id), &info.cluster_id)?;
+    let (catalogue, mut checkpoints) = read_backup(state).map_err(error_message)?;
+    Ok(RowsReport::record_restore(&catalogue, &mut checkpoints, has_rows, now()))
+}
+
+pub(crate) fn require_no_state(data_dir: &Path) -> Result<(), String> {
     if data_dir.join("raft").exists() || data_dir.join("identity/identity.json").exists() {
         return Err(format!("{} has state already: restore into a new folder", data_dir.display()));
     }
@@ -187,35 +217,44 @@ fn require_no_state(data_dir: &Path) -> Result<(), String> {
 /// A description of the error: a folder that already has state, an incomplete backup, or the disk.
 pub fn restore(backup: &Path, settings: &Settings) -> Result<(BackupInfo, RowsReport), String> {
     let data_dir = PathBuf::from(&settings.node.data_dir);
-    let identity_dir = data_dir.join("identity");
     require_no_state(&data_dir)?;
     let state = data_dir.join("restore.state");
-    let unpacked = unpack(backup, &state, &data_dir.join("blobs"));
-    let restored = unpacked.and_then(|info| {
-        let stored_identity =
-            new_cluster_identity(settings, u64::from(settings.node.id), &info.cluster_id)?;
-        let identity = FolderIdentity {
-            cluster_id: stored_identity.cluster_id.clone(),
-            node_id: stored_identity.node_id,
-        };
-        let attributes = NodeAttributes {
-            region: settings.node.region.clone(),
-            zone: settings.node.zone.clone(),
-            ..NodeAttributes::default()
-        };
-        let raft = data_dir.join("raft");
-        let mut rows = RowsReport::default();
-        restore_backup(&state, &raft, &identity, attributes, |catalogue, checkpoints| {
-            rows = RowsReport::record_restore(catalogue, checkpoints, now());
-        })
-        .map_err(error_message)?;
-        record_restore_time(&raft, info.revision)?;
-        note_lost_events(&data_dir.join("journal")).map_err(error_message)?;
-        stored_identity.save(&identity_dir).map_err(error_message)?;
-        Ok((info, rows))
-    });
+    let restored = unpack(backup, &state, &data_dir.join("blobs"))
+        .and_then(|info| begin_cluster(&state, &info, settings, false).map(|rows| (info, rows)));
     let _ = std::fs::remove_file(&state);
     restored
+}
+
+/// Creates the log and the identity of a new cluster from the state of a backup.
+pub(crate) fn begin_cluster(
+    state: &Path,
+    info: &BackupInfo,
+    settings: &Settings,
+    has_rows: bool,
+) -> Result<RowsReport, String> {
+    let data_dir = Path::new(&settings.node.data_dir);
+    let stored_identity =
+        new_cluster_identity(settings, u64::from(settings.node.id), &info.cluster_id)?;
+    let identity = FolderIdentity {
+        cluster_id: stored_identity.cluster_id.clone(),
+        node_id: stored_identity.node_id,
+    };
+    let attributes = NodeAttributes {
+        region: settings.node.region.clone(),
+        zone: settings.node.zone.clone(),
+        ..NodeAttributes::default()
+    };
+    let raft = data_dir.join("raft");
+    let mut rows = RowsReport::default();
+    restore_backup(state, &raft, &identity, attributes, |catalogue, checkpoints| {
+        rows = RowsReport::record_restore(catalogue, checkpoints, has_rows, now());
+    })
+    .map_err(error_message)?;
+    record_restore_time(&raft, info.revision)?;
+    // Every backup lacks the events after it.
+    note_lost_events(&data_dir.join("journal")).map_err(error_message)?;
+    stored_identity.save(&data_dir.join("identity")).map_err(error_message)?;
+    Ok(rows)
 }
 
 /// Error message for a file that is no archive or is cut off.
@@ -274,6 +313,9 @@ impl Unpacking<'_> {
                 .and_then(|_| file.sync_all())
                 .map_err(error_message)?;
             self.info = Some(verdict_consensus::check_backup(self.state).map_err(error_message)?);
+        } else if let Some(name) = path.strip_prefix("audit/") {
+            let folder = self.state.parent().unwrap_or(self.state);
+            crate::audit::restore_file(folder, name, content).map_err(error_message)?;
         } else if let Some((hash, inner)) =
             path.strip_prefix("blobs/").and_then(|rest| rest.split_once('/'))
         {
@@ -432,39 +474,4 @@ pub fn recover(settings: &Settings) -> Result<(SurvivorReport, RowsReport, PathB
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_interrupted_recovery_never_removes_the_only_log_folder() {
-        let folder = tempfile::tempdir().unwrap();
-        let (raft, recovered) = (folder.path().join("raft"), folder.path().join("raft.recovered"));
-        std::fs::create_dir(&recovered).unwrap();
-        std::fs::write(recovered.join("mark"), "new").unwrap();
-        clean_up_interrupted_recovery(&raft, &recovered).unwrap();
-        assert_eq!(std::fs::read(raft.join("mark")).unwrap(), b"new");
-        assert!(!recovered.exists());
-
-        std::fs::create_dir(&recovered).unwrap();
-        clean_up_interrupted_recovery(&raft, &recovered).unwrap();
-        assert!(raft.join("mark").exists() && !recovered.exists());
-        clean_up_interrupted_recovery(&raft, &recovered).unwrap();
-    }
-
-    #[test]
-    fn an_invalid_backup_is_reported_and_creates_no_state() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut settings = Settings::default();
-        let data_dir = folder.path().join("data");
-        settings.node.data_dir = data_dir.display().to_string();
-        let file = folder.path().join("loans.csv");
-        let refused = restore(&file, &settings).unwrap_err();
-        assert!(refused.contains("loans.csv cannot be read: there is no such file"), "{refused}");
-        assert!(!data_dir.exists());
-        std::fs::write(&file, "purpose,region,amount\n".repeat(100)).unwrap();
-        for refused in [restore(&file, &settings), check_restore(&file, &settings)] {
-            let refused = refused.unwrap_err();
-            assert!(refused.contains("loans.csv cannot be read: it is no backup"), "{refused}");
-        }
-    }
-}
+mod tests;

@@ -17,11 +17,17 @@ use verdict_consensus::peers::{
     JoinRequest, JoinResponse, JoiningNode, PeerService, ServiceFuture,
 };
 
+use verdict_journal::JournalId;
+
+use crate::audit::AuditRequest;
+use crate::backtests::BacktestRequest;
 use crate::blobs::BlobRequest;
+use crate::copies::CopyRequest;
 use crate::decisions::DecisionRequest;
 use crate::erasures::ErasureRequest;
 use crate::experiments::exports::ExportRequest;
 use crate::experiments::homes::{RegionalRequest, RowRequest};
+use crate::journals::JournalRequest;
 use crate::learning::jobs::JobRequest;
 use crate::learning::sets::SetRequest;
 use crate::membership::certificate_authority::CertificateRequest;
@@ -29,10 +35,13 @@ use crate::membership::enrolment::OperatorRequest;
 use crate::membership::members::MemberRequest;
 use crate::monitoring::MonitoringRequest;
 use crate::orders::OrderRequest;
-use crate::outcomes::OutcomeRequest;
+use crate::outcomes::{IdRequest, OutcomeRequest};
+use crate::reading::open_journal;
 use crate::rollouts::evidence::EvidenceRequest;
 use crate::rollouts::trips::ControllerRequest;
+use crate::search::SearchRequest;
 use crate::topic::{Incoming, Senders, Topic};
+use crate::units::UnitRequest;
 use crate::windows::exact::ExactRequest;
 use crate::windows::exchange::{RetryRequest, WindowRequest};
 use crate::windows::imports::ImportRequest;
@@ -41,17 +50,24 @@ use crate::{Cluster, ClusterError, legacy};
 
 /// Every topic, in each version that this program reads.
 const TOPICS: &[TopicRow] = &[
+    row::<AuditRequest>(),
+    row::<BacktestRequest>(),
+    row::<crate::backups::jobs::BackupJobRequest>(),
+    row::<crate::backups::part::PartRequest>(),
     row::<BlobRequest>(),
     row::<CertificateRequest>(),
     row::<ControllerRequest>(),
+    row::<CopyRequest>(),
     row::<DecisionRequest>(),
     row::<OperatorRequest>(),
     row::<ErasureRequest>(),
     row::<EvidenceRequest>(),
     row::<ExactRequest>(),
     row::<ExportRequest>(),
+    row::<IdRequest>(),
     row::<ImportRequest>(),
     row::<JobRequest>(),
+    row::<JournalRequest>(),
     row::<MemberRequest>(),
     row::<MonitoringRequest>(),
     row::<OrderRequest>(),
@@ -59,7 +75,9 @@ const TOPICS: &[TopicRow] = &[
     row::<RegionalRequest>(),
     row::<RetryRequest>(),
     row::<RowRequest>(),
+    row::<SearchRequest>(),
     row::<SetRequest>(),
+    row::<UnitRequest>(),
     row::<WindowRequest>(),
     #[cfg(test)]
     row::<tests::DummyRequest>(),
@@ -71,6 +89,7 @@ type ResponseFuture<'a> = BoxFuture<'a, Result<Vec<u8>, ClusterError>>;
 struct TopicRow {
     name: &'static str,
     version: u16,
+    for_any_journal: bool,
     serve: for<'a> fn(Incoming<'a>, &'a [u8]) -> ResponseFuture<'a>,
     #[cfg(test)]
     encode_again: fn(&[u8]) -> Vec<u8>,
@@ -80,6 +99,7 @@ const fn row<T: Topic>() -> TopicRow {
     TopicRow {
         name: T::NAME,
         version: T::VERSION,
+        for_any_journal: T::FOR_ANY_JOURNAL,
         serve: serve_payload::<T>,
         #[cfg(test)]
         encode_again: release_tests::encode_again::<T>,
@@ -96,12 +116,18 @@ fn serve_payload<'a, T: Topic>(incoming: Incoming<'a>, payload: &'a [u8]) -> Res
 async fn serve_by_topic(incoming: Incoming<'_>, request: &[u8]) -> Result<Vec<u8>, ClusterError> {
     // This node decodes nothing for a node that is no member.
     incoming.check_sender(Senders::Members)?;
-    let RawRequest { topic, version, payload } = RawRequest::read(request)?;
-    let Some(row) = TOPICS.iter().find(|row| row.name == topic && row.version == version) else {
+    let named = request.strip_prefix(&wire::JOURNAL_MAGIC).and_then(<[u8]>::split_first_chunk);
+    let RawRequest { topic, version, payload } =
+        RawRequest::read(named.map_or(request, |it| it.1))?;
+    let mut rows = TOPICS.iter().filter(|row| row.for_any_journal || named.is_none());
+    let Some(row) = rows.find(|row| row.name == topic && row.version == version) else {
         let detail = format!("this node does not know version {version} of the topic {topic:?}");
         return Err(ClusterError::new(Code::PeerTopicUnknown, detail, false));
     };
-    (row.serve)(incoming, payload).await
+    let Some((id, _)) = named else { return (row.serve)(incoming, payload).await };
+    let id = JournalId(u64::from_le_bytes(*id));
+    let runtime = &open_journal(Some(incoming.cluster), incoming.runtime, id).await?;
+    (row.serve)(Incoming { runtime, ..incoming }, payload).await
 }
 
 /// Handler of requests from other nodes.
@@ -122,7 +148,7 @@ impl ClusterService {
     /// times, so this node reads both forms at every version.
     async fn handle_request(&self, from: u64, request: &[u8]) -> Vec<u8> {
         let incoming = Incoming { from, cluster: &self.cluster, runtime: &self.runtime };
-        if request.starts_with(&wire::REQUEST_MAGIC) {
+        if request.starts_with(&wire::REQUEST_MAGIC) || request.starts_with(&wire::JOURNAL_MAGIC) {
             serve_by_topic(incoming, request).await.unwrap_or_else(wire::encode_error)
         } else {
             legacy::serve(incoming, request).await

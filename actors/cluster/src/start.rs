@@ -31,6 +31,8 @@ use tokio_util::sync::CancellationToken;
 use verdict_rules::RuleLimits;
 
 use crate::alerts::Alerts;
+use crate::audit_store::AuditStore;
+use crate::backups::shared::Backups;
 use crate::cluster::ClusterParts;
 use crate::experiments::home::HomeSet;
 use crate::keys::KeyRing;
@@ -238,7 +240,9 @@ pub async fn open(
         checkpoint_interval: Duration::from_millis(settings.experiments.checkpoint_interval_ms),
         attributes,
         outbox,
+        backups: Backups::open(settings).map_err(|fault| settings_error(&fault))?,
         alerts,
+        audit: AuditStore::open(&data_dir, settings.audit.clone()),
         rollout_interval: Duration::from_millis(settings.rollouts.interval_ms),
         jobs: crate::learning::job_board::JobBoard::new(settings),
         home,
@@ -251,12 +255,13 @@ pub async fn open(
 async fn open_alerts(settings: &Settings) -> Result<Alerts, StartError> {
     let settings = settings.alerts.clone();
     let opened = spawn::blocking("start", move || Alerts::open(&settings)).await;
-    opened.map_err(|error| StartError::Process(error.to_string()))?.map_err(|fault| {
-        StartError::State {
-            code: fault.code,
-            message: format!("{}: {}", fault.path, fault.message),
-        }
-    })
+    opened
+        .map_err(|error| StartError::Process(error.to_string()))?
+        .map_err(|it| settings_error(&it))
+}
+
+fn settings_error(fault: &verdict_config::Fault) -> StartError {
+    StartError::State { code: fault.code, message: format!("{}: {}", fault.path, fault.message) }
 }
 
 /// Opens the rows of units.

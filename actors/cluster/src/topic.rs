@@ -28,6 +28,8 @@ pub trait Topic: Serialize + DeserializeOwned + Send + Sync + 'static {
     const SINCE: u16;
     /// The connection for the requests. Urgent topics have their own, which no blob delays.
     const CHANNEL: PeerChannel = PeerChannel::Blob;
+    /// Whether a member handles the requests also for a copy or an inherited journal.
+    const FOR_ANY_JOURNAL: bool = false;
     /// The response to a request that succeeded.
     type Response: Serialize + DeserializeOwned + Send;
 
@@ -137,7 +139,7 @@ impl Cluster {
         wire::decode_response(&self.exchange(node_id, T::CHANNEL, bytes).await?)
     }
 
-    async fn exchange(
+    pub(crate) async fn exchange(
         &self,
         node_id: u64,
         channel: PeerChannel,

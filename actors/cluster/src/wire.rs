@@ -19,6 +19,8 @@ use crate::ClusterError;
 
 /// The first bytes of every request by topic.
 pub(crate) const REQUEST_MAGIC: [u8; 4] = *b"VDTQ";
+/// The start of a request for another journal of the called node. Its id and the request follow.
+pub(crate) const JOURNAL_MAGIC: [u8; 4] = *b"VDTJ";
 const RESPONSE_MAGIC: [u8; 4] = *b"VDTR";
 const ENVELOPE_VERSION: u16 = 1;
 /// The most memory that a forged length can make the decoder allocate.

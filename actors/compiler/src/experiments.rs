@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use verdict_config::definition::{DecisionValue, LabelDefinition, MetricDefinition};
-use verdict_config::{Field, FieldType};
+use verdict_config::{EvaluationVersion, FieldType};
+use verdict_decisions::{CompiledFlow, FlowColumn};
 use verdict_experiments::design::Design;
 use verdict_experiments::event::TextHash;
 
@@ -22,12 +23,12 @@ pub struct ServedExperiments {
     pub(super) fields: BTreeMap<String, Vec<MetricField>>,
 }
 
-/// A numeric field of a flow that a metric reads. It is never sensitive.
+/// A numeric column of a flow that a metric reads. It is never sensitive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MetricField {
     /// The hash of its name.
     pub name: TextHash,
-    /// Its slot in the flow's schema.
+    /// Its position in the flow's columns.
     pub slot: u32,
 }
 
@@ -49,10 +50,17 @@ pub(super) fn fields_read(metric: &MetricDefinition) -> impl Iterator<Item = &st
 }
 
 /// Returns why a metric cannot read a field.
-pub(super) fn field_problem(field: &Field) -> Option<&'static str> {
+pub(super) fn field_problem(field: &FlowColumn) -> Option<&'static str> {
     match field.field_type {
-        _ if field.sensitive => Some("is sensitive, and rows of units are not encrypted"),
+        _ if field.is_sensitive => Some("is sensitive, and rows of units are not encrypted"),
         FieldType::Int | FieldType::Decimal | FieldType::Float => None,
         _ => Some("is no number"),
     }
+}
+
+/// Returns the columns that metrics may name. Older programs record only fields.
+pub(super) fn metric_columns(flow: &CompiledFlow) -> &[FlowColumn] {
+    let has_computed = flow.evaluation() >= EvaluationVersion::V3;
+    let hidden = if has_computed { 0 } else { flow.computed_columns().len() };
+    &flow.columns()[..flow.columns().len() - hidden]
 }

@@ -1,7 +1,8 @@
-//! Metrics and warnings about categories that a model has not learnt. They name the model and the
-//! column, but never the value, which may be sensitive.
+//! Metrics and warnings about categories and numbers that a model has not learnt. They name the
+//! model and the column, but never the value, which may be sensitive.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -9,7 +10,9 @@ use metrics::{Counter, counter};
 use parking_lot::Mutex;
 use verdict_config::model::{ColumnKind, ModelRow};
 use verdict_engines::Model;
-use verdict_engines::model::{CategoryTally, is_unknown_share_high};
+use verdict_engines::model::{
+    CategoryTally, LearntRange, is_outside_share_high, is_unknown_share_high,
+};
 
 use super::model::ModelState;
 use super::{Inference, InferenceError, TimedOutput};
@@ -46,11 +49,23 @@ impl CategoryPeriod {
         (is_due && self.rows >= PERIOD_ROWS_MIN).then(|| std::mem::replace(self, next))
     }
 
-    /// Returns the columns with a high share of unknown categories, and their counts.
-    fn high_columns(&self) -> impl Iterator<Item = (usize, usize)> {
+    /// Returns the columns with a high share, and their counts.
+    fn high_columns(
+        &self,
+        is_high: fn(usize, usize) -> bool,
+    ) -> impl Iterator<Item = (usize, usize)> {
         let counts = self.unknown.iter().map(|(column, count)| (*column, *count));
-        counts.filter(|(_, count)| is_unknown_share_high(*count, self.rows))
+        counts.filter(move |(_, count)| is_high(*count, self.rows))
     }
+}
+
+/// One model's counts of numbers far outside its ranges. Only a row with such a number takes a lock.
+#[derive(Debug, Default)]
+pub(super) struct NumberCounts {
+    ranges: OnceLock<Vec<LearntRange>>,
+    /// The usual rows that the period has not counted yet.
+    usual_rows: AtomicUsize,
+    period: Mutex<CategoryPeriod>,
 }
 
 /// The counters of all models.
@@ -59,6 +74,7 @@ struct Series {
     rows: BTreeMap<String, Counter>,
     /// By model and column.
     unknown: BTreeMap<(String, String), Counter>,
+    outside: BTreeMap<(String, String), Counter>,
 }
 
 impl Series {
@@ -72,17 +88,31 @@ impl Series {
             self.rows.entry(model.to_owned()).or_insert(rows).increment(1);
         }
         for column in columns {
-            let mut labels = (model.to_owned(), column.to_owned());
-            if self.unknown.len() >= COLUMNS_MAX && !self.unknown.contains_key(&labels) {
-                labels = (OTHER.to_owned(), OTHER.to_owned());
-            }
-            let unknown = self.unknown.entry(labels).or_insert_with_key(|labels| {
-                let (model, column) = labels.clone();
-                counter!("verdict_model_unknown_categories_total", "model" => model, "column" => column)
-            });
-            unknown.increment(1);
+            count_column(
+                &mut self.unknown,
+                "verdict_model_unknown_categories_total",
+                model,
+                column,
+            );
         }
     }
+}
+
+fn count_column(
+    counters: &mut BTreeMap<(String, String), Counter>,
+    metric: &'static str,
+    model: &str,
+    column: &str,
+) {
+    let mut labels = (model.to_owned(), column.to_owned());
+    if counters.len() >= COLUMNS_MAX && !counters.contains_key(&labels) {
+        labels = (OTHER.to_owned(), OTHER.to_owned());
+    }
+    let counter = counters.entry(labels).or_insert_with_key(|labels| {
+        let (model, column) = labels.clone();
+        counter!(metric, "model" => model, "column" => column)
+    });
+    counter.increment(1);
 }
 
 /// The counts of categories of all models.
@@ -95,23 +125,52 @@ pub(super) struct CategoryCounts {
 
 impl CategoryCounts {
     fn add(&self, name: &str, state: &ModelState, model: &Model, row: &ModelRow) {
+        if let Some(tallies) = self.tallies.get() {
+            tallies.lock().entry(name.to_owned()).or_default().add(model, row);
+        }
+        self.add_numbers(name, &state.numbers, model, row);
         let columns = &model.manifest().columns;
         if columns.iter().all(|column| column.kind != ColumnKind::Category) {
             return;
         }
         let unknown: Vec<usize> = model.unknown_categories(row).map(|(column, _)| column).collect();
         self.series.lock().add(name, unknown.iter().map(|column| columns[*column].name.as_str()));
-        if let Some(tallies) = self.tallies.get() {
-            tallies.lock().entry(name.to_owned()).or_default().add(model, row);
-        }
         let Some(ended) = state.categories.lock().add(&unknown, Instant::now()) else { return };
-        for (column, count) in ended.high_columns() {
+        for (column, count) in ended.high_columns(is_unknown_share_high) {
             tracing::warn!(
                 model = name,
                 column = columns[column].name.as_str(),
                 unknown = count,
                 rows = ended.rows,
                 "many rows have a category that the model has not learnt: correct the client, or retrain"
+            );
+        }
+    }
+
+    fn add_numbers(&self, name: &str, counts: &NumberCounts, model: &Model, row: &ModelRow) {
+        let ranges = counts.ranges.get_or_init(|| LearntRange::of_model(model.manifest()));
+        let outside = ranges.iter().filter(|range| range.excludes(row));
+        let outside: Vec<usize> = outside.map(|range| range.column).collect();
+        if outside.is_empty() {
+            counts.usual_rows.fetch_add(1, Ordering::Relaxed);
+            return;
+        }
+        let columns = &model.manifest().columns;
+        for column in &outside {
+            let metric = "verdict_model_numbers_outside_total";
+            count_column(&mut self.series.lock().outside, metric, name, &columns[*column].name);
+        }
+        let mut period = counts.period.lock();
+        period.rows += counts.usual_rows.swap(0, Ordering::Relaxed);
+        let Some(ended) = period.add(&outside, Instant::now()) else { return };
+        drop(period);
+        for (column, count) in ended.high_columns(is_outside_share_high) {
+            tracing::warn!(
+                model = name,
+                column = columns[column].name.as_str(),
+                outside = count,
+                rows = ended.rows,
+                "many rows have a number far outside the range that the model has learnt: check the unit"
             );
         }
     }
@@ -166,7 +225,9 @@ mod tests {
         let (mut period, start) = (CategoryPeriod::default(), Instant::now());
         let mut add = |rows: usize, columns: &[usize], now: Instant| {
             let ended = (0..rows).filter_map(|_| period.add(columns, now));
-            ended.flat_map(|ended| Vec::from_iter(ended.high_columns())).collect::<Vec<_>>()
+            ended
+                .flat_map(|ended| Vec::from_iter(ended.high_columns(is_unknown_share_high)))
+                .collect::<Vec<_>>()
         };
         assert_eq!(add(4, &[1, 2], start), []);
         assert_eq!(add(1, &[2], start), []);

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use verdict_config::model::ModelOutput;
 use verdict_engines::{Lane, Model, PreparedRow, RowCost};
 
-use super::categories::CategoryPeriod;
+use super::categories::{CategoryPeriod, NumberCounts};
 use super::queue::RowQueue;
 use super::{BatchCost, Breaker, BreakerOptions, InferenceError, ResultKey};
 
@@ -59,6 +59,7 @@ pub(super) struct ModelState {
     pub breaker: Mutex<Breaker>,
     pub cost: Mutex<BatchCost>,
     pub categories: Mutex<CategoryPeriod>,
+    pub numbers: NumberCounts,
     /// The model, while it is in memory.
     pub loaded: ArcSwapOption<Model>,
     /// The lane, once the model has been loaded. It stays known after the model is unloaded.
@@ -79,6 +80,7 @@ impl ModelState {
             breaker: Mutex::new(Breaker::new(breaker)),
             cost: Mutex::default(),
             categories: Mutex::default(),
+            numbers: NumberCounts::default(),
             loaded: ArcSwapOption::empty(),
             lane: OnceLock::new(),
             loading: Mutex::default(),

@@ -63,6 +63,7 @@ fn manifest() -> ModelManifest {
         licence: None,
         reference_profile: None,
         verified: None,
+        definitions: Default::default(),
     }
 }
 

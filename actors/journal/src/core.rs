@@ -21,15 +21,19 @@ use super::head::{RecordHead, push_head, push_part};
 use super::index::Index;
 use super::keys::Keys;
 use super::maintenance::MaintenanceQueue;
+use super::pack::Shelf;
+use super::policy::RetentionFile;
+use super::recent::Recent;
 use super::release::Release;
 use super::requests::InFlight;
+use super::retention::Failures;
 use super::segment::{Segment, SegmentIndex};
 use super::series_names::SeriesNames;
 use super::sync::GroupCommit;
 use super::tombstones::Tombstones;
 use super::windows::{Recorded, Windows};
 use super::{
-    Appended, Clock, EventCursor, JournalError, JournalOptions, MayExpire, NewRecord,
+    Appended, Clock, EventCursor, JournalError, JournalOptions, JournalRole, MayExpire, NewRecord,
     NewWindowEvent,
 };
 
@@ -57,8 +61,20 @@ pub struct JournalCore {
     pub in_flight: Arc<InFlight>,
     /// Lock for batches of reported outcomes, so that each id is stored once.
     pub outcome_turn: Mutex<()>,
-    /// Columns of sealed segments for searches, most recently used last.
-    pub columns: Mutex<Vec<(u64, Arc<Columns>)>>,
+    /// Columns of closed segments, by number and generation.
+    pub columns: Recent<(u64, u64), Columns, 4>,
+    /// Columns with facts, of closed segments whose index lacks them.
+    pub described: Recent<u64, Columns, 4>,
+    /// Lock for giving rows their facts, so that no erased one returns.
+    pub describing: Mutex<()>,
+    pub upkeep: Mutex<Failures>,
+    pub retention: RetentionFile,
+    pub shelf: Arc<Shelf>,
+    pub role: JournalRole,
+    /// The oldest segment when keys and tombstones were last freed.
+    pub collected: AtomicU64,
+    /// The number of changes of the journal's files.
+    pub changes: AtomicU64,
     pub counts: Counts,
     pub closed: AtomicBool,
     pub threads: Mutex<Vec<JoinHandle<()>>>,
@@ -111,18 +127,24 @@ impl JournalCore {
             let limit = PAYLOAD_BYTES_MAX / 2;
             return Err(JournalError::TooLarge { what: "a record", bytes, limit });
         }
-        let context = record.id.0.to_le_bytes();
+        // The id of an imported event follows from the client's, so it may come again.
+        let is_import = record.flow.starts_with(super::IMPORT_PREFIX);
         let (key, sealed) = match sensitive {
             Some(plain) => {
                 // The record may go into the next segment.
                 let segment = self.newest() + 1;
                 let key = self.keys.for_unit(record.unit, segment)?;
-                (Some(key.reference), Some(key.seal(plain, &context)?))
+                let sealed = match is_import {
+                    true => key.seal(plain, &record.id.0.to_le_bytes()),
+                    false => key.seal_once(plain, record.id.0),
+                };
+                (Some(key.reference), Some(sealed?))
             }
             None => (None, None),
         };
         let events = self.window_events_of(if record.test { &[] } else { record.window_events });
-        let windows = events::encode(&self.keys, record.id.0, &events);
+        let windows =
+            events::encode(&self.keys, record.id.0, &events, &self.window_ids(&record, &events));
         let head = RecordHead {
             id: record.id.0,
             at_ms: record.at.0,
@@ -151,6 +173,18 @@ impl JournalCore {
         )?;
         self.counts.records.fetch_add(1, Ordering::Relaxed);
         Ok(Appended { position })
+    }
+
+    /// Returns the window of each event, or none if the events must stay in a compacted record.
+    fn window_ids(&self, record: &NewRecord<'_>, counted: &[SeriesEvent]) -> Vec<u64> {
+        if !self.retention.current.load().policy.may_compact || self.keys.window_key().is_none() {
+            return Vec::new();
+        }
+        let flow = record.flow.strip_prefix(super::IMPORT_PREFIX).unwrap_or(record.flow);
+        let given = |event: &SeriesEvent| {
+            record.window_events.iter().find(|it| it.series.0 == event.series)
+        };
+        counted.iter().filter_map(given).map(|it| events::window_id(flow, it.read)).collect()
     }
 
     /// Returns the latest time of an event that windows accept now.
@@ -223,7 +257,7 @@ impl JournalCore {
         }
         frame::finish(buffer, kind, writer.sequence, checksum);
         let (segment, offset) = (Arc::clone(&writer.segment), writer.offset);
-        if let Err(error) = segment.file.write_all_at(buffer, offset) {
+        if let Err(error) = segment.file().and_then(|file| file.write_all_at(buffer, offset)) {
             let failure = format!("{}: {error}", segment.path.display());
             self.sync.fail(&failure);
             return Err(JournalError::Failed(disk_failure(&failure)));
@@ -245,8 +279,23 @@ impl JournalCore {
         Ok(position)
     }
 
+    /// Closes the active segment if it has frames and `is_due` accepts it.
+    pub fn close_segment(&self, is_due: impl FnOnce(&Segment) -> bool) -> Result<(), JournalError> {
+        let mut writer = self.writer.lock();
+        if writer.offset > FILE_HEAD_BYTES as u64 && is_due(&writer.segment) {
+            self.sync.admit()?;
+            // A disk without room for the next segment may still take records in this one.
+            self.require_room()?;
+            self.start_next_segment(&mut writer)?;
+        }
+        Ok(())
+    }
+
     /// Starts the next segment, and passes the full one to the maintenance thread.
     fn start_next_segment(&self, writer: &mut Writer) -> Result<(), JournalError> {
+        if self.role == JournalRole::Copy {
+            return Err(JournalError::Overloaded);
+        }
         let number = writer.segment.number + 1;
         let next = match self.require_room().and_then(|()| Segment::create(&self.folder, number)) {
             Ok(next) => Arc::new(next),
@@ -262,6 +311,7 @@ impl JournalCore {
         let full = std::mem::replace(&mut writer.segment, next);
         (writer.offset, writer.sequence) = (FILE_HEAD_BYTES as u64, 0);
         self.maintenance.seal(full);
+        self.note_change();
         Ok(())
     }
 
@@ -298,7 +348,9 @@ impl JournalCore {
             );
         }
         // Without the file, the next start only keeps records for longer.
-        let _ = self.release.store(&self.folder);
+        if self.role != JournalRole::Copy {
+            let _ = self.release.store(&self.folder);
+        }
         *self.lock.lock() = None;
     }
 }

@@ -10,9 +10,9 @@ use super::core::JournalCore;
 use super::event_part::NewEvents;
 use super::frame::KIND_ERASURE;
 use super::head::ErasureHead;
-use super::keys::CLOCK_DIFFERENCE_MAX_MS;
+use super::keys::{CLOCK_DIFFERENCE_MAX_MS, notes};
 use super::tombstones::Tombstone;
-use super::{Appended, Journal, JournalError};
+use super::{Appended, Journal, JournalError, JournalRole};
 
 impl JournalCore {
     fn append_erasure(&self, unit: &str, events: &[Event]) -> Result<Appended, JournalError> {
@@ -21,9 +21,44 @@ impl JournalCore {
         let position = self.write(KIND_ERASURE, events, &head, |_| {}, |_, _| {})?;
         Ok(Appended { position })
     }
+
+    /// Makes tombstones of the erasures that were noted in the folder. Those of a copy stay in memory,
+    /// because its files are its owner's.
+    pub fn apply_erasure_notes(&self) -> Result<(), JournalError> {
+        let path = self.folder.join(notes::FILE_NAME);
+        if !path.exists() {
+            return Ok(());
+        }
+        self.keys.forget_cached();
+        for note in notes::read(&self.folder)? {
+            let is_new = |id: &UnitId| !self.tombstones.has_order(*id, note.ordered_ms);
+            let Some(id) = note.id.filter(is_new) else { continue };
+            let until_ms = note.until_ms.max(self.tombstones.until_ms(id).unwrap_or(i64::MIN));
+            let (ordered_ms, segment) = (note.ordered_ms, self.newest());
+            let tombstone = Tombstone { ordered_ms, until_ms, segment };
+            if self.role == JournalRole::Copy {
+                self.tombstones.remember(id, tombstone);
+            } else {
+                self.update_retention(|it| _ = it.unscrubbed.insert(id, until_ms))?;
+                self.tombstones.add(id, tombstone)?;
+            }
+        }
+        if self.role == JournalRole::Copy {
+            return Ok(());
+        }
+        std::fs::remove_file(&path).map_err(|error| JournalError::io(&path, &error))
+    }
 }
 
 impl Journal {
+    /// Hides from the readers of an open copy what was erased in its folder. Blocking.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn apply_erasure_notes(&self) -> Result<(), JournalError> {
+        self.core().apply_erasure_notes()
+    }
+
     /// Destroys the key of a unit. Returns, once it is gone from the disk, whether there was one.
     ///
     /// # Errors
@@ -53,6 +88,12 @@ impl Journal {
         Ok(erased)
     }
 
+    /// Returns whether a unit has a key.
+    #[must_use]
+    pub fn has_key(&self, unit: &str) -> bool {
+        self.core().keys.has_unit(unit)
+    }
+
     /// Returns the time for a new order to erase a unit. It is later than that of every earlier
     /// order.
     #[must_use]
@@ -78,6 +119,11 @@ impl Journal {
         let until_ms = now.0.min(ordered_ms.saturating_add(CLOCK_DIFFERENCE_MAX_MS));
         // A request in progress may write to the next segment.
         core.tombstones.add(id, Tombstone { ordered_ms, until_ms, segment: core.newest() + 1 })?;
+        core.note_change();
+        // An order that arrives again has left the tombstone as it was.
+        let erased_ms = core.tombstones.until_ms(id).unwrap_or(until_ms);
+        core.update_retention(|retention| _ = retention.unscrubbed.insert(id, erased_ms))?;
+        core.maintenance.wake();
         let event = Event { unit: id, at_ms: ordered_ms, kind: EventKind::Erasure };
         core.append_erasure(unit, &[event])
     }

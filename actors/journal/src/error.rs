@@ -50,6 +50,17 @@ pub enum JournalError {
     /// The cursor does not come from this journal.
     #[error("the cursor cannot be read: send `next` of the page before, unchanged")]
     Cursor,
+    /// A file that only the archive has cannot be read.
+    #[error("{file} cannot be read from the archive: {detail}")]
+    Archive {
+        /// The file's name.
+        file: String,
+        /// The reason.
+        detail: String,
+    },
+    /// A search names a unit, and the cluster has no key of units yet.
+    #[error("a search by unit needs a newer version of the cluster: upgrade every node")]
+    NoUnitKey,
     /// The operating system failed to open or read a file.
     #[error("{file}: {}", verdict_config::error_messages::without_numbers(.detail.clone()))]
     Io {
@@ -65,21 +76,21 @@ impl JournalError {
     #[must_use]
     pub const fn code(&self) -> Code {
         match self {
-            Self::Failed(_) | Self::Io { .. } => Code::StorageFailed,
+            Self::Failed(_) | Self::Io { .. } | Self::Archive { .. } => Code::StorageFailed,
             Self::Overloaded => Code::Overloaded,
             Self::Closed => Code::Draining,
             Self::Corrupted { .. } => Code::StateDamaged,
             Self::Newer { .. } => Code::StateVersion,
             Self::Locked(_) => Code::StateLocked,
             Self::TooLarge { .. } => Code::LimitExceeded,
-            Self::Cursor => Code::RequestInvalid,
+            Self::Cursor | Self::NoUnitKey => Code::RequestInvalid,
         }
     }
 
     /// Returns whether a retry may succeed.
     #[must_use]
     pub const fn is_retryable(&self) -> bool {
-        matches!(self, Self::Overloaded | Self::Closed)
+        matches!(self, Self::Overloaded | Self::Closed | Self::Archive { .. })
     }
 
     /// Creates the error for a failed operation on a file.

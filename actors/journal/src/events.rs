@@ -6,14 +6,18 @@
 //! bytes separately would cost more than the rest of the journal's work for a decision.
 //!
 //! An event has 50 bytes, little-endian:
-//! `[series u128][measure u8][window ms u64][at ms i64][tag u8][masked value 16]`. A last value has
+//! `[series u128][measure u8][span u64][at ms i64][tag u8][masked value 16]`. A last value has
 //! its length in place of the value, and its masked bytes follow.
+//!
+//! An event of a record may begin with `[0; 8][window u64]`. Compaction keeps only these windows, after
+//! `[255; 16]`: the checkpoint has the counts, and filling needs to know which windows have them.
 
-use smallvec::SmallVec;
+use std::hash::Hasher;
+
 use verdict_config::{TimestampMs, Value};
 use verdict_rules::WindowRead;
 use verdict_rules::window::{WindowMeasure, WindowSpan};
-pub use verdict_windows::{Event as SeriesEvent, EventValue};
+pub use verdict_windows::{Event as SeriesEvent, EventValue, canonical_bytes};
 
 use super::keys::Keys;
 use super::record::NewWindowEvent;
@@ -62,6 +66,7 @@ fn name_series(
         WindowMeasure::Amounts => b"a",
         WindowMeasure::Values => b"v",
         WindowMeasure::Last => b"l",
+        WindowMeasure::Squares => b"s",
     };
     let (flow, fields) = (read.counted_flow(flow), read.series_text());
     let parts = [flow.as_bytes(), measure.as_slice(), fields.as_bytes(), &canonical_bytes(key)];
@@ -78,7 +83,7 @@ pub fn events_of(
     let mut events: Vec<SeriesEvent> = Vec::with_capacity(given.len());
     let mut refused = 0;
     for event in given {
-        let Some(span) = WindowSpan::new(event.read.window_ms) else { continue };
+        let Some(span) = event.read.span() else { continue };
         if event.at > latest {
             refused += 1;
             continue;
@@ -101,19 +106,61 @@ pub fn events_of(
 }
 
 const EVENT_BYTES: usize = 50;
+/// A series' name is a hash, so none begins like these.
+const WINDOW_FOLLOWS: [u8; 8] = [0; 8];
+const ONLY_WINDOWS: [u8; 16] = [255; 16];
 const LAST_TAG: u8 = 5;
 
-pub fn encode(keys: &Keys, record: u128, events: &[SeriesEvent]) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(events.len() * EVENT_BYTES);
-    for event in events {
+/// Returns the id of a flow's window. Windows with one series for a key have one id.
+pub fn window_id(flow: &str, read: &WindowRead) -> u64 {
+    let mut hasher = siphasher::sip::SipHasher13::new();
+    hasher.write(read.counted_flow(flow).as_bytes());
+    hasher.write(&[0, measure_number(WindowMeasure::of(read.function))]);
+    hasher.write(read.series_text().as_bytes());
+    hasher.finish()
+}
+
+const fn measure_number(measure: WindowMeasure) -> u8 {
+    match measure {
+        WindowMeasure::Events => 0,
+        WindowMeasure::Amounts => 1,
+        WindowMeasure::Values => 2,
+        WindowMeasure::Last => 3,
+        WindowMeasure::Squares => 4,
+    }
+}
+
+/// Returns only the windows of encoded events; `None` if one has no window.
+pub fn strip(mut bytes: &[u8]) -> Option<Vec<u8>> {
+    let mut windows = Some(ONLY_WINDOWS.to_vec()).filter(|_| !bytes.is_empty())?;
+    while !bytes.is_empty() {
+        let (window, event) = bytes.strip_prefix(&WINDOW_FOLLOWS)?.split_first_chunk::<8>()?;
+        let (event, rest) = event.split_first_chunk::<EVENT_BYTES>()?;
+        let last =
+            if event[33] == LAST_TAG { u128::from_le_bytes(*event.last_chunk()?) } else { 0 };
+        bytes = rest.get(usize::try_from(last).ok()?..)?;
+        windows.extend(window);
+    }
+    Some(windows)
+}
+
+/// Returns the windows that [`strip`] has left; `None` for events.
+pub fn stripped_windows(bytes: &[u8]) -> Option<Vec<u64>> {
+    let windows = bytes.strip_prefix(&ONLY_WINDOWS)?.as_chunks().0;
+    Some(windows.iter().map(|window| u64::from_le_bytes(*window)).collect())
+}
+
+/// Encodes events, each with its window if `windows` has one for each.
+pub fn encode(keys: &Keys, record: u128, events: &[SeriesEvent], windows: &[u64]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(events.len() * EVENT_BYTES + windows.len() * 16);
+    for (position, event) in events.iter().enumerate() {
+        if let Some(window) = windows.get(position) {
+            bytes.extend_from_slice(&WINDOW_FOLLOWS);
+            bytes.extend_from_slice(&window.to_le_bytes());
+        }
         bytes.extend_from_slice(&event.series.to_le_bytes());
-        bytes.push(match event.measure {
-            WindowMeasure::Events => 0,
-            WindowMeasure::Amounts => 1,
-            WindowMeasure::Values => 2,
-            WindowMeasure::Last => 3,
-        });
-        bytes.extend_from_slice(&event.span.window_ms().to_le_bytes());
+        bytes.push(measure_number(event.measure));
+        bytes.extend_from_slice(&u64::from(event.span).to_le_bytes());
         bytes.extend_from_slice(&event.at.0.to_le_bytes());
         let (tag, mut value) = match &event.value {
             None => (0, [0; 16]),
@@ -160,6 +207,9 @@ pub fn decode(keys: &Keys, record: u128, mut bytes: &[u8]) -> Option<Vec<SeriesE
 }
 
 fn decode_next(keys: &Keys, record: u128, rest: &mut &[u8]) -> Option<SeriesEvent> {
+    if rest.starts_with(&WINDOW_FOLLOWS) {
+        *rest = rest.get(WINDOW_FOLLOWS.len() + 8..)?;
+    }
     let bytes = rest.split_off(..EVENT_BYTES)?;
     let series = u128::from_le_bytes(bytes[..16].try_into().ok()?);
     let measure = match bytes[16] {
@@ -167,6 +217,7 @@ fn decode_next(keys: &Keys, record: u128, rest: &mut &[u8]) -> Option<SeriesEven
         1 => WindowMeasure::Amounts,
         2 => WindowMeasure::Values,
         3 => WindowMeasure::Last,
+        4 => WindowMeasure::Squares,
         _ => return None,
     };
     let mut value: [u8; 16] = bytes[34..].try_into().ok()?;
@@ -188,45 +239,14 @@ fn decode_next(keys: &Keys, record: u128, rest: &mut &[u8]) -> Option<SeriesEven
     Some(SeriesEvent {
         series,
         measure,
-        span: WindowSpan::new(u64::from_le_bytes(bytes[17..25].try_into().ok()?))?,
+        span: WindowSpan::try_from(u64::from_le_bytes(bytes[17..25].try_into().ok()?)).ok()?,
         at: TimestampMs(i64::from_le_bytes(bytes[25..33].try_into().ok()?)),
         value,
         settled: None,
     })
 }
 
-/// Bytes of a short value, without an allocation.
-pub type ValueBytes = SmallVec<[u8; 64]>;
-
 /// Returns the slot of a window's key, which determines its home.
 pub fn slot_of_key(key: &Value) -> verdict_windows::exact::Slot {
     verdict_windows::exact::Slot::of_key(&canonical_bytes(key))
-}
-
-/// Returns equal bytes for equal values, however they are written: 1.50 is 1.5, and -0.0 is 0.0.
-pub fn canonical_bytes(value: &Value) -> ValueBytes {
-    let mut bytes = ValueBytes::new();
-    let mut write = |tag: u8, content: &[u8]| {
-        bytes.push(tag);
-        bytes.extend_from_slice(content);
-    };
-    match value {
-        Value::Bool(value) => write(b'b', &[u8::from(*value)]),
-        Value::Int(value) => write(b'i', &value.to_le_bytes()),
-        Value::Decimal(value) => write(b'd', &value.normalize().serialize()),
-        Value::Float(value) => {
-            let value = if *value == 0.0 { 0.0 } else { *value };
-            write(b'f', &value.to_bits().to_le_bytes());
-        }
-        Value::Text(text) => write(b't', text.as_bytes()),
-        Value::Time(at) => write(b'm', &at.0.to_le_bytes()),
-        Value::Set(items) => {
-            write(b's', &[]);
-            for item in items {
-                bytes.extend_from_slice(&(item.len() as u64).to_le_bytes());
-                bytes.extend_from_slice(item.as_bytes());
-            }
-        }
-    }
-    bytes
 }

@@ -1,7 +1,7 @@
 //! File operations in the journal's folder: private permissions, locking, atomic writes.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::Path;
 use std::time::Duration;
 
@@ -9,8 +9,8 @@ use verdict_disk::{Access, Durability, write_atomically};
 
 use super::JournalError;
 
-/// Format version of the folder that this program writes.
-const FORMAT: u32 = 1;
+/// The newest format of the folder. It has compacted segments, and a folder has 1 until its first.
+const FORMAT: u32 = 2;
 
 fn io(path: &Path) -> impl Fn(std::io::Error) -> JournalError {
     move |error| JournalError::io(path, &error)
@@ -51,8 +51,7 @@ fn check_format(folder: &Path) -> Result<(), JournalError> {
     let text = match fs::read_to_string(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            let written = format!("verdict journal {FORMAT}\n");
-            return replace_file(folder, "format", written.as_bytes());
+            return replace_file(folder, "format", b"verdict journal 1\n");
         }
         Err(error) => return Err(JournalError::io(&path, &error)),
     };
@@ -65,6 +64,24 @@ fn check_format(folder: &Path) -> Result<(), JournalError> {
         return Err(JournalError::Newer { folder, found, known: FORMAT });
     }
     Ok(())
+}
+
+/// Makes older programs refuse the folder, because they would not see its compacted segments.
+pub fn allow_packs(folder: &Path) -> Result<(), JournalError> {
+    ensure_file(folder, "format", format!("verdict journal {FORMAT}\n").as_bytes())
+}
+
+/// Returns whether the folder may have compacted segments.
+pub fn has_packs(folder: &Path) -> bool {
+    !fs::read(folder.join("format")).is_ok_and(|text| text == b"verdict journal 1\n")
+}
+
+/// Reads a range of a file.
+pub fn read_range(path: &Path, range: std::ops::Range<u64>) -> Result<Vec<u8>, JournalError> {
+    let mut bytes = vec![0; range.end.saturating_sub(range.start) as usize];
+    let file = File::open(path).map_err(io(path))?;
+    file.read_exact_at(&mut bytes, range.start).map_err(io(path))?;
+    Ok(bytes)
 }
 
 /// Opens a file for reading and writing, or creates it. Only its owner can read it.

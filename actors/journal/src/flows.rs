@@ -89,13 +89,16 @@ pub struct FlowStore {
     /// Cache with a lock of its own, so that a retried request does not wait for a change.
     templates: Mutex<HashMap<ContentHash, RecordTemplate>>,
     bytes: AtomicU64,
+    /// The number of stored and deleted flows since the start.
+    changes: AtomicU64,
 }
 
 impl FlowStore {
-    /// Opens the store in a journal's folder. Adds corrupted manifests to `corrupted`.
+    /// Opens the store in a journal's folder. Adds corrupted manifests to `corrupted`. Without a newest
+    /// segment it changes no file, as for a copy.
     pub(super) fn open(
         journal: &Path,
-        newest_segment: u64,
+        newest_segment: Option<u64>,
         corrupted: &mut Vec<CorruptedRange>,
     ) -> Result<Self, JournalError> {
         let folder = journal.join(FOLDER_NAME);
@@ -128,17 +131,17 @@ impl FlowStore {
             let compiled = manifest.map(|manifest| manifest.compiled);
             let mut entry = Entry { compiled, bytes, last_segment: named_segment };
             // A flow that the previous process had leased may have records up to the end.
-            entry.set_last_segment(&folder, hash, named_segment.or(Some(newest_segment)))?;
+            entry.set_last_segment(&folder, hash, named_segment.or(newest_segment))?;
             inventory.flows.insert(hash, entry);
         }
-        for name in &names {
+        for name in names.iter().filter(|_| newest_segment.is_some()) {
             // An operator may restore a corrupted manifest, which then needs its chunks.
             if name.ends_with(".tmp") || (is_intact && inventory.chunks.is_orphan(name)) {
                 let _ = std::fs::remove_file(folder.join(name));
             }
         }
         let (inventory, templates) = (Mutex::new(inventory), Mutex::default());
-        Ok(Self { folder, inventory, templates, bytes: AtomicU64::new(total) })
+        Ok(Self { folder, inventory, templates, bytes: AtomicU64::new(total), changes: 0.into() })
     }
 
     /// Stores a flow durably, or repairs its files, and leases it.
@@ -168,6 +171,7 @@ impl FlowStore {
         });
         files::sync_folder(&self.folder)?;
         self.cache(lease.template.clone());
+        self.changes.fetch_add(1, Ordering::Release);
         Ok(Arc::clone(lease))
     }
 
@@ -232,6 +236,15 @@ impl FlowStore {
         found.map(|(hash, _)| *hash).min()
     }
 
+    /// Keeps the files and their names as they are while the result exists.
+    pub(super) fn freeze(&self) -> impl Sized + '_ {
+        self.inventory.lock()
+    }
+
+    pub(super) fn changes(&self) -> u64 {
+        self.changes.load(Ordering::Acquire)
+    }
+
     /// Returns the size of all files in bytes.
     pub(super) fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
@@ -265,6 +278,7 @@ impl FlowStore {
         let manifest = entry.compiled.and_then(|_| Manifest::read(&path, hash).ok());
         let freed = manifest.map_or(0, |manifest| inventory.chunks.remove(&self.folder, &manifest));
         self.bytes.fetch_sub(entry.bytes + freed, Ordering::Relaxed);
+        self.changes.fetch_add(1, Ordering::Release);
         std::fs::remove_file(&path).map_err(|error| JournalError::io(&path, &error))
     }
 }

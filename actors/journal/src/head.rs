@@ -30,7 +30,7 @@ pub struct RecordHead<'a> {
 }
 
 /// Serialisation of bytes as one piece, not as a sequence of numbers.
-mod bytes {
+pub mod bytes {
     use std::fmt;
 
     use serde::de::{Deserializer, Visitor};

@@ -3,11 +3,11 @@
 use std::collections::HashMap;
 
 use super::RolloutSample;
-use super::columns::{Columns, Numbers};
+use super::columns::{Columns, Numbers, request_of};
 use super::event_part::Parts;
 use super::frame::{
-    HEADER_BYTES, KIND_ENCRYPTED_OUTCOME, KIND_OUTCOME, KIND_OUTCOME_COPY, KIND_RECORD,
-    KIND_SAMPLE, KIND_WINDOW_EVENTS,
+    KIND_ENCRYPTED_OUTCOME, KIND_OUTCOME, KIND_OUTCOME_COPY, KIND_RECORD, KIND_SAMPLE,
+    KIND_WINDOW_EVENTS,
 };
 use super::head::{
     CopyHead, EncryptedOutcomeHead, OutcomeHead, RecordHead, WindowEventsHead, read_head,
@@ -77,10 +77,12 @@ pub struct Index {
     pub span: Span,
     /// End of the last frame with events; 0 without one.
     pub events_end: u32,
-    numbers: Numbers,
+    pub numbers: Numbers,
     /// By decision id, whose low half is random.
     ids: HashedMap<u32>,
     requests: HashMap<u128, u32>,
+    /// For a row whose request id was used before, the row of that use.
+    earlier_uses: HashMap<u32, u32>,
     outcome_ids: HashMap<u128, u32>,
     targets: HashMap<u128, Vec<u32>>,
 }
@@ -93,8 +95,9 @@ impl Index {
     pub fn push_record(&mut self, head: &RecordHead<'_>, offset: u32) {
         let row = row_number(self.columns.rows.len());
         self.ids.insert(head.id, row);
-        if let Some((request, _)) = head.request {
-            self.requests.insert(request, row);
+        if let Some(earlier) = request_of(head).and_then(|(key, _)| self.requests.insert(key, row))
+        {
+            self.earlier_uses.insert(row, earlier);
         }
         self.span.widen(head.at_ms, Some(super::DecisionId(head.id).at().0));
         if head.flow.starts_with(super::IMPORT_PREFIX) {
@@ -146,9 +149,9 @@ impl Index {
         &mut self,
         kind: u8,
         payload: &[u8],
-        offset: u32,
+        offsets: std::ops::Range<u32>,
     ) -> Result<Option<RecordHead<'static>>, String> {
-        let end = u64::from(offset) + (HEADER_BYTES + payload.len()) as u64;
+        let (offset, end) = (offsets.start, offsets.end.into());
         let Parts { kind, recorded_ms, plain: payload, .. } = Parts::split(kind, payload)?;
         if let Some(recorded_ms) = recorded_ms {
             self.push_events(recorded_ms, end);
@@ -195,6 +198,13 @@ impl Index {
     /// Returns the newest row of a request.
     pub fn find_request(&self, request: u128) -> Option<usize> {
         self.requests.get(&request).map(|row| *row as usize)
+    }
+
+    /// Returns the ids of at most `limit` records of a request.
+    pub fn ids_of_request(&self, request: u128, limit: usize) -> Vec<u128> {
+        let rows =
+            std::iter::successors(self.requests.get(&request), |row| self.earlier_uses.get(*row));
+        rows.take(limit).filter_map(|row| Some(self.columns.rows.get(*row as usize)?.id)).collect()
     }
 
     /// Returns a reported outcome by the hash of its id.

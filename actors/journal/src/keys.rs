@@ -7,9 +7,10 @@
 //! last segment that can refer to it is gone. The next key in the slot has another id, so an old
 //! record never matches a new key.
 //!
-//! A copy of the folder, or a file system that keeps old blocks, keeps old keys. Back up `keys`
-//! separately, and no longer than erasure allows.
+//! A copy of the folder that the cluster does not manage, or a file system that keeps old blocks,
+//! keeps old keys.
 
+pub mod notes;
 mod slots;
 mod window_key;
 
@@ -28,8 +29,8 @@ use siphasher::sip128::SipHasher13;
 use smallvec::SmallVec;
 use verdict_config::TimestampMs;
 
-use super::JournalError;
-use super::files;
+use super::{JournalError, JournalId, files};
+pub use slots::SLOT_BYTES;
 use slots::{Slot, SlotState, Slots};
 pub use window_key::WindowKey;
 
@@ -88,17 +89,11 @@ pub struct Keys {
 
 impl Keys {
     /// Opens the keys of a folder, or creates them. Also returns the number of unreadable slots.
-    pub fn open(folder: &Path, newest_segment: u64) -> Result<(Self, u64), JournalError> {
-        let folder = folder.join("keys");
+    pub fn open(journal: &Path, newest_segment: u64) -> Result<(Self, u64), JournalError> {
+        let folder = journal.join("keys");
         files::make_folder(&folder)?;
-        let master = master_key(&folder)?;
-        let derived = |purpose: &str| -> [u8; 32] {
-            let mut hasher = Sha256::new();
-            hasher.update(b"verdict journal key 1 ");
-            hasher.update(purpose.as_bytes());
-            hasher.update(master);
-            hasher.finalize().into()
-        };
+        let master = master_key(journal)?;
+        let derived = |purpose: &str| derive(&master, purpose);
         let cipher = |key: [u8; 32]| XChaCha20Poly1305::new(&key.into());
         let slots = Slots::open(&folder, cipher(derived("units")), newest_segment)?;
         let damaged = slots.corrupted();
@@ -183,7 +178,7 @@ impl Keys {
             }));
         }
         if let Some(key) = self.cached.lock().get(&reference.slot)
-            && key.reference == *reference
+            && key.reference.id == reference.id
         {
             return Ok(KeyLookup::Key(key.clone()));
         }
@@ -279,6 +274,35 @@ impl Keys {
         Ok(())
     }
 
+    /// Returns the slots that have changed since the last call; `None` at first, or if they are too many.
+    pub fn take_changes(&self) -> Option<Vec<u32>> {
+        self.slots.lock().changed.replace(Vec::new())
+    }
+
+    /// Returns whether [`Self::take_changes`] has anything to report.
+    pub fn has_changes(&self) -> bool {
+        self.slots.lock().changed.as_ref().is_none_or(|changed| !changed.is_empty())
+    }
+
+    /// Reads the existing slots in a range of their file. None of them is half written.
+    pub fn read_slots(&self, range: std::ops::Range<u64>) -> Result<Vec<u8>, JournalError> {
+        self.slots.lock().read_bytes(range)
+    }
+
+    /// Keeps all later changes in memory, because the slots of a copy are its owner's.
+    pub fn detach(&self) {
+        self.slots.lock().scratch = Some(HashMap::new());
+    }
+
+    /// Drops the decrypted keys, so that a change of the file takes effect.
+    pub fn forget_cached(&self) {
+        self.cached.lock().clear();
+    }
+
+    pub fn has_unit(&self, unit: &str) -> bool {
+        self.slots.lock().find_unit(self.unit_hash(unit)).is_some()
+    }
+
     /// Returns the number of units with a key.
     pub fn units(&self) -> u64 {
         self.slots.lock().units()
@@ -291,10 +315,31 @@ impl UnitKey {
         seal(&self.cipher, plain, context)
     }
 
+    /// Encrypts bytes under an id that no other bytes have. The id is the nonce, which then compresses.
+    pub fn seal_once(&self, plain: &[u8], id: u128) -> Result<Vec<u8>, JournalError> {
+        let mut nonce = [0; NONCE_BYTES];
+        nonce[..16].copy_from_slice(&id.to_le_bytes());
+        seal_with(&self.cipher, nonce, plain, &id.to_le_bytes())
+    }
+
     /// Decrypts bytes. Returns `None` for another key or context, or for corrupted data.
     pub fn open(&self, sealed: &[u8], context: &[u8]) -> Option<Vec<u8>> {
         open(&self.cipher, sealed, context)
     }
+}
+
+fn derive(master: &[u8; 32], purpose: &str) -> [u8; 32] {
+    let mut hasher = Sha256::new();
+    hasher.update(b"verdict journal key 1 ");
+    hasher.update(purpose.as_bytes());
+    hasher.update(master);
+    hasher.finalize().into()
+}
+
+/// Returns the id of the journal that has this file of a master key.
+pub fn journal_id(master_file: &[u8], node: u16) -> Option<JournalId> {
+    let hash = keyed_hash(&derive(&parse_master(master_file)?, "hashes"), b"journal id", &[]);
+    Some(JournalId((hash as u64) << 16 | u64::from(node)))
 }
 
 fn keyed_hash(secret: &[u8; 32], domain: &[u8], parts: &[&[u8]]) -> u128 {
@@ -318,6 +363,15 @@ fn first_half(hash: [u8; 32]) -> u128 {
 fn seal(cipher: &XChaCha20Poly1305, plain: &[u8], context: &[u8]) -> Result<Vec<u8>, JournalError> {
     let mut nonce = [0; NONCE_BYTES];
     rand::rng().fill_bytes(&mut nonce);
+    seal_with(cipher, nonce, plain, context)
+}
+
+fn seal_with(
+    cipher: &XChaCha20Poly1305,
+    nonce: [u8; NONCE_BYTES],
+    plain: &[u8],
+    context: &[u8],
+) -> Result<Vec<u8>, JournalError> {
     let sealed = cipher
         .encrypt(&XNonce::from(nonce), Payload { msg: plain, aad: context })
         .map_err(|_| JournalError::TooLarge {
@@ -336,30 +390,32 @@ fn open(cipher: &XChaCha20Poly1305, sealed: &[u8], context: &[u8]) -> Option<Vec
     cipher.decrypt(&XNonce::from(*nonce), Payload { msg: sealed, aad: context }).ok()
 }
 
-/// Reads or creates the master key's file: `[32 random bytes][crc32]`.
-fn master_key(folder: &Path) -> Result<[u8; 32], JournalError> {
-    let path = folder.join("master");
-    match std::fs::read(&path) {
-        Ok(bytes) => {
-            let whole = bytes
-                .split_first_chunk::<32>()
-                .filter(|(key, checksum)| *checksum == crc32fast::hash(&key[..]).to_le_bytes());
-            whole
-                .map(|(key, _)| *key)
-                .ok_or_else(|| JournalError::corrupted(&path, 0, "the master key is not whole"))
+/// Reads the master key's file: `[32 random bytes][crc32]`.
+fn parse_master(bytes: &[u8]) -> Option<[u8; 32]> {
+    let (key, checksum) = bytes.split_first_chunk::<32>()?;
+    (checksum == crc32fast::hash(key).to_le_bytes()).then_some(*key)
+}
+
+/// Reads the master key of the journal in a folder.
+fn read_master(journal: &Path) -> Result<[u8; 32], JournalError> {
+    let path = journal.join("keys/master");
+    let bytes = std::fs::read(&path).map_err(|error| JournalError::io(&path, &error))?;
+    parse_master(&bytes)
+        .ok_or_else(|| JournalError::corrupted(&path, 0, "the master key is not whole"))
+}
+
+/// Reads or creates the master key of the journal in a folder.
+fn master_key(journal: &Path) -> Result<[u8; 32], JournalError> {
+    let folder = journal.join("keys");
+    if files::read_if_present(&folder, "master")?.is_none() {
+        if folder.join("units").exists() {
+            let detail = "the master key is absent, but keys of units are there";
+            return Err(JournalError::corrupted(&folder.join("master"), 0, detail));
         }
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            if folder.join("units").exists() {
-                let detail = "the master key is absent, but keys of units are there";
-                return Err(JournalError::corrupted(&path, 0, detail));
-            }
-            let mut key = [0; 32];
-            rand::rng().fill_bytes(&mut key);
-            let mut bytes = key.to_vec();
-            bytes.extend_from_slice(&crc32fast::hash(&key).to_le_bytes());
-            files::replace_file(folder, "master", &bytes)?;
-            Ok(key)
-        }
-        Err(error) => Err(JournalError::io(&path, &error)),
+        let mut key = [0; 32];
+        rand::rng().fill_bytes(&mut key);
+        let bytes = [&key[..], &crc32fast::hash(&key).to_le_bytes()].concat();
+        files::replace_file(&folder, "master", &bytes)?;
     }
+    read_master(journal)
 }

@@ -133,7 +133,11 @@ impl Journal {
         Ok((outcomes, unreadable))
     }
 
-    fn read_reported(&self, id: DecisionId, parts: &Parts<'_>) -> Option<(i64, OutcomeEvent)> {
+    pub(super) fn read_reported(
+        &self,
+        id: DecisionId,
+        parts: &Parts<'_>,
+    ) -> Option<(i64, OutcomeEvent)> {
         let stored = self.core().read_outcome(parts).ok()??;
         let body: Body = serde_json::from_slice(&stored.body).ok()?;
         let event = OutcomeEvent {
@@ -146,7 +150,7 @@ impl Journal {
         Some((body.at.unwrap_or(stored.received_at).0, event))
     }
 
-    fn read_copy(&self, payload: &[u8]) -> Option<(i64, OutcomeEvent)> {
+    pub(super) fn read_copy(&self, payload: &[u8]) -> Option<(i64, OutcomeEvent)> {
         let parts = Parts::split(WITH_EVENTS, read_head::<CopyHead>(payload).ok()?.1).ok()?;
         let copy = UnitOutcome::of(parts.decode_events(&self.core().keys)?.pop()?)?;
         Some((copy.at_ms, copy.event))

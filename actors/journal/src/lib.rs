@@ -4,7 +4,7 @@
 //!  append ──> one write() to the active segment ──> index, windows ──> response may be sent
 //!                         │                                            (durable: after fdatasync)
 //!                         └──> background threads: fdatasync in groups, sealing of full segments
-//!                              (sidecar index), checkpoint of windows, retention
+//!                              (sidecar index), checkpoint of windows, compaction, retention
 //! ```
 //!
 //! Written data survives a process crash immediately, and a machine crash after the next sync. For
@@ -21,34 +21,46 @@
 
 mod bloom;
 mod columns;
+mod compaction;
+mod copy;
 mod core;
+mod counts;
+mod entries;
 mod erasure;
 mod error;
 mod event_part;
 mod events;
+mod facts;
 pub mod files;
 pub mod flows;
 pub mod frame;
 mod head;
 mod id;
 mod index;
+mod inspection;
 mod keys;
 mod label_outcomes;
+mod listing;
 mod lookup;
 mod lost_events;
 mod maintenance;
 mod options;
 mod outcomes;
+mod pack;
 mod past;
 mod places;
+mod policy;
 mod query;
+mod recent;
 mod record;
 mod recovery;
 mod release;
 mod requests;
+mod retention;
 mod retention_estimate;
 mod samples;
 mod sealing;
+mod search;
 mod segment;
 mod sender;
 mod series_names;
@@ -75,20 +87,30 @@ use verdict_rules::window::WindowReading;
 use verdict_supervision::spawn;
 use verdict_windows::Query;
 
+pub use copy::{CopyFolder, CopyLink, Holdings, LinkProgress, Piece, Push};
+pub use counts::{Match, TimedOutcome};
+pub use entries::{CompactedSegment, SegmentEntry};
 pub use error::JournalError;
 pub use events::slot_of_key;
+pub use facts::AMOUNT_SCALE;
 pub use id::DecisionId;
+pub use inspection::Contents;
+pub use keys::notes::{ErasureNote, erase_in_folder};
 pub use label_outcomes::{LabelTarget, PlacedOutcome};
 pub use label_outcomes::{UnitOutcome, UnitOutcomePage};
+pub use listing::{FileKind, JournalFile, JournalId};
 pub use lost_events::{note_if_copied, note_lost_events};
 pub use options::{
-    Clock, CorruptedRange, JournalOptions, JournalRecovery, JournalStatus, MayExpire,
+    Clock, CorruptedRange, JournalHost, JournalOptions, JournalRecovery, JournalRole,
+    JournalStatus, MayExpire,
 };
 pub use outcomes::KnownOutcome;
-pub use past::PastEvents;
+pub use pack::Archive;
+pub use past::{Counted, PastEvents};
 pub use places::{PAGE_ROWS_MAX, Place};
+pub use policy::{FlowPolicy, Policy};
 pub use query::IMPORT_PREFIX;
-pub use query::{FLAG_PREFIX, Hit, Page, SearchQuery};
+pub use query::{FLAG_PREFIX, Hit, Page, Rank, SearchQuery};
 pub use record::{
     Appended, NewOutcome, NewRecord, NewWindowEvent, OutcomeState, OutcomeTarget, RequestGuard,
     Reservation, Sensitive, SeriesId, StoredOutcome, StoredRecord,
@@ -96,7 +118,7 @@ pub use record::{
 pub use samples::{ArmResult, RolloutSample};
 pub use sender::Sender;
 pub use series_names::KeyWindows;
-pub use space::trim_if_full;
+pub use space::{default_bytes_max, trim_if_full};
 pub use tail::EventFrame;
 pub use tail::{EventBatch, EventCursor};
 
@@ -146,27 +168,32 @@ impl Journal {
         node: u16,
         clock: Clock,
     ) -> Result<(Self, JournalRecovery), JournalError> {
-        Self::open_expiring(folder, options, node, clock, Arc::new(|| true))
+        let (role, may_expire) = (JournalRole::Own, Arc::new(|| true));
+        Self::open_for(
+            folder,
+            options,
+            JournalHost { node, role, clock, may_expire, archive: None },
+        )
     }
 
-    /// Opens the journal as [`Self::open`] does, but drops records by age only while `may_expire`
-    /// returns true, so that a wrong clock deletes nothing.
+    /// Opens a journal in any role.
     ///
     /// # Errors
     /// The errors of [`Self::open`].
-    pub fn open_expiring(
+    pub fn open_for(
         folder: &Path,
         options: JournalOptions,
-        node: u16,
-        clock: Clock,
-        may_expire: MayExpire,
+        host: JournalHost,
     ) -> Result<(Self, JournalRecovery), JournalError> {
         let lock = files::lock_folder(folder)?;
-        let mut recovered = recovery::recover(folder, &options, &clock)?;
+        let mut recovered = recovery::recover(folder, &options, &host)?;
+        let JournalHost { node, role, clock, may_expire, .. } = host;
+        let oldest = recovered.segments.first().map_or(0, |segment| segment.number);
         let newest = recovered.segments.last().cloned();
         let segment =
             newest.ok_or_else(|| JournalError::corrupted(folder, 0, "it has no segment file"))?;
-        let flows = flows::FlowStore::open(folder, segment.number, &mut recovered.report.damage)?;
+        let last_written = (role != JournalRole::Copy).then_some(segment.number);
+        let flows = flows::FlowStore::open(folder, last_written, &mut recovered.report.damage)?;
         let mut ends = recovered
             .segments
             .iter()
@@ -183,6 +210,9 @@ impl Journal {
             folder: folder.to_owned(),
             node,
             flows,
+            role,
+            shelf: recovered.shelf,
+            retention: recovered.retention,
             keys: recovered.keys,
             tombstones: tombstones::Tombstones::open(folder, &mut recovered.report.damage)?,
             release: release::Release::open(folder, &mut recovered.report.damage)?,
@@ -195,7 +225,12 @@ impl Journal {
             maintenance: maintenance::MaintenanceQueue::default(),
             in_flight: Arc::default(),
             outcome_turn: Mutex::new(()),
-            columns: Mutex::new(Vec::new()),
+            columns: Default::default(),
+            described: Default::default(),
+            describing: Mutex::new(()),
+            upkeep: Mutex::default(),
+            collected: oldest.into(),
+            changes: 0.into(),
             counts: Counts::default(),
             closed: AtomicBool::new(false),
             threads: Mutex::new(Vec::new()),
@@ -204,11 +239,18 @@ impl Journal {
             clock,
             may_expire,
         });
-        core.apply_retention()?;
-        core.seal_unsealed();
+        core.apply_erasure_notes()?;
+        if role == JournalRole::Copy {
+            core.detach_copy();
+        } else {
+            core.apply_retention()?;
+            core.seal_unsealed();
+        }
         let journal = Self { handle: Arc::new(JournalHandle { core }) };
         journal.start("verdict-sync", |core| core.sync.run(&core.folder, &core.keys))?;
-        journal.start("verdict-keeper", |core| core.run_maintenance())?;
+        if role != JournalRole::Copy {
+            journal.start("verdict-keeper", |core| core.run_maintenance())?;
+        }
         Ok((journal, recovered.report))
     }
 
@@ -226,6 +268,12 @@ impl Journal {
         &self.handle.core
     }
 
+    /// Returns what the journal is to this node.
+    #[must_use]
+    pub fn role(&self) -> JournalRole {
+        self.core().role
+    }
+
     /// Returns the store of the flows that records name.
     pub fn flows(&self) -> &flows::FlowStore {
         &self.core().flows
@@ -241,6 +289,15 @@ impl Journal {
     pub fn next_id(&self) -> DecisionId {
         let core = self.core();
         DecisionId::new(core.now(), core.node, rand::rng().next_u64())
+    }
+
+    /// Returns a new id for a request. One that is dated back by over an hour gets an id of that time,
+    /// because searches find the outcomes of a period by the times in ids.
+    #[must_use]
+    pub fn id_for(&self, received_at: verdict_config::TimestampMs) -> DecisionId {
+        let id = self.next_id();
+        let is_backdated = id.at().0.saturating_sub(received_at.0) > 3_600_000;
+        if is_backdated { DecisionId::new(received_at, id.node(), id.0 as u64) } else { id }
     }
 
     /// Reserves a `request_id` for a decision, or returns the decision or request that has it.
@@ -311,7 +368,7 @@ impl Journal {
         self.core().contains(id)
     }
 
-    /// Searches records by flow, outcome, reason and time, newest first.
+    /// Searches records, newest first.
     ///
     /// # Errors
     /// An invalid cursor, or an unreadable index.
@@ -409,25 +466,17 @@ impl Journal {
     #[must_use]
     pub fn status(&self) -> JournalStatus {
         let core = self.core();
-        let pieces: Vec<retention_estimate::SegmentSize> = {
-            let segments = core.segments.read();
-            let piece = |segment: &Arc<segment::Segment>| retention_estimate::SegmentSize {
-                bytes: segment.length(),
-                first_ms: segment.span().at_min,
-                has_imports: segment.span().has_imports(),
-            };
-            segments.iter().map(piece).collect()
-        };
-        let bytes_max = core.options.bytes_max.saturating_sub(core.flows.bytes());
-        let days_max = core.options.days_max;
-        let days_held =
-            retention_estimate::estimate_days(&pieces, core.now().0, bytes_max, days_max);
+        let (days_held, retention_days, days_until_cut) = core.estimate_retention();
         let sync = core.sync.status();
+        // The lock must end here: a second read would wait behind a writer that waits for the first.
+        let segments = core.segments.read().len() as u64;
         JournalStatus {
-            segments: pieces.len() as u64,
-            bytes: pieces.iter().map(|piece| piece.bytes).sum::<u64>() + core.flows.bytes(),
+            segments,
+            bytes: core.disk_bytes(),
             days_held,
-            retention_days: days_max,
+            retention_days,
+            bytes_max: core.options.bytes_max,
+            days_until_cut,
             records: core.counts.records.load(Ordering::Relaxed),
             outcomes: core.counts.outcomes.load(Ordering::Relaxed),
             unsynced_bytes: sync.unsynced_bytes,

@@ -1,6 +1,4 @@
-//! Journal reads: by id, by request and by search.
-
-use std::sync::Arc;
+//! Journal reads: by id and by request.
 
 use verdict_config::TimestampMs;
 use verdict_config::time::HOUR_MS;
@@ -11,42 +9,48 @@ use super::event_part::Parts;
 use super::frame::KIND_RECORD;
 use super::head::{RecordHead, read_head, split_part};
 use super::keys::KeyLookup;
-use super::query::{Page, SearchQuery};
+
 use super::requests::RequestGuard;
 use super::segment::{Segment, SegmentIndex};
-use super::sidecar::Sidecar;
+
 use super::{DecisionId, JournalError, Reservation, Sensitive, StoredRecord, content_hash};
 
-const PAGE_DEFAULT: usize = 50;
-const PAGE_MAX: usize = 1_000;
-/// Maximum segments whose columns stay in memory.
-const COLUMNS_CACHED_MAX: usize = 4;
+/// Old segments in a row after which no newer request is expected. A clock may have gone back.
+const OLD_SEGMENTS_MAX: usize = 16;
+const NO_RECORD: &str = "another record stands there";
 
 impl JournalCore {
     pub fn get(&self, id: DecisionId) -> Result<Option<StoredRecord>, JournalError> {
         for segment in self.newest_first() {
-            if let Some(row) = segment.find_id(id)? {
-                return self.stored(&segment, id, row.offset).map(Some);
+            if let Some(offset) = segment.find_id(id)? {
+                let stored = self.record_at(&segment, offset)?;
+                let other = || JournalError::corrupted(&segment.path, offset.into(), NO_RECORD);
+                return if stored.id == id { Ok(Some(stored)) } else { Err(other()) };
             }
         }
         Ok(None)
     }
 
-    fn stored(
-        &self,
-        segment: &Segment,
-        id: DecisionId,
-        offset: u32,
-    ) -> Result<StoredRecord, JournalError> {
+    pub fn record_at(&self, segment: &Segment, offset: u32) -> Result<StoredRecord, JournalError> {
         let damaged = |detail: &str| JournalError::corrupted(&segment.path, offset.into(), detail);
         let (kind, payload) = segment.frame(offset)?;
-        let parts = Parts::split(kind, &payload).map_err(|detail| damaged(&detail))?;
+        self.read_record(kind, &payload, &damaged)
+    }
+
+    pub fn read_record(
+        &self,
+        kind: u8,
+        payload: &[u8],
+        damaged: &dyn Fn(&str) -> JournalError,
+    ) -> Result<StoredRecord, JournalError> {
+        let parts = Parts::split(kind, payload).map_err(|detail| damaged(&detail))?;
         let events = parts.decode_events(&self.keys).unwrap_or_default();
         let (head, rest) =
             read_head::<RecordHead>(parts.plain).map_err(|detail| damaged(&detail))?;
-        if parts.kind != KIND_RECORD || head.id != id.0 {
-            return Err(damaged("another record stands there"));
+        if parts.kind != KIND_RECORD {
+            return Err(damaged(NO_RECORD));
         }
+        let id = DecisionId(head.id);
         let (open, sealed) = split_part(rest).ok_or_else(|| damaged("the open part is cut off"))?;
         let sensitive = match &head.key {
             None => Sensitive::None,
@@ -96,19 +100,26 @@ impl JournalCore {
             return Ok(Reservation::InFlight { same_body, ended: pending.ended() });
         }
         if let Some((id, known)) = self.find_request(request)? {
-            let same_body = known == body || known == content_hash(body_sha256);
+            let same_body = known == body as u64 || known == content_hash(body_sha256) as u64;
             return Ok(Reservation::Known { id, same_body });
         }
         Ok(Reservation::New(RequestGuard::take(&self.in_flight, &mut shard, request, body)))
     }
 
-    fn find_request(&self, request: u128) -> Result<Option<(DecisionId, u128)>, JournalError> {
+    fn find_request(&self, request: u128) -> Result<Option<(DecisionId, u64)>, JournalError> {
         let hours = i64::from(self.options.request_hours);
         let since = self.now().0.saturating_sub(hours.saturating_mul(HOUR_MS));
+        // A known request may be read from the archive, so the list must not stay locked.
+        let (mut recent, mut old) = (smallvec::SmallVec::<[_; 16]>::new(), 0);
         for segment in self.segments.read().iter().rev() {
-            if segment.span().at_max < since {
-                continue;
+            old = if segment.span().at_max < since { old + 1 } else { 0 };
+            match old {
+                0 => recent.push(std::sync::Arc::clone(segment)),
+                1..=OLD_SEGMENTS_MAX => {}
+                _ => break,
             }
+        }
+        for segment in recent {
             if let Some(row) = segment.find_request(request)?.filter(|row| row.at_ms >= since) {
                 return Ok(Some((DecisionId(row.id), row.body)));
             }
@@ -116,70 +127,22 @@ impl JournalCore {
         Ok(None)
     }
 
-    pub fn search(&self, query: &SearchQuery) -> Result<Page, JournalError> {
-        let wanted = if query.limit == 0 { PAGE_DEFAULT } else { query.limit.min(PAGE_MAX) };
-        let (from, mut before) = match query.cursor.as_deref() {
-            None => (u64::MAX, usize::MAX),
-            Some(cursor) => read_cursor(cursor).ok_or(JournalError::Cursor)?,
-        };
-        let mut page = Page::default();
-        let mut budget = self.options.search_rows_max;
-        let segments = self.newest_first();
-        for segment in segments.iter().filter(|segment| segment.number <= from) {
-            if segment.number != from {
-                before = usize::MAX;
-            }
-            let span = segment.span();
-            let outside = query.since.is_some_and(|since| span.at_max < since.0)
-                || query.until.is_some_and(|until| span.at_min >= until.0);
-            if outside {
-                continue;
-            }
-            let mut scan = |columns: &Columns| {
-                columns.search(query, before, wanted, &mut budget, &mut page.hits)
-            };
-            // One lock covers the choice and the scan, because the segment may be sealed meanwhile.
-            let ended = match &*segment.index.read() {
-                SegmentIndex::Live(index) => scan(&index.columns),
-                SegmentIndex::Sealed(sidecar) => scan(&*self.columns_of(segment, sidecar)?),
-            };
-            if page.hits.len() == wanted || budget == 0 {
-                let is_last =
-                    ended == 0 && segments.last().is_some_and(|s| s.number == segment.number);
-                page.next = (!is_last).then(|| format!("{}.{ended}", segment.number));
-                break;
-            }
-        }
-        Ok(page)
-    }
-
-    /// Returns the columns of a sealed segment.
-    pub fn columns_of(
+    /// Calls `read` with the columns of a segment. Decisions wait meanwhile if it is the active one.
+    pub fn with_columns<T>(
         &self,
         segment: &Segment,
-        sidecar: &Sidecar,
-    ) -> Result<Arc<Columns>, JournalError> {
-        let mut cached = self.columns.lock();
-        if let Some(at) = cached.iter().position(|(number, _)| *number == segment.number) {
-            let found = cached.remove(at);
-            let columns = Arc::clone(&found.1);
-            cached.push(found);
-            return Ok(columns);
-        }
-        drop(cached);
-        let columns = Arc::new(sidecar.columns()?);
-        let mut cached = self.columns.lock();
-        if cached.len() >= COLUMNS_CACHED_MAX {
-            cached.remove(0);
-        }
-        cached.push((segment.number, Arc::clone(&columns)));
-        Ok(columns)
+        read: impl FnOnce(&Columns) -> T,
+    ) -> Result<T, JournalError> {
+        // One lock covers the choice and the read, because the segment may be sealed meanwhile.
+        let columns = match &*segment.index.read() {
+            SegmentIndex::Live(index) => return Ok(read(&index.columns)),
+            SegmentIndex::Sealed(sidecar) => {
+                self.columns.load((segment.number, 0), || sidecar.columns())
+            }
+            SegmentIndex::Packed(pack) => {
+                self.columns.load((segment.number, pack.name.generation), || pack.columns())
+            }
+        };
+        Ok(read(&*columns?))
     }
-}
-
-fn read_cursor(text: &str) -> Option<(u64, usize)> {
-    let (segment, row) = text.split_once('.')?;
-    let place: (u64, usize) = (segment.parse().ok()?, row.parse().ok()?);
-    // Accept only text that a page returned: no sign and no leading zeros.
-    (format!("{}.{}", place.0, place.1) == text).then_some(place)
 }

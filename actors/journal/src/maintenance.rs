@@ -1,21 +1,18 @@
-//! Maintenance thread of the journal. It seals full segments, writes window checkpoints and drops
-//! segments beyond the retention limits. Nothing waits for it, and the next start completes what it
+//! Maintenance thread of the journal. It seals and compacts segments, writes window checkpoints and
+//! applies retention. Nothing waits for it, and the next start completes what it
 //! failed to do.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
-use verdict_config::time::DAY_MS;
-
+use super::JournalError;
 use super::core::JournalCore;
 use super::segment::{Segment, SegmentIndex};
 use super::sidecar::{self, Sidecar};
-use super::tail::unread_range;
-use super::{JournalError, files};
 
 /// Interval between retention checks when no segment is full.
 const RETENTION_INTERVAL: Duration = Duration::from_secs(60);
@@ -25,6 +22,7 @@ struct PendingWork {
     /// Full segments. Only as many wait as are written while one is sealed.
     full: VecDeque<Arc<Segment>>,
     closing: bool,
+    is_woken: bool,
 }
 
 /// Work queue of the maintenance thread.
@@ -41,6 +39,12 @@ impl MaintenanceQueue {
         self.wake.notify_one();
     }
 
+    /// Lets the thread look for work now.
+    pub fn wake(&self) {
+        self.work.lock().is_woken = true;
+        self.wake.notify_one();
+    }
+
     /// Lets the thread end once its queue is empty.
     pub fn close(&self) {
         self.work.lock().closing = true;
@@ -48,7 +52,7 @@ impl MaintenanceQueue {
     }
 
     /// Waits for the next full segment; `Some(None)` when only time has passed, `None` at the end.
-    fn next(&self) -> Option<Option<Arc<Segment>>> {
+    fn next(&self, interval: Duration) -> Option<Option<Arc<Segment>>> {
         let mut work = self.work.lock();
         if let Some(segment) = work.full.pop_front() {
             return Some(Some(segment));
@@ -56,7 +60,10 @@ impl MaintenanceQueue {
         if work.closing {
             return None;
         }
-        self.wake.wait_for(&mut work, RETENTION_INTERVAL);
+        if !work.is_woken {
+            self.wake.wait_for(&mut work, interval);
+        }
+        work.is_woken = false;
         match work.full.pop_front() {
             Some(segment) => Some(Some(segment)),
             None if work.closing => None,
@@ -78,20 +85,45 @@ impl JournalCore {
     /// Runs the maintenance thread.
     pub fn run_maintenance(&self) {
         let mut is_short = self.warn_of_small_disk(false);
-        while let Some(full) = self.maintenance.next() {
+        let open_ms = self.options.segment_ms_max.unwrap_or(u64::MAX);
+        let interval = RETENTION_INTERVAL.min(Duration::from_millis(open_ms / 2));
+        while let Some(full) = self.maintenance.next(interval) {
             let maintained = full
                 .map_or(Ok(()), |segment| self.seal(&segment))
-                .and_then(|()| self.apply_retention())
-                .and_then(|()| self.checkpoint_received_windows());
+                .and_then(|()| self.checkpoint_received_windows())
+                .and(self.compact_idle())
+                .and(self.apply_retention())
+                .and_then(|()| self.close_old_segment(open_ms));
             if let Err(error) = maintained {
                 tracing::warn!(
                     code = %error.code(),
                     %error,
-                    "old records of the journal cannot be removed yet: check the disk"
+                    "old records of the journal cannot be compacted or removed yet: check the disk"
                 );
             }
             is_short = self.warn_of_small_disk(is_short);
         }
+    }
+
+    /// Compacts one segment unless the journal is closing, and comes back for the next.
+    fn compact_idle(&self) -> Result<(), JournalError> {
+        let is_closing = self.maintenance.work.lock().closing;
+        let compacted = if is_closing { Ok(false) } else { self.compact_next() };
+        // A segment that fails waits, so that the others go on. A full disk fails without one.
+        if matches!(
+            compacted,
+            Ok(true) | Err(JournalError::Corrupted { .. } | JournalError::Archive { .. })
+        ) {
+            self.maintenance.wake();
+        }
+        compacted.map(drop)
+    }
+
+    /// Closes a segment that fills slowly, so that its records expire and reach the archive.
+    fn close_old_segment(&self, open_ms: u64) -> Result<(), JournalError> {
+        let since = self.now().0.saturating_sub_unsigned(open_ms);
+        let may_close = self.retention().policy.may_compact && self.sync.admit().is_ok();
+        self.close_segment(|segment| may_close && segment.span().at_min < since)
     }
 
     /// Returns whether the journal will fill its disk, and logs it if that is new.
@@ -108,8 +140,9 @@ impl JournalCore {
     }
 
     fn seal(&self, segment: &Segment) -> Result<(), JournalError> {
-        // Retention may have dropped the segment already.
-        if !self.segments.read().iter().any(|other| other.number == segment.number) {
+        let _turn = self.upkeep.lock();
+        // The segment may be compacted or dropped already.
+        if !self.segments.read().iter().any(|other| std::ptr::eq(&**other, segment)) {
             return Ok(());
         }
         let bytes = segment.length();
@@ -120,53 +153,5 @@ impl JournalCore {
             *segment.index.write() = SegmentIndex::Sealed(sidecar);
         }
         self.finish_checkpoint()
-    }
-
-    /// Drops the oldest segments while the journal is too large or all their records are too old.
-    /// The active segment always stays. A stored flow is dropped with its last record. Events that
-    /// are not released keep their segment beyond its age, but not beyond the size limit.
-    pub fn apply_retention(&self) -> Result<(), JournalError> {
-        let first = self.oldest();
-        self.flows.collect(first)?;
-        while let Some(segment) = self.take_expired_segment() {
-            self.columns.lock().retain(|(number, _)| *number != segment.number);
-            let undelivered = self.count_events(&segment, self.release.cursor());
-            if undelivered > 0 {
-                self.release.count_dropped(undelivered);
-            }
-            std::fs::remove_file(&segment.path)
-                .map_err(|error| JournalError::io(&segment.path, &error))?;
-            let _ = std::fs::remove_file(self.folder.join(sidecar::name(segment.number)));
-            self.counts.segments_dropped.fetch_add(1, Ordering::Relaxed);
-            self.release.store(&self.folder)?;
-            // After a crash, the records must not return without their flows.
-            files::sync_folder(&self.folder)?;
-            self.flows.collect(self.oldest())?;
-        }
-        if self.oldest() != first {
-            self.keys.collect(self.oldest())?;
-            self.tombstones.collect(self.oldest())?;
-        }
-        self.release.store(&self.folder)
-    }
-
-    /// Removes the oldest segment from the list if it is beyond a retention limit.
-    fn take_expired_segment(&self) -> Option<Arc<Segment>> {
-        let may_expire = (self.may_expire)();
-        let retained_since =
-            self.now().0.saturating_sub(i64::from(self.options.days_max).saturating_mul(DAY_MS));
-        let mut segments = self.segments.write();
-        let [oldest, _, ..] = &segments[..] else { return None };
-        let bytes: u64 = segments.iter().map(|segment| segment.length()).sum();
-        let too_large = bytes + self.flows.bytes() > self.options.bytes_max;
-        let too_old = may_expire
-            && oldest.span().at_max < retained_since
-            && unread_range(oldest, self.release.cursor()).is_none();
-        (too_large || too_old).then(|| segments.remove(0))
-    }
-
-    /// Returns the number of the oldest segment.
-    fn oldest(&self) -> u64 {
-        self.segments.read().first().map_or(0, |segment| segment.number)
     }
 }

@@ -11,15 +11,43 @@ pub type Clock = Arc<dyn Fn() -> TimestampMs + Send + Sync>;
 /// Check whether the clock is trusted enough to drop records by age.
 pub type MayExpire = Arc<dyn Fn() -> bool + Send + Sync>;
 
+/// What a journal is to the node that opens it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JournalRole {
+    /// The node writes its decisions to it, and counts its windows.
+    Own,
+    /// Its writer is gone for good. The node keeps it, and adds the outcomes of its decisions.
+    Inherited,
+    /// Another member keeps it. Its segments stay as they are, and what is written lasts while it is open.
+    Copy,
+}
+
+/// What a journal gets from its node.
+#[derive(Clone)]
+pub struct JournalHost {
+    /// The short id of the journal's writer, a part of every decision id.
+    pub node: u16,
+    /// What the journal is to this node.
+    pub role: JournalRole,
+    /// The clock.
+    pub clock: Clock,
+    /// Whether records may expire by age, so that a wrong clock deletes nothing.
+    pub may_expire: MayExpire,
+    /// The place of the blocks that have left the disk.
+    pub archive: Option<Arc<dyn crate::Archive>>,
+}
+
 /// Settings of the journal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct JournalOptions {
     /// Size in bytes at which a segment file is full.
     pub segment_bytes: u64,
+    /// Milliseconds after which a segment is closed although it is not full.
+    pub segment_ms_max: Option<u64>,
     /// Maximum size of all segments and stored flows in bytes. The oldest segment is dropped first.
     pub bytes_max: u64,
-    /// Maximum age of a record in days.
+    /// Maximum age of a record in days, unless its flow has another.
     pub days_max: u32,
     /// Maximum time in milliseconds until a record of an `async` flow is synced.
     pub sync_ms_max: u64,
@@ -43,6 +71,7 @@ impl Default for JournalOptions {
     fn default() -> Self {
         Self {
             segment_bytes: 32 << 20,
+            segment_ms_max: None,
             bytes_max: 2 << 30,
             days_max: 90,
             sync_ms_max: 100,
@@ -104,7 +133,7 @@ impl JournalStatus {
         let days = self.days_held.filter(|days| *days < f64::from(self.retention_days))?;
         Some(format!(
             "at the present rate the journal holds {days:.1} days of records, not the {} of \
-             journal.retention_days: raise journal.retention_bytes, or export records before they go",
+             keep_days or journal.retention_days: raise journal.retention_bytes, or add an archive",
             self.retention_days
         ))
     }
@@ -126,6 +155,9 @@ pub struct JournalRecovery {
     pub window_series: u64,
     /// Lost records and skipped corrupted files.
     pub damage: Vec<CorruptedRange>,
+    /// Whether the windows lack the events of compacted segments, and must be filled from the records.
+    #[serde(skip)]
+    pub needs_filling: bool,
 }
 
 /// Status of the journal.
@@ -138,8 +170,12 @@ pub struct JournalStatus {
     /// Days of records that fit into the size limit at the rate of the last day, at most
     /// `retention_days`; `None` until a minute is measured.
     pub days_held: Option<f64>,
-    /// Configured retention in days.
+    /// The longest configured retention of a flow with records, in days.
     pub retention_days: u32,
+    /// The bound in bytes.
+    pub bytes_max: u64,
+    /// Days until the journal reaches that bound, if it then drops records too early.
+    pub days_until_cut: Option<f64>,
     /// Records written since the start.
     pub records: u64,
     /// Reported outcomes written since the start.

@@ -67,7 +67,8 @@ impl JournalCore {
                 return Ok(OutcomeState::Repeated);
             }
         };
-        let events = NewEvents { received_ms: self.now().0, events: &outcome.events };
+        let received_ms = outcome.received.unwrap_or_else(|| self.now()).0;
+        let events = NewEvents { received_ms, events: &outcome.events };
         if outcome.encrypt && outcome.unit.is_some() {
             self.write_encrypted_outcome(outcome, events)?;
         } else {

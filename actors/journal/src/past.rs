@@ -7,14 +7,43 @@ use std::ops::Range;
 
 use verdict_config::TimestampMs;
 use verdict_decisions::WindowEvent;
+use verdict_rules::WindowRead;
 use verdict_windows::Scope;
 
+use super::columns::import_key;
 use super::event_part::Parts;
 use super::events::{self, SeriesEvent, SeriesId};
 use super::head::{RecordHead, read_head};
 use super::{
-    CorruptedRange, DecisionId, EventCursor, Journal, JournalError, NewWindowEvent, Place, segment,
+    CorruptedRange, DecisionId, IMPORT_PREFIX, Journal, JournalError, NewWindowEvent, Place,
+    segment,
 };
+
+/// Maximum records of one request that a search returns.
+const REQUEST_RECORDS_MAX: usize = 16;
+
+/// What a frame has counted.
+#[derive(Debug, Default)]
+pub struct Counted {
+    /// The series, if the frame still has them.
+    pub series: Vec<SeriesId>,
+    /// The windows of a compacted record.
+    windows: Vec<u64>,
+}
+
+impl From<Vec<SeriesId>> for Counted {
+    fn from(series: Vec<SeriesId>) -> Self {
+        Self { series, windows: Vec::new() }
+    }
+}
+
+impl Counted {
+    /// Returns whether the frame's event is in a series of a flow's window.
+    #[must_use]
+    pub fn contains(&self, flow: &str, read: &WindowRead, series: SeriesId) -> bool {
+        self.series.contains(&series) || self.windows.contains(&events::window_id(flow, read))
+    }
+}
 
 /// Changes of this node's series that old records ask for.
 #[derive(Debug, Default)]
@@ -68,20 +97,30 @@ impl Journal {
         note.into_iter().for_each(|note| store.set_note(note));
     }
 
-    /// Returns the series that the record at a place counted; `None` if it is dropped or corrupted.
-    pub fn counted_at(&self, place: Place) -> Result<Option<Vec<SeriesId>>, JournalError> {
+    /// Returns what the record at a place counted; `None` if it is dropped or corrupted.
+    pub fn counted_at(&self, place: Place) -> Result<Option<Counted>, JournalError> {
+        let core = self.core();
         let read = |(kind, payload): (u8, Vec<u8>)| {
             let (head, _) =
                 read_head::<RecordHead>(Parts::split(kind, &payload).ok()?.plain).ok()?;
-            let events = events::decode(&self.core().keys, head.id, &head.windows)?;
-            Some(events.iter().map(|event| SeriesId(event.series)).collect())
+            if place.segment() < core.windows.counted_from {
+                return Some(Counted::default());
+            }
+            if let Some(mut windows) = events::stripped_windows(&head.windows) {
+                let position = (place.segment(), place.offset().into());
+                windows.retain(|_| core.keys.window_key().is_some_and(|key| position >= key.since));
+                return Some(Counted { series: Vec::new(), windows });
+            }
+            let events = events::decode(&core.keys, head.id, &head.windows)?;
+            Some(events.iter().map(|event| SeriesId(event.series)).collect::<Vec<_>>().into())
         };
         Ok(self.frame_at(place)?.and_then(read))
     }
 
-    /// Returns the time before which retention has dropped frames, if any were after a place.
-    pub fn dropped_after(&self, place: Place) -> Option<TimestampMs> {
-        self.retained_since(EventCursor { segment: place.segment(), offset: 0 })
+    /// Returns the time before which retention has dropped records of a flow, if any were after a place.
+    pub fn dropped_after(&self, flow: &str, place: Place) -> Option<TimestampMs> {
+        let is_flow = |name: &str| name.strip_prefix(IMPORT_PREFIX).unwrap_or(name) == flow;
+        self.core().dropped_since(place.segment(), is_flow)
     }
 
     /// Returns a time that is not before that of the frame at a place.
@@ -93,7 +132,10 @@ impl Journal {
     /// Returns the places of the segments in which recovery has skipped records.
     pub fn corrupted_segments(&self, damage: &[CorruptedRange]) -> Vec<Range<Place>> {
         let has_lost = |number: &u64| {
-            damage.iter().any(|it| it.records != Some(0) && it.file == segment::name(*number))
+            damage.iter().any(|it| {
+                it.records != Some(0)
+                    && it.file.starts_with(segment::name(*number).trim_end_matches(".vj"))
+            })
         };
         let numbers = self.core().newest_first().into_iter().map(|segment| segment.number);
         numbers.filter(has_lost).map(|it| Place::new(it, 0)..Place::new(it + 1, 0)).collect()
@@ -110,6 +152,19 @@ impl Journal {
     pub fn import_id(&self, request: u128, at: TimestampMs) -> DecisionId {
         let hash = self.core().keys.hash(b"imported event", &[&request.to_le_bytes()]);
         DecisionId::new(at, self.core().node, hash as u64)
+    }
+
+    /// Returns the retained decisions and imported events with a request's hash; at most 16.
+    pub fn records_of_request(&self, request: u128) -> Result<Vec<DecisionId>, JournalError> {
+        let keys = [request, import_key(self.import_id(request, TimestampMs(0)).0)];
+        let mut ids = Vec::new();
+        for segment in self.core().newest_first() {
+            for key in keys {
+                let found = segment.ids_of_request(key, REQUEST_RECORDS_MAX - ids.len())?;
+                ids.extend(found.into_iter().map(DecisionId));
+            }
+        }
+        Ok(ids)
     }
 
     /// Returns whether any retained decision has a request's hash, however old it is.

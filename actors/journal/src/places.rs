@@ -13,7 +13,7 @@ use super::frame::KIND_SAMPLE;
 use super::head::sample_key;
 use super::index::OutcomeRow;
 use super::segment::{Segment, SegmentIndex};
-use super::{DecisionId, Journal, JournalError, RolloutSample};
+use super::{DecisionId, Journal, JournalError, RolloutSample, StoredRecord};
 
 /// The most rows of an index that one read returns.
 pub const PAGE_ROWS_MAX: usize = 4_096;
@@ -23,12 +23,19 @@ pub const PAGE_ROWS_MAX: usize = 4_096;
 pub struct Place(pub u64);
 
 impl Place {
-    pub(super) const fn new(segment: u64, offset: u32) -> Self {
+    /// Creates the place of an offset in a segment.
+    pub const fn new(segment: u64, offset: u32) -> Self {
         Self(segment << 32 | offset as u64)
     }
 
-    pub(super) const fn segment(self) -> u64 {
+    /// Returns the number of the segment.
+    pub const fn segment(self) -> u64 {
         self.0 >> 32
+    }
+
+    /// Returns the offset in the segment.
+    pub const fn offset(self) -> u32 {
+        self.0 as u32
     }
 
     /// Returns a place after the frame that begins here, and before the next frame.
@@ -121,10 +128,7 @@ impl Journal {
             PlacePage::of(segment.number, &columns.rows, |row| row.offset, range)
                 .select(|row| (flows.contains(&row.flow) && !row.test).then_some(row))
         };
-        Ok(match &*segment.index.read() {
-            SegmentIndex::Live(index) => page(&index.columns),
-            SegmentIndex::Sealed(sidecar) => page(&*self.core().columns_of(&segment, sidecar)?),
-        })
+        self.core().with_columns(&segment, page)
     }
 
     /// Returns the last page of a flow's decisions before a place, newest first and without tests.
@@ -147,20 +151,23 @@ impl Journal {
             PlacePage { rows: rows.iter().rev().map(|row| (place(row), *row)).collect(), next }
                 .select(|row| (Some(row.flow) == flow && !row.test).then_some(row))
         };
-        Ok(Some(match &*segment.index.read() {
-            SegmentIndex::Live(index) => page(&index.columns),
-            SegmentIndex::Sealed(sidecar) => page(&*self.core().columns_of(&segment, sidecar)?),
-        }))
+        self.core().with_columns(&segment, page).map(Some)
     }
 
     /// Returns the place of a decision's record.
     pub fn place_of(&self, id: DecisionId) -> Result<Option<Place>, JournalError> {
         for segment in self.core().newest_first() {
-            if let Some(row) = segment.find_id(id)? {
-                return Ok(Some(Place::new(segment.number, row.offset)));
+            if let Some(offset) = segment.find_id(id)? {
+                return Ok(Some(Place::new(segment.number, offset)));
             }
         }
         Ok(None)
+    }
+
+    /// Returns the record at a place that a search has found; `None` if its segment is dropped.
+    pub fn record_at(&self, place: Place) -> Result<Option<StoredRecord>, JournalError> {
+        let segment = self.first_segment(&(place..place.after()));
+        segment.map(|segment| self.core().record_at(&segment, place.offset())).transpose()
     }
 
     /// Returns the first page of the index of outcomes in a range.
@@ -177,6 +184,7 @@ impl Journal {
         Ok(match &*segment.index.read() {
             SegmentIndex::Live(index) => page(&index.outcomes),
             SegmentIndex::Sealed(sidecar) => page(&sidecar.outcomes_from(from, PAGE_ROWS_MAX + 1)?),
+            SegmentIndex::Packed(pack) => page(&pack.index.outcomes_from(from, PAGE_ROWS_MAX + 1)?),
         })
     }
 

@@ -8,7 +8,7 @@ use verdict_windows::Settled;
 
 pub use super::events::SeriesId;
 pub use super::requests::RequestGuard;
-use super::{DecisionId, FLAG_PREFIX, Sender};
+use super::{DecisionId, FLAG_PREFIX, IMPORT_PREFIX, Sender};
 
 /// A record to write.
 #[derive(Debug)]
@@ -99,6 +99,12 @@ impl StoredRecord {
     pub fn is_exposure(&self) -> bool {
         self.flow.starts_with(FLAG_PREFIX)
     }
+
+    /// Returns whether this is the record of an imported event.
+    #[must_use]
+    pub fn is_import(&self) -> bool {
+        self.flow.starts_with(IMPORT_PREFIX)
+    }
 }
 
 /// Result of reserving a `request_id`.
@@ -148,6 +154,8 @@ pub struct NewOutcome {
     pub sender: Sender,
     /// The events of its units.
     pub events: Vec<Event>,
+    /// The time of its receipt, if that was earlier. Retention goes by it, so only a copy sets it.
+    pub received: Option<TimestampMs>,
 }
 
 /// Result of writing a reported outcome.

@@ -2,24 +2,35 @@
 //! of sealed ones, and windows from their checkpoint and later records. Corrupted data is skipped
 //! and reported. An incomplete record at the end was never acknowledged.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
 use verdict_config::TimestampMs;
 
+use super::compaction::Packer;
 use super::frame::{self, FILE_HEAD_BYTES, Frames, KIND_WINDOW_EVENTS, Step};
 use super::head::{RecordHead, read_head};
 use super::index::Index;
 use super::keys::Keys;
 use super::options::{CorruptedRange, JournalRecovery};
-use super::segment::{self, Segment, SegmentIndex};
+use super::pack::{Pack, PackName, Shelf};
+use super::policy::RetentionFile;
+use super::segment::{self, OVERLAY_NAME, Segment, SegmentIndex};
 use super::sidecar::{self, Sidecar};
 use super::windows::{Loaded, Position, Windows};
-use super::{Clock, JournalError, JournalOptions, files, synced_length};
+use super::{
+    Clock, JournalError, JournalHost, JournalId, JournalOptions, JournalRole, files, synced_length,
+};
+
+/// The file with the segment before which the windows were filled from records, after a lost checkpoint.
+const REFILLED_FILE: &str = "windows.refilled";
 
 pub struct Recovered {
     pub keys: Keys,
     pub windows: Windows,
+    pub shelf: Arc<Shelf>,
+    pub retention: RetentionFile,
     pub segments: Vec<Arc<Segment>>,
     /// Offset and sequence number of the next frame in the newest segment.
     pub offset: u64,
@@ -30,6 +41,7 @@ pub struct Recovered {
 struct Recovery<'a> {
     folder: &'a Path,
     clock: &'a Clock,
+    role: JournalRole,
     windows: Windows,
     /// Position from which records are counted in windows.
     windows_from: Position,
@@ -53,21 +65,30 @@ struct Scanned {
 pub fn recover(
     folder: &Path,
     options: &JournalOptions,
-    clock: &Clock,
+    host: &JournalHost,
 ) -> Result<Recovered, JournalError> {
-    let numbers = files::numbered(folder, "segment", ".vj")?;
+    let (clock, role, names) = (&host.clock, host.role, files::names(folder)?);
+    let plain = files::numbered(folder, "segment", ".vj")?;
+    // A copy gets blocks before their index.
+    let packed = PackName::find(&names, role != JournalRole::Copy);
+    let mut numbers: Vec<u64> = plain.iter().chain(packed.keys()).copied().collect();
+    numbers.sort_unstable();
+    numbers.dedup();
     let newest = numbers.last().copied().unwrap_or(0);
     for orphan in files::numbered(folder, "segment", ".vx")? {
-        if !numbers.contains(&orphan) {
+        if !plain.contains(&orphan) {
             let path = folder.join(sidecar::name(orphan));
             std::fs::remove_file(&path).map_err(|error| JournalError::io(&path, &error))?;
         }
     }
     let (keys, keys_damaged) = Keys::open(folder, newest)?;
     let Loaded { windows, from: windows_from, damage } = Windows::load(folder, options, &keys)?;
+    let id = JournalId((keys.hash(b"journal id", &[]) as u64) << 16 | u64::from(host.node));
+    let shelf = Arc::new(Shelf::new(folder, id, host.archive.clone()));
     let mut recovery = Recovery {
         folder,
         clock,
+        role,
         windows,
         windows_from,
         keys,
@@ -82,7 +103,41 @@ pub fn recover(
         let detail = format!("{detail}; windows are counted again from every record");
         recovery.report_corruption("windows.checkpoint", 0, 0, None, detail);
     }
-    recovery.open_segments(&numbers)
+    let retention = RetentionFile::open(folder, &mut recovery.report.damage)?;
+    let has_evicted = retention.current.load().has_evicted;
+    let mut packs = BTreeMap::new();
+    for (number, found) in packed {
+        let has_plain = plain.binary_search(&number).is_ok();
+        packs.extend(
+            recovery.open_pack(&shelf, &found, has_plain, has_evicted).map(|it| (number, it)),
+        );
+    }
+    numbers.retain(|number| packs.contains_key(number) || plain.binary_search(number).is_ok());
+    if role != JournalRole::Copy {
+        remove_replaced(folder, &names, &packs);
+    }
+    recovery.choose_windows_start(packs.keys().next_back().copied())?;
+    recovery.open_segments(&numbers, packs, (shelf, retention))
+}
+
+/// Removes the files that a compacted segment has replaced, and those of an unfinished one.
+fn remove_replaced(folder: &Path, names: &[String], packs: &BTreeMap<u64, Pack>) {
+    for name in names {
+        let Some(number) = name.strip_prefix("segment-").and_then(|it| it.get(..10)?.parse().ok())
+        else {
+            continue;
+        };
+        let is_replaced = match packs.get(&number) {
+            Some(pack) => *name != pack.name.blocks() && *name != pack.name.index(),
+            None => {
+                let is_packed = name.ends_with(".vp") || name.ends_with(".vi");
+                name.ends_with(".tmp") || (is_packed && folder.join(segment::name(number)).exists())
+            }
+        };
+        if is_replaced {
+            let _ = std::fs::remove_file(folder.join(name));
+        }
+    }
 }
 
 impl Recovery<'_> {
@@ -98,12 +153,65 @@ impl Recovery<'_> {
         self.report.damage.push(CorruptedRange { file, offset, bytes, records, detail });
     }
 
-    fn open_segments(mut self, numbers: &[u64]) -> Result<Recovered, JournalError> {
+    /// Opens the newest usable one of a segment's indexes. Returns `None` if its plain file serves better.
+    fn open_pack(
+        &mut self,
+        shelf: &Arc<Shelf>,
+        names: &[PackName],
+        has_plain: bool,
+        has_evicted: bool,
+    ) -> Option<Pack> {
+        let mut intact = names.iter().filter_map(|name| Pack::open(shelf, *name));
+        let (name, pack) = (*names.first()?, intact.find(|it| it.is_local() || !has_plain));
+        if pack.as_ref().is_some_and(|pack| !pack.is_local() && !has_evicted) {
+            self.report_corruption(&name.blocks(), 0, 0, None, "the file is gone".to_owned());
+        }
+        if pack.is_some() || has_plain {
+            return pack;
+        }
+        let rebuilt = Packer::rebuild(shelf, name);
+        let detail = match &rebuilt {
+            Ok((_, 0)) => None,
+            Ok((_, blocks)) => Some(format!("{blocks} block(s) cannot be read")),
+            Err(error) => Some(format!("its index is damaged and cannot be built again: {error}")),
+        };
+        detail.into_iter().for_each(|it| self.report_corruption(&name.blocks(), 0, 0, None, it));
+        self.report.indexes_rebuilt += u64::from(rebuilt.is_ok());
+        rebuilt.ok().map(|(pack, _)| pack)
+    }
+
+    /// Moves the start of counting past compacted segments, whose records have no events.
+    fn choose_windows_start(&mut self, last_packed: Option<u64>) -> Result<(), JournalError> {
+        if self.role != JournalRole::Own {
+            self.windows_from = (u64::MAX, 0);
+            *self.windows.checkpointed.get_mut() = u64::MAX;
+        } else if let Some(last) = last_packed.filter(|last| *last >= self.windows_from.0) {
+            // With an older checkpoint, filling would count its events again.
+            self.windows.store.clear(self.windows.epochs.current);
+            (self.windows_from, self.report.needs_filling) = ((last + 1, 0), true);
+            files::replace_file(self.folder, REFILLED_FILE, (last + 1).to_string().as_bytes())?;
+        }
+        let refilled = files::read_if_present(self.folder, REFILLED_FILE)?.unwrap_or_default();
+        self.windows.counted_from = String::from_utf8_lossy(&refilled).parse().unwrap_or(0);
+        Ok(())
+    }
+
+    fn open_segments(
+        mut self,
+        numbers: &[u64],
+        mut packs: BTreeMap<u64, Pack>,
+        (shelf, retention): (Arc<Shelf>, RetentionFile),
+    ) -> Result<Recovered, JournalError> {
         let mut segments = Vec::new();
         let (mut offset, mut sequence) = (FILE_HEAD_BYTES as u64, 0);
         for (position, &number) in numbers.iter().enumerate() {
             let is_newest = position + 1 == numbers.len();
-            if is_newest {
+            if let Some(pack) = packs.remove(&number) {
+                segments.push(Arc::new(Segment::packed(self.folder, pack)));
+            } else if self.role == JournalRole::Copy {
+                let index = SegmentIndex::Live(self.scan(number)?.index);
+                segments.push(Arc::new(Segment::open(self.folder, number, index)?));
+            } else if is_newest {
                 let (segment, end) = self.open_newest(number)?;
                 segments.push(Arc::new(segment));
                 // A cursor may point into durable bytes that are gone, so no new frame goes there.
@@ -117,8 +225,11 @@ impl Recovery<'_> {
                 segments.push(Arc::new(self.open_sealed(number)?));
             }
         }
-        if segments.is_empty() {
-            segments.push(Arc::new(self.create_segment(1)?));
+        let next = self.newest + 1;
+        if self.role == JournalRole::Copy {
+            segments.push(Arc::new(Segment::create_at(self.folder.join(OVERLAY_NAME), next)?));
+        } else if segments.last().is_none_or(|last| last.with_pack(|_| ()).is_some()) {
+            segments.push(Arc::new(self.create_segment(next)?));
         }
         files::sync_folder(self.folder)?;
         if let Some(oldest) = segments.first().filter(|one| one.number > self.windows_from.0.max(1))
@@ -130,12 +241,12 @@ impl Recovery<'_> {
         self.report.segments = segments.len() as u64;
         self.report.window_series = self.windows.store.series_count();
         let Recovery { keys, windows, report, .. } = self;
-        Ok(Recovered { keys, windows, segments, offset, sequence, report })
+        Ok(Recovered { keys, windows, shelf, retention, segments, offset, sequence, report })
     }
 
     fn create_segment(&self, number: u64) -> Result<Segment, JournalError> {
         let segment = Segment::create(self.folder, number)?;
-        segment.file.sync_all().map_err(|error| JournalError::io(&segment.path, &error))?;
+        segment.sync().map_err(|error| JournalError::io(&segment.path, &error))?;
         Ok(segment)
     }
 
@@ -192,11 +303,14 @@ impl Recovery<'_> {
         }
         let torn = segment.length().saturating_sub(end);
         if torn > 0 || end < segment.length() {
-            segment.file.set_len(end).map_err(|error| JournalError::io(&segment.path, &error))?;
+            segment
+                .file()
+                .and_then(|file| file.set_len(end))
+                .map_err(|error| JournalError::io(&segment.path, &error))?;
             self.report.torn_bytes = torn;
         }
         *segment.bytes.get_mut() = end;
-        segment.file.sync_all().map_err(|error| JournalError::io(&segment.path, &error))?;
+        segment.sync().map_err(|error| JournalError::io(&segment.path, &error))?;
         if end < FILE_HEAD_BYTES as u64 {
             // The head is incomplete: the process ended while it created the segment.
             return Ok((Segment::create(self.folder, number)?, Some((FILE_HEAD_BYTES as u64, 0))));
@@ -236,8 +350,9 @@ impl Recovery<'_> {
             Step::Frame { at, header, payload } => {
                 self.report.records_read += 1;
                 let offset = u32::try_from(at).unwrap_or(u32::MAX);
-                let taken = scanned.index.push_frame(header.kind, payload, offset);
                 let bytes = (frame::HEADER_BYTES + payload.len()) as u64;
+                let offsets = offset..offset.saturating_add(bytes as u32);
+                let taken = scanned.index.push_frame(header.kind, payload, offsets);
                 match taken {
                     Ok(head) if (number, at as u64) >= self.windows_from => {
                         self.count_windows(head, (header.kind, payload), (number, at as u64));

@@ -1,6 +1,14 @@
 //! Estimate of the journal's real retention time, from its size limit and its current growth. If
 //! records are dropped before `days_max`, this estimate is the only sign of it.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::core::JournalCore;
+use super::segment::Segment;
+
+/// The least factor by which compaction shrinks the records of decisions.
+const COMPACTION_RATIO: u64 = 4;
 /// Minimum time over which the rate is measured, in milliseconds. A short burst says nothing about
 /// days.
 const MEASURED_MIN_MS: i64 = 60_000;
@@ -44,6 +52,49 @@ pub fn estimate_days(
     }
     let bytes_a_day = bytes as f64 / measured as f64 * DAY_MS;
     Some((bytes_max as f64 / bytes_a_day).min(f64::from(days_max)))
+}
+
+impl JournalCore {
+    /// Returns the days that the bound in bytes leaves, the longest retention that is wanted, and the
+    /// days until the bound begins to cut it short.
+    #[expect(clippy::cast_precision_loss, reason = "an estimate")]
+    pub fn estimate_retention(&self) -> (Option<f64>, u32, Option<f64>) {
+        let (retention, now_ms) = (self.retention(), self.now().0);
+        let keep_days = |flow: &str| retention.policy.keep_days(flow, self.options.days_max);
+        // The rate is measured over the last day.
+        let mut segments = self.newest_first();
+        let older = segments.iter().position(|it| it.span().at_min < now_ms - MEASURED_MAX_MS);
+        segments.truncate(older.map_or(usize::MAX, |older| older + 2));
+        let mut frames: BTreeMap<u32, f64> = BTreeMap::new();
+        let piece = |segment: &Arc<Segment>| {
+            let packed = segment.with_pack(|pack| {
+                for flow in pack.summary.flows.iter().filter(|flow| !flow.name.is_empty()) {
+                    *frames.entry(keep_days(&flow.name)).or_default() += flow.frames as f64;
+                }
+                pack.summary.bytes + pack.index.file_bytes()
+            });
+            let shrinks = if retention.policy.may_compact { COMPACTION_RATIO } else { 1 };
+            let (bytes, span) = (packed.unwrap_or(segment.length() / shrinks), segment.span());
+            SegmentSize { bytes, first_ms: span.at_min, has_imports: span.has_imports() }
+        };
+        let pieces: Vec<SegmentSize> = segments.iter().rev().map(piece).collect();
+        let longest = frames.keys().next_back().copied().unwrap_or_else(|| keep_days(""));
+        let bytes_max = self.options.bytes_max.saturating_sub(self.flows.bytes());
+        let Some(full_days) = estimate_days(&pieces, now_ms, bytes_max, u32::MAX) else {
+            return (None, longest, None);
+        };
+        // The oldest records go first, so flows with a shorter retention leave room for the others.
+        let (mut room, mut share, total) = (full_days, 1.0, frames.values().sum::<f64>());
+        for (&days, count) in frames.range(..longest) {
+            if f64::from(days) * share < room {
+                (room, share) = (room - f64::from(days) * count / total, share - count / total);
+            }
+        }
+        let held = if self.shelf.archive.is_some() { f64::MAX } else { room / share };
+        let free = 1.0 - self.disk_bytes() as f64 / self.options.bytes_max as f64;
+        let until_cut = (held < f64::from(longest)).then_some(free.max(0.0) * full_days);
+        (Some(held.min(longest.into())), longest, until_cut)
+    }
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use super::keys::{KeyLookup, KeyRef};
 use super::{Journal, JournalError};
 
 /// Returns the name of a unit's second key.
-fn key_name(unit: UnitId) -> String {
+pub fn key_name(unit: UnitId) -> String {
     format!("\0sealed {}", hex::encode(unit.0))
 }
 

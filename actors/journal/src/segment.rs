@@ -7,14 +7,20 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::RwLock;
 
-use super::columns::Row;
+use super::columns::request_of;
+use super::event_part::Parts;
 use super::frame::{self, HEADER_BYTES, Header};
+use super::head::{RecordHead, read_head};
 use super::index::{Index, OutcomeRow, Span};
+use super::pack::Pack;
 use super::sidecar::Sidecar;
 use super::{DecisionId, JournalError};
 
 /// `ENFILE` and `EMFILE`. They say nothing about the disk, and end when files are closed.
 const NO_FREE_DESCRIPTOR: [i32; 2] = [23, 24];
+
+/// The file of a copy's active segment, which lasts until the copy is opened again.
+pub const OVERLAY_NAME: &str = "overlay";
 
 /// The index of a segment.
 #[derive(Debug)]
@@ -23,13 +29,32 @@ pub enum SegmentIndex {
     Live(Index),
     /// In a sidecar file.
     Sealed(Sidecar),
+    /// In the index of a compacted segment. It is never replaced, so no reader waits for its lock.
+    Packed(Box<Pack>),
+}
+
+/// A record in the index of requests.
+#[derive(Debug, Clone, Copy)]
+pub struct KnownRequest {
+    pub id: u128,
+    pub at_ms: i64,
+    /// The low half of the body's hash.
+    pub body: u64,
+}
+
+impl From<super::columns::Row> for KnownRequest {
+    fn from(row: super::columns::Row) -> Self {
+        Self { id: row.id, at_ms: row.at_ms, body: row.body as u64 }
+    }
 }
 
 #[derive(Debug)]
 pub struct Segment {
     pub number: u64,
     pub path: PathBuf,
-    pub file: File,
+    /// `None` if it is compacted.
+    file: Option<File>,
+    /// The offset after its last frame, also if it is compacted.
     pub bytes: AtomicU64,
     pub index: RwLock<SegmentIndex>,
 }
@@ -42,7 +67,10 @@ pub fn name(number: u64) -> String {
 impl Segment {
     /// Creates a segment's file with its head. Its name is not yet durable.
     pub fn create(folder: &Path, number: u64) -> Result<Self, JournalError> {
-        let path = folder.join(name(number));
+        Self::create_at(folder.join(name(number)), number)
+    }
+
+    pub fn create_at(path: PathBuf, number: u64) -> Result<Self, JournalError> {
         // An existing file of this name has no acknowledged record: a process ended while creating
         // it.
         let make = || {
@@ -62,7 +90,7 @@ impl Segment {
         })?;
         let bytes = AtomicU64::new(frame::FILE_HEAD_BYTES as u64);
         let index = RwLock::new(SegmentIndex::Live(Index::default()));
-        Ok(Self { number, path, file, bytes, index })
+        Ok(Self { number, path, file: Some(file), bytes, index })
     }
 
     pub fn open(folder: &Path, number: u64, index: SegmentIndex) -> Result<Self, JournalError> {
@@ -74,7 +102,52 @@ impl Segment {
             .map_err(|error| JournalError::io(&path, &error))?;
         let bytes = file.metadata().map_err(|error| JournalError::io(&path, &error))?.len();
         let (bytes, index) = (AtomicU64::new(bytes), RwLock::new(index));
-        Ok(Self { number, path, file, bytes, index })
+        Ok(Self { number, path, file: Some(file), bytes, index })
+    }
+
+    pub fn packed(folder: &Path, pack: Pack) -> Self {
+        let (number, path) = (pack.name.number, folder.join(pack.name.blocks()));
+        let bytes = AtomicU64::new(pack.index.segment_bytes);
+        Self {
+            number,
+            path,
+            file: None,
+            bytes,
+            index: RwLock::new(SegmentIndex::Packed(pack.into())),
+        }
+    }
+
+    /// Returns the file of a segment that is not compacted.
+    pub fn file(&self) -> std::io::Result<&File> {
+        self.file.as_ref().ok_or_else(|| std::io::ErrorKind::Unsupported.into())
+    }
+
+    /// Makes the written frames durable. Those of a compacted segment are.
+    pub fn sync(&self) -> std::io::Result<()> {
+        self.file.as_ref().map_or(Ok(()), File::sync_data)
+    }
+
+    /// Calls `read` if the segment is compacted.
+    pub fn with_pack<T>(&self, read: impl FnOnce(&Pack) -> T) -> Option<T> {
+        match &*self.index.read() {
+            SegmentIndex::Packed(pack) => Some(read(pack)),
+            SegmentIndex::Live(_) | SegmentIndex::Sealed(_) => None,
+        }
+    }
+
+    pub fn disk_bytes(&self) -> u64 {
+        self.with_pack(Pack::disk_bytes).unwrap_or_else(|| self.length())
+    }
+
+    /// Returns whether it may have records or imported events of a flow.
+    pub fn may_have_flow(&self, flow: &str) -> bool {
+        let is_flow =
+            |name: &String| name.strip_prefix(super::IMPORT_PREFIX).unwrap_or(name) == flow;
+        match &*self.index.read() {
+            SegmentIndex::Live(index) => index.columns.names.iter().any(is_flow),
+            SegmentIndex::Sealed(_) => true,
+            SegmentIndex::Packed(pack) => pack.summary.flows.iter().any(|it| is_flow(&it.name)),
+        }
     }
 
     pub fn length(&self) -> u64 {
@@ -85,6 +158,7 @@ impl Segment {
         match &*self.index.read() {
             SegmentIndex::Live(index) => index.span,
             SegmentIndex::Sealed(sidecar) => sidecar.span,
+            SegmentIndex::Packed(pack) => pack.index.span,
         }
     }
 
@@ -93,30 +167,44 @@ impl Segment {
         match &*self.index.read() {
             SegmentIndex::Live(index) => index.events_end.into(),
             SegmentIndex::Sealed(sidecar) => sidecar.events_end.into(),
+            SegmentIndex::Packed(pack) => pack.index.events_end.into(),
         }
     }
 
-    pub fn find_id(&self, id: DecisionId) -> Result<Option<Row>, JournalError> {
-        match &*self.index.read() {
+    /// Returns the offset of a record.
+    pub fn find_id(&self, id: DecisionId) -> Result<Option<u32>, JournalError> {
+        let has_time = |span: Span| (span.id_min..=span.id_max).contains(&id.at().0);
+        let row = match &*self.index.read() {
             SegmentIndex::Live(index) => {
-                Ok(index.find_id(id.0).and_then(|row| index.columns.rows.get(row)).copied())
+                index.find_id(id.0).and_then(|row| index.columns.rows.get(row)).copied()
             }
-            SegmentIndex::Sealed(sidecar) => {
-                let at = id.at().0;
-                let span = sidecar.span;
-                if at < span.id_min || at > span.id_max { Ok(None) } else { sidecar.find_id(id.0) }
-            }
-        }
+            SegmentIndex::Sealed(sidecar) if has_time(sidecar.span) => sidecar.find_id(id.0)?,
+            SegmentIndex::Packed(pack) if has_time(pack.index.span) => return pack.find_id(id),
+            SegmentIndex::Sealed(_) | SegmentIndex::Packed(_) => None,
+        };
+        Ok(row.map(|row| row.offset))
     }
 
-    /// Returns the newest row of a request.
-    pub fn find_request(&self, request: u128) -> Result<Option<Row>, JournalError> {
-        match &*self.index.read() {
+    /// Returns the newest record of a request.
+    pub fn find_request(&self, request: u128) -> Result<Option<KnownRequest>, JournalError> {
+        let row = match &*self.index.read() {
             SegmentIndex::Live(index) => {
-                let row = index.find_request(request);
-                Ok(row.and_then(|row| index.columns.rows.get(row)).copied())
+                index.find_request(request).and_then(|row| index.columns.rows.get(row)).copied()
             }
-            SegmentIndex::Sealed(sidecar) => sidecar.find_request(request),
+            SegmentIndex::Sealed(sidecar) => sidecar.find_request(request)?,
+            SegmentIndex::Packed(pack) => return Ok(requests_in(pack, request, 1)?.pop()),
+        };
+        Ok(row.map(Into::into))
+    }
+
+    /// Returns the ids of at most `limit` records of a request.
+    pub fn ids_of_request(&self, request: u128, limit: usize) -> Result<Vec<u128>, JournalError> {
+        match &*self.index.read() {
+            SegmentIndex::Live(index) => Ok(index.ids_of_request(request, limit)),
+            SegmentIndex::Sealed(sidecar) => sidecar.ids_of_request(request, limit),
+            SegmentIndex::Packed(pack) => {
+                Ok(requests_in(pack, request, limit)?.iter().map(|known| known.id).collect())
+            }
         }
     }
 
@@ -125,6 +213,7 @@ impl Segment {
         match &*self.index.read() {
             SegmentIndex::Live(index) => Ok(index.find_outcome(id)),
             SegmentIndex::Sealed(sidecar) => sidecar.find_outcome(id),
+            SegmentIndex::Packed(pack) => pack.index.find_outcome(id),
         }
     }
 
@@ -133,11 +222,15 @@ impl Segment {
         match &*self.index.read() {
             SegmentIndex::Live(index) => Ok(index.outcomes_of(target)),
             SegmentIndex::Sealed(sidecar) => sidecar.outcomes_of(target, limit),
+            SegmentIndex::Packed(pack) => pack.index.outcomes_of(target, limit),
         }
     }
 
     /// Returns the kind and the payload of the frame at an offset.
     pub fn frame(&self, offset: u32) -> Result<(u8, Vec<u8>), JournalError> {
+        let Some(file) = &self.file else {
+            return self.with_pack(|pack| pack.frame(offset)).unwrap_or(Err(JournalError::Closed));
+        };
         let at = u64::from(offset);
         let io = |error: std::io::Error| match error.kind() {
             std::io::ErrorKind::UnexpectedEof => {
@@ -146,15 +239,33 @@ impl Segment {
             _ => JournalError::io(&self.path, &error),
         };
         let mut header = [0; HEADER_BYTES];
-        self.file.read_exact_at(&mut header, at).map_err(io)?;
+        file.read_exact_at(&mut header, at).map_err(io)?;
         let header = Header::read(&header)
             .ok_or_else(|| JournalError::corrupted(&self.path, at, "no record stands there"))?;
         let mut payload = vec![0; header.length];
-        self.file.read_exact_at(&mut payload, at + HEADER_BYTES as u64).map_err(io)?;
+        file.read_exact_at(&mut payload, at + HEADER_BYTES as u64).map_err(io)?;
         if header.fits(&payload) {
             Ok((header.kind, payload))
         } else {
             Err(JournalError::corrupted(&self.path, at, "the checksum does not fit"))
         }
     }
+}
+
+/// Returns the newest records of a request in a compacted segment, whose heads have half of each hash.
+fn requests_in(
+    pack: &Pack,
+    request: u128,
+    limit: usize,
+) -> Result<Vec<KnownRequest>, JournalError> {
+    let mut found = Vec::new();
+    for offset in pack.offsets_of_request(request)?.into_iter().rev().take(limit) {
+        let (kind, payload) = pack.frame(offset)?;
+        let head = Parts::split(kind, &payload).and_then(|it| read_head::<RecordHead>(it.plain));
+        found.extend(head.ok().and_then(|(head, _)| {
+            let (_, body) = request_of(&head).filter(|(it, _)| *it as u64 == request as u64)?;
+            Some(KnownRequest { id: head.id, at_ms: head.at_ms, body: body as u64 })
+        }));
+    }
+    Ok(found)
 }

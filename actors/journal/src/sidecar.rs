@@ -8,11 +8,15 @@
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
 
 use super::bloom::Bloom;
-use super::columns::{Columns, Row};
+use super::columns::{Columns, Row, TermKind, import_key, term};
 use super::index::{Index, OutcomeRow, Span};
-use super::{JournalError, files};
+use super::{IMPORT_PREFIX, JournalError, files};
 
 const MAGIC: [u8; 8] = *b"VERDICTX";
 const VERSION: u32 = 1;
@@ -47,7 +51,13 @@ struct Section {
 
 #[derive(Debug)]
 pub struct Sidecar {
-    file: File,
+    /// The file, while a reader holds it open.
+    file: Mutex<Weak<File>>,
+    /// The sidecar of a plain segment stays open. Compacted segments are too many for that.
+    kept: Option<Arc<File>>,
+    is_damaged: AtomicBool,
+    /// The length of the segment.
+    pub segment_bytes: u64,
     path: PathBuf,
     sections: [Section; SECTIONS],
     filters: [Bloom; 4],
@@ -71,26 +81,48 @@ pub fn write(
     let columns = &index.columns;
     let ids = sort_keys(columns.rows.iter().map(|row| row.id));
     let requests = sort_keys(columns.rows.iter().map(|row| row.request));
-    let outcome_ids = sort_keys(index.outcomes.iter().map(|row| row.id));
-    let targets = sort_keys(index.outcomes.iter().map(|row| row.target));
     let requests: Vec<_> = requests.into_iter().filter(|(request, _)| *request != 0).collect();
-    let filter =
-        |entries: &[(u128, u32)]| Bloom::from_keys(entries.iter().map(|(key, _)| *key)).to_bytes();
-    let parts: [Vec<u8>; SECTIONS] = [
+    let rows = columns.rows.iter().flat_map(encode_row).collect();
+    let of_records = [
         filter(&ids),
         filter(&requests),
-        filter(&outcome_ids),
-        filter(&targets),
         entries(&ids),
         entries(&requests),
+        rows,
+        encode_names(columns),
+    ];
+    files::replace_file(folder, &name(number), &encode(VERSION, segment_bytes, index, of_records))
+}
+
+fn filter(entries: &[(u128, u32)]) -> Vec<u8> {
+    Bloom::from_keys(entries.iter().map(|(key, _)| *key)).to_bytes()
+}
+
+/// Returns an index file. Its version says what the sections about records hold.
+pub fn encode(
+    version: u32,
+    segment_bytes: u64,
+    index: &Index,
+    of_records: [Vec<u8>; 6],
+) -> Vec<u8> {
+    let outcome_ids = sort_keys(index.outcomes.iter().map(|row| row.id));
+    let targets = sort_keys(index.outcomes.iter().map(|row| row.target));
+    let [id_filter, request_filter, ids, requests, rows, names] = of_records;
+    let parts: [Vec<u8>; SECTIONS] = [
+        id_filter,
+        request_filter,
+        filter(&outcome_ids),
+        filter(&targets),
+        ids,
+        requests,
         entries(&outcome_ids),
         entries(&targets),
-        columns.rows.iter().flat_map(encode_row).collect(),
-        encode_names(columns),
+        rows,
+        names,
         index.outcomes.iter().flat_map(encode_outcome).collect(),
     ];
     let mut head = MAGIC.to_vec();
-    head.extend_from_slice(&VERSION.to_le_bytes());
+    head.extend_from_slice(&version.to_le_bytes());
     head.extend_from_slice(&index.events_end.to_le_bytes());
     head.extend_from_slice(&segment_bytes.to_le_bytes());
     for time in [index.span.at_min, index.span.at_max, index.span.id_min, index.span.id_max] {
@@ -104,7 +136,7 @@ pub fn write(
         start += part.len() as u64;
     }
     head.extend_from_slice(&crc32fast::hash(&head).to_le_bytes());
-    files::replace_file(folder, &name(number), &[head, parts.concat()].concat())
+    [head, parts.concat()].concat()
 }
 
 fn sort_keys(keys: impl Iterator<Item = u128>) -> Vec<(u128, u32)> {
@@ -165,6 +197,10 @@ fn decode_row(bytes: &[u8; ROW_BYTES]) -> Row {
         reasons: u16::from_le_bytes(fields.take()),
         outcome: u8::from_le_bytes(fields.take()),
         test: fields.take::<1>() != [0],
+        tags: 0,
+        score: None,
+        amount: 0,
+        mark: 0,
     }
 }
 
@@ -210,33 +246,41 @@ fn decode_names(bytes: &[u8]) -> Option<(Vec<String>, Vec<u16>)> {
 }
 
 /// Reads a sidecar's head and checks it.
-fn read_head(file: &File) -> Option<[u8; HEAD_BYTES]> {
+fn read_head(file: &File, version: u32) -> Option<[u8; HEAD_BYTES]> {
     let mut head = [0; HEAD_BYTES];
     file.read_exact_at(&mut head, 0).ok()?;
     let (body, checksum) = head.split_last_chunk::<4>()?;
     let whole = crc32fast::hash(body) == u32::from_le_bytes(*checksum);
     let mut fields = Fields(body);
-    let known = fields.take::<8>() == MAGIC && u32::from_le_bytes(fields.take()) == VERSION;
+    let known = fields.take::<8>() == MAGIC && u32::from_le_bytes(fields.take()) == version;
     (whole && known).then_some(head)
 }
 
 impl Sidecar {
     /// Returns the length that the segment had when its sidecar was written.
     pub fn described_bytes(folder: &Path, number: u64) -> Option<u64> {
-        let head = read_head(&File::open(folder.join(name(number))).ok()?)?;
+        let head = read_head(&File::open(folder.join(name(number))).ok()?, VERSION)?;
         Some(u64::from_le_bytes(Fields(&head[SEGMENT_BYTES_OFFSET..]).take()))
     }
 
     /// Opens the sidecar of a segment with this length. Returns `None` if there is no intact one.
     pub fn open(folder: &Path, number: u64, segment_bytes: u64) -> Option<Self> {
-        let path = folder.join(name(number));
-        let file = File::open(&path).ok()?;
-        let head = read_head(&file)?;
+        let mut sidecar = Self::open_file(folder.join(name(number)), VERSION)
+            .filter(|sidecar| sidecar.segment_bytes == segment_bytes)?;
+        sidecar.kept = Some(sidecar.hold().ok()?);
+        for filter in [ID_FILTER, REQUEST_FILTER] {
+            sidecar.filters[filter] = Bloom::from_bytes(&sidecar.section(filter).ok()?);
+        }
+        sidecar.indexes_imports()?.then_some(sidecar)
+    }
+
+    /// Opens an index file of a version, for its outcomes and its sections.
+    pub fn open_file(path: PathBuf, version: u32) -> Option<Self> {
+        let open = Arc::new(File::open(&path).ok()?);
+        let head = read_head(&open, version)?;
         let mut fields = Fields(&head[EVENTS_END_OFFSET..]);
         let events_end = u32::from_le_bytes(fields.take());
-        if u64::from_le_bytes(fields.take()) != segment_bytes {
-            return None;
-        }
+        let segment_bytes = u64::from_le_bytes(fields.take());
         let span = Span {
             at_min: i64::from_le_bytes(fields.take()),
             at_max: i64::from_le_bytes(fields.take()),
@@ -248,34 +292,95 @@ impl Sidecar {
             length: u32::from_le_bytes(fields.take()),
             checksum: u32::from_le_bytes(fields.take()),
         });
-        let mut sidecar =
-            Self { file, path, sections, filters: Default::default(), span, events_end };
-        for filter in [ID_FILTER, REQUEST_FILTER, OUTCOME_FILTER, TARGET_FILTER] {
+        let (file, (kept, is_damaged, filters)) =
+            (Mutex::new(Arc::downgrade(&open)), Default::default());
+        let mut sidecar = Self {
+            file,
+            kept,
+            is_damaged,
+            segment_bytes,
+            path,
+            sections,
+            filters,
+            span,
+            events_end,
+        };
+        for filter in [OUTCOME_FILTER, TARGET_FILTER] {
             sidecar.filters[filter] = Bloom::from_bytes(&sidecar.section(filter).ok()?);
         }
-        Some(sidecar)
+        Some(sidecar).filter(|it| open.metadata().is_ok_and(|file| file.len() >= it.file_bytes()))
+    }
+
+    pub fn file_bytes(&self) -> u64 {
+        self.sections[SECTIONS - 1].start + u64::from(self.sections[SECTIONS - 1].length)
+    }
+
+    /// Returns whether a read has found a wrong checksum.
+    pub fn is_damaged(&self) -> bool {
+        self.is_damaged.load(Ordering::Relaxed)
+    }
+
+    /// Opens the file. Reads use it for as long as the result exists.
+    pub fn hold(&self) -> Result<Arc<File>, JournalError> {
+        let mut file = self.file.lock();
+        if let Some(open) = file.upgrade() {
+            return Ok(open);
+        }
+        let open = File::open(&self.path).map_err(|error| JournalError::io(&self.path, &error))?;
+        let open = Arc::new(open);
+        *file = Arc::downgrade(&open);
+        Ok(open)
+    }
+
+    /// Reads the entries of a range that a section has.
+    pub fn entries(
+        &self,
+        section: usize,
+        each: usize,
+        range: std::ops::Range<usize>,
+    ) -> Result<Vec<u8>, JournalError> {
+        let count = range.end.min(self.count(section, each)).saturating_sub(range.start);
+        let mut bytes = vec![0; count * each];
+        self.read_at(&mut bytes, self.sections[section].start + (range.start * each) as u64)?;
+        Ok(bytes)
+    }
+
+    /// Returns whether the index of requests has the segment's imported events. That of release
+    /// 39e9d03b lacks them, so the start builds it again.
+    fn indexes_imports(&self) -> Option<bool> {
+        if self.count(REQUESTS, ENTRY_BYTES) > 0 {
+            let (least, _) = self.entry(REQUESTS, 0).ok()?;
+            if least == import_key(least) {
+                return Some(true);
+            }
+        }
+        let (names, _) = decode_names(&self.section(NAMES).ok()?)?;
+        Some(!names.iter().any(|name| name.starts_with(IMPORT_PREFIX)))
     }
 
     /// Reads a whole section and checks it.
-    fn section(&self, section: usize) -> Result<Vec<u8>, JournalError> {
+    pub fn section(&self, section: usize) -> Result<Vec<u8>, JournalError> {
         let Section { start, length, checksum } = self.sections[section];
         let mut bytes = vec![0; length as usize];
         self.read_at(&mut bytes, start)?;
         if crc32fast::hash(&bytes) != checksum {
             let detail =
                 format!("section {section} of the index; it is built again at the next start");
-            // Move the file away, so that the next start rebuilds it.
-            let _ = std::fs::rename(&self.path, self.path.with_extension("vx.damaged"));
+            self.is_damaged.store(true, Ordering::Relaxed);
+            if self.kept.is_some() {
+                // Move the file away, so that the next start rebuilds it.
+                let _ = std::fs::rename(&self.path, self.path.with_extension("vx.damaged"));
+            }
             return Err(JournalError::corrupted(&self.path, start, detail));
         }
         Ok(bytes)
     }
 
     fn read_at(&self, bytes: &mut [u8], at: u64) -> Result<(), JournalError> {
-        self.file.read_exact_at(bytes, at).map_err(|error| JournalError::io(&self.path, &error))
+        self.hold()?.read_exact_at(bytes, at).map_err(|error| JournalError::io(&self.path, &error))
     }
 
-    fn count(&self, section: usize, each: usize) -> usize {
+    pub fn count(&self, section: usize, each: usize) -> usize {
         self.sections[section].length as usize / each
     }
 
@@ -297,7 +402,7 @@ impl Sidecar {
         if !self.filters[filter].may_contain(key) {
             return Ok(Vec::new());
         }
-        let count = self.count(section, ENTRY_BYTES);
+        let (_open, count) = (self.hold()?, self.count(section, ENTRY_BYTES));
         let (mut low, mut high) = (0, count);
         while low < high {
             let middle = low.midpoint(high);
@@ -340,6 +445,12 @@ impl Sidecar {
         rows.last().map(|row| self.row(*row)).transpose()
     }
 
+    /// Returns the ids of at most `limit` records of a request.
+    pub fn ids_of_request(&self, request: u128, limit: usize) -> Result<Vec<u128>, JournalError> {
+        let rows = self.lookup(REQUEST_FILTER, REQUESTS, request, limit)?;
+        rows.into_iter().map(|row| self.row(row).map(|row| row.id)).collect()
+    }
+
     /// Returns a reported outcome by the hash of its id.
     pub fn find_outcome(&self, id: u128) -> Result<Option<OutcomeRow>, JournalError> {
         // An outcome has a second row if it got its events when it was sent again.
@@ -359,7 +470,7 @@ impl Sidecar {
         offset: u32,
         limit: usize,
     ) -> Result<Vec<OutcomeRow>, JournalError> {
-        let count = self.count(OUTCOMES, OUTCOME_BYTES);
+        let (_open, count) = (self.hold()?, self.count(OUTCOMES, OUTCOME_BYTES));
         let (mut low, mut high) = (0, count);
         while low < high {
             let middle = low.midpoint(high);
@@ -372,11 +483,15 @@ impl Sidecar {
 
     /// Reads the columns for a search.
     pub fn columns(&self) -> Result<Columns, JournalError> {
-        let rows = self.section(ROWS)?.as_chunks::<ROW_BYTES>().0.iter().map(decode_row).collect();
+        let rows: Vec<Row> =
+            self.section(ROWS)?.as_chunks::<ROW_BYTES>().0.iter().map(decode_row).collect();
         let names = self.section(NAMES)?;
         let (names, reasons) = decode_names(&names).ok_or_else(|| {
             JournalError::corrupted(&self.path, self.sections[NAMES].start, "names of the index")
         })?;
-        Ok(Columns { rows, reasons, names })
+        let requests = rows.iter().filter(|row| row.request != 0);
+        let terms =
+            requests.map(|row| (term(row.request, TermKind::Request), row.offset)).collect();
+        Ok(Columns { rows, reasons, names, terms })
     }
 }

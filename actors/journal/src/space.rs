@@ -6,7 +6,8 @@
 use std::path::Path;
 
 use super::core::JournalCore;
-use super::{JournalError, files, segment, sidecar};
+use super::policy::RetentionFile;
+use super::{JournalError, files};
 
 /// Maximum bytes that the journal leaves free. With smaller segments it leaves one segment.
 const RESERVE_BYTES_MAX: u64 = 32 << 20;
@@ -17,13 +18,37 @@ fn needed_bytes(segment_bytes: u64) -> u64 {
 }
 
 /// Returns the free bytes of a folder's disk. A disk that reports no size counts as large.
-fn free_bytes(folder: &Path) -> u64 {
+pub fn free_bytes(folder: &Path) -> u64 {
     let space = fs2::statvfs(folder).ok().filter(|space| space.total_space() > 0);
     space.map_or(u64::MAX, |space| space.available_space())
 }
 
+/// Returns the bound in bytes for a journal that has no setting: a third of its disk, which leaves as
+/// much for another node's copy. It is less on a disk that others have filled, but at least 2 GiB.
+#[must_use]
+pub fn default_bytes_max(folder: &Path) -> u64 {
+    let used: u64 = segment_files(folder).unwrap_or_default().iter().map(|file| file.2).sum();
+    let space = folder.ancestors().chain([Path::new(".")]).find_map(|path| fs2::statvfs(path).ok());
+    let share = space.map_or(0, |it| (it.total_space() / 3).min(used + it.available_space() / 2));
+    share.clamp(2 << 30, 1 << 44)
+}
+
+/// Returns the number, the name and the size of each file of segments, oldest first.
+fn segment_files(folder: &Path) -> Result<Vec<(u64, String, u64)>, JournalError> {
+    let describe = |name: String| {
+        let number = name.strip_prefix("segment-")?.get(..10)?.parse().ok()?;
+        // The bound does not count the sidecars of plain segments.
+        let bytes = folder.join(&name).metadata().ok()?.len() * u64::from(!name.ends_with(".vx"));
+        Some((number, name, bytes))
+    };
+    let mut found: Vec<_> = files::names(folder)?.into_iter().filter_map(describe).collect();
+    found.sort_unstable();
+    Ok(found)
+}
+
 /// Drops the oldest segments of a closed journal while it exceeds `bytes_max` and its disk lacks
-/// the reserve. It writes nothing, so a node can call it first on a full disk.
+/// the reserve. It writes nothing, so a node can call it first on a full disk. It drops nothing
+/// while a unit has a hold.
 ///
 /// # Errors
 /// Another process uses the folder, its format is newer, or the disk fails.
@@ -33,20 +58,23 @@ pub fn trim_if_full(folder: &Path, bytes_max: u64, segment_bytes: u64) -> Result
         return Ok(());
     }
     let _lock = files::lock_folder(folder)?;
-    let numbers = files::numbered(folder, "segment", ".vj")?;
-    let path_of = |number: &u64| folder.join(segment::name(*number));
-    let length_of = |number: &u64| path_of(number).metadata().map_or(0, |file| file.len());
-    let mut bytes: u64 = numbers.iter().map(length_of).sum();
-    let Some((_, sealed)) = numbers.split_last() else { return Ok(()) };
-    for number in sealed {
+    if !RetentionFile::open(folder, &mut Vec::new())?.current.load().policy.holds.is_empty() {
+        return Ok(());
+    }
+    let found = segment_files(folder)?;
+    let mut bytes: u64 = found.iter().map(|file| file.2).sum();
+    let segments: Vec<_> = found.chunk_by(|left, right| left.0 == right.0).collect();
+    let Some((_, sealed)) = segments.split_last() else { return Ok(()) };
+    for segment in sealed {
         if bytes <= bytes_max || !is_full() {
             break;
         }
-        bytes = bytes.saturating_sub(length_of(number));
-        let path = path_of(number);
-        std::fs::remove_file(&path).map_err(|error| JournalError::io(&path, &error))?;
-        // Recovery removes an index that is left.
-        let _ = std::fs::remove_file(folder.join(sidecar::name(*number)));
+        for (_, name, length) in *segment {
+            bytes = bytes.saturating_sub(*length);
+            let path = folder.join(name);
+            std::fs::remove_file(&path).map_err(|error| JournalError::io(&path, &error))?;
+        }
+        let number = segment[0].0;
         tracing::warn!(
             segment = number,
             "the disk is full: a segment beyond journal.retention_bytes was dropped, with any \
@@ -71,7 +99,7 @@ impl JournalCore {
 
     /// Returns the bytes that the disk lacks for a journal at its size limit.
     pub fn missing_bytes(&self) -> u64 {
-        let used: u64 = self.segments.read().iter().map(|segment| segment.length()).sum();
+        let used = self.disk_bytes();
         let wanted = self.options.bytes_max + needed_bytes(self.options.segment_bytes);
         wanted.saturating_sub(used).saturating_sub(free_bytes(&self.folder))
     }

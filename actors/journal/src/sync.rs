@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use verdict_consensus::disk_failure;
 
 use super::keys::Keys;
-use super::segment::Segment;
+use super::segment::{OVERLAY_NAME, Segment};
 use super::synced_length;
 use super::{JournalError, JournalOptions};
 
@@ -249,12 +249,14 @@ fn sync_group(
     // Sync the keys first, so that every durable record can be decrypted.
     keys.sync()?;
     for segment in &group.segments {
-        segment.file.sync_data().map_err(|error| JournalError::io(&segment.path, &error))?;
+        segment.sync().map_err(|error| JournalError::io(&segment.path, &error))?;
     }
     if group.has_new_file {
         open_folder.sync_all().map_err(|error| JournalError::io(folder, &error))?;
     }
-    if let Some((number, bytes)) = group.ends {
+    // The mark in a copy would name the segment that is no part of it.
+    let is_marked = |_: &_| !group.segments.iter().any(|it| it.path.ends_with(OVERLAY_NAME));
+    if let Some((number, bytes)) = group.ends.filter(is_marked) {
         // The records are durable. An old mark only detects less.
         if let Err(error) = synced_length::write(folder, number, bytes) {
             tracing::debug!(%error, "the synced length cannot be written");

@@ -14,6 +14,8 @@ use super::core::JournalCore;
 use super::event_part::Parts;
 use super::frame::{FILE_HEAD_BYTES, HEADER_BYTES, Header, KIND_RECORD, WITH_EVENTS};
 use super::head::{RecordHead, read_head};
+use super::pack::Pack;
+use super::pack::blocks::Part;
 use super::segment::Segment;
 use super::{Appended, Journal, JournalError, StoredOutcome};
 
@@ -162,9 +164,7 @@ impl Journal {
 
     /// Returns the time before which retention has dropped records, if any were after `cursor`.
     pub fn retained_since(&self, cursor: EventCursor) -> Option<TimestampMs> {
-        let oldest =
-            self.core().newest_first().pop().filter(|one| one.number > cursor.segment.max(1))?;
-        Some(TimestampMs(oldest.span().at_min.min(self.core().now().0)))
+        self.core().dropped_since(cursor.segment, |_| true)
     }
 
     /// Visits the frames after `cursor` whose time is in `period`, within a budget. Blocking.
@@ -203,6 +203,20 @@ pub(super) fn unread_range(segment: &Segment, cursor: EventCursor) -> Option<Ran
 }
 
 impl JournalCore {
+    /// Returns the time before which records of some flows are gone, if any were in a segment from
+    /// `first` on.
+    pub(super) fn dropped_since(
+        &self,
+        first: u64,
+        is_flow: impl Fn(&str) -> bool,
+    ) -> Option<TimestampMs> {
+        let oldest = self.segments.read().first().filter(|one| one.number > first.max(1)).cloned();
+        let retention = self.retention();
+        let expired = retention.expired.iter().filter(|(flow, it)| it.0 >= first && is_flow(flow));
+        let times = expired.map(|(_, it)| it.1).chain(oldest.map(|oldest| oldest.span().at_min));
+        Some(TimestampMs(times.max()?.min(self.now().0)))
+    }
+
     /// Counts the events of a segment after `cursor`. A corrupted range counts as one.
     pub(super) fn count_events(&self, segment: &Segment, cursor: EventCursor) -> u64 {
         let (mut scan, mut count) = (Scan { next: cursor, ..Scan::default() }, 0);
@@ -228,6 +242,11 @@ impl JournalCore {
             return Ok(ControlFlow::Continue(()));
         };
         scan.next = EventCursor { segment: segment.number, offset: range.start };
+        if let Some(scanned) =
+            segment.with_pack(|pack| self.scan_pack(pack, range.end, scan, visit))
+        {
+            return scanned;
+        }
         while scan.next.offset < range.end {
             if scan.bytes >= SCAN_BYTES_MAX {
                 return Ok(ControlFlow::Break(()));
@@ -244,6 +263,46 @@ impl JournalCore {
                 scan.next.offset = range.end;
             }
         }
+        Ok(ControlFlow::Continue(()))
+    }
+
+    fn scan_pack(
+        &self,
+        pack: &Pack,
+        end: u64,
+        scan: &mut Scan,
+        visit: Visitor<'_>,
+    ) -> Result<ControlFlow<()>, JournalError> {
+        let (table, start) = (pack.table()?, scan.next.offset);
+        for block in table.iter().filter(|block| u64::from(block.end) > start) {
+            if scan.next.offset >= end {
+                break;
+            } else if scan.bytes >= SCAN_BYTES_MAX {
+                return Ok(ControlFlow::Break(()));
+            }
+            let mut parts = Vec::new();
+            for part in [Part::Records, Part::Others] {
+                match pack.frames(block, part) {
+                    Err(JournalError::Corrupted { .. }) => scan.unreadable += 1,
+                    frames => parts.push(frames?),
+                }
+            }
+            let mut frames: Vec<_> = parts.iter().flat_map(|frames| frames.iter()).collect();
+            frames.retain(|frame| (start..end).contains(&u64::from(frame.offsets.start)));
+            frames.sort_by_key(|frame| frame.offsets.start);
+            for frame in frames {
+                scan.bytes += frame.payload.len() as u64;
+                scan.next.offset = frame.offsets.end.into();
+                if frame.kind & WITH_EVENTS != 0 {
+                    match self.event_frame(frame.kind, &frame.payload).map(&mut *visit) {
+                        Some(ControlFlow::Break(())) => return Ok(ControlFlow::Break(())),
+                        visited => scan.unreadable += u64::from(visited.is_none()),
+                    }
+                }
+            }
+            scan.next.offset = end.min(block.end.into());
+        }
+        scan.next.offset = end;
         Ok(ControlFlow::Continue(()))
     }
 
@@ -264,7 +323,8 @@ impl JournalCore {
             scan.in_gap = false;
             scan.next.offset += frame.len() as u64;
             if header.kind & WITH_EVENTS != 0 {
-                match self.event_frame(header, &frame[HEADER_BYTES..]) {
+                let payload = Some(&frame[HEADER_BYTES..]).filter(|payload| header.fits(payload));
+                match payload.and_then(|payload| self.event_frame(header.kind, payload)) {
                     Some(frame) => visit(frame)?,
                     None => scan.unreadable += 1,
                 }
@@ -273,18 +333,18 @@ impl JournalCore {
         ControlFlow::Continue(())
     }
 
-    fn event_frame<'a>(&'a self, header: Header, payload: &'a [u8]) -> Option<EventFrame<'a>> {
-        let parts = Parts::split(header.kind, payload).ok().filter(|_| header.fits(payload))?;
+    fn event_frame<'a>(&'a self, kind: u8, payload: &'a [u8]) -> Option<EventFrame<'a>> {
+        let parts = Parts::split(kind, payload).ok()?;
         let events = self.tombstones.filter(parts.decode_events(&self.keys)?);
         Some(EventFrame { recorded_at: TimestampMs(parts.recorded_ms?), events, parts, core: self })
     }
 }
 
 /// Reads the start of a range, with at least its first frame.
-fn read_chunk(segment: &Segment, range: Range<u64>) -> Result<Vec<u8>, JournalError> {
+pub(super) fn read_chunk(segment: &Segment, range: Range<u64>) -> Result<Vec<u8>, JournalError> {
     let read = |bytes: u64| {
         let mut chunk = vec![0; bytes.min(range.end - range.start) as usize];
-        let result = segment.file.read_exact_at(&mut chunk, range.start);
+        let result = segment.file().and_then(|file| file.read_exact_at(&mut chunk, range.start));
         result.map(|()| chunk).map_err(|error| JournalError::io(&segment.path, &error))
     };
     let chunk = read(CHUNK_BYTES)?;

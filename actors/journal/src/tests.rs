@@ -42,3 +42,61 @@ async fn a_record_with_a_plain_hash_of_its_body_still_answers_retries() {
         }
     }
 }
+
+/// The sidecars of release 39e9d03b lack imported events in their index of requests.
+#[tokio::test]
+async fn imported_events_are_found_by_their_id_in_every_index() {
+    let folder = tempfile::tempdir().unwrap();
+    let clock: Clock = Arc::new(|| TimestampMs(1_800_000_000_000));
+    let open = || {
+        let options = JournalOptions { segment_bytes: 64 << 10, ..JournalOptions::default() };
+        Journal::open(folder.path(), options, 7, Arc::clone(&clock)).unwrap()
+    };
+    let (journal, _) = open();
+    let import = |id: &str, at_ms: i64, open: &[u8]| {
+        let id = journal.import_id(request_hash("payment", id), TimestampMs(at_ms));
+        let record = NewRecord {
+            id,
+            at: clock(),
+            flow: "import:payment",
+            outcome: verdict_config::definition::Outcome::Approve,
+            reasons: &[],
+            test: false,
+            request: None,
+            unit: None,
+            open,
+            sensitive: None,
+            window_events: &[],
+        };
+        journal.append(record).map(|_| id).unwrap()
+    };
+    let find = |journal: &Journal, id: &str| {
+        let mut found = journal.records_of_request(request_hash("payment", id)).unwrap();
+        found.sort_unstable();
+        found
+    };
+    let twice = [import("a", 1, b""), import("a", 2, b"")];
+    assert_eq!(find(&journal, "a"), twice);
+    assert!(find(&journal, "b").is_empty());
+    let first = Arc::clone(&journal.core().segments.read()[0]);
+    let mut older = index::Index::default();
+    if let segment::SegmentIndex::Live(index) = &*first.index.read() {
+        older.columns = index.columns.clone();
+    }
+    older.columns.rows.iter_mut().for_each(|row| row.request = 0);
+    for at_ms in 0..20 {
+        import("filler", at_ms, &[0; 8 << 10]);
+    }
+    journal.drain().await;
+    drop(journal);
+
+    let (journal, _) = open();
+    assert_eq!(find(&journal, "a"), twice);
+    assert_eq!(find(&journal, "filler").len(), 16);
+    journal.drain().await;
+    drop(journal);
+
+    sidecar::write(folder.path(), first.number, first.length(), &older).unwrap();
+    let (journal, recovery) = open();
+    assert_eq!((find(&journal, "a"), recovery.indexes_rebuilt), (twice.to_vec(), 1));
+}

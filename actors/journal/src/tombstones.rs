@@ -80,6 +80,11 @@ impl Tombstones {
         self.units.read().get(&unit).is_some_and(|tombstone| received_ms <= tombstone.until_ms)
     }
 
+    /// Returns the last time of receipt that is erased of a unit.
+    pub fn until_ms(&self, unit: UnitId) -> Option<i64> {
+        self.units.read().get(&unit).map(|tombstone| tombstone.until_ms)
+    }
+
     /// Returns the events that no erasure covers.
     pub fn filter(&self, mut events: Vec<Event>) -> Vec<Event> {
         events.retain(|event| match &event.kind {
@@ -88,6 +93,11 @@ impl Tombstones {
             EventKind::Erasure => true,
         });
         events
+    }
+
+    /// Returns whether a unit has the tombstone of an order, or of a later one.
+    pub fn has_order(&self, unit: UnitId, ordered_ms: i64) -> bool {
+        self.units.read().get(&unit).is_some_and(|known| known.ordered_ms >= ordered_ms)
     }
 
     /// Stores a tombstone durably, unless the unit has one of this order. Blocking.
@@ -111,13 +121,18 @@ impl Tombstones {
         };
         append().map_err(|error| JournalError::io(&path, &error))?;
         files::sync_folder(&self.folder)?;
-        self.units.write().insert(unit, tombstone);
+        self.remember(unit, tombstone);
+        Ok(())
+    }
+
+    /// Applies a tombstone without storing it.
+    pub fn remember(&self, unit: UnitId, tombstone: Tombstone) {
+        let known = self.units.write().insert(unit, tombstone);
         let mut by_time = self.by_time.write();
         if let Some(known) = known {
             by_time.remove(&(known.latest_ms(), unit));
         }
         by_time.insert((tombstone.latest_ms(), unit));
-        Ok(())
     }
 
     /// Deletes the tombstones that apply to no segment from `oldest` on. Blocking.

@@ -3,17 +3,22 @@
 //! Each frame has an id and counts once. It uses the index of reported outcomes, under a key that no
 //! client can send, so the id is known for as long as the frame is retained.
 
+use verdict_decisions::WindowEvent;
+
 use super::core::JournalCore;
 use super::event_part::{NewEvents, Parts};
 use super::events::{self, SeriesId};
 use super::frame::KIND_WINDOW_EVENTS;
 use super::head::{RecordHead, WindowEventsHead, read_head, window_events_key};
-use super::{Appended, DecisionId, Journal, JournalError, NewWindowEvent};
+use super::{Appended, DecisionId, Journal, JournalError, NewWindowEvent, StoredRecord};
 
 /// Maximum doubles that one call takes out.
 const DOUBLES_MAX: usize = 4_096;
 /// Maximum events of one frame.
 const EVENTS_MAX: usize = 16_384;
+
+/// A source of the events that a record adds to windows.
+type EventsOf<'a> = &'a dyn Fn(&StoredRecord) -> Vec<WindowEvent>;
 
 impl Journal {
     /// Writes and counts events of windows that count `flow`, one for each series. Returns `None` and
@@ -43,7 +48,7 @@ impl Journal {
             takes_out: false,
             received_ms: core.now().0,
             flow: flow.to_owned(),
-            windows: events::encode(&core.keys, once, &events),
+            windows: events::encode(&core.keys, once, &events, &[]),
         };
         core.write_window_events(&head, || core.count_events_of(flow, &events)).map(Some)
     }
@@ -63,21 +68,23 @@ impl Journal {
                 let detail = "its window events cannot be read";
                 JournalError::corrupted(&segment.path, row.offset.into(), detail)
             })?;
-            return Ok(Some(events.iter().map(|event| SeriesId(event.series)).collect()));
+            let is_counted = segment.number >= core.windows.counted_from;
+            let counted = events.iter().filter(|_| is_counted);
+            return Ok(Some(counted.map(|event| SeriesId(event.series)).collect()));
         }
         Ok(None)
     }
 
     /// Takes the events of own decisions that another node made first out of their windows, up to
     /// 4,096 decisions a call. Returns how many had events. The removal survives a process crash, and
-    /// happens once. Blocking.
+    /// happens once. A compacted record lacks its events, so `events_of` computes them. Blocking.
     ///
     /// # Errors
     /// The errors of [`Self::append`], or an unreadable index. The next call tries again.
-    pub fn take_out_doubles(&self) -> Result<u64, JournalError> {
+    pub fn take_out_doubles(&self, events_of: EventsOf<'_>) -> Result<u64, JournalError> {
         let mut count = 0;
         for decision in self.windows().doubles(DOUBLES_MAX) {
-            match self.core().take_out(DecisionId(decision)) {
+            match self.core().take_out(DecisionId(decision), events_of) {
                 Ok(had_events) => count += u64::from(had_events),
                 Err(error) if count == 0 => return Err(error),
                 // The caller counts the removals so far, and meets the error at its next call.
@@ -129,14 +136,21 @@ impl JournalCore {
 
     /// Takes out the events of a double, and returns whether it had any. A double without events gets
     /// its frame too, so that a window that is filled later does not count it.
-    fn take_out(&self, id: DecisionId) -> Result<bool, JournalError> {
+    fn take_out(&self, id: DecisionId, events_of: EventsOf<'_>) -> Result<bool, JournalError> {
         let _turn = self.windows.frame_turn.lock();
         let store = &self.windows.store;
         let record = if self.has_window_events(id.0, true)? { None } else { self.record_head(id)? };
-        let Some(RecordHead { flow, windows, .. }) = record else {
+        let Some(RecordHead { flow, mut windows, .. }) = record else {
             store.take_out(id.0, &[]);
             return Ok(false);
         };
+        if let Some(counted) = events::stripped_windows(&windows) {
+            let mut found = self.get(id)?.map(|stored| events_of(&stored)).unwrap_or_default();
+            found.retain(|event| counted.contains(&events::window_id(&flow, &event.read)));
+            let name = |it: &WindowEvent| events::series_of(&self.keys, &flow, &it.read, &it.key);
+            let given: Vec<_> = found.iter().map(|it| NewWindowEvent::of(name(it), it)).collect();
+            windows = events::encode(&self.keys, id.0, &self.window_events_of(&given), &[]);
+        }
         let events = events::decode(&self.keys, id.0, &windows).unwrap_or_default();
         let (received_ms, flow) = (self.now().0, flow.into_owned());
         let head = WindowEventsHead { id: id.0, takes_out: true, received_ms, flow, windows };
@@ -148,12 +162,11 @@ impl JournalCore {
     /// as gone, because it would otherwise block all later doubles.
     fn record_head(&self, id: DecisionId) -> Result<Option<RecordHead<'static>>, JournalError> {
         for segment in self.newest_first() {
-            let Some(row) = segment.find_id(id)? else { continue };
-            let head = segment.frame(row.offset).and_then(|(kind, payload)| {
+            let Some(offset) = segment.find_id(id)? else { continue };
+            let head = segment.frame(offset).and_then(|(kind, payload)| {
                 let head = Parts::split(kind, &payload).and_then(|parts| read_head(parts.plain));
-                head.map(|(head, _)| head).map_err(|detail| {
-                    JournalError::corrupted(&segment.path, row.offset.into(), detail)
-                })
+                head.map(|(head, _)| head)
+                    .map_err(|detail| JournalError::corrupted(&segment.path, offset.into(), detail))
             });
             if let Err(error @ JournalError::Corrupted { .. }) = &head {
                 tracing::warn!(

@@ -46,6 +46,10 @@ pub struct Recorded<'a> {
 pub struct Windows {
     pub store: WindowStore,
     pub epochs: Epochs,
+    /// The segment of the last checkpoint's position. No start reads the events of earlier ones.
+    pub checkpointed: std::sync::atomic::AtomicU64,
+    /// Frames before this segment count as not counted, because their checkpoint was lost.
+    pub counted_from: u64,
     /// The checkpoint that has begun.
     pending: Mutex<Option<checkpoint::Header>>,
     /// Time and received batches of the last checkpoint. Locked while one is written.
@@ -154,7 +158,7 @@ impl Journal {
         core.sync.admit()?;
         // After a power loss, no frame with the new names may get a position before `since`.
         let segment = &writer.segment;
-        segment.file.sync_data().map_err(|error| JournalError::io(&segment.path, &error))?;
+        segment.sync().map_err(|error| JournalError::io(&segment.path, &error))?;
         super::files::sync_folder(&core.folder)?;
         let key = WindowKey {
             secret,

@@ -3,6 +3,10 @@
 #![allow(clippy::print_stdout, reason = "a child process reports to its test")]
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "helpers of tests are tests too")]
 
+#[path = "it/compaction.rs"]
+mod compaction;
+#[path = "it/copy.rs"]
+mod copy;
 #[path = "it/damage.rs"]
 mod damage;
 #[path = "it/erasure.rs"]

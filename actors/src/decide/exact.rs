@@ -8,7 +8,7 @@ use futures::future::join_all;
 use verdict_config::Value;
 use verdict_decisions::{Session, WindowEvent, WindowQuery};
 use verdict_journal::{RequestGuard, slot_of_key};
-use verdict_rules::window::{WindowMeasure, WindowSpan};
+use verdict_rules::window::WindowMeasure;
 use verdict_windows::EventValue;
 
 use super::Decision;
@@ -87,7 +87,7 @@ impl Decision<'_> {
         let mut by_home = ReadsByHome::new();
         let queries = session.window_queries().iter().zip(&origin.series).enumerate();
         for (index, (WindowQuery { read, key, .. }, (_, series))) in queries {
-            let Some(span) = WindowSpan::new(read.window_ms).filter(|_| read.exact) else {
+            let Some(span) = read.span().filter(|_| read.exact) else {
                 continue;
             };
             let (slot, series) = (slot_of_key(key), series.name());

@@ -1,8 +1,9 @@
-//! Retries of requests that another member has decided.
+//! Retries of requests that another node has decided.
 //!
 //! Batches of windows announce which member decided a `request_id`. Only that member has the
 //! record, so this node asks it. A retry that overtakes the batch is decided twice, and the journal
-//! takes the later event out of the windows.
+//! takes the later event out of the windows. No batch announces the decisions of a restored cluster,
+//! so they are found in the inherited journals.
 
 use std::time::{Duration, Instant};
 
@@ -11,11 +12,11 @@ use verdict_journal::RequestGuard;
 
 use super::Decision;
 use crate::error::RuntimeError;
-use crate::recording::RequestTurn;
+use crate::recording::{Recording, RequestTurn};
 use crate::windows::peers::{FirstResponse, Retry};
 
 impl Decision<'_> {
-    /// Returns the first decision if another member made one, and else the reservation.
+    /// Returns the first decision if another node made one, and else the reservation.
     pub(super) async fn find_elsewhere(
         &self,
         mut guard: RequestGuard,
@@ -23,8 +24,16 @@ impl Decision<'_> {
         body_sha256: [u8; 32],
     ) -> Result<RequestTurn, RuntimeError> {
         let (peers, flow) = (&self.core.window_peers, &self.served.flow);
-        let first = self.core.recording.journal.decided_elsewhere(flow.name(), request_id);
-        let (Some(first), Some(source)) = (first, peers.first_decisions()) else {
+        let announced = || self.core.recording.journal.decided_elsewhere(flow.name(), request_id);
+        let first = if peers.is_alone() { None } else { announced() };
+        let Some((first, source)) = first.and_then(|it| Some((it, peers.first_decisions()?)))
+        else {
+            let inherited: Vec<_> = self.core.journals.inherited.read().values().cloned().collect();
+            for old in inherited.into_iter().map(|journal| Recording { journal }) {
+                if let Some(response) = old.known_response(flow.name(), request_id, &body_sha256)? {
+                    return Ok(RequestTurn::Decided(Box::new(response)));
+                }
+            }
             return Ok(RequestTurn::Reserved(guard));
         };
         let node_id = first.origin;

@@ -50,7 +50,7 @@ pub(super) async fn decide<'a>(
     request: DecideRequest,
     guard: Option<RequestGuard>,
 ) -> DecisionResult {
-    let id = own.core.recording.journal.next_id();
+    let id = own.core.recording.journal.id_for(own.timing.received_at);
     let origin = RecordOrigin { request: guard, ..RecordOrigin::default() };
     let mut this = RolloutRequest { own, rollout, id, origin, exposure: None, sample: None };
     match (this.assign(&request), rollout.splits()) {

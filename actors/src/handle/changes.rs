@@ -1,6 +1,7 @@
 //! Catalogue changes: checked as a whole, proposed, and awaited until they are served.
 
 pub(crate) mod plan;
+mod trials;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -369,8 +370,8 @@ fn young_windows(
     findings
 }
 
-/// Scorer for flow tests that uses this node's models.
-struct NodeModels<'a>(&'a Inference);
+/// Scorer for flow tests and backtests that uses this node's models.
+pub(super) struct NodeModels<'a>(pub &'a Inference);
 
 impl TestScorer for NodeModels<'_> {
     fn score(&self, call: &ModelCall) -> Result<ModelScores, String> {

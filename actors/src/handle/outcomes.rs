@@ -2,19 +2,23 @@
 
 mod labels;
 mod meaning;
+mod own_ids;
 mod preparation;
+mod waiting;
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
 use verdict_config::{Code, Fault, Faults, TimestampMs};
 use verdict_consensus::LEARNING_SINCE;
 use verdict_journal::{DecisionId, NewOutcome, OutcomeState, Sender};
 
+pub use own_ids::{IdMatch, IdQuery, OwnId};
 pub use preparation::PreparedOutcome;
 
 use crate::error::RuntimeError;
 use crate::handle::parts::Outcomes;
+pub use crate::outcome_input::NewOutcomeInput;
+use crate::windows::filling::imported::counted_flow;
 
 /// Maximum outcomes in a request.
 pub const OUTCOMES_MAX: usize = 10_000;
@@ -22,41 +26,6 @@ const ID_CHARS_MAX: usize = 128;
 const UNIT_CHARS_MAX: usize = 256;
 const TEXT_CHARS_MAX: usize = 256;
 const SOURCE_CHARS_MAX: usize = 64;
-
-/// An outcome as a client sends it.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct NewOutcomeInput {
-    /// The client's id, 1 to 128 characters. A repeated id counts once.
-    pub id: String,
-    /// The decision that the outcome belongs to.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub decision_id: Option<String>,
-    /// The unit that the outcome belongs to, if it names no decision.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub unit: Option<String>,
-    /// The observed metric, such as `label`, `chargeback` or `loss`.
-    pub metric: String,
-    /// The observed value: a number, a boolean or a short text.
-    pub value: serde_json::Value,
-    /// Time of the observation; the time of receipt if absent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub at: Option<TimestampMs>,
-    /// The system or team that observed it, 1 to 64 characters.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub source: Option<String>,
-    /// The name of the key that sent it. The node sets it, by [`crate::Outcomes::sender_key`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub key: Option<String>,
-}
-
-impl NewOutcomeInput {
-    /// Returns the decision, if the outcome names a valid id.
-    #[must_use]
-    pub fn decision(&self) -> Option<DecisionId> {
-        self.decision_id.as_deref()?.parse().ok()
-    }
-}
 
 impl Outcomes<'_> {
     /// Returns the key's name for its outcomes, or `None` while a member may be unable to read it.
@@ -118,7 +87,9 @@ impl Outcomes<'_> {
                 for (position, id) in ids.into_iter().enumerate() {
                     let Some(id) = id else { continue };
                     let record = core.recording.journal.get(id)?;
-                    if record.is_some_and(|record| !flows.contains(&record.flow)) {
+                    if record
+                        .is_some_and(|record| !flows.iter().any(|it| it == counted_flow(&record)))
+                    {
                         let message = format!("decision {id} is of a flow that the key is not for");
                         let path = format!("outcomes[{position}].decision_id");
                         faults.push(Fault::new(Code::Forbidden, path, message));
@@ -172,6 +143,7 @@ impl Outcomes<'_> {
         let journal = &self.core.recording.journal;
         // The key goes first, because its erasure needs no free space on the disk.
         let found = journal.erase_unit_before(unit, ordered).await?;
+        let in_others = self.handle.journals().erase_in_others(unit, ordered).await;
         if let Some(id) = self.handle.experiments().unit_id(unit) {
             let unit = unit.to_owned();
             let erasing = self.handle.blocking("erasure", move |core| {
@@ -184,7 +156,7 @@ impl Outcomes<'_> {
             });
             journal.synced(erasing.await?).await?;
         }
-        Ok(found)
+        Ok(found | in_others?)
     }
 }
 
@@ -243,7 +215,10 @@ fn check_outcome(mut outcome: NewOutcomeInput) -> Result<NewOutcome, Faults> {
         },
         (None, Some(_)) => None,
         (Some(_), Some(_)) | (None, None) => {
-            fault("decision_id", "name a decision_id or a unit, one of the two");
+            fault(
+                "decision_id",
+                "name a decision_id, a request_id or a unit, and only one of them",
+            );
             None
         }
     };

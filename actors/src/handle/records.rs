@@ -3,3 +3,5 @@
 pub(crate) mod export;
 pub(crate) mod recorded_flow;
 pub(crate) mod replay;
+pub mod search;
+pub(crate) mod units;

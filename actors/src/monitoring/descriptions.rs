@@ -3,6 +3,7 @@
 use metrics::{Unit, describe_counter, describe_gauge, describe_histogram};
 
 const COUNTERS: &[(&str, &str)] = &[
+    ("verdict_archive_uploaded_bytes_total", "Bytes of journals that went to the archive."),
     ("verdict_blob_cut_short_total", "Contents from other nodes that ended before their length."),
     ("verdict_blob_damaged_total", "Contents on this disk that were not what their hash says."),
     ("verdict_blob_lies_total", "Contents from other nodes that were not what was asked for."),
@@ -27,6 +28,7 @@ const COUNTERS: &[(&str, &str)] = &[
     ("verdict_model_category_rows_total", "Rows for a model that reads categories."),
     ("verdict_model_failures_total", "Model calls that failed, by reason."),
     ("verdict_model_loads_total", "Models loaded from the store."),
+    ("verdict_model_numbers_outside_total", "Numbers far outside a model's range, by column."),
     (
         "verdict_model_unknown_categories_total",
         "Categories that a model has not learnt, by column.",
@@ -50,6 +52,8 @@ const COUNTERS: &[(&str, &str)] = &[
 ];
 
 const GAUGES: &[(&str, Unit, &str)] = &[
+    ("verdict_archive_pending_bytes", Unit::Bytes, "Journal bytes that wait for the archive."),
+    ("verdict_archive_trouble", Unit::Count, "1 while an alert about the archive fires."),
     ("verdict_journal_bytes", Unit::Bytes, "Size of the journal on the disk."),
     (
         "verdict_journal_days_held",

@@ -71,7 +71,10 @@ impl Frame {
     }
 }
 
-fn content_hash_for_node(node_id: u64, kept: &OutboxEntry) -> Result<u128, JournalError> {
+pub(super) fn content_hash_for_node(
+    node_id: u64,
+    kept: &OutboxEntry,
+) -> Result<u128, JournalError> {
     Ok(content_hash(&encode(&(node_id, kept))?))
 }
 

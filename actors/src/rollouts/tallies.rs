@@ -88,7 +88,7 @@ impl LiveCount {
         let Progress { unreadable, has_gap, .. } = self.counter.progress;
         let label = self.counter.measurer.plan.label.as_ref();
         let warnings = [
-            label.and_then(|label| retention_warning(journal, label)),
+            label.and_then(|label| retention_warning(journal, "", label)),
             has_gap.then(|| {
                 "the journal dropped decisions before they were counted with their labels: raise \
                  journal.retention_bytes"

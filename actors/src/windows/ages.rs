@@ -69,6 +69,7 @@ fn series_text(flow: &CompiledFlow, read: &WindowRead) -> String {
     let (measure, value_field) = match WindowMeasure::of(read.function) {
         WindowMeasure::Events => ("events", None),
         WindowMeasure::Amounts => ("amounts", None),
+        WindowMeasure::Squares => ("squares", None),
         WindowMeasure::Values => ("values", read.value_field),
         WindowMeasure::Last => ("last", read.value_field),
     };

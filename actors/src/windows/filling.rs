@@ -56,6 +56,8 @@ pub(crate) struct Filling {
     known: Mutex<Known>,
     plan: RwLock<Plan>,
     journal: Journal,
+    /// The journals of nodes that are gone, which this node keeps.
+    pub inherited: Mutex<Vec<Journal>>,
     ages: WindowAges,
     pub peers: Arc<WindowPeers>,
     /// The segments in which this start has found lost records.
@@ -99,6 +101,9 @@ impl Filling {
         peers: Arc<WindowPeers>,
         state: &ServingState,
     ) -> Self {
+        if recovery.needs_filling {
+            Book::forget(&journal);
+        }
         let this = Self {
             import_turn: Mutex::default(),
             turn: Mutex::new(0),
@@ -109,6 +114,7 @@ impl Filling {
             lost_ms: AtomicI64::new(journal.lost_until().map_or(COMPLETE, |until| until.0)),
             corrupted: journal.corrupted_segments(&recovery.damage),
             journal,
+            inherited: Mutex::default(),
             peers,
             plans: AtomicU64::new(0),
             has_old_names: AtomicBool::new(false),
@@ -153,7 +159,7 @@ impl Filling {
         book.add_corrupted(&self.corrupted, self.journal.places().start);
         book.add_flows(known.flows.keys(), self.journal.places().end);
         book.stop_others(&plan, self.journal.places().end);
-        book.start(&plan, self.journal.places().end, None);
+        book.start(&plan, self.journal.places().end, None, &[]);
         self.announce(book);
     }
 
@@ -189,7 +195,7 @@ impl Filling {
             self.journal.places().end
         };
         let removal = self.peers.departures().iter().map(|gone| gone.removed_at).max();
-        book.start(&self.plan.read(), end, removal);
+        book.start(&self.plan.read(), end, removal, &self.inherited.lock());
         self.announce(book);
     }
 
@@ -345,8 +351,8 @@ impl Filling {
     /// Returns whether a window of a flow may include lost events. It stands in for the ledger.
     fn includes_lost(&self, served: &ServedFlow) -> bool {
         let lost_ms = self.lost_ms.load(Ordering::SeqCst);
-        let includes = |window_ms| clock::now().0 < coverage::partial_until_ms(window_ms, lost_ms);
-        lost_ms != COMPLETE && served.flow.windows().iter().any(|read| includes(read.window_ms))
+        let includes = |span| clock::now().0 < coverage::partial_until_ms(span, lost_ms);
+        lost_ms != COMPLETE && served.flow.windows().iter().any(|read| includes(read.span()))
     }
 
     /// Prepares the read of a session's windows. The coverage is taken first, so that it claims

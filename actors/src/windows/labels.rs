@@ -1,9 +1,9 @@
 //! Labels as events of windows.
 //!
 //! A decision's label is what the outcomes that have arrived so far mean. Each value that the label
-//! takes is one event, at the time of the outcome that brought it. Maturity does not delay it, and
-//! silence is no event. An event has an id made of decision and value, by which the journal counts
-//! it once.
+//! takes is one event, at the time of the outcome that brought it, or at that of its decision in a
+//! window with a delay. Maturity does not delay it, and silence is no event. An event has an id made
+//! of decision and value, by which the journal counts it once.
 
 use std::sync::Arc;
 
@@ -54,11 +54,24 @@ pub(crate) fn label_events(
     record: &DecisionRecord,
     outcomes: &[TimedOutcome],
 ) -> Vec<LabelEvents> {
+    collect_events(readers, id, &record.open.flow, outcomes, |reader, value, at| {
+        reader.label_events(record, value, at)
+    })
+}
+
+/// Returns the events of each value that a label takes, as `events_of` computes them.
+pub(crate) fn collect_events(
+    readers: &[Arc<CompiledFlow>],
+    id: DecisionId,
+    flow: &str,
+    outcomes: &[TimedOutcome],
+    events_of: impl Fn(&CompiledFlow, LabelValue, TimestampMs) -> Vec<WindowEvent>,
+) -> Vec<LabelEvents> {
     let mut found: Vec<LabelEvents> = Vec::new();
     for reader in readers {
-        let Some(label) = reader.counted_label(&record.open.flow) else { continue };
+        let Some(label) = reader.counted_label(flow) else { continue };
         for (outcome, value, at) in arrivals(label, outcomes) {
-            let (once, events) = (once_id(id, value), reader.label_events(record, value, at));
+            let (once, events) = (once_id(id, value), events_of(reader, value, at));
             match found.iter_mut().find(|known| known.once == once) {
                 Some(known) => known.events.extend(events),
                 None => found.push(LabelEvents { once, outcome, events }),
@@ -70,23 +83,19 @@ pub(crate) fn label_events(
 }
 
 /// Returns each value that a label takes, with the position and time of the outcome that first
-/// brings it. An outcome changes the label only if it outranks all earlier ones.
-fn arrivals(
+/// brings it.
+pub(crate) fn arrivals(
     definition: &LabelDefinition,
     outcomes: &[TimedOutcome],
 ) -> Vec<(usize, LabelValue, TimestampMs)> {
     let label = Label::new(definition);
-    let (mut best, mut arrivals) = (usize::MAX, Vec::new());
-    for (position, (at, outcome)) in outcomes.iter().enumerate() {
-        let rank = label.rank(outcome.name, outcome.value).filter(|rank| *rank < best);
-        let Some((rank, value)) = rank.zip(label.value_of(rank)) else { continue };
-        best = rank;
-        if !arrivals.iter().any(|(_, known, _)| *known == value) {
-            // A date without a time may be up to a day ahead, and no window would count it yet.
-            arrivals.push((position, value, TimestampMs(at.0.min(outcome.received_ms))));
-        }
-    }
-    arrivals
+    let ranks = outcomes.iter().map(|(_, outcome)| label.rank(outcome.name, outcome.value));
+    let timed = |(position, value): (usize, LabelValue)| {
+        // A date without a time may be up to a day ahead, and no window would count it yet.
+        let (at, outcome) = &outcomes[position];
+        (position, value, TimestampMs(at.0.min(outcome.received_ms)))
+    };
+    label.arrivals(ranks).into_iter().map(timed).collect()
 }
 
 fn once_id(id: DecisionId, value: LabelValue) -> u128 {

@@ -409,3 +409,46 @@ async fn old_series_of_another_window_make_none_partial() {
     assert_eq!(node.value(COUNT, "a"), 3.0);
     assert!(!node.is_partial("a").await, "{}", node.warnings());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_outcome_of_an_imported_event_counts_once_in_present_and_later_windows() {
+    let node = Node::start(defaults, &[COUNT]).await;
+    let label = json!({"label": "fraud", "mature_after": "7d", "outcomes": [
+        {"outcome": "chargeback", "means": "positive"}]});
+    propose(&node.handle, "label", vec![put(ObjectKind::Label, "fraud", &label)]).await.unwrap();
+    let (mut flow, positive) = (payment_flow(), r#"label == "positive""#);
+    flow["label"] = json!("fraud");
+    flow["windows"] =
+        json!({"frauds": {"of": "count", "over": "1d", "key": "card", "where": positive}});
+    node.change(&flow, &["windows.frauds"]).await;
+
+    let event = |id: &str, label: Option<bool>| PastEvent {
+        label: label.map(Json::from),
+        ..past(id, TimestampMs(now().0 - 60_000), json!({"card": "a", "amount": 2}))
+    };
+    let events = vec![event("a", None), event("b", Some(true)), event("c", Some(false))];
+    assert_eq!(node.import(events, None).await, [3, 0, 0]);
+    let outcomes = node.handle.outcomes();
+    for (id, request_id) in [("1", "a"), ("1", "a"), ("2", "a"), ("3", "b"), ("4", "c")] {
+        let outcome = json!({"id": id, "metric": "chargeback", "value": true});
+        let mut outcome: verdict_actors::NewOutcomeInput = serde_json::from_value(outcome).unwrap();
+        let own_id = verdict_actors::OwnId { request_id: Some(request_id.to_owned()), flow: None };
+        let query = own_id.into_query(0, &outcome, None).unwrap().unwrap();
+        let flows = vec!["payment".to_owned()];
+        let matches = outcomes.find_ids(vec![query.clone()], flows.clone()).await.unwrap();
+        outcome.decision_id = Some(query.choose(matches, None, None, 1).unwrap().to_string());
+        outcomes.check_outcome_flows(std::slice::from_ref(&outcome), &flows).await.unwrap();
+        outcomes.record_outcomes(vec![outcome]).await.unwrap();
+    }
+    assert_eq!(node.value("windows.frauds", "a"), 3.0);
+
+    flow["windows"]["lost"] =
+        json!({"of": "sum", "over": "1d", "key": "card", "value": "amount", "where": positive});
+    let windows = ["windows.frauds", "windows.lost"];
+    node.change(&flow, &windows).await;
+    let crashed = node.crashed().await;
+    for node in [&node, &crashed] {
+        node.wait_until_filled().await;
+        assert_eq!(windows.map(|window| node.value(window, "a")), [3.0, 6.0]);
+    }
+}

@@ -42,6 +42,7 @@ fn manifest(name: &str) -> ModelManifest {
         licence: None,
         reference_profile: None,
         verified: None,
+        definitions: Default::default(),
     }
 }
 

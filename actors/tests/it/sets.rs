@@ -1,7 +1,9 @@
 //! Tests of training sets, from real decisions and outcomes on runtimes in this process.
 
+#[path = "sets/computed.rs"]
+mod computed;
 #[path = "sets/fixture.rs"]
-mod fixture;
+pub mod fixture;
 #[path = "sets/merging.rs"]
 mod merging;
 #[path = "sets/privacy.rs"]

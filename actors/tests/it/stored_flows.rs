@@ -7,7 +7,6 @@ use verdict_actors::{DecisionResponse, Handle, Runtime, RuntimeOptions};
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::{Catalogue, Limits, MemoryLog};
 use verdict_decisions::{DecideRequest, ExplainOptions};
-use verdict_journal::SearchQuery;
 
 use crate::support::{
     Node, TIMEOUT, decide, json_of, now, payment, payment_rules, propose, put, request, restart,
@@ -72,10 +71,11 @@ async fn a_record_is_read_explained_replayed_and_exported_without_its_history() 
         assert_eq!(pay(&node.handle, "first").await.json, response.json);
         assert_eq!(node.handle.records().explain(id, AS_OPERATOR).await.unwrap(), explained);
         assert!(node.handle.records().replay(id, false).await.unwrap().replayed.equal);
-        let page = node.handle.records().export(SearchQuery::default(), AS_OPERATOR).await.unwrap();
-        let [(_, Ok(record))] = &page.records[..] else { panic!("{page:?}") };
-        assert_eq!(serde_json::to_vec(&record.decision).unwrap(), response.json);
-        assert_eq!(record.input["holder"], "Ada");
+        let view = verdict_actors::search::View::Record;
+        let page = crate::support::found(&node.handle, Default::default(), true, view).await;
+        let [record] = &page[..] else { panic!("{page:?}") };
+        assert_eq!(serde_json::to_vec(&record["decision"]).unwrap(), response.json);
+        assert_eq!(record["input"]["holder"], "Ada");
         node = drain_and_restart(node).await;
     }
 }
@@ -85,7 +85,9 @@ async fn retention_drops_a_flow_with_its_last_record() {
     let node = small_node().await;
     let first = pay(&node.handle, "first").await;
     trim_history(&node.handle, first.revision).await;
-    assert_eq!(stored_files(&node, "flow").len(), 6);
+    // The four flows in between have no record, so the journal may drop them at any time.
+    assert!(stored_files(&node, "flow").len() >= 2);
+    assert!(node.handle.records().replay(&first.decision_id, false).await.unwrap().replayed.equal);
     for number in 0..1_000 {
         pay(&node.handle, &number.to_string()).await;
     }

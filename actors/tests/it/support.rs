@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
+use verdict_actors::search::{Reader, Search, View};
 use verdict_actors::{
     DecideOptions, DecisionResponse, Handle, Proposal, Proposed, Runtime, RuntimeError,
     RuntimeOptions,
@@ -135,6 +136,13 @@ pub async fn decide(
     request: DecideRequest,
 ) -> Result<DecisionResponse, RuntimeError> {
     handle.decide(flow, request, DecideOptions::within(TIMEOUT)).await
+}
+
+/// Returns the first page of a search as JSON.
+pub async fn found(handle: &Handle, search: Search, sees_sensitive: bool, view: View) -> Vec<Json> {
+    let reader = Reader { sees_sensitive, ..Reader::default() };
+    let page = handle.records().page(search, reader, view).await.unwrap();
+    page.lines.iter().map(|line| line.json.parse().unwrap()).collect()
 }
 
 pub fn json_of(answer: &DecisionResponse) -> Json {

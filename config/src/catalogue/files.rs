@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 
 use super::flag_files as flags;
 use super::{csv_text, ignored_files, yaml_text};
-use crate::definition::{ExperimentDefinition, RolloutDefinition};
+use crate::definition::{ExperimentDefinition, RolloutDefinition, SourceValue};
 use crate::encoding::decode_utf8;
 use crate::fault::BoundedFaults;
 use crate::flags::parse_strict;
@@ -99,6 +99,13 @@ impl Positions {
 }
 
 impl CatalogueText {
+    /// Returns the text of an object's file, if that is YAML.
+    #[must_use]
+    pub fn yaml_text(&self, id: &ObjectId) -> Option<&str> {
+        SourceValue::id_for(id)?;
+        decode_utf8(&self.texts.get(&self.objects.get(id)?.file)?.bytes).ok()
+    }
+
     /// Adds file, line and column of the object's path to a fault, as far as they are known.
     #[must_use]
     pub fn locate(&self, id: &ObjectId, fault: Fault) -> Fault {
@@ -411,12 +418,13 @@ fn ownership_text(body: &Json) -> Option<Vec<u8>> {
 }
 
 /// Returns the line by which editors find the JSON Schema of a file.
-fn schema_line(schema: &str) -> String {
+#[must_use]
+pub fn schema_line(schema: &str) -> String {
     format!("# yaml-language-server: $schema=../schemas/{schema}.schema.json\n")
 }
 
 /// Returns the text of an object's own file, or `None` if the object has no such file.
-fn file_text(id: &ObjectId, body: &Json) -> Result<Option<Vec<u8>>, Faults> {
+pub(super) fn file_text(id: &ObjectId, body: &Json) -> Result<Option<Vec<u8>>, Faults> {
     let Some(FileSpelling { format, .. }) = id.object_type().properties().file else {
         return Ok(None);
     };

@@ -21,6 +21,25 @@ pub struct FilePlan {
     pub model_deletes: BTreeSet<String>,
 }
 
+impl FilePlan {
+    /// Returns whether the plan writes the file of an object.
+    #[must_use]
+    pub fn rewrites(&self, folder: &CatalogueText, id: &ObjectId) -> bool {
+        file_in(folder, id).is_some_and(|file| self.writes.contains_key(&file))
+    }
+
+    /// Gives an object's file a text, unless the file has it.
+    pub fn use_text(&mut self, folder: &CatalogueText, id: &ObjectId, text: String) {
+        if let Some(file) = file_in(folder, id).filter(|_| folder.yaml_text(id) != Some(&text)) {
+            self.writes.insert(file, text.into_bytes());
+        }
+    }
+}
+
+fn file_in(folder: &CatalogueText, id: &ObjectId) -> Option<String> {
+    folder.objects.get(id).map(|present| present.file.clone()).or_else(|| file_path(id))
+}
+
 /// Plans the writes that make `folder` match `objects`. A file whose objects have not changed in
 /// meaning stays as it is, with comments and layout.
 ///

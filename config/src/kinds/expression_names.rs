@@ -13,6 +13,8 @@ use super::{ObjectKind, Reference};
 pub struct ExpressionNames {
     /// Names that are neither functions nor members of another name. They may be fields.
     pub names: BTreeSet<String>,
+    /// The names after `features.`.
+    pub features: BTreeSet<String>,
     /// Lists in calls of `keywords`, `listed` and `name_match`.
     pub lists: BTreeSet<String>,
     /// Tables and columns in calls of `lookup`.
@@ -43,6 +45,9 @@ impl ExpressionNames {
             let is_member = at > 0 && tokens.get(at - 1) == Some(&Token::Sign('.'));
             if !is_call && !is_member {
                 found.names.insert((*name).to_owned());
+            }
+            if is_member && !is_call && at >= 2 && tokens[at - 2] == Token::Name("features") {
+                found.features.insert((*name).to_owned());
             }
             if is_call && (*name == "duration" || name.starts_with("window_")) {
                 found.durations.extend(text_arguments(&tokens, at).into_iter().next());
@@ -179,6 +184,7 @@ mod tests {
             let found = ExpressionNames::parse(text);
             let expected = ExpressionNames {
                 names: owned(names),
+                features: BTreeSet::new(),
                 lists: owned(lists),
                 lookups,
                 has_last_or_exact: false,

@@ -11,15 +11,15 @@ use super::definition::{
     AUTHORITY_NAME, AUTOMATION_ACCOUNT_NAME, AUTOMATION_FREEZE_NAME, AliasDefinition,
     AutomationAccount, AutomationFreeze, AutomationPolicy, ClusterAuthority, ClusterPolicy,
     DRAFT_PREFIX, DraftValue, EXPERIMENT_POLICY_NAME, ExperimentDefinition, ExperimentPolicy,
-    FLAG_FILE_PREFIX, FlagFileValue, FlagValue, FlowDefinition, JOIN_TOKEN_PREFIX, JoinTokenValue,
-    KeyDefinition, LabelDefinition, LearningDefinition, LearningJob, Lineage, ListDefinition,
-    MEMBERSHIP_AUDIT_PREFIX, MemberLocation, MemberValue, MembershipAudit, MetricDefinition,
-    MonitorDefinition, NODE_PREFIX, POLICY_NAME, PendingRotation, ProfileValue, Quarantine,
-    ROTATION_NAME, RolloutDefinition, RolloutState, RolloutUndo, RuleSetDefinition,
+    FLAG_FILE_PREFIX, FlagFileValue, FlagValue, FlowDefinition, HoldDefinition, JOIN_TOKEN_PREFIX,
+    JoinTokenValue, KeyDefinition, LabelDefinition, LearningDefinition, LearningJob, Lineage,
+    ListDefinition, MEMBERSHIP_AUDIT_PREFIX, MemberLocation, MemberValue, MembershipAudit,
+    MetricDefinition, MonitorDefinition, NODE_PREFIX, POLICY_NAME, PendingRotation, ProfileValue,
+    Quarantine, ROTATION_NAME, RolloutDefinition, RolloutState, RolloutUndo, RuleSetDefinition,
     SNOOZE_LIST_PREFIX, SNOOZE_PREFIX, SegmentValue, SettingValue, SilenceDefinition,
-    SnoozeDefinition, SuiteDefinition, TIME_RESET_NAME, TableDefinition, TestResultValue,
-    TimeReset, TriggerDefinition, VALIDATION_POLICY_NAME, VERSION_HOLD_NAME, ValidationEntry,
-    ValidationPolicy, VersionHold,
+    SnoozeDefinition, SourceValue, SuiteDefinition, TIME_RESET_NAME, TableDefinition,
+    TestResultValue, TimeReset, TriggerDefinition, VALIDATION_POLICY_NAME, VERSION_HOLD_NAME,
+    ValidationEntry, ValidationPolicy, VersionHold,
 };
 use super::{Kind, NamePattern, PartsOf, Properties, Reference, validate_text};
 use crate::model::ModelObject;
@@ -121,6 +121,10 @@ kinds! {
         /// The versions that no change may bring into use: `policy`.
         ValidationPolicy(NamePattern::Exact(VALIDATION_POLICY_NAME)): ValidationPolicy,
     },
+    /// An order to keep all records of a unit.
+    Hold = "hold": HoldDefinition {},
+    /// The YAML of another object, with its comments and layout.
+    Source = "source": SourceValue {},
     /// A kind for tests, to show what a new one takes: this row and one file.
     #[cfg(test)]
     Dummy = "dummy": super::definition::DummyDefinition {},

@@ -108,9 +108,11 @@ impl Default for InferenceSettings {
 pub struct JournalSettings {
     /// Size of a segment file in bytes.
     pub segment_bytes: u64,
-    /// Maximum size of the journal in bytes. The oldest segment is deleted first.
+    /// Seconds after which a segment is closed and compacted although it is not full.
+    pub segment_seconds: u64,
+    /// Maximum size of the journal in bytes; 0 takes a third of the disk. The oldest segment goes first.
     pub retention_bytes: u64,
-    /// Maximum age of a record in days.
+    /// Maximum age of a record in days, unless its flow has `record.keep_days`.
     pub retention_days: u32,
     /// Maximum time that an `async` record waits for its sync.
     pub sync_interval_ms: u64,
@@ -119,17 +121,24 @@ pub struct JournalSettings {
     pub window_keys_max: usize,
     /// Retention of a `request_id` in hours.
     pub request_id_hours: u32,
+    /// Whether this node copies its records to another member.
+    pub copy: bool,
+    /// Whether the response of a `durable` flow waits until the copy has its record.
+    pub wait_for_copy: bool,
 }
 
 impl Default for JournalSettings {
     fn default() -> Self {
         Self {
             segment_bytes: 32 << 20,
-            retention_bytes: 2 << 30,
+            segment_seconds: 21_600,
+            retention_bytes: 0,
             retention_days: 90,
             sync_interval_ms: 100,
             window_keys_max: 1_000_000,
             request_id_hours: 24,
+            copy: true,
+            wait_for_copy: false,
         }
     }
 }

@@ -80,6 +80,9 @@ codes! {
     OutcomeInvalid = "VD0408", "an outcome is not valid", "Correct the field that is named.";
     UnitFull = "VD0409", "the unit has too many outcomes", "Send sums in place of single values, or raise experiments.unit_events_max.";
     RowsFull = "VD0410", "a node has too many rows of units", "Add nodes, archive experiments, or raise experiments.rows_max.";
+    BacktestNotFound = "VD0411", "no such backtest", "Start it again: a node keeps its newest backtests, and only until it restarts.";
+    BacktestLimit = "VD0412", "a backtest has reached a limit", "Use a shorter period, with `since` and `until`.";
+    UnitHeld = "VD0413", "the unit has a hold", "Wait for the end of the hold, or have an operator release it.";
     ModelNotFound = "VD0501", "no such model", "Push the model or correct its name.";
     ModelInvalid = "VD0502", "a model folder is not valid", "Train or export the model again.";
     ModelInput = "VD0503", "the input does not fit the model", "Send the columns that the model's schema names.";

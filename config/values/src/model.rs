@@ -143,6 +143,9 @@ pub struct ModelManifest {
     /// here have no value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verified: Option<bool>,
+    /// The definition of each window and feature that the model learnt from, by column.
+    #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
+    pub definitions: IndexMap<String, String>,
 }
 
 impl ModelManifest {
@@ -167,6 +170,7 @@ impl ModelManifest {
             licence: None,
             reference_profile: None,
             verified: None,
+            definitions: IndexMap::new(),
         }
     }
 }

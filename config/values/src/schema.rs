@@ -44,6 +44,9 @@ pub struct Field {
     /// explanations.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sensitive: bool,
+    /// Whether searches find records by the field's value. The index has only a keyed hash of it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub indexed: bool,
     /// Maximum length in characters (string, symbol, each item of a set).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_chars: Option<u32>,
@@ -72,6 +75,7 @@ impl Field {
             field_type,
             need: Presence::Optional,
             sensitive: false,
+            indexed: false,
             max_chars: None,
             max_items: None,
             min: None,

@@ -88,6 +88,29 @@ pub struct HistoryQuery {
     pub cursor: Option<String>,
 }
 
+impl HistoryQuery {
+    /// Returns the cursor of the entries before a revision and a position in its change set.
+    #[must_use]
+    pub fn cursor_of(key: (u64, u32)) -> String {
+        write_cursor(key)
+    }
+
+    /// Returns the revision and position that the cursor names.
+    #[must_use]
+    pub fn before(&self) -> Option<(u64, u32)> {
+        read_cursor(self.cursor.as_deref()?)
+    }
+
+    /// Returns whether an entry has the kind and the name of the query. A source only repeats the
+    /// change of its object, so it matches only a query for its kind.
+    #[must_use]
+    pub fn matches(&self, entry: &HistoryEntry) -> bool {
+        let found = entry.object.kind;
+        self.kind.map_or(found != ObjectKind::Source, |kind| found == kind)
+            && self.name.as_deref().is_none_or(|name| entry.object.name.as_str() == name)
+    }
+}
+
 /// An entry with its revision and position.
 type Candidate<'own> = ((u64, u32), &'own Arc<HistoryEntry>);
 
@@ -264,9 +287,7 @@ impl Catalogue {
                 break;
             }
             last = Some(key);
-            let kind_fits = query.kind.is_none_or(|kind| entry.object.kind == kind);
-            let name_fits = query.name.as_deref().is_none_or(|n| entry.object.name.as_str() == n);
-            if kind_fits && name_fits {
+            if query.matches(entry) {
                 page.entries.push(Arc::clone(entry));
             }
         }
@@ -307,7 +328,9 @@ impl Catalogue {
     /// The history no longer reaches back to `revision`.
     pub fn changes_since(&self, revision: u64, limit: usize) -> Result<Vec<ChangeSummary>, u64> {
         let oldest = match self.history.entries.first() {
-            Some((&(first, _), _)) => first.saturating_sub(1),
+            Some((&(first, 0), _)) => first.saturating_sub(1),
+            // A part of that change set is gone.
+            Some((&(first, _), _)) => first,
             None => self.revision,
         };
         if revision < oldest {

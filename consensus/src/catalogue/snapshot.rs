@@ -9,6 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use verdict_config::{ObjectId, TimestampMs};
 
+use super::audit::ChainV1;
 use super::history::History;
 use super::reference_index;
 use super::{
@@ -20,7 +21,7 @@ use crate::command::{
 use crate::digest::ContentHash;
 
 const SNAPSHOT_MAGIC: [u8; 4] = *b"VDCS";
-const SNAPSHOT_VERSION: u16 = 4;
+const SNAPSHOT_VERSION: u16 = 5;
 /// The longest snapshot in bytes.
 pub const SNAPSHOT_BYTES_MAX: usize = 1 << 30;
 
@@ -60,6 +61,13 @@ struct PayloadV4 {
     payload: Payload<HeadV3>,
     /// `after` and `from` of each gap.
     gaps: Vec<(u64, u64)>,
+}
+
+/// Version 5 adds the audit.
+#[derive(Serialize, Deserialize)]
+struct PayloadV5 {
+    payload: PayloadV4,
+    audit: ChainV1,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -207,9 +215,12 @@ pub fn encode_snapshot(catalogue: &Catalogue) -> Result<Vec<u8>, EnvelopeError> 
     };
     // Uses the oldest version that can hold the catalogue, because a node with an older program may
     // receive it.
-    let bytes = if !catalogue.gaps.is_empty() {
-        let gaps = catalogue.gaps.iter().map(|gap| (gap.after, gap.from)).collect();
-        seal(SNAPSHOT_MAGIC, SNAPSHOT_VERSION, &PayloadV4 { payload: snapshot, gaps })?
+    let gaps = catalogue.gaps.iter().map(|gap| (gap.after, gap.from)).collect();
+    let bytes = if let Some(chain) = &catalogue.audit {
+        let payload = PayloadV4 { payload: snapshot, gaps };
+        seal(SNAPSHOT_MAGIC, 5, &PayloadV5 { payload, audit: chain.into() })?
+    } else if !catalogue.gaps.is_empty() {
+        seal(SNAPSHOT_MAGIC, 4, &PayloadV4 { payload: snapshot, gaps })?
     } else if snapshot.heads.iter().all(|head| head.evidence.is_empty()) {
         seal(SNAPSHOT_MAGIC, 2, &snapshot.with_heads(|head| head.head))?
     } else {
@@ -292,14 +303,17 @@ pub fn decode_snapshot(bytes: &[u8]) -> Result<Catalogue, EnvelopeError> {
         1 => restore::<HeadV1>(decode(payload)?),
         2 => restore::<HeadV2>(decode(payload)?),
         3 => restore::<HeadV3>(decode(payload)?),
+        4 => restore_with_gaps(decode(payload)?),
         _ => {
-            let PayloadV4 { payload, gaps } = decode(payload)?;
-            let gap = |(after, from)| RevisionGap { after, from };
-            let mut catalogue = restore(payload)?;
-            catalogue.gaps = gaps.into_iter().map(gap).collect();
-            Ok(catalogue)
+            let PayloadV5 { payload, audit } = decode(payload)?;
+            Ok(Catalogue { audit: Some(audit.into()), ..restore_with_gaps(payload)? })
         }
     }
+}
+
+fn restore_with_gaps(PayloadV4 { payload, gaps }: PayloadV4) -> Result<Catalogue, EnvelopeError> {
+    let gaps = gaps.into_iter().map(|(after, from)| RevisionGap { after, from }).collect();
+    Ok(Catalogue { gaps, ..restore(payload)? })
 }
 
 fn restore<Head: Into<HeadV3>>(snapshot: Payload<Head>) -> Result<Catalogue, EnvelopeError> {

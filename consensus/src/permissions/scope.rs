@@ -9,6 +9,7 @@
 //! windows count other flows reads their data, so the scope must name them too.
 
 use serde::Deserialize;
+use verdict_config::definition::SourceValue;
 use verdict_config::definition::{FlowDefinition, RolloutDefinition};
 use verdict_config::kinds::{FlowScope, Kind};
 use verdict_config::{FromText, ObjectKind, ObjectType};
@@ -68,7 +69,18 @@ impl Scope<'_> {
             {
                 continue;
             }
-            if !rollouts::is_planned(change.object_type()) {
+            let source = Some(change).filter(|change| change.kind == ObjectKind::Source);
+            if let Some(id) = source.and_then(|source| SourceValue::described(&source.name)) {
+                // A text needs the scope of its object, which this loop checks if the set has it.
+                let is_in_set = set.changes.iter().any(|it| it.object().as_ref() == Ok(&id));
+                if !is_in_set {
+                    let present = catalogue.get(&id).map_or(&b"{}"[..], |object| &object.body);
+                    self.covers_change(
+                        &Change::put(id.kind, id.name.as_str(), present),
+                        catalogue,
+                    )?;
+                }
+            } else if !rollouts::is_planned(change.object_type()) {
                 self.covers_change(change, catalogue)?;
             } else if change.kind == ObjectKind::RolloutState {
                 // A verb needs the same scope as a change of its rollout.
@@ -163,6 +175,8 @@ mod tests {
             // They follow their rollout, and the leader refuses them without one.
             ObjectKind::RolloutState | ObjectKind::RolloutUndo => (true, true),
             ObjectKind::Monitor => (true, false),
+            // It follows the object that its name describes.
+            ObjectKind::Source => (false, false),
             ObjectKind::Segment
             | ObjectKind::List
             | ObjectKind::Table
@@ -182,6 +196,7 @@ mod tests {
             | ObjectKind::Quarantine
             | ObjectKind::Lineage
             | ObjectKind::Validation
+            | ObjectKind::Hold
             | ObjectKind::Member
             | ObjectKind::Setting => (false, false),
         }

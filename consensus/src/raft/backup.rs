@@ -42,6 +42,9 @@ pub struct BackupInfo {
     pub sha256: ContentHash,
     /// The hash of the state.
     pub state_hash: ContentHash,
+    /// The position before which the audit's entries are in files, and not in the state.
+    #[serde(skip)]
+    pub audit_stored: u64,
 }
 
 fn info(state: &ReplicatedState, bytes: &[u8]) -> BackupInfo {
@@ -52,6 +55,7 @@ fn info(state: &ReplicatedState, bytes: &[u8]) -> BackupInfo {
         bytes: bytes.len() as u64,
         sha256: ContentHash::of(bytes),
         state_hash: state.catalogue.state_hash(),
+        audit_stored: state.catalogue.audit().map_or(0, |chain| chain.stored()),
     }
 }
 

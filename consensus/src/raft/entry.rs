@@ -12,13 +12,14 @@ use serde::{Deserialize, Serialize};
 use super::types::EntryPayload;
 use super::wire::ENTRY_BYTES_MAX;
 use crate::catalogue::Bytes;
+use crate::catalogue::audit::AuditCommand;
 use crate::command::{EnvelopeError, decode, open, seal};
 use crate::digest::ContentHash;
 use crate::unit_key::UnitKey;
 
 const MAGIC: [u8; 4] = *b"VDEC";
-/// Version 2 adds variants. Only these have it, so that older programs read all others.
-const VERSION: u16 = 2;
+/// Versions 2 and 3 add variants. Only these have them, so that older programs read all others.
+const VERSION: u16 = 3;
 
 /// A command in a log entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,6 +47,8 @@ pub enum EntryCommand {
     /// Sets or deletes a checkpoint, if the entry was appended in `term` and the current value has
     /// the hash `before`.
     Checkpoint { term: u64, name: String, before: Option<ContentHash>, value: Option<Arc<[u8]>> },
+    /// Changes the audit.
+    Audit(AuditCommand),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -55,6 +58,7 @@ enum CommandV1 {
     RaiseVersion { version: u16 },
     RaiseVersionWithKey { version: u16, unit_key: [u8; 16] },
     Checkpoint { term: u64, name: String, before: Option<[u8; 32]>, value: Option<Bytes> },
+    Audit(AuditCommand),
 }
 
 impl EntryCommand {
@@ -62,6 +66,7 @@ impl EntryCommand {
         let envelope = match self {
             Self::Changes { .. } | Self::AllocateNode { .. } | Self::RaiseVersion { .. } => 1,
             Self::RaiseVersionWithKey { .. } | Self::Checkpoint { .. } => 2,
+            Self::Audit(_) => 3,
         };
         let wire = match self {
             Self::Changes { base_revision, commands } => {
@@ -79,6 +84,7 @@ impl EntryCommand {
                 before: before.map(|hash| hash.0),
                 value: value.map(Bytes),
             },
+            Self::Audit(command) => CommandV1::Audit(command),
         };
         seal(MAGIC, envelope, &wire).map(|bytes| EntryPayload(bytes.into()))
     }
@@ -101,6 +107,7 @@ impl EntryCommand {
                 before: before.map(ContentHash),
                 value: value.map(|bytes| bytes.0),
             },
+            CommandV1::Audit(command) => Self::Audit(command),
         })
     }
 }
@@ -130,6 +137,7 @@ mod tests {
             (raise, "5644454301 00 02 02"),
             (keyed, "5644454302 00 03 07 abababababababababababababababab"),
             (checkpoint, "5644454302 00 04 03 01 61 00 01 01 09"),
+            (EntryCommand::Audit(AuditCommand::Stored(7)), "5644454303 00 05 02 07"),
         ];
         for (command, text) in golden {
             let bytes: String = text.split_whitespace().collect();

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
+mod audit;
 mod checkpoints;
 mod distance;
 mod lifecycle;

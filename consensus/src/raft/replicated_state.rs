@@ -104,6 +104,10 @@ impl ReplicatedState {
                 EntryCommand::Checkpoint { name, before, value, .. } => {
                     self.replace_checkpoint(&name, before, value)
                 }
+                EntryCommand::Audit(command) => {
+                    Arc::make_mut(&mut self.catalogue).apply_audit(command, entry.log_id.index);
+                    EntryReply::Nothing
+                }
             },
         };
         self.last_applied = Some(entry.log_id);

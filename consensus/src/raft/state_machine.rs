@@ -281,11 +281,9 @@ impl SharedState {
             self.unit_key.get_or_init(|| key);
         }
         self.catalogues.send_if_modified(|shown| {
-            let newer = !Arc::ptr_eq(shown, &state.catalogue);
-            if newer {
-                *shown = Arc::clone(&state.catalogue);
-            }
-            newer
+            let (before, now) = (std::mem::replace(shown, Arc::clone(&state.catalogue)), &**shown);
+            // An entry that only extends the audit wakes no watcher.
+            (before.revision(), before.version()) != (now.revision(), now.version())
         });
         self.applied.send_replace(state.last_applied.map_or(0, |id| id.index));
         let members = state.members.log_id().map_or(0, |id| id.index);

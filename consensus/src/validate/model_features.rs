@@ -45,7 +45,10 @@ pub(super) fn check(next: &Catalogue, touched: &[ObjectId]) -> Faults {
 
 fn has_format_3(model: &[u8]) -> bool {
     let model = serde_json::from_slice::<Json>(model).unwrap_or_default();
-    model["manifest"]["format"] == 3 || model["manifest"]["task"] == "regression"
+    let manifest = &model["manifest"];
+    manifest["format"] == 3
+        || manifest["task"] == "regression"
+        || manifest["definitions"].is_object()
 }
 
 /// Returns the first part of a value that an older program cannot serve.

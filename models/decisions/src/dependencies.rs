@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use indexmap::IndexMap;
 use verdict_config::definition::{
     ExperimentDefinition, FlowDefinition, LabelDefinition, ListDefinition, RuleSetDefinition,
     SnoozeDefinition, TableDefinition,
@@ -68,6 +69,8 @@ pub struct ModelInterface {
     pub columns: Vec<ModelColumn>,
     /// Distance above which a row is out of distribution.
     pub ood_threshold: Option<f64>,
+    /// The definition of each window and feature that it learnt from, by column.
+    pub definitions: IndexMap<String, String>,
 }
 
 impl ModelInterface {
@@ -83,6 +86,7 @@ impl ModelInterface {
             positive_label: manifest.positive_label.clone(),
             columns: manifest.columns.clone(),
             ood_threshold: manifest.ood_threshold,
+            definitions: manifest.definitions.clone(),
         }
     }
 

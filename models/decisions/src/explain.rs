@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
 use verdict_config::definition::Outcome;
-use verdict_rules::{Phase, RuleResult, RuleTrace, Scratch};
+use verdict_rules::{FEATURE_PREFIX, Phase, RuleResult, RuleTrace, Scratch};
 
 use crate::decision::{REDACTED, ShownValue};
 use crate::flow::{CompiledFlow, FlowSet};
@@ -130,15 +130,21 @@ impl Explainer<'_> {
 
     fn derived(&self) -> Vec<NamedValue> {
         let flow = self.flow();
+        let features = flow.computed_columns().iter().skip(flow.counters.len()).map(|it| {
+            let is_hidden = it.is_sensitive && !self.options.may_see_sensitive;
+            (format!("{FEATURE_PREFIX}{}", it.name).into(), is_hidden)
+        });
         let mut names: Vec<Arc<str>> =
             flow.risks.iter().map(|risk| Arc::clone(&risk.fact)).collect();
         if flow.classify.is_some() {
             names.extend(["classification.label".into(), "classification.confidence".into()]);
         }
-        let values = names.into_iter().zip(&self.assessment.derived);
-        values
-            .map(|(name, value)| NamedValue { name, value: ShownValue::of(value.as_ref(), false) })
-            .collect()
+        let names = features.chain(names.into_iter().map(|name| (name, false)));
+        let show = |((name, is_hidden), value): (_, &Option<_>)| NamedValue {
+            name,
+            value: ShownValue::of(value.as_ref(), is_hidden),
+        };
+        names.zip(&self.assessment.derived).map(show).collect()
     }
 
     fn rules(&self, explanation: &mut Explanation) {

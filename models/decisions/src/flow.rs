@@ -5,12 +5,14 @@
 
 mod arms;
 mod called_models;
+pub(crate) mod columns;
 mod compatibility;
 mod compile;
 mod crosswalk;
 mod ensembles;
 mod hierarchy;
 mod models;
+mod reads;
 mod recorded;
 mod selection;
 mod sets;
@@ -23,17 +25,18 @@ use std::sync::Arc;
 use serde::Serialize;
 use verdict_config::definition::{FlowDefinition, LevelThresholds, RecordMode};
 use verdict_config::{ChangeRejection, Code, EvaluationVersion, Fault, Faults, ObjectKind, Schema};
-use verdict_rules::{CompiledRuleSet, WindowCounter, WindowRead};
+use verdict_rules::{CompiledRuleSet, FeatureSet, WindowCounter, WindowRead};
 
 use crate::decision::{CodePairs, shown_probability};
 use crate::stage::Stage;
 
 pub(crate) use arms::{FlowArm, FlowExperiment, Replacements};
+pub use columns::{ColumnSource, FlowColumn};
 pub use compatibility::IncompatibleModel;
 pub(crate) use compatibility::{Incompatibility, class_incompatibility, risk_incompatibility};
 pub(crate) use hierarchy::Hierarchy;
 pub use models::FlowModel;
-pub(crate) use models::cell;
+pub use models::cell;
 pub(crate) use selection::{Choice, Selection};
 pub(crate) use sets::{FlowRule, FlowSet};
 pub(crate) use snoozes::{SnoozedRule, Snoozes};
@@ -60,12 +63,16 @@ pub struct CompiledFlow {
     pub(crate) sets: Vec<FlowSet>,
     /// The conditions of `score.segments`, compiled as a separate rule set.
     pub(crate) segments: Option<FlowSet>,
+    /// The thresholds of the score, also where the definition has probabilities.
+    pub(crate) levels: LevelThresholds,
     pub(crate) segment_levels: Vec<LevelThresholds>,
-    /// The named windows, then the calls of all rule sets without duplicates.
+    /// The named windows, then the calls of all features and rule sets without duplicates.
     pub(crate) windows: Vec<Arc<WindowRead>>,
     /// The named windows, in the order of `windows`.
     pub(crate) counters: Vec<WindowCounter>,
     pub(crate) counted_flows: Vec<Arc<str>>,
+    pub(crate) features: FeatureSet,
+    pub(crate) columns: Vec<FlowColumn>,
     pub(crate) models: BTreeMap<String, Arc<FlowModel>>,
     /// Models whose columns do not fit the flow's fields, by own name and by alias.
     pub(crate) incompatibilities: BTreeMap<String, Incompatibility>,
@@ -207,6 +214,12 @@ impl CompiledFlow {
         &self.definition
     }
 
+    /// Returns the score at which each level starts.
+    #[must_use]
+    pub const fn levels(&self) -> LevelThresholds {
+        self.levels
+    }
+
     /// Returns the input fields.
     #[must_use]
     pub const fn schema(&self) -> &Schema {
@@ -216,7 +229,7 @@ impl CompiledFlow {
     /// Returns whether records are synced to the disk before or after the response.
     #[must_use]
     pub const fn record_mode(&self) -> RecordMode {
-        self.definition.record
+        self.definition.record.0.mode
     }
 
     /// Returns the SHA-256 over the definition and everything that it was compiled against, except
@@ -281,8 +294,7 @@ impl CompiledFlow {
         if self.windows.iter().any(|read| read.text == named) {
             return named;
         }
-        let set = self.sets.iter().chain(&self.segments).next();
-        set.map_or_else(|| text.to_owned(), |set| set.compiled.canonical_window(text))
+        verdict_rules::canonical_window(text, &verdict_rules::RuleLimits::default())
     }
 
     /// Returns a probability, or the difference of two, as thresholds and rules compare it: with the six
@@ -321,9 +333,11 @@ impl CompiledFlow {
         self.risks.get(risk)?.label.as_deref()
     }
 
-    /// Returns the number of facts that the stages derive.
+    /// Returns the number of features, and of the facts that the stages derive.
     pub(crate) fn derived_len(&self) -> usize {
-        self.risks.len() + if self.classify.is_some() { 2 } else { 0 }
+        self.features.features.len()
+            + self.risks.len()
+            + if self.classify.is_some() { 2 } else { 0 }
     }
 
     /// Returns whether the field in a slot is sensitive.

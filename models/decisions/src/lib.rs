@@ -9,7 +9,6 @@
 //! All combinations are commutative: points are summed, outcomes and floors are maxima, caps are
 //! minima. The order of rules, rule sets and models therefore cannot change a decision.
 
-pub mod backtest;
 pub mod canonical;
 pub mod decision;
 pub mod dependencies;
@@ -27,14 +26,17 @@ pub mod testing;
 pub use decision::Decision;
 pub use dependencies::{FlowDependencies, ModelInterface, RuleSetDependency};
 pub use explain::{ExplainOptions, Explanation, explain};
-pub use flow::{CompiledFlow, CountedDecision, FlowError, FlowFinding, IncompatibleModel};
+pub use flow::{
+    ColumnSource, CompiledFlow, CountedDecision, FlowColumn, FlowError, FlowFinding,
+    IncompatibleModel,
+};
 pub use record::{DecisionRecord, OpenRecord, RecordError, RecordTemplate, SensitiveRecord};
 pub use replay::{ReplayError, ReplayOptions, Replayed, replay};
 pub use request::{DecideRequest, JSON_DEPTH_MAX, RequestRejected};
 pub use session::{
-    BeginOptions, CompletedDecision, Features, MODEL_CALL_COST_UNITS, ModelCall, PendingReasons,
-    REPORTED_MAX, ReasonCall, RuleResults, RulesError, SerializedDecision, Session, Snooze,
-    WindowEvent, WindowQuery,
+    BeginOptions, BriefDecision, CompletedDecision, Features, MODEL_CALL_COST_UNITS, ModelCall,
+    PendingReasons, REPORTED_MAX, ReasonCall, RuleResults, RulesError, SerializedDecision, Session,
+    Snooze, WindowEvent, WindowQuery,
 };
 pub use stage::{ModelFailure, ModelRole, RulesFailure};
 pub use testing::{FlowCoverage, FlowTestReport, FlowTestResult, NoModels, TestScorer};

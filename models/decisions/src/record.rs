@@ -75,8 +75,8 @@ pub struct OpenRecord {
     /// Input fields that are not sensitive, as canonical JSON.
     #[serde(with = "stored::bytes")]
     pub input: Vec<u8>,
-    /// Window values in the order of the flow's windows. Values that reveal sensitive data are in
-    /// the other part.
+    /// The values of the flow's windows, then those of its features. Values that reveal sensitive
+    /// data are in the other part.
     pub windows: Vec<Option<StoredValue>>,
     /// Whether the windows were read.
     pub windows_read: bool,
@@ -145,7 +145,7 @@ pub struct SensitiveRecord {
     /// Sensitive input fields, as canonical JSON.
     #[serde(with = "stored::bytes")]
     pub input: Vec<u8>,
-    /// Window values that reveal sensitive data, by the position of the window.
+    /// Values of windows and features that reveal sensitive data, by their position in the open part.
     pub windows: Vec<(u32, StoredValue)>,
 }
 
@@ -249,6 +249,14 @@ impl DecisionRecord {
     pub fn unit(&self) -> Option<&Arc<str>> {
         let sensitive = self.sensitive.as_ref().and_then(|part| part.unit.as_ref());
         self.open.unit.as_ref().or(sensitive)
+    }
+
+    /// Returns the value at a position of [`OpenRecord::windows`], from either part.
+    #[must_use]
+    pub fn computed(&self, position: usize) -> Option<verdict_config::Value> {
+        let mut hidden = self.sensitive.iter().flat_map(|part| &part.windows);
+        let hidden = hidden.find(|(at, _)| *at as usize == position).map(|(_, value)| value);
+        hidden.or(self.open.windows.get(position)?.as_ref()).map(Into::into)
     }
 
     /// Returns [`OpenRecord::control_weight`].

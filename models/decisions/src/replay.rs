@@ -268,22 +268,20 @@ pub(crate) fn restore_session(
     let open = &record.open;
     let mut session = Session::new(inputs);
     session.replays_older_program = older_response::lacks_principal_reasons(&open.answer);
-    if open.windows.len() != session.inputs.flow.windows.len() {
+    let flow = &session.inputs.flow;
+    let stored = flow.windows.len() + flow.features.features.len();
+    let mut hidden = record.sensitive.iter().flat_map(|part| &part.windows);
+    if open.windows.len() != stored || hidden.any(|(position, _)| *position as usize >= stored) {
         return Err(ReplayError::Corrupted("the windows are not the flow's".to_owned()));
     }
-    let mut windows = Windows {
-        values: open.windows.iter().map(|value| value.as_ref().map(Into::into)).collect(),
+    // Features are logic, so the replay computes them again.
+    session.windows = Arc::new(Windows {
+        values: (0..flow.windows.len()).map(|position| record.computed(position)).collect(),
         lag_ms: open.window_lag_ms,
         read: open.windows_read,
         partial: open.windows_partial,
-    };
-    for (position, value) in record.sensitive.iter().flat_map(|part| &part.windows) {
-        match windows.values.get_mut(*position as usize) {
-            Some(slot) => *slot = Some(value.into()),
-            None => return Err(ReplayError::Corrupted("an unknown window was read".to_owned())),
-        }
-    }
-    session.windows = Arc::new(windows);
+        ..Windows::default()
+    });
     let calls = apply_recorded_outputs(&mut session, record, scratch, |call, position| {
         let stored = open.calls.get(position)?;
         (stored.content_hash == call.content_hash).then_some(stored)

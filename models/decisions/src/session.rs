@@ -13,6 +13,7 @@
 
 mod assess;
 mod begin;
+mod brief;
 mod calls;
 mod classify;
 mod conclude;
@@ -31,7 +32,7 @@ mod rule_results;
 pub(crate) mod rules;
 mod template;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Serialize};
 use verdict_config::flags::FlagSet;
@@ -40,14 +41,15 @@ use verdict_config::{Code, EvaluationVersion, TimestampMs, Value};
 use verdict_rules::WindowRead;
 
 use crate::decision::Decision;
-use crate::flow::CompiledFlow;
 pub use crate::flow::WindowEvent;
+use crate::flow::{ColumnSource, CompiledFlow, FlowColumn};
 use crate::record::{DecisionRecord, RecordError};
 use crate::request::DecideRequest;
 use crate::stage::{ModelFailure, ModelRole, RulesFailure};
 
 pub(crate) use assess::{Assessment, StageOutputs, level_outcome};
 pub(crate) use begin::{DecisionInputs, FlagValue, ResolvedFlag, Stages};
+pub use brief::{BriefDecision, TestScorer};
 pub(crate) use calls::{CallState, ModelUse, Planned};
 pub(crate) use classify::Candidate;
 pub use features::Features;
@@ -176,6 +178,33 @@ pub(crate) struct Windows {
     pub read: bool,
     /// Whether a window was read that has counted for less than its full length.
     pub partial: bool,
+    /// Computed at their first use, when the windows are final.
+    pub features: OnceLock<Vec<Option<Value>>>,
+}
+
+impl Windows {
+    /// Returns the values of the flow's features.
+    pub fn features(&self, inputs: &DecisionInputs) -> &[Option<Value>] {
+        let set = &inputs.flow.features;
+        if set.features.is_empty() {
+            return &[];
+        }
+        self.features
+            .get_or_init(|| set.evaluate(&inputs.facts, &self.values, inputs.as_of, |_| None))
+    }
+
+    /// Returns the value of a column.
+    pub fn value<'v>(
+        &'v self,
+        inputs: &'v DecisionInputs,
+        column: &FlowColumn,
+    ) -> Option<&'v Value> {
+        match column.source {
+            ColumnSource::Field(slot) => inputs.facts.get(slot),
+            ColumnSource::Window(at) => self.values.get(at)?.as_ref(),
+            ColumnSource::Feature(at) => self.features(inputs).get(at)?.as_ref(),
+        }
+    }
 }
 
 /// A complete decision, before the node adds its duration.
@@ -252,6 +281,12 @@ impl Session {
         self.inputs.unit.as_ref()
     }
 
+    /// Returns the value of a column of the flow; `None` is unknown. Set the windows first.
+    #[must_use]
+    pub fn value(&self, column: &FlowColumn) -> Option<&Value> {
+        self.windows.value(&self.inputs, column)
+    }
+
     /// Returns the windows whose values are needed. A window whose key is absent is unknown and not
     /// queried.
     #[must_use]
@@ -272,14 +307,16 @@ impl Session {
             values: by_window,
             lag_ms: Some(lag_ms),
             read: true,
-            partial: false,
+            ..Windows::default()
         });
     }
 
-    /// Returns the positions of the queried windows among those of the flow, without the windows
-    /// that only other arms read.
+    /// Returns the positions of the queried windows that the rules or the models of this decision
+    /// read, also through features.
     pub fn window_positions(&self) -> impl Iterator<Item = usize> {
-        self.queries.iter().map(|query| query.position).filter(|at| self.inputs.reads_window(*at))
+        let of_models = self.inputs.windows_of_models();
+        let positions = self.queries.iter().map(|query| query.position);
+        positions.filter(move |at| self.inputs.reads_window(*at) || of_models.contains(at))
     }
 
     /// Marks that a window was read that does not count all its requests: a change added it to a flow

@@ -8,6 +8,7 @@
 mod coverage;
 mod expectations;
 mod supplied_outputs;
+mod trial;
 
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ use verdict_config::flags::FlagSet;
 use verdict_config::model::ModelScores;
 use verdict_config::schema::read_value;
 use verdict_config::{Code, Fault, Faults, Field, TimestampMs, Value};
-use verdict_rules::window::{WindowMeasure, WindowSeries, WindowSpan};
+use verdict_rules::window::{WindowMeasure, WindowSeries};
 use verdict_rules::{Scratch, WindowRead};
 
 use crate::flow::CompiledFlow;
@@ -26,8 +27,10 @@ use crate::request::DecideRequest;
 use crate::session::{BeginOptions, ModelCall, Session};
 use crate::stage::ModelFailure;
 
+pub use crate::session::TestScorer;
 pub use coverage::FlowCoverage;
 use supplied_outputs::SuppliedOutputs;
+pub use trial::Trial;
 
 /// Default time of a test: 2026-01-01T00:00:00Z.
 const AS_OF_DEFAULT: TimestampMs = TimestampMs(1_767_225_600_000);
@@ -35,15 +38,6 @@ const AS_OF_DEFAULT: TimestampMs = TimestampMs(1_767_225_600_000);
 const INPUT_CHARS_SHOWN: usize = 600;
 /// Maximum number of rounds of model calls (selections, then fallbacks).
 const ROUNDS_MAX: usize = 3;
-
-/// Runs the models whose outputs a test does not supply.
-pub trait TestScorer {
-    /// Returns the output of a model for a row.
-    ///
-    /// # Errors
-    /// A short reason why the model cannot run here.
-    fn score(&self, call: &ModelCall) -> Result<ModelScores, String>;
-}
 
 /// Scorer without models. A test must supply the output of each model that its request calls.
 #[derive(Debug, Clone, Copy, Default)]
@@ -302,7 +296,6 @@ impl TestRun<'_> {
 
 /// Returns the value of an empty window.
 fn empty_window(read: &WindowRead, as_of: TimestampMs) -> Option<Value> {
-    let series =
-        WindowSeries::new(WindowSpan::new(read.window_ms)?, WindowMeasure::of(read.function));
+    let series = WindowSeries::new(read.span()?, WindowMeasure::of(read.function));
     series.read(read.function, read.result, as_of).value.ok()
 }

@@ -11,13 +11,14 @@
 mod it {
     pub mod abstain;
     pub mod answer;
-    pub mod backtest;
+
     pub mod compile;
     pub mod control_group;
     pub mod ensembles;
     pub mod experiments;
     pub mod explain;
     pub mod failures;
+    pub mod features;
     pub mod first_version;
     pub mod fit;
     pub mod flow_tests;

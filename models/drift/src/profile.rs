@@ -181,8 +181,8 @@ fn is_share(value: Option<f64>) -> bool {
 }
 
 pub fn is_valid_baseline(baseline: Baseline) -> bool {
-    let Baseline { rows, accuracy, macro_f1, auc, brier } = baseline;
-    let shares = [accuracy, macro_f1, auc, brier.map(|brier| brier / 2.0)];
+    let Baseline { rows, accuracy, macro_f1, auc, average_precision, brier } = baseline;
+    let shares = [accuracy, macro_f1, auc, average_precision, brier.map(|brier| brier / 2.0)];
     (1..=COUNT_MAX).contains(&rows) && shares.into_iter().all(is_share)
 }
 

@@ -123,7 +123,10 @@ impl Reference {
             let splits = profile.splits(&manifest.columns);
             Dependence { counts: PairCounts::new(&splits), splits }
         });
-        let identity = serde_json::to_vec(&(&profile, &manifest.columns, &manifest.labels));
+        // Programs that do not read the average precision must get the same id.
+        let baseline = profile.baseline.map(|it| Baseline { average_precision: None, ..it });
+        let shared = Profile { baseline, ..profile.clone() };
+        let identity = serde_json::to_vec(&(&shared, &manifest.columns, &manifest.labels));
         Self {
             id: siphasher::sip::SipHasher13::new().hash(&identity.unwrap_or_default()),
             source,
@@ -211,6 +214,7 @@ fn choose(
         accuracy: metric("accuracy"),
         macro_f1: metric("macro_f1"),
         auc: metric("auc"),
+        average_precision: metric("average_precision"),
         brier: metric("brier"),
     });
     profile.baseline =

@@ -265,6 +265,9 @@ pub struct Baseline {
     pub macro_f1: Option<f64>,
     /// The area under the ROC curve.
     pub auc: Option<f64>,
+    /// The average precision of the positive label.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub average_precision: Option<f64>,
     /// The mean squared error of the probabilities.
     pub brier: Option<f64>,
 }

@@ -4,6 +4,7 @@ mod calibration;
 mod category_tally;
 pub mod ensemble;
 mod evaluation;
+mod learnt_range;
 mod profile;
 pub(crate) mod scope;
 mod spellings;
@@ -20,9 +21,10 @@ pub use calibration::CALIBRATION_FILE;
 pub use category_tally::{CategoryTally, is_unknown_share_high};
 pub use evaluation::EvaluationReport;
 pub use evaluation::highest;
+pub use learnt_range::{LearntRange, is_outside_share_high};
 pub use profile::reference_profile;
 
-pub use evaluation::{classification, label_positions, rarer_label};
+pub use evaluation::{classification, label_positions, rarer_label, risk_ranking};
 
 use crate::encoder::{TextEncoder, Tokens};
 use crate::engine::{self, AnyEngine, Classifier, Engine, Lane, PreparedRow};

@@ -90,6 +90,22 @@ impl Label {
         })
     }
 
+    /// Returns each value that a label takes, with the position of the outcome that first brings it.
+    /// `ranks` are those of the outcomes in the order of their arrival. An outcome changes the label
+    /// only if it outranks all earlier ones.
+    pub fn arrivals(&self, ranks: impl Iterator<Item = Option<usize>>) -> Vec<(usize, LabelValue)> {
+        let (mut best, mut arrivals) = (usize::MAX, Vec::new());
+        for (position, rank) in ranks.enumerate() {
+            let rank = rank.filter(|rank| *rank < best);
+            let Some((rank, value)) = rank.zip(self.value_of(rank)) else { continue };
+            best = rank;
+            if !arrivals.iter().any(|(_, known)| *known == value) {
+                arrivals.push((position, value));
+            }
+        }
+        arrivals
+    }
+
     /// Returns the label of a mature decision whose outcomes have this lowest [`Self::rank`].
     #[must_use]
     pub fn value_of(&self, rank: Option<usize>) -> Option<LabelValue> {

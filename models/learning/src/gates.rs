@@ -1,6 +1,7 @@
 //! The gates of a challenger. Each compares weighted Brier scores on the same rows, unless it says
 //! otherwise.
 
+mod detection;
 mod measures;
 mod slices;
 
@@ -16,6 +17,7 @@ use crate::error::LearningError;
 use crate::report::{measured, result};
 use crate::rows::{Row, Table};
 use crate::split::Split;
+pub use detection::amounts;
 use measures::{Scores, brier_loss, brier_losses, weighted_mean};
 use slices::{GROUP_ROWS_MIN, Group};
 
@@ -73,6 +75,8 @@ pub struct Trial<'a> {
     pub limits: &'a LearningGates,
     /// The result of [`slice_columns`].
     pub slices: Vec<usize>,
+    /// The result of [`amounts`] for the test rows.
+    pub amounts: Vec<Option<f64>>,
     pub champion: Scored,
 }
 
@@ -98,6 +102,7 @@ impl Trial<'_> {
             self.judge_inversion(),
             self.judge_forgetting(&scored),
         ];
+        gates.extend(self.judge_detection(&scored));
         gates.extend(self.judge_unseen(&rises));
         gates.extend(self.slices.iter().map(|column| self.judge_slice(*column, &rises)));
         gates

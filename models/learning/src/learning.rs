@@ -62,6 +62,7 @@ pub fn learn(
 
     host.stage("checking the set");
     let split = Split::new(&table, method, definition.data.replay, task.seed);
+    let amounts = gates::amounts(&table, &split.test, &definition.gates)?;
     let mut report = LearningReport {
         checks: checks::run(&table, &split, &definition.gates),
         gates: Vec::new(),
@@ -106,7 +107,7 @@ pub fn learn(
 
     host.stage("running the gates");
     let limits = &definition.gates;
-    let trial = Trial { table: &table, split: &split, limits, slices, champion: scored };
+    let trial = Trial { table: &table, split: &split, limits, slices, amounts, champion: scored };
     report.gates = trial.run(&challenger);
     let model = have_passed(&report.gates).then_some(challenger);
     Ok(Learned { method: retrained.method, report: report::bound(report), suspicions, model })
@@ -153,6 +154,8 @@ fn stamp(
         training_data_sha256: Some(table.set.manifest.content_hash.clone()),
         ..model.manifest().clone()
     };
+    manifest.definitions.clone_from(&table.set.manifest.definitions);
+    manifest.definitions.retain(|name, _| table.champion.columns.iter().any(|it| it.name == *name));
     // From any other model the online method starts at zero, and needs every row.
     let has_state = manifest.network == "linear" && *method != LearningMethod::WarmStart;
     let first_test = split.test.first().filter(|_| has_state);

@@ -218,6 +218,7 @@ impl Gathered {
                 accuracy: Some(found.accuracy),
                 macro_f1: found.macro_f1,
                 auc: found.auc,
+                average_precision: found.average_precision,
                 brier: found.brier,
             });
         profile.baseline = baseline.or(model.reference.baseline());

@@ -2,6 +2,7 @@
 
 use verdict_drift::{Baseline, DriftReport, Finding};
 use verdict_stats::metrics::{accuracy_standard_error, auc_standard_error};
+use verdict_stats::ranking::{Mass, RARE_SHARE};
 
 use crate::report::{Loss, LossMeasure, Measures, ModelHealth, ModelMonitoring, Performance};
 
@@ -11,7 +12,7 @@ const ROWS_WANTED: f64 = 2_000.0;
 const ROWS_MIN: f64 = 100.0;
 /// The fewest labels of each class in a window whose AUC counts.
 const CLASS_LABELS_MIN: u64 = 5;
-/// The most by which the bins of scores may have moved an AUC that counts.
+/// The most by which the bins of scores may have moved an AUC or an average precision that counts.
 const AUC_ERROR_MAX: f64 = 0.05;
 /// The share of rows outside the reference from which the estimate gets a pessimistic variant.
 const OUTSIDE_SHARE_MIN: f64 = 0.2;
@@ -31,6 +32,13 @@ impl Measured {
         Self { rows: rows as f64, value, error: accuracy_standard_error(moderated, rows as usize) }
     }
 
+    /// Its error is that of a share among the positives (Boyd, Eng and Page 2013).
+    fn average_precision(value: f64, rows: u64, labels: Mass) -> Option<Self> {
+        let positives = (labels.positives / labels.weight() * rows as f64).round() as u64;
+        let measured = Self { rows: rows as f64, ..Self::accuracy(value, positives) };
+        (positives >= CLASS_LABELS_MIN).then_some(measured)
+    }
+
     fn auc(value: f64, rarer: u64, rows: u64) -> Option<Self> {
         let moderated = (value * rarer as f64 + 1.0) / (rarer as f64 + 2.0);
         let error =
@@ -42,6 +50,7 @@ impl Measured {
 /// Returns the mean of a measure over the newest windows, weighted by their rows.
 fn recent(
     report: &ModelMonitoring,
+    rows_wanted: f64,
     measure: impl Fn(&Measures) -> Option<Measured>,
 ) -> Option<Measured> {
     let (mut rows, mut sum, mut variance) = (0.0, 0.0, 0.0);
@@ -49,19 +58,32 @@ fn recent(
         rows += window.rows;
         sum += window.rows * window.value;
         variance += (window.rows * window.error).powi(2);
-        if rows >= ROWS_WANTED {
+        if rows >= rows_wanted {
             break;
         }
     }
     (rows >= ROWS_MIN).then(|| Measured { rows, value: sum / rows, error: variance.sqrt() / rows })
 }
 
-fn realised_auc(measures: &Measures) -> Option<Measured> {
-    let (realised, counts) = (measures.realised?, &measures.labels.as_ref()?.counts);
-    let [positive, negative] =
+fn label_counts(measures: &Measures) -> Option<Mass> {
+    let counts = &measures.labels.as_ref()?.counts;
+    let [positives, negatives] =
         [*counts.get("positive")?, *counts.get("negative")?].map(|it| it as f64);
+    Some(Mass { positives, negatives, ..Mass::default() })
+}
+
+fn realised_average_precision(measures: &Measures) -> Option<Measured> {
+    let realised = measures.realised?;
+    let is_exact = realised.average_precision_error_max <= Some(AUC_ERROR_MAX);
+    let value = realised.average_precision.filter(|_| is_exact)?;
+    Measured::average_precision(value, realised.n, label_counts(measures)?)
+}
+
+fn realised_auc(measures: &Measures) -> Option<Measured> {
+    let (realised, labels) = (measures.realised?, label_counts(measures)?);
     // The counts have the weights of sampling, and `n` has none.
-    let rarer = (positive.min(negative) / (positive + negative) * realised.n as f64).round() as u64;
+    let rarer = (labels.positives.min(labels.negatives) / labels.weight() * realised.n as f64)
+        .round() as u64;
     let value = realised.auc.filter(|_| realised.auc_error_max <= Some(AUC_ERROR_MAX))?;
     Measured::auc(value, rarer, realised.n).filter(|_| rarer >= CLASS_LABELS_MIN)
 }
@@ -74,14 +96,27 @@ fn losses(report: &ModelMonitoring, baseline: Baseline) -> Vec<Loss> {
     let errors = (1.0 - baseline.accuracy.unwrap_or(1.0)).min(0.5) * baseline.rows as f64;
     let auc =
         baseline.auc.and_then(|auc| Measured::auc(auc, (errors as u64).max(1), baseline.rows));
+    // The live share of positives stands in for that of the baseline.
+    let rare = label_counts(&report.total).filter(|labels| labels.is_rare());
+    let average_precision = (baseline.average_precision.zip(rare))
+        .and_then(|(value, labels)| Measured::average_precision(value, baseline.rows, labels));
     let accuracy_of = |found: Performance| Measured::accuracy(found.accuracy, found.n);
     let pairs = [
-        (LossMeasure::Accuracy, accuracy, recent(report, |it| it.realised.map(accuracy_of))),
-        (LossMeasure::Auc, auc, recent(report, realised_auc)),
+        (
+            LossMeasure::Accuracy,
+            accuracy,
+            recent(report, ROWS_WANTED, |it| it.realised.map(accuracy_of)),
+        ),
+        (LossMeasure::Auc, auc, recent(report, ROWS_WANTED, realised_auc)),
         (
             LossMeasure::EstimatedAccuracy,
             accuracy,
-            recent(report, |it| it.estimated.map(accuracy_of)),
+            recent(report, ROWS_WANTED, |it| it.estimated.map(accuracy_of)),
+        ),
+        (
+            LossMeasure::AveragePrecision,
+            average_precision,
+            recent(report, ROWS_WANTED / RARE_SHARE, realised_average_precision),
         ),
     ];
     let losses = pairs.into_iter().filter_map(|(measure, before, now)| {

@@ -8,10 +8,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use verdict_config::definition::Outcome;
+use verdict_stats::ranking::{Mass, Ranking};
 
-use crate::report::{CalibrationBin, LabelMeasures, Measures, Performance, ScoreDistribution};
+use crate::report::{
+    CalibrationBin, LabelMeasures, Measures, Performance, PerformanceAtK, ScoreDistribution,
+};
 use crate::statistics::{CLASSES_MAX, Counts, SCORE_UNIT, Scale, Statistics, tenth_of};
 use crate::sums::{Merge, ratio, total};
+
+/// The numbers of highest scores that get a precision and a recall.
+const TOPS: [u32; 4] = [10, 100, 1_000, 10_000];
 
 impl Statistics {
     /// Returns the measures of a span of time. `classes` has the names of the model's labels.
@@ -52,20 +58,39 @@ impl Statistics {
         matches!(self.scale, Scale::Probability | Scale::Confidence)
     }
 
+    /// Returns the negatives and the positives by ascending score.
+    fn labelled_bins(&self) -> impl Iterator<Item = [f64; 2]> + Clone {
+        self.labels.scores.iter().map(|(_, [no, yes, _])| [*no as f64, *yes as f64])
+    }
+
+    fn at_k(&self) -> Vec<PerformanceAtK> {
+        if matches!(self.scale, Scale::Confidence | Scale::Mixed) {
+            return Vec::new();
+        }
+        let ranking = rank(self.labelled_bins());
+        let measure = |k: u32| {
+            let top = ranking.top(k.into());
+            PerformanceAtK { k, precision: top.precision(), recall: top.recall() }
+        };
+        TOPS.into_iter()
+            .filter(|k| f64::from(*k) <= ranking.total().weight())
+            .map(measure)
+            .collect()
+    }
+
     fn realised(&self) -> Option<Performance> {
         let sums = &self.labels;
         let count = sums.weights.sum as f64;
         let accuracy = ratio(sums.right as f64, count)?.min(1.0);
         let details = match self.scale {
             Scale::Confidence => {
-                let classes = sums.classes.iter().map(|(_, class)| class.map(|sum| sum as f64));
+                let classes = sums.classes().map(|(_, class)| class.map(|sum| sum as f64));
                 Performance { macro_f1: macro_f1(classes), ..Performance::default() }
             }
             Scale::Mixed => Performance::default(),
-            Scale::Absent | Scale::Probability | Scale::Rank => binary(
-                sums.confusion.map(|row| row.map(|cell| cell as f64)),
-                sums.scores.iter().map(|(_, [no, yes, _])| [*no as f64, *yes as f64]),
-            ),
+            Scale::Absent | Scale::Probability | Scale::Rank => {
+                binary(sums.confusion.map(|row| row.map(|cell| cell as f64)), self.labelled_bins())
+            }
         };
         let brier = self.is_calibrated().then(|| sums.squared_errors as f64 / SCORE_UNIT / count);
         Some(Performance { n: sums.weights.effective(), accuracy, brier, ..details })
@@ -98,7 +123,7 @@ impl Statistics {
 
     fn label_measures(&self, classes: &[Arc<str>]) -> LabelMeasures {
         let sums = &self.labels;
-        let actual = sums.classes.iter().map(|(class, [actual, ..])| (*class, *actual));
+        let actual = sums.classes().map(|(class, [actual, ..])| (*class, *actual));
         let mut counts = name_classes(actual, classes);
         if sums.confusion != [[0; 2]; 2] {
             let names = ["negative", "positive"].map(str::to_owned);
@@ -115,7 +140,15 @@ impl Statistics {
         let gaps = calibration.iter().map(|bin| bin.n as f64 * (bin.score - bin.observed).abs());
         let ece = ratio(gaps.sum(), sums.weights.sum as f64).filter(|_| self.is_calibrated());
         let (delay_ms, cost) = (sums.delay.quantiles(), sums.cost.amount());
-        LabelMeasures { counts, delay_ms, calibration, ece, cost }
+        LabelMeasures {
+            counts,
+            delay_ms,
+            calibration,
+            ece,
+            cost,
+            amounts: sums.amounts(),
+            at_k: self.at_k(),
+        }
     }
 }
 
@@ -138,11 +171,18 @@ fn macro_f1(classes: impl Iterator<Item = [f64; 3]>) -> Option<f64> {
     ratio(sum, count)
 }
 
+fn rank(bins: impl Iterator<Item = [f64; 2]>) -> Ranking {
+    Ranking::new(bins.enumerate().map(|(position, [negatives, positives])| {
+        (position as f64, Mass { positives, negatives, ..Mass::default() })
+    }))
+}
+
 /// Returns the measures of two labels. `bins` has negatives and positives by ascending score.
 ///
 /// The area is the share of pairs in the right order (Mann and Whitney 1947). A pair within one
 /// bin counts half, so it is wrong by at most a half.
-fn binary(confusion: [[f64; 2]; 2], bins: impl Iterator<Item = [f64; 2]>) -> Performance {
+fn binary(confusion: [[f64; 2]; 2], bins: impl Iterator<Item = [f64; 2]> + Clone) -> Performance {
+    let ranking = rank(bins.clone());
     let [[cleared, false_alarms], [missed, caught]] = confusion;
     let positive = [caught + missed, caught + false_alarms, caught];
     let negative = [cleared + false_alarms, cleared + missed, cleared];
@@ -160,6 +200,8 @@ fn binary(confusion: [[f64; 2]; 2], bins: impl Iterator<Item = [f64; 2]>) -> Per
         macro_f1: macro_f1([negative, positive].into_iter()),
         auc: ratio(ordered + tied / 2.0, negatives * positives),
         auc_error_max: ratio(tied / 2.0, negatives * positives),
+        average_precision: ranking.average_precision(),
+        average_precision_error_max: ranking.average_precision_error_max(),
         ..Performance::default()
     }
 }

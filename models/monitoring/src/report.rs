@@ -213,6 +213,10 @@ pub struct Performance {
     pub auc: Option<f64>,
     /// The most by which the bins can have moved `auc`.
     pub auc_error_max: Option<f64>,
+    /// Average precision of the positive label, from scores in bins.
+    pub average_precision: Option<f64>,
+    /// The most by which the bins can have moved `average_precision`.
+    pub average_precision_error_max: Option<f64>,
     /// Mean squared difference between score and label.
     pub brier: Option<f64>,
 }
@@ -230,6 +234,35 @@ pub struct LabelMeasures {
     pub ece: Option<f64>,
     /// The cost of the labelled decisions; `null` without a cost matrix.
     pub cost: Option<f64>,
+    /// The money of the labelled decisions; `null` unless the flow's monitor has `costs.amount`.
+    pub amounts: Option<LabelAmounts>,
+    /// Precision and recall of the 10, 100, 1,000 and 10,000 highest scores, if there are so many.
+    #[serde(default)]
+    pub at_k: Vec<PerformanceAtK>,
+}
+
+/// The money of labelled decisions.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct LabelAmounts {
+    /// The decisions in these sums. Those without an amount are not.
+    pub labelled: u64,
+    /// The amount of the positives that were predicted.
+    pub caught: f64,
+    /// The amount of the other positives.
+    pub missed: f64,
+    /// The amount of the negatives that were predicted as positive.
+    pub false_alarms: f64,
+}
+
+/// The quality of the labelled decisions with the highest scores.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct PerformanceAtK {
+    /// The number of decisions. The bin of scores at this limit counts in proportion.
+    pub k: u32,
+    /// The share of positives among them.
+    pub precision: Option<f64>,
+    /// Their share of all positives.
+    pub recall: Option<f64>,
 }
 
 /// One point of a calibration curve.

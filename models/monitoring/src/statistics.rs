@@ -3,10 +3,17 @@
 use serde::{Deserialize, Serialize};
 use verdict_config::definition::Outcome;
 
+use crate::report::LabelAmounts;
 use crate::sums::{Bins, Durations, Merge, Money, shift};
 
 /// Classes with counts of their own. All further ones share the counts of this number.
 pub const CLASSES_MAX: u16 = 1_200;
+/// The first of the bins of [`LabelSums::classes`] that hold money: one for each cell of the confusion
+/// matrix, then the number of labels. Their count of true labels stays 0, so programs that have no
+/// amounts merge these bins and show none of them.
+const AMOUNT_BINS: u16 = CLASSES_MAX + 1;
+/// The integer that represents an amount of 1.
+const AMOUNT_UNIT: f64 = 1e4;
 /// The integer that represents a score of 1. Responses have the same six decimals.
 pub(crate) const SCORE_UNIT: f64 = 1e6;
 /// The factor of a score's tenth in the number of its bin.
@@ -123,6 +130,8 @@ pub struct Label {
     pub delay_ms: Option<u64>,
     /// The cost of the decision under this label.
     pub cost: Option<f64>,
+    /// The money at stake, if the flow's monitor names a field for it.
+    pub amount: Option<f64>,
 }
 
 /// The size of a weighted sample.
@@ -170,7 +179,7 @@ pub(crate) struct LabelSums {
     pub right: u64,
     /// By truth, then by prediction.
     pub confusion: [[u64; 2]; 2],
-    /// For each class: how often it was true, predicted, and both.
+    /// For each class: how often it was true, predicted, and both. See also [`AMOUNT_BINS`].
     pub classes: Bins<[u64; 3]>,
     /// Requests whose scored label was false, those where it was true, and the sum of all scores.
     pub scores: Bins<[u64; 3]>,
@@ -189,6 +198,32 @@ merge_fields!(LabelSums {
     delay,
     cost
 });
+
+impl LabelSums {
+    /// Returns the sums of classes, without the bins of money.
+    pub fn classes(&self) -> impl Iterator<Item = &(u16, [u64; 3])> {
+        self.classes.iter().filter(|(class, _)| *class < AMOUNT_BINS)
+    }
+
+    fn add_amount(&mut self, cell: u16, weight: i64, amount: f64) {
+        // The sums have no sign, so refunds have their own.
+        let sum = &mut self.classes.at(AMOUNT_BINS + cell)[1 + usize::from(amount < 0.0)];
+        shift(sum, weight, (amount.abs() * AMOUNT_UNIT).round() as u64);
+        shift(&mut self.classes.at(AMOUNT_BINS + 4)[1], weight, 1);
+    }
+
+    pub fn amounts(&self) -> Option<LabelAmounts> {
+        let bin = |cell: u16| {
+            let found = self.classes.iter().find(|(number, _)| *number == AMOUNT_BINS + cell);
+            found.map_or([0; 3], |(_, sums)| *sums)
+        };
+        let [false_alarms, missed, caught] = [1, 2, 3]
+            .map(bin)
+            .map(|[_, paid, refunded]| (paid as f64 - refunded as f64) / AMOUNT_UNIT);
+        let labelled = bin(4)[1];
+        (labelled > 0).then_some(LabelAmounts { labelled, caught, missed, false_alarms })
+    }
+}
 
 impl Statistics {
     /// Adds a request of the sample. The caller counts it in [`Self::counts`].
@@ -230,6 +265,9 @@ impl Statistics {
         }
         if let Target::Binary { predicted, actual } = label.target {
             shift(&mut sums.confusion[usize::from(actual)][usize::from(predicted)], weight, 1);
+            if let Some(amount) = label.amount {
+                sums.add_amount(2 * u16::from(actual) + u16::from(predicted), weight, amount);
+            }
         }
         let Some((scale, score)) = label.score else { return };
         let (is_true, squared_error) = match label.target {

@@ -125,6 +125,29 @@ impl Page {
         let head =
             ["", "mean score", "est. accuracy", "labels", "accuracy", "F1", "AUC", "Brier", "cost"];
         self.add("Performance", head, performance);
+        let detection = rows.iter().filter_map(|(name, found)| {
+            let realised = found.realised.filter(|realised| realised.recall.is_some())?;
+            let amounts = found.labels.as_ref().and_then(|labels| labels.amounts);
+            Some([
+                name.clone(),
+                number(realised.average_precision, 3),
+                number(realised.precision, 3),
+                number(realised.recall, 3),
+                number(amounts.map(|amounts| amounts.caught), 2),
+                number(amounts.map(|amounts| amounts.missed), 2),
+                number(amounts.map(|amounts| amounts.false_alarms), 2),
+            ])
+        });
+        let head = [
+            "",
+            "average precision",
+            "precision",
+            "recall",
+            "amount caught",
+            "amount missed",
+            "amount of false alarms",
+        ];
+        self.add("The positive label", head, detection);
     }
 
     fn add_details(&mut self, total: &Measures, by: &Breakdown, windows: &[MonitoredWindow]) {
@@ -161,6 +184,10 @@ impl Page {
             ["of", "values"],
             known.map(|(name, text)| [name.to_owned(), text]),
         );
+        let tops = labels.iter().flat_map(|labels| &labels.at_k);
+        let tops =
+            tops.map(|top| [top.k.to_string(), number(top.precision, 3), number(top.recall, 3)]);
+        self.add("Highest scores", ["k", "precision", "recall"], tops);
         let curve = labels.iter().flat_map(|labels| &labels.calibration);
         let curve = curve.map(|bin| {
             [number(Some(bin.score), 3), number(Some(bin.observed), 3), bin.n.to_string()]

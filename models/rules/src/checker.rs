@@ -8,6 +8,7 @@ mod calendar;
 mod call;
 mod comparison;
 mod literal;
+mod math;
 mod number;
 mod pattern;
 mod re2;
@@ -35,6 +36,7 @@ pub(crate) struct Checker<'c, 'e> {
 }
 
 /// A node after its type check.
+#[derive(Debug)]
 pub(crate) enum Typed {
     Condition(Condition),
     Term(Term, Type),

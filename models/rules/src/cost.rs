@@ -6,6 +6,9 @@ use crate::expression::{AtomKind, Condition, Constant, Constants, NameCall, Term
 use crate::names::NameList;
 use crate::resources::Resources;
 
+/// Cost of a function of numbers, for each operand.
+pub(crate) const MATH: u64 = 2 * DECIMAL;
+
 /// Length of the longest date as text, in the year -9999.
 const DATE_BYTES_MAX: u64 = 13;
 
@@ -63,6 +66,7 @@ fn term_bytes_max(term: &Term, resources: &Resources) -> u64 {
         | Term::AsOf
         | Term::Arithmetic(..)
         | Term::Negate(_)
+        | Term::Math(..)
         | Term::Convert(..)
         | Term::TextSize(_)
         | Term::SetSize(_)
@@ -70,6 +74,11 @@ fn term_bytes_max(term: &Term, resources: &Resources) -> u64 {
         | Term::CalendarPart { .. } => 0,
         Term::CalendarDate { .. } => DATE_BYTES_MAX,
     }
+}
+
+/// Returns the cost of reading a number from a text; 0 where there is no text.
+pub(crate) fn number_text(bytes: u64) -> u64 {
+    if bytes == 0 { 0 } else { text(bytes) }
 }
 
 /// Returns the worst-case cost of a term.
@@ -80,7 +89,10 @@ pub(crate) fn term_max(term: &Term, resources: &Resources) -> u64 {
             let [a, b] = &**operands;
             DECIMAL + term_max(a, resources) + term_max(b, resources)
         }
-        Term::Convert(_, inner) => DECIMAL + term_max(inner, resources),
+        Term::Convert(_, inner) => {
+            DECIMAL + term_max(inner, resources) + number_text(term_bytes_max(inner, resources))
+        }
+        Term::Math(_, operands) => operands.iter().map(|it| MATH + term_max(it, resources)).sum(),
         Term::Negate(inner) => term_max(inner, resources),
         Term::CalendarPart { part, zone, time } => {
             part.cost_units(zone) + term_max(time, resources)

@@ -2,6 +2,7 @@
 //! cause.
 
 mod cache;
+mod math;
 mod names;
 mod term;
 
@@ -17,6 +18,7 @@ use crate::resources::Resources;
 use crate::{Evaluation, FactValues, Slot, UnknownCause};
 
 pub(crate) use cache::EvaluationCache;
+pub(crate) use term::Operand;
 
 /// True, false, or the cause of an unknown value.
 pub(crate) type Kleene = Result<bool, UnknownCause>;

@@ -168,6 +168,7 @@ pub(crate) enum Term {
     AsOf,
     Arithmetic(Arithmetic, Box<[Term; 2]>),
     Negate(Box<Term>),
+    Math(Math, Box<[Term]>),
     Convert(Type, Box<Term>),
     TextSize(Box<Term>),
     SetSize(Slot),
@@ -201,6 +202,16 @@ pub(crate) enum Arithmetic {
     Multiply,
     Divide,
     Modulo,
+}
+
+/// A function of numbers. Its operands have one type, which is float for `Log` and `DistanceKm`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Math {
+    Log,
+    Abs,
+    Min,
+    Max,
+    DistanceKm,
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -6,18 +6,20 @@ use verdict_config::{Facts, FieldType, Schema, Value};
 /// Position of a fact: fields of the schema first, then derived facts, then the set's windows.
 pub type Slot = u32;
 
-/// The facts that the stages of a flow derive: `scores.KEY` of each model, `classification.label`
-/// and `classification.confidence`. A rule that reads one runs in the late phase.
+/// The facts that a flow derives: its features, then `scores.KEY` of each model,
+/// `classification.label` and `classification.confidence`. A rule that reads one that is no feature
+/// runs in the late phase.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DerivedFacts {
     facts: Vec<(String, FieldType)>,
+    features: usize,
 }
 
 impl DerivedFacts {
     /// Creates the facts from names and types in slot order.
     #[must_use]
     pub fn new(facts: Vec<(String, FieldType)>) -> Self {
-        Self { facts }
+        Self { facts, features: 0 }
     }
 
     /// Creates the facts of a flow: a float `scores.KEY` for each key, and for a classification
@@ -30,7 +32,22 @@ impl DerivedFacts {
             facts.push(("classification.label".to_owned(), FieldType::Symbol));
             facts.push(("classification.confidence".to_owned(), FieldType::Float));
         }
-        Self { facts }
+        Self::new(facts)
+    }
+
+    /// Puts features before the other facts.
+    #[must_use]
+    pub fn after_features(mut self, features: impl Iterator<Item = (String, FieldType)>) -> Self {
+        let others = self.facts.len();
+        self.facts.splice(..0, features);
+        self.features += self.facts.len() - others;
+        self
+    }
+
+    /// Returns the number of features, which are the first facts.
+    #[must_use]
+    pub const fn features(&self) -> usize {
+        self.features
     }
 
     /// Returns names and types in slot order.

@@ -72,6 +72,7 @@ mod evaluator;
 mod explanation;
 mod expression;
 mod facts;
+mod features;
 mod finding;
 mod folding;
 mod index;
@@ -93,15 +94,17 @@ pub use environment::Environment;
 pub use evaluation::{Evaluation, Hit, UnknownRule};
 pub use explanation::{CauseTrace, Clause, FactRead, RuleResult, RuleTrace};
 pub use facts::{DerivedFacts, FactNames, FactValues, Slot};
+pub use features::{FEATURE_PREFIX, Feature, FeatureReads, FeatureSet};
 pub use finding::{Finding, FindingKind};
 pub use limits::RuleLimits;
 pub use mask::RuleMask;
 pub use rule::{
     EvaluationInput, Evidence, HitEffect, NamedWindow, Phase, RuleInfo, UnknownCause,
-    WINDOW_PREFIX, WindowFunction, WindowRead,
+    WINDOW_PREFIX, WindowRead,
 };
-pub use rule_tests::{TestReport, TestResult};
+pub use rule_tests::{TestReport, TestResult, canonical_window};
 pub use scratch::Scratch;
 pub use set::CompiledRuleSet;
 pub use syntax::parse_expression;
+pub use window::WindowFunction;
 pub use window_counter::{CounterContext, DecisionFacts, WindowCounter};

@@ -4,17 +4,17 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
 use verdict_config::definition::{Category, Effect, Outcome, Severity, UnknownPolicy};
 use verdict_config::{Facts, FieldType, TimestampMs, Value};
 
 use crate::names::NameGap;
+use crate::window::{WindowFunction, WindowSpan};
 use crate::{RuleMask, Slot};
 
 /// The phase of an evaluation in which a rule runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Phase {
-    /// Before models: the rule reads only input fields and windows.
+    /// Before models: the rule reads only input fields, windows and features.
     Early,
     /// After models: the rule reads a fact that models derive.
     Late,
@@ -215,7 +215,7 @@ pub const WINDOW_PREFIX: &str = "windows.";
 pub struct WindowRead {
     /// Function computed over the window.
     pub function: WindowFunction,
-    /// Length of the window, 1 s to 90 days.
+    /// How far the window reaches back: its length of 1 s to 90 days, and its delay.
     pub window_ms: u64,
     /// The field whose value selects the decisions to count.
     pub key_field: Slot,
@@ -223,7 +223,7 @@ pub struct WindowRead {
     /// another flow, whose field is not in this flow's schema.
     pub value_field: Option<Slot>,
     /// Type of the value. Count and distinct: int. Sum, min, max and last: that of the field.
-    /// Mean: decimal, but float over a float field.
+    /// Mean: decimal, but float over a float field. The others: float.
     pub result: FieldType,
     /// Canonical text in rules: `window_sum("24h", card_id, amount)` or `windows.NAME`.
     pub text: String,
@@ -246,9 +246,32 @@ pub struct NamedWindow {
     pub has_source_key: bool,
     /// Whether the condition reads the label. The events are then labels and not decisions.
     pub counts_labels: bool,
+    /// The time by which the window ends earlier; 0 without a delay.
+    pub delay_ms: u64,
 }
 
 impl WindowRead {
+    /// Returns the time by which the window ends earlier; 0 without a delay.
+    #[must_use]
+    pub fn delay_ms(&self) -> u64 {
+        self.named.as_ref().map_or(0, |named| named.delay_ms)
+    }
+
+    /// Returns length and delay; `None` if they are invalid.
+    #[must_use]
+    #[inline]
+    pub fn span(&self) -> Option<WindowSpan> {
+        WindowSpan::delayed(self.window_ms.checked_sub(self.delay_ms())?, self.delay_ms())
+    }
+
+    /// Returns the value of an event, given that of the window's field. The time since the last
+    /// event has no field, and a series keeps the time only of events with a value.
+    #[must_use]
+    pub fn event_value<'v>(&self, of_field: Option<&'v Value>) -> Option<&'v Value> {
+        static PRESENT: Value = Value::Bool(true);
+        if self.function == WindowFunction::SinceLast { Some(&PRESENT) } else { of_field }
+    }
+
     /// Returns the flow whose decisions the window counts, and to which its series belong. `reader`
     /// is the flow that reads the window.
     #[must_use]
@@ -294,45 +317,5 @@ impl WindowRead {
     #[must_use]
     pub fn counts_labels(&self) -> bool {
         self.named.as_ref().is_some_and(|named| named.counts_labels)
-    }
-}
-
-/// Function over a window.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum WindowFunction {
-    /// Number of decisions.
-    Count,
-    /// Sum of the value.
-    Sum,
-    /// Smallest value.
-    Min,
-    /// Largest value.
-    Max,
-    /// Arithmetic mean of the value.
-    Mean,
-    /// Number of different values.
-    Distinct,
-    /// Value of the newest event.
-    Last,
-}
-
-impl WindowFunction {
-    /// Every function.
-    pub const ALL: [Self; 7] =
-        [Self::Count, Self::Sum, Self::Min, Self::Max, Self::Mean, Self::Distinct, Self::Last];
-
-    /// Returns the function's name in expressions.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Count => "window_count",
-            Self::Sum => "window_sum",
-            Self::Min => "window_min",
-            Self::Max => "window_max",
-            Self::Mean => "window_mean",
-            Self::Distinct => "window_distinct",
-            Self::Last => "window_last",
-        }
     }
 }

@@ -11,8 +11,8 @@ use verdict_config::{Code, Facts, Fault, Faults, TimestampMs, Value};
 
 use crate::syntax::{NodeKind, parse_expression_within};
 use crate::{
-    CompiledRuleSet, Evaluation, EvaluationInput, Evidence, FactRead, Hit, HitEffect, Phase,
-    RuleMask, Scratch, WindowFunction,
+    CompiledRuleSet, Evaluation, EvaluationInput, Evidence, FactRead, FeatureSet, Hit, HitEffect,
+    Phase, RuleLimits, RuleMask, Scratch, WindowFunction,
 };
 
 /// Time of a test without `as_of`: 2026-01-01T00:00:00Z.
@@ -103,6 +103,16 @@ impl CompiledRuleSet {
     /// any rule hits it.
     #[must_use]
     pub fn run_tests(&self, definition: &RuleSetDefinition) -> TestReport {
+        self.run_tests_with(definition, &FeatureSet::default())
+    }
+
+    /// Runs the tests of a set whose flow has features. Those that a test does not give are computed.
+    #[must_use]
+    pub fn run_tests_with(
+        &self,
+        definition: &RuleSetDefinition,
+        features: &FeatureSet,
+    ) -> TestReport {
         let mut report = TestReport { rules: self.rules().len(), ..TestReport::default() };
         let mut scratch = Scratch::new();
         let mut hit = vec![false; self.rules().len()];
@@ -110,7 +120,7 @@ impl CompiledRuleSet {
             let number = crate::resources::position(at);
             for (test_at, test) in rule.tests.iter().enumerate() {
                 let mut read = None;
-                let failures = match self.test_input(test) {
+                let failures = match self.test_input(test, features) {
                     Ok(input) => {
                         let evaluation = self.run_test(test, &input, &mut scratch);
                         for found in evaluation.hits.iter().filter(|found| !found.as_unknown) {
@@ -175,7 +185,7 @@ impl CompiledRuleSet {
         evaluation
     }
 
-    fn test_input(&self, test: &RuleTest) -> Result<TestInput, Vec<String>> {
+    fn test_input(&self, test: &RuleTest, features: &FeatureSet) -> Result<TestInput, Vec<String>> {
         let mut failures = Vec::new();
         let mut input = TestInput {
             facts: Facts { slots: vec![None; self.schema.fields().len()] },
@@ -210,47 +220,34 @@ impl CompiledRuleSet {
                 }
             }
         }
+        let mut of_features = vec![None; features.windows.len()];
+        let is_read = |at: &usize| features.features.iter().any(|it| it.reads.windows.contains(at));
         for (text, json) in &test.windows {
-            let canonical = self.canonical_window(text);
-            let found = self.windows().iter().position(|window| window.text == canonical);
-            match found {
-                Some(position) => {
-                    let field = Field::plain(self.windows()[position].result);
-                    let path = format!("windows.{text}");
-                    input.windows[position] = test_value(&field, json, &path, &mut failures);
-                }
-                None => {
-                    let known = self.windows().iter().map(|window| window.text.as_str());
-                    let message = crate::unknown_names::unknown_name("window", text, known);
-                    failures.push(format!("windows.{text}: {message}"));
-                }
-            }
-        }
-        if failures.is_empty() { Ok(input) } else { Err(failures) }
-    }
-
-    /// Returns a window call in its canonical text, and `windows.NAME` for a bare name.
-    #[must_use]
-    pub fn canonical_window(&self, text: &str) -> String {
-        let canonical = || {
-            let node = parse_expression_within(text, &self.limits).ok()?;
-            let (name, arguments) = match &node.kind {
-                NodeKind::Call(name, arguments) => (name, arguments),
-                NodeKind::Name(name) if !name.contains('.') => {
-                    return Some(format!("{}{name}", crate::WINDOW_PREFIX));
-                }
-                _ => return None,
+            let canonical = canonical_window(text, &self.limits);
+            let through = features.windows.iter().zip(&mut of_features).enumerate();
+            let through =
+                through.filter(|(at, _)| is_read(at)).map(|(_, (read, slot))| (&**read, slot));
+            let all: Vec<_> =
+                self.windows().iter().zip(&mut input.windows).chain(through).collect();
+            let Some((read, _)) = all.iter().find(|(read, _)| read.text == canonical) else {
+                let known = all.iter().map(|(read, _)| read.text.as_str());
+                let message = crate::unknown_names::unknown_name("window", text, known);
+                failures.push(format!("windows.{text}: {message}"));
+                continue;
             };
-            WindowFunction::ALL.into_iter().find(|known| known.as_str() == &**name)?;
-            let [length, rest @ ..] = &**arguments else { return None };
-            let NodeKind::Text(length) = &length.kind else { return None };
-            let milliseconds =
-                u64::try_from(verdict_config::time::parse_duration_ms(length)?).ok()?;
-            let length = crate::duration::canonical(milliseconds);
-            let rest: Vec<String> = rest.iter().map(|argument| format!(", {argument}")).collect();
-            Some(format!("{name}(\"{length}\"{})", rest.concat()))
+            let path = format!("windows.{text}");
+            let value = test_value(&Field::plain(read.result), json, &path, &mut failures);
+            let slots = all.into_iter().filter(|(read, _)| read.text == canonical);
+            slots.for_each(|(_, slot)| slot.clone_from(&value));
+        }
+        let fixed = |at: usize| {
+            let (name, _) = self.derived.iter().nth(at)?;
+            test.facts.contains_key(name).then(|| input.derived[at].clone())
         };
-        canonical().unwrap_or_else(|| text.to_owned())
+        let as_of = test.as_of.unwrap_or(AS_OF_DEFAULT);
+        let computed = features.evaluate(&input.facts, &of_features, as_of, fixed);
+        input.derived.iter_mut().zip(computed).for_each(|(slot, value)| *slot = value);
+        if failures.is_empty() { Ok(input) } else { Err(failures) }
     }
 
     fn find_failures(
@@ -310,6 +307,29 @@ impl CompiledRuleSet {
         }
         failures
     }
+}
+
+/// Returns a window call in its canonical text, and `windows.NAME` for a bare name.
+#[must_use]
+pub fn canonical_window(text: &str, limits: &RuleLimits) -> String {
+    let canonical = || {
+        let node = parse_expression_within(text, limits).ok()?;
+        let (name, arguments) = match &node.kind {
+            NodeKind::Call(name, arguments) => (name, arguments),
+            NodeKind::Name(name) if !name.contains('.') => {
+                return Some(format!("{}{name}", crate::WINDOW_PREFIX));
+            }
+            _ => return None,
+        };
+        WindowFunction::ALL.into_iter().find(|known| known.as_str() == &**name)?;
+        let [length, rest @ ..] = &**arguments else { return None };
+        let NodeKind::Text(length) = &length.kind else { return None };
+        let milliseconds = u64::try_from(verdict_config::time::parse_duration_ms(length)?).ok()?;
+        let length = crate::duration::canonical(milliseconds);
+        let rest: Vec<String> = rest.iter().map(|argument| format!(", {argument}")).collect();
+        Some(format!("{name}(\"{length}\"{})", rest.concat()))
+    };
+    canonical().unwrap_or_else(|| text.to_owned())
 }
 
 /// Returns the rows of tables that caused a hit.

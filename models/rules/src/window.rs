@@ -16,93 +16,34 @@
 //! buckets. Buckets of the same place add up in any order and grouping, so series of several nodes
 //! can be merged.
 //!
+//! A window with a delay has the whole buckets between its two ends, so it never counts an event
+//! that is younger than the delay. Its series also keeps the younger events, in at most 1,002 buckets.
+//!
 //! **The event's own time determines its bucket.** If clients may choose that time, the caller must
 //! first reject times far ahead of the clock: one event of the year 2099 would make all others too
 //! old.
 
 use rust_decimal::Decimal;
 use serde::{Deserialize, Serialize};
-use verdict_config::{FieldType, TimestampMs, Value};
+use verdict_config::{FieldType, Value};
 
 mod amounts;
 mod bucket;
 mod distinct;
+mod function;
 mod last;
 mod series;
+mod span;
+mod squares;
 
-pub use crate::rule::WindowFunction;
 pub use amounts::{AMOUNT_ABS_MAX, AMOUNT_DECIMALS, Amounts};
 pub use bucket::Bucket;
 pub use distinct::{DISTINCT_EXACT_MAX, Distinct};
+pub use function::WindowFunction;
 pub use last::{LAST_BYTES_MAX, LAST_TEXT_BYTES_MAX, Last};
 pub use series::{AddResult, MergeMismatch, WindowSeries, aggregate, read_buckets, read_merged};
-
-/// Number of buckets of a window.
-pub const BUCKETS: i64 = 60;
-/// Maximum length of a window: 90 days.
-pub const WINDOW_MS_MAX: u64 = 90 * 24 * 3_600 * 1_000;
-
-/// The length of a window, which also determines its buckets.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(try_from = "u64", into = "u64")]
-pub struct WindowSpan {
-    window_ms: u64,
-}
-
-impl WindowSpan {
-    /// Creates a window of 1 to [`WINDOW_MS_MAX`] milliseconds, or returns `None`.
-    #[must_use]
-    pub const fn new(window_ms: u64) -> Option<Self> {
-        if window_ms == 0 || window_ms > WINDOW_MS_MAX { None } else { Some(Self { window_ms }) }
-    }
-
-    /// Returns the length in milliseconds.
-    #[must_use]
-    pub const fn window_ms(self) -> u64 {
-        self.window_ms
-    }
-
-    /// Returns the width of a bucket in milliseconds, at least 1.
-    #[must_use]
-    pub const fn bucket_ms(self) -> i64 {
-        // At most 90 days: far below i64::MAX.
-        self.window_ms.div_ceil(BUCKETS as u64).cast_signed()
-    }
-
-    /// Returns the bucket that contains a time, counted from the epoch.
-    #[must_use]
-    pub const fn bucket_of(self, at: TimestampMs) -> i64 {
-        at.0.div_euclid(self.bucket_ms())
-    }
-
-    /// Returns the oldest bucket of the window at a time.
-    #[must_use]
-    pub const fn first_bucket(self, as_of: TimestampMs) -> i64 {
-        self.bucket_of(as_of).saturating_sub(BUCKETS - 1)
-    }
-
-    /// Checks whether the window at `as_of` counts an event of time `at`.
-    #[must_use]
-    pub const fn holds(self, as_of: TimestampMs, at: TimestampMs) -> bool {
-        let bucket = self.bucket_of(at);
-        self.first_bucket(as_of) <= bucket && bucket <= self.bucket_of(as_of)
-    }
-}
-
-impl TryFrom<u64> for WindowSpan {
-    type Error = String;
-
-    fn try_from(window_ms: u64) -> Result<Self, String> {
-        Self::new(window_ms)
-            .ok_or_else(|| format!("a window is 1 to {WINDOW_MS_MAX} ms long, not {window_ms}"))
-    }
-}
-
-impl From<WindowSpan> for u64 {
-    fn from(span: WindowSpan) -> Self {
-        span.window_ms
-    }
-}
+pub use span::{BUCKETS, DELAY_LENGTHS_MAX, WINDOW_MS_MAX, WindowSpan};
+pub use squares::Squares;
 
 /// The data that a series stores of events. Functions with the same measure, window, key and value
 /// field can share a series.
@@ -117,6 +58,8 @@ pub enum WindowMeasure {
     Values,
     /// Number of events, and the value of the newest.
     Last,
+    /// Number of events, sum, and sum of squares.
+    Squares,
 }
 
 impl WindowMeasure {
@@ -130,7 +73,8 @@ impl WindowMeasure {
             | WindowFunction::Max
             | WindowFunction::Mean => Self::Amounts,
             WindowFunction::Distinct => Self::Values,
-            WindowFunction::Last => Self::Last,
+            WindowFunction::Last | WindowFunction::SinceLast => Self::Last,
+            WindowFunction::Stddev => Self::Squares,
         }
     }
 }
@@ -150,7 +94,7 @@ pub struct WindowReading {
 /// Cause of a window's unknown value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum WindowUnknown {
-    /// There is no event to compute a minimum, maximum, mean or last value of.
+    /// There is no event to compute the function of, or only one for a standard deviation.
     Empty,
     /// An amount exceeds [`AMOUNT_ABS_MAX`], the result exceeds its type, or a last value exceeds
     /// [`LAST_TEXT_BYTES_MAX`].

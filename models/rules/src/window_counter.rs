@@ -18,7 +18,7 @@ use verdict_config::{Code, Facts, Fault, Faults, Field, FieldType, Schema, Times
 
 use crate::resources::{window_result, window_value_problem};
 use crate::unknown_names::unknown_name;
-use crate::window::WINDOW_MS_MAX;
+use crate::window::{DELAY_LENGTHS_MAX, WINDOW_MS_MAX, WindowSpan};
 use crate::{
     NamedWindow, RuleLimits, Scratch, Slot, WINDOW_PREFIX, WindowFunction, WindowRead, duration,
 };
@@ -79,14 +79,14 @@ impl WindowCounter {
         context: &CounterContext<'_>,
     ) -> Result<Self, Faults> {
         let mut check = Check { definition, context, faults: Faults::new() };
-        let (window_ms, keys, value) = (check.length(), check.keys(), check.value());
+        let (times, keys, value) = (check.times(), check.keys(), check.value());
         let condition = definition.condition.as_ref().and_then(|text| {
             let compiled = WindowCondition::compile(text, context);
             compiled.map_err(|faults| check.faults.extend(faults)).ok()
         });
         check.exact(condition.as_ref());
-        let (Some(window_ms), Some((key_field, key)), true) =
-            (window_ms, keys, check.faults.is_empty())
+        let (Some((length_ms, delay_ms)), Some((key_field, key)), true) =
+            (times, keys, check.faults.is_empty())
         else {
             return Err(check.faults);
         };
@@ -96,14 +96,15 @@ impl WindowCounter {
         let function = function_of(definition.of);
         let named = NamedWindow {
             flow: context.other_flow.map(str::to_owned),
-            series_text: series_text(definition, window_ms, condition.as_ref(), label),
+            series_text: series_text(definition, (length_ms, delay_ms), condition.as_ref(), label),
             value_type,
             has_source_key: source_key(definition) != definition.key,
             counts_labels,
+            delay_ms,
         };
         let read = WindowRead {
             function,
-            window_ms,
+            window_ms: length_ms + delay_ms,
             key_field,
             value_field: value.filter(|_| context.other_flow.is_none()),
             result: window_result(function, value_type),
@@ -123,6 +124,12 @@ impl WindowCounter {
     #[must_use]
     pub const fn read(&self) -> &Arc<WindowRead> {
         &self.read
+    }
+
+    /// Returns whether the window's events depend on the outcomes of decisions.
+    #[must_use]
+    pub fn reads_outcome(&self) -> bool {
+        self.condition.as_ref().is_some_and(|condition| condition.reads_outcome)
     }
 
     /// Returns the label object, if the window counts labels.
@@ -159,7 +166,7 @@ impl WindowCounter {
         let key = facts.get(self.key)?;
         let counts = decision.label.is_some() == self.read.counts_labels()
             && self.condition.as_ref().is_none_or(|it| it.holds(facts, decision, scratch));
-        counts.then(|| (key, self.value.and_then(|slot| facts.get(slot))))
+        counts.then(|| (key, self.read.event_value(self.value.and_then(|slot| facts.get(slot)))))
     }
 }
 
@@ -172,6 +179,8 @@ const fn function_of(aggregate: WindowAggregate) -> WindowFunction {
         WindowAggregate::Mean => WindowFunction::Mean,
         WindowAggregate::Distinct => WindowFunction::Distinct,
         WindowAggregate::Last => WindowFunction::Last,
+        WindowAggregate::Stddev => WindowFunction::Stddev,
+        WindowAggregate::SinceLast => WindowFunction::SinceLast,
     }
 }
 
@@ -183,17 +192,20 @@ fn source_key(definition: &WindowDefinition) -> &str {
 /// in the counted flow, so that both share their series.
 fn series_text(
     definition: &WindowDefinition,
-    window_ms: u64,
+    (length_ms, delay_ms): (u64, u64),
     condition: Option<&WindowCondition>,
     label: Option<&LabelDefinition>,
 ) -> String {
-    let mut text = format!("\"{}\", {}", duration::canonical(window_ms), source_key(definition));
+    let mut text = format!("\"{}\", {}", duration::canonical(length_ms), source_key(definition));
     if let Some(value) = &definition.value
-        && definition.of != WindowAggregate::Count
+        && function_of(definition.of).has_value()
     {
         text.extend([", ", value]);
     }
     text.push(')');
+    if delay_ms > 0 {
+        text.extend([" delay ", &duration::canonical(delay_ms)]);
+    }
     if let Some(condition) = condition {
         text.extend([" where ", &condition.text]);
     }
@@ -218,15 +230,30 @@ impl<'a> Check<'a> {
         None
     }
 
-    fn length(&mut self) -> Option<u64> {
-        let length = verdict_config::time::parse_duration_ms(&self.definition.over)
-            .and_then(|ms| ms.try_into().ok());
+    /// Returns the length and the delay.
+    fn times(&mut self) -> Option<(u64, u64)> {
+        let WindowDefinition { over, delay, .. } = self.definition;
+        let length = self.length("over", over);
+        let delay = delay.as_ref().map_or(Some(0), |delay| self.length("delay", delay));
+        let (length, delay) = (length?, delay?);
+        WindowSpan::delayed(length, delay).map(|_| (length, delay)).or_else(|| {
+            let message = format!(
+                "a delay is whole seconds, and at most {DELAY_LENGTHS_MAX} times the length of its \
+                 window"
+            );
+            self.fault(Code::InvalidValue, "delay", message)
+        })
+    }
+
+    fn length(&mut self, path: &str, text: &str) -> Option<u64> {
+        let length =
+            verdict_config::time::parse_duration_ms(text).and_then(|ms| ms.try_into().ok());
         length.filter(|length| (1_000..=WINDOW_MS_MAX).contains(length)).or_else(|| {
-            let over: String = self.definition.over.chars().take(64).collect();
+            let over: String = text.chars().take(64).collect();
             let message = format!(
                 "got {over:?}: write a length of 1 second to 90 days, like \"30s\", \"1h\" or \"7d\""
             );
-            self.fault(Code::InvalidValue, "over", message)
+            self.fault(Code::InvalidValue, path, message)
         })
     }
 
@@ -276,14 +303,14 @@ impl<'a> Check<'a> {
     fn value(&mut self) -> Option<Slot> {
         let (definition, function) = (self.definition, function_of(self.definition.of));
         let Some(name) = &definition.value else {
-            if function == WindowFunction::Count {
+            if !function.has_value() {
                 return None;
             }
-            let message = "only a count needs no value: name the field to compute over";
+            let message = "only count and since_last need no value: name the field to compute over";
             return self.fault(Code::MissingKey, "value", message);
         };
         let (slot, field) = self.field("value", name, true)?;
-        if function == WindowFunction::Count {
+        if !function.has_value() {
             return None;
         }
         if let Some(problem) = window_value_problem(function, field) {
@@ -307,6 +334,8 @@ impl<'a> Check<'a> {
         let definition = self.definition;
         let obstacle = if self.context.other_flow.is_some() {
             "counts another flow"
+        } else if definition.delay.is_some() {
+            "ends earlier"
         } else if source_key(definition) != definition.key {
             "adds under another key than it reads"
         } else if condition.is_some_and(|it| it.reads_outcome || it.reads_label) {

@@ -19,5 +19,6 @@ pub mod ensemble;
 pub mod forest;
 pub mod metrics;
 pub mod random;
+pub mod ranking;
 pub mod sketch;
 pub mod testing;

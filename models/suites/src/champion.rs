@@ -1,11 +1,12 @@
 //! The comparison with the champion. Each difference is challenger minus champion.
 
 use verdict_config::definition::ChampionTest;
+use verdict_stats::ranking::{Mass, Ranking};
 use verdict_stats::testing::mcnemar;
 
 use crate::check::{ALPHA, Check, Checks, require_rows};
 use crate::data::Scored;
-use crate::paired::{bootstrap, delong};
+use crate::paired::{average_precision_gain, bootstrap, delong};
 
 /// The true and the predicted classes of one model.
 struct Classes<'a> {
@@ -77,6 +78,15 @@ pub fn compare(challenger: &Scored<'_>, champion: &Scored<'_>, test: &ChampionTe
             }
             None => Check::not_run("auc", "the test needs two rows of each label"),
         });
+        let is_rare = Ranking::of_rows(&challenger.risks, &positives).total().is_rare();
+        if is_rare && champion.positives().as_ref() == Ok(&positives) {
+            let masses = Vec::from_iter(positives.iter().map(|it| Mass::row(*it, 1.0, 0.0)));
+            let gain = average_precision_gain(&challenger.risks, &champion.risks, &masses);
+            checks.extend(gain.map(|gain| {
+                judge("average_precision", gain.value, gain.interval(alpha), Some(gain.p_value()))
+                    .note("jackknife")
+            }));
+        }
     }
     let agreeing = new.predicted.iter().zip(old.predicted).filter(|(new, old)| {
         challenger.model.label(**new as usize) == champion.model.label(**old as usize)

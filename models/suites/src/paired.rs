@@ -1,6 +1,7 @@
 //! Statistics for two models that scored the same rows.
 
 use verdict_stats::random::SeededRandom;
+use verdict_stats::ranking::{Mass, Ranking};
 use verdict_stats::testing::{normal_critical, normal_tail};
 
 /// The number of bootstrap samples.
@@ -46,6 +47,25 @@ pub fn delong_auc(scores: &[f64], positive: &[bool]) -> Option<NormalEstimate> {
 pub fn delong(challenger: &[f64], champion: &[f64], positive: &[bool]) -> Option<NormalEstimate> {
     let pairs = placements(challenger, positive)?.into_iter().zip(placements(champion, positive)?);
     summarise(&pairs.map(|(new, old)| new - old).collect::<Vec<_>>(), positive)
+}
+
+/// Returns the challenger's average precision minus the champion's, with the variance of the
+/// infinitesimal jackknife. `rows` has each row's label and weight. Returns `None` without positives.
+#[must_use]
+pub fn average_precision_gain(
+    challenger: &[f64],
+    champion: &[f64],
+    rows: &[Mass],
+) -> Option<NormalEstimate> {
+    let measure = |scores: &[f64]| {
+        let scored = || scores.iter().copied().zip(rows.iter().copied());
+        let ranking = Ranking::new(scored());
+        Some((ranking.average_precision()?, ranking.influences(scored())))
+    };
+    let (new, new_influences) = measure(challenger)?;
+    let (old, old_influences) = measure(champion)?;
+    let squares = new_influences.iter().zip(old_influences).map(|(new, old)| (new - old).powi(2));
+    Some(NormalEstimate { value: new - old, variance: squares.sum() })
 }
 
 /// Returns for each row the share of the other class against which it has the right order. A tie

@@ -1,8 +1,10 @@
 //! Metrics with their limits, over all rows and over slices.
 
-use verdict_config::definition::{QualityLimits, SliceTest};
+use verdict_config::definition::{DetectionLimits, QualityLimits, SliceTest};
+use verdict_config::model::{ColumnKind, ModelValue};
 use verdict_stats::calibration::{CALIBRATION_BINS, expected_calibration_error};
 use verdict_stats::metrics::{Confusion, brier_binary, brier_multiclass};
+use verdict_stats::ranking::{Mass, Ranking};
 use verdict_stats::testing::{Proportion, wilson_interval};
 
 use crate::check::{ALPHA, Check, Checks, require_rows};
@@ -76,7 +78,41 @@ fn measure(data: &Scored<'_>, rows: &[usize], limits: &QualityLimits) -> Checks 
         Check::measured("brier", count, brier).at_most(limits.brier_max),
         Check::measured("ece", count, ece).at_most(limits.ece_max),
     ];
-    Ok(checks.into_iter().filter(|check| !check.is_empty()).collect())
+    let detection = match &limits.detection {
+        Some(limits) => measure_detection(data, rows, limits)?,
+        None if positives.is_some() => measure_detection(data, rows, &DetectionLimits::default())?,
+        None => Vec::new(),
+    };
+    Ok(checks.into_iter().chain(detection).filter(|check| !check.is_empty()).collect())
+}
+
+fn measure_detection(data: &Scored<'_>, rows: &[usize], limits: &DetectionLimits) -> Checks {
+    let positives = data.positives()?;
+    let amounts = limits.amount.as_ref().map(|name| cells(data.table, name)).transpose()?;
+    let (mut scored, mut absent) = (Vec::new(), 0);
+    for &row in rows {
+        let read = |cells: &Vec<&str>| data.model.scorer.read_cell(cells[row], ColumnKind::Number);
+        let cell = amounts.as_ref().map(read).transpose();
+        let amount = match cell.map_err(|error| format!("row {}, amount: {error}", row + 1))? {
+            Some(ModelValue::Number(amount)) => amount,
+            _ => {
+                absent += 1;
+                0.0
+            }
+        };
+        scored.push((data.risks[row], Mass::row(positives[row], 1.0, amount)));
+    }
+    let threshold = limits.threshold.unwrap_or(data.model.threshold);
+    let judge = |(name, value): (&str, Option<f64>)| {
+        let [lowest, highest] = limits.bounds(name);
+        let check = Check::measured(name, rows.len(), value).at_least(lowest).at_most(highest);
+        if absent > 0 && name.starts_with("amount_") {
+            return check.note(&format!("{absent} rows without an amount count as 0"));
+        }
+        check
+    };
+    let measures = Ranking::new(scored).measures(threshold, limits.k, amounts.is_some());
+    Ok(measures.into_iter().map(judge).collect())
 }
 
 /// Compares the model with one that ignores its input.

@@ -5,6 +5,7 @@
 //! of the worst errors exist only in memory, for a page that the user asks for.
 
 mod chart;
+mod detection;
 mod explanations;
 mod html;
 mod page;
@@ -14,9 +15,13 @@ mod summary;
 use serde::{Deserialize, Serialize};
 use verdict_config::model::{ModelScores, ModelTask, sha256_hex};
 use verdict_engines::folder::{self, ModelFiles};
+use verdict_engines::model::risk_ranking;
 use verdict_engines::{Dataset, EvaluationReport, Model, NeuralError};
+use verdict_stats::ranking::Ranking;
 
 use crate::trainers::{CurvePoint, ReportTable, Trained};
+pub use detection::CardCuts;
+use detection::Detection;
 use explanations::Explanations;
 use quality::Quality;
 
@@ -34,6 +39,7 @@ pub struct ModelCard {
     warnings: Vec<String>,
     metrics: Option<EvaluationReport>,
     quality: Option<Quality>,
+    detection: Option<Detection>,
     explanations: Explanations,
     data: Vec<ReportTable>,
     curve: Vec<CurvePoint>,
@@ -113,6 +119,11 @@ impl ModelCard {
         Ok(self)
     }
 
+    /// Replaces the figures on finding the positive label, to add cuts or money.
+    pub fn set_detection(&mut self, ranking: &Ranking, cuts: CardCuts) {
+        self.detection = Detection::new(ranking, cuts);
+    }
+
     fn examine(
         &mut self,
         model: &Model,
@@ -123,6 +134,8 @@ impl ModelCard {
         self.metrics = has_labels.then(|| model.measure(dataset, outputs)).transpose()?;
         let classifies = has_labels && model.manifest().task == ModelTask::Classification;
         self.quality = classifies.then(|| Quality::new(model, dataset, outputs));
+        let ranking = risk_ranking(model.manifest(), outputs, dataset, &[]);
+        self.set_detection(&ranking.unwrap_or_default(), CardCuts::default());
         self.explanations = Explanations::new(model, dataset, outputs);
         Ok(())
     }

@@ -32,7 +32,7 @@ mod retraining;
 mod split;
 mod trainers;
 
-pub use card::ModelCard;
+pub use card::{CardCuts, ModelCard};
 pub use retraining::{LabelledRows, Retrained, Retraining, resolve_method, retrain};
 pub use split::{is_in_part, row_hash};
 pub use trainers::TreeOptions;

@@ -255,5 +255,6 @@ fn manifest(dataset: &Dataset, options: &TrainOptions, network: Network) -> Mode
         licence: options.licence.clone(),
         reference_profile: Some(reference_profile(dataset)),
         verified: None,
+        definitions: Default::default(),
     }
 }

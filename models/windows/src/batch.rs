@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
-use verdict_rules::window::{BUCKETS, Bucket, Distinct};
+use verdict_rules::window::{Bucket, Distinct};
 
 use crate::marks::Marks;
 use crate::series::{Cell, Kind};
@@ -77,6 +77,7 @@ impl Delta {
             Cell::Count(_) => 3,
             Cell::Other(bucket) => match &**bucket {
                 Bucket::Events(_) | Bucket::Amounts(_) => 32,
+                Bucket::Squares(_) => 60,
                 Bucket::Values(_, Distinct::Exact(hashes)) => 6 + 9 * hashes.len(),
                 Bucket::Values(_, Distinct::Sketch(registers)) => 10 + registers.len(),
                 Bucket::Last(last) => 14 + last.value_bytes(),
@@ -161,7 +162,7 @@ impl Batch {
             let kind = self.kinds.get(usize::from(delta.kind));
             let kind = kind.ok_or(BatchError::Invalid("a series has no window"))?;
             let is_ordered = delta.cells.is_sorted_by(|one, next| one.0 > next.0);
-            let is_bounded = delta.cells.len() <= BUCKETS as usize;
+            let is_bounded = delta.cells.len() <= kind.span.kept() as usize;
             check(is_ordered && is_bounded, "the buckets of a series are out of order")?;
             let fits = delta.cells.iter().all(|(_, cell)| cell.fits(kind.measure));
             check(fits, "a bucket does not fit the measure of its series")?;

@@ -3,6 +3,7 @@
 use rust_decimal::Decimal;
 use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
+use smallvec::SmallVec;
 use verdict_config::{FieldType, TimestampMs, Value};
 use verdict_rules::WindowRead;
 use verdict_rules::window::{Last, WindowFunction, WindowMeasure, WindowSpan};
@@ -74,14 +75,18 @@ impl EventValue {
     #[must_use]
     pub fn of(measure: WindowMeasure, value: &Value) -> Option<Self> {
         match (measure, value) {
-            (WindowMeasure::Amounts, Value::Int(number)) => Some(Self::Int(*number)),
-            (WindowMeasure::Amounts, Value::Decimal(number)) => {
+            (WindowMeasure::Amounts | WindowMeasure::Squares, Value::Int(number)) => {
+                Some(Self::Int(*number))
+            }
+            (WindowMeasure::Amounts | WindowMeasure::Squares, Value::Decimal(number)) => {
                 Some(Self::Decimal(number.serialize()))
             }
-            (WindowMeasure::Amounts, Value::Float(number)) => Some(Self::Float(number.to_bits())),
+            (WindowMeasure::Amounts | WindowMeasure::Squares, Value::Float(number)) => {
+                Some(Self::Float(number.to_bits()))
+            }
             (WindowMeasure::Values, Value::Int(token)) => Some(Self::Token(*token)),
             (WindowMeasure::Last, value) => Some(Self::Last(Last::encode(value))),
-            (WindowMeasure::Events | WindowMeasure::Amounts | WindowMeasure::Values, _) => None,
+            _ => None,
         }
     }
 
@@ -138,7 +143,39 @@ impl Query {
     #[must_use]
     #[inline]
     pub fn of(series: u128, read: &WindowRead, as_of: TimestampMs) -> Option<Self> {
-        let span = WindowSpan::new(read.window_ms)?;
+        let span = read.span()?;
         Some(Self { series, span, function: read.function, result: read.result, as_of })
     }
+}
+
+/// Bytes of a short value, without an allocation.
+pub type ValueBytes = SmallVec<[u8; 64]>;
+
+/// Returns equal bytes for equal values, however they are written: 1.50 is 1.5, and -0.0 is 0.0.
+#[must_use]
+pub fn canonical_bytes(value: &Value) -> ValueBytes {
+    let mut bytes = ValueBytes::new();
+    let mut write = |tag: u8, content: &[u8]| {
+        bytes.push(tag);
+        bytes.extend_from_slice(content);
+    };
+    match value {
+        Value::Bool(value) => write(b'b', &[u8::from(*value)]),
+        Value::Int(value) => write(b'i', &value.to_le_bytes()),
+        Value::Decimal(value) => write(b'd', &value.normalize().serialize()),
+        Value::Float(value) => {
+            let value = if *value == 0.0 { 0.0 } else { *value };
+            write(b'f', &value.to_bits().to_le_bytes());
+        }
+        Value::Text(text) => write(b't', text.as_bytes()),
+        Value::Time(at) => write(b'm', &at.0.to_le_bytes()),
+        Value::Set(items) => {
+            write(b's', &[]);
+            for item in items {
+                bytes.extend_from_slice(&(item.len() as u64).to_le_bytes());
+                bytes.extend_from_slice(item.as_bytes());
+            }
+        }
+    }
+    bytes
 }

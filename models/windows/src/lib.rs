@@ -42,7 +42,10 @@ mod store;
 
 pub use batch::{Applied, Batch, BatchError, Cursor};
 pub use bounds::{COVERAGE_BYTES_MAX, StoreOptions};
-pub use event::{Change, Event, EventValue, NodeId, Origin, Query, Request, Scope};
+pub use event::{
+    Change, Event, EventValue, NodeId, Origin, Query, Request, Scope, ValueBytes, canonical_bytes,
+};
 pub use requests::FirstDecision;
 pub use settled::{Settled, Ticket};
+pub use store::RestoredParts;
 pub use store::{OwnSeries, Relay, RelayCursor, SettledOf, Snapshot, SnapshotError, WindowStore};

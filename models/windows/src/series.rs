@@ -7,9 +7,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::{TimestampMs, Value};
-use verdict_rules::window::{
-    BUCKETS, Bucket, WindowMeasure, WindowReading, WindowSpan, read_buckets,
-};
+use verdict_rules::window::{Bucket, WindowMeasure, WindowReading, WindowSpan, read_buckets};
 
 use crate::marks::NEVER;
 use crate::{Query, Scope, Settled};
@@ -133,7 +131,7 @@ pub struct Series {
     pub missing_until_ms: i64,
     /// Sequence number of the last change of the own part; 0 without one.
     pub sequence: u64,
-    /// Ascending by part and place. The slots of a part are within 60 places of its last.
+    /// Ascending by part and place. The slots of a part are within the places that its span keeps.
     slots: Vec<Slot>,
     /// The shard's parity when a snapshot last copied this series.
     #[serde(skip)]
@@ -212,7 +210,8 @@ impl Series {
     fn drop_old(&mut self, part: Part) {
         let range = self.range(part);
         let slots = &self.slots[range.clone()];
-        let first = slots.last().map_or(NEVER, |last| last.place.saturating_sub(BUCKETS - 1));
+        let first =
+            slots.last().map_or(NEVER, |last| last.place.saturating_sub(self.span.kept() - 1));
         let old = slots.partition_point(|slot| slot.place < first);
         if let Some(dropped) = self.slots.drain(range.start..range.start + old).next_back() {
             let start_ms = dropped.place.saturating_mul(self.span.bucket_ms());
@@ -268,19 +267,18 @@ impl View<'_> {
     /// Computes a query over the slots and further buckets, which must be within its window.
     pub fn read(&self, query: Query, more: &[Bucket]) -> WindowReading {
         let Query { span, function, result, as_of, .. } = query;
-        let last = span.bucket_of(as_of);
-        let first = last.saturating_sub(BUCKETS - 1);
+        let (first, last) = span.buckets_at(as_of).into_inner();
         let cells = self.slots.iter().filter(|slot| (first..=last).contains(&slot.place));
         let cells = cells.map(|slot| &slot.cell);
         let mut reading = if self.measure == WindowMeasure::Events {
             let count = Bucket::Events(cells.map(Cell::count).fold(0, u64::saturating_add));
-            read_buckets(std::iter::once(&count).chain(more), self.measure, function, result)
+            read_buckets(std::iter::once(&count).chain(more), self.measure, function, result, as_of)
         } else {
             let buckets = cells.filter_map(|cell| match cell {
                 Cell::Other(bucket) => Some(&**bucket),
                 Cell::Count(_) => None,
             });
-            read_buckets(buckets.chain(more), self.measure, function, result)
+            read_buckets(buckets.chain(more), self.measure, function, result, as_of)
         };
         reading.complete = self.missing_until_ms == NEVER
             || span.bucket_of(TimestampMs(self.missing_until_ms)) < first;

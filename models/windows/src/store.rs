@@ -7,6 +7,7 @@
 mod exchange;
 mod own;
 mod relay;
+mod restore;
 mod snapshot;
 
 use std::collections::BTreeMap;
@@ -19,6 +20,7 @@ use verdict_config::{TimestampMs, Value};
 use verdict_rules::window::{Bucket, WindowReading};
 
 pub use relay::{Relay, RelayCursor};
+pub use restore::RestoredParts;
 pub use snapshot::{OwnSeries, Snapshot, SnapshotError};
 
 use crate::marks::{Mark, Marks};
@@ -167,6 +169,16 @@ impl WindowStore {
         for other in (0..SHARDS).filter(|other| *other != number && local.len() > 0) {
             let mut other = self.shards[other].lock();
             local.iter().for_each(|mark| other.evicted.raise(mark));
+        }
+    }
+
+    /// Drops the series whose window has ended. Otherwise they stay until the store is full.
+    pub fn drop_ended(&self, now: TimestampMs) {
+        let state = &mut *self.state.lock();
+        for shard in &self.shards {
+            shard.lock().make_room(usize::MAX, now, |Dropped { mark, .. }| {
+                state.changed.iter_mut().for_each(|it| _ = it.remove(&mark.sequence));
+            });
         }
     }
 

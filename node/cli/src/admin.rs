@@ -28,7 +28,7 @@ pub mod monitor;
 mod operations;
 mod rollouts;
 pub(crate) mod rules;
-mod snooze;
+pub(crate) mod snooze;
 mod triggers;
 mod version;
 mod windows;
@@ -49,7 +49,7 @@ enum AdminCommand {
     #[command(after_help = "Example: verdict admin status")]
     Status,
     /// Show the audit, newest first: who changed what, when, why and from which address.
-    #[command(after_help = "Example: verdict admin log --follow")]
+    #[command(after_help = history::LOG_HELP)]
     Log(history::LogArgs),
     /// Show the history of one object or of a kind.
     #[command(after_help = "Example: verdict admin history flag industry-model")]
@@ -128,7 +128,7 @@ enum AdminCommand {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Download a backup of the cluster's state with the models.
+    /// Back up the cluster to its store or to a file, or verify a backup.
     #[command(after_help = "Example: verdict admin backup verdict-2026-11-24.tar")]
     Backup(recovery::BackupArgs),
     /// Create a new cluster from a backup, without contacting a node. The node in the settings must
@@ -189,6 +189,16 @@ pub fn run(arguments: &AdminArgs, output: &Output) -> CommandResult {
         && let Some(verify) = rollback.verify()?
     {
         return history::verify::run(verify, &arguments.target, output);
+    }
+    if let C::Log(log) = &arguments.command
+        && let Some(file) = log.file_to_verify()
+    {
+        return history::audit::verify_file(file, output);
+    }
+    if let C::Backup(backup) = &arguments.command
+        && let Some(result) = backup.run_without_node(output)
+    {
+        return result;
     }
     if let C::Restore(restore) = &arguments.command {
         return recovery::restore(restore, output);

@@ -4,6 +4,7 @@ mod batches;
 mod experiments;
 mod kills;
 mod rollouts;
+mod sources;
 mod write;
 
 use std::collections::BTreeMap;
@@ -21,6 +22,7 @@ pub use experiments::is_applied;
 pub(crate) use kills::describe_held_kills;
 pub use kills::{hold_kill, killed_variant};
 pub(crate) use rollouts::exported_value;
+pub use sources::{accompanies, batches_with_sources, source_change, source_deletes};
 pub use write::write;
 
 /// Maximum number of files in a catalogue folder.

@@ -18,7 +18,7 @@ use verdict_rules::RuleLimits;
 use super::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure};
 use crate::catalogue_dir;
 use crate::output::{BAD, GOOD, Output, WARN};
-use models::FolderModels;
+pub use models::FolderModels;
 
 /// Arguments of `check`.
 #[derive(Debug, Args)]

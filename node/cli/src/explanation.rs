@@ -4,20 +4,32 @@ use clap::Args;
 use serde::Deserialize;
 use serde_json::{Map, Value as Json};
 use verdict_admin::Request;
-use verdict_api::{ModelContributions, ReportedOutcome};
+use verdict_api::{
+    DecisionFilter, ModelContributions, ReportedOutcome, SearchParameters, SearchScope,
+};
+use verdict_config::Code;
 use verdict_decisions::decision::{ExperimentArm, LevelCode, PrincipalReason};
 
-use super::CommandResult;
 use super::client::Client;
+use super::{CommandResult, Failure};
+use crate::decisions::{self, filters::report_coverage};
 use crate::output::{BAD, FAINT, GOOD, HEAD, Output, WARN, as_text};
 
 /// Arguments of `explain`.
 #[derive(Debug, Args)]
 pub struct ExplainArgs {
-    /// Id of the decision.
+    /// Id of the decision, or its request_id.
     #[arg(value_name = "ID")]
     id: String,
+    /// The flow of the request_id, if several flows have it.
+    #[arg(long, value_name = "NAME")]
+    flow: Option<String>,
 }
+
+/// The length of a decision's id. A request id may have it too.
+const DECISION_ID_CHARS: usize = 26;
+/// The most decisions of one request id that are listed.
+const MATCHES_SHOWN: u64 = 20;
 
 /// Number of rules with a false condition that are shown; the rest are counted.
 const MISSES_SHOWN: usize = 10;
@@ -31,6 +43,10 @@ struct Explained {
     decision: Decision,
     stages: Vec<Stage>,
     points: Points,
+    #[serde(default)]
+    windows: Vec<Read>,
+    #[serde(default)]
+    derived: Vec<Read>,
     #[serde(default)]
     hits: Vec<Rule>,
     #[serde(default)]
@@ -119,7 +135,7 @@ struct Rule {
     evidence: Vec<Evidence>,
 }
 
-/// A value that a rule read.
+/// A value that a rule or a model read.
 #[derive(Deserialize)]
 struct Read {
     name: String,
@@ -143,8 +159,48 @@ struct Evidence {
 
 /// Explains a decision.
 pub fn explain(arguments: &ExplainArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
-    let response = client.call(&Request::Explain { id: arguments.id.clone() })?;
-    response.show(output, |explained| show(&explained, output))
+    let (id, code) = (&arguments.id, Code::DecisionNotFound);
+    let mut by_id = None;
+    if id.len() == DECISION_ID_CHARS && id.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
+        match client.call(&Request::Explain { id: id.clone() }) {
+            Ok(response) => return response.show(output, |explained| show(&explained, output)),
+            Err(failure) => by_id = Some(failure),
+        }
+    }
+    let filter = DecisionFilter {
+        scope: Some(SearchScope::Cluster),
+        flow: arguments.flow.clone(),
+        request_id: Some(id.clone()),
+        test: Some(true),
+        ..DecisionFilter::default()
+    };
+    let parameters = SearchParameters { filter, ..SearchParameters::default() };
+    let mut page = match decisions::find(client, parameters, MATCHES_SHOWN, output) {
+        Ok(page) => page,
+        Err(failure) => return Err(by_id.unwrap_or(failure)),
+    };
+    page.end.coverage.complete_since.take_if(|_| !page.decisions.is_empty());
+    report_coverage(&page.end.coverage, output);
+    match &page.decisions[..] {
+        [] => Err(by_id.unwrap_or_else(|| {
+            let (title, advice) = (code.title(), code.advice());
+            Failure::new(format!(
+                "{code} {title}: there is no decision or request {id:?}. {advice}"
+            ))
+        })),
+        [found] => {
+            let response = client.call(&Request::Explain { id: found.decision_id.clone() })?;
+            response.show(output, |explained| show(&explained, output))
+        }
+        several => {
+            decisions::show(&page, false, output);
+            let ids: Vec<&str> = several.iter().map(|found| found.decision_id.as_str()).collect();
+            Err(Failure::new(format!(
+                "several decisions have the request_id {id:?}: add --flow, or name one of {}",
+                ids.join(", ")
+            )))
+        }
+    }
 }
 
 /// Shows a decision with its explanation.
@@ -186,6 +242,7 @@ fn show(explained: &Explained, output: &Output) {
     }
     show_principal_reasons(&explained.decision.principal_reasons, output);
     show_reasons(&explained.decision.reasons, output);
+    show_computed(explained, output);
     show_points(explained, output);
     explained.hits.iter().for_each(|rule| show_rule(rule, output.styled(BAD, "hit"), output));
     for rule in &explained.unknown {
@@ -195,6 +252,18 @@ fn show(explained: &Explained, output: &Output) {
     show_contributions(&explained.models, output);
     for ReportedOutcome { metric, value, at, .. } in &explained.observed {
         output.print(format!("later: {metric} = {} at {}", as_text(value), as_text(at)));
+    }
+}
+
+/// Shows the windows and the features.
+fn show_computed(explained: &Explained, output: &Output) {
+    let features = explained.derived.iter().filter(|read| read.name.starts_with("features."));
+    let row = |Read { name, value }: &Read| {
+        vec![name.clone(), if value.is_null() { "unknown".to_owned() } else { as_text(value) }]
+    };
+    let rows: Vec<_> = explained.windows.iter().chain(features).map(row).collect();
+    if !rows.is_empty() {
+        output.table(&["window or feature", "value"], rows);
     }
 }
 

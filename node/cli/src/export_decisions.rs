@@ -1,41 +1,43 @@
-//! The command `export-decisions`: the records of one node as lines of JSON.
+//! The command `export-decisions`: the records of a node or of the cluster as lines of JSON.
 
-use std::io::{BufWriter, ErrorKind, Write};
+use std::io::{BufWriter, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::{SyncSender, sync_channel};
 
 use clap::Args;
-use serde::Serialize;
-use verdict_admin::{CallMethod, GeneralCall, Request};
-use verdict_api::{DecisionFilter, EXPORT_DECISIONS, NodeStatus, RecordPage};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use verdict_admin::Request;
+use verdict_api::{
+    EXPORT_DECISIONS, NodeStatus, SearchCoverage, SearchParameters, UnreadableRecord,
+};
 use verdict_config::TimestampMs;
 
-use super::client::Client;
+use super::client::{Client, HttpClient, unreadable};
 use super::data::unwritable;
 use super::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure};
+use crate::decisions::PAGE_MAX;
+use crate::decisions::filters::{FilterArgs, add_coverage, report_coverage};
 use crate::output::Output;
 
 /// The text below the options of `export-decisions`.
-pub const HELP: &str = "Each line has one decision with its input and outcomes, newest first. \
-Only a key with the role operator sees sensitive fields. Each node has the records of its own \
-decisions, so run the command for every node of a cluster.
+pub const HELP: &str = "Each line has one decision with its input, windows, features and \
+outcomes, newest first. Only a key with the role operator sees sensitive fields. The command ends with \
+status 3 if a record cannot be read, or the records of a member are missing.
 
-Example: verdict export-decisions --since 2026-12-01 --flow payment --out payments.jsonl";
+Example: verdict export-decisions --cluster --since 2026-12-01 --flow payment --out payments.jsonl";
+
+/// The most bytes of a page.
+const PAGE_BYTES_MAX: u64 = 256 << 20;
 
 /// Arguments of `export-decisions`.
 #[derive(Debug, Args)]
 pub struct ExportDecisionsArgs {
-    /// Only requests that arrived then or later: a date in UTC, or a time in RFC 3339.
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    since: Option<TimestampMs>,
-    /// Only requests that arrived before then.
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    until: Option<TimestampMs>,
-    /// Only this flow.
-    #[arg(long, value_name = "NAME")]
-    flow: Option<String>,
-    /// Include test decisions.
+    #[command(flatten)]
+    filters: FilterArgs,
+    /// Export the records of all nodes, and not only of the one that is asked.
     #[arg(long)]
-    test: bool,
+    cluster: bool,
     /// File to write, readable by its owner only; default: standard output.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
@@ -53,12 +55,24 @@ struct Summary {
     unreadable: u64,
     /// Members whose records are not in the export.
     other_nodes: Vec<u64>,
+    #[serde(flatten)]
+    coverage: SearchCoverage,
 }
 
-/// Writes the records of a node. Returns [`EXIT_FAULTS`] if the node cannot read one of them.
+/// A page whose records stay as the node sent them.
+#[derive(Deserialize)]
+struct RawPage {
+    records: Vec<Box<RawValue>>,
+    unreadable: Vec<UnreadableRecord>,
+    next: Option<String>,
+    #[serde(flatten)]
+    coverage: SearchCoverage,
+}
+
+/// Writes records. Returns [`EXIT_FAULTS`] if one cannot be read, or those of a member are missing.
 pub fn export(
     arguments: &ExportDecisionsArgs,
-    client: &mut dyn Client,
+    client: &mut HttpClient,
     output: &Output,
 ) -> CommandResult {
     let summary = match &arguments.out {
@@ -78,56 +92,72 @@ pub fn export(
             summary
         }
     };
-    Ok(if summary.unreadable == 0 { EXIT_OK } else { EXIT_FAULTS })
+    let is_whole = report_coverage(&summary.coverage, output);
+    Ok(if is_whole && summary.unreadable == 0 { EXIT_OK } else { EXIT_FAULTS })
 }
 
 fn write_records(
     arguments: &ExportDecisionsArgs,
-    client: &mut dyn Client,
+    client: &mut HttpClient,
     target: &mut dyn Write,
     output: &Output,
 ) -> Result<Summary, Failure> {
     let other_nodes = report_gaps(arguments, client, output)?;
     let mut summary = Summary { other_nodes, ..Summary::default() };
-    let mut filter = DecisionFilter {
-        flow: arguments.flow.clone(),
-        since: arguments.since,
-        until: arguments.until,
-        limit: Some(500),
-        test: Some(arguments.test),
-        ..DecisionFilter::default()
-    };
-    let bar = output.progress(0, "exporting decisions");
-    // Each cursor is older than the one before, so new decisions do not prolong the export.
-    loop {
-        let path = EXPORT_DECISIONS.call(&filter).path;
-        let call = GeneralCall { method: CallMethod::Get, path, body: None };
-        let page: RecordPage = client.call(&Request::Call(call))?.read()?;
-        match write_lines(target, &page) {
-            // The reader of a pipe, such as `head`, needs no more.
-            Err(error) if error.kind() == ErrorKind::BrokenPipe => break,
-            written => written.map_err(anyhow::Error::from)?,
+    let filter = arguments.filters.to_filter(arguments.cluster)?;
+    let parameters = SearchParameters { filter, limit: Some(PAGE_MAX), ..Default::default() };
+    let (bar, client) = (output.progress(0, "exporting decisions"), &*client);
+    let written = std::thread::scope(|scope| {
+        // The node reads the next page while this thread writes the last.
+        let (sender, pages) = sync_channel(1);
+        scope.spawn(move || fetch_pages(client, parameters, &sender));
+        for page in pages {
+            let page = page?;
+            match write_lines(target, &page) {
+                // The reader of a pipe, such as `head`, needs no more.
+                Err(error) if error.kind() == ErrorKind::BrokenPipe => break,
+                written => written.map_err(anyhow::Error::from)?,
+            }
+            for UnreadableRecord { code, decision_id: id, detail } in &page.unreadable {
+                output.warn(format!("{code} decision {id} is not in the export: {detail}"));
+            }
+            summary.decisions += page.records.len() as u64;
+            summary.unreadable += page.unreadable.len() as u64;
+            add_coverage(&mut summary.coverage, page.coverage);
+            bar.set_position(summary.decisions);
         }
-        for record in &page.unreadable {
-            let (code, id, detail) = (&record.code, &record.decision_id, &record.detail);
-            output.warn(format!("{code} decision {id} is not in the export: {detail}"));
-        }
-        summary.decisions += page.records.len() as u64;
-        summary.unreadable += page.unreadable.len() as u64;
-        bar.set_position(summary.decisions);
-        filter.cursor = page.next;
-        if filter.cursor.is_none() {
-            break;
-        }
-    }
+        Ok::<(), Failure>(())
+    });
     bar.finish_and_clear();
-    Ok(summary)
+    summary.other_nodes.extend(summary.coverage.missing.iter().flatten());
+    written.map(|()| summary)
 }
 
-fn write_lines(target: &mut dyn Write, page: &RecordPage) -> std::io::Result<()> {
-    let mut lines = BufWriter::new(target);
+/// Sends each page until the last one, a failure, or the end of the receiver.
+fn fetch_pages(
+    client: &HttpClient,
+    mut parameters: SearchParameters,
+    sender: &SyncSender<Result<RawPage, Failure>>,
+) {
+    let mut bytes = Vec::new();
+    // Each cursor is older than the one before, so new decisions do not prolong the export.
+    loop {
+        bytes.clear();
+        let page = client.read_stream(&EXPORT_DECISIONS.call(&parameters)).and_then(|body| {
+            body.take(PAGE_BYTES_MAX).read_to_end(&mut bytes).map_err(anyhow::Error::from)?;
+            serde_json::from_slice::<RawPage>(&bytes).map_err(|error| unreadable(&error))
+        });
+        parameters.cursor = page.as_ref().ok().and_then(|page| page.next.clone());
+        if sender.send(page).is_err() || parameters.cursor.is_none() {
+            return;
+        }
+    }
+}
+
+fn write_lines(target: &mut dyn Write, page: &RawPage) -> std::io::Result<()> {
+    let mut lines = BufWriter::with_capacity(256 << 10, target);
     for record in &page.records {
-        writeln!(lines, "{}", serde_json::to_string(record)?)?;
+        writeln!(lines, "{}", record.get())?;
     }
     lines.flush()
 }
@@ -135,21 +165,26 @@ fn write_lines(target: &mut dyn Write, page: &RecordPage) -> std::io::Result<()>
 /// Warns of an unknown flow and of other members, and returns the ids of these members.
 fn report_gaps(
     arguments: &ExportDecisionsArgs,
-    client: &mut dyn Client,
+    client: &mut HttpClient,
     output: &Output,
 ) -> Result<Vec<u64>, Failure> {
     let status: NodeStatus = client.call(&Request::Status {})?.read()?;
-    if let Some(flow) = arguments.flow.as_ref().filter(|flow| !status.flows.contains(flow)) {
+    if let Some(flow) = arguments.filters.flow.as_ref().filter(|flow| !status.flows.contains(flow))
+    {
         output.warn(format!(
             "the node serves no flow {flow:?}; it serves {}",
             status.flows.join(", ")
         ));
     }
-    let Some(cluster) = status.cluster else { return Ok(Vec::new()) };
+    let Some(cluster) = status.cluster.filter(|_| !arguments.cluster) else {
+        return Ok(Vec::new());
+    };
     let members = cluster.peers.iter().map(|status| status.member.node_id);
     let others: Vec<u64> = members.filter(|node_id| *node_id != cluster.node_id).collect();
     for node_id in &others {
-        output.warn(format!("node {node_id} has decisions of its own: export them with its --url"));
+        output.warn(format!(
+            "node {node_id} has decisions of its own: add --cluster, or export them with its --url"
+        ));
     }
     Ok(others)
 }

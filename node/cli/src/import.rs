@@ -1,6 +1,7 @@
-//! The command `verdict import`: converts files of other systems to catalogue objects and events.
+//! The command `verdict import`: converts files of other systems to objects, events and outcomes.
 
 mod events;
+mod outcomes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -35,6 +36,9 @@ pub enum ImportCommand {
     /// Add past events from a table to the velocity windows of a flow.
     #[command(after_help = events::HELP)]
     Events(events::EventsArgs),
+    /// Report outcomes from a table, such as chargebacks, by your own ids.
+    #[command(after_help = outcomes::HELP)]
+    Outcomes(outcomes::OutcomesArgs),
 }
 
 /// Arguments of `import flagd`.
@@ -61,6 +65,7 @@ pub fn run(command: &ImportCommand, output: &Output) -> CommandResult {
     match command {
         ImportCommand::Flagd(arguments) => import_flagd(arguments, output),
         ImportCommand::Events(arguments) => events::import(arguments, output),
+        ImportCommand::Outcomes(arguments) => outcomes::import(arguments, output),
     }
 }
 

@@ -4,18 +4,23 @@
 //! `verdict-node` lists all commands.
 
 pub mod admin;
+pub mod backtest;
 pub mod catalogue_dir;
 pub mod check;
 pub mod client;
 pub mod completion;
 pub mod connect;
 pub mod data;
+pub mod decisions;
 pub mod device;
 pub mod drift;
 pub mod error_text;
 pub mod explanation;
 pub mod export_decisions;
+pub mod features;
+pub mod history;
 pub mod import;
+pub mod init;
 pub mod local_cluster;
 mod meter;
 pub mod model;
@@ -27,6 +32,8 @@ pub mod stats;
 pub mod status;
 pub mod tables;
 pub mod train;
+pub mod units;
+mod yaml;
 
 use verdict_config::Faults;
 

@@ -1,5 +1,7 @@
 //! The commands `apply` and `export`, which exchange whole catalogues with a node.
 
+mod texts;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -95,7 +97,9 @@ pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
     for held in catalogue_dir::describe_held_kills(&text, &present, arguments.prune) {
         output.warn(held);
     }
-    if changes.is_empty() {
+    let sources = texts::changes(&mut client, &text, &changes, output)?;
+    let of_texts = texts::describe(&sources, &changes);
+    if changes.is_empty() && sources.is_empty() {
         return report_no_changes(output);
     }
     // A dry run sends the models too, because the node checks that it can load them. The node
@@ -110,7 +114,7 @@ pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
         staged.push(model.read::<models::ModelFolder>()?.content_hash);
     }
     models::wait_until_loaded(&mut client, &staged, output)?;
-    let parts = catalogue_dir::batches(changes.clone());
+    let parts = catalogue_dir::batches_with_sources(changes.clone(), sources);
     let (count_parts, mut responses) = (parts.len(), Vec::new());
     for part in parts {
         responses.push(propose(&mut client, &part, &arguments.why, arguments.dry_run)?);
@@ -130,6 +134,7 @@ pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
     for change in &changes {
         output.print(change_line(change, output));
     }
+    of_texts.iter().for_each(|line| output.print(line));
     let mut revision = 0;
     for response in &responses {
         revision = match changes::read_change(response)? {
@@ -144,7 +149,7 @@ pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
         };
     }
     let verb = if arguments.dry_run { "Would make" } else { "Made" };
-    let count = changes.len();
+    let count = changes.len() + of_texts.len();
     let noun = if count == 1 { "change" } else { "changes" };
     let parts = if count_parts > 1 && !arguments.dry_run {
         format!(", in {count_parts} change sets")
@@ -258,6 +263,9 @@ pub fn export(arguments: &ExportArgs, output: &Output) -> CommandResult {
         models: usize,
     }
     let mut client = arguments.target.connect()?;
+    // This puts the export into the audit. An older node has none, and rejects the parameter.
+    let audited = serde_json::json!({ "kind": ObjectKind::Flow, "bodies": false, "export": true });
+    client.send(&verdict_api::LIST_OBJECTS.call(&audited))?;
     let present = fetch_kinds(&mut client, shapes_files)?;
     let stored = |id: &ObjectId| Some(present.get(id)?.body.clone());
     let objects: BTreeMap<ObjectId, Json> = present
@@ -268,7 +276,8 @@ pub fn export(arguments: &ExportArgs, output: &Output) -> CommandResult {
     std::fs::create_dir_all(&arguments.dir)
         .map_err(|error| Failure::new(data::unwritable(&arguments.dir, &error)))?;
     let text = read_files(&read_catalogue(&arguments.dir)?)?;
-    let plan = plan_files(&text, &objects)?;
+    let mut plan = plan_files(&text, &objects)?;
+    texts::plan(&mut client, &text, &objects, &mut plan, output)?;
     let (written, deleted) = (plan.writes.len(), plan.deletes.len() + plan.model_deletes.len());
     let files: BTreeSet<&str> = text.objects.values().map(|object| object.file.as_str()).collect();
     reject_mass_deletes(deleted, files.len(), &arguments.dir)?;

@@ -1,5 +1,7 @@
 //! The commands `backup`, `restore` and `recover`.
 
+mod store;
+
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -22,26 +24,60 @@ empty folders.
 Example: verdict recover --config node.toml --accept-loss
          verdict recover --config node.toml --trust-leader 4";
 
+/// The text below the options of `backup`.
+pub const BACKUP_HELP: &str = "Without FILE, the cluster writes everything to the store of its \
+setting archive.url. A FILE has the state and the models only. --verify exits with 3 for a fault.
+
+Example: verdict backup
+         verdict backup --verify
+         verdict backup verdict-2026-11-24.tar";
+
+/// The note about a backup in a file.
+const FILE_LACKS: &str = "A backup in a file has no records, outcomes, windows or rows of \
+experiments. `verdict backup` without a file writes them to the store of archive.url.";
+
 /// Arguments of `backup`.
 #[derive(Debug, Args)]
 pub struct BackupArgs {
-    /// File to write.
+    /// File to write. With --verify: the file to read, or the id of a backup in the store.
     #[arg(value_name = "FILE")]
-    file: PathBuf,
+    file: Option<PathBuf>,
+    /// Restore the newest backup into a scratch folder, read it, and compare it with its manifest.
+    #[arg(long)]
+    verify: bool,
+    /// List the backups in the store.
+    #[arg(long, conflicts_with_all = ["file", "verify"])]
+    list: bool,
+    /// Verify on this machine, in the store of these settings of a node.
+    #[arg(long, value_name = "FILE", requires = "verify")]
+    config: Option<PathBuf>,
+}
+
+impl BackupArgs {
+    /// Runs the command if it needs no node.
+    #[must_use]
+    pub fn run_without_node(&self, output: &Output) -> Option<CommandResult> {
+        let is_file = self.file.is_some() && store::backup_id(self.file.as_deref()).is_none();
+        (self.verify && (is_file || self.config.is_some()))
+            .then(|| store::verify_here(self, output))
+    }
 }
 
 /// Arguments of `restore`.
 #[derive(Debug, Args)]
 pub struct RestoreArgs {
-    /// Backup file.
+    /// Backup file, or the id of a backup in the store of the settings; default: its newest backup.
     #[arg(value_name = "FILE")]
-    file: PathBuf,
+    file: Option<PathBuf>,
     /// Settings of the first node of the new cluster.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
     /// Only read the backup and show what would be restored.
     #[arg(long)]
     dry_run: bool,
+    /// Also restore the records of flows that are limited to other regions than this node's.
+    #[arg(long)]
+    outside_regions: bool,
 }
 
 /// Arguments of `recover`.
@@ -88,13 +124,15 @@ struct WrittenBackup<'a> {
     cluster_id: &'a str,
 }
 
-/// Downloads a backup.
+/// Makes, lists or verifies backups.
 pub fn backup(arguments: &BackupArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
+    let Some(path) = arguments.file.as_ref().filter(|_| !arguments.verify) else {
+        return store::backup(arguments, client, output);
+    };
     let status = client.call(&Request::Status {})?.read()?;
     if let Some(warning) = stale_backup_warning(&status) {
         output.warn(warning);
     }
-    let path = &arguments.file;
     let mut name = path.clone().into_os_string();
     name.push(".partial");
     let partial = PathBuf::from(name);
@@ -114,6 +152,7 @@ pub fn backup(arguments: &BackupArgs, client: &mut dyn Client, output: &Output) 
             output.styled(GOOD, "Wrote"),
             path.display(),
         ));
+        output.print(FILE_LACKS);
     }
     Ok(EXIT_OK)
 }
@@ -129,10 +168,13 @@ struct RestorePlan<'a> {
 
 /// Creates a new cluster from a backup.
 pub fn restore(arguments: &RestoreArgs, output: &Output) -> CommandResult {
+    let file = arguments.file.as_deref();
+    let Some(file) = file.filter(|_| store::backup_id(file).is_none()) else {
+        return store::restore(arguments, output);
+    };
     let settings = crate::settings::load_file(&arguments.config, &[])?;
     if arguments.dry_run {
-        let (info, rows) =
-            recovery::check_restore(&arguments.file, &settings).map_err(Failure::new)?;
+        let (info, rows) = recovery::check_restore(file, &settings).map_err(Failure::new)?;
         if output.is_json() {
             output.json(&RestorePlan { info: &info, rows: &rows, dry_run: true });
         } else {
@@ -144,7 +186,7 @@ pub fn restore(arguments: &RestoreArgs, output: &Output) -> CommandResult {
         }
         return Ok(EXIT_OK);
     }
-    let (info, rows) = recovery::restore(&arguments.file, &settings).map_err(Failure::new)?;
+    let (info, rows) = recovery::restore(file, &settings).map_err(Failure::new)?;
     if output.is_json() {
         output.json(&RestorePlan { info: &info, rows: &rows, dry_run: false });
     } else {

@@ -46,6 +46,15 @@ fn show_runtime(status: &RuntimeStatus, output: &Output) {
         let wanted = status.journal.retention_days;
         output.print(format!("  {:<10} {days:.1} of {wanted} days at the present rate", "records"));
     }
+    if let Some(copy) = &status.journal.copy {
+        let seconds = copy.lag_ms as f64 / 1_000.0;
+        let older = if copy.complete { "" } else { "; older records follow" };
+        let text = match copy.holder {
+            Some(holder) => format!("on node {holder}, at most {seconds:.1} s behind{older}"),
+            None => format!("no member has taken new records for {seconds:.0} s"),
+        };
+        output.print(format!("  {:<10} {text}", "copy"));
+    }
     for fault in &status.publisher.faults {
         line(BAD, "fault", &fault.fault.message);
     }

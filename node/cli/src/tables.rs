@@ -1,5 +1,6 @@
 //! The options, progress and notes of every command that reads or writes rows.
 
+mod exports;
 mod fields;
 mod writing;
 
@@ -12,8 +13,10 @@ use verdict_config::csv::CsvText;
 use verdict_engines::dataset::ROWS_MAX;
 use verdict_tables::{ReadOptions, TableReader};
 
-pub use fields::{FieldReader, plain_time};
-pub use writing::{OutArgs, OutFile, added_columns};
+pub use exports::is_export;
+pub use fields::field_reader;
+pub use verdict_tables::{Fields as FieldReader, plain_time};
+pub use writing::{OutArgs, OutFile, added_columns, added_names};
 
 pub use crate::meter::Meter;
 use crate::output::Output;
@@ -55,6 +58,8 @@ enum Order {
 pub enum Purpose {
     /// It learns or measures, so rows without any value are skipped.
     Summary,
+    /// It takes the rows as past requests, and computes their windows itself.
+    History,
     /// Each row counts, also one without any value.
     EachRow,
     /// It reports faulty rows itself, and takes the others.
@@ -67,6 +72,23 @@ impl TableArgs {
     /// # Errors
     /// The faults of the file, with their lines.
     pub fn open(
+        &self,
+        path: &Path,
+        purpose: Purpose,
+        output: &Output,
+    ) -> Result<TableReader, Failure> {
+        let reader = self.open_as_written(path, purpose, output)?;
+        if purpose == Purpose::Import || !is_export(&columns(reader.header())) {
+            return Ok(reader);
+        }
+        exports::flatten(reader, purpose, output)
+    }
+
+    /// Does what [`Self::open`] does, but leaves the records of `export-decisions` as they are.
+    ///
+    /// # Errors
+    /// Those of [`Self::open`].
+    pub fn open_as_written(
         &self,
         path: &Path,
         purpose: Purpose,
@@ -104,6 +126,20 @@ impl TableArgs {
         drop(meter);
         reader.notes().iter().for_each(|note| output.warn(format!("{name}: {note}.")));
         Ok(reader)
+    }
+
+    /// Returns the options as they are typed.
+    #[must_use]
+    pub fn to_options(&self) -> Vec<String> {
+        let name = |value: clap::builder::PossibleValue| value.get_name().to_owned();
+        let given = [
+            ("--decimal", self.decimal.and_then(|it| it.to_possible_value()).map(name)),
+            ("--date-order", self.date_order.and_then(|it| it.to_possible_value()).map(name)),
+            ("--time-zone", self.time_zone.clone()),
+            ("--sheet", self.sheet.clone()),
+        ];
+        let pairs = given.into_iter().filter_map(|(name, value)| Some([name.to_owned(), value?]));
+        pairs.flatten().collect()
     }
 
     /// Reads a whole table into memory.

@@ -5,10 +5,13 @@ mod abstention;
 mod arguments;
 mod card;
 mod checkpoints;
+mod detection;
 mod heads;
+mod history;
 mod host;
 mod inputs;
 mod networks;
+mod risk;
 mod scope;
 mod score;
 mod serve;
@@ -17,11 +20,14 @@ mod tally;
 mod trees;
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
-use verdict_config::model::{ColumnKind, ModelTask};
+use verdict_config::definition::FlowDefinition;
+use verdict_config::model::{ColumnKind, ModelManifest, ModelTask};
+use verdict_decisions::CompiledFlow;
 use verdict_engines::{CALIBRATION_FILE, Dataset, FeatureSelection, ModelFiles, NeuralError};
-use verdict_training::{ModelCard, TrainHost, Trained};
+use verdict_training::{ModelCard, Network, TrainHost, TrainOptions, Trained};
 
 use super::{CommandResult, EXIT_OK, Failure, data};
 use crate::output::{GOOD, Output};
@@ -29,6 +35,7 @@ use crate::tables::Purpose;
 use abstention::AbstentionReport;
 use arguments::train_options;
 use checkpoints::TrainingIdentity;
+use history::{HistoryReport, TrainingHistory};
 use host::CommandHost;
 use serve::ServingFlow;
 
@@ -67,6 +74,7 @@ fn selection(features: Option<&str>) -> FeatureSelection {
 /// Trains a model and writes its folder. All checks run before the training.
 pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
     arguments.device.select()?;
+    history::check_arguments(arguments)?;
     if let Some(flow) = &arguments.flow
         && !verdict_config::name::is_plain_name(flow)
     {
@@ -82,28 +90,18 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
         (Some(catalogue), Some(flow)) => Some(ServingFlow::open(catalogue, flow)?),
         _ => None,
     };
-    let table = arguments.table.read(&arguments.data, Purpose::Summary, output);
-    let table = table.map_err(|it| it.with_code(verdict_config::Code::TrainingData))?;
-    let fields = serving.as_ref().and_then(ServingFlow::fields);
-    let mut options = inputs::choose(arguments, &table, fields)?;
-    let head = arguments.heads.read_head(&table, &arguments.out, &mut options, output)?;
-    let ensemble = arguments.heads.read_ensemble(&arguments.out, &mut options)?;
-    let mut dataset = Dataset::from_table(&table, &options)
-        .map_err(|faults| data::in_file(faults, &arguments.data))?;
-    dataset.sha256 = Some(inputs::content_hash(&arguments.data, &table, &arguments.table)?);
-    drop(table);
-    let mut options = train_options(arguments);
-    arguments.networks.apply(&mut options)?;
-    (options.head, options.ensemble) = (head, ensemble);
+    let Examples { dataset, mut options, flow: computing, history } =
+        read_examples(arguments, serving.as_ref(), output)?;
     if options.positive_label.is_none()
         && let Some(catalogue) = &arguments.catalogue
     {
         options.positive_label = serve::read_positive_label(catalogue, &options.name)
             .filter(|label| dataset.label_names.contains(label));
     }
-    let manifest = verdict_training::planned_manifest(&dataset, &options).map_err(refused)?;
+    let mut manifest = verdict_training::planned_manifest(&dataset, &options).map_err(refused)?;
+    remember_definitions(&mut manifest, computing.as_deref());
     abstention::check_target(manifest.task, arguments.target_accuracy)?;
-    let plan = serving.map(|serving| serving.plan(&manifest)).transpose()?;
+    let plan = serving.map(|serving| serving.plan(&manifest, history.is_some())).transpose()?;
     let warnings = verdict_training::check_data(&dataset, &options).map_err(refused)?;
     let mut notes = [dataset.notes.as_slice(), &warnings].concat();
     for note in &notes {
@@ -114,6 +112,7 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
     let mut trained =
         verdict_training::train_with(&dataset, &options, &mut host).map_err(refused)?;
     host.stage("writing the model and its card");
+    remember_definitions(trained.model.manifest_mut(), computing.as_deref());
     trained.model = super::drift::with_training_profile(trained.model, &dataset, &trained.held_out);
     let Trained { model, held_out, .. } = &trained;
     let card = ModelCard::of_training(&trained, &dataset, &warnings).map_err(refused)?;
@@ -123,20 +122,104 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
     if let Some(path) = &arguments.card {
         data::write_bytes(path, card.to_html(model).as_bytes())?;
     }
-    let flow = plan.map(|plan| plan.write(model.manifest(), &files)).transpose()?;
+    let flow = plan.as_ref().map(|plan| plan.write(model.manifest(), &files)).transpose()?;
+    let definition = plan.and_then(|plan| plan.definition);
     notes.extend(host.finish());
     let validation = dataset.subset(&held_out.rows);
     let abstention =
         AbstentionReport::new(model, &validation, &held_out.outputs(), arguments.target_accuracy);
-    let written = Written { hash: verdict_engines::content_hash(&files), flow, notes, abstention };
+    let hash = verdict_engines::content_hash(&files);
+    let written = Written { hash, flow, definition, history, notes, abstention };
     print_trained(arguments, &trained, &written, output);
-    Ok(EXIT_OK)
+    Ok(written.history.map_or(EXIT_OK, |history| history.status))
+}
+
+/// The rows of a training, and the options that were read with them.
+struct Examples {
+    dataset: Dataset,
+    options: TrainOptions,
+    /// The flow, if it has windows or features.
+    flow: Option<Arc<CompiledFlow>>,
+    history: Option<HistoryReport>,
+}
+
+fn read_examples(
+    arguments: &TrainArgs,
+    serving: Option<&ServingFlow>,
+    output: &Output,
+) -> Result<Examples, Failure> {
+    let mut options = train_options(arguments);
+    let history = serving.filter(|_| arguments.is_history());
+    let history = history.map(|it| TrainingHistory::open(arguments, it, output)).transpose()?;
+    let flow = match (&history, serving) {
+        (Some(history), _) => Some(history.flow()),
+        (None, Some(serving)) => serving.computing(&options.name)?,
+        (None, None) => None,
+    };
+    let (table, mut columns) = if let Some(history) = &history {
+        history.choose(arguments)
+    } else {
+        let table = arguments.table.read(&arguments.data, Purpose::Summary, output);
+        let table = table.map_err(|it| it.with_code(verdict_config::Code::TrainingData))?;
+        let fields = serving.and_then(ServingFlow::fields);
+        let columns = inputs::choose(arguments, &table, fields, flow.as_deref(), output)?;
+        (table, columns)
+    };
+    options.head = arguments.heads.read_head(&table, &arguments.out, &mut columns, output)?;
+    options.ensemble = arguments.heads.read_ensemble(&arguments.out, &mut columns)?;
+    let (dataset, history) = if let Some(history) = history {
+        let (dataset, report) = history.read(&columns, output)?;
+        if options.head.encoder.is_none() && options.ensemble.members.is_empty() {
+            options.network.get_or_insert(Network::Trees);
+        }
+        if options.network != Some(Network::IsolationForest) {
+            options.positive_label.get_or_insert_with(|| history::POSITIVE.to_owned());
+        }
+        (dataset, Some(report))
+    } else {
+        let mut dataset = Dataset::from_table(&table, &columns)
+            .map_err(|faults| data::in_file(faults, &arguments.data))?;
+        dataset.sha256 = Some(inputs::content_hash(&arguments.data, &table, &arguments.table)?);
+        (dataset, None)
+    };
+    arguments.networks.apply(&mut options)?;
+    Ok(Examples { dataset, options, flow, history })
+}
+
+/// Adds the definitions of a model's columns. Those that members of an ensemble have learnt stay.
+fn remember_definitions(manifest: &mut ModelManifest, flow: Option<&CompiledFlow>) {
+    for (name, text) in flow.map(|flow| flow.definitions(&manifest.columns)).unwrap_or_default() {
+        manifest.definitions.entry(name).or_insert(text);
+    }
+}
+
+/// Prints what the flow does with the model's probability.
+fn print_use(flow: &FlowDefinition, manifest: &ModelManifest, output: &Output) {
+    let is_staged =
+        flow.models.get(risk::STAGE).is_some_and(|it| it.model.names_model(&manifest.name));
+    if let Some(levels) = risk::describe_levels(flow).filter(|_| is_staged) {
+        output.print("The stage `risk` gives these levels where no rule adds points; `score.levels` moves them:");
+        let rows = levels.iter().map(|(level, from, outcome)| {
+            vec![level.to_string(), format!("{from:.3}"), outcome.as_str().to_owned()]
+        });
+        output.table(&["level", "from probability", "outcome"], rows.collect());
+    } else if manifest.labels.len() == 2 && flow.models.is_empty() && flow.classify.is_some() {
+        output.print(format!(
+            "The model only classifies, so the flow approves whatever no rule stops. For a score that \
+             reviews and declines, add these lines to the flow:\n  \
+             models: {{ risk: {{ model: {} }} }}\n  \
+             score: {{ levels: {{ medium: 0.05, high: 0.2, critical: 0.8 }} }}",
+            crate::yaml::scalar(&manifest.name)
+        ));
+    }
 }
 
 /// Results of the command beside the trained model.
 struct Written {
     hash: String,
     flow: Option<PathBuf>,
+    definition: Option<FlowDefinition>,
+    history: Option<HistoryReport>,
     notes: Vec<String>,
     abstention: Option<AbstentionReport>,
 }
@@ -176,7 +259,7 @@ pub(super) fn write_model(folder: &Path, files: &ModelFiles) -> Result<(), Failu
 
 fn print_trained(arguments: &TrainArgs, trained: &Trained, written: &Written, output: &Output) {
     let manifest = trained.model.manifest();
-    let Written { hash, flow, notes, abstention } = written;
+    let Written { hash, flow, definition, history, notes, abstention } = written;
     let card = arguments.card.clone().unwrap_or_else(|| arguments.out.join("card.html"));
     if output.is_json() {
         output.json(&json!({
@@ -185,12 +268,16 @@ fn print_trained(arguments: &TrainArgs, trained: &Trained, written: &Written, ou
             "positive_label": manifest.positive_label,
             "columns": manifest.columns, "notes": notes, "report": trained.report,
             "calibration": trained.model.calibration(), "abstention": abstention, "card": card,
+            "history": history.as_ref().map(HistoryReport::to_json),
         }));
         return;
     }
     let rows = manifest.columns.iter();
     let rows = rows.map(|column| vec![column.name.clone(), kind_name(column.kind).to_owned()]);
     output.table(&["column", "read as"], rows.collect());
+    if let Some(history) = history {
+        history.print(output);
+    }
     let report = &trained.report;
     for table in &report.tables {
         output.print(format!("{}:", table.title));
@@ -223,6 +310,9 @@ fn print_trained(arguments: &TrainArgs, trained: &Trained, written: &Written, ou
     output.print(format!("Model card: {}", card.display()));
     if let Some(flow) = flow {
         output.print(format!("Flow: {}", flow.display()));
+    }
+    if let Some(definition) = definition {
+        print_use(definition, manifest, output);
     }
 }
 

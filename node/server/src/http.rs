@@ -11,8 +11,8 @@
 
 use std::net::IpAddr;
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
@@ -39,6 +39,7 @@ use crate::telemetry::Telemetry;
 use crate::transfers::Transfers;
 
 pub mod body;
+pub mod console;
 pub mod cors;
 mod decision_trace;
 pub mod keys;
@@ -50,9 +51,13 @@ pub mod status;
 mod access;
 mod admin;
 mod alerts;
+mod audit;
+mod backtests;
 mod changes;
 mod decisions;
+mod drafts;
 mod experiments;
+mod files;
 mod flag_events;
 mod infer;
 mod models;
@@ -69,8 +74,11 @@ mod responses;
 mod rollouts;
 mod route_table;
 mod router;
+mod sessions;
 pub(crate) mod streams;
+mod trials;
 mod triggers;
+mod units;
 mod watch;
 mod windows;
 
@@ -157,6 +165,7 @@ pub(crate) struct Services {
     pub(crate) analyses: Arc<Semaphore>,
     pub(crate) draining: CancellationToken,
     pub(crate) ready: AtomicBool,
+    console: OnceLock<console::Console>,
     /// Rejected admin requests.
     pub(crate) rejections: Arc<RecentRejections>,
     /// Token that stops the process, after a drain.
@@ -213,6 +222,7 @@ impl Gateway {
             analyses: Arc::new(Semaphore::new(experiments::results::CONCURRENT_MAX)),
             draining: CancellationToken::new(),
             ready: AtomicBool::new(false),
+            console: OnceLock::new(),
             rejections,
             stop,
             tasks,
@@ -230,6 +240,11 @@ impl Gateway {
     #[must_use]
     pub fn catalogue(&self) -> Arc<Catalogue> {
         self.services.runtime.log().catalogue()
+    }
+
+    /// Serves a console at `/ui`. A gateway keeps its first one.
+    pub fn set_console(&self, console: console::Console) {
+        self.services.console.get_or_init(|| console);
     }
 
     /// Marks the node as ready.
@@ -310,6 +325,10 @@ impl Gateway {
         if request.method() == Method::OPTIONS && cors.is_preflight(request.headers()) {
             return Ok(cors.preflight(request.headers(), is_public));
         }
+        let console = self.services.console.get().filter(|_| found.route().is_none());
+        if let Some(file) = console.and_then(|console| console.respond(&request)) {
+            return Ok(file);
+        }
         let caller = if found.is_guarded() {
             let from = request.extensions().get::<PeerAddress>().map(|peer| peer.0);
             Some(self.caller(found.route(), &request)?.with_address(from))
@@ -380,7 +399,8 @@ impl Gateway {
         {
             return keys.by_stream_token(token, now()).ok_or_else(keys::unknown_key);
         }
-        keys::authenticate(keys, request.headers())
+        let of_session = sessions::authenticate(&self.services, request);
+        of_session.unwrap_or_else(|| keys::authenticate(keys, request.headers()))
     }
 
     /// Handles `?consistency=linearizable`: waits, for a limited time, until the node serves every

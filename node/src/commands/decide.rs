@@ -22,6 +22,7 @@ use verdict_config::definition::FlowDefinition;
 use verdict_decisions::decision::ExperimentArm;
 
 mod columns;
+mod export;
 mod measure;
 mod offline;
 mod run;
@@ -30,9 +31,12 @@ use columns::ColumnReport;
 use measure::Measures;
 use run::Run;
 
-pub const DECIDE_HELP: &str = "Examples:
+pub const DECIDE_HELP: &str = "\
+Without --catalogue, a node makes real decisions, which count in its live windows unless you add --test.
+
+Examples:
   verdict decide --catalogue ./catalogue --flow message --data messages.csv --out decided.csv
-  verdict decide --flow payment --data payments.jsonl --url http://127.0.0.1:7700 --out decided.jsonl
+  verdict decide --flow payment --data payments.jsonl --url http://127.0.0.1:7700 --test --out decided.jsonl
   verdict decide --catalogue ./catalogue --flow spam --data held-out.csv --label label --json";
 
 /// Number of records in one request to a node.
@@ -49,7 +53,7 @@ pub struct DecideArgs {
     /// Name of the flow.
     #[arg(long, value_name = "NAME")]
     flow: String,
-    /// Table of records.
+    /// Table of records, or a file of export-decisions.
     #[arg(long, value_name = "FILE")]
     data: PathBuf,
     /// File for the records with their decisions.
@@ -64,9 +68,12 @@ pub struct DecideArgs {
     /// Column with the unit.
     #[arg(long, value_name = "COLUMN")]
     unit: Option<String>,
-    /// Column with the reference time of each decision.
+    /// Column with the reference time of each decision; default: as_of.
     #[arg(long, value_name = "COLUMN")]
     as_of: Option<String>,
+    /// Make test decisions, which count in no window and no experiment.
+    #[arg(long)]
+    test: bool,
     /// Catalogue folder for offline decisions.
     #[arg(long, value_name = "DIR", conflicts_with = "url")]
     catalogue: Option<PathBuf>,
@@ -175,10 +182,12 @@ pub(super) struct RecordRequest {
     unit: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     as_of: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    test: bool,
 }
 
 fn decide_on_node(client: &mut HttpClient, run: Run<'_>) -> Result<Summary, Failure> {
-    let arguments = run.arguments;
+    let Run { arguments, output, .. } = run;
     /// The requests of one call.
     #[derive(Serialize)]
     struct Batch {
@@ -192,6 +201,13 @@ fn decide_on_node(client: &mut HttpClient, run: Run<'_>) -> Result<Summary, Fail
     let object = changes::read(client, ObjectKind::Flow, &arguments.flow)?;
     let definition: FlowDefinition = changes::value(&object)?;
     let mut run = run.start(&definition)?;
+    if !arguments.test {
+        output.warn(format!(
+            "the node makes real decisions of {}, which count in its live windows and experiments. \
+             To try a file, use --test or --catalogue",
+            arguments.flow
+        ));
+    }
     let route =
         DECIDE.call(&DecideParameters { key: arguments.flow.clone(), detail: None }).verb("batch");
     let mut size = FIRST_BATCH_RECORDS;
@@ -303,6 +319,9 @@ struct Summary {
     /// Rows with an unknown category by model and column. Only offline decisions have it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     unknown_categories: BTreeMap<String, BTreeMap<String, usize>>,
+    /// Rows with a number far outside the learnt range, in the same form.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    numbers_outside: BTreeMap<String, BTreeMap<String, usize>>,
     #[serde(skip)]
     first_problem: Option<String>,
 }

@@ -2,6 +2,7 @@
 
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use clap::Args;
 use serde_json::{Value as Json, json};
@@ -9,11 +10,13 @@ use verdict_cli::device::DeviceArgs;
 use verdict_cli::output::{FAINT, GOOD, HEAD, Output, WARN};
 use verdict_cli::{CommandResult, EXIT_OK, Failure, data, settings};
 use verdict_config::settings::{Role, Settings};
+use verdict_server::http::console::{Console, SignInOffer};
 use verdict_server::logging;
 
-use crate::demo_files;
+use crate::demo::live::{self, LiveDemo};
 use crate::folder_sync::Synced;
 use crate::process::{self, NodeError, NodeEvent, NodeStart};
+use crate::{console_files, demo_files};
 
 pub const SETTINGS_HELP: &str =
     "Every setting can be given in the file, in the environment and with --set, \
@@ -38,6 +41,9 @@ pub struct DevArgs {
     /// Folder for the node's state.
     #[arg(long, value_name = "DIR", default_value = "verdict-dev")]
     dir: PathBuf,
+    /// Fill the demo with two months of generated payments, and go on sending some.
+    #[arg(long, conflicts_with = "catalogue")]
+    live: bool,
     /// Let the node run learning jobs.
     #[arg(long)]
     learning: bool,
@@ -103,7 +109,14 @@ pub fn node(arguments: &NodeArgs, output: &Output) -> CommandResult {
     }
     let output = output.clone();
     run(
-        NodeStart { settings, keys: Vec::new(), folder_key: None, is_development: false },
+        NodeStart {
+            settings,
+            keys: Vec::new(),
+            folder_key: None,
+            is_development: false,
+            console: Console::new(console_files::FILES, None, None),
+            live: None,
+        },
         move |event| log_event(&event, &output),
     )
 }
@@ -194,10 +207,16 @@ pub fn dev(arguments: &DevArgs, output: &Output) -> CommandResult {
     let (api_key, api) = key("dev", "api-key")?;
     let output = output.clone();
     let folder_key = Some(api_key.clone());
-    let reporter = DevReporter { output, dir, catalogue, api_key };
-    run(NodeStart { settings, keys: vec![api], folder_key, is_development: true }, move |event| {
-        reporter.report(&event)
-    })
+    let live = arguments.live.then(|| LiveDemo::prepare(&dir, &catalogue)).transpose()?;
+    let percent = live.as_ref().map(|live| Arc::clone(&live.percent));
+    let percent = percent.or_else(|| live::is_generated(&dir).then(|| Arc::new(100.into())));
+    let token = hex::encode(rand::random::<[u8; 16]>());
+    let offer = SignInOffer { token: token.clone(), key: api_key.clone() };
+    let console = Console::new(console_files::FILES, Some(offer), percent);
+    let reporter = DevReporter { output, dir, catalogue, api_key, token, is_live: arguments.live };
+    let keys = vec![api];
+    let start = NodeStart { settings, keys, folder_key, is_development: true, console, live };
+    run(start, move |event| reporter.report(&event))
 }
 
 /// Writes the demo catalogue to a new folder atomically.
@@ -222,6 +241,9 @@ struct DevReporter {
     dir: PathBuf,
     catalogue: PathBuf,
     api_key: String,
+    /// The token that signs in to the console once.
+    token: String,
+    is_live: bool,
 }
 
 impl DevReporter {
@@ -277,8 +299,10 @@ impl DevReporter {
             output.note(text);
         }
         let names: Vec<&str> = flows.iter().map(|(name, _)| name.as_str()).collect();
+        let console = format!("{url}/ui#token={}", self.token);
         if output.is_json() {
             output.json(&json!({
+                "console": console,
                 "url": url, "revision": revision, "flows": names, "flags": flags, "models": models,
                 "catalogue": self.catalogue, "api_key_file": self.dir.join("api-key"),
             }));
@@ -290,6 +314,10 @@ impl DevReporter {
             output.styled(HEAD, "Verdict"),
             output.styled(GOOD, &url)
         ));
+        row("console", format!("{console} (signs in once)"));
+        if self.is_live {
+            row("data", "generated; the console shows the progress".to_owned());
+        }
         row("flows", if names.is_empty() { "none yet".to_owned() } else { names.join(", ") });
         row("models", if models.is_empty() { "none".to_owned() } else { models.join(", ") });
         row("flags", format!("{flags} ({url}/ofrep/v1/evaluate/flags)"));

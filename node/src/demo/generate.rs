@@ -11,12 +11,15 @@
 //! | `message-fraud` | `ngram_mlp` | text | fraud, ham |
 //! | `payment-anomaly` | `isolation_forest` | the numbers of a payment | anomaly, normal (for `eval` only) |
 
+mod history;
 mod industry;
 mod messages;
 mod payments;
 mod seeded;
+mod traffic;
 
 use seeded::Seeded;
+pub use traffic::Traffic;
 
 /// Names of the demo's models, each of which has a training set.
 pub const MODELS: [&str; 4] = ["industry", "payment-risk", "message-fraud", "payment-anomaly"];
@@ -83,6 +86,13 @@ pub fn training_set(model: &str, seed: u64) -> Option<TrainingSet> {
         _ => return None,
     };
     Some(set)
+}
+
+/// Returns the names and texts of a history of payments and of its chargebacks.
+#[must_use]
+pub fn history_files(seed: u64) -> [(&'static str, String); 2] {
+    let [payments, chargebacks] = history::csv(&mut Seeded::new(seed ^ 4));
+    [("payments.csv", payments), ("chargebacks.csv", chargebacks)]
 }
 
 #[cfg(test)]

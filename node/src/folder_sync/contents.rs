@@ -10,7 +10,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use verdict_cli::catalogue_dir::{FolderError, list_dir, read_file};
-use verdict_config::catalogue::{CatalogueText, SourceObject, read_hashed_files};
+use verdict_config::catalogue::{CatalogueText, FilePlan, SourceObject, read_hashed_files};
 use verdict_config::model::{ModelFile, content_hash, sha256_hex};
 use verdict_config::{Faults, ObjectId};
 
@@ -97,6 +97,14 @@ impl FolderContents {
         Ok((contents, reusable))
     }
 
+    /// Gives the written files the state that the node gave them. A save that followed the write at
+    /// once would else count as the node's own, and never be applied.
+    pub fn with_writes(mut self, plan: FilePlan, written: &[String]) -> Self {
+        self.files.retain(|path, _| !(plan.deletes.contains(path) && written.contains(path)));
+        self.files.extend(plan.writes.into_iter().filter(|(path, _)| written.contains(path)));
+        self
+    }
+
     /// Parses the files.
     pub fn parse(&self) -> Result<CatalogueText, Faults> {
         read_hashed_files(&self.files, &self.large)
@@ -147,5 +155,20 @@ mod tests {
         let values: Vec<_> =
             before.objects.keys().map(|id| &agreed(id)["entries"][0]["value"]).collect();
         assert_eq!(values, ["old", "new"]);
+    }
+
+    #[test]
+    fn a_save_of_a_file_that_was_just_written_is_not_taken_as_the_write() {
+        let files = |paths: &[&str], text: &str| -> BTreeMap<_, _> {
+            paths.iter().map(|path| ((*path).to_owned(), text.as_bytes().to_vec())).collect()
+        };
+        let saved = files(&["written", "deleted", "refused"], "saved");
+        let writes = files(&["written", "refused"], "planned");
+        let plan = FilePlan { writes, deletes: ["deleted".into()].into(), ..FilePlan::default() };
+        let contents = FolderContents { files: saved, large: Vec::new() };
+        let agreed = contents.with_writes(plan, &["written".into(), "deleted".into()]).files;
+        let mut expected = files(&["written"], "planned");
+        expected.extend(files(&["refused"], "saved"));
+        assert_eq!(agreed, expected);
     }
 }

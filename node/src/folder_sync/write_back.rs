@@ -29,7 +29,7 @@ impl FolderSync {
             .filter(|object| catalogue_dir::has_files(object.id.kind))
             .filter_map(|object| Some((object.id.clone(), object.json().ok()?)))
             .collect();
-        let plan = match plan_files(text, &objects) {
+        let mut plan = match plan_files(text, &objects) {
             Ok(plan) => plan,
             Err(faults) => {
                 tracing::warn!(
@@ -39,6 +39,7 @@ impl FolderSync {
                 return Ok(Vec::new());
             }
         };
+        self.plan_texts(text, &catalogue, &mut plan);
         let mut written = Vec::new();
         let is_read_only = match self.write_plan(&plan, &mut written).await {
             Err(FolderError::Io { source, .. })
@@ -57,7 +58,7 @@ impl FolderSync {
             );
         }
         self.is_read_only = is_read_only;
-        self.store_agreed(&catalogue, text, &written).await?;
+        self.store_agreed(&catalogue, text, plan, &written).await?;
         Ok(written)
     }
 
@@ -111,6 +112,7 @@ impl FolderSync {
         &mut self,
         catalogue: &Catalogue,
         text: &CatalogueText,
+        plan: FilePlan,
         written: &[String],
     ) -> Result<(), FolderError> {
         let reread;
@@ -118,7 +120,7 @@ impl FolderSync {
             text
         } else {
             // The written files have the formatting of the writer, so they are read again.
-            reread = self.read().await?.parse().unwrap_or_default();
+            reread = self.read().await?.with_writes(plan, written).parse().unwrap_or_default();
             &reread
         };
         let hashes = |source: &SourceObject, catalogue: String| AgreedHashes {
@@ -126,7 +128,7 @@ impl FolderSync {
             catalogue,
             off: catalogue_dir::killed_variant(&source.id, &source.body).map(str::to_owned),
         };
-        let mut agreed = BTreeMap::new();
+        let mut agreed = super::texts::agreed_texts(catalogue, [text, after], written);
         if self.is_read_only {
             // The file of a deleted object stays, and must not count as a new save.
             let sources = text.objects.values();

@@ -34,6 +34,8 @@ pub fn check_settings(settings: &Settings) -> Faults {
         read_folder_key(settings, None).err().map(|it| invalid("node.catalogue_key_file", it)),
         HttpCertificate::open(&settings.http).err().map(|it| invalid("http.tls_certificate", it)),
         logging::check_settings(&settings.log).err().map(|it| invalid("log.level", it)),
+        check_folder("archive.url", &settings.archive.url),
+        verdict_store::Store::open(&settings.archive).err(),
         Telemetry::check(&settings.telemetry),
         select_device(settings).err(),
     ];

@@ -15,8 +15,13 @@ use crate::node_error::{NodeError, state_error};
 
 /// Makes room on a full disk, as far as the journal's retention allows.
 pub(super) fn trim_journal(settings: &Settings) -> Result<(), NodeError> {
+    if !settings.archive.url.is_empty() {
+        // The oldest segments may be those that a store has not taken yet.
+        return Ok(());
+    }
     let (folder, limits) = (Path::new(&settings.node.data_dir).join("journal"), &settings.journal);
-    verdict_journal::trim_if_full(&folder, limits.retention_bytes, limits.segment_bytes)
+    let bytes_max = Some(limits.retention_bytes).filter(|bytes| *bytes > 0).unwrap_or(u64::MAX);
+    verdict_journal::trim_if_full(&folder, bytes_max, limits.segment_bytes)
         .map_err(|error| state_error(error.code(), &error))
 }
 
@@ -53,7 +58,9 @@ pub async fn start_runtime(
 ) -> Result<Handle, NodeError> {
     let RuntimeParts { log, blobs, peers, compiled } = parts;
     let data_dir = PathBuf::from(&settings.node.data_dir);
+    let store = verdict_store::Store::open_for_node(&settings.archive, Some(&data_dir));
     let mut options = RuntimeOptions::from_settings(data_dir, log, settings);
+    options.archive = store.map_err(|fault| NodeError::Settings([fault].into_iter().collect()))?;
     (options.blobs, options.peers) = (Some(blobs), peers);
     options.compiled = compiled;
     let beyond = |_| NodeError::Process(format!("node id {node_id} is beyond 65535"));

@@ -8,6 +8,7 @@
 //! The survey reads the whole file first. So the meaning of a cell does not depend on its place, and
 //! only one row is in memory.
 
+mod fields;
 mod json;
 mod parquet_files;
 mod reader;
@@ -16,6 +17,7 @@ mod spreadsheet;
 mod unpack;
 mod writer;
 
+pub use fields::{Fields, plain_time};
 pub use reader::{ReadOptions, TableReader};
 pub use rows::Row;
 use verdict_values::{Code, Fault};

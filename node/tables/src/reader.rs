@@ -32,6 +32,8 @@ pub struct TableReader {
     name: String,
     survey: Survey,
     rows: Rows,
+    /// The unpacked file, and whether it is JSON.
+    text: (Arc<File>, bool),
     keeps_blank_rows: bool,
     /// In a table of one column: the row that was read ahead, and the next line without a result.
     ahead: Option<Row>,
@@ -64,7 +66,15 @@ impl TableReader {
         let rows = Rows::new(&file, is_json).map_err(|fault| placed(vec![fault]))?;
         let (name, next_line) = (name.to_owned(), survey.header.line().saturating_add(1));
         let keeps_blank_rows = options.keeps_blank_rows;
-        Ok(Self { name, survey, rows, keeps_blank_rows, ahead: None, next_line })
+        Ok(Self {
+            name,
+            survey,
+            rows,
+            text: (file, is_json),
+            keeps_blank_rows,
+            ahead: None,
+            next_line,
+        })
     }
 
     /// Does what [`Self::open`] does, for standard input or a pipe.
@@ -80,6 +90,23 @@ impl TableReader {
         let file =
             unpack::copy(&mut stream as &mut dyn Read).map_err(|fault| in_file(fault, name))?;
         Self::open(file, name, options, progress)
+    }
+
+    /// Starts again at the first row.
+    ///
+    /// # Errors
+    /// The file can no longer be read.
+    pub fn rewind(&mut self) -> Result<(), Fault> {
+        self.rows =
+            Rows::new(&self.text.0, self.text.1).map_err(|it| it.into_fault(CODE, &self.name))?;
+        (self.ahead, self.next_line) = (None, self.header().line().saturating_add(1));
+        Ok(())
+    }
+
+    /// Returns the name of the file in faults.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.name
     }
 
     /// Returns the names of the columns.

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use serde_json::{Map, Value as Json};
 
+use crate::Row;
 use crate::json::cell_text;
 use crate::parquet_files::{self, ColumnType};
 
@@ -43,10 +44,21 @@ enum Sink {
     },
 }
 
+/// Keeps a spreadsheet from running a cell. A number with a sign is no formula.
+fn keep_as_text(cell: &mut Json) {
+    if let Json::String(text) = cell
+        && text.trim_start().starts_with(['=', '+', '-', '@'])
+        && text.trim().parse::<f64>().is_err()
+    {
+        text.insert(0, '\'');
+    }
+}
+
 /// Writer of a table that may be larger than the memory.
 pub struct TableWriter {
     columns: Vec<String>,
     sink: Sink,
+    guards_copies: bool,
 }
 
 impl TableWriter {
@@ -67,7 +79,70 @@ impl TableWriter {
                 Sink::Parquet { waiting: BufWriter::new(tempfile::tempfile()?), types, file }
             }
         };
-        Ok(Self { columns, sink })
+        Ok(Self { columns, sink, guards_copies: false })
+    }
+
+    /// Sets whether copied cells are kept from running in a spreadsheet, as added ones are in CSV.
+    #[must_use]
+    pub fn guarding_copies(self, guards_copies: bool) -> Self {
+        Self { guards_copies, ..self }
+    }
+
+    /// Returns whether cells are texts, which keep every digit of a decimal.
+    #[must_use]
+    pub const fn is_csv(&self) -> bool {
+        matches!(self.sink, Sink::Csv(_))
+    }
+
+    /// Adds a row of cells that are copied from the input, and of cells that the command adds.
+    ///
+    /// # Errors
+    /// A file cannot be written.
+    pub fn write_with(
+        &mut self,
+        mut row: Map<String, Json>,
+        added: impl Iterator<Item = (String, Json)>,
+    ) -> io::Result<()> {
+        if self.guards_copies {
+            row.values_mut().for_each(keep_as_text);
+        }
+        for (name, mut cell) in added {
+            if self.is_csv() {
+                keep_as_text(&mut cell);
+            }
+            row.insert(name, cell);
+        }
+        self.write(&row)
+    }
+
+    /// Does what [`Self::write_with`] does, where the columns are those of the row and then `added`.
+    ///
+    /// # Errors
+    /// A file cannot be written.
+    pub fn write_after(&mut self, row: Row, added: Vec<Json>) -> io::Result<()> {
+        let (Sink::Csv(writer), false) = (&mut self.sink, self.guards_copies) else {
+            let mut names = self.columns.iter().cloned();
+            let cells: Vec<_> = row.cells.iter().zip(names.by_ref()).collect();
+            let given = cells.into_iter().filter(|(cell, _)| !cell.is_empty());
+            let copied = row
+                .typed
+                .unwrap_or_else(|| given.map(|(cell, name)| (name, cell.into())).collect());
+            let added: Vec<_> = names.zip(added).collect();
+            return self.write_with(copied, added.into_iter());
+        };
+        row.cells.iter().try_for_each(|cell| writer.write_field(cell))?;
+        let mut digits = Vec::with_capacity(32);
+        for mut cell in added {
+            keep_as_text(&mut cell);
+            if let Json::Number(number) = &cell {
+                digits.clear();
+                serde_json::to_writer(&mut digits, number)?;
+                writer.write_field(&digits)?;
+            } else {
+                writer.write_field(&*cell_text(&cell))?;
+            }
+        }
+        Ok(writer.write_record(None::<&[u8]>)?)
     }
 
     /// Adds a row.

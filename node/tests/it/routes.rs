@@ -311,7 +311,7 @@ async fn every_error_status_is_documented() {
 #[tokio::test(flavor = "multi_thread")]
 async fn cursors_and_revisions_are_parsed_strictly() {
     let world = World::start(|_| {}).await;
-    for cursor in ["xx", "1", "1.", "+1.0", "1.0.0", "-1.0"] {
+    for cursor in ["xx", "1", "1.", "+1.0", "1.0.0.0", "-1.0"] {
         for path in ["/v1/history", "/v1/decisions", "/v1/records"] {
             let reply = world.get(&format!("{path}?cursor={cursor}")).await;
             assert_eq!(

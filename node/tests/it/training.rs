@@ -163,3 +163,38 @@ fn the_cache_stays_within_its_size_and_survives_corruption() {
     assert!(second["notes"].to_string().contains("corrupted"));
     assert_eq!(second["content_hash"], first["content_hash"]);
 }
+
+#[test]
+fn eval_measures_a_rare_label_and_warns_of_another_unit() {
+    let folder = tempfile::tempdir().unwrap();
+    let here = folder.path();
+    let write = |name: &str, unit: &str, more: &str| {
+        let row = |at: u32| format!("{}{unit},{at},{}\n", 1 + at % 25, u8::from(at % 25 == 24));
+        let rows: String = (0..1_000).map(row).collect();
+        fs::write(here.join(name), format!("rate,paid,fraud\n{rows}{more}")).unwrap();
+    };
+    write("percent.csv", " %", "");
+    write("tail.csv", " %", "900 %,10,1\n");
+    write("plain.csv", "", "");
+    run(here, "train --data percent.csv --label fraud --network trees --out m");
+    let eval = |file: &str, options: &str| {
+        finish(start(here, &format!("eval --model m --label fraud --data {file}{options}")), true)
+    };
+    let (found, errors) = eval("percent.csv", " --threshold 0 --top 80 --amount paid");
+    assert!(!errors.contains("outside"), "{errors}");
+    for (name, expected) in [
+        ("average_precision", 1.0),
+        ("recall", 1.0),
+        ("precision_at_k", 0.5),
+        ("amount_caught", 20_460.0),
+        ("amount_missed", 0.0),
+    ] {
+        assert!((found[name].as_f64().unwrap() - expected).abs() < 1e-9, "{name}: {found}");
+    }
+    let (found, errors) = eval("tail.csv", "");
+    assert!(found["numbers_outside"]["rate"] == 1 && !errors.contains("the unit"), "{errors}");
+    let (_, errors) = eval("plain.csv", "");
+    let warning = "warning: 1000 of 1000 numbers in `rate` are far outside the range that the model \
+                   has learnt (0.01 to 0.25), such as 1.";
+    assert!(errors.contains(warning), "{errors}");
+}

@@ -141,10 +141,23 @@ impl Cluster {
     pub async fn restored(program: &Path, folder: &Path, backup: &Path) -> Result<Self> {
         let layout = Layout::near(&[Place::voter("local", "local")]);
         let layout = Layout { setup: setup(0), stale_after_ms: STALE_AFTER_MS, ..layout };
+        Self::restored_in(program, folder, layout, Some(backup)).await
+    }
+
+    /// Starts the first node of a layout from a backup, or from the newest one in its store.
+    ///
+    /// # Errors
+    /// The backup is rejected, or the node does not start.
+    pub async fn restored_in(
+        program: &Path,
+        folder: &Path,
+        layout: Layout,
+        backup: Option<&Path>,
+    ) -> Result<Self> {
         let cluster = Self::create(program, folder, layout).await?;
         let restoring = Command::new(cluster.program())
             .arg("restore")
-            .arg(backup)
+            .args(backup)
             .arg("--config")
             .arg(cluster.dir(1).join("node.toml"))
             .stdin(Stdio::null())

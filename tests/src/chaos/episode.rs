@@ -9,6 +9,7 @@ use anyhow::{Context, Result, bail, ensure};
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
+use verdict_harness::setup::Setup;
 
 use super::catalogue;
 use super::cluster::Cluster;
@@ -16,18 +17,21 @@ use super::fault_runner::{FaultRunner, disk};
 use super::history::{Kind, Record, Recorder};
 use super::http::ApiRequest;
 use super::load::{ClientContext, Load};
-use super::oracle::{self, CheckResult};
+use super::oracle::{self, CheckResult, Losses};
+use super::records;
 use super::regions::{self, Payers};
 use super::schedule::{Fault, schedule, setup};
 
 /// Nodes in a cluster.
 const NODES: u64 = 3;
 /// Maximum decisions that are read back at the end.
-const EXPLAINED_MAX: usize = 400;
+const EXPLAINED_MAX: usize = 300;
 /// The same in regions, where most of these requests take a round trip.
 const EXPLAINED_IN_REGIONS_MAX: usize = 40;
 /// Timeout of the final checks.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The part of an episode that is left for its last fault, the loss of a node.
+const LOSS_TIME: Duration = Duration::from_secs(8);
 
 /// Checks that every episode must have made.
 const CHECKED_ALWAYS: [&str; 9] = [
@@ -41,6 +45,10 @@ const CHECKED_ALWAYS: [&str; 9] = [
     "state hashes",
     "watched events",
 ];
+
+/// Further checks that every episode at one site must have made.
+const CHECKED_AT_ONE_SITE: [&str; 4] =
+    ["acknowledged outcomes", "compacted segments", "decisions found", "keys in two places"];
 
 /// Further checks that every episode in regions must have made.
 const CHECKED_IN_REGIONS: [&str; 7] = [
@@ -105,11 +113,7 @@ impl Episode {
     pub async fn run(&self, mut report_progress: impl FnMut(String)) -> Result<EpisodeResult> {
         let faults = self.select_faults()?;
         std::fs::create_dir_all(&self.folder)?;
-        let cluster = if self.in_regions {
-            Cluster::start_in(&self.program, &self.folder, regions::layout(self.seed)).await?
-        } else {
-            Cluster::start(&self.program, &self.folder, NODES, self.seed).await?
-        };
+        let cluster = self.start_cluster().await?;
         let nodes = cluster.ids().len() as u64;
         let shared = ClientContext {
             cluster: Arc::new(cluster),
@@ -132,6 +136,11 @@ impl Episode {
         }
         let mut load = Load::start(&shared, self.seed, 1);
         load.add_observers(&shared, self.seed, NODES);
+        if !self.in_regions {
+            records::prepare(&shared, self.seed).await?;
+            // An erasure spares what seems to be hours newer than its order.
+            load.add_customers(&shared, self.seed, !faults.iter().any(|it| it.moves_clocks()));
+        }
         let stopped = self.run_faults(&faults, &shared, &mut runner, &mut report_progress).await;
         if let Some(payers) = payers {
             payers.stop().await;
@@ -143,6 +152,9 @@ impl Episode {
         report_progress("the last look".to_owned());
         // If the cluster did not converge, that is recorded. The oracle still checks the records.
         if stopped.is_ok() && runner.converge("the last look").await.is_ok() {
+            if !self.in_regions {
+                records::record_kept(&shared, oracle::is_kept).await.context("the records")?;
+            }
             let explained = if self.in_regions { EXPLAINED_IN_REGIONS_MAX } else { EXPLAINED_MAX };
             let settled = record_final_state(&shared, &mut load, explained).await;
             settled.context("the last look")?;
@@ -162,14 +174,25 @@ impl Episode {
         }
         if checks.violations.is_empty() {
             // Without this, a check of nothing would pass.
-            let further = CHECKED_IN_REGIONS.into_iter().filter(|_| self.in_regions);
-            for what in CHECKED_ALWAYS.into_iter().chain(further) {
+            let further: &[&str] =
+                if self.in_regions { &CHECKED_IN_REGIONS } else { &CHECKED_AT_ONE_SITE };
+            for &what in CHECKED_ALWAYS.iter().chain(further) {
                 let count = checks.checked.get(what).copied().unwrap_or(0);
                 ensure!(count > 0, "nothing was checked: {what}");
             }
         }
         let corrupted = shared.cluster.links.corrupted();
         Ok(EpisodeResult { faults: faults_of(&records), checks, corrupted, history })
+    }
+
+    /// Starts nodes that close a segment every few seconds, so that faults meet compactions.
+    async fn start_cluster(&self) -> Result<Cluster> {
+        if self.in_regions {
+            let layout = regions::layout(self.seed).with("VERDICT_JOURNAL_SEGMENT_SECONDS", "5");
+            return Cluster::start_in(&self.program, &self.folder, layout).await;
+        }
+        let setup = Setup { sections: "[journal]\nsegment_seconds = 2\n", ..setup(self.seed) };
+        Cluster::start_with(&self.program, &self.folder, NODES, self.seed, setup).await
     }
 
     /// Returns the faults to use.
@@ -196,15 +219,16 @@ impl Episode {
         runner: &mut FaultRunner,
         report_progress: &mut impl FnMut(String),
     ) -> Result<()> {
-        let until = Instant::now() + self.length;
+        // The loss of a node shows most after all other faults, so every episode ends with one.
+        let has_loss = kinds.contains(&Fault::Replace);
+        let last = schedule(self.seed, &[Fault::Replace]).take(usize::from(has_loss));
+        let until = Instant::now() + self.length.saturating_sub(LOSS_TIME * u32::from(has_loss));
         // A short episode must have the faults that only regions have, so these come first.
         let mut first = kinds.to_vec();
         first.retain(|fault| !Fault::ALL.contains(fault));
-        for step in schedule(!self.seed, &first).take(first.len()).chain(schedule(self.seed, kinds))
-        {
-            if Instant::now() >= until {
-                break;
-            }
+        let steps =
+            schedule(!self.seed, &first).take(first.len()).chain(schedule(self.seed, kinds));
+        for step in steps.take_while(|_| Instant::now() < until).chain(last) {
             let begun = Instant::now();
             runner.run(step).await?;
             if self.in_regions {
@@ -257,27 +281,21 @@ async fn record_final_state(
 /// Reads back decisions from the whole episode.
 async fn explain(shared: &ClientContext, ids: &[u64], count_max: usize) -> Result<()> {
     let records = shared.recorder.records();
-    let made: Vec<(u64, String)> = records.iter().filter_map(decision_of).collect();
+    let losses = Losses::of(&records);
+    let mut made = losses.surviving_decisions(&records);
+    // A learner in regions leaves without a wait for its copy.
+    made.retain(|(maker, _)| ids.contains(maker) || losses.has(*maker));
     let step = made.len().div_ceil(count_max).max(1);
-    for (position, (maker, id)) in made.iter().step_by(step).enumerate() {
-        // The journal of a permanently removed node is lost.
-        if !ids.contains(maker) {
-            continue;
-        }
+    let sample = made.iter().step_by(step).map(|(_, id)| *id);
+    for (position, id) in sample.chain(losses.last_decisions(&records)).enumerate() {
         let target_node = ids[position % ids.len()];
         let path = format!("/v1/decisions/{id}");
         let answer = shared.cluster.ask(target_node, ApiRequest::get(&path)).await;
         let answer = answer.map_err(|error| anyhow::anyhow!("{path}: {error:?}"))?;
-        let (id, status, body) = (id.clone(), answer.status, answer.body);
+        let (id, status, body) = (id.to_owned(), answer.status, answer.body);
         shared.recorder.add(Record::Explained { id, status, body });
     }
     Ok(())
-}
-
-fn decision_of(record: &Record) -> Option<(u64, String)> {
-    let Record::Call(call) = record else { return None };
-    let id = call.body().filter(|_| call.kind == Kind::Decision)?["decision_id"].as_str()?;
-    Some((call.node, id.to_owned()))
 }
 
 fn faults_of(records: &[Record]) -> BTreeMap<String, FaultRow> {

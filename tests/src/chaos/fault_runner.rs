@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::cluster::{Cluster, POLL_INTERVAL};
 use super::history::{Kind, Record};
+use super::journals;
 use super::links::{Corruption, Mode};
 use super::load::{Client, ClientContext, Load};
 use super::schedule::{Fault, Step};
@@ -261,10 +262,17 @@ impl FaultRunner {
     async fn learner(&self, step: Step, roles: &Roles) -> Result<()> {
         self.record_fault(step, &[]);
         let id = self.cluster().join(roles.follower, false).await?;
+        journals::wait_copied(self.cluster()).await?;
         tokio::time::sleep(Duration::from_millis(step.hold_ms)).await;
-        self.cluster().change_member(id, "remove").await?;
-        self.cluster().remove_node(id);
-        Ok(())
+        self.destroy(id, self.shared.recorder.now_us()).await
+    }
+
+    /// Removes a member, and deletes its folder. `at_us` is the last time at which it ran undisturbed.
+    async fn destroy(&self, node: u64, at_us: u64) -> Result<()> {
+        self.shared.recorder.add(Record::Destroyed { node, at_us });
+        self.cluster().change_member(node, "remove").await?;
+        self.cluster().remove_node(node);
+        Ok(std::fs::remove_dir_all(self.cluster().dir(node).join("data"))?)
     }
 
     /// Stops and restarts one node after the other.
@@ -293,21 +301,23 @@ impl FaultRunner {
         );
         restarted?;
         let id = joined?;
-        self.cluster().change_member(id, "remove").await?;
-        self.cluster().remove_node(id);
-        Ok(())
+        journals::wait_copied(self.cluster()).await?;
+        self.destroy(id, self.shared.recorder.now_us()).await
     }
 
     async fn replace(&self, step: Step, roles: &Roles) -> Result<()> {
         self.record_fault(step, &[]);
+        journals::wait_copied(self.cluster()).await?;
+        // From here on the copy must keep up by itself.
+        tokio::time::sleep(Duration::from_millis(step.hold_ms)).await;
+        let at_us = self.shared.recorder.now_us();
         self.cluster().kill(roles.follower);
-        self.replace_follower(roles).await
+        self.replace_follower(roles, at_us).await
     }
 
-    /// Replaces the stopped follower: removes it and lets another node join.
-    async fn replace_follower(&self, roles: &Roles) -> Result<()> {
-        self.cluster().change_member(roles.follower, "remove").await?;
-        self.cluster().remove_node(roles.follower);
+    /// Destroys the follower that was stopped at a time, and lets another node join.
+    async fn replace_follower(&self, roles: &Roles, at_us: u64) -> Result<()> {
+        self.destroy(roles.follower, at_us).await?;
         let at = roles.others.iter().copied().find(|id| *id != roles.follower);
         let id = self.cluster().join(at.unwrap_or(roles.leader), true).await?;
         let until = Instant::now() + CONVERGE_TIMEOUT;

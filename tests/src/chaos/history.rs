@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
+use super::records::{Kept, Visit};
 use super::regions::{Ending, Payment, Report};
 
 /// Kind of a call.
@@ -123,6 +124,17 @@ pub enum Record {
     Report(Report),
     /// The windows, outcomes and results at the end of such an episode.
     Ending(Ending),
+    /// A customer's decision, with its outcome or its erasure.
+    Visit(Visit),
+    /// A node was lost with its folder.
+    Destroyed {
+        /// The node.
+        node: u64,
+        /// The last time at which it was a running member, in microseconds.
+        at_us: u64,
+    },
+    /// The records of the whole cluster at the end.
+    Kept(Kept),
     /// An event that a watcher received.
     Watched {
         /// Name of the watcher.

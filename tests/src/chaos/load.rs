@@ -4,6 +4,7 @@
 //! results. Clients share only what they need for sensible requests ([`Knowledge`]).
 
 mod changes;
+mod customers;
 mod reading;
 mod watching;
 
@@ -227,6 +228,12 @@ impl Load {
             let client = shared.client(format!("watcher{node}"), seed ^ (10 << 32) ^ node);
             self.watchers.spawn(client.watch(self.goal.subscribe()));
         }
+    }
+
+    /// Adds a client whose decisions get an outcome or, with `may_erase`, sometimes an erasure.
+    pub fn add_customers(&mut self, shared: &ClientContext, seed: u64, may_erase: bool) {
+        let client = shared.client("customer", seed ^ (12 << 32));
+        self.clients.spawn(client.visit(may_erase, Stop(self.stop.subscribe())));
     }
 
     /// Stops the clients except the watchers, and waits for them.

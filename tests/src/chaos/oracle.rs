@@ -15,10 +15,13 @@
 //! - 14: the reported lag of windows is never below the true lag
 //! - 15: homes of exact windows and of units move without loss
 //! - 16: a region that is cut off decides on, and its decisions and outcomes merge afterwards
+//! - 17: no single disk loses a decision or an acknowledged outcome
+//! - 18: an erased unit is in no folder, and no copy has its key
 
 mod decisions;
 mod observations;
 mod rebuild;
+mod records;
 mod regions;
 mod states;
 mod watches;
@@ -29,8 +32,10 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::history::{Call, Record};
+use super::records::Kept;
 use super::regions::Ending;
 use rebuild::Rebuilt;
+pub use records::Losses;
 
 /// Maximum reported violations per invariant.
 const REPORTED_MAX: usize = 20;
@@ -101,7 +106,20 @@ pub fn check(records: &[Record]) -> CheckResult {
     watches::check(records, &rebuilt, &mut checks);
     states::check(&calls, records, &rebuilt, &mut checks);
     regions::check(records, &mut checks);
+    for record in records {
+        if let Record::Kept(kept) = record {
+            records::check(records, kept, &mut checks);
+        }
+    }
     checks
+}
+
+/// Returns whether a cluster has all records of a history, and nothing of its erased units.
+#[must_use]
+pub fn is_kept(records: &[Record], kept: &Kept) -> bool {
+    let mut checks = CheckResult::default();
+    records::check(records, kept, &mut checks);
+    checks.violations.is_empty()
 }
 
 /// Returns whether all nodes have merged the payments and outcomes of a history.

@@ -45,7 +45,7 @@ pub enum Fault {
     Reset,
     /// A learner joins after log entries were purged, and is then removed.
     Learner,
-    /// A follower is lost permanently: it is removed, and another node joins.
+    /// A follower is lost with its folder: it is removed, and another node joins.
     Replace,
     /// A rollback is sent to a disconnected follower first, and then to any node.
     RollbackCutOff,

@@ -56,13 +56,13 @@ fn outbox_entries_reach_a_node_after_it_returns() {
     for (node, id) in [(0, "first"), (0, "second"), (1, "third"), (0, "first")] {
         assert_eq!(report(&cluster, node, id), "pending");
     }
-    // Both running nodes store the erasure. A repeated outcome waits only once.
-    assert_eq!((waiting(&cluster, 0), waiting(&cluster, 1)), (Some(3), Some(2)));
+    // Both running nodes store the erasure and each outcome. A repeated outcome waits only once.
+    assert_eq!((waiting(&cluster, 0), waiting(&cluster, 1)), (Some(4), Some(4)));
 
     // The node that stores the entries is killed, and still has them.
     cluster.signal(0, "-KILL");
     cluster.restart(0);
-    assert_eq!(waiting(&cluster, 0), Some(3));
+    assert_eq!(waiting(&cluster, 0), Some(4));
 
     // The node returns. The unit is erased before its first response, and the reported outcomes
     // follow.

@@ -149,6 +149,10 @@ fn several_change_sets_of_one_folder_are_one_document() {
 fn an_export_is_whole_and_applies_to_nothing_new() {
     let node = Node::start(FILES);
     let url = format!("http://{}", node.address);
+    // Without a stored text, the program writes the file.
+    let delete = serde_json::json!({ "kind": "source", "name": "flow/payment", "op": "delete" });
+    let change = serde_json::json!({ "request_id": "plain", "why": "a test", "changes": [delete] });
+    assert_eq!(node.post("/v1/changes", &change).status, 200);
     let output = run(&node.folder, KEY, &["export", "copy", "--url", &url]);
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     let flow = std::fs::read_to_string(node.folder.join("copy/flows/payment.yaml")).expect("flow");
@@ -240,6 +244,38 @@ fn decide_names_what_it_does_not_read_and_refuses_where_it_reads_nothing() {
     assert_eq!(report["columns"]["fields_without_column"], absent, "{report}");
     let text = String::from_utf8_lossy(&decided.stderr);
     assert!(text.contains("`Note` (did you mean `note`?)"), "{text}");
+}
+
+#[test]
+fn decide_takes_the_times_of_a_table_and_of_an_export() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let flow = "flow: pay\nlabel: fraud\nfields: { card: { type: symbol } }\nrules: [pay]\nwindows:\n  \
+        day: { of: count, over: 1d, key: card }\n  \
+        frauds: { of: count, over: 1d, key: card, where: 'label == \"positive\"' }\n";
+    let rules = "rule_set: pay\nflow: pay\nrules:\n  \
+        - { id: busy, when: windows.day + windows.frauds >= 1, then: { outcome: decline } }\n";
+    let label = "label: fraud\nmature_after: 7d\noutcomes: [{ outcome: back, means: positive }]\n";
+    let files = [("flows/pay.yaml", flow), ("rules/pay.yaml", rules), ("labels/fraud.yaml", label)];
+    write_files(&folder.path().join("catalogue"), &files);
+    let times = ["2020-01-01T00:00:00Z", "2020-01-05T00:00:00Z", "2020-01-05T03:00:00Z"];
+    let table = format!("card,as_of\na,{}\n", times.join("\na,"));
+    let record = |at: &&str| {
+        let record = serde_json::json!({"at": at, "decision": {"flow": "pay", "as_of": at},
+            "flow_hash": "", "input": {"card": "a"}, "unit": null, "erased": false});
+        record.to_string()
+    };
+    let export = times.iter().rev().map(record).collect::<Vec<_>>().join("\n");
+    for (file, text) in [("rows.csv", table), ("export.jsonl", export)] {
+        write_files(folder.path(), &[(file, text.as_str())]);
+        let arguments =
+            ["decide", "--catalogue", "catalogue", "--flow", "pay", "--json", "--data", file];
+        let output = run(folder.path(), "", &arguments);
+        let expected = serde_json::json!({"approve": 2, "decline": 1});
+        assert_eq!(json(&output)["outcomes"], expected, "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("windows.frauds"), "{output:?}");
+        let output = run(folder.path(), "", &[&arguments[..], &["--test"]].concat());
+        assert_eq!(json(&output)["outcomes"], serde_json::json!({"approve": 3}), "{output:?}");
+    }
 }
 
 #[test]

@@ -17,6 +17,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("drift", "config html stats trees"),
     ("engines", "config kernels stats trees"),
     ("experiments", "config html stats"),
+    ("history", "config decisions html rules stats windows"),
     ("html", ""),
     ("kernels", ""),
     ("learning", "config drift engines stats suites training"),
@@ -32,35 +33,38 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("disk", ""),
     (
         "actors",
-        "blobs compiler config consensus decisions drift engines experiments inference \
-         journal learning monitoring rollouts rules suites supervision training windows",
+        "blobs compiler config consensus decisions drift engines experiments history inference \
+         journal learning monitoring rollouts rules store suites supervision training windows",
     ),
     ("admin", "api config consensus disk"),
     ("alerts", "config"),
-    ("api", "config decisions experiments monitoring rollouts"),
+    ("api", "config decisions experiments history monitoring rollouts"),
     ("blobs", "config consensus"),
     (
         "cluster",
         "actors admin alerts api blobs compiler config consensus decisions experiments jobs \
-         journal learning monitoring rollouts rows rules suites supervision windows",
+         journal learning monitoring rollouts rows rules store suites supervision windows",
     ),
     ("compiler", "config consensus decisions experiments inference journal rules"),
     ("inference", "blobs config decisions engines supervision"),
     ("jobs", "config disk engines learning training"),
     ("journal", "config consensus decisions disk experiments rules supervision windows"),
     ("rows", "config experiments"),
+    ("store", "config decisions disk journal supervision"),
     ("supervision", "config"),
     (
         "cli",
         "actors admin api cluster compiler config consensus decisions disk drift engines \
-         experiments monitoring rollouts rules stats suites supervision tables training",
+         experiments history history-files monitoring rollouts rules stats suites supervision \
+         tables training",
     ),
+    ("history-files", "config decisions experiments history tables"),
     ("links", ""),
     ("tables", "values"),
     (
         "node",
         "actors admin api blobs cli cluster compiler config consensus decisions disk engines \
-         jobs journal links server stats supervision tables",
+         jobs journal links server stats store supervision tables",
     ),
     (
         "server",

@@ -1,4 +1,8 @@
-//! Tests that kill -9 loses nothing acknowledged, and that SIGTERM interrupts no request.
+//! Tests that kill -9 and the loss of a disk lose nothing acknowledged, and that SIGTERM interrupts no
+//! request.
+
+#[path = "durability/lost_disk.rs"]
+mod lost_disk;
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};

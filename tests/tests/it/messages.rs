@@ -231,6 +231,7 @@ fn by_node(messages: &mut Messages) {
     post(decide, &json!({ "input": { "card": "b", "amount": 1 }, "request_id": "once" }));
     post("/v1/outcomes", &json!({ "outcomes": [{ "id": "1" }] }));
     post("/v1/nothing", &json!({}));
+    post("/v1/backtests/b:cancel", &json!({}));
     let flag = json!({ "state": "ENABLED", "variants": { "on": true }, "defaultVariant": "on" });
     let change = |name: &str, why: &str, revision: Option<u64>| {
         json!({ "request_id": name, "why": why, "changes": [
@@ -331,6 +332,8 @@ const ELSEWHERE: &[(Code, &str)] = &[
     (Code::FlagNotFound, "OFREP has names of its own for errors"),
     (Code::UnitFull, "needs a full row: see experiments/homes.rs"),
     (Code::RowsFull, "needs a full node: see experiments/homes.rs"),
+    (Code::BacktestLimit, "needs very many rows: see backtests/board.rs of actors"),
+    (Code::UnitHeld, "needs a hold: see units.rs"),
     (Code::ModelInput, "needs a trained model"),
     (Code::LearningInvalid, "needs a model that learns: see learning/control.rs"),
     (Code::JobState, "needs a job: see learning/control.rs"),

@@ -13,6 +13,7 @@ use verdict_tests::ports::PortBlock;
 
 use crate::process::VERDICT;
 
+const HISTORY_TUTORIAL: &str = "docs/tutorials/history.md";
 const FIRST_TUTORIAL: &str = "docs/tutorials/first-decision.md";
 const OWN_FLOW_TUTORIAL: &str = "docs/tutorials/own-flow.md";
 const CSV_TUTORIAL: &str = "docs/tutorials/csv-to-flow.md";
@@ -217,6 +218,36 @@ fn assert_as_printed(actual: &Json, text: &str, heading: &str) {
     let printed = block(section(text, heading), "json");
     let printed: Json = serde_json::from_str(printed).expect("the printed response");
     assert_contains(actual, &printed, heading);
+}
+
+#[test]
+fn seven_printed_commands_lead_from_two_files_to_a_backtest_and_a_served_model() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the repository");
+    let text = std::fs::read_to_string(root.join(HISTORY_TUTORIAL)).expect(HISTORY_TUTORIAL);
+    let headings =
+        ["## Get two files", "## Write a catalogue", "## Train", "## Backtest", "## Serve"];
+    let printed: Vec<String> = headings.iter().flat_map(|it| commands(&text, it)).collect();
+    let [generate, init, copy, train, backtest, dev, ask] = &printed[..] else {
+        panic!("{printed:?}")
+    };
+    let readme_run = ReadmeRun::without_checkout();
+    for command in [generate, init, copy] {
+        readme_run.run_block(command);
+    }
+    let trained = readme_run.run(train);
+    assert!(trained["history"]["not_warm"].as_u64() > Some(0), "{trained}");
+
+    // The model has not seen these days.
+    let compared = readme_run.run(backtest);
+    let changes = compared["changes"].as_array().expect("changes");
+    let stopped = || changes.iter().filter(|change| change["from"] == "approve");
+    let [count, frauds] =
+        ["count", "positives"].map(|key| stopped().filter_map(|it| it[key].as_u64()).sum::<u64>());
+    assert!(frauds >= 20 && frauds * 2 > count, "{compared}");
+
+    let _node = readme_run.serve(dev);
+    let decision = readme_run.ask(ask);
+    assert!(decision["models"][0]["score"].is_number(), "{decision}");
 }
 
 #[test]

@@ -75,18 +75,18 @@ fn an_export_has_each_decision_once_and_protects_sensitive_fields() {
     let folder = tempfile::tempdir().unwrap();
     let node = start_demo(folder.path());
     // The export needs two pages for them.
-    let accounts: Vec<String> = (0..520).map(|number| format!("acc-{number}")).collect();
+    let accounts: Vec<String> = (0..1_020).map(|number| format!("acc-{number}")).collect();
     let pay = |account: &String| {
         node.post("/v1/decisions/payment", &json!({"input": payment(account)})).json()
     };
     let responses: Vec<Json> = accounts.iter().map(pay).collect();
-    let outcome = json!({"id": "o", "decision_id": responses[519]["decision_id"], "metric": "fraud", "value": 1});
+    let outcome = json!({"id": "o", "decision_id": responses[1_019]["decision_id"], "metric": "fraud", "value": 1});
     assert_eq!(node.post("/v1/outcomes", &json!({"outcomes": [outcome]})).status, 200);
-    assert!(node.delete("/v1/units/acc-518").status < 300);
+    assert!(node.delete("/v1/units/acc-1018").status < 300);
 
     let (_, lines) = export(&node, KEY, "2020-01-01");
     assert!(lines.iter().rev().map(|line| &line["decision"]).eq(&responses));
-    assert_eq!((&lines[0]["input"], &lines[0]["unit"]), (&payment("acc-519"), &json!("acc-519")));
+    assert_eq!((&lines[0]["input"], &lines[0]["unit"]), (&payment("acc-1019"), &json!("acc-1019")));
     assert_eq!(lines[0]["observed"][0]["metric"], "fraud");
     assert_eq!(lines[1]["erased"], true);
     assert!(!lines[1].to_string().contains("acc-"), "{}", lines[1]);

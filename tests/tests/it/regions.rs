@@ -1,9 +1,13 @@
 //! Windows, placement and elections across nodes and regions, on real processes.
 
+#[path = "regions/backups.rs"]
+mod backups;
 #[path = "regions/exact.rs"]
 mod exact;
 #[path = "regions/exchange.rs"]
 mod exchange;
+#[path = "regions/features.rs"]
+mod features;
 #[path = "regions/fill.rs"]
 mod fill;
 #[path = "regions/language.rs"]

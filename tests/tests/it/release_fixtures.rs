@@ -2,6 +2,8 @@
 //! restored, and both serve the original data. The tests of e23b5c5 are in this file. Each folder
 //! of `tests/fixtures` has a README that explains its origin.
 
+#[path = "release_fixtures/compacted.rs"]
+mod compacted;
 #[path = "release_fixtures/interface.rs"]
 mod interface;
 #[path = "release_fixtures/stored.rs"]

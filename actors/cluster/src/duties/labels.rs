@@ -1,7 +1,7 @@
 //! The duty that copies the outcomes of units from all members, so that they label decisions here.
 //!
 //! Each node fetches them at its own pace. So a node that is away fills no queue, and no outcome
-//! waits for it.
+//! waits for it. Copies and inherited journals have the outcomes of members that are away or gone.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,6 +13,7 @@ use verdict_consensus::{Log, ROLLOUTS_SINCE};
 use verdict_journal::Place;
 
 use crate::duty::{Agent, Duty, DutyResult, Next};
+use crate::reading::Part;
 
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -49,11 +50,14 @@ impl Duty for CopyOutcomes {
             runtime.rollouts().set_copied(std::iter::empty());
         }
         self.progress.names = names;
-        let nodes: Vec<u64> = cluster.placement().members().iter().map(|one| one.node_id).collect();
-        let results = join_all(nodes.iter().map(|node| self.copy_from(agent, *node))).await;
-        let by_node = || nodes.iter().copied().zip(&results);
-        self.progress.next = by_node().map(|(node, (next, _))| (node, *next)).collect();
-        runtime.rollouts().set_copied(by_node().map(|(node, (_, is_done))| (node, *is_done)));
+        let members = cluster.member_ids();
+        let mut parts = cluster.record_parts(runtime, &[]).await;
+        parts.retain(|part| matches!(part, Part::Other(_)));
+        parts.splice(..0, members.iter().copied().map(Part::Member));
+        let results = join_all(parts.iter().map(|part| self.copy_from(agent, *part))).await;
+        let places = parts.iter().zip(&results).map(|(part, (next, _))| (part.key(), *next));
+        self.progress.next = places.collect();
+        runtime.rollouts().set_copied(members.into_iter().zip(results.iter().map(|it| it.1)));
         if let Some((at, saved)) = &mut self.saved
             && at.elapsed() >= SAVE_INTERVAL
             && *saved != self.progress
@@ -66,10 +70,10 @@ impl Duty for CopyOutcomes {
 }
 
 impl CopyOutcomes {
-    /// Returns the next place in a member's journal, and whether that is its end.
-    async fn copy_from(&self, agent: &Agent, node_id: u64) -> (Place, bool) {
-        let from = self.progress.next.get(&node_id).copied().unwrap_or_default();
-        agent.cluster.copy_unit_outcomes(&agent.runtime, node_id, from, &self.progress.names).await
+    /// Returns the next place in a journal, and whether that is its end.
+    async fn copy_from(&self, agent: &Agent, part: Part) -> (Place, bool) {
+        let from = self.progress.next.get(&part.key()).copied().unwrap_or_default();
+        agent.cluster.copy_unit_outcomes(&agent.runtime, part, from, &self.progress.names).await
     }
 
     fn report_retention(&mut self, agent: &Agent) {

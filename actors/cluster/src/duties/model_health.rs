@@ -14,7 +14,7 @@ use verdict_config::definition::TriggerDefinition;
 use verdict_consensus::{Log, ROLLOUTS_SINCE, rollouts};
 use verdict_experiments::result::RecommendedAction;
 use verdict_monitoring::ReportScope;
-use verdict_monitoring::report::{ModelMonitoring, Retraining};
+use verdict_monitoring::report::{LossMeasure, ModelMonitoring, Retraining};
 use verdict_monitoring::triggers::{Situation, TriggerState};
 
 use crate::ClusterError;
@@ -27,6 +27,8 @@ const INTERVAL_MAX: Duration = Duration::from_secs(300);
 const REVISION_TIMEOUT: Duration = Duration::from_secs(5);
 /// The most columns that an alert names.
 const NAMED_MAX: usize = 8;
+/// The first cluster version in which every node can read a stored loss of average precision.
+const AVERAGE_PRECISION_SINCE: u16 = 11;
 
 /// Judges each model that an object refers to, or that has a `trigger` object.
 pub(super) struct JudgeModels {
@@ -113,8 +115,12 @@ impl JudgeModels {
         known: &[Alert],
     ) -> Result<Vec<Alert>, ClusterError> {
         let (log, name) = (leader.cluster.log(), format!("{PREFIX}{model}"));
-        let report =
-            &leader.cluster.monitor_model(&self.runtime, model, &ReportScope::default()).await?;
+        let mut report =
+            leader.cluster.monitor_model(&self.runtime, model, &ReportScope::default()).await?;
+        if log.command_version() < AVERAGE_PRECISION_SINCE {
+            report.health.losses.retain(|loss| loss.measure != LossMeasure::AveragePrecision);
+        }
+        let report = &report;
         let stored = log.checkpoints().get(&name).cloned();
         // The name can also be that of an alias for another model.
         if report.model != model

@@ -1,6 +1,6 @@
-//! Export of an experiment's exposures and outcomes from the journals of all members.
+//! Export of an experiment's exposures and outcomes from the journals of the cluster.
 //!
-//! A page comes from one node. Its cursor has the whole state, so any node can serve the next page.
+//! A page comes from one journal. Its cursor has the whole state, so any node can serve the next page.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,11 +13,12 @@ use verdict_config::definition::{MembershipAudit, MembershipState};
 use verdict_config::{Code, ObjectKind, TimestampMs};
 use verdict_consensus::{Catalogue, EXPERIMENTS_SINCE, HistoryQuery, Log, Proof};
 use verdict_experiments::design::Design;
-use verdict_journal::{EventCursor, JournalError};
+use verdict_journal::{EventCursor, JournalError, JournalId, JournalRole};
 
 use crate::keys::Caller;
 use crate::order_format::Order;
 use crate::orders::{invalid_proof, with_local_times};
+use crate::reading::{Part, has_records_of, open_journal};
 use crate::topic::{Incoming, OlderForm, Senders, Topic};
 use crate::{Cluster, ClusterError};
 
@@ -29,12 +30,13 @@ const LINES_DEFAULT: u64 = 1_000;
 /// The start of a page.
 #[derive(Debug, Clone, Copy)]
 struct Position {
-    node_id: u64,
+    /// The key of the journal. Journals are read in the order of their keys.
+    key: u64,
     query: EventQuery,
 }
 
 impl Position {
-    fn read(parameters: &ExportParameters, first_node: u64) -> Result<Self, ClusterError> {
+    fn read(parameters: &ExportParameters, first_key: u64) -> Result<Self, ClusterError> {
         let limit = parameters.limit.unwrap_or(LINES_DEFAULT) as usize;
         if let Some(text) = &parameters.cursor {
             let invalid =
@@ -49,12 +51,12 @@ impl Position {
             cursor: EventCursor::default(),
             limit,
         };
-        Ok(Self { node_id: first_node, query })
+        Ok(Self { key: first_key, query })
     }
 
     fn parse(text: &str, limit: usize) -> Option<Self> {
         let parts: Vec<&str> = text.splitn(5, '.').collect();
-        let [since, until, node_id, segment, offset] = parts[..] else { return None };
+        let [since, until, key, segment, offset] = parts[..] else { return None };
         let cursor = EventCursor { segment: segment.parse().ok()?, offset: offset.parse().ok()? };
         let query = EventQuery {
             since_ms: since.parse().ok()?,
@@ -62,18 +64,18 @@ impl Position {
             cursor,
             limit,
         };
-        Some(Self { node_id: node_id.parse().ok()?, query })
+        Some(Self { key: key.parse().ok()?, query })
     }
 
     /// Returns the cursor of another page of the same export.
-    fn cursor_at(&self, node_id: u64, cursor: EventCursor) -> String {
+    fn cursor_at(&self, key: u64, cursor: EventCursor) -> String {
         let EventQuery { since_ms, until_ms, .. } = self.query;
-        format!("{since_ms}.{until_ms}.{node_id}.{}.{}", cursor.segment, cursor.offset)
+        format!("{since_ms}.{until_ms}.{key}.{}.{}", cursor.segment, cursor.offset)
     }
 
-    /// Builds the page from the response of its node. `members` are all nodes of the export.
-    fn page(&self, response: Result<EventPage, ClusterError>, members: &[u64]) -> ExportPage {
-        let (node_id, mut gaps) = (self.node_id, Vec::new());
+    /// Builds the page from the response for its journal. `keys` are all journals of the export.
+    fn page(&self, response: Result<EventPage, ClusterError>, keys: &[u64]) -> ExportPage {
+        let (node_id, mut gaps) = (u64::from(JournalId(self.key).node()), Vec::new());
         let mut add_gap = |reason, detail| gaps.push(ExportGap { node_id, reason, detail });
         let page = response.unwrap_or_else(|error| {
             add_gap(GapReason::Unavailable, format!("{} {error}", error.code));
@@ -89,10 +91,10 @@ impl Position {
             let detail = format!("its journal is corrupted in {} places", page.unreadable);
             add_gap(GapReason::Corrupted, detail);
         }
-        let next_node = members.iter().filter(|other| **other > node_id).min();
+        let next_key = keys.iter().filter(|other| **other > self.key).min();
         let next = match page.next {
-            Some(cursor) => Some(self.cursor_at(node_id, cursor)),
-            None => next_node.map(|next| self.cursor_at(*next, EventCursor::default())),
+            Some(cursor) => Some(self.cursor_at(self.key, cursor)),
+            None => next_key.map(|next| self.cursor_at(*next, EventCursor::default())),
         };
         // The next export must not begin earlier than this one, even if this node's clock is behind.
         let until = TimestampMs(self.query.until_ms.max(self.query.since_ms));
@@ -116,34 +118,64 @@ pub async fn export_page(
         runtime.regions().check_experiment_receiver(&design.experiment, cluster.node_id())?;
     }
     let started = design.experiment.started_at;
-    let members = cluster.iter().flat_map(|cluster| cluster.log().members().members);
-    let members: Vec<u64> = members.map(|member| member.node_id).collect();
-    let position = Position::read(parameters, members.iter().copied().min().unwrap_or(1))?;
-    let Position { node_id, query } = position;
-    let response = match cluster.filter(|cluster| cluster.node_id() != node_id) {
-        None => runtime
-            .experiments()
-            .export_events(design, query, sees_units)
-            .await
-            .map_err(ClusterError::from),
+    let (members, parts) = match cluster {
+        Some(cluster) => (cluster.member_ids(), cluster.record_parts(runtime, &[]).await),
+        None => {
+            let found = crate::journals::sources(None, runtime).await.found.into_iter();
+            (vec![1], found.filter(|it| it.role != JournalRole::Own).map(Part::Other).collect())
+        }
+    };
+    // A copy is read in the place of its member, so the cursor stays valid if that member returns.
+    let is_stand_in = |part: &Part| {
+        let is_only = |other: &Part| other.owner() != part.owner() || other == part;
+        members.contains(&part.owner()) && parts.iter().all(is_only)
+    };
+    let key_of = |part: &Part| if is_stand_in(part) { part.owner() } else { part.key() };
+    let keys: Vec<u64> = parts.iter().map(key_of).chain(members.iter().copied()).collect();
+    let position = Position::read(parameters, keys.iter().copied().min().unwrap_or(1))?;
+    let Position { key, query } = position;
+    let part = parts.iter().copied().find(|part| key_of(part) == key).unwrap_or(Part::Member(key));
+    let response = match cluster.filter(|cluster| cluster.node_id() != part.member()) {
+        None => export_here(cluster, runtime, part, (design, query), sees_units).await,
         Some(cluster) => {
             let sealed =
                 cluster.order_export(runtime, caller.proof(), &parameters.key, sees_units).await?;
             let request = ExportRequest::Read { sealed, revision: state.revision, query };
-            cluster.request(node_id, &request).await.and_then(|page| {
+            cluster.ask_part(runtime, part, request).await.and_then(|page| {
                 // A cursor that does not advance would make the export endless.
                 let advances = page.next.is_none_or(|next| next > query.cursor);
                 advances.then_some(page).ok_or_else(ClusterError::unexpected_response)
             })
         }
     };
-    let mut page = position.page(response, &members);
+    let is_end = response.as_ref().is_ok_and(|page| page.next.is_none());
+    let mut page = position.page(response, &keys);
+    // The owner may have newer records than its copy, and the next export would skip them.
+    if is_end && part.owner() != part.member() && members.contains(&part.owner()) {
+        let detail = "it is away, and its copy may lack the newest records".to_owned();
+        page.gaps.push(ExportGap { node_id: part.owner(), reason: GapReason::Unavailable, detail });
+    }
     // The last page also knows the nodes that were removed during the export.
     if let (Some(cluster), Some(started), None) = (cluster, started, &page.next) {
         let removed = removed_since(&cluster.log().catalogue(), started.0.max(query.since_ms));
-        page.gaps.extend(removed.into_iter().filter(|gap| !members.contains(&gap.node_id)));
+        let is_lost = |node_id| !members.contains(&node_id) && !has_records_of(&parts, node_id);
+        page.gaps.extend(removed.into_iter().filter(|gap| is_lost(gap.node_id)));
     }
     Ok(page)
+}
+
+async fn export_here(
+    cluster: Option<&Cluster>,
+    runtime: &Handle,
+    part: Part,
+    (design, query): (Arc<Design>, EventQuery),
+    sees_units: bool,
+) -> Result<EventPage, ClusterError> {
+    let opened = match part {
+        Part::Member(_) => runtime.clone(),
+        Part::Other(source) => open_journal(cluster, runtime, source.journal).await?,
+    };
+    Ok(opened.experiments().export_events(design, query, sees_units).await?)
 }
 
 fn design_of(state: &ServingState, key: &str) -> Result<Arc<Design>, ClusterError> {
@@ -155,7 +187,7 @@ fn design_of(state: &ServingState, key: &str) -> Result<Arc<Design>, ClusterErro
 }
 
 /// Returns a gap for each removed node, unless the history shows that it left before a time.
-fn removed_since(catalogue: &Catalogue, since_ms: i64) -> Vec<ExportGap> {
+pub(crate) fn removed_since(catalogue: &Catalogue, since_ms: i64) -> Vec<ExportGap> {
     let left_earlier = |node_id| {
         let name = Some(MembershipAudit::name_of(node_id));
         let query = HistoryQuery { kind: Some(ObjectKind::Member), name, limit: 1, cursor: None };
@@ -213,6 +245,7 @@ impl Topic for ExportRequest {
     const NAME: &'static str = "exports";
     const VERSION: u16 = 1;
     const SINCE: u16 = EXPERIMENTS_SINCE;
+    const FOR_ANY_JOURNAL: bool = true;
     type Response = EventPage;
 
     fn senders(&self) -> Senders {

@@ -134,6 +134,11 @@ impl Home {
         })
     }
 
+    /// Returns the path of its folder within the state folder.
+    pub(crate) fn folder_name(&self) -> String {
+        self.run_id().map_or(FOLDER.to_owned(), |run| format!("{}/{run:016x}", set::RUNS_FOLDER))
+    }
+
     /// Returns the id of the run, or `None` for the shared rows.
     pub(crate) fn run_id(&self) -> Option<u64> {
         self.run.as_ref().map(|run| run.id)

@@ -10,6 +10,7 @@
 //! A run that started with regions has homes of its own. They work in the same way, with the members
 //! of its regions as the only *hosts*. A handle of the cluster selects the homes that it works on.
 
+mod backup;
 mod delivery;
 mod gather;
 mod leaving;
@@ -28,6 +29,7 @@ use verdict_consensus::{EXPERIMENTS_SINCE, Log, NodeId};
 use verdict_experiments::design::Design;
 use verdict_supervision::spawn;
 
+pub(crate) use backup::import_rows;
 pub(crate) use delivery::DeliverEvents;
 pub(crate) use moves::MoveShards;
 pub(crate) use regional::RegionalRequest;

@@ -11,15 +11,17 @@ use std::time::Duration;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use verdict_actors::placement::regions_of_flow;
-use verdict_actors::sets::{Journals, Page, PageRequest, SetError};
+use verdict_actors::sets::{Journals, OlderPage, Page, PageRequest, SetError};
 use verdict_config::definition::{JobPhase, LearningDefinition, LearningJob, SetQuery};
 use verdict_config::model::ModelManifest;
 use verdict_config::{Code, ObjectId, ObjectKind, ObjectName, TimestampMs};
 use verdict_consensus::{Catalogue, LEARNING_SINCE, Log};
 use verdict_experiments::event::TextHash;
+use verdict_journal::JournalId;
 use verdict_learning::set::TrainingSet;
 use verdict_supervision::clock;
 
+use crate::reading::Part;
 use crate::topic::{Incoming, OlderForm, Senders, Topic};
 use crate::{Agent, ClusterError};
 
@@ -51,10 +53,10 @@ pub fn plan_query(
     Ok(verdict_actors::sets::plan_query(catalogue, definition, champion, as_of)?)
 }
 
-/// Builds the set of a running job of this node from the journals of the members that serve its flow.
+/// Builds the set of a running job of this node from the journals in its flow's regions.
 ///
 /// # Errors
-/// A retryable error names a member that is away or behind. With `allow_gaps` the set is built
+/// A retryable error names a member that is behind, or away without a copy. With `allow_gaps` the set is built
 /// without such members, and its manifest lists them. Other errors are final.
 pub async fn gather(
     agent: &Agent,
@@ -62,32 +64,33 @@ pub async fn gather(
     query: &SetQuery,
     allow_gaps: bool,
 ) -> Result<TrainingSet, ClusterError> {
-    let members = Members { agent, job_id };
-    let placement = agent.cluster.placement();
     let regions =
         regions_of_flow(&agent.cluster.log().catalogue(), &query.flow).unwrap_or_default();
     let subject = format!("the flow {}", query.flow);
     agent.runtime.regions().check_receiver(&subject, &regions, agent.cluster.node_id())?;
-    let ids = placement.serving(&regions).into_iter().filter_map(|id| id.try_into().ok());
-    let (mut nodes, mut gaps): (Vec<u16>, Vec<u16>) = (ids.collect(), Vec::new());
+    let parts = agent.cluster.record_parts(&agent.runtime, &regions).await;
+    let (mut members, mut gaps) = (Members { agent, job_id, parts }, Vec::new());
     // Each further round has one node less, and never lacks this one.
     loop {
-        let error = match members.gather_from(query, &nodes).await {
+        let error = match members.gather(query).await {
             Ok(mut set) => {
                 gaps.sort_unstable();
+                gaps.dedup();
                 set.manifest.gaps = gaps;
                 return Ok(set);
             }
             Err(error) => error,
         };
+        let needs = |part: &Part, node: u16| [part.member(), part.owner()].contains(&node.into());
         let is_other = |node: &u16| u64::from(*node) != agent.cluster.node_id();
-        let away = error.node.filter(|node| is_other(node) && nodes.contains(node));
+        let is_needed = |node: &u16| members.parts.iter().any(|part| needs(part, *node));
+        let away = error.node.filter(is_other).filter(is_needed);
         let Some(node) = away.filter(|_| allow_gaps && error.retryable) else {
             return Err(error.into());
         };
         tracing::warn!(job = job_id, node, %error, "a training set lacks the journal of a member");
-        nodes.retain(|other| *other != node);
-        gaps.push(node);
+        let lost = members.parts.extract_if(.., |part| needs(part, node));
+        gaps.extend(lost.map(|part| JournalId(part.key()).node()));
     }
 }
 
@@ -131,10 +134,11 @@ fn not_ready(reason: &str) -> ClusterError {
 struct Members<'a> {
     agent: &'a Agent,
     job_id: &'a str,
+    parts: Vec<Part>,
 }
 
 impl Members<'_> {
-    async fn ask(&self, node: u16, query: &SetQuery, step: Step) -> Result<SetResponse, SetError> {
+    async fn ask(&self, part: Part, query: &SetQuery, step: Step) -> Result<SetResponse, SetError> {
         let Agent { cluster, runtime, .. } = self.agent;
         let request = SetRequest {
             job: self.job_id.to_owned(),
@@ -142,16 +146,17 @@ impl Members<'_> {
             query: query.clone(),
             step,
         };
-        let response = if u64::from(node) == cluster.node_id() {
-            request.handle(Incoming { from: node.into(), cluster, runtime }).await
-        } else {
-            cluster.request(node.into(), &request).await
-        };
-        response.map_err(|error| set_error(node, error))
+        let response = cluster.ask_part(runtime, part, request).await;
+        response.map_err(|error| set_error(JournalId(part.owner()).node(), error))
     }
 
-    async fn gather_from(&self, query: &SetQuery, nodes: &[u16]) -> Result<TrainingSet, SetError> {
-        let prepare = |node: &u16| self.ask(*node, query, Step::Prepare { nodes: nodes.to_vec() });
+    async fn gather(&self, query: &SetQuery) -> Result<TrainingSet, SetError> {
+        let is_member = |part: &&Part| matches!(part, Part::Member(_));
+        let members = self.parts.iter().filter(is_member);
+        let nodes: Vec<u16> = members.map(|part| JournalId(part.key()).node()).collect();
+        let prepare = |node: &u16| {
+            self.ask(Part::Member((*node).into()), query, Step::Prepare { nodes: nodes.clone() })
+        };
         let responses = join_all(nodes.iter().map(prepare)).await;
         // A member that is away also fails the copies of the others, so its own error comes first.
         let responses = responses.into_iter().collect::<Result<Vec<_>, _>>()?;
@@ -162,26 +167,29 @@ impl Members<'_> {
                     let reason = format!("node {node} does not have its outcomes of units yet");
                     return Err(set_error(other, not_ready(&reason)));
                 }
-                SetResponse::Page(_) => {
+                SetResponse::OlderPage(_) | SetResponse::Page(_) => {
                     return Err(set_error(*node, ClusterError::unexpected_response()));
                 }
             }
         }
-        self.agent.runtime.learning().gather_set(query, nodes, self).await
+        let keys: Vec<u64> = self.parts.iter().map(|part| part.key()).collect();
+        self.agent.runtime.learning().gather_set(query, &keys, self).await
     }
 }
 
 impl Journals for Members<'_> {
     async fn read_page(
         &self,
-        node: u16,
+        key: u64,
         query: &SetQuery,
         request: PageRequest,
     ) -> Result<Page, SetError> {
-        match self.ask(node, query, Step::Page(request)).await? {
+        let part = self.parts.iter().copied().find(|part| part.key() == key);
+        match self.ask(part.unwrap_or(Part::Member(key)), query, Step::Page(request)).await? {
+            SetResponse::OlderPage(page) => Ok(page.into()),
             SetResponse::Page(page) => Ok(page),
             SetResponse::Prepared { .. } => {
-                Err(set_error(node, ClusterError::unexpected_response()))
+                Err(set_error(JournalId(key).node(), ClusterError::unexpected_response()))
             }
         }
     }
@@ -217,6 +225,8 @@ pub(crate) enum SetResponse {
     Prepared {
         uncopied: Option<u16>,
     },
+    OlderPage(OlderPage),
+    /// For a query with `computed`, which no node plans before every member knows this variant.
     Page(Page),
 }
 
@@ -226,6 +236,7 @@ impl Topic for SetRequest {
     const NAME: &'static str = "sets";
     const VERSION: u16 = 1;
     const SINCE: u16 = LEARNING_SINCE;
+    const FOR_ANY_JOURNAL: bool = true;
     type Response = SetResponse;
 
     fn senders(&self) -> Senders {
@@ -247,7 +258,9 @@ impl Topic for SetRequest {
         check_job(&catalogue, &self.job, from, flow)?;
         Ok(match self.step {
             Step::Page(request) => {
-                SetResponse::Page(runtime.learning().read_set_page(self.query, request).await?)
+                let is_older = self.query.computed.is_none();
+                let page = runtime.learning().read_set_page(self.query, request).await?;
+                if is_older { SetResponse::OlderPage(page.into()) } else { SetResponse::Page(page) }
             }
             Step::Prepare { nodes } => {
                 wait_until_settled(self.query.as_of).await?;
@@ -297,17 +310,16 @@ async fn copy_outcomes(
     let rules = query.label.iter().flat_map(|label| &label.definition.outcomes);
     let names = &rules.map(|rule| TextHash::new(&rule.outcome)).collect();
     let progress = &runtime.rollouts().copy_progress().await?;
-    let copy = |node: u16| async move {
-        let known = progress.next.get(&node.into()).filter(|_| progress.names.is_superset(names));
+    let copy = |part: Part| async move {
+        let known = progress.next.get(&part.key()).filter(|_| progress.names.is_superset(names));
         let from = known.copied().unwrap_or_default();
-        let copying = cluster.copy_unit_outcomes(runtime, node.into(), from, names);
+        let copying = cluster.copy_unit_outcomes(runtime, part, from, names);
         let copied = tokio::time::timeout(COPY_TIMEOUT, copying).await;
-        (!matches!(copied, Ok((_, true)))).then_some(node)
+        (!matches!(copied, Ok((_, true)))).then_some(JournalId(part.owner()).node())
     };
-    let placement = cluster.placement();
-    let members = placement.members().iter().filter_map(|member| member.node_id.try_into().ok());
-    let wanted: Vec<u16> = members.filter(|node| nodes.contains(node)).collect();
-    Ok(join_all(wanted.into_iter().map(copy)).await.into_iter().flatten().next())
+    let mut parts = cluster.record_parts(runtime, &[]).await;
+    parts.retain(|part| nodes.contains(&JournalId(part.member()).node()));
+    Ok(join_all(parts.into_iter().map(copy)).await.into_iter().flatten().next())
 }
 
 #[cfg(test)]

@@ -130,7 +130,9 @@ async fn execute_order(
         Order::EraseUnit { .. } => {
             Ok(incoming.serve(ErasureRequest::Erase { sealed }).await?.into())
         }
-        Order::ReadDecision { .. } | Order::ExportExperiment { .. } => {
+        Order::ReadDecision { .. }
+        | Order::ExportExperiment { .. }
+        | Order::ReadBacktests { .. } => {
             http_response(incoming.serve(DecisionRequest::Read { sealed }).await)
         }
     }

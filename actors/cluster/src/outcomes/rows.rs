@@ -11,7 +11,7 @@ use verdict_experiments::event::Event;
 use verdict_experiments::table::Admission;
 use verdict_journal::DecisionId;
 
-use super::{OutcomeReceipt, ReceiptState, record_here};
+use super::{OutcomeReceipt, ReceiptState, record_in_journal};
 use crate::experiments::homes::DecisionUnits;
 use crate::{Cluster, ClusterError};
 
@@ -118,8 +118,9 @@ fn receipts_of(
 }
 
 impl Cluster {
-    /// Refuses outcomes whose decisions name a node that never was a member.
-    pub(super) fn check_deciding_nodes(
+    /// Refuses outcomes whose decisions name a node that never was a member, unless they are from
+    /// before a restore.
+    pub(super) async fn check_deciding_nodes(
         &self,
         runtime: &Handle,
         outcomes: &[NewOutcomeInput],
@@ -131,6 +132,10 @@ impl Cluster {
         let is_unknown = |id: DecisionId| {
             members.get(id.node().into()).is_none() && !log.is_removed(id.node().into())
         };
+        let unknown =
+            outcomes.iter().filter_map(decision_of).filter(|id| is_unknown(*id)).collect();
+        let located = self.locate(runtime, unknown, None).await;
+        let is_unknown = |id: DecisionId| is_unknown(id) && !located.contains_key(&id);
         let (code, reason) = match runtime.health().is_stale() {
             true => (Code::PeerUnreachable, "may have joined while this node had no leader"),
             false => (Code::OutcomeInvalid, "never was a member"),
@@ -138,8 +143,8 @@ impl Cluster {
         refuse(code, decision_faults(outcomes, Code::DecisionNotFound, reason, is_unknown))
     }
 
-    /// Records outcomes in this node's journal, and their events on two nodes.
-    pub(crate) async fn record_with_rows(
+    /// Records outcomes in the journal of a handle, and their events on two nodes.
+    pub(super) async fn record_with_rows(
         &self,
         runtime: &Handle,
         arrival: Arrival<'_>,
@@ -150,7 +155,7 @@ impl Cluster {
         }
         let read = select_read(runtime, &outcomes);
         if read.is_empty() {
-            return record_here(runtime, None, outcomes).await;
+            return record_in_journal(runtime, None, outcomes).await;
         }
         let may_refuse = arrival != Arrival::Outbox;
         let absent = runtime.outcomes().absent_decisions(&read).await?;
@@ -205,36 +210,50 @@ impl Cluster {
     }
 
     /// Stores outcomes in the outbox for a node that is away. Their events go to the holders at
-    /// once, so they count even if neither that node nor this one comes back.
+    /// once, so they count even if neither that node nor this one comes back. `checked` are the
+    /// receipts by a copy with their decisions. Returns the receipts, and the outcomes that wait.
     pub(super) async fn store_pending(
         &self,
         runtime: &Handle,
         node_id: u64,
         outcomes: Vec<NewOutcomeInput>,
-    ) -> Result<Vec<OutcomeReceipt>, ClusterError> {
+        checked: Option<Vec<OutcomeReceipt>>,
+    ) -> Result<(Vec<OutcomeReceipt>, Vec<NewOutcomeInput>), ClusterError> {
         let read = select_read(runtime, &outcomes);
         let decisions = read.iter().filter_map(decision_of).map(|id| id.0).collect();
         let found = self.find_units(runtime, decisions).await;
-        refuse_uncertain(&outcomes, &found)?;
+        // A copy has the exposures that no holder has yet. They count with the outcome's delivery.
+        if checked.is_none() {
+            refuse_uncertain(&outcomes, &found)?;
+        }
+        let checked = checked.unwrap_or_default();
         let events = |outcome: &NewOutcomeInput| {
             let units = decision_of(outcome).and_then(|id| found.units.get(&id.0));
             units.map_or_else(Vec::new, |units| runtime.outcomes().outcome_events(outcome, units))
         };
         let mut groups: Vec<Vec<Event>> = outcomes.iter().map(events).collect();
+        clear_conflicts(&mut groups, &checked);
         let admissions = self.check_events(runtime, &found.homes, &groups).await?;
         refuse_over_limit(&admissions)?;
         let ids = outcomes.iter().map(|outcome| outcome.id.clone()).collect();
-        let receipts = receipts_of(ids, &admissions, ReceiptState::Pending);
-        let entries: Vec<OutboxEntry> = std::iter::zip(outcomes, &admissions)
-            .filter(|(_, admission)| **admission != Admission::Conflict)
-            .map(|(outcome, _)| OutboxEntry::Outcome(outcome))
-            .collect();
-        if !entries.is_empty() {
+        let mut receipts = receipts_of(ids, &admissions, ReceiptState::Pending);
+        let mut waiting = Vec::new();
+        for (position, (outcome, receipt)) in outcomes.into_iter().zip(&mut receipts).enumerate() {
+            match checked.get(position).map(|known| known.state) {
+                Some(state @ (ReceiptState::Repeated | ReceiptState::Conflict)) => {
+                    receipt.state = state;
+                }
+                _ if receipt.state == ReceiptState::Conflict => {}
+                _ => waiting.push(outcome),
+            }
+        }
+        if !waiting.is_empty() {
+            let entries = waiting.iter().cloned().map(OutboxEntry::Outcome).collect();
             self.store_for(vec![node_id], entries).await?;
         }
         clear_conflicts(&mut groups, &receipts);
         refuse_over_limit(&self.replicate_events(runtime, &found.homes, &groups).await?)?;
-        Ok(receipts)
+        Ok((receipts, waiting))
     }
 }
 

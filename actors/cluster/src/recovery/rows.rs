@@ -1,6 +1,6 @@
 //! The rows of experiments after a restore or a recovery.
 //!
-//! A backup has checkpoints and no rows. A survivor has the rows of its own shards.
+//! A backup in a file has checkpoints and no rows. A survivor has the rows of its own shards.
 
 use serde::Serialize;
 use verdict_config::definition::{ExperimentDefinition, ExperimentState};
@@ -51,12 +51,16 @@ impl RowsReport {
         Self { shards_kept: held.len(), shards_lost, experiments }
     }
 
-    /// Records in the checkpoints of a backup that all rows are lost, and reports it.
+    /// Records in the checkpoints of a backup without rows that all are lost, and reports it.
     pub(super) fn record_restore(
         catalogue: &Catalogue,
         checkpoints: &mut Checkpoints,
+        has_rows: bool,
         now: TimestampMs,
     ) -> Self {
+        if has_rows {
+            return Self::of_survivor(catalogue, checkpoints, &Vec::from_iter(0..SHARDS));
+        }
         let mut experiments = Vec::new();
         for (experiment, mut last) in open_runs(catalogue, checkpoints) {
             // An experiment that has ended gets no new units, so empty rows must not replace its result.

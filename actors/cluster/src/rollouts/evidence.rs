@@ -16,10 +16,11 @@ use verdict_config::Code;
 use verdict_config::definition::RolloutState;
 use verdict_consensus::{LEARNING_SINCE, Log, ROLLOUTS_SINCE};
 use verdict_experiments::event::TextHash;
-use verdict_journal::{PAGE_ROWS_MAX, Place, Sender, UnitOutcomePage};
+use verdict_journal::{JournalRole, PAGE_ROWS_MAX, Place, Sender, UnitOutcomePage};
 use verdict_rollouts::evidence::{NodeEvidence, OpenBreaker, Tally};
 use verdict_rollouts::proof::Proof;
 
+use crate::reading::Part;
 use crate::topic::{Incoming, OlderForm, Senders, Topic};
 use crate::{Cluster, ClusterError};
 
@@ -105,6 +106,7 @@ impl Topic for EvidenceRequest {
     const NAME: &'static str = "evidence";
     const VERSION: u16 = 1;
     const SINCE: u16 = ROLLOUTS_SINCE;
+    const FOR_ANY_JOURNAL: bool = true;
     type Response = EvidenceResponse;
 
     fn senders(&self) -> Senders {
@@ -115,6 +117,11 @@ impl Topic for EvidenceRequest {
         let runtime = incoming.runtime;
         if let Self::UnitOutcomes { names, .. } | Self::SentUnitOutcomes { names, .. } = &self {
             runtime.regions().check_outcome_receiver(names, incoming.from)?;
+        }
+        if matches!(self, Self::Tally { .. } | Self::Recount { .. })
+            && runtime.journals().current().role() != JournalRole::Own
+        {
+            return Err(ClusterError::refused("only a member's own journal has evidence"));
         }
         Ok(match self {
             Self::Tally { key, run, first_epoch, last_epoch } => {
@@ -266,7 +273,7 @@ impl Cluster {
     pub(crate) async fn copy_unit_outcomes(
         &self,
         runtime: &Handle,
-        node_id: u64,
+        part: Part,
         mut from: Place,
         names: &BTreeSet<TextHash>,
     ) -> (Place, bool) {
@@ -277,7 +284,7 @@ impl Cluster {
             } else {
                 EvidenceRequest::SentUnitOutcomes { from, names }
             };
-            let asking = self.ask_evidence(runtime, node_id, request);
+            let asking = self.ask_part(runtime, part, request);
             let page = match tokio::time::timeout(PAGE_TIMEOUT, asking).await {
                 Ok(Ok(EvidenceResponse::UnitOutcomes(page))) => page,
                 Ok(Ok(EvidenceResponse::SentUnitOutcomes(page, senders))) => {

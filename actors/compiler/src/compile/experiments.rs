@@ -10,7 +10,9 @@ use verdict_experiments::design::Design;
 use verdict_experiments::event::TextHash;
 
 use super::Compiler;
-use crate::experiments::{MetricField, ServedExperiments, field_problem, fields_read};
+use crate::experiments::{
+    MetricField, ServedExperiments, field_problem, fields_read, metric_columns,
+};
 use crate::objects::{TypedValue, objects_of_kind};
 
 impl<'a> Compiler<'a> {
@@ -73,9 +75,11 @@ impl<'a> Compiler<'a> {
             next.metrics.values().flat_map(|metric| fields_read(metric)).collect();
         for (flow, served) in self.flows.iter() {
             let fields = (0u32..)
-                .zip(served.flow.schema().fields())
-                .filter(|(_, (name, field))| read.contains(name) && field_problem(field).is_none())
-                .map(|(slot, (name, _))| MetricField { name: TextHash::new(name), slot });
+                .zip(metric_columns(&served.flow))
+                .filter(|(_, column)| {
+                    read.contains(&*column.name) && field_problem(column).is_none()
+                })
+                .map(|(slot, column)| MetricField { name: TextHash::new(&column.name), slot });
             next.fields.insert(flow.clone(), fields.collect());
         }
         if *self.experiments != next {

@@ -273,7 +273,10 @@ impl Compiler<'_> {
         facts.update(format!("{:?}", definition.fields).as_bytes());
         facts.update(format!("{:?}", definition.models.keys()).as_bytes());
         facts.update([u8::from(definition.classify.is_some())]);
-        facts.update(format!("{:?}", (&definition.windows, &definition.label)).as_bytes());
+        facts.update(
+            format!("{:?}", (&definition.windows, &definition.features, &definition.label))
+                .as_bytes(),
+        );
         inputs.windows.hash(&mut facts);
         let mut keys = BTreeMap::new();
         for name in inputs.rule_sets.keys() {
@@ -292,6 +295,7 @@ impl Compiler<'_> {
 
     fn report_flow(&mut self, name: &str, served: &ServedFlow, inputs: &FlowInputs) {
         self.report.findings.extend(findings_of_flow(name, &served.flow));
+        self.report_changed_definitions(name, &served.flow);
         for set in served.flow.rule_sets() {
             self.report_findings(set);
         }
@@ -302,12 +306,27 @@ impl Compiler<'_> {
             let run = |set: &Arc<CompiledRuleSet>| {
                 let name: &str = set.name();
                 let part = inputs.rule_sets.get(name)?;
-                let report = set.run_tests(&part.definition);
+                let report = set.run_tests_with(&part.definition, served.flow.features());
                 Some(RuleSetTests { rule_set: name.to_owned(), report })
             };
             served.flow.rule_sets().filter_map(run).collect()
         });
         self.report.tests.extend(tests.iter().cloned());
+    }
+
+    /// Reports the columns that a model which the flow can call has learnt from another definition.
+    fn report_changed_definitions(&mut self, name: &str, flow: &CompiledFlow) {
+        let Some((id, flags)) = id_of(ObjectKind::Flow, name).zip(self.flags.as_ref()) else {
+            return;
+        };
+        let called = flow.called_models(flags);
+        let models = flow.models().map(|(name, model)| (name, &model.interface));
+        let models =
+            models.filter(|(name, it)| *name == it.name && called.contains(&it.content_hash));
+        for (path, message) in models.flat_map(|(_, model)| flow.changed_definitions(model)) {
+            let finding = ObjectFinding::new(id.clone(), "definition_changed", path, message);
+            self.report.findings.push(finding);
+        }
     }
 
     pub(super) fn report_findings(&mut self, set: &CompiledRuleSet) {

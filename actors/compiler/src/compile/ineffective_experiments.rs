@@ -15,7 +15,7 @@ use verdict_experiments::design::Design;
 
 use super::{Compiler, id_of};
 use crate::ObjectFinding;
-use crate::experiments::{field_problem, fields_read};
+use crate::experiments::{field_problem, fields_read, metric_columns};
 
 /// The `kind` of these findings.
 const FINDING_KIND: &str = "ineffective";
@@ -243,7 +243,7 @@ impl Check<'_> {
     fn metric_fields(&mut self, flow: &CompiledFlow) {
         for metric in &self.design.metrics {
             for name in fields_read(metric).collect::<BTreeSet<_>>() {
-                let field = flow.definition().fields.get(name);
+                let field = metric_columns(flow).iter().find(|column| *column.name == *name);
                 let Some(problem) = field.map_or(Some("does not exist"), field_problem) else {
                     continue;
                 };

@@ -7,7 +7,7 @@ use verdict_config::definition::RuleSetDefinition;
 use verdict_config::flags::FlagSet;
 use verdict_config::{Code, Fault, ObjectId, ObjectKind, Schema};
 use verdict_decisions::CompiledFlow;
-use verdict_rules::{DerivedFacts, Environment};
+use verdict_rules::Environment;
 
 use super::flows::FlowInputs;
 use super::{Compiler, id_of};
@@ -57,11 +57,12 @@ impl Compiler<'_> {
         let windows = self.window_inputs(&flow);
         let inputs = FlowInputs { lists, tables, windows, ..FlowInputs::default() };
         let flags = FlagSet::default();
-        let keys = flow.models.keys().map(String::as_str);
+        let (derived, features) =
+            CompiledFlow::facts_for_rules(&flow, &self.dependencies(&inputs, &flags));
         let environment = Environment {
             schema: &Schema::new(&flow.fields).evaluated_by(self.options.limits.evaluation),
-            derived: &DerivedFacts::of_flow(keys, flow.classify.is_some()),
-            windows: &CompiledFlow::named_windows(&flow, &self.dependencies(&inputs, &flags)),
+            derived: &derived,
+            windows: &features.windows,
             lists: &inputs.lists,
             tables: &inputs.tables,
             limits: self.options.limits,
@@ -73,7 +74,7 @@ impl Compiler<'_> {
                     format!("flow {} does not name this set: no rule of it runs", flow.flow);
                 let finding = ObjectFinding::new(id.clone(), "unused", String::new(), message);
                 self.report.findings.push(finding);
-                let report = set.run_tests(definition);
+                let report = set.run_tests_with(definition, &features);
                 let rule_set = definition.rule_set.clone();
                 self.report.tests.push(RuleSetTests { rule_set, report });
             }

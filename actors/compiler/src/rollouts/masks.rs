@@ -12,8 +12,10 @@ use verdict_config::definition::{
     RuleDefinition, RuleSetDefinition, Switches,
 };
 use verdict_config::flags::{EvaluationContext, FlagSet, Percent};
+use verdict_config::kinds::ExpressionNames;
 use verdict_config::{FromText, ObjectId, ObjectKind, ObjectName, TimestampMs};
 use verdict_consensus::Object;
+use verdict_decisions::{CompiledFlow, FlowColumn};
 
 use crate::ServingState;
 
@@ -45,7 +47,15 @@ impl Masks {
             return Self::default();
         };
         let flows = [old.flow.definition(), new.flow.definition()];
-        let mut search = Search { states: [base, overlay], flows, found: Vec::new() };
+        let differs = |column: &&FlowColumn| {
+            let before =
+                old.flow.column(&column.name).and_then(|it| old.flow.column_definition(it));
+            before.is_some() && before != new.flow.column_definition(column)
+        };
+        let redefined = new.flow.computed_columns().iter().filter(differs);
+        let redefined = redefined.map(|column| column.name.to_string()).collect();
+        let mut search = Search { states: [base, overlay], flows, redefined, found: Vec::new() };
+        search.model_columns(&new.flow);
         search.flow();
         search.rule_sets();
         search.models();
@@ -117,6 +127,8 @@ impl Masks {
 struct Search<'a> {
     states: [&'a ServingState; 2],
     flows: [&'a FlowDefinition; 2],
+    /// The windows and features that the two sides define differently.
+    redefined: BTreeSet<String>,
     found: Vec<(Condition, String)>,
 }
 
@@ -228,7 +240,11 @@ impl Search<'_> {
         resources: &[&str],
     ) {
         let is_reader = |rule: &RuleDefinition| resources.iter().any(|name| reads(rule, name));
-        let edited = edited_rules(old, new);
+        let mut edited = edited_rules(old, new);
+        edited.extend(new.iter().filter(|rule| {
+            let features = rule.when.as_deref().map(|when| ExpressionNames::parse(when).features);
+            features.is_some_and(|features| !features.is_disjoint(&self.redefined))
+        }));
         let readers: Vec<&RuleDefinition> = new.iter().filter(|rule| is_reader(rule)).collect();
         if edited.is_empty() && readers.is_empty() {
             return;
@@ -258,6 +274,20 @@ impl Search<'_> {
             other != name && !(edited.is_empty() && rules_of(overlay, other).iter().any(is_reader))
         };
         self.arms(|arm| arm.rules.get(name).is_some_and(hides_change), part);
+    }
+
+    /// A redefined column acts through the models that read it.
+    fn model_columns(&mut self, flow: &CompiledFlow) {
+        let columns = flow.models().flat_map(|(_, model)| &model.interface.columns);
+        let mut columns = columns.filter_map(|column| flow.column(&column.name));
+        let Some(column) = columns.find(|it| self.redefined.contains(&*it.name)) else { return };
+        let part = &format!("the models that read {}", column.name);
+        if self.flows[1].models.is_empty() {
+            self.switch(|it| &it.classify_model, part);
+        } else {
+            self.switch(|it| &it.models, part);
+            self.switch(|it| &it.score, part);
+        }
     }
 
     fn models(&mut self) {

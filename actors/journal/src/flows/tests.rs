@@ -6,7 +6,7 @@ use super::*;
 
 fn open(folder: &Path, newest_segment: u64) -> (FlowStore, Vec<CorruptedRange>) {
     let mut corrupted = Vec::new();
-    (FlowStore::open(folder, newest_segment, &mut corrupted).unwrap(), corrupted)
+    (FlowStore::open(folder, Some(newest_segment), &mut corrupted).unwrap(), corrupted)
 }
 
 /// Stores a flow that consists of one list.
@@ -110,7 +110,7 @@ fn a_manifest_of_a_newer_program_is_refused() {
     let json = br#"{"version":2}"#;
     let path = flows.folder.join(file_name(ContentHash::of(json), None));
     std::fs::write(&path, json.repeat(2)).unwrap();
-    let error = FlowStore::open(folder.path(), 1, &mut Vec::new()).unwrap_err();
+    let error = FlowStore::open(folder.path(), Some(1), &mut Vec::new()).unwrap_err();
     assert_eq!((error.code(), path.exists()), (Code::StateVersion, true));
 }
 

@@ -15,7 +15,7 @@ use chacha20poly1305::XChaCha20Poly1305;
 use super::{open, seal};
 use crate::{JournalError, files};
 
-const SLOT_BYTES: usize = 128;
+pub const SLOT_BYTES: usize = 128;
 const STATE_FREE: u8 = 0;
 const STATE_LIVE: u8 = 1;
 const STATE_ERASED: u8 = 2;
@@ -24,6 +24,8 @@ const CREATED_AT_OFFSET: usize = 32 + SEALED_BYTES;
 /// Maximum units of one node.
 const UNITS_MAX: usize = 16_000_000;
 const SLOTS_PER_READ: usize = 8_192;
+/// Maximum changes that are noted for a copy. After more, the copy compares all slots.
+const CHANGES_MAX: usize = 262_144;
 
 /// A key with its id and unit.
 pub struct Slot {
@@ -31,6 +33,13 @@ pub struct Slot {
     pub unit: u128,
     pub key: [u8; 32],
     /// When the key was made, in milliseconds since the epoch; 0 in slots of older programs.
+    pub created_ms: i64,
+}
+
+/// What a slot says of its key in clear text.
+pub struct LiveKey {
+    pub id: u64,
+    pub unit: u128,
     pub created_ms: i64,
 }
 
@@ -66,6 +75,10 @@ pub struct Slots {
     free: Vec<u32>,
     corrupted: u64,
     is_dirty: bool,
+    /// The slots that the journal's copy lacks; `None` while that is not known.
+    pub changed: Option<Vec<u32>>,
+    /// The changed slots of a file that must stay as it is.
+    pub scratch: Option<HashMap<u32, [u8; SLOT_BYTES]>>,
 }
 
 fn short(unit: u128) -> u64 {
@@ -93,6 +106,8 @@ impl Slots {
             free: Vec::new(),
             corrupted: 0,
             is_dirty: false,
+            changed: None,
+            scratch: None,
         };
         slots.load(newest_segment)?;
         Ok(slots)
@@ -148,9 +163,10 @@ impl Slots {
             return Ok(SlotState::Corrupted);
         }
         let mut bytes = [0; SLOT_BYTES];
-        self.file
-            .read_exact_at(&mut bytes, offset(slot))
-            .map_err(|error| JournalError::io(&self.path, &error))?;
+        match self.scratch.as_ref().and_then(|scratch| scratch.get(&slot)) {
+            Some(changed) => bytes = *changed,
+            None => self.read_at(&mut bytes, offset(slot))?,
+        }
         Ok(match read_state(&bytes) {
             Some((STATE_FREE, ..)) => SlotState::Free,
             Some((STATE_ERASED, ..)) => SlotState::Erased,
@@ -162,6 +178,17 @@ impl Slots {
             }
             Some(_) | None => SlotState::Corrupted,
         })
+    }
+
+    /// Reads a range of the file, up to its last slot.
+    pub fn read_bytes(&self, range: std::ops::Range<u64>) -> Result<Vec<u8>, JournalError> {
+        let end = range.end.min((self.last_used.len() * SLOT_BYTES) as u64);
+        let mut bytes = vec![0; end.saturating_sub(range.start) as usize];
+        self.read_at(&mut bytes, range.start).map(|()| bytes)
+    }
+
+    fn read_at(&self, bytes: &mut [u8], at: u64) -> Result<(), JournalError> {
+        self.file.read_exact_at(bytes, at).map_err(|error| JournalError::io(&self.path, &error))
     }
 
     pub fn insert(&mut self, key: &Slot, segment: u64) -> Result<u32, JournalError> {
@@ -185,7 +212,7 @@ impl Slots {
 
     /// Overwrites a key. The slot still records the key's unit.
     pub fn erase(&mut self, slot: u32, unit: u128) -> Result<(), JournalError> {
-        self.write(slot, &encode_slot(STATE_ERASED, 0, unit, &[]))?;
+        self.write(slot, &erased_slot(unit))?;
         self.by_unit.remove(&short(unit));
         Ok(())
     }
@@ -209,6 +236,14 @@ impl Slots {
     }
 
     fn write(&mut self, slot: u32, bytes: &[u8; SLOT_BYTES]) -> Result<(), JournalError> {
+        if let Some(scratch) = &mut self.scratch {
+            scratch.insert(slot, *bytes);
+            return Ok(());
+        }
+        match &mut self.changed {
+            Some(changed) if changed.len() < CHANGES_MAX => changed.push(slot),
+            changed => *changed = None,
+        }
         self.is_dirty = true;
         self.file
             .write_all_at(bytes, offset(slot))
@@ -253,6 +288,17 @@ fn encode_slot(state: u8, id: u64, unit: u128, sealed: &[u8]) -> [u8; SLOT_BYTES
     hasher.update(&bytes[8..]);
     bytes[4..8].copy_from_slice(&hasher.finalize().to_le_bytes());
     bytes
+}
+
+pub fn erased_slot(unit: u128) -> [u8; SLOT_BYTES] {
+    encode_slot(STATE_ERASED, 0, unit, &[])
+}
+
+/// Describes the key in a slot. It skips the checksum, so an erasure also reaches a corrupted slot.
+pub fn live_key(bytes: &[u8; SLOT_BYTES]) -> Option<LiveKey> {
+    let id = u64::from_le_bytes(bytes[8..16].try_into().ok()?);
+    let unit = u128::from_le_bytes(bytes[16..32].try_into().ok()?);
+    (bytes[0] == STATE_LIVE).then(|| LiveKey { id, unit, created_ms: read_created_at(bytes) })
 }
 
 /// Returns when the key of a slot was made.

@@ -17,7 +17,7 @@ use super::{Position, Windows};
 use crate::core::JournalCore;
 use crate::keys::Keys;
 use crate::lost_events::Epochs;
-use crate::{JournalError, JournalOptions, files};
+use crate::{JournalError, JournalOptions, JournalRole, files};
 
 const FILE_NAME: &str = "windows.checkpoint";
 const MAGIC: [u8; 8] = *b"VERDICTW";
@@ -95,7 +95,9 @@ impl Windows {
             kept.unwrap_or_else(|| (WindowStore::new(options, epochs.current), (0, 0), None));
         store.set_shared(key.is_some_and(|key| key.is_shared));
         let (pending, written) = (Mutex::new(None), Mutex::new((Instant::now(), 0)));
-        let windows = Self { store, epochs, pending, written, frame_turn: Mutex::new(()) };
+        let (checkpointed, frame_turn) = (from.0.into(), Mutex::new(()));
+        let windows =
+            Self { store, epochs, checkpointed, counted_from: 0, pending, written, frame_turn };
         Ok(Loaded { windows, from, damage })
     }
 
@@ -139,12 +141,15 @@ impl JournalCore {
     fn write_checkpoint(&self, written: &mut (Instant, u64)) -> Result<(), JournalError> {
         let Some(snapshot) = self.windows.store.finish_snapshot() else { return Ok(()) };
         let Some(header) = self.windows.pending.lock().take() else { return Ok(()) };
+        if self.role != JournalRole::Own {
+            return Ok(());
+        }
         let bytes = encode(header, snapshot)
             .map_err(|detail| JournalError::Io { file: FILE_NAME.to_owned(), detail })?;
         // After a power loss, no new frame may get a position that the checkpoint covers.
         let segments = self.newest_first();
         if let Some(segment) = segments.iter().find(|one| one.number == header.position.0) {
-            segment.file.sync_data().map_err(|error| {
+            segment.sync().map_err(|error| {
                 // The kernel reports a failed write once, so the sync thread would not see it.
                 self.sync.fail(&format!("{}: {error}", segment.path.display()));
                 JournalError::io(&segment.path, &error)
@@ -152,6 +157,7 @@ impl JournalCore {
         }
         files::replace_file(&self.folder, FILE_NAME, &bytes)?;
         *written = (Instant::now(), header.received);
+        self.windows.checkpointed.store(header.position.0, std::sync::atomic::Ordering::Release);
         Ok(())
     }
 }

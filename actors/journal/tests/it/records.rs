@@ -126,7 +126,7 @@ fn one_process_at_a_time_and_no_newer_format() {
     assert_eq!(bench.try_open().err().map(|error| error.code()), Some(Code::StateLocked));
     drop(journal);
     drop(bench.open());
-    std::fs::write(bench.path().join("format"), "verdict journal 2\n").unwrap();
+    std::fs::write(bench.path().join("format"), "verdict journal 3\n").unwrap();
     assert_eq!(bench.try_open().err().map(|error| error.code()), Some(Code::StateVersion));
 }
 

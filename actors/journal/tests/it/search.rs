@@ -72,12 +72,13 @@ fn search_work_is_limited_and_continues_at_the_cursor() {
     });
     let (journal, _) = bench.open();
     let (rare, _) =
-        bench.append(&journal, RecordValues { reasons: &["RARE"], ..RecordValues::default() });
+        bench.append(&journal, RecordValues { outcome: Outcome::Block, ..RecordValues::default() });
     for _ in 0..95 {
+        bench.pass(1);
         bench.append(&journal, RecordValues::default());
     }
-    let mut query = SearchQuery { reason: Some("RARE".to_owned()), ..SearchQuery::default() };
-    // Segments without the name cost nothing. The others are scanned row by row.
+    let mut query = SearchQuery { outcome: Some(Outcome::Block), ..SearchQuery::default() };
+
     let page = journal.search(&query).unwrap();
     assert!(page.hits.is_empty() && page.next.is_some());
     assert_eq!(all(&journal, &query).iter().map(|hit| hit.id).collect::<Vec<_>>(), [rare]);

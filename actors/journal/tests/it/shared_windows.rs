@@ -146,12 +146,18 @@ fn a_double_is_taken_out_once_and_stays_out() {
     pull(&two, 1, &one);
     assert_eq!(two.decided_elsewhere(FLOW, "r").map(|first| first.decision), Some(early.0));
     assert_eq!(two.decided_elsewhere("login", "r"), None);
-    assert_eq!((one.take_out_doubles().unwrap(), two.take_out_doubles().unwrap()), (0, 1));
+    assert_eq!(
+        (
+            one.take_out_doubles(&|_| Vec::new()).unwrap(),
+            two.take_out_doubles(&|_| Vec::new()).unwrap()
+        ),
+        (0, 1)
+    );
 
     // The crash loses the cursor, so the first node's request arrives again.
     let (second, two) = crash(&second);
     pull(&two, 1, &one);
-    assert_eq!(two.take_out_doubles().unwrap(), 0);
+    assert_eq!(two.take_out_doubles(&|_| Vec::new()).unwrap(), 0);
     assert!(two.is_taken_out(late).unwrap() && !one.is_taken_out(early).unwrap());
     pull(&one, 2, &two);
     assert_eq!([&one, &two].map(|journal| counted(journal, "c", second.at())), [2, 2]);

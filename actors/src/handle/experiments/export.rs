@@ -131,7 +131,7 @@ fn complete_line(
     mut line: ExportedEvent,
     sees_units: bool,
 ) -> Result<Option<ExportedEvent>, RuntimeError> {
-    (line.node_id, line.recorded_at) = (core.options.node_id, frame.recorded_at);
+    (line.node_id, line.recorded_at) = (core.recording.journal.id().node(), frame.recorded_at);
     let decision = match &event.kind {
         EventKind::Decision(decision) => {
             line.id = DecisionId(decision.id).to_string();

@@ -3,7 +3,7 @@
 //! ```text
 //! catalogue ── plan_query ──> query ──> pages of each journal, newest first ──> selection
 //!                                                                                   │
-//!   encrypted file <── store_set <── set <── tables of `data.files` <── backfill of windows
+//!   encrypted file <── store_set <── set <── tables of `data.files` <── backfill of windows and features
 //! ```
 //!
 //! A set is a function of its query and the journals. Nothing that arrived after the query's time
@@ -11,6 +11,8 @@
 //! A node that serves pages keeps no state between them, so every request can be repeated.
 
 mod backfill;
+mod cells;
+mod columns;
 mod extraction;
 mod file;
 mod gathering;
@@ -29,7 +31,7 @@ use verdict_journal::{Journal, JournalError};
 use verdict_learning::set::{SetRow, TrainingSet};
 
 pub use gathering::Journals;
-pub use pages::{Page, PageRequest};
+pub use pages::{OlderPage, Page, PageRequest};
 pub use query::plan_query;
 
 use crate::core::RuntimeCore;
@@ -88,6 +90,7 @@ enum LeftOut {
     Unlabelled,
     WithoutClass,
     OlderOfUnit,
+    ColdWindow,
 }
 
 impl LeftOut {
@@ -105,6 +108,7 @@ impl LeftOut {
             Self::Unlabelled => "unlabelled",
             Self::WithoutClass => "without_class",
             Self::OlderOfUnit => "older_of_unit",
+            Self::ColdWindow => "cold_window",
         }
     }
 }

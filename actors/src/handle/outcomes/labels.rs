@@ -2,17 +2,19 @@
 //!
 //! The journal gets them before their outcomes. After a crash between the two, the sender repeats
 //! the outcome, and the id of the events prevents a second count. So a stored outcome never lacks
-//! its events, and a repeated outcome needs no work.
+//! its events, and a repeated outcome needs no work. Only the node's own journal has live windows, so
+//! it also gets the events of decisions in inherited journals.
 
 use std::collections::BTreeMap;
 
 use verdict_config::Code;
 use verdict_experiments::event::TextHash;
-use verdict_journal::DecisionId;
+use verdict_journal::{DecisionId, JournalRole, Sensitive};
 
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::windows::filling::Plan;
+use crate::windows::filling::imported::{ImportedRow, counted_flow, imported_label_events};
 use crate::windows::labels::{TimedOutcome, label_events, stored_outcomes};
 
 /// New outcomes that may change a label, by decision and in the order of their request.
@@ -56,24 +58,36 @@ fn count_label(
         count_uncounted("record_absent");
         return Ok(());
     };
-    let readers = core.filling.plan().readers_of(&stored.flow);
-    let counts_labels = readers.iter().any(|it| it.counted_label(&stored.flow).is_some());
+    let flow = counted_flow(&stored);
+    let readers = core.filling.plan().readers_of(flow);
+    let counts_labels = readers.iter().any(|it| it.counted_label(flow).is_some());
     if !counts_labels || stored.test || stored.is_exposure() {
         return Ok(());
     }
-    let record = core.recording.decode(&stored)?;
-    if record.is_erased() {
+    if stored.sensitive == Sensitive::Erased {
         count_uncounted("erased");
         return Ok(());
     }
     let mut outcomes = stored_outcomes(journal, id)?;
     let first_new = outcomes.len();
     outcomes.extend(new);
-    let labels = label_events(&readers, id, &record, &outcomes);
+    let labels = if stored.is_import() {
+        let Some(row) = ImportedRow::decode(&stored) else {
+            count_uncounted("corrupted");
+            return Ok(());
+        };
+        imported_label_events(&readers, id, flow, &row, &outcomes)
+    } else {
+        label_events(&readers, id, &core.recording.decode(&stored)?, &outcomes)
+    };
     for label in labels.iter().filter(|label| label.outcome >= first_new) {
+        // The node that is gone may have counted the label, and lost only the outcome.
+        if journal.role() != JournalRole::Own && journal.window_events_once(label.once)?.is_some() {
+            continue;
+        }
         // The window key must not change between the naming of the series and their frame.
         let _plan = core.filling.plan();
-        label.append(journal, &stored.flow)?;
+        label.append(&core.journals.own, flow)?;
     }
     Ok(())
 }

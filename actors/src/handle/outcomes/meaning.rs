@@ -117,8 +117,8 @@ pub(super) fn check_target(
 ) -> Option<Fault> {
     let flow = of_windows.get(&outcome.metric).filter(|_| outcome.decision_id.is_none())?;
     let message = format!(
-        "a window of flow {flow} counts {:?} by the fields of its decision: send the decision_id in \
-         place of the unit",
+        "a window of flow {flow} counts {:?} by the fields of its decision: send the decision_id or \
+         the request_id in place of the unit",
         outcome.metric
     );
     Some(Fault::new(Code::OutcomeInvalid, "decision_id", message))

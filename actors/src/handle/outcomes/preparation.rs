@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use verdict_config::{Code, Fault, Faults, TimestampMs};
 use verdict_experiments::event::{Event, EventKind, OutcomeEvent, OutcomeValue, TextHash, UnitId};
-use verdict_journal::{DecisionId, KnownOutcome, NewOutcome, OutcomeState};
+use verdict_journal::{DecisionId, JournalRole, KnownOutcome, NewOutcome, OutcomeState};
 
 use super::{NewOutcomeInput, OUTCOMES_MAX, check_outcome, labels, meaning, too_many_outcomes};
 use crate::error::RuntimeError;
@@ -22,7 +22,7 @@ pub struct PreparedOutcome {
     pub events: Vec<Event>,
     /// The events of its decision, if this node has the record and the outcome is read.
     pub decision_events: Vec<Event>,
-    outcome: NewOutcome,
+    pub(super) outcome: NewOutcome,
     /// The outcome as labels read it.
     timed: Option<TimedOutcome>,
 }
@@ -58,8 +58,14 @@ impl Outcomes<'_> {
         self,
         outcomes: &[NewOutcomeInput],
     ) -> Result<Vec<u128>, RuntimeError> {
-        let mut ids: Vec<DecisionId> =
-            outcomes.iter().filter_map(NewOutcomeInput::decision).collect();
+        self.absent_records(outcomes.iter().filter_map(NewOutcomeInput::decision).collect()).await
+    }
+
+    /// Returns those of some records that the journal lacks, ascending.
+    ///
+    /// # Errors
+    /// An error of the journal.
+    pub async fn absent_records(self, mut ids: Vec<DecisionId>) -> Result<Vec<u128>, RuntimeError> {
         ids.sort_unstable();
         ids.dedup();
         self.handle
@@ -125,10 +131,15 @@ impl Outcomes<'_> {
         let (filling, timed) = (&self.core.filling, new.filter_map(|one| one.timed));
         let plan_version = filling.plan_version();
         let counted = labels::select_counted(&filling.plan(), timed);
-        if !counted.is_empty() {
+        let role = self.core.recording.journal.role();
+        // The owner of a copy counts the labels when it gets the outcomes.
+        if !counted.is_empty() && role != JournalRole::Copy {
             self.handle
                 .blocking("outcomes", move |core| labels::count_labels(core, counted))
                 .await?;
+            if role == JournalRole::Inherited {
+                self.core.journals.own.sync_all_written().await?;
+            }
         }
         let outcomes =
             outcomes.into_iter().map(|one| NewOutcome { events: one.events, ..one.outcome });
@@ -198,7 +209,9 @@ impl Outcomes<'_> {
     /// Returns the units that a decision exposed and its own unit, and the decision's events.
     fn read_units(self, id: DecisionId) -> Result<(Vec<UnitId>, Vec<Event>), RuntimeError> {
         let recording = &self.core.recording;
-        let Some(stored) = recording.journal.get(id)?.filter(|stored| !stored.test) else {
+        // An imported event is part of no experiment.
+        let Some(stored) = recording.journal.get(id)?.filter(|it| !it.test && !it.is_import())
+        else {
             return Ok(Default::default());
         };
         let mut units: Vec<UnitId> = stored.events.iter().map(|event| event.unit).collect();

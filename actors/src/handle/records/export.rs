@@ -1,117 +1,210 @@
-//! Export of records: each decision as it was sent, with its input and its reported outcomes.
+//! The JSON of found decisions and of exported records.
+//!
+//! An export copies the stored texts of the response and of the input, and does not parse them.
 
-use serde_json::{Map, Value as Json};
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value as Json, json};
 use verdict_decisions::decision::REDACTED;
-use verdict_decisions::{DecisionRecord, ExplainOptions};
-use verdict_journal::{Hit, SearchQuery};
+use verdict_decisions::{ColumnSource, CompiledFlow, DecisionRecord, OpenRecord};
+use verdict_experiments::event::UnitId;
+use verdict_journal::{Hit, Match, StoredRecord};
 
+use super::recorded_flow::flow_of;
 use super::replay::outcomes_of;
+use super::search::labels::Labels;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
-use crate::handle::parts::Records;
-use crate::recording::record_error;
 
-/// A page ends with the record that makes it larger than this many bytes.
-const PAGE_BYTES: usize = 2 << 20;
-
-/// The content of one record.
-#[derive(Debug, Clone, PartialEq)]
-pub struct ExportedRecord {
-    /// The response as it was sent.
-    pub decision: Map<String, Json>,
-    /// Content hash of the compiled flow.
-    pub flow_hash: [u8; 32],
-    /// The input. Sensitive fields are redacted unless the reader may see them, and absent after an
-    /// erasure.
-    pub input: Map<String, Json>,
-    /// The unit, which is treated like its field.
-    pub unit: Option<String>,
-    /// Whether the unit was erased.
-    pub erased: bool,
-    /// Outcomes that were reported for the decision, oldest first.
-    pub observed: Vec<Json>,
+/// The writer of one page.
+pub(super) struct Writer<'a> {
+    core: &'a RuntimeCore,
+    sees_sensitive: bool,
+    /// The deciding flows by their hashes; `None` for one that is gone.
+    flows: HashMap<[u8; 32], Option<Arc<CompiledFlow>>>,
 }
 
-/// A page of records, newest first.
-#[derive(Debug, Default)]
-pub struct ExportPage {
-    /// Each record, or the reason why it cannot be read.
-    pub records: Vec<(Hit, Result<ExportedRecord, RuntimeError>)>,
-    /// Cursor of the next page; `None` if there is nothing older.
-    pub next: Option<String>,
+/// The score in a response.
+#[derive(Default, Deserialize)]
+struct Scored {
+    risk: Option<Risk>,
 }
 
-impl Records<'_> {
-    /// Reads the records that a search finds, at most `query.limit` and about 2 MiB.
-    ///
-    /// # Errors
-    /// An invalid cursor, or an unreadable index.
-    pub async fn export(
-        self,
-        query: SearchQuery,
-        options: ExplainOptions,
-    ) -> Result<ExportPage, RuntimeError> {
-        let _admitted = self.handle.admit()?;
-        self.handle.blocking("export", move |core| read_page(core, query, options)).await
+#[derive(Deserialize)]
+struct Risk {
+    score: Option<i32>,
+}
+
+/// Appends a text and a value.
+fn push(out: &mut Vec<u8>, before: &str, value: &impl Serialize) -> Result<(), RuntimeError> {
+    out.extend_from_slice(before.as_bytes());
+    serde_json::to_writer(out, value).map_err(RuntimeError::internal)
+}
+
+/// Returns the text between the braces of an object.
+fn members(object: &[u8]) -> &[u8] {
+    object.get(1..object.len().saturating_sub(1)).unwrap_or_default()
+}
+
+impl<'a> Writer<'a> {
+    pub fn new(core: &'a RuntimeCore, sees_sensitive: bool) -> Self {
+        Self { core, sees_sensitive, flows: HashMap::new() }
     }
-}
 
-fn read_page(
-    core: &RuntimeCore,
-    mut query: SearchQuery,
-    options: ExplainOptions,
-) -> Result<ExportPage, RuntimeError> {
-    // Each search finds one record, so that the page has a cursor wherever its size ends it.
-    let limit = std::mem::replace(&mut query.limit, 1);
-    let (mut records, mut bytes) = (Vec::new(), 0);
-    loop {
-        let mut found = core.recording.journal.search(&query)?;
-        query.cursor = found.next;
-        let Some(hit) = found.hits.pop() else { break };
-        let record = read_record(core, &hit.id.to_string(), options).map(|(record, size)| {
-            bytes += size;
-            record
+    fn read(&self, hit: &Hit) -> Result<(StoredRecord, DecisionRecord), RuntimeError> {
+        let stored = self.core.recording.journal.record_at(hit.rank.place)?;
+        let stored = stored.filter(|stored| stored.id == hit.id);
+        let stored = stored.ok_or_else(|| RuntimeError::DecisionNotFound(hit.id.to_string()))?;
+        let record = self.core.recording.decode(&stored)?;
+        Ok((stored, record))
+    }
+
+    /// Returns what the index has of a decision. With `labels`, it adds the parts of the record.
+    pub fn summary(&self, hit: &Hit, labels: Option<&mut Labels>) -> String {
+        let Hit { id, at, flow, outcome, reasons, test, .. } = hit;
+        let mut summary = json!({
+            "decision_id": id.to_string(), "at": at, "flow": flow, "outcome": outcome,
+            "reasons": reasons, "test": test,
         });
-        records.push((hit, record));
-        if query.cursor.is_none() || records.len() >= limit || bytes > PAGE_BYTES {
-            break;
+        if let Some(Err(error)) = labels.map(|labels| self.add_details(&mut summary, hit, labels)) {
+            summary["unreadable"] = format!("{} {error}", error.code()).into();
+        }
+        summary.to_string()
+    }
+
+    fn add_details(
+        &self,
+        summary: &mut Json,
+        hit: &Hit,
+        labels: &mut Labels,
+    ) -> Result<(), RuntimeError> {
+        let (journal, (_, record)) = (&self.core.recording.journal, self.read(hit)?);
+        let unit = self.core.log.unit_key().zip(record.unit());
+        let unit = unit.map(|(key, unit)| UnitId::new(&key, unit));
+        let Hit { id, at, outcome, .. } = *hit;
+        let is_erased = record.is_erased() || unit.is_some_and(|unit| journal.is_erased(unit, at));
+        let unit = unit.filter(|_| !is_erased);
+        let found = Match {
+            flow: &hit.flow,
+            id,
+            at_ms: at.0,
+            outcome,
+            amount: 0,
+            unit,
+            is_erased,
+            numbers: &[],
+            names: &[],
+        };
+        labels.load(self.core, &found)?;
+        let mut input = Vec::new();
+        self.push_input(&mut input, &record)?;
+        let scored: Scored = serde_json::from_slice(&record.open.answer).unwrap_or_default();
+        summary["unit"] = self.unit(&record).into();
+        summary["request_id"] = record.open.request.as_ref().map(|it| &*it.request_id).into();
+        summary["score"] = scored.risk.and_then(|risk| risk.score).into();
+        summary["revision"] = record.open.revision.into();
+        summary["label"] = labels.of(&found).map_or_else(|| json!("unknown"), |it| json!(it));
+        summary["erased"] = record.is_erased().into();
+        summary["input"] = serde_json::from_slice(&input).map_err(RuntimeError::internal)?;
+        Ok(())
+    }
+
+    /// Returns a record, or its error and `true`.
+    pub fn record_or_error(&mut self, hit: &Hit) -> (String, bool) {
+        match self.record(hit) {
+            Ok(record) => (record, false),
+            Err(error) => {
+                let (id, code) = (hit.id.to_string(), error.code().to_string());
+                let error = json!({ "decision_id": id, "code": code, "detail": error.to_string() });
+                (error.to_string(), true)
+            }
         }
     }
-    Ok(ExportPage { records, next: query.cursor })
+
+    fn record(&mut self, hit: &Hit) -> Result<String, RuntimeError> {
+        let (stored, record) = self.read(hit)?;
+        let (core, open) = (self.core, &record.open);
+        let mut out = Vec::with_capacity(open.answer.len() + open.input.len() + 1_024);
+        push(&mut out, "{\"at\":", &hit.at)?;
+        out.extend_from_slice(b",\"decision\":");
+        out.extend_from_slice(&open.answer);
+        push(&mut out, ",\"flow_hash\":", &hex::encode(open.flow_hash))?;
+        out.extend_from_slice(b",\"input\":");
+        self.push_input(&mut out, &record)?;
+        if !open.windows.is_empty() {
+            // Only the flow has the names. The rest of the record is still worth its export.
+            let flow = self.flows.entry(open.flow_hash).or_insert_with(|| {
+                let flow = flow_of(core, open, OpenRecord::stored_flow(&stored.open));
+                let warn = |error: &RuntimeError| {
+                    tracing::warn!(%error, id = %hit.id, "exported records lack their windows and features");
+                };
+                flow.inspect_err(warn).ok()
+            });
+            if let Some(flow) = flow {
+                push_computed(&mut out, flow, &record, self.sees_sensitive)?;
+            }
+        }
+        push(&mut out, ",\"unit\":", &self.unit(&record))?;
+        push(&mut out, ",\"erased\":", &record.is_erased())?;
+        let mut observed = outcomes_of(core, &open.decision_id)?;
+        for outcome in observed.iter_mut().filter_map(Json::as_object_mut) {
+            outcome.shift_remove("key");
+        }
+        push(&mut out, ",\"observed\":", &observed)?;
+        out.push(b'}');
+        String::from_utf8(out).map_err(RuntimeError::internal)
+    }
+
+    fn unit<'r>(&self, record: &'r DecisionRecord) -> Option<&'r str> {
+        let is_visible = self.sees_sensitive || record.open.unit.is_some();
+        record.unit().map(|unit| if is_visible { &**unit } else { REDACTED })
+    }
+
+    /// Appends the input. Sensitive fields are redacted unless the reader may see them.
+    fn push_input(&self, out: &mut Vec<u8>, record: &DecisionRecord) -> Result<(), RuntimeError> {
+        let hidden = record.sensitive.as_ref().map_or(&[][..], |part| &part.input);
+        let mut redacted = Vec::new();
+        if !self.sees_sensitive && !hidden.is_empty() {
+            let names: std::collections::BTreeMap<String, IgnoredAny> =
+                serde_json::from_slice(hidden).map_err(RuntimeError::internal)?;
+            let fields = names.into_keys().map(|name| (name, Json::from(REDACTED)));
+            push(&mut redacted, "", &fields.collect::<Map<String, Json>>())?;
+        }
+        let hidden = members(if self.sees_sensitive { hidden } else { &redacted });
+        let open = members(&record.open.input);
+        out.push(b'{');
+        out.extend_from_slice(open);
+        out.extend((!open.is_empty() && !hidden.is_empty()).then_some(b','));
+        out.extend_from_slice(hidden);
+        out.push(b'}');
+        Ok(())
+    }
 }
 
-/// Returns a record with the approximate size of its JSON in bytes.
-fn read_record(
-    core: &RuntimeCore,
-    id: &str,
-    options: ExplainOptions,
-) -> Result<(ExportedRecord, usize), RuntimeError> {
-    let (_, mut record) = core.recording.read(id)?;
-    let mut exported = ExportedRecord {
-        decision: serde_json::from_slice(&record.open.answer).map_err(RuntimeError::internal)?,
-        flow_hash: record.open.flow_hash,
-        input: record.input().map_err(record_error)?,
-        unit: record.unit().map(ToString::to_string),
-        erased: record.is_erased(),
-        observed: outcomes_of(core, id)?,
-    };
-    let sensitive_bytes = record.sensitive.take().map_or(0, |part| part.input.len());
-    if !options.may_see_sensitive {
-        redact(&mut exported, &record)?;
-    }
-    let observed_bytes: usize = exported.observed.iter().map(|one| one.to_string().len()).sum();
-    let open_bytes = record.open.answer.len() + record.open.input.len();
-    Ok((exported, open_bytes + sensitive_bytes + observed_bytes))
-}
-
-/// Redacts everything that is not in `open`, the record without its sensitive part.
-fn redact(exported: &mut ExportedRecord, open: &DecisionRecord) -> Result<(), RuntimeError> {
-    let visible = open.input().map_err(record_error)?;
-    for (_, value) in exported.input.iter_mut().filter(|(name, _)| !visible.contains_key(*name)) {
-        *value = REDACTED.into();
-    }
-    if let (Some(unit), None) = (&mut exported.unit, open.unit()) {
-        REDACTED.clone_into(unit);
+/// Appends the named windows and the features, each unless there are none.
+fn push_computed(
+    out: &mut Vec<u8>,
+    flow: &CompiledFlow,
+    record: &DecisionRecord,
+    sees_sensitive: bool,
+) -> Result<(), RuntimeError> {
+    for (mut before, are_windows) in [(",\"windows\":{", true), (",\"features\":{", false)] {
+        for column in flow.computed_columns() {
+            if matches!(column.source, ColumnSource::Window(_)) != are_windows {
+                continue;
+            }
+            let value = match (column.is_sensitive, record.is_erased()) {
+                (true, true) => continue,
+                (true, false) if !sees_sensitive => REDACTED.into(),
+                _ => flow.recorded_value(column, record).map_or(Json::Null, |it| it.to_json()),
+            };
+            push(out, std::mem::replace(&mut before, ","), &&*column.name)?;
+            push(out, ":", &value)?;
+        }
+        out.extend((before == ",").then_some(b'}'));
     }
     Ok(())
 }

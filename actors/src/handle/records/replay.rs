@@ -256,8 +256,8 @@ fn redact_contributions(
     options: ExplainOptions,
 ) -> Vec<Contribution> {
     for contribution in &mut contributions {
-        let slot = flow.schema().slot(&contribution.column);
-        if !options.may_see_sensitive && slot.is_none_or(|slot| flow.is_sensitive(slot)) {
+        let column = flow.column(&contribution.column);
+        if !options.may_see_sensitive && column.is_none_or(|column| column.is_sensitive) {
             REDACTED.clone_into(&mut contribution.feature);
             // Positions reveal the lengths of words.
             contribution.span = None;

@@ -21,7 +21,7 @@ const COPY_PROGRESS_FILE: &str = "copies";
 pub struct CopyProgress {
     /// The names of these outcomes.
     pub names: BTreeSet<TextHash>,
-    /// The next place in the journal of each member.
+    /// The next place in the journal of each member, and in other journals by their ids.
     pub next: BTreeMap<u64, Place>,
 }
 
@@ -101,7 +101,7 @@ impl Rollouts<'_> {
     pub fn label_warnings(self) -> BTreeMap<String, String> {
         let (state, journal) = (self.handle.serving(), &self.core.recording.journal);
         let warn = |flow: &String| {
-            Some((flow.clone(), retention_warning(journal, label_of(&state, flow)?)?))
+            Some((flow.clone(), retention_warning(journal, flow, label_of(&state, flow)?)?))
         };
         state.flows.keys().filter_map(warn).collect()
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use verdict_journal::Journal;
+use verdict_journal::{Journal, StoredRecord};
 
 use crate::error::RuntimeError;
 use crate::handle::parts::Windows;
@@ -22,6 +22,20 @@ impl<'a> Windows<'a> {
         &self.core.recording.journal
     }
 
+    /// Takes the events of own decisions that another node made first out of their windows. Returns how
+    /// many had events. Blocking.
+    ///
+    /// # Errors
+    /// The errors of [`Journal::take_out_doubles`].
+    pub fn take_out_doubles(self) -> Result<u64, RuntimeError> {
+        let events_of = |stored: &StoredRecord| {
+            let Ok(record) = self.core.recording.decode(stored) else { return Vec::new() };
+            let readers = self.core.filling.plan().readers_of(&stored.flow);
+            readers.iter().flat_map(|reader| reader.window_events(&record)).collect()
+        };
+        Ok(self.core.recording.journal.take_out_doubles(&events_of)?)
+    }
+
     /// Returns this node's response to a request that a client has repeated at another member.
     ///
     /// # Errors
@@ -29,7 +43,14 @@ impl<'a> Windows<'a> {
     pub async fn first_response(self, retry: &Retry) -> Result<FirstResponse, RuntimeError> {
         let Retry { flow, request_id, body_sha256 } = retry;
         match self.core.recording.reserve_request(flow, request_id, body_sha256).await {
-            Ok(RequestTurn::Decided(response)) => Ok(FirstResponse::Found(response)),
+            Ok(RequestTurn::Decided(response)) => {
+                let mode =
+                    self.core.serving.state().flows.get(flow).map(|it| it.flow.record_mode());
+                if mode == Some(verdict_config::definition::RecordMode::Durable) {
+                    self.core.copying.wait_if_set(&self.core.recording.journal).await;
+                }
+                Ok(FirstResponse::Found(response))
+            }
             Ok(RequestTurn::Reserved(_)) => Ok(FirstResponse::Unknown),
             Err(RuntimeError::RequestIdConflict(_)) => Ok(FirstResponse::Conflict),
             Err(error) => Err(error),

@@ -70,6 +70,9 @@ pub(crate) fn filling_child(core: &Arc<RuntimeCore>) -> ChildSpec {
 async fn run(filling: Arc<Filling>, journal: Journal, core: Weak<RuntimeCore>) {
     let (mut seen, mut kept, mut has_added) = (0, Instant::now(), false);
     loop {
+        if let Some(core) = core.upgrade() {
+            *filling.inherited.lock() = core.journals.owned().split_off(1);
+        }
         let version = journal.windows().coverage_version();
         let is_due = kept.elapsed() >= UPKEEP_INTERVAL;
         if std::mem::replace(&mut seen, version) != version || is_due {

@@ -77,10 +77,11 @@ impl Store {
         let input = plan.read_input(&record.input);
         let slices = plan.slices(&decision, &input);
         let at = if has_window { record.received_at } else { now };
+        let amount = plan.costs.as_ref().and_then(|costs| amount_of(costs, &input));
         for (truth, weight) in [(before, -i64::from(*weight)), (after, i64::from(*weight))] {
             let Some(truth) = *truth else { continue };
             let costs = plan.costs.as_ref().map(|costs| {
-                let amount = amount_of(costs, &input).unwrap_or(0.0);
+                let amount = amount.unwrap_or(0.0);
                 [decision.outcome, Outcome::Approve]
                     .map(|outcome| costs.cost(outcome, truth.positive, amount))
             });
@@ -93,6 +94,7 @@ impl Store {
                 target: Target::Binary { predicted, actual: truth.positive },
                 delay_ms: before.is_none().then_some(*delay_ms),
                 cost: costs.map(|[actual, _]| actual),
+                amount,
             };
             let window = self.windows.at(at);
             if let Some(series) = window.flow(&decision.flow) {

@@ -151,11 +151,9 @@ fn hidden_columns(state: &ServingState, model: &ModelInterface) -> Vec<usize> {
     let names = model.columns.iter().map(|column| &column.name);
     let flows = state.flows.values().map(|served| &served.flow);
     let fitting: Vec<_> =
-        flows.filter(|flow| names.clone().all(|name| flow.schema().slot(name).is_some())).collect();
+        flows.filter(|flow| names.clone().all(|name| flow.column(name).is_some())).collect();
     let is_hidden = |name: &str| {
-        fitting
-            .iter()
-            .any(|flow| flow.schema().slot(name).is_some_and(|slot| flow.is_sensitive(slot)))
+        fitting.iter().any(|flow| flow.column(name).is_some_and(|column| column.is_sensitive))
     };
     names.enumerate().filter(|(_, name)| is_hidden(name)).map(|(at, _)| at).collect()
 }

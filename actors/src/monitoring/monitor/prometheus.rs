@@ -30,6 +30,9 @@ type Read = fn(&ModelMonitoring) -> Option<f64>;
 const GAUGES: &[(&str, &str, Read)] = &[
     ("verdict_model_accuracy", "Accuracy by labels.", |model| Some(model.total.realised?.accuracy)),
     ("verdict_model_auc", "Area under the ROC curve.", |model| model.total.realised?.auc),
+    ("verdict_model_average_precision", "Average precision of the positive label.", |model| {
+        model.total.realised?.average_precision
+    }),
     ("verdict_model_brier", "Brier score.", |model| model.total.realised?.brier),
     ("verdict_model_calibration_error", "Expected calibration error.", |model| {
         model.total.labels.as_ref()?.ece

@@ -112,7 +112,7 @@ impl Store {
             None => {
                 Some(format!("The flow {flow} names no `label`, so its decisions get no labels."))
             }
-            Some(label) => retention_warning(&self.sources.recording.journal, label)
+            Some(label) => retention_warning(&self.sources.recording.journal, flow, label)
                 .map(|warning| format!("The flow {flow} loses labels, because {warning}.")),
         });
         notes

@@ -220,5 +220,5 @@ async fn dropped_records_and_a_short_retention_are_reported() {
     assert_eq!(recount_all(&node.journal, node.counter.progress.cursor).1 as i64, labelled);
     let mut label = plan().label.unwrap();
     label.mature_after.0 = 91 * 86_400_000;
-    assert!(retention_warning(&node.journal, &label).unwrap().contains("matures after 91.0"));
+    assert!(retention_warning(&node.journal, "", &label).unwrap().contains("matures after 91.0"));
 }

@@ -10,6 +10,7 @@ use verdict_rules::window::WindowMeasure;
 use verdict_supervision::clock;
 
 use super::coverage::{self, COMPLETE, Coverage, FILLING, Part};
+use super::imported::import_flow;
 use super::ledger::{Entry, FlowStart, Ledger, Loss, Progress, Statement, WindowId};
 use super::plan::Plan;
 use crate::windows::ages::WindowAges;
@@ -40,6 +41,11 @@ pub(super) struct Book {
 }
 
 impl Book {
+    /// Deletes the ledger, so that every window is filled from the whole journal.
+    pub fn forget(journal: &Journal) {
+        let _ = std::fs::remove_file(journal.folder().join(FILE_NAME));
+    }
+
     /// Reads the ledger of a key. Without one, every window of the plan lacks the whole journal.
     pub fn open(journal: &Journal, key: &[u8; 32], plan: &Plan, ages: &WindowAges) -> Self {
         let key = content_hash(&[b"window ledger", &key[..]].concat()) as u64;
@@ -75,7 +81,10 @@ impl Book {
             *newest = last.0.max(*newest);
         }
         let (now_ms, mut left) = (clock::now().0, self.old_names.iter());
-        left.any(|((length, _), last)| coverage::partial_until_ms(*length, *last) > now_ms)
+        left.any(|((length, _), last)| {
+            coverage::partial_until_ms(verdict_rules::window::WindowSpan::new(*length), *last)
+                > now_ms
+        })
     }
 
     pub fn has_old_names(&self) -> bool {
@@ -107,12 +116,25 @@ impl Book {
         self.records.retain(|id, _| plan.counters.contains_key(id));
     }
 
-    /// Starts the windows of a plan. `removal` is the time of the last removal of a member.
-    pub fn start(&mut self, plan: &Plan, end: Place, removal: Option<TimestampMs>) {
+    /// Starts the windows of a plan. `removal` is the time of the last removal of a member. No fill
+    /// reads the `inherited` journals, so a new window lacks their events.
+    pub fn start(
+        &mut self,
+        plan: &Plan,
+        end: Place,
+        removal: Option<TimestampMs>,
+        inherited: &[Journal],
+    ) {
         self.measures.clear();
         for (id, counter) in &plan.counters {
             let flow = self.ledger.flows.get(counter.flow()).copied().unwrap_or_default();
+            let inherited_ms = || {
+                let times = inherited.iter().filter_map(|it| last_record_ms(it, counter.flow()));
+                // Labels arrive long after their records.
+                times.max().map(|at| if counter.read.counts_labels() { clock::now().0 } else { at })
+            };
             let entry = self.ledger.windows.entry(*id).or_insert_with(|| Entry {
+                removal_ms: inherited_ms(),
                 window_ms: counter.read.window_ms,
                 stopped: Some((Place::default(), flow.at_ms)),
                 ..Entry::default()
@@ -187,6 +209,24 @@ impl Book {
             tracing::warn!(%error, file, "the gaps of windows cannot be written: check the disk");
         }
     }
+}
+
+/// Returns the time of a flow's newest decision or import; the present if the journal is unreadable.
+fn last_record_ms(journal: &Journal, flow: &str) -> Option<i64> {
+    let last_ms = |name: &str| {
+        let mut before = Place(u64::MAX);
+        loop {
+            let Ok(page) = journal.decisions_before(name, before) else {
+                return Some(clock::now().0);
+            };
+            let page = page?;
+            if let Some((_, row)) = page.rows.first() {
+                return Some(row.at_ms);
+            }
+            before = page.next;
+        }
+    };
+    last_ms(flow).max(last_ms(&import_flow(flow)))
 }
 
 /// Returns the ledger of a node that has counted under its own names so far.

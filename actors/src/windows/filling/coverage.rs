@@ -12,7 +12,7 @@ use verdict_config::TimestampMs;
 use verdict_config::definition::allows_region;
 use verdict_decisions::CompiledFlow;
 use verdict_journal::Journal;
-use verdict_rules::window::{BUCKETS, WindowSpan};
+use verdict_rules::window::WindowSpan;
 use verdict_windows::Origin;
 
 use super::ledger::{Statement, WindowId};
@@ -54,14 +54,9 @@ pub(super) fn coverage_of(journal: &Journal, member: Option<u64>) -> Coverage {
 }
 
 /// Returns the first time at which a window no longer includes `missing_until_ms`.
-pub(super) fn partial_until_ms(window_ms: u64, missing_until_ms: i64) -> i64 {
-    match WindowSpan::new(window_ms).filter(|_| ![COMPLETE, FILLING].contains(&missing_until_ms)) {
-        Some(span) => {
-            let bucket = span.bucket_of(TimestampMs(missing_until_ms));
-            bucket.saturating_add(BUCKETS).saturating_mul(span.bucket_ms())
-        }
-        None => missing_until_ms,
-    }
+pub(super) fn partial_until_ms(span: Option<WindowSpan>, missing_until_ms: i64) -> i64 {
+    span.filter(|_| ![COMPLETE, FILLING].contains(&missing_until_ms))
+        .map_or(missing_until_ms, |span| span.leaves_at(TimestampMs(missing_until_ms)).0)
 }
 
 /// The coverage of this node and of some members.
@@ -89,7 +84,7 @@ impl<'a> Coverages<'a> {
         let times = flow.windows().iter().map(|read| {
             let regions = state.regions_of_flow(read.counted_flow(flow.name()));
             let missing = self.missing_until_ms(window_id(flow, read), regions.unwrap_or_default());
-            partial_until_ms(read.window_ms, missing)
+            partial_until_ms(read.span(), missing)
         });
         let until_ms: Box<[i64]> = times.collect();
         FlowWindows { last_ms: until_ms.iter().copied().max().unwrap_or(COMPLETE), until_ms }
@@ -104,10 +99,13 @@ mod tests {
     fn a_window_is_partial_exactly_while_it_includes_the_missing_event() {
         let span = WindowSpan::new(3_600_000).unwrap();
         let missing = TimestampMs(1_000_030_000);
-        let until = partial_until_ms(span.window_ms(), missing.0);
+        let until = partial_until_ms(Some(span), missing.0);
         assert!(span.holds(TimestampMs(until - 1), missing));
         assert!(!span.holds(TimestampMs(until), missing));
-        assert_eq!([COMPLETE, FILLING].map(|at| partial_until_ms(7, at)), [COMPLETE, FILLING]);
+        assert_eq!(
+            [COMPLETE, FILLING].map(|at| partial_until_ms(Some(span), at)),
+            [COMPLETE, FILLING]
+        );
     }
 
     #[test]

@@ -4,17 +4,27 @@
 //! of its unit. So recovery, retention, erasure and later fills treat it like a decision.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 use verdict_config::TimestampMs;
 use verdict_config::definition::{LabelValue, Outcome};
 use verdict_decisions::{CompiledFlow, CountedDecision, WindowEvent};
-use verdict_journal::{IMPORT_PREFIX, Journal, JournalError, Place, Sensitive, StoredRecord};
+use verdict_journal::{
+    DecisionId, IMPORT_PREFIX, Journal, JournalError, Place, Sensitive, StoredRecord,
+};
+
+use crate::windows::labels::{LabelEvents, TimedOutcome, collect_events};
 
 /// Returns the name under which the journal stores the imported events of a flow.
 pub(crate) fn import_flow(flow: &str) -> String {
     format!("{IMPORT_PREFIX}{flow}")
+}
+
+/// Returns the flow of a decision or of an imported event.
+pub(crate) fn counted_flow(stored: &StoredRecord) -> &str {
+    stored.flow.strip_prefix(IMPORT_PREFIX).unwrap_or(&stored.flow)
 }
 
 /// The time of the first decision of each flow with imports, or the place up to which it has none.
@@ -73,10 +83,35 @@ impl ImportedRow {
         let (input, as_of, outcome) = (&self.input, self.at, self.outcome);
         let decision = CountedDecision { flow, input, as_of, outcome, label: None };
         let mut events = reader.window_events_of(&decision);
-        if self.label.is_some() {
-            let labelled = CountedDecision { label: self.label, ..decision };
-            events.extend(reader.window_events_of(&labelled));
+        if let Some(label) = self.label {
+            events.extend(self.label_events(reader, flow, label));
         }
         events
     }
+
+    /// Returns the events that a label of this row adds to the windows of a reader.
+    pub(crate) fn label_events(
+        &self,
+        reader: &CompiledFlow,
+        flow: &str,
+        label: (LabelValue, TimestampMs),
+    ) -> Vec<WindowEvent> {
+        let (input, as_of, outcome, label) = (&self.input, self.at, self.outcome, Some(label));
+        reader.window_events_of(&CountedDecision { flow, input, as_of, outcome, label })
+    }
+}
+
+/// Returns the events that the outcomes of an imported row of `flow` add. The row's record has
+/// counted the label that came with it.
+pub(crate) fn imported_label_events(
+    readers: &[Arc<CompiledFlow>],
+    id: DecisionId,
+    flow: &str,
+    row: &ImportedRow,
+    outcomes: &[TimedOutcome],
+) -> Vec<LabelEvents> {
+    collect_events(readers, id, flow, outcomes, |reader, value, at| {
+        let is_counted = row.label.is_some_and(|(own, _)| own == value);
+        if is_counted { Vec::new() } else { row.label_events(reader, flow, (value, at)) }
+    })
 }

@@ -39,6 +39,7 @@ pub(super) fn window_id(reader: &CompiledFlow, read: &WindowRead) -> WindowId {
     let (measure, value) = match WindowMeasure::of(read.function) {
         WindowMeasure::Events => ("events", None),
         WindowMeasure::Amounts => ("amounts", None),
+        WindowMeasure::Squares => ("squares", None),
         WindowMeasure::Values => ("values", value),
         WindowMeasure::Last => ("last", value),
     };

@@ -33,7 +33,7 @@ fn describe_cause(cause: &Cause) -> String {
 /// Describes what this node's part of a filled window lacks at present.
 fn describe_loss(book: &Book, counter: &Counter) -> Option<String> {
     let loss = book.loss(counter.id)?;
-    let until = TimestampMs(partial_until_ms(counter.read.window_ms, loss.until_ms));
+    let until = TimestampMs(partial_until_ms(counter.read.span(), loss.until_ms));
     (until > clock::now()).then(|| {
         format!(
             "lacks events until {}, because {}. Answers say windows_partial until {until}: wait, or \
@@ -76,7 +76,7 @@ impl Filling {
                 .filter_map(|(peer, parts)| Some((peer, parts.get(&counter.id)?.missing_until_ms)))
                 .max_by_key(|(_, missing_until_ms)| *missing_until_ms)?;
             let verb = if missing_until_ms == FILLING { "is being filled" } else { "lacks events" };
-            (partial_until_ms(counter.read.window_ms, missing_until_ms) > clock::now().0)
+            (partial_until_ms(counter.read.span(), missing_until_ms) > clock::now().0)
                 .then(|| format!("{verb} on node {}: see the status of that node", peer.node_id))
         };
         let describe = |counter: &Counter| {
@@ -118,8 +118,8 @@ impl Filling {
             let cause = match fields.find(|name| schema.slot(name).is_none()) {
                 Some(name) if self.ages.has_decided(counted) => Cause::Field(name.to_owned()),
                 _ => {
-                    let since = self.journal.dropped_after(start.place)?;
-                    let matters = partial_until_ms(read.window_ms, since.0) > clock::now().0;
+                    let since = self.journal.dropped_after(counted, start.place)?;
+                    let matters = partial_until_ms(read.span(), since.0) > clock::now().0;
                     matters.then_some(Cause::Retention)?
                 }
             };

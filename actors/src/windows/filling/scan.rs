@@ -12,12 +12,12 @@ use verdict_config::{Code, Schema, TimestampMs};
 use verdict_decisions::decision::DECIDED_AGAIN;
 use verdict_decisions::{CompiledFlow, DecisionRecord, OpenRecord, WindowEvent};
 use verdict_journal::{
-    DecisionId, Journal, LabelTarget, PastEvents, Place, Sensitive, SeriesId, StoredRecord,
+    Counted, DecisionId, Journal, LabelTarget, PastEvents, Place, Sensitive, StoredRecord,
 };
 use verdict_rules::window::WindowMeasure;
 use verdict_supervision::clock;
 
-use super::imported::{ImportedRow, import_flow};
+use super::imported::{ImportedRow, counted_flow, import_flow, imported_label_events};
 use super::ledger::{Cause, Loss, oldest_needed_ms};
 use super::plan::Counter;
 use crate::error::RuntimeError;
@@ -118,7 +118,7 @@ impl<'a> Scan<'a> {
             self.lose_all(journal.newest_time_at(segment.start).0, &Cause::Unreadable);
         }
         // Retention may have overtaken the scan.
-        if let Some(since) = journal.dropped_after(first_of_flow) {
+        if let Some(since) = journal.dropped_after(&job.flow, first_of_flow) {
             self.lose_all(since.0, &Cause::Retention);
         }
         Ok(self.found)
@@ -232,24 +232,25 @@ impl<'a> Scan<'a> {
         Ok((!is_repeat).then_some(record))
     }
 
-    fn add_import(
-        &mut self,
-        stored: &StoredRecord,
-        counted: &[SeriesId],
-    ) -> Result<(), RuntimeError> {
+    fn add_import(&mut self, stored: &StoredRecord, counted: &Counted) -> Result<(), RuntimeError> {
         let Some(row) = ImportedRow::decode(stored) else {
             self.lose_all(stored.at.0, &Cause::Unreadable);
             return Ok(());
         };
+        let at = row.label.filter(|_| self.job.counts_labels).map_or(row.at, |(_, at)| at);
+        self.check_erasure(stored, &row, at);
+        let job = self.job;
+        self.add_events(counted, |reader| row.events(reader, &job.flow));
+        Ok(())
+    }
+
+    /// Records a loss at `at` for each window that needs an erased field of an imported row.
+    fn check_erasure(&mut self, stored: &StoredRecord, row: &ImportedRow, at: TimestampMs) {
         if stored.sensitive == Sensitive::Erased {
-            let at = row.label.filter(|_| self.job.counts_labels).map_or(row.at, |(_, at)| at);
             self.find_losses(at, |name| {
                 row.hidden.iter().any(|it| it == name).then_some(Cause::Erased)
             });
         }
-        let job = self.job;
-        self.add_events(counted, |reader| row.events(reader, &job.flow));
-        Ok(())
     }
 
     /// Adds the label that the outcome at `place` gave its decision.
@@ -269,17 +270,30 @@ impl<'a> Scan<'a> {
         }
         let mut add = || {
             let Some(stored) = self.journal.get(id)? else {
-                if self.journal.dropped_after(self.job.flow_start.unwrap_or_default()).is_some() {
+                if self
+                    .journal
+                    .dropped_after(&self.job.flow, self.job.flow_start.unwrap_or_default())
+                    .is_some()
+                {
                     self.lose_all(received_ms, &Cause::Retention);
                 }
                 return Ok(());
             };
-            if stored.flow != self.job.flow || stored.test {
+            if counted_flow(&stored) != self.job.flow || stored.test {
                 return Ok(());
             }
-            let Some(record) = self.counted_record(&stored)? else { return Ok(()) };
-            self.check_fields(&stored, &record, TimestampMs(received_ms))?;
-            let labels = label_events(&self.job.readers, id, &record, &timed);
+            let labels = if stored.is_import() {
+                let Some(row) = ImportedRow::decode(&stored) else {
+                    self.lose_all(received_ms, &Cause::Unreadable);
+                    return Ok(());
+                };
+                self.check_erasure(&stored, &row, TimestampMs(received_ms));
+                imported_label_events(&self.job.readers, id, &self.job.flow, &row, &timed)
+            } else {
+                let Some(record) = self.counted_record(&stored)? else { return Ok(()) };
+                self.check_fields(&stored, &record, TimestampMs(received_ms))?;
+                label_events(&self.job.readers, id, &record, &timed)
+            };
             let mut of_outcome = labels.iter().filter(|label| label.outcome == position);
             of_outcome.try_for_each(|label| self.add_label(label))
         };
@@ -292,7 +306,7 @@ impl<'a> Scan<'a> {
     fn add_label(&mut self, label: &LabelEvents) -> Result<(), RuntimeError> {
         label.append(self.journal, &self.job.flow)?;
         let counted = self.journal.window_events_once(label.once)?.unwrap_or_default();
-        self.add_events(&counted, |_| label.events.clone());
+        self.add_events(&counted.into(), |_| label.events.clone());
         Ok(())
     }
 
@@ -300,7 +314,7 @@ impl<'a> Scan<'a> {
     /// counted under an old name.
     fn add_events(
         &mut self,
-        counted: &[SeriesId],
+        counted: &Counted,
         events_of: impl Fn(&CompiledFlow) -> Vec<WindowEvent>,
     ) {
         let (journal, mut last) = (self.journal, None::<(&Arc<CompiledFlow>, Vec<WindowEvent>)>);
@@ -309,12 +323,12 @@ impl<'a> Scan<'a> {
             let (_, events) = last.get_or_insert_with(|| (reader, events_of(reader)));
             let Some(event) = events.iter().find(|event| event.read == *read) else { continue };
             let series = journal.series(reader.name(), read, &event.key);
-            if counted.contains(&series) {
+            if counted.contains(reader.name(), read, series) {
                 continue;
             }
-            let has_old_names = self.job.carries && !counted.is_empty();
+            let has_old_names = self.job.carries && !counted.series.is_empty();
             let old = has_old_names.then(|| journal.legacy_series(reader.name(), read, &event.key));
-            match old.filter(|old| counted.contains(old)) {
+            match old.filter(|old| counted.series.contains(old)) {
                 Some(old) if WindowMeasure::of(read.function) != WindowMeasure::Values => {
                     self.found.past.rename(old, series);
                 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde_json::{Value as Json, json};
-use verdict_actors::sets::{Journals, Page, PageRequest, SetError, plan_query};
+use verdict_actors::sets::{Journals, OlderPage, Page, PageRequest, SetError, plan_query};
 use verdict_actors::{Handle, NewOutcomeInput, Runtime, RuntimeOptions};
 use verdict_config::definition::SetQuery;
 use verdict_config::model::ModelValue;
@@ -126,12 +126,17 @@ struct Nodes<'a>(&'a [&'a Handle]);
 impl Journals for Nodes<'_> {
     async fn read_page(
         &self,
-        node: u16,
+        node: u64,
         query: &SetQuery,
         request: PageRequest,
     ) -> Result<Page, SetError> {
+        let is_older = query.computed.is_none();
         let query = serde_json::from_str(&serde_json::to_string(query).unwrap()).unwrap();
-        let page = self.0[usize::from(node) - 1].learning().read_set_page(query, request).await?;
+        let page = self.0[usize::try_from(node).unwrap() - 1]
+            .learning()
+            .read_set_page(query, request)
+            .await?;
+        let page = if is_older { OlderPage::from(page).into() } else { page };
         let bytes = bincode::serde::encode_to_vec(page, bincode::config::standard()).unwrap();
         Ok(bincode::serde::decode_from_slice(&bytes, bincode::config::standard()).unwrap().0)
     }
@@ -143,7 +148,8 @@ pub async fn gather_from(
     order: &[u16],
     query: &SetQuery,
 ) -> Result<TrainingSet, SetError> {
-    nodes[0].learning().gather_set(query, order, &Nodes(nodes)).await
+    let keys: Vec<u64> = order.iter().map(|node| u64::from(*node)).collect();
+    nodes[0].learning().gather_set(query, &keys, &Nodes(nodes)).await
 }
 
 pub async fn gather(handle: &Handle, query: &SetQuery) -> TrainingSet {

@@ -108,5 +108,11 @@ async fn a_later_window_is_computed_from_the_decisions_of_all_nodes() {
         gather_from(&nodes, &[2, 1], &query).await
     };
     assert_eq!(column(&gather("windows.large").await.unwrap(), 1), json!([0, 2, 2, 6]));
-    assert_eq!(gather("windows.frauds").await.unwrap_err().code, Code::TrainingData);
+    assert_eq!(column(&gather("frauds").await.unwrap(), 1), json!([0, 0, 0, 0]));
+
+    // A stored query of an older program gives the same rows.
+    let query = plan(nodes[0], json!({"gates": {"slices": ["windows.large"]}})).await.unwrap();
+    let older = verdict_config::definition::SetQuery { computed: None, ..query };
+    let set = gather_from(&nodes, &[2, 1], &older).await.unwrap();
+    assert_eq!(set.manifest.content_hash, gather("large").await.unwrap().manifest.content_hash);
 }

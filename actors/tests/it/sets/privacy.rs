@@ -22,8 +22,8 @@ async fn every_node_must_allow_a_sensitive_field() {
     assert_eq!(error.code, Code::TrainingData);
     assert!(error.detail.contains("sensitive: [holder]"), "{error}");
 
-    publish(nodes[0], [rules("window_count(\"1h\", holder) > 99")]).await;
-    let derived = json!({"gates": {"slices": ["window_count(\"1h\", holder)"]}});
+    publish(nodes[0], [rules("window_distinct(\"1h\", card, holder) > 99")]).await;
+    let derived = json!({"gates": {"slices": ["window_distinct(\"1h\", card, holder)"]}});
     let error = gather_from(&nodes, &[1], &plan(nodes[0], derived).await.unwrap()).await;
     assert!(error.unwrap_err().detail.contains("sensitive: [holder]"));
 

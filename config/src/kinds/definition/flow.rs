@@ -1,5 +1,7 @@
 //! Flow definitions in their written form.
 
+mod features;
+mod record;
 mod regions;
 mod training;
 mod windows;
@@ -21,6 +23,8 @@ use crate::kinds::{
 };
 use crate::{Code, Date, Fault, Faults, Field, ObjectKind};
 
+pub use features::{FEATURES_MAX, FeatureDefinition};
+pub use record::{INDEXED_MAX, KEEP_DAYS_MAX, RecordDefinition, RecordMode, RecordOptions};
 pub use regions::{REGIONS_MAX, allows_region};
 pub use training::CONTROL_GROUP_PERCENT_MAX;
 pub use windows::{NAMED_WINDOWS_MAX, WindowAggregate, WindowDefinition};
@@ -65,6 +69,9 @@ pub struct FlowDefinition {
     /// Velocity windows by name. Rules read them as `windows.NAME`.
     #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
     pub windows: IndexMap<String, WindowDefinition>,
+    /// Named expressions over fields, windows and each other. Rules read them as `features.NAME`.
+    #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
+    pub features: IndexMap<String, FeatureDefinition>,
     /// Rule sets of the hard and scoring stages.
     #[serde(default)]
     pub rules: Vec<String>,
@@ -90,9 +97,10 @@ pub struct FlowDefinition {
     /// Bool flags that switch the flow and its stages; `false` switches off.
     #[serde(default)]
     pub switches: Switches,
-    /// Whether the record is synced to the disk before (`durable`) or after the response (`async`).
+    /// Whether the record is synced to the disk before (`durable`) or after the response (`async`). A
+    /// map with `mode` and `keep_days` also says how long it stays.
     #[serde(default)]
-    pub record: RecordMode,
+    pub record: RecordDefinition,
     /// Maximum cost of a decision in cost units. At the limit the flow skips the remaining work and
     /// abstains.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -100,19 +108,6 @@ pub struct FlowDefinition {
     /// Tests of the whole flow, at most 200. A failed test blocks the publication of the flow.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tests: Vec<FlowTest>,
-}
-
-/// Time at which the record is synced to the disk.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema,
-)]
-#[serde(rename_all = "snake_case")]
-pub enum RecordMode {
-    /// Written to the operating system before the response, and synced in groups soon after.
-    #[default]
-    Async,
-    /// Synced to the disk before the response.
-    Durable,
 }
 
 /// The classification stage.
@@ -332,6 +327,7 @@ impl Kind for FlowDefinition {
         for (field_name, field) in &self.fields {
             add_field_faults(field_name, field, &mut faults);
         }
+        self.add_record_faults(&mut faults);
         self.add_shared_faults(name, &mut faults);
         faults.finish()
     }
@@ -378,6 +374,7 @@ impl Kind for FlowDefinition {
             references.extend(ExpressionNames::parse(&segment.when).references(&path));
         }
         references.extend(self.window_references());
+        references.extend(self.feature_references());
         references
     }
 
@@ -405,7 +402,7 @@ impl FlowDefinition {
         choices.flat_map(ModelChoice::member_rule_sets)
     }
 
-    /// Adds faults of the flow's name, of the number of fields and of `training` and `windows`.
+    /// Adds faults of the flow's name, of the number of fields and of its other parts.
     fn add_shared_faults(&self, name: &str, faults: &mut BoundedFaults) {
         if self.fields.len() > FIELDS_MAX {
             let message = format!("a flow has at most {FIELDS_MAX} fields");
@@ -415,6 +412,7 @@ impl FlowDefinition {
         faults.extend(self.training_faults());
         faults.extend(self.region_faults());
         faults.extend(self.window_faults());
+        faults.extend(self.feature_faults());
     }
 }
 
@@ -429,7 +427,9 @@ fn selection_faults(flow: &Json) -> Option<Faults> {
         .find_map(|(path, choice)| deserialize_value::<ModelSelection>(choice, &path).err())
 }
 
-fn is_field_name(name: &str) -> bool {
+/// Returns whether rules can read a name.
+#[must_use]
+pub fn is_field_name(name: &str) -> bool {
     let mut characters = name.bytes();
     let starts = characters.next().is_some_and(|b| b.is_ascii_alphabetic() || b == b'_');
     starts && name.len() <= 64 && characters.all(|b| b.is_ascii_alphanumeric() || b == b'_')

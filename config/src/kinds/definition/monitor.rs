@@ -43,7 +43,8 @@ pub struct MonitorDefinition {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CostMatrix {
-    /// The numeric field with the amount at stake. It must not be sensitive.
+    /// The numeric field with the amount at stake, also for the amounts of caught and missed
+    /// positives. It must not be sensitive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub amount: Option<String>,
     /// Costs by outcome if the label is positive.

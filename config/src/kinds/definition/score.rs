@@ -2,6 +2,7 @@
 
 use indexmap::IndexMap;
 use serde::{Deserialize, Serialize};
+use serde_json::Number;
 
 use super::{Level, ModelChoice, Outcome};
 
@@ -41,9 +42,9 @@ pub struct ScoreDefinition {
     /// Initial score, 0 to 1000.
     #[serde(default)]
     pub base: i32,
-    /// Minimum score of each level.
+    /// The start of each level: three scores, or three probabilities of the flow's model.
     #[serde(default)]
-    pub levels: LevelThresholds,
+    pub levels: FlowLevels,
     /// The outcome that each level requests.
     #[serde(default = "ScoreDefinition::outcomes_default")]
     pub outcomes: IndexMap<Level, Outcome>,
@@ -67,7 +68,7 @@ impl Default for ScoreDefinition {
     fn default() -> Self {
         Self {
             base: 0,
-            levels: LevelThresholds::default(),
+            levels: FlowLevels::default(),
             outcomes: Self::outcomes_default(),
             segments: Vec::new(),
         }
@@ -89,6 +90,42 @@ pub struct LevelThresholds {
 impl Default for LevelThresholds {
     fn default() -> Self {
         Self { medium: 300, high: 600, critical: 850 }
+    }
+}
+
+/// The starts of a flow's levels, ascending: scores from 0 to 1000, or probabilities between 0 and 1.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FlowLevels {
+    /// The start of medium.
+    pub medium: Number,
+    /// The start of high.
+    pub high: Number,
+    /// The start of critical.
+    pub critical: Number,
+}
+
+impl FlowLevels {
+    /// Returns the thresholds, if all are whole numbers.
+    #[must_use]
+    pub fn points(&self) -> Option<LevelThresholds> {
+        let [medium, high, critical] = [&self.medium, &self.high, &self.critical]
+            .map(|number| i32::try_from(number.as_i64()?).ok());
+        Some(LevelThresholds { medium: medium?, high: high?, critical: critical? })
+    }
+
+    /// Returns medium, high and critical, if all are above 0 and below 1.
+    #[must_use]
+    pub fn probabilities(&self) -> Option<[f64; 3]> {
+        let all = [&self.medium, &self.high, &self.critical].map(|it| it.as_f64().unwrap_or(0.0));
+        all.iter().all(|it| *it > 0.0 && *it < 1.0).then_some(all)
+    }
+}
+
+impl Default for FlowLevels {
+    fn default() -> Self {
+        let LevelThresholds { medium, high, critical } = LevelThresholds::default();
+        Self { medium: medium.into(), high: high.into(), critical: critical.into() }
     }
 }
 

@@ -4,6 +4,7 @@
 //! same tests, so a challenger cannot bring easier ones.
 
 mod check;
+mod detection;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,6 +14,7 @@ use serde_json::Value as Json;
 use crate::kinds::{FileFormat, FileSpelling, Kind, PartsOf, Properties, Reference};
 use crate::settings::Role;
 use crate::{Date, Faults, ObjectKind};
+pub use detection::DetectionLimits;
 
 /// The tests of a model; the file is `suites/NAME.yaml`.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, schemars::JsonSchema)]
@@ -99,7 +101,9 @@ impl Kind for SuiteDefinition {
             parts,
             ..Reference::new(&[ObjectKind::Table], name, path)
         };
+        let limits = self.quality.iter().chain(self.slices.iter().map(|slice| &slice.quality));
         let columns = (self.label.iter())
+            .chain(limits.filter_map(|limits| limits.detection.as_ref()?.amount.as_ref()))
             .chain(self.slices.iter().map(|slice| &slice.column))
             .chain(self.invariance.iter().map(|test| &test.column))
             .chain(self.direction.iter().map(|test| &test.column))
@@ -130,6 +134,9 @@ pub struct QualityLimits {
     pub brier_max: Option<f64>,
     /// The highest expected calibration error.
     pub ece_max: Option<f64>,
+    /// Limits of average precision, precision, recall and money.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detection: Option<DetectionLimits>,
 }
 
 /// A row with its expected output.
@@ -244,7 +251,8 @@ pub struct GroupTest {
     pub error_gap_max: Option<f64>,
 }
 
-/// A paired comparison with the champion in accuracy, macro F1 and AUC.
+/// A paired comparison with the champion in accuracy, macro F1, AUC and, for a rare label,
+/// average precision.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChampionTest {

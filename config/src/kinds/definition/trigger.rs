@@ -12,7 +12,7 @@ use crate::{Code, Fault, Faults};
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct TriggerDefinition {
-    /// The loss of accuracy or AUC on labels that fires `performance`; default 0.05.
+    /// The loss of accuracy, AUC or average precision on labels that fires `performance`; default 0.05.
     pub loss: f64,
     /// The realised or estimated loss that fires `drift_with_loss` during drift; default 0.02.
     pub loss_with_drift: f64,

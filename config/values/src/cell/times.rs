@@ -127,6 +127,9 @@ impl Spelling {
     /// The cell is no time, or has two readings.
     pub fn time(&self, cell: &str) -> Result<TimestampMs, String> {
         let cell = cell.trim();
+        if let Some(at) = self.zone.is_none().then(|| read_plain(cell)).flatten() {
+            return Ok(at);
+        }
         let strict = TimestampMs::parse(cell);
         if strict.is_ok() && (self.zone.is_none() || cell.starts_with("9999")) {
             return strict;
@@ -151,6 +154,26 @@ impl Spelling {
         let at = local.and_then(|local| zone.to_timestamp(local).ok());
         at.map_or(strict, |at| Ok(TimestampMs(at.as_millisecond()).min(TimestampMs::FOR_EVER)))
     }
+}
+
+/// Reads `2026-01-31 12:00:00` as UTC. Most large files have this form, and trying all others costs
+/// more than the rest of a row.
+fn read_plain(cell: &str) -> Option<TimestampMs> {
+    let bytes: &[u8; 19] = cell.strip_suffix('Z').unwrap_or(cell).as_bytes().try_into().ok()?;
+    let [a, b, c, d, b'-', e, f, b'-', g, h, b' ' | b'T', i, j, b':', k, l, b':', m, n] = *bytes
+    else {
+        return None;
+    };
+    let number = |tens: u8, ones: u8| {
+        (tens.is_ascii_digit() && ones.is_ascii_digit()).then(|| (tens - b'0') * 10 + (ones - b'0'))
+    };
+    let part = |tens, ones| number(tens, ones).map(u8::cast_signed);
+    let year = i16::from(number(a, b)?) * 100 + i16::from(number(c, d)?);
+    let (month, day) = (part(e, f)?, part(g, h)?);
+    let local = DateTime::new(year, month, day, part(i, j)?, part(k, l)?, part(m, n)?, 0).ok()?;
+    let at =
+        jiff::tz::Offset::UTC.to_timestamp(local).ok().filter(|_| (1000..9999).contains(&year))?;
+    Some(TimestampMs(at.as_millisecond()))
 }
 
 impl SpellingEvidence {

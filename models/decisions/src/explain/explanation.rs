@@ -32,7 +32,7 @@ pub struct Explanation {
     pub windows: Vec<NamedValue>,
     /// Flags with their results.
     pub flags: Vec<FlagTrace>,
-    /// Facts that the stages derived for rules.
+    /// The features, and the facts that the stages derived for rules.
     pub derived: Vec<NamedValue>,
     /// Stages in order.
     pub stages: Vec<StageTrace>,

@@ -2,7 +2,9 @@
 
 mod arms;
 mod checks;
+mod features;
 mod flags;
+mod levels;
 mod models;
 mod snoozes;
 mod windows;
@@ -10,16 +12,18 @@ mod windows;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use indexmap::IndexMap;
 use verdict_config::definition::{
-    Effect, ExperimentDefinition, FlowDefinition, RuleDefinition, RuleSetDefinition,
+    Effect, ExperimentDefinition, FlowDefinition, LevelThresholds, RiskModelDefinition,
+    RuleDefinition, RuleSetDefinition,
 };
 use verdict_config::{Code, EvaluationVersion, Fault, Faults, ObjectKind, Schema};
-use verdict_rules::{DerivedFacts, Environment, Phase, WindowCounter, WindowRead};
+use verdict_rules::{DerivedFacts, Environment, FeatureSet, Phase, WindowCounter, WindowRead};
 
 use super::sets::{FlowSet, SetUse};
 use super::{
-    Choice, ClassifyStage, CompiledFlow, Fallback, FlowError, FlowExperiment, FlowFinding,
-    FlowModel, Incompatibility, ObjectFaults, RiskStage, Snoozes, sets,
+    Choice, ClassifyStage, CompiledFlow, Fallback, FlowColumn, FlowError, FlowExperiment,
+    FlowFinding, FlowModel, Incompatibility, ObjectFaults, RiskStage, Snoozes, sets,
 };
 use crate::canonical;
 use crate::dependencies::{FlowDependencies, RuleSetDependency};
@@ -39,14 +43,16 @@ impl CompiledFlow {
     ) -> Result<Self, FlowError> {
         let mut compiler = Compiler::new(definition, dependencies);
         compiler.check();
-        if !compiler.named_windows() {
-            // The rules that read an invalid window would only add misleading faults.
+        compiler.check_version();
+        if !(compiler.named_windows() && compiler.features()) {
+            // The rules that read an invalid window or feature would only add misleading faults.
             return Err(compiler.into_error());
         }
         compiler.sets();
         compiler.segments();
         compiler.models();
         let classify = compiler.classify();
+        compiler.levels = compiler.levels();
         let risks = compiler.risks();
         let fallback = compiler.fallback();
         compiler.experiments(classify.as_ref());
@@ -80,6 +86,11 @@ struct Compiler<'a> {
     segments: Option<FlowSet>,
     windows: Vec<Arc<WindowRead>>,
     counters: Vec<WindowCounter>,
+    features: FeatureSet,
+    columns: Vec<FlowColumn>,
+    levels: LevelThresholds,
+    /// The stages of the score, with the scale that levels in probabilities give them.
+    risk_definitions: IndexMap<String, RiskModelDefinition>,
     models: BTreeMap<String, Arc<FlowModel>>,
     experiments: Vec<FlowExperiment>,
     arm_models: Vec<(Stage, Choice)>,
@@ -103,6 +114,10 @@ impl<'a> Compiler<'a> {
             segments: None,
             windows: Vec::new(),
             counters: Vec::new(),
+            features: FeatureSet::default(),
+            columns: Vec::new(),
+            levels: LevelThresholds::default(),
+            risk_definitions: definition.models.clone(),
             models: BTreeMap::new(),
             experiments: Vec::new(),
             arm_models: Vec::new(),
@@ -265,6 +280,16 @@ impl<'a> Compiler<'a> {
             }
             set.windows.push(position);
         }
+        let first = self.schema.fields().len();
+        let slots = set.compiled.rules().iter().flat_map(|rule| rule.reads.iter());
+        let read = slots
+            .filter_map(|slot| self.features.features.get((*slot as usize).checked_sub(first)?));
+        set.feature_windows =
+            read.flat_map(|feature| feature.reads.windows.iter().copied()).collect();
+        let features = &self.columns[self.columns.len() - self.features.features.len()..];
+        for (is_sensitive, feature) in set.slot_sensitive.iter_mut().skip(first).zip(features) {
+            *is_sensitive = feature.is_sensitive;
+        }
         for (rule, info) in (0u32..).zip(set.compiled.rules()) {
             let flag = info.flag.as_ref().and_then(|key| self.flags.binary_search(key).ok());
             set.flags.extend(flag.map(|flag| (rule, flag)));
@@ -363,6 +388,9 @@ impl<'a> Compiler<'a> {
             segments: self.segments,
             windows: self.windows,
             counters: self.counters,
+            features: self.features,
+            columns: self.columns,
+            levels: self.levels,
             models: self.models,
             incompatibilities: self.incompatibilities,
             classify,
@@ -418,6 +446,16 @@ impl<'a> Compiler<'a> {
         // Named windows also depend on the counted flow's types and label.
         for read in self.counters.iter().map(WindowCounter::read) {
             member(&read.series_text(), read.result.as_str().as_bytes());
+        }
+        // The definition has the text of features, but not the entries that they read.
+        for feature in self.definition.features.values() {
+            let names = verdict_config::kinds::ExpressionNames::parse(feature.expression());
+            for list in names.lists.iter().filter_map(|it| self.dependencies.lists.get(it)) {
+                member("feature list", &json(serde_json::to_value(list.as_ref())));
+            }
+            for table in names.lookups.iter().filter_map(|it| self.dependencies.tables.get(&it.0)) {
+                member("feature table", &json(serde_json::to_value(table.as_ref())));
+            }
         }
         for (name, model) in &self.models {
             member(name, model.interface.content_hash.as_bytes());

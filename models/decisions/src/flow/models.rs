@@ -1,13 +1,16 @@
-//! Models of a flow, with the fields that supply their columns.
+//! Models of a flow, with the fields, windows and features that supply their columns.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use verdict_config::model::{ColumnKind, ModelRow, ModelTask, ModelValue};
-use verdict_config::{Facts, FieldType, Schema, Value};
+use verdict_config::{FieldType, Value};
+use verdict_rules::FeatureSet;
 
+use super::columns::{self, ColumnSource, FlowColumn};
 use crate::dependencies::ModelInterface;
 
-/// A model whose columns are mapped to the flow's fields.
+/// A model whose columns are mapped to those of the flow.
 #[derive(Debug)]
 pub struct FlowModel {
     /// Interface of the model.
@@ -17,24 +20,27 @@ pub struct FlowModel {
     /// `model:NAME@VERSION`.
     pub(crate) source: Arc<str>,
     pub(crate) columns: Vec<ColumnRead>,
+    /// Positions of the windows that its columns read.
+    pub(crate) windows: BTreeSet<usize>,
 }
 
 /// Source of a column in a row.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(crate) struct ColumnRead {
-    pub slot: u32,
+    pub column: FlowColumn,
     pub kind: ColumnKind,
 }
 
 impl FlowModel {
-    /// Maps a model's columns to fields with the same names.
+    /// Maps a model's columns to those of the flow with the same names.
     ///
     /// # Errors
-    /// A message for each column without a field, or with a field of an unsuitable type. An
+    /// A message for each column without a source, or with one of an unsuitable type. An
     /// embedding model fits no flow.
     pub(crate) fn resolve(
         interface: &Arc<ModelInterface>,
-        schema: &Schema,
+        sources: &[FlowColumn],
+        features: &FeatureSet,
     ) -> Result<Self, Vec<String>> {
         if interface.task == ModelTask::Embedding {
             let name = &interface.name;
@@ -43,24 +49,29 @@ impl FlowModel {
                  `verdict train --encoder DIR`, or get its vectors from POST /v1/models/{name}:infer"
             )]);
         }
-        let mut columns = Vec::with_capacity(interface.columns.len());
-        let mut faults = Vec::new();
+        let (mut reads, mut faults) = (Vec::with_capacity(interface.columns.len()), Vec::new());
+        let has_only_fields = sources.iter().all(|it| matches!(it.source, ColumnSource::Field(_)));
+        // Responses have these messages, and a replay compares them.
+        let kinds = if has_only_fields { "field" } else { "field, window or feature" };
         for column in &interface.columns {
-            let field =
-                schema.slot(&column.name).and_then(|slot| Some((slot, schema.field(slot)?.1)));
-            match field {
+            match columns::find(sources, &column.name) {
                 None => faults.push(format!(
-                    "model {} reads the column {:?}, but the flow has no field of that name",
+                    "model {} reads the column {:?}, but the flow has no {kinds} of that name",
                     interface.name, column.name
                 )),
-                Some((_, field)) if !fits(column.kind, field.field_type) => faults.push(format!(
-                    "model {} reads {:?} as {}, but the field is a {}",
+                Some(found) if !fits(column.kind, found.field_type) => faults.push(format!(
+                    "model {} reads {:?} as {}, but the {} is a {}",
                     interface.name,
                     column.name,
                     kind_name(column.kind),
-                    field.field_type.as_str()
+                    match found.source {
+                        ColumnSource::Field(_) => "field",
+                        ColumnSource::Window(_) => "window",
+                        ColumnSource::Feature(_) => "feature",
+                    },
+                    found.field_type.as_str()
                 )),
-                Some((slot, _)) => columns.push(ColumnRead { slot, kind: column.kind }),
+                Some(found) => reads.push(ColumnRead { column: found.clone(), kind: column.kind }),
             }
         }
         if !faults.is_empty() {
@@ -68,12 +79,14 @@ impl FlowModel {
         }
         let label: Arc<str> = format!("{}@{}", interface.name, interface.version).into();
         let source = format!("model:{label}").into();
-        Ok(Self { interface: Arc::clone(interface), label, source, columns })
+        let windows = reads.iter().flat_map(|it| columns::windows_of(it.column.source, features));
+        let windows = windows.collect();
+        Ok(Self { interface: Arc::clone(interface), label, source, columns: reads, windows })
     }
 
     /// Returns the input row for a request.
-    pub(crate) fn row(&self, facts: &Facts) -> ModelRow {
-        self.columns.iter().map(|column| cell(column.kind, facts.get(column.slot))).collect()
+    pub(crate) fn row<'v>(&self, value: impl Fn(&FlowColumn) -> Option<&'v Value>) -> ModelRow {
+        self.columns.iter().map(|read| cell(read.kind, value(&read.column))).collect()
     }
 
     /// Returns the position of the score that is the risk, or `None` if the model has no such
@@ -124,8 +137,9 @@ const fn kind_name(kind: ColumnKind) -> &'static str {
     }
 }
 
-/// Converts the value of a field to a cell.
-pub(crate) fn cell(kind: ColumnKind, value: Option<&Value>) -> ModelValue {
+/// Converts the value of a column to the cell that a model reads.
+#[must_use]
+pub fn cell(kind: ColumnKind, value: Option<&Value>) -> ModelValue {
     let Some(value) = value else { return ModelValue::Missing };
     match (kind, value) {
         (ColumnKind::Number, Value::Bool(value)) => ModelValue::Number(f64::from(u8::from(*value))),

@@ -8,10 +8,21 @@ use verdict_config::model::{ModelColumn, ModelValue};
 use verdict_config::schema::{Decimals, read_value_as};
 use verdict_rules::WindowRead;
 
-use super::{CompiledFlow, cell};
+use super::{ColumnSource, CompiledFlow, FlowColumn, cell};
 use crate::record::DecisionRecord;
 
 impl CompiledFlow {
+    /// Returns the value that a window or a feature has in a record of this flow. It is `None` for a
+    /// field, for an unknown value, and for a sensitive one without the record's sensitive part.
+    #[must_use]
+    pub fn recorded_value(&self, column: &FlowColumn, record: &DecisionRecord) -> Option<Value> {
+        record.computed(match column.source {
+            ColumnSource::Field(_) => return None,
+            ColumnSource::Window(at) => at,
+            ColumnSource::Feature(at) => self.windows.len() + at,
+        })
+    }
+
     /// Returns the cell that a model with this column gets for a recorded input of this flow, or
     /// `None` if the flow has no such field. No model needs to have run.
     #[must_use]
@@ -64,10 +75,7 @@ impl CompiledFlow {
         if !open.windows_read || open.windows_partial {
             return None;
         }
-        let mut hidden = record.sensitive.iter().flat_map(|part| &part.windows);
-        let hidden = hidden.find(|(at, _)| *at as usize == position).map(|(_, value)| value);
-        let number = open.windows.get(position)?.as_ref().or(hidden);
-        let number = number.and_then(|stored| Value::from(stored).as_f64());
+        let number = record.computed(position).and_then(|value| value.as_f64());
         Some(number.map_or(ModelValue::Missing, ModelValue::Number))
     }
 }

@@ -29,6 +29,8 @@ pub(crate) struct FlowSet {
     pub rules: Vec<FlowRule>,
     /// Positions of its windows among the flow's windows.
     pub windows: Vec<usize>,
+    /// Positions of the windows that it reads through features.
+    pub feature_windows: BTreeSet<usize>,
     /// Rules that a flag switches, each with the position of the flag among the flow's flags.
     pub flags: Vec<(u32, usize)>,
     /// Names of slots: fields, derived facts, windows.
@@ -88,6 +90,7 @@ impl FlowSet {
             descriptions: Vec::new(),
             rules: Vec::new(),
             windows: Vec::new(),
+            feature_windows: BTreeSet::new(),
             flags: Vec::new(),
             slot_names,
             slot_sensitive,

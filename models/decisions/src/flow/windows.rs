@@ -23,7 +23,7 @@ pub struct WindowEvent {
     pub key: Value,
     /// The value of the window's value field; `None` for a count or if the field is absent.
     pub value: Option<Value>,
-    /// The decision's `as_of`, or the time of the label.
+    /// The decision's `as_of`, or the time of the label in a window without a delay.
     pub at: TimestampMs,
 }
 
@@ -53,6 +53,12 @@ impl CompiledFlow {
     #[must_use]
     pub fn counted_label(&self, flow: &str) -> Option<&LabelDefinition> {
         self.counters_of(flow).find_map(WindowCounter::label)
+    }
+
+    /// Returns whether the events of a window depend on the outcomes of decisions.
+    #[must_use]
+    pub fn counts_outcomes(&self, read: &WindowRead) -> bool {
+        self.counters.iter().any(|it| it.reads_outcome() && it.read().text == read.text)
     }
 
     /// Returns the names of the counted flow's fields that one of this flow's windows needs.
@@ -164,6 +170,7 @@ impl CompiledFlow {
     ) -> impl Iterator<Item = WindowEvent> {
         self.windows.iter().skip(self.counters.len()).filter_map(move |read| {
             let (key, value) = (value_of(read.key_field)?, read.value_field.and_then(&value_of));
+            let value = read.event_value(value.as_ref()).cloned();
             Some(WindowEvent { read: Arc::clone(read), key, value, at })
         })
     }
@@ -178,5 +185,6 @@ fn named_event(
 ) -> Option<WindowEvent> {
     let (key, value) = counter.event(facts, decision, scratch)?;
     let read = Arc::clone(counter.read());
+    let at = if read.delay_ms() > 0 { decision.as_of } else { at };
     Some(WindowEvent { read, key: key.clone(), value: value.cloned(), at })
 }

@@ -79,18 +79,7 @@ impl OpenRecord {
     /// # Errors
     /// Errors of the envelope, or [`RecordError::TemplateNeeded`] for another template.
     pub fn decode_compact(bytes: &[u8], template: &RecordTemplate) -> Result<Self, RecordError> {
-        let (COMPACT_VERSION, payload) = payload_of(OPEN_MAGIC, RECORD_VERSION, bytes)? else {
-            return Err(RecordError::Envelope("not a compact record"));
-        };
-        let block = payload.strip_prefix(&template.flow).ok_or(RecordError::TemplateNeeded)?;
-        let (length, block) =
-            block.split_first_chunk().ok_or(RecordError::Envelope("shorter than its header"))?;
-        let length = u32::from_le_bytes(*length) as usize;
-        if length > RECORD_BYTES_MAX {
-            return Err(RecordError::TooLarge { bytes: length });
-        }
-        let payload = lz4_flex::block::decompress_with_dict(block, length, &template.bytes)
-            .map_err(|error| RecordError::CorruptedPayload(error.to_string()))?;
+        let payload = decompress(bytes, template)?;
         let CompactPayload { record, evaluation, windows_partial, exposures } = decode(&payload)?;
         let mut record = Self { evaluation, windows_partial, exposures, ..record };
         if record.experiment.is_some() {
@@ -98,4 +87,38 @@ impl OpenRecord {
         }
         Ok(record)
     }
+
+    /// Returns a compact record whose block has only literals. Many of these compress better together
+    /// than each does alone.
+    ///
+    /// # Errors
+    /// The errors of [`Self::decode_compact`].
+    pub fn expand(bytes: &[u8], template: &RecordTemplate) -> Result<Vec<u8>, RecordError> {
+        let payload = decompress(bytes, template)?;
+        let mut full = bytes[..HEADER_BYTES + template.flow.len()].to_vec();
+        full.extend((payload.len() as u32).to_le_bytes());
+        // In LZ4, a length of 15 in the token goes on in bytes, up to the first one below 255.
+        full.push((payload.len().min(15) as u8) << 4);
+        if let Some(rest) = payload.len().checked_sub(15) {
+            full.extend(std::iter::repeat_n(255, rest / 255).chain([(rest % 255) as u8]));
+        }
+        full.extend(payload);
+        within_limit(full)
+    }
+}
+
+/// Returns the payload of a compact record.
+fn decompress(bytes: &[u8], template: &RecordTemplate) -> Result<Vec<u8>, RecordError> {
+    let (COMPACT_VERSION, payload) = payload_of(OPEN_MAGIC, RECORD_VERSION, bytes)? else {
+        return Err(RecordError::Envelope("not a compact record"));
+    };
+    let block = payload.strip_prefix(&template.flow).ok_or(RecordError::TemplateNeeded)?;
+    let (length, block) =
+        block.split_first_chunk().ok_or(RecordError::Envelope("shorter than its header"))?;
+    let length = u32::from_le_bytes(*length) as usize;
+    if length > RECORD_BYTES_MAX {
+        return Err(RecordError::TooLarge { bytes: length });
+    }
+    lz4_flex::block::decompress_with_dict(block, length, &template.bytes)
+        .map_err(|error| RecordError::CorruptedPayload(error.to_string()))
 }

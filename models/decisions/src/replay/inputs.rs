@@ -36,7 +36,7 @@ impl DecisionInputs {
 
     /// Returns the inputs of a recorded decision for another version of its flow: the same input
     /// and flags, without snoozes.
-    pub(crate) fn for_other_version(
+    fn for_other_version(
         record: &DecisionRecord,
         flow: &Arc<CompiledFlow>,
     ) -> Result<Self, ReplayError> {

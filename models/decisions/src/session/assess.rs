@@ -122,8 +122,9 @@ impl Session {
         let probability = |stage_output: &Option<RiskOutput>| {
             stage_output.as_ref().map(|stage_output| rounded(stage_output.probability))
         };
+        let features = self.windows.features(&self.inputs).iter().cloned();
         let mut derived: SmallVec<[Option<Value>; 8]> =
-            outputs.risks.iter().map(probability).collect();
+            features.chain(outputs.risks.iter().map(probability)).collect();
         if self.inputs.flow.classify.is_some() {
             derived.push(class.map(|class| Value::Text(class.best.label.as_ref().into())));
             derived.push(class.map(|class| rounded(class.best.confidence)));

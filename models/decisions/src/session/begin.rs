@@ -59,13 +59,14 @@ impl DecisionInputs {
     /// Returns whether a set of this decision reads the window at a position.
     pub fn reads_window(&self, window: usize) -> bool {
         let sets = self.flow.sets.iter().filter(|set| self.uses_set(set));
-        sets.chain(&self.flow.segments).any(|set| set.windows.contains(&window))
+        sets.chain(&self.flow.segments)
+            .any(|set| set.windows.contains(&window) || set.feature_windows.contains(&window))
     }
 
     /// Returns the thresholds of a segment of the score, else those of an arm, else the flow's.
     pub fn levels(&self, segment: Option<usize>) -> LevelThresholds {
         let of_segment = segment.and_then(|at| self.flow.segment_levels.get(at)).copied();
-        of_segment.or(self.replacements.levels).unwrap_or(self.flow.definition.score.levels)
+        of_segment.or(self.replacements.levels).unwrap_or(self.flow.levels)
     }
 }
 
@@ -368,9 +369,8 @@ impl Session {
         let queries = if inputs.stages.flow { window_queries(&inputs) } else { Vec::new() };
         let windows = Windows {
             values: vec![None; inputs.flow.windows.len()],
-            lag_ms: None,
             read: queries.is_empty(),
-            partial: false,
+            ..Windows::default()
         };
         Self {
             inputs: Arc::new(inputs),

@@ -73,7 +73,7 @@ impl Session {
 
     fn hand_out(&mut self) -> Vec<ModelCall> {
         let flow = Arc::clone(&self.inputs.flow);
-        let facts = &self.inputs.facts;
+        let (inputs, windows) = (&self.inputs, &self.windows);
         let pending = (0u32..).zip(&mut self.calls).filter(|(_, call)| !call.handed_out);
         pending
             .map(|(number, call)| {
@@ -82,7 +82,7 @@ impl Session {
                     call: number,
                     model: call.model.interface.name.as_str().into(),
                     content_hash: Arc::clone(&call.model.interface.content_hash),
-                    row: call.model.row(facts),
+                    row: call.model.row(|column| windows.value(inputs, column)),
                     role: call.role,
                     stage: flow.stage_name(call.stage),
                 }
@@ -297,6 +297,23 @@ impl StageSelection<'_> {
 }
 
 impl super::DecisionInputs {
+    /// Returns the positions of the windows that the selected models read, and their fallback.
+    pub(super) fn windows_of_models(&self) -> SmallVec<[usize; 16]> {
+        let (flow, mut windows) = (&self.flow, SmallVec::new());
+        if flow.models.values().all(|model| model.windows.is_empty()) {
+            return windows;
+        }
+        for selected in flow.stages().map(|stage| self.selected(stage)) {
+            let Some(selection) = selected.selection() else { continue };
+            let shadows = selection.shadow.iter().filter(|_| self.stages.shadow);
+            let names = selection.members.iter().map(|member| &member.model).chain(shadows);
+            let names = names.chain(flow.fallback.iter().map(|fallback| &fallback.name));
+            let models = names.filter_map(|name| flow.models.get(&**name));
+            windows.extend(models.flat_map(|model| model.windows.iter().copied()));
+        }
+        windows
+    }
+
     /// Returns the selection of a stage, after switches, arms and flags.
     fn selected(&self, stage: Stage) -> StageSelection<'_> {
         let is_on = match stage {

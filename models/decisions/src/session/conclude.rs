@@ -18,6 +18,7 @@ use crate::decision::{
     RulesReport, ShadowReport, WindowsReport, first_experiment, shown_probability,
 };
 use crate::flow::FlowModel;
+use crate::flow::columns::is_sensitive_window;
 use crate::record::{
     DecisionRecord, OpenRecord, SensitiveRecord, StoredCall, StoredFlag, StoredScores, StoredValue,
 };
@@ -340,7 +341,13 @@ impl Session {
         events
     }
 
-    fn window_events(&self, outcome: Option<Outcome>, scratch: &mut Scratch) -> Vec<WindowEvent> {
+    /// Returns the events that this request adds to its flow's windows with an outcome.
+    #[must_use]
+    pub fn window_events(
+        &self,
+        outcome: Option<Outcome>,
+        scratch: &mut Scratch,
+    ) -> Vec<WindowEvent> {
         if self.inputs.test {
             return Vec::new();
         }
@@ -351,16 +358,15 @@ impl Session {
     fn record(&self, decision: &Decision) -> DecisionRecord {
         let inputs = &self.inputs;
         let flow = &inputs.flow;
-        let is_sensitive = |position: usize| {
-            flow.windows
-                .get(position)
-                .is_some_and(|read| read.value_field.is_some_and(|slot| flow.is_sensitive(slot)))
-        };
+        let of_windows = flow.windows.iter().map(|read| is_sensitive_window(read, &flow.schema));
+        let of_features = flow.computed_columns().iter().skip(flow.counters.len());
+        let are_sensitive = of_windows.chain(of_features.map(|column| column.is_sensitive));
+        let values = self.windows.values.iter().chain(self.windows.features(inputs));
         let mut windows: Vec<Option<StoredValue>> =
-            self.windows.values.iter().map(|value| value.as_ref().map(Into::into)).collect();
+            values.map(|value| value.as_ref().map(Into::into)).collect();
         let mut hidden_windows = Vec::new();
-        for (position, value) in (0u32..).zip(&mut windows) {
-            if is_sensitive(position as usize) {
+        for ((position, value), is_sensitive) in (0u32..).zip(&mut windows).zip(are_sensitive) {
+            if is_sensitive {
                 hidden_windows.extend(value.take().map(|value| (position, value)));
             }
         }

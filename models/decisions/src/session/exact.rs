@@ -15,6 +15,7 @@ impl Session {
         let Some(query) = self.queries.get(index) else { return };
         let windows = Arc::make_mut(&mut self.windows);
         windows.values[query.position] = value.and_then(|it| convert_window_value(it, &query.read));
+        windows.features.take();
         windows.lag_ms = windows.lag_ms.max(Some(lag_ms));
     }
 }

@@ -1,4 +1,4 @@
-//! The typed input of a decision, for observers such as drift monitoring.
+//! The fields, windows and features of a decision, for observers such as drift monitoring.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,28 +7,32 @@ use verdict_config::Value;
 use verdict_config::flags::Enrolment;
 use verdict_config::model::ModelRow;
 
-use super::{DecisionInputs, Session};
+use super::{DecisionInputs, Session, Windows};
 use crate::dependencies::ModelInterface;
-use crate::flow::{CompiledFlow, cell};
+use crate::flow::{CompiledFlow, FlowColumn};
 
-/// The typed input of a decision. It gives no access to sensitive fields, because an erasure cannot
+/// The columns of a decision. It gives no access to sensitive ones, because an erasure cannot
 /// reach what an observer has copied; only the unit of an enrolment may be one. Clones share the values.
 #[derive(Clone)]
-pub struct Features(pub(super) Arc<DecisionInputs>);
+pub struct Features(pub(super) Arc<DecisionInputs>, Arc<Windows>);
 
 impl Features {
-    /// Returns the fields that are not sensitive, in the order of the flow. An absent one is `None`.
+    /// Returns the columns that are not sensitive, in the order of the flow. An unknown one is `None`.
     pub fn iter(&self) -> impl Iterator<Item = (&str, Option<&Value>)> {
-        let fields = self.0.flow.schema.fields().zip(&self.0.facts.slots);
-        fields
-            .filter(|((_, field), _)| !field.sensitive)
-            .map(|((name, _), value)| (name, value.as_ref()))
+        let open = self.0.flow.columns.iter().filter(|column| !column.is_sensitive);
+        open.map(|column| (&*column.name, self.open_value(column)))
     }
 
-    /// Returns the value of a numeric field that is not sensitive, by its slot.
+    /// Returns the value of a column of the flow, unless it is sensitive.
+    #[must_use]
+    pub fn open_value(&self, column: &FlowColumn) -> Option<&Value> {
+        self.1.value(&self.0, column).filter(|_| !column.is_sensitive)
+    }
+
+    /// Returns the value of a numeric column that is not sensitive, by its position.
     #[must_use]
     pub fn number(&self, slot: u32) -> Option<f64> {
-        self.0.facts.get(slot).filter(|_| !self.0.flow.is_sensitive(slot))?.as_f64()
+        self.open_value(self.0.flow.columns.get(slot as usize)?)?.as_f64()
     }
 
     /// Returns the flow.
@@ -52,12 +56,9 @@ impl Features {
     /// Returns the model with this content hash, and its row. Sensitive cells are missing.
     #[must_use]
     pub fn open_row(&self, content_hash: &str) -> Option<(&ModelInterface, ModelRow)> {
-        let DecisionInputs { flow, facts, .. } = &*self.0;
-        let model =
-            flow.models.values().find(|model| *model.interface.content_hash == *content_hash)?;
-        let open = |slot| facts.get(slot).filter(|_| !flow.is_sensitive(slot));
-        let row = model.columns.iter().map(|column| cell(column.kind, open(column.slot)));
-        Some((&model.interface, row.collect()))
+        let mut models = self.0.flow.models.values();
+        let model = models.find(|model| *model.interface.content_hash == *content_hash)?;
+        Some((&model.interface, model.row(|column| self.open_value(column))))
     }
 
     /// Returns the unit and its enrolment for each run that the decision is in; nothing for a test.
@@ -77,9 +78,9 @@ impl fmt::Debug for Features {
 }
 
 impl Session {
-    /// Returns the typed input, without copying it.
+    /// Returns the columns, without copying them. Set the windows first.
     #[must_use]
     pub fn features(&self) -> Features {
-        Features(Arc::clone(&self.inputs))
+        Features(Arc::clone(&self.inputs), Arc::clone(&self.windows))
     }
 }

@@ -224,12 +224,10 @@ impl Session {
         points: f64,
     ) -> Option<ModelPoints> {
         let model = &self.calls.get(call)?.model;
-        let describe =
-            |slot| self.inputs.flow.schema.field(slot)?.1.description.as_deref().map(Arc::from);
         Some(ModelPoints {
             call: ReasonCall {
                 model: Arc::clone(&model.interface),
-                row: model.row(&self.inputs.facts),
+                row: model.row(|column| self.value(column)),
                 label: model.risk_position(stage.label.as_deref())?,
             },
             points,
@@ -238,7 +236,7 @@ impl Session {
             code: Arc::clone(&stage.reason),
             text: (self.inputs.flow.evaluation >= EvaluationVersion::V3)
                 .then(|| WHOLE_MODEL_TEXT.into()),
-            texts: model.columns.iter().map(|column| describe(column.slot)).collect(),
+            texts: model.columns.iter().map(|read| read.column.description.clone()).collect(),
         })
     }
 }

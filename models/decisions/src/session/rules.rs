@@ -37,7 +37,8 @@ impl RulesJob {
     /// Evaluates every rule that runs before the models.
     #[must_use]
     pub fn run(&self, scratch: &mut Scratch) -> RulesResult {
-        evaluate(&self.inputs, &self.windows, Phase::Early, &[], 0, scratch)
+        let features = self.windows.features(&self.inputs);
+        evaluate(&self.inputs, &self.windows, Phase::Early, features, 0, scratch)
     }
 }
 

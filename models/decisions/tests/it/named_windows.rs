@@ -5,8 +5,7 @@ use std::sync::Arc;
 use serde_json::{Value as Json, json};
 use verdict_config::definition::{LabelValue, Outcome};
 use verdict_config::{TimestampMs, Value};
-use verdict_decisions::{CountedDecision, WindowEvent, backtest};
-use verdict_rules::Scratch;
+use verdict_decisions::{CountedDecision, WindowEvent};
 
 use super::support::{NOW, World, flow, object, request};
 
@@ -159,13 +158,12 @@ fn a_backtest_matches_windows_by_definition_and_not_by_name() {
     let old = world_with(json!({}), "windows.w > 3").window("windows.w", Value::Int(5));
     let record = old.decide(json!({"card": "c", "amount": 1})).seal(1, false).unwrap().record;
     assert_eq!(record.open.outcome, Outcome::Review);
-    let compare = |new: World| {
-        let report =
-            backtest::compare([&record], &old.compile(), &new.compile(), &mut Scratch::new());
-        (report.unchanged, report.windows_unknown)
+    let recorded = |new: World| {
+        let new = new.compile();
+        old.compile().recorded_window(&new, new.windows().last().unwrap(), &record)
     };
-    assert_eq!(compare(world_with(json!({}), r#"window_count("1h", card, exact) > 3"#)), (1, 0));
-    assert_eq!(compare(world_with(json!({"where": "amount > 0"}), "windows.w > 3")), (0, 1));
+    assert!(recorded(world_with(json!({}), r#"window_count("1h", card, exact) > 3"#)).is_some());
+    assert_eq!(recorded(world_with(json!({"where": "amount > 0"}), "windows.w > 3")), None);
 }
 
 #[test]
@@ -176,6 +174,10 @@ fn invalid_windows_have_faults_that_say_what_to_do() {
     };
     for (window, message) in [
         (json!({"over": "91d"}), "1 second to 90 days"),
+        (json!({"delay": "5d"}), "at most 100 times"),
+        (json!({"delay": "1500ms"}), "whole seconds"),
+        (json!({"delay": "1h", "exact": true}), "ends earlier"),
+        (json!({"where": "features.f > 1"}), "cannot read a feature"),
         (json!({"key": "cart"}), "did you mean \"card\""),
         (json!({"of": "sum"}), "name the field"),
         (json!({"of": "sum", "value": "country"}), "country is symbol, expected a number"),

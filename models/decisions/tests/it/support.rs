@@ -137,6 +137,7 @@ impl World {
             positive_label: Some("bad".to_owned()),
             columns: vec![ModelColumn { name: "text".to_owned(), kind: ColumnKind::Text }],
             ood_threshold: Some(2.0),
+            definitions: Default::default(),
         };
         self.models.insert(name.to_owned(), Arc::new(interface));
         self.answer(name, scores, Some(1.0))
@@ -153,6 +154,7 @@ impl World {
             positive_label: None,
             columns: vec![ModelColumn { name: "amount".to_owned(), kind: ColumnKind::Number }],
             ood_threshold: None,
+            definitions: Default::default(),
         };
         self.models.insert(name.to_owned(), Arc::new(interface));
         self.answer(name, &[score], None)

@@ -146,6 +146,7 @@ fn columns_of_a_model_keep_their_kinds() {
         licence: None,
         reference_profile: None,
         verified: None,
+        definitions: Default::default(),
     };
     let file = "colour,size,text\nred,NA,x\nred,much,x\n";
     let faults = Dataset::for_model(file.as_bytes(), &manifest, None).unwrap_err();

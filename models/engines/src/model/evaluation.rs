@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use verdict_config::model::{ModelManifest, ModelScores};
+use verdict_config::model::{ModelManifest, ModelScores, ModelTask};
 use verdict_stats::calibration::{CALIBRATION_BINS, expected_calibration_error};
 use verdict_stats::metrics::{Confusion, auc, brier_binary, brier_multiclass};
+use verdict_stats::ranking::{Mass, Ranking};
 
 use crate::{Dataset, NeuralError};
 
@@ -24,6 +25,15 @@ pub struct EvaluationReport {
     /// Area under the ROC curve. For more than two labels it is the mean of one against the rest
     /// over the labels that occur. `None` if only one label occurs.
     pub auc: Option<f64>,
+    /// Average precision of the positive label. `None` without such a label, or without its rows.
+    #[serde(default)]
+    pub average_precision: Option<f64>,
+    /// Share of positive rows among those with a risk above 0.5. `None` if there is none above it.
+    #[serde(default)]
+    pub precision: Option<f64>,
+    /// Share of the positive rows that have a risk above 0.5.
+    #[serde(default)]
+    pub recall: Option<f64>,
     /// Mean squared error of the probability of the positive label (two labels), or squared errors
     /// summed over labels (more). `None` for anomaly models, whose scores are not probabilities.
     pub brier: Option<f64>,
@@ -41,7 +51,14 @@ impl EvaluationReport {
     pub fn metrics(&self) -> Vec<(&'static str, f64)> {
         let mut metrics =
             vec![("n", self.n as f64), ("accuracy", self.accuracy), ("macro_f1", self.macro_f1)];
-        let optional = [("auc", self.auc), ("brier", self.brier), ("ece", self.ece)];
+        let optional = [
+            ("auc", self.auc),
+            ("average_precision", self.average_precision),
+            ("precision", self.precision),
+            ("recall", self.recall),
+            ("brier", self.brier),
+            ("ece", self.ece),
+        ];
         metrics.extend(optional.into_iter().filter_map(|(name, value)| Some((name, value?))));
         metrics
     }
@@ -88,6 +105,40 @@ pub fn label_positions(manifest: &ModelManifest, dataset: &Dataset) -> Vec<u32> 
     MappedLabels::new(manifest, dataset).positions
 }
 
+/// Returns the position of the label whose probability is the risk.
+fn positive_label(manifest: &ModelManifest) -> Option<usize> {
+    let is_positive = |label| Some(label) == manifest.positive_label.as_ref();
+    manifest.labels.iter().position(is_positive).or((manifest.labels.len() == 2).then_some(1))
+}
+
+/// Returns the position of the label of anomalies among the labels of the data.
+fn anomaly_label(manifest: &ModelManifest, dataset: &Dataset) -> usize {
+    let is_positive = |label| Some(label) == manifest.positive_label.as_ref();
+    dataset.label_names.iter().position(is_positive).unwrap_or_else(|| rarer_label(dataset))
+}
+
+/// Orders labelled rows by their risk, or returns `None` if the model has no positive label.
+/// `amounts` has the money of each row, or is empty.
+pub fn risk_ranking(
+    manifest: &ModelManifest,
+    outputs: &[ModelScores],
+    dataset: &Dataset,
+    amounts: &[f64],
+) -> Option<Ranking> {
+    let (score, positive, truth) = if manifest.task == ModelTask::Anomaly {
+        (0, anomaly_label(manifest, dataset), dataset.labels.clone())
+    } else {
+        let positive = positive_label(manifest)?;
+        (positive, positive, label_positions(manifest, dataset))
+    };
+    let rows = outputs.iter().zip(truth).enumerate().map(|(row, (output, truth))| {
+        let risk = output.scores.get(score).copied().map_or(0.0, f64::from);
+        let amount = amounts.get(row).copied().unwrap_or(0.0);
+        (risk, Mass::row(truth as usize == positive, 1.0, amount))
+    });
+    Some(Ranking::new(rows))
+}
+
 /// Computes the metrics of a classifier.
 pub fn classification(
     manifest: &ModelManifest,
@@ -105,11 +156,7 @@ pub fn classification(
         |label: usize| outputs.iter().map(move |o| f64::from(o.scores[label])).collect::<Vec<_>>();
     let is_label = |label: usize| truth.iter().map(|t| *t as usize == label).collect::<Vec<bool>>();
     let (auc, brier) = if labels == 2 {
-        let positive = manifest
-            .positive_label
-            .as_ref()
-            .and_then(|name| manifest.labels.iter().position(|label| label == name))
-            .unwrap_or(1);
+        let positive = positive_label(manifest).unwrap_or(1);
         let (scores, positives) = (score_of(positive), is_label(positive));
         (auc(&scores, &positives), brier_binary(&scores, &positives))
     } else {
@@ -119,12 +166,16 @@ pub fn classification(
         let scores: Vec<f32> = outputs.iter().flat_map(|o| o.scores.iter().copied()).collect();
         ((!areas.is_empty()).then_some(mean), brier_multiclass(&scores, labels, &truth))
     };
+    let ranking = risk_ranking(manifest, outputs, dataset, &[]).unwrap_or_default();
     EvaluationReport {
         n: outputs.len(),
         accuracy: confusion.accuracy(),
         macro_f1: confusion.macro_f1(),
         macro_f1_known: confusion.macro_f1_over(labels),
         auc,
+        average_precision: ranking.average_precision(),
+        precision: ranking.above(0.5).precision(),
+        recall: ranking.above(0.5).recall(),
         brier,
         ece: expected_calibration_error(&confidence, &right, CALIBRATION_BINS),
         unknown_labels: unknown,
@@ -141,22 +192,23 @@ pub fn anomaly(
     if dataset.label_names.len() > 2 {
         return Err(NeuralError::training("an anomaly model is measured on two labels"));
     }
-    let named = manifest.positive_label.as_ref();
-    let positive = named
-        .and_then(|name| dataset.label_names.iter().position(|label| label == name))
-        .unwrap_or_else(|| rarer_label(dataset)) as u32;
+    let positive = anomaly_label(manifest, dataset) as u32;
     let truth: Vec<u32> = dataset.labels.iter().map(|l| u32::from(*l == positive)).collect();
     let scores: Vec<f64> =
         outputs.iter().map(|o| o.scores.first().map_or(0.0, |score| f64::from(*score))).collect();
     let predicted: Vec<u32> = scores.iter().map(|score| u32::from(*score > 0.5)).collect();
     let confusion = Confusion::new(2, &truth, &predicted);
     let positives: Vec<bool> = truth.iter().map(|label| *label == 1).collect();
+    let ranking = Ranking::of_rows(&scores, &positives);
     Ok(EvaluationReport {
         n: outputs.len(),
         accuracy: confusion.accuracy(),
         macro_f1: confusion.macro_f1(),
         macro_f1_known: confusion.macro_f1(),
         auc: auc(&scores, &positives),
+        average_precision: ranking.average_precision(),
+        precision: ranking.above(0.5).precision(),
+        recall: ranking.above(0.5).recall(),
         brier: None,
         ece: None,
         unknown_labels: BTreeMap::new(),

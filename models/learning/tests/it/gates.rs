@@ -57,6 +57,33 @@ fn a_challenger_must_be_better_by_the_margin() {
 }
 
 #[test]
+fn limits_on_detection_and_money_stop_a_challenger() {
+    let detection = json!({
+        "k": 10, "amount": "amount", "precision_at_k_min": 0.5, "amount_missed_max": 1,
+    });
+    let gates = json!({ "detection": detection, "average_precision_gain_min": 0.9 });
+    let learned = run(&recent_task(json!({ "gates": gates })), &LINEAR, &drift()).unwrap();
+    assert_eq!(failures(&learned), ["average_precision", "detection:amount_missed"]);
+    assert!(find(&learned, "detection:amount_caught").value > Some(0.0));
+    let unknown = recent_task(json!({ "gates": { "detection": { "amount": "absent" } } }));
+    assert!(run(&unknown, &LINEAR, &drift()).is_err());
+}
+
+#[test]
+fn average_precision_is_a_gate_by_default_only_for_a_rare_label() {
+    let has_gate = |intercept: f64| {
+        let set = payments(&[(8_000, [0.006, 0.05, 1.0, intercept])]);
+        // Accepted labels keep a chance move of their rate from ending the job early.
+        let mut task = task(json!({}));
+        task.released = true;
+        let gates = run(&task, &LINEAR, &set).unwrap().report.gates;
+        assert!(gates.len() > 1, "{gates:?}");
+        gates.iter().any(|gate| gate.name == "average_precision")
+    };
+    assert_eq!([-11.5, -6.5].map(has_gate), [true, false]);
+}
+
+#[test]
 fn random_labels_lose_against_the_base_rate() {
     let set = payments(&[(2_000, USUAL), (2_000, [0.0; 4])]);
     let learned = run(&recent_task(json!({})), &TREES, &set).unwrap();

@@ -51,6 +51,8 @@ pub enum LossMeasure {
     Auc,
     /// The accuracy that the scores imply (CBPE).
     EstimatedAccuracy,
+    /// The average precision on labels, if under 5 percent of them are positive.
+    AveragePrecision,
 }
 
 impl Loss {
@@ -75,6 +77,7 @@ impl fmt::Display for Loss {
         let name = match self.measure {
             LossMeasure::Accuracy => "accuracy",
             LossMeasure::Auc => "AUC",
+            LossMeasure::AveragePrecision => "average precision",
             LossMeasure::EstimatedAccuracy => "estimated accuracy",
         };
         write!(

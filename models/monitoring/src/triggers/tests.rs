@@ -122,3 +122,24 @@ fn a_quiet_month_fires_nothing_despite_drift_and_a_small_baseline() {
         }
     }
 }
+
+#[test]
+fn a_loss_of_average_precision_counts_only_for_a_rare_label() {
+    let has_loss = |positives: u64| {
+        let counts = [("positive".to_owned(), positives), ("negative".to_owned(), 30_000)].into();
+        let realised =
+            report::Performance { n: 30_000, average_precision: Some(0.3), ..Default::default() };
+        let total = report::Measures {
+            realised: Some(realised),
+            labels: Some(report::LabelMeasures { counts, ..Default::default() }),
+            ..Default::default()
+        };
+        let baseline =
+            Baseline { rows: 30_000, average_precision: Some(0.7), ..Baseline::default() };
+        let windows = vec![MonitoredWindow { measures: total.clone(), ..Default::default() }];
+        let report =
+            ModelMonitoring { total, windows, baseline: Some(baseline), ..Default::default() };
+        ModelHealth::new(&report, 2).losses.iter().any(|loss| loss.exceeds(0.05, false))
+    };
+    assert_eq!([300, 3_000].map(has_loss), [true, false]);
+}

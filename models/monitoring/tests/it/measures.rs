@@ -4,6 +4,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
 use verdict_monitoring::{Label, Merge, Sample, Sampler, Scale, Statistics, Target};
 use verdict_stats::random::SeededRandom;
+use verdict_stats::ranking::{Mass, Ranking};
 
 fn fixture() -> Json {
     serde_json::from_str(include_str!("measures.json")).unwrap()
@@ -21,6 +22,7 @@ fn label(score: f64, actual: bool, weight: i64) -> Label {
         target,
         delay_ms: None,
         cost: Some(score),
+        amount: None,
     }
 }
 
@@ -57,6 +59,40 @@ fn binary_measures_equal_scikit_learn() {
             assert!((bin.score - score).abs() + (bin.observed - observed).abs() < 1e-9, "{bin:?}");
         }
     }
+}
+
+#[test]
+fn average_precision_is_within_its_stated_error() {
+    for case in fixture()["binary"].as_array().unwrap() {
+        let rows: Vec<(f64, u8, u32)> = read(&case["rows"]);
+        let exact = rows.iter().map(|row| (row.0, Mass::row(row.1 == 1, row.2.into(), 0.0)));
+        let exact = Ranking::new(exact).average_precision().unwrap();
+        let found = statistics_of(&rows).measures(1, &[]).realised.unwrap();
+        let error = (found.average_precision.unwrap() - exact).abs();
+        assert!(error <= found.average_precision_error_max.unwrap() + 1e-12, "{found:?}");
+    }
+}
+
+#[test]
+fn amounts_merge_and_follow_corrections_and_are_no_classes() {
+    let mut merged = Statistics::default();
+    for (score, actual, weight, amount) in [
+        (0.9, true, 5, 10.5),
+        (0.8, false, 5, 3.0),
+        (0.7, false, 1, -1.0),
+        (0.1, true, 5, 20.0),
+        (0.1, false, 90, 7.0),
+    ] {
+        let mut node = Statistics::default();
+        node.add_label(&Label { amount: Some(amount), ..label(score, actual, weight) });
+        merged.merge(&node);
+    }
+    merged.add_label(&Label { amount: Some(20.0), ..label(0.1, true, -1) });
+    let labels = json!(merged.measures(1, &["no".into(), "yes".into()]).labels);
+    let amounts = json!({ "labelled": 105, "caught": 52.5, "missed": 80.0, "false_alarms": 14.0 });
+    assert_eq!(labels["amounts"], amounts);
+    assert_eq!(labels["counts"], json!({ "negative": 96, "positive": 9 }));
+    assert_eq!(labels["at_k"][0], json!({ "k": 10, "precision": 0.5, "recall": 5.0 / 9.0 }));
 }
 
 #[test]

@@ -83,7 +83,10 @@ fn a_full_series_has_the_stated_memory() {
         series.add_sample(&sample);
         series.add_to_slices(&sample, Counts::default(), &slices);
         let target = Target::Class { predicted: step, actual: step, squared_error: 0.0 };
-        series.add_label(&Label { weight: 1, score, target, delay_ms: time, cost: None }, &slices);
+        series.add_label(
+            &Label { weight: 1, score, target, delay_ms: time, cost: None, amount: None },
+            &slices,
+        );
     }
     assert!(
         (SERIES_BYTES_MAX * 9 / 10..=SERIES_BYTES_MAX).contains(&series.bytes()),

@@ -100,7 +100,10 @@ impl Monitor {
         let (score, target) = (Some((Scale::Probability, request.score)), request.target());
         series.count(&Counts { requests: 1, ..Counts::default() }, now);
         series.add_sample(&verdict_monitoring::Sample { weight: 1, score, ..Default::default() });
-        series.add_label(&Label { weight: 1, score, target, delay_ms: None, cost: None }, &[]);
+        series.add_label(
+            &Label { weight: 1, score, target, delay_ms: None, cost: None, amount: None },
+            &[],
+        );
         self.model.observe(series, request.row, None);
     }
 

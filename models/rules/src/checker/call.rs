@@ -3,14 +3,14 @@
 use verdict_config::{Code, EvaluationVersion, FieldType, TimestampMs};
 
 use super::calendar::is_calendar;
-use super::{Checker, Typed, describe_node, pattern};
+use super::{Checker, Typed, describe_node, math, pattern};
 use crate::expression::{AtomKind, Condition, Constant, NameCall, Search, Term, Type};
 use crate::syntax::{Node, NodeKind, hints};
 use crate::unknown_names::unknown_name;
 use crate::{FactNames, Slot, WINDOW_PREFIX, WindowFunction};
 
 /// Names of all functions, for messages.
-const FUNCTIONS: [&str; 34] = [
+const FUNCTIONS: [&str; 41] = [
     "contains",
     "startsWith",
     "endsWith",
@@ -29,6 +29,13 @@ const FUNCTIONS: [&str; 34] = [
     "window_mean",
     "window_distinct",
     "window_last",
+    "window_stddev",
+    "window_since_last",
+    "log",
+    "abs",
+    "min",
+    "max",
+    "distance_km",
     "timestamp",
     "duration",
     "int",
@@ -49,6 +56,9 @@ const FUNCTIONS: [&str; 34] = [
 
 impl Checker<'_, '_> {
     pub(super) fn call(&mut self, node: &Node, name: &str, arguments: &[Node]) -> Option<Typed> {
+        if let Some(math) = math::find(name, arguments.len()) {
+            return self.math(node, math, arguments);
+        }
         match (name, arguments) {
             ("has", [fact]) => self.has(node, fact),
             ("contains", [text, part]) => self.search(node, Search::Contains, text, part),
@@ -374,10 +384,15 @@ impl Checker<'_, '_> {
         }
     }
 
-    fn convert(&mut self, node: &Node, to: Type) -> Option<Typed> {
+    pub(super) fn convert(&mut self, node: &Node, to: Type) -> Option<Typed> {
         let hint = Some(to).filter(|to| *to != Type::Int);
         match self.check(node, hint)? {
             Typed::Term(term, of) if of == to => Some(Typed::Term(term, to)),
+            // All cells of a table are texts.
+            Typed::Term(term @ Term::Lookup { .. }, _) => {
+                self.require_third_version(node, "a number from a table")?;
+                Some(Typed::Term(Term::Convert(to, Box::new(term)), to))
+            }
             Typed::Term(term, of) if of.is_number() => {
                 Some(Typed::Term(Term::Convert(to, Box::new(term)), to))
             }
@@ -408,6 +423,11 @@ fn usage(name: &str) -> Option<&'static str> {
         "int" => "int(number)",
         "double" => "double(number)",
         "decimal" => "decimal(number)",
+        "log" => "log(number)",
+        "abs" => "abs(number)",
+        "min" => "min(a, b), or window_min(\"24h\", key, amount)",
+        "max" => "max(a, b), or window_max(\"24h\", key, amount)",
+        "distance_km" => "distance_km(latitude, longitude, other_latitude, other_longitude)",
         "getHours" => "time.getHours() or time.getHours(\"Europe/Berlin\")",
         "getMinutes" => "time.getMinutes() or time.getMinutes(\"Asia/Kolkata\")",
         "getSeconds" => "time.getSeconds()",

@@ -45,7 +45,10 @@ impl Checker<'_, '_> {
         function: WindowFunction,
         arguments: &[Node],
     ) -> Option<WindowRead> {
-        let needed = if function == WindowFunction::Count { 2 } else { 3 };
+        if matches!(function, WindowFunction::Stddev | WindowFunction::SinceLast) {
+            self.require_third_version(node, function.as_str())?;
+        }
+        let needed = 2 + usize::from(function.has_value());
         let is_exact = |last: &Node| matches!(&last.kind, NodeKind::Name(it) if &**it == "exact");
         let (length, key, value, exact) = match arguments.split_at_checked(needed) {
             Some(([length, key, value @ ..], [])) => (length, key, value.first(), false),
@@ -115,7 +118,7 @@ impl Checker<'_, '_> {
     ) -> Option<T> {
         let name = function.as_str();
         let value = match function {
-            WindowFunction::Count => "",
+            WindowFunction::Count | WindowFunction::SinceLast => "",
             WindowFunction::Distinct | WindowFunction::Last => ", field",
             _ => ", amount",
         };

@@ -53,7 +53,9 @@ pub(super) fn check_rule(
     }
     let (clauses, table) = (clauses?, table?);
     let effect = HitEffect::of(&rule.then);
-    let late = (builder.built.derived_from..builder.built.windows_from).contains_any(&reads);
+    let features = crate::resources::position(builder.environment.derived.features());
+    let of_stages = builder.built.derived_from + features..builder.built.windows_from;
+    let late = reads.iter().any(|slot| of_stages.contains(slot));
     let info = RuleInfo {
         id: rule.id.as_str().into(),
         category: rule.category,
@@ -79,16 +81,6 @@ pub(super) fn check_rule(
         arms: 0..0,
     };
     Some(CheckedRule { info, body, arms })
-}
-
-trait ContainsAny {
-    fn contains_any(&self, slots: &[Slot]) -> bool;
-}
-
-impl ContainsAny for std::ops::Range<Slot> {
-    fn contains_any(&self, slots: &[Slot]) -> bool {
-        slots.iter().any(|slot| self.contains(slot))
-    }
 }
 
 /// Returns the reason of a rule that names none: `kw_gambling` becomes `KW_GAMBLING`.

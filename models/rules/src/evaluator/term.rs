@@ -21,7 +21,7 @@ pub(crate) enum Operand<'a> {
     Text(Cow<'a, str>),
 }
 
-type Valued<'a> = Result<Operand<'a>, UnknownCause>;
+pub(super) type Valued<'a> = Result<Operand<'a>, UnknownCause>;
 
 impl<'a> Evaluator<'a, '_> {
     pub(super) fn compare(
@@ -151,9 +151,13 @@ impl<'a> Evaluator<'a, '_> {
                 Operand::Float(number) => Ok(Operand::Float(-number)),
                 Operand::Text(_) => Err(UnknownCause::NotANumber),
             },
+            Term::Math(math, operands) => self.math(*math, operands),
             Term::Convert(to, inner) => {
                 self.charge(cost::DECIMAL);
                 let operand = self.term(inner)?;
+                if let Operand::Text(text) = &operand {
+                    self.charge(cost::number_text(text.len() as u64));
+                }
                 number_as(*to, &operand)
             }
             Term::TextSize(inner) => {
@@ -255,6 +259,14 @@ fn number_as<'a>(to: Type, operand: &Operand<'a>) -> Valued<'a> {
         (Type::Float, Operand::Int(number)) => Ok(Operand::Float(*number as f64)),
         (Type::Float, Operand::Decimal(number)) => {
             f64::try_from(*number).map(Operand::Float).map_err(|_| UnknownCause::Overflow)
+        }
+        (_, Operand::Text(text)) => {
+            let number = match to {
+                Type::Int => text.trim().parse().ok().map(Operand::Int),
+                Type::Decimal => Decimal::from_str_exact(text.trim()).ok().map(Operand::Decimal),
+                _ => text.trim().parse().ok().filter(|it: &f64| it.is_finite()).map(Operand::Float),
+            };
+            number.ok_or(UnknownCause::NotANumber)
         }
         (_, same) => Ok(same.clone()),
     }

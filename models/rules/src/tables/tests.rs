@@ -27,6 +27,7 @@ fn fields() -> BTreeMap<&'static str, (u32, Field)> {
         sensitive: false,
         max_chars: None,
         max_items: None,
+        indexed: false,
         min,
         max: None,
         symbols: symbols.map(|symbols| symbols.iter().map(|text| (*text).to_owned()).collect()),

@@ -12,7 +12,7 @@ pub const AMOUNT_DECIMALS: u32 = 12;
 /// Maximum absolute amount. A larger one makes the window's sum, minimum, maximum and mean unknown.
 pub const AMOUNT_ABS_MAX: i64 = i64::MAX;
 
-const SCALE: i128 = 10i128.pow(AMOUNT_DECIMALS);
+pub(super) const SCALE: i128 = 10i128.pow(AMOUNT_DECIMALS);
 
 /// Amounts of some events. Addition is always associative and commutative: the sum is stored modulo
 /// 2^128, and count, minimum and maximum show whether it can have wrapped.
@@ -89,9 +89,11 @@ impl Amounts {
         }
         match function {
             WindowFunction::Sum => convert_number(self.sum()?, result),
-            WindowFunction::Distinct | WindowFunction::Count | WindowFunction::Last => {
-                Err(WindowUnknown::Unsupported)
-            }
+            WindowFunction::Distinct
+            | WindowFunction::Count
+            | WindowFunction::Last
+            | WindowFunction::Stddev
+            | WindowFunction::SinceLast => Err(WindowUnknown::Unsupported),
             _ if self.count == 0 => Err(WindowUnknown::Empty),
             WindowFunction::Min => convert_number(unscaled(self.min)?, result),
             WindowFunction::Max => convert_number(unscaled(self.max)?, result),
@@ -103,12 +105,16 @@ impl Amounts {
     }
 
     fn sum(&self) -> Result<Decimal, WindowUnknown> {
+        unscaled(self.scaled_sum()?)
+    }
+
+    pub(super) fn scaled_sum(&self) -> Result<i128, WindowUnknown> {
         let largest = self.min.unsigned_abs().max(self.max.unsigned_abs());
         let bound = largest.checked_mul(u128::from(self.count));
-        if bound.is_none_or(|bound| bound > i128::MAX.unsigned_abs()) {
+        if self.beyond > 0 || bound.is_none_or(|bound| bound > i128::MAX.unsigned_abs()) {
             return Err(WindowUnknown::Overflow);
         }
-        unscaled(self.sum)
+        Ok(self.sum)
     }
 
     /// Checks the consistency of a decoded value.
@@ -119,7 +125,7 @@ impl Amounts {
 
 /// Returns the amount in units of 10^-12, `None` if the value is not a number, or `Some(None)` if
 /// it is too large.
-fn scaled(value: &Value) -> Option<Option<i128>> {
+pub(super) fn scaled(value: &Value) -> Option<Option<i128>> {
     let number = match value {
         Value::Int(number) => return Some(Some(i128::from(*number) * SCALE)),
         Value::Decimal(number) => Some(*number),

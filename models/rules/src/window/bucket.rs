@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use verdict_config::{TimestampMs, Value};
 
-use super::{Amounts, Distinct, Last, WindowMeasure};
+use super::{Amounts, Distinct, Last, Squares, WindowMeasure};
 
 /// The events of one bucket, reduced to the data that a measure needs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,6 +16,8 @@ pub enum Bucket {
     Values(u64, Distinct),
     /// The number of events, and the value of the newest.
     Last(Last),
+    /// The amounts of the events, with their squares.
+    Squares(Box<Squares>),
 }
 
 impl Bucket {
@@ -27,6 +29,7 @@ impl Bucket {
             WindowMeasure::Amounts => Self::Amounts(Amounts::default()),
             WindowMeasure::Values => Self::Values(0, Distinct::default()),
             WindowMeasure::Last => Self::Last(Last::default()),
+            WindowMeasure::Squares => Self::Squares(Box::default()),
         }
     }
 
@@ -38,6 +41,7 @@ impl Bucket {
             Self::Amounts(_) => WindowMeasure::Amounts,
             Self::Values(..) => WindowMeasure::Values,
             Self::Last(_) => WindowMeasure::Last,
+            Self::Squares(_) => WindowMeasure::Squares,
         }
     }
 
@@ -48,6 +52,7 @@ impl Bucket {
             Self::Events(count) | Self::Values(count, _) => *count,
             Self::Amounts(amounts) => amounts.count(),
             Self::Last(last) => last.count(),
+            Self::Squares(squares) => squares.amounts.count(),
         }
     }
 
@@ -61,7 +66,8 @@ impl Bucket {
                 values.add(value);
             }
             (Self::Last(last), Some(value)) => last.add(at, value),
-            (Self::Amounts(_) | Self::Values(..) | Self::Last(_), None) => return false,
+            (Self::Squares(squares), Some(value)) => return squares.add(value),
+            (_, None) => return false,
         }
         true
     }
@@ -76,6 +82,7 @@ impl Bucket {
                 values.merge(others);
             }
             (Self::Last(last), Self::Last(other)) => last.merge(other),
+            (Self::Squares(squares), Self::Squares(more)) => squares.merge(more),
             _ => return false,
         }
         true
@@ -90,7 +97,8 @@ impl Bucket {
             }
             (Self::Amounts(amounts), Some(value)) => amounts.remove(value),
             (Self::Last(last), Some(_)) => last.remove(),
-            (Self::Amounts(_) | Self::Values(..) | Self::Last(_), None) => {}
+            (Self::Squares(squares), Some(value)) => squares.remove(value),
+            (_, None) => {}
         }
         if self.count() == 0 {
             *self = Self::empty(self.measure());
@@ -104,6 +112,7 @@ impl Bucket {
             Self::Events(count) | Self::Values(count, _) => *count > 0,
             Self::Amounts(amounts) => amounts.count() > 0 && amounts.is_consistent(),
             Self::Last(last) => last.is_consistent(),
+            Self::Squares(squares) => Self::Amounts(squares.amounts).is_consistent(),
         }
     }
 }

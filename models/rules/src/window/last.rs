@@ -115,6 +115,11 @@ impl Last {
         }
     }
 
+    /// Returns the seconds from the newest event to a time. An event after that time gives 0.
+    pub(super) fn seconds_until(&self, as_of: TimestampMs) -> Value {
+        Value::Float(as_of.0.saturating_sub(self.at_ms).max(0) as f64 / 1_000.0)
+    }
+
     pub(super) fn is_consistent(&self) -> bool {
         self.count > 0 && Self::decode(&self.value).is_some()
     }

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use verdict_config::{FieldType, TimestampMs, Value};
 
 use super::{
-    Amounts, BUCKETS, Bucket, Distinct, Last, WindowFunction, WindowMeasure, WindowReading,
-    WindowSpan, WindowUnknown,
+    Amounts, BUCKETS, Bucket, Distinct, Last, Squares, WindowFunction, WindowMeasure,
+    WindowReading, WindowSpan, WindowUnknown,
 };
 
 /// The events of one key in the last window, in at most 60 buckets. The serialized form is compact:
@@ -40,22 +40,19 @@ pub struct MergeMismatch;
 impl WindowSeries {
     /// Creates a series without events.
     #[must_use]
-    pub const fn new(span: WindowSpan, measure: WindowMeasure) -> Self {
+    pub fn new(span: WindowSpan, measure: WindowMeasure) -> Self {
         Self::after_eviction(span, measure, None)
     }
 
     /// Creates a series without events for a key whose series may have been evicted. Events up to the
     /// time `evicted_until` may be missing from it.
     #[must_use]
-    pub const fn after_eviction(
+    pub fn after_eviction(
         span: WindowSpan,
         measure: WindowMeasure,
         evicted_until: Option<TimestampMs>,
     ) -> Self {
-        let dropped_through = match evicted_until {
-            Some(at) => Some(span.bucket_of(at)),
-            None => None,
-        };
+        let dropped_through = evicted_until.map(|at| span.bucket_of(at));
         Self { span, measure, buckets: Vec::new(), dropped_through }
     }
 
@@ -166,7 +163,7 @@ impl WindowSeries {
 
     fn is_old(&self, place: i64) -> bool {
         let newest = self.buckets.last().map(|(newest, _)| *newest);
-        newest.is_some_and(|newest| place < newest.saturating_sub(BUCKETS - 1))
+        newest.is_some_and(|newest| place < newest.saturating_sub(self.span.kept() - 1))
     }
 
     fn drop_old(&mut self) {
@@ -198,12 +195,11 @@ pub fn read_merged<'s>(
 ) -> WindowReading {
     let (mut complete, mut totals) = (true, Totals::default());
     for series in series {
-        let first = series.span.first_bucket(as_of);
+        let (first, last) = series.span.buckets_at(as_of).into_inner();
         complete &= series.is_complete(first);
-        let buckets = series.buckets_between(first, series.span.bucket_of(as_of));
-        totals.add(buckets, series.measure, function);
+        totals.add(series.buckets_between(first, last), series.measure, function);
     }
-    WindowReading { complete, ..totals.read(function, result) }
+    WindowReading { complete, ..totals.read(function, result, as_of) }
 }
 
 /// Computes a function over buckets of one measure, for stores that select a window's buckets
@@ -214,10 +210,11 @@ pub fn read_buckets<'b>(
     measure: WindowMeasure,
     function: WindowFunction,
     result: FieldType,
+    as_of: TimestampMs,
 ) -> WindowReading {
     let mut totals = Totals::default();
     totals.add(buckets, measure, function);
-    totals.read(function, result)
+    totals.read(function, result, as_of)
 }
 
 /// The merged buckets of a read.
@@ -225,6 +222,7 @@ pub fn read_buckets<'b>(
 struct Totals<'b> {
     count: u64,
     amounts: Amounts,
+    squares: Squares,
     values: Vec<&'b Distinct>,
     newest: Option<&'b Last>,
     is_unsupported: bool,
@@ -244,6 +242,7 @@ impl<'b> Totals<'b> {
             match bucket {
                 Bucket::Events(_) => {}
                 Bucket::Amounts(more) => self.amounts.merge(more),
+                Bucket::Squares(more) => self.squares.merge(more),
                 Bucket::Values(_, more) => self.values.push(more),
                 Bucket::Last(last) => {
                     let newest = self.newest.filter(|newest| newest.is_newer_than(last));
@@ -253,7 +252,12 @@ impl<'b> Totals<'b> {
         }
     }
 
-    fn read(self, function: WindowFunction, result: FieldType) -> WindowReading {
+    fn read(
+        self,
+        function: WindowFunction,
+        result: FieldType,
+        as_of: TimestampMs,
+    ) -> WindowReading {
         let mut exact = true;
         let value = match function {
             _ if self.is_unsupported => Err(WindowUnknown::Unsupported),
@@ -262,6 +266,10 @@ impl<'b> Totals<'b> {
                 let (distinct, is_exact) = Distinct::count_of(self.values.into_iter());
                 exact = is_exact;
                 convert_count(distinct, result)
+            }
+            WindowFunction::Stddev => self.squares.deviation(),
+            WindowFunction::SinceLast => {
+                self.newest.map(|last| last.seconds_until(as_of)).ok_or(WindowUnknown::Empty)
             }
             WindowFunction::Last => {
                 self.newest.map_or(Err(WindowUnknown::Empty), |last| last.read(result))
@@ -276,7 +284,10 @@ impl<'b> Totals<'b> {
 }
 
 fn convert_count(count: u64, result: FieldType) -> Result<Value, WindowUnknown> {
-    super::convert_number(count.into(), result)
+    match (result, i64::try_from(count)) {
+        (FieldType::Int, Ok(count)) => Ok(Value::Int(count)),
+        _ => super::convert_number(count.into(), result),
+    }
 }
 
 /// Computes a function over the window at `as_of` from a plain list of events in any order, for

@@ -4,6 +4,7 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 use super::*;
+use verdict_config::TimestampMs;
 
 const MINUTE: i64 = 60_000;
 

@@ -9,8 +9,8 @@ use super::{CounterContext, DecisionFacts};
 use crate::syntax::{Node, NodeKind, Operator, describe_place, parse_expression_within};
 use crate::unknown_names::unknown_name;
 use crate::{
-    CompiledRuleSet, DerivedFacts, Environment, EvaluationInput, Phase, RuleMask, Scratch, Slot,
-    WINDOW_PREFIX, compile,
+    CompiledRuleSet, DerivedFacts, Environment, EvaluationInput, FEATURE_PREFIX, Phase, RuleMask,
+    Scratch, Slot, WINDOW_PREFIX, compile,
 };
 
 const PATH: &str = "where";
@@ -137,6 +137,11 @@ impl Words<'_> {
             NodeKind::Bool(_) | NodeKind::Number(_) | NodeKind::Text(_) => {}
             NodeKind::Name(name) if name.starts_with(WINDOW_PREFIX) => {
                 self.fault(Code::RuleType, node, NESTED);
+            }
+            NodeKind::Name(name) if name.starts_with(FEATURE_PREFIX) => {
+                let message =
+                    "the condition of a window cannot read a feature: write its expression";
+                self.fault(Code::RuleType, node, message);
             }
             NodeKind::Call(name, _) if name.starts_with("window_") => {
                 self.fault(Code::RuleType, node, NESTED);

@@ -206,3 +206,40 @@ fn the_hash_covers_tests_and_data_only() {
     tables.get_mut("rows").unwrap().rows.pop();
     assert_ne!(hash(json!({}), &tables), plain);
 }
+
+#[test]
+fn a_rare_label_has_limits_on_detection_and_a_test_of_average_precision() {
+    // Each 25th row is positive. `old` finds them all, and `new` puts 16 negatives above them.
+    let row = |id: usize| {
+        let is_positive = id.is_multiple_of(25);
+        let old = if is_positive { 0.6 } else { 0.1 };
+        let new = if id % 25 == 1 { 0.9 } else { old };
+        let truth = u8::from(is_positive).to_string();
+        vec!["10".to_owned(), String::new(), old.to_string(), new.to_string(), truth]
+    };
+    let table = TableDefinition {
+        columns: ["paid", "note", "old", "new", "truth"].map(str::to_owned).into(),
+        rows: (0..400).map(row).collect(),
+        ..TableDefinition::default()
+    };
+    let detection = json!({
+        "k": 24, "amount": "paid", "recall_min": 1, "precision_at_k_min": 0.5,
+        "amount_false_alarms_max": 100,
+    });
+    let tests = suite(json!({ "champion": {}, "quality": { "detection": detection } }));
+    let tables = [("rows".to_owned(), table)].into();
+    let checks = run(&tests, &tables, &column("new"), Champion::Model(&column("old")));
+    for (name, status, value) in [
+        ("quality.average_precision", Info, 0.5),
+        ("quality.recall", Passed, 1.0),
+        ("quality.precision_at_k", Failed, 1.0 / 3.0),
+        ("quality.amount_false_alarms", Failed, 160.0),
+        ("champion.average_precision", Failed, -0.5),
+    ] {
+        let found = find(&checks, name);
+        assert_eq!((found.status, found.value), (status, Some(value)), "{name}");
+    }
+    let without_k = json!({ "detection": { "recall_at_k_min": 0.5 } });
+    let tests = json!({ "data": "rows", "label": "truth", "quality": without_k });
+    assert!(SuiteDefinition::parse("risk", &tests).is_err());
+}

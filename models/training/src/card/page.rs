@@ -25,6 +25,12 @@ const ROC: Chart = Chart {
     hint: "One label against the rest. The diagonal is chance.",
     has_diagonal: true,
 };
+const PRECISION: Chart = Chart {
+    title: "Precision and recall",
+    axes: ["recall", "precision"],
+    hint: "Each point is a threshold. The area under the curve is the average precision.",
+    has_diagonal: false,
+};
 const LIFT: Chart = Chart {
     title: "Lift",
     axes: ["share of rows, highest score first", "lift"],
@@ -54,6 +60,10 @@ pub(super) fn render(card: &ModelCard, model: &Model) -> String {
         (overview(card, model))
         main {
             @if let Some(measured) = &card.quality { (quality(measured)) }
+            @if let Some(measured) = &card.detection {
+                (PRECISION.draw(std::slice::from_ref(&measured.curve)))
+                (table(&measured.cuts, ""))
+            }
             (learning_curve(&card.curve))
             @if manifest.columns.len() > 1 || explanations.words.is_empty() {
                 (bars("Explanations: columns", &explanations.columns, &hint))
@@ -81,6 +91,9 @@ fn overview(card: &ModelCard, model: &Model) -> Markup {
             "n" => ("rows", 0),
             "macro_f1" => ("macro F1", 4),
             "auc" => ("AUC", 4),
+            "average_precision" => ("average precision", 4),
+            "precision" => ("precision above 0.5", 4),
+            "recall" => ("recall above 0.5", 4),
             "brier" => ("Brier score", 4),
             "ece" => ("calibration error", 4),
             other => (other, 4),
@@ -114,7 +127,10 @@ fn origin(model: &Model) -> ReportTable {
         ("licence", manifest.licence.clone()),
     ];
     let rows = facts.into_iter().filter_map(|(name, value)| Some(vec![name.to_owned(), value?]));
-    ReportTable::new("Model", &[], rows.collect())
+    let definitions = manifest.definitions.iter();
+    let definitions =
+        definitions.map(|(name, text)| vec![format!("definition of {name}"), text.clone()]);
+    ReportTable::new("Model", &[], rows.chain(definitions).collect())
 }
 
 fn quality(quality: &Quality) -> Markup {

@@ -276,7 +276,16 @@ pub(super) fn train(
     let has_distance = members.iter().any(|member| member.model.manifest().ood_threshold.is_some());
     let is_unverified =
         members.iter().any(|member| member.model.manifest().verified == Some(false));
+    // If members have learnt a column differently, no definition of a flow fits the ensemble.
+    let mut definitions = plan.manifest.definitions.clone();
+    for (name, text) in members.iter().flat_map(|member| &member.model.manifest().definitions) {
+        let known = definitions.entry(name.clone()).or_insert_with(|| text.clone());
+        if known != text {
+            *known = format!("{known} or {text}");
+        }
+    }
     let manifest = ModelManifest {
+        definitions,
         ood_threshold: has_distance.then_some(1.0),
         verified: is_unverified.then_some(false),
         ..plan.manifest

@@ -48,6 +48,8 @@ fn a_card_has_every_section_and_no_foreign_markup() {
         "Calibration",
         "ROC",
         "Lift",
+        "Precision and recall",
+        "Caught and missed",
         "Abstention",
         "Learning",
         "Slices",

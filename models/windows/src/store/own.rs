@@ -8,7 +8,7 @@ use verdict_rules::window::{WindowMeasure, WindowSeries, WindowSpan};
 use super::{State, WindowStore};
 use crate::marks::{ALL_WINDOWS, Mark, NEVER};
 use crate::requests::Announcement;
-use crate::series::{Cell, Kind, OWN, Series, Slot, Stamp};
+use crate::series::{Cell, Kind, OWN, Part, Series, Slot, Stamp};
 use crate::{COVERAGE_BYTES_MAX, Change, Event, EventValue, FirstDecision, Scope};
 
 impl WindowStore {
@@ -44,6 +44,12 @@ impl WindowStore {
         state.requests.doubles.remove(&decision);
         for event in events {
             let mut shard = self.shard(event.series);
+            let known = shard.get(event.series).map(|series| series.missing_until_ms);
+            if known.unwrap_or_else(|| shard.evicted.until_ms(event.span)) >= event.at.0 {
+                // The event may be evicted here and still count on other nodes.
+                let (window_ms, sequence) = (event.span.window_ms(), state.next_sequence());
+                state.progress.evicted.raise(Mark { window_ms, until_ms: event.at.0, sequence });
+            }
             let Some(series) = shard.get_mut(event.series) else { continue };
             let place = series.span.bucket_of(event.at);
             let Some(cell) = series.cell(OWN, place) else { continue };
@@ -169,10 +175,15 @@ fn add_event(state: &mut State, series: &mut Series, event: &Event, has_request:
 
 /// Returns the own part of a series in the form of a single node.
 pub(super) fn own_part(series: &Series) -> WindowSeries {
+    part_of(series, OWN)
+}
+
+/// Returns any part of a series in that form.
+pub(super) fn part_of(series: &Series, part: Part) -> WindowSeries {
     let missing_until = Some(series.missing_until_ms).filter(|until| *until != NEVER);
     let mut own =
         WindowSeries::after_eviction(series.span, series.measure, missing_until.map(TimestampMs));
-    for slot in series.part(OWN) {
+    for slot in series.part(part) {
         own.add_bucket(slot.place, slot.cell.to_bucket(series.measure));
     }
     own

@@ -255,3 +255,27 @@ proptest! {
         prop_assert_eq!(cluster.check(after(200_000)), 0);
     }
 }
+
+#[test]
+fn an_event_that_is_taken_out_after_its_eviction_is_in_no_complete_reading() {
+    let record = |node, key, ms, value| Step::Record(node, Decision { key, at: after(ms), value });
+    let steps = [
+        record(2, 2, 0, 0),
+        record(1, 1, 0, 0),
+        record(1, 0, 0, 4),
+        record(2, 0, 0, 0),
+        record(1, 3, 2_000, 0),
+        record(2, 2, 0, 1),
+        record(2, 0, 1, 0),
+        record(2, 3, 0, 1),
+        record(0, 1, 2_001, 0),
+        Step::Pull(2, 2, 1 << 16),
+        Step::Pull(0, 2, 200),
+        record(2, 2, 1_000, 0),
+        record(0, 0, 1_001, 0),
+        Step::TakeOut(2, 4),
+    ];
+    let mut cluster = Cluster::new(13 * 64);
+    steps.iter().for_each(|step| cluster.run(step));
+    assert!(cluster.check(after(3_000)) > 0);
+}

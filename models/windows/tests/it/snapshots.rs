@@ -39,6 +39,26 @@ fn a_receiver_drops_the_events_that_their_origin_has_lost() {
 }
 
 #[test]
+fn a_restored_cluster_counts_the_part_of_each_origin_once() {
+    let [one, two, gone, new] = [1, 2, 3, 4].map(store);
+    for origin in [&one, &two, &gone] {
+        count_one(origin, 0, NOW);
+    }
+    catch_up(&one, 2, &two, PAGE_BYTES);
+    catch_up(&one, 3, &gone, PAGE_BYTES);
+    for origin in [&two, &gone] {
+        count_one(origin, 0, NOW);
+    }
+    catch_up(&two, 1, &one, PAGE_BYTES);
+    catch_up(&two, 3, &gone, PAGE_BYTES);
+    let mut parts = verdict_windows::RestoredParts::default();
+    parts.add(1, &one);
+    parts.add(2, &two);
+    parts.merge_into(&new, NOW);
+    assert_eq!(count(&new, 0, NOW), (5, true));
+}
+
+#[test]
 fn a_crash_between_two_pages_skips_no_series() {
     let (one, two) = (store(1), store(2));
     [0, 1].into_iter().for_each(|key| count_one(&one, key, NOW));

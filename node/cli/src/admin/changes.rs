@@ -285,6 +285,9 @@ pub fn kinds_of_cluster(client: &mut dyn Client) -> Result<Vec<ObjectKind>, Fail
     if version.is_some_and(|version| version < u64::from(ROLLOUTS_SINCE)) {
         kinds.retain(|kind| *kind < ObjectKind::RolloutState);
     }
+    if version.is_some_and(|version| version < u64::from(verdict_consensus::HOLDS_SINCE)) {
+        kinds.retain(|kind| *kind < ObjectKind::Hold);
+    }
     Ok(kinds)
 }
 

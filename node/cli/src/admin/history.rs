@@ -1,14 +1,17 @@
 //! The commands `verdict admin log`, `history`, `diff` and `rollback`.
 
+pub mod audit;
 mod export;
+mod seal;
 pub mod verify;
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value as Json, json};
 use verdict_admin::{ObjectName, Request, RollbackRequest};
 use verdict_api::{HistoryEntry, RevisionDifferences};
 use verdict_cluster::membership::enrolment::FIRST_START;
@@ -24,6 +27,13 @@ const FOLLOW_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum number of entries per request.
 const PAGE_ENTRIES: u32 = 200;
 
+/// Help of `log`.
+pub const LOG_HELP: &str = "Examples:\n  \
+    verdict admin log --follow\n  \
+    verdict admin log --verify\n  \
+    verdict admin log --export audit.jsonl\n  \
+    verdict admin log --verify audit.jsonl";
+
 /// Help of `rollback`.
 pub const ROLLBACK_HELP: &str = "Examples:\n  \
     verdict admin rollback --last\n  \
@@ -37,12 +47,33 @@ pub struct LogArgs {
     /// Keep showing new changes.
     #[arg(long)]
     follow: bool,
-    /// Write all retained entries with their values to a file: one JSON object a line, newest first.
+    /// Write all entries with their chain and the retained values to a file: one JSON object a line,
+    /// newest first.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["follow", "limit"])]
     export: Option<PathBuf>,
+    /// Check the chain of hashes on every member, or without a node in an exported file. A fault gives
+    /// the exit status 3.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["follow", "limit", "export"])]
+    verify: Option<Option<PathBuf>>,
+    /// The exported file for --verify.
+    #[arg(long, value_name = "FILE", requires = "verify")]
+    file: Option<PathBuf>,
+    /// Show only reads of sensitive fields, exports, backups and erasures.
+    #[arg(long, conflicts_with_all = ["follow", "export", "verify"])]
+    accesses: bool,
+    /// Show the changes before this revision.
+    #[arg(long, value_name = "REVISION", conflicts_with_all = ["follow", "export", "verify", "accesses"])]
+    before: Option<u64>,
     /// Number of entries.
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
     limit: u32,
+}
+
+impl LogArgs {
+    /// Returns the file to verify, if that is the command.
+    pub fn file_to_verify(&self) -> Option<&Path> {
+        self.verify.as_ref()?.as_deref().or(self.file.as_deref())
+    }
 }
 
 /// Arguments of `history`.
@@ -54,6 +85,9 @@ pub struct HistoryArgs {
     /// Name of the object; default: all of the kind.
     #[arg(value_name = "NAME")]
     name: Option<String>,
+    /// Show the changes before this revision.
+    #[arg(long, value_name = "REVISION")]
+    before: Option<u64>,
     /// Number of entries.
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
     limit: u32,
@@ -137,31 +171,68 @@ fn page(limit: u32) -> Request {
     Request::History { kind: None, name: None, limit: Some(limit), cursor: None }
 }
 
+/// Returns the changes before a revision. A page of a long history may be short, so it reads on.
+fn search(
+    client: &mut dyn Client,
+    object: (Option<ObjectKind>, Option<String>),
+    before: Option<u64>,
+    limit: u32,
+) -> Result<Vec<Sent<HistoryEntry>>, Failure> {
+    let (mut found, mut cursor) = (Vec::new(), before.map(|revision| format!("{revision}.0")));
+    loop {
+        let ((kind, name), left) = (object.clone(), limit - found.len() as u32);
+        let request = Request::History { kind, name, limit: Some(left), cursor };
+        let page: export::Page<Sent<HistoryEntry>> = client.call(&request)?.read()?;
+        found.extend(page.entries);
+        cursor = page.next;
+        if cursor.is_none() || found.len() >= limit as usize {
+            return Ok(found);
+        }
+    }
+}
+
 /// Shows the audit.
 pub fn log(arguments: &LogArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
     if let Some(path) = &arguments.export {
         return export::run(path, client, output);
     }
-    let mut first_page = entries(client, &page(arguments.limit))?;
-    if output.is_json() && !arguments.follow {
-        output.json(&Entries { entries: first_page });
-        return Ok(EXIT_OK);
+    if arguments.verify.is_some() {
+        return audit::verify_cluster(client, output);
     }
-    // The newest entry comes last, because `--follow` adds later ones below it.
-    first_page.reverse();
-    show_entries(&first_page, output);
-    let mut last = revision_of(first_page.last());
-    if !arguments.follow {
-        return Ok(EXIT_OK);
-    }
-    // Runs until the user interrupts it.
+    let (mut limit, mut last_revision, mut last_position) = (arguments.limit, 0, None);
+    let mut has_accesses = arguments.before.is_none() && !(arguments.follow && output.is_json());
+    // With `--follow` it runs until the user interrupts it.
     loop {
+        let (mut changes, mut accesses) = (Vec::new(), Vec::new());
+        if arguments.accesses {
+            accesses = audit::accesses(client, limit, true)?;
+        } else {
+            changes = search(client, (None, None), arguments.before, limit)?;
+            match has_accesses.then(|| audit::accesses(client, limit, false)) {
+                None => {}
+                Some(Ok(found)) => accesses = found,
+                Some(Err(Failure::Failed(text))) if audit::is_unavailable(&text) => {
+                    has_accesses = false;
+                }
+                Some(Err(_)) => output.warn("accesses are left out: --accesses shows the cause"),
+            }
+        }
+        if output.is_json() && !arguments.follow {
+            output.json(&json!({ "entries": changes, "accesses": accesses }));
+            return Ok(EXIT_OK);
+        }
+        changes.retain(|entry| entry.revision > last_revision);
+        accesses.retain(|access| access["position"].as_u64() > last_position);
+        last_revision = last_revision.max(revision_of(changes.first()));
+        last_position = accesses.first().map_or(last_position, |it| it["position"].as_u64());
+        // The newest entry comes last, because `--follow` adds later ones below it.
+        changes.reverse();
+        show_entries(&changes, accesses, output);
+        if !arguments.follow {
+            return Ok(EXIT_OK);
+        }
+        limit = PAGE_ENTRIES;
         std::thread::sleep(FOLLOW_INTERVAL);
-        let mut newer = entries(client, &page(PAGE_ENTRIES))?;
-        newer.retain(|entry| revision_of(Some(entry)) > last);
-        newer.reverse();
-        show_entries(&newer, output);
-        last = last.max(revision_of(newer.last()));
     }
 }
 
@@ -169,13 +240,18 @@ fn revision_of(entry: Option<&Sent<HistoryEntry>>) -> u64 {
     entry.map_or(0, |entry| entry.revision)
 }
 
-fn show_entries(entries: &[Sent<HistoryEntry>], output: &Output) {
+/// Prints changes, which come oldest first, with the accesses between them, which come newest first.
+fn show_entries(entries: &[Sent<HistoryEntry>], mut accesses: Vec<Json>, output: &Output) {
     if output.is_json() {
         entries.iter().for_each(|entry| output.json(entry));
         return;
     }
     let mut seen = BTreeSet::new();
     for entry in entries {
+        let is_older = |access: &mut Json| access["revision"].as_u64() < Some(entry.revision);
+        while let Some(access) = accesses.pop_if(is_older) {
+            audit::show_access(&access, output);
+        }
         if seen.insert(entry.revision) {
             // A node's own change has no address.
             let address = entry.address.as_ref().map(|address| format!(" from {address}"));
@@ -192,13 +268,13 @@ fn show_entries(entries: &[Sent<HistoryEntry>], output: &Output) {
         }
         output.print(format!("  {} {} {}", as_text(&entry.op), entry.kind, entry.name));
     }
+    accesses.iter().rev().for_each(|access| audit::show_access(access, output));
 }
 
 /// Shows the history of an object.
 pub fn history(arguments: &HistoryArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
-    let HistoryArgs { kind, name, limit } = arguments;
-    let (kind, name, limit) = (Some(*kind), name.clone(), Some(*limit));
-    let found = entries(client, &Request::History { kind, name, limit, cursor: None })?;
+    let HistoryArgs { kind, name, before, limit } = arguments;
+    let found = search(client, (Some(*kind), name.clone()), *before, *limit)?;
     if output.is_json() {
         output.json(&Entries { entries: found });
         return Ok(EXIT_OK);

@@ -89,7 +89,7 @@ fn duration_ms(text: &str) -> Result<i64, String> {
 }
 
 /// Returns the given key, or the first line of the standard input for `-`.
-pub(super) fn read_key(given: &str) -> Result<String, Failure> {
+pub(crate) fn read_key(given: &str) -> Result<String, Failure> {
     let key = if given == "-" {
         let mut line = String::new();
         std::io::stdin().read_line(&mut line).map_err(|error| {

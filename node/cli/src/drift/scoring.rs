@@ -154,6 +154,7 @@ impl Scored {
             accuracy: Some(report.accuracy),
             macro_f1: Some(report.macro_f1),
             auc: report.auc,
+            average_precision: report.average_precision,
             brier: report.brier,
         })
     }

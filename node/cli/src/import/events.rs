@@ -1,6 +1,6 @@
 //! The command `verdict import events`: sends past events of a flow to a node, in batches.
 
-mod rows;
+pub(super) mod rows;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -31,7 +31,7 @@ Example: verdict import events payments.csv --flow payment --time paid_at --outc
 const BATCH_EVENTS_MAX: usize = 500;
 const BATCH_BYTES_MAX: usize = 256 << 10;
 /// Maximum faults that the report lists. It counts all rejected rows.
-const FAULTS_LISTED_MAX: usize = 100;
+pub(super) const FAULTS_LISTED_MAX: usize = 100;
 
 /// Arguments of `import events`.
 #[derive(Debug, Args)]
@@ -83,7 +83,10 @@ struct Report {
     faults: Vec<Fault>,
 }
 
-fn serialize_faults<S: serde::Serializer>(faults: &[Fault], to: S) -> Result<S::Ok, S::Error> {
+pub(super) fn serialize_faults<S: serde::Serializer>(
+    faults: &[Fault],
+    to: S,
+) -> Result<S::Ok, S::Error> {
     to.collect_seq(faults.iter().map(verdict_api::Fault::from))
 }
 
@@ -150,7 +153,7 @@ impl Import {
 
 /// Imports a file. The exit status says whether rows were rejected.
 pub fn import(arguments: &EventsArgs, output: &Output) -> CommandResult {
-    let mut reader = RowReader::open(arguments, output)?;
+    let mut reader = RowReader::open(&arguments.file, &arguments.table, output)?;
     let flow = arguments.flow.clone().or_else(|| reader.first_text("flow"));
     let flow = flow.ok_or_else(|| {
         Failure::new(
@@ -177,6 +180,12 @@ pub fn import(arguments: &EventsArgs, output: &Output) -> CommandResult {
         ));
     }
     sent?;
+    if import.report.repeated > 0 && converter.has_labels {
+        output.warn(
+            "rows that were imported before keep the label that they had: send later labels with \
+             `verdict import outcomes`",
+        );
+    }
     let mut report = Report { ignored_columns: converter.ignored, ..import.report };
     report.faults.sort_by_key(|fault| fault.line);
     print_report(&report, arguments, output);

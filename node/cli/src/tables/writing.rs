@@ -37,7 +37,6 @@ pub struct OutFile {
     /// `None` for a device or a pipe, which cannot be replaced.
     pending: Option<PendingFile>,
     format: Format,
-    guards_copies: bool,
 }
 
 impl OutArgs {
@@ -69,8 +68,8 @@ impl OutArgs {
                     PendingFile::create(&path.with_added_extension("partial"), Access::Shared)?;
                 (Some(pending), file)
             };
-            let writer = TableWriter::new(file, format, columns)?;
-            Ok(OutFile { path: path.to_owned(), writer, pending, format, guards_copies })
+            let writer = TableWriter::new(file, format, columns)?.guarding_copies(guards_copies);
+            Ok(OutFile { path: path.to_owned(), writer, pending, format })
         };
         create().map_err(|error| Failure::new(data::unwritable(path, &error)))
     }
@@ -89,19 +88,16 @@ impl OutFile {
     /// A description with the file's name.
     pub fn write(
         &mut self,
-        mut row: Map<String, Json>,
+        row: Map<String, Json>,
         added: impl Iterator<Item = (String, Json)>,
     ) -> Result<(), Failure> {
-        if self.guards_copies {
-            row.values_mut().for_each(keep_as_text);
-        }
-        for (name, mut cell) in added {
-            if self.format == Format::Csv {
-                keep_as_text(&mut cell);
-            }
-            row.insert(name, cell);
-        }
-        self.writer.write(&row).map_err(|error| Failure::new(data::unwritable(&self.path, &error)))
+        let written = self.writer.write_with(row, added);
+        written.map_err(|error| Failure::new(data::unwritable(&self.path, &error)))
+    }
+
+    /// Returns the writer, for rows that another crate computes.
+    pub const fn writer(&mut self) -> &mut TableWriter {
+        &mut self.writer
     }
 
     /// Completes the file.
@@ -117,16 +113,6 @@ impl OutFile {
     }
 }
 
-/// Keeps a spreadsheet from running a cell. A number with a sign is no formula.
-fn keep_as_text(cell: &mut Json) {
-    if let Json::String(text) = cell
-        && text.trim_start().starts_with(['=', '+', '-', '@'])
-        && text.trim().parse::<f64>().is_err()
-    {
-        text.insert(0, '\'');
-    }
-}
-
 /// Returns the names of columns that a command adds. A name gets the prefix `verdict_` if the file
 /// already has such a column.
 ///
@@ -137,6 +123,15 @@ pub fn added_columns<const N: usize>(
     names: [&str; N],
 ) -> Result<[String; N], Failure> {
     let mut added = names.map(str::to_owned);
+    added_names(columns, &mut added)?;
+    Ok(added)
+}
+
+/// Does what [`added_columns`] does, for any number of names.
+///
+/// # Errors
+/// The file has both names.
+pub fn added_names(columns: &[String], added: &mut [String]) -> Result<(), Failure> {
     for name in added.iter_mut().filter(|name| columns.contains(name)) {
         let ours = format!("verdict_{name}");
         if columns.contains(&ours) {
@@ -146,7 +141,7 @@ pub fn added_columns<const N: usize>(
         }
         *name = ours;
     }
-    Ok(added)
+    Ok(())
 }
 
 #[cfg(test)]

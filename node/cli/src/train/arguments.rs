@@ -34,6 +34,8 @@ Examples:
   verdict train --data clients.csv --label default --ensemble trees,tabular --out ./model
   verdict train --data clients.csv --label default --network trees --time opened --out ./model \\
       --catalogue ./catalogue --flow credit
+  verdict train --catalogue ./catalogue --flow payment --data payments.csv --time time \\
+      --id tx_id --outcomes chargebacks.csv --out ./catalogue/models/risk
 
 Then open ./model/card.html, measure with `verdict eval`, and serve with `verdict model push`.";
 
@@ -45,8 +47,8 @@ pub struct TrainArgs {
     pub(super) data: PathBuf,
     #[command(flatten)]
     pub(super) table: crate::tables::TableArgs,
-    /// Column with the label. Only --network forest needs none.
-    #[arg(long, value_name = "COLUMN", required_unless_present = "network")]
+    /// Column with the label. Only --outcomes and --network forest need none.
+    #[arg(long, value_name = "COLUMN", required_unless_present_any = ["network", "outcomes"])]
     #[arg(help_heading = "Data and network")]
     pub(super) label: Option<String>,
     /// Column with free text; can be repeated.
@@ -58,7 +60,7 @@ pub struct TrainArgs {
     /// Folder for the model.
     #[arg(long, value_name = "DIR", help_heading = "Data and network")]
     pub(super) out: PathBuf,
-    /// One of the networks listed below; default: bag.
+    /// One of the networks listed below; default: bag, and trees for a history.
     #[arg(long, value_name = "NAME", value_parser = network, help_heading = "Data and network")]
     pub(super) network: Option<Network>,
     /// Time for --network auto; default: 10.
@@ -110,7 +112,7 @@ pub struct TrainArgs {
     /// model of this name, or the rarer one.
     #[arg(long, value_name = "LABEL", help_heading = "Serving")]
     pub(super) positive_label: Option<String>,
-    /// Name of the model; default: the name of the flow or the folder.
+    /// Name of the model; default: the name of the flow or the folder, and the folder's for a history.
     #[arg(long, value_name = "NAME", help_heading = "Serving")]
     pub(super) name: Option<String>,
     /// Version of the model, for people to read.
@@ -125,6 +127,11 @@ pub struct TrainArgs {
     /// Name of the flow.
     #[arg(long, value_name = "NAME", requires = "catalogue", help_heading = "Serving")]
     pub(super) flow: Option<String>,
+    /// Compute the flow's windows and features for each row, as --outcomes does, but with --label.
+    #[arg(long, help_heading = "History")]
+    pub(super) history: bool,
+    #[command(flatten)]
+    pub(super) past: crate::history::HistoryArgs,
     #[command(flatten)]
     pub(super) trees: trees::TreeArgs,
     #[command(flatten)]
@@ -135,6 +142,19 @@ pub struct TrainArgs {
     pub(super) host: HostArgs,
     #[command(flatten)]
     pub(super) device: DeviceArgs,
+}
+
+impl TrainArgs {
+    /// Returns whether the command computes windows and features.
+    pub(super) const fn is_history(&self) -> bool {
+        self.history || self.past.outcomes.is_some()
+    }
+
+    pub(super) fn model_name(&self) -> String {
+        let folder = self.out.file_name().and_then(|name| name.to_str());
+        let flow = self.flow.as_deref().filter(|_| !self.is_history());
+        plain_name(self.name.as_deref().or(flow).or(folder).unwrap_or("model"))
+    }
 }
 
 fn minutes(text: &str) -> Result<Duration, String> {
@@ -167,10 +187,8 @@ fn network(text: &str) -> Result<Network, String> {
 }
 
 pub(super) fn train_options(arguments: &TrainArgs) -> TrainOptions {
-    let folder = arguments.out.file_name().and_then(|name| name.to_str());
-    let name = arguments.name.as_deref().or(arguments.flow.as_deref()).or(folder);
     TrainOptions {
-        name: plain_name(name.unwrap_or("model")),
+        name: arguments.model_name(),
         version: arguments.model_version.clone(),
         network: arguments.network,
         seed: arguments.seed,

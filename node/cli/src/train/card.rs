@@ -7,8 +7,9 @@ use serde_json::json;
 use verdict_engines::Model;
 use verdict_training::ModelCard;
 
+use super::detection::DetectionArgs;
 use super::refused;
-use super::score::{note_unread, read_folder, read_rows, score_rows, unread};
+use super::score::{note_unread, read_folder, score_rows, unread};
 use crate::output::Output;
 use crate::{CommandResult, EXIT_OK, Failure, data};
 
@@ -34,6 +35,8 @@ pub struct CardArgs {
     #[arg(long, value_name = "COLUMN", requires = "data")]
     label: Option<String>,
     #[command(flatten)]
+    detection: DetectionArgs,
+    #[command(flatten)]
     table: crate::tables::TableArgs,
 }
 
@@ -44,16 +47,21 @@ pub fn card(arguments: &CardArgs, output: &Output) -> CommandResult {
     let model = Model::from_files(&files).map_err(refused)?;
     let mut card = ModelCard::from_files(&files, &model).map_err(refused)?;
     drop(files);
+    let (detection, mut found) = (&arguments.detection, None);
     if let Some(path) = &arguments.data {
         check_outside(&arguments.out, &arguments.model)?;
         let label = arguments.label.as_deref();
-        let (dataset, columns) =
-            read_rows(path, model.manifest(), label, &arguments.table, output)?;
-        note_unread(&unread(model.manifest(), &columns, label), output);
+        let rows = detection.read_rows(path, model.manifest(), label, &arguments.table, output)?;
+        note_unread(&unread(model.manifest(), &rows.columns, label), output);
         let mut outputs = Vec::new();
-        score_rows(&model, &dataset, output, |scores| outputs.push(scores))?;
+        score_rows(&model, &rows.dataset, output, |scores| outputs.push(scores))?;
         let source = path.file_name().unwrap_or_default().to_string_lossy();
-        card = card.measured_on(&model, &dataset, &outputs, &source).map_err(refused)?;
+        card = card.measured_on(&model, &rows.dataset, &outputs, &source).map_err(refused)?;
+        let ranking = detection.rank(model.manifest(), &rows, &outputs)?;
+        if let Some(ranking) = ranking.filter(|_| label.is_some()) {
+            card.set_detection(&ranking, detection.card_cuts());
+            found = Some(detection.measures(&ranking));
+        }
     }
     data::write_bytes(&arguments.out, card.to_html(&model).as_bytes())?;
     for warning in card.warnings() {
@@ -65,7 +73,7 @@ pub fn card(arguments: &CardArgs, output: &Output) -> CommandResult {
     if output.is_json() {
         output.json(&json!({
             "model": model.manifest().name, "out": arguments.out, "metrics": card.metrics(),
-            "notes": card.warnings(),
+            "detection": found, "notes": card.warnings(),
         }));
     } else if !data::is_stdout(&arguments.out) {
         output.print(format!("Model card: {}", arguments.out.display()));

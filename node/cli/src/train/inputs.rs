@@ -11,18 +11,24 @@ use sha2::{Digest, Sha256};
 use verdict_config::csv::CsvText;
 use verdict_config::model::ColumnKind;
 use verdict_config::{Code, Fault, Field, FieldType};
+use verdict_decisions::CompiledFlow;
 use verdict_engines::{DatasetOptions, FeatureSelection};
 
+use super::history::default_columns;
 use super::serve::kind_of;
 use super::{TrainArgs, selection};
+use crate::output::Output;
 use crate::tables::{self, TableArgs};
 use crate::{Failure, data};
 
-/// Returns the options for reading the training data. `fields` are those of an existing flow.
+/// Returns the options for reading the training data. `fields` are those of an existing flow, and
+/// `flow` is that flow if it has windows or features.
 pub(super) fn choose(
     arguments: &TrainArgs,
     table: &CsvText,
     fields: Option<&IndexMap<String, Field>>,
+    flow: Option<&CompiledFlow>,
+    output: &Output,
 ) -> Result<DatasetOptions, Failure> {
     let mut options = DatasetOptions {
         label: arguments.label.clone(),
@@ -31,7 +37,11 @@ pub(super) fn choose(
         kinds: BTreeMap::new(),
         time: arguments.time.clone(),
     };
-    let Some(fields) = fields else { return Ok(options) };
+    let Some(own) = fields else { return Ok(options) };
+    let computed = flow.into_iter().flat_map(CompiledFlow::computed_columns);
+    let computed =
+        computed.map(|column| (column.name.to_string(), Field::plain(column.field_type)));
+    let fields = &own.clone().into_iter().chain(computed).collect::<IndexMap<_, _>>();
     let columns = tables::columns(&table.header);
     let named = match &options.features {
         FeatureSelection::Columns(names) => names.as_slice(),
@@ -59,7 +69,10 @@ pub(super) fn choose(
                 && options.time.as_ref() != Some(*column)
                 && !options.text.contains(*column)
         };
-        let all = columns.iter().filter(reads).cloned().collect();
+        let mut all: Vec<String> = columns.iter().filter(reads).cloned().collect();
+        if let Some(flow) = flow {
+            narrow(&mut all, flow, output);
+        }
         options.features = FeatureSelection::Columns(all);
     }
     options.kinds = fields
@@ -72,6 +85,27 @@ pub(super) fn choose(
         })
         .collect();
     Ok(options)
+}
+
+/// Narrows the default columns of a table that has windows or features. For a flow without features,
+/// earlier releases take the fields alone, and a command keeps its result.
+fn narrow(columns: &mut Vec<String>, flow: &CompiledFlow, output: &Output) {
+    let definition = flow.definition();
+    let (fields, computed): (Vec<String>, Vec<String>) =
+        columns.iter().cloned().partition(|name| definition.fields.contains_key(name));
+    if computed.is_empty() {
+        return;
+    }
+    if definition.features.is_empty() && !fields.is_empty() {
+        output.warn(format!(
+            "The windows {} are left out: --features can name them.",
+            computed.join(", ")
+        ));
+        *columns = fields;
+    } else {
+        let defaults = default_columns(flow);
+        columns.retain(|name| defaults.contains(name));
+    }
 }
 
 /// Returns the SHA-256 of the file. The cells and options stand for it where the file alone does not

@@ -1,5 +1,6 @@
 //! The commands `eval` and `predict`: run a model folder on the rows of a file.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -9,6 +10,7 @@ use verdict_engines::{Dataset, Lane, Model, ModelFiles};
 use verdict_tables::{Row, TableReader};
 
 use super::abstention::{self, AbstentionReport};
+use super::detection::DetectionArgs;
 use super::scope::{DetailArgs, DetailColumns, ScopeMeasures, check_outlier_label};
 use super::tally::RowTally;
 use super::{print_measures, refused};
@@ -45,6 +47,8 @@ pub struct EvalArgs {
     /// the model does not know.
     #[arg(long, value_name = "LABEL")]
     outlier_label: Option<String>,
+    #[command(flatten)]
+    detection: DetectionArgs,
     #[command(flatten)]
     device: DeviceArgs,
     #[command(flatten)]
@@ -191,13 +195,14 @@ fn rows_at_once(model: &Model) -> usize {
     if model.lane() == Lane::Small { PREDICT_ROWS } else { PREDICT_ROWS_SLOW }
 }
 
-/// Passes the scores of each row to `take`, and shows the progress.
+/// Passes the scores of each row to `take`, and shows the progress. Returns the counts of numbers far
+/// outside the learnt ranges.
 pub(super) fn score_rows(
     model: &Model,
     dataset: &Dataset,
     output: &Output,
     mut take: impl FnMut(ModelScores),
-) -> Result<(), Failure> {
+) -> Result<BTreeMap<String, usize>, Failure> {
     let size = rows_at_once(model);
     let mut meter = Meter::new(output, "scoring");
     for (first, rows) in (0..).step_by(size).zip(dataset.rows.chunks(size)) {
@@ -209,7 +214,7 @@ pub(super) fn score_rows(
     let mut tally = RowTally::new(model);
     tally.add(&dataset.rows);
     tally.warn(output);
-    Ok(())
+    Ok(tally.outside_by_column())
 }
 
 /// Measures a model on labelled rows.
@@ -218,19 +223,20 @@ pub fn eval(arguments: &EvalArgs, output: &Output) -> CommandResult {
     let model = open(&arguments.model)?;
     let manifest = model.manifest();
     let label = arguments.label.as_str();
-    let (dataset, columns) =
-        read_rows(&arguments.data, manifest, Some(label), &arguments.table, output)?;
-    let unread = unread(manifest, &columns, Some(label));
+    let detection = &arguments.detection;
+    let rows =
+        detection.read_rows(&arguments.data, manifest, Some(label), &arguments.table, output)?;
+    let dataset = &rows.dataset;
+    let unread = unread(manifest, &rows.columns, Some(label));
     abstention::check_target(manifest.task, arguments.target_accuracy)?;
     if let Some(label) = &arguments.outlier_label {
-        check_outlier_label(&model, &dataset, label)?;
+        check_outlier_label(&model, dataset, label)?;
     }
     let mut outputs = Vec::with_capacity(dataset.rows.len());
-    score_rows(&model, &dataset, output, |scores| outputs.push(scores))?;
-    let report = model.measure(&dataset, &outputs).map_err(refused)?;
-    let further =
-        ScopeMeasures::new(&model, &dataset, &outputs, arguments.outlier_label.as_deref());
-    let abstention = AbstentionReport::new(&model, &dataset, &outputs, arguments.target_accuracy);
+    let outside = score_rows(&model, dataset, output, |scores| outputs.push(scores))?;
+    let report = model.measure(dataset, &outputs).map_err(refused)?;
+    let further = ScopeMeasures::new(&model, dataset, &outputs, arguments.outlier_label.as_deref());
+    let abstention = AbstentionReport::new(&model, dataset, &outputs, arguments.target_accuracy);
     note_unread(&unread, output);
     let unknown: usize = report.unknown_labels.values().sum();
     let has_scope = manifest.ood_threshold.is_some() && dataset.label_names.len() == 1;
@@ -254,7 +260,11 @@ pub fn eval(arguments: &EvalArgs, output: &Output) -> CommandResult {
         ));
     }
     let mut json = serde_json::to_value(&report).map_err(anyhow::Error::from)?;
+    let ranking = detection.rank(manifest, &rows, &outputs)?;
+    let found = ranking.map(|ranking| detection.measures(&ranking));
     if output.is_json() {
+        found.into_iter().flatten().for_each(|(name, value)| json[name] = value);
+        json["numbers_outside"] = json!(outside);
         json["model"] = json!(manifest.name);
         json["unread_columns"] = json!(unread);
         json["abstention"] = json!(abstention);
@@ -263,11 +273,19 @@ pub fn eval(arguments: &EvalArgs, output: &Output) -> CommandResult {
         output.json(&json);
     } else {
         let title = format!("{} on {}", manifest.name, arguments.data.display());
+        // The table of the positive label has these, at the user's threshold.
+        if let Some(measures) = json.as_object_mut() {
+            measures
+                .retain(|name, _| !["average_precision", "precision", "recall"].contains(&&**name));
+        }
         print_measures(&title, &json, output);
         output.print(
             "macro_f1 is over the labels that occur in the data or the predictions, macro_f1_known \
              over those that the model knows.",
         );
+        if let Some(found) = found {
+            print_measures("The positive label", &Json::Object(found), output);
+        }
         further.print(output);
         if let Some(abstention) = abstention {
             abstention.print(output);
@@ -324,6 +342,7 @@ pub fn predict(arguments: &PredictArgs, output: &Output) -> CommandResult {
         output.json(&json!({
             "n": count, "out": arguments.out, "columns": added,
             "unread_columns": unread, "unknown_categories": tally.unknown_by_column(),
+            "numbers_outside": tally.outside_by_column(),
         }));
     } else if !data::is_stdout(&arguments.out) {
         output.print(format!(

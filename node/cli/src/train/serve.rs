@@ -4,6 +4,8 @@
 //! fields of an existing flow, and compiles the flow with a model of the same columns and labels.
 //! The files written after the training are the checked ones.
 
+mod compile;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -19,7 +21,7 @@ use verdict_config::{Code, Fault, Field, FieldType, ObjectId, ObjectKind, Object
 use verdict_engines::ModelFiles;
 use verdict_rules::RuleLimits;
 
-use super::write_model;
+use super::{risk, write_model};
 use crate::{Failure, catalogue_dir, data, error_text};
 
 /// Returns the positive label of the catalogue's present model of this name. The new model keeps
@@ -80,9 +82,11 @@ impl ServingFlow {
 
     /// Checks before the training that the flow can serve the model, and returns the files to
     /// write. `manifest` is complete except for the results of the training.
-    pub(super) fn plan(self, manifest: &ModelManifest) -> Result<Plan, Failure> {
+    /// With `is_risk`, a classifier becomes the stage `risk`.
+    pub(super) fn plan(self, manifest: &ModelManifest, is_risk: bool) -> Result<Plan, Failure> {
+        let is_risk = is_risk && manifest.task == ModelTask::Classification;
         let definition = match &self.existing {
-            Some(existing) => self.extended(existing, manifest)?,
+            Some(existing) => self.extended(existing, manifest, is_risk)?,
             None => Some(new_flow(&self.flow, manifest)),
         };
         let mut objects = CatalogueObjects::from(&self.text);
@@ -91,8 +95,8 @@ impl ServingFlow {
         objects.put(model.clone(), to_json(&untrained_model_object(manifest))?);
         let flow = object_id(ObjectKind::Flow, &self.flow)?;
         let mut files = BTreeMap::new();
-        if let Some(definition) = definition {
-            let body = serde_json::to_value(&definition).map_err(anyhow::Error::from)?;
+        if let Some(definition) = &definition {
+            let body = serde_json::to_value(definition).map_err(anyhow::Error::from)?;
             objects.put(flow.clone(), body.to_string().into_bytes());
             files = write_files(&BTreeMap::from([(flow.clone(), body.clone())]))
                 .map_err(|faults| Failure::Faults(with_advice(faults)))?;
@@ -105,10 +109,18 @@ impl ServingFlow {
                     self.flow
                 )));
             }
-            if let Some((path, source)) = &self.source
-                && let Some(appended) = append_block(&flow, &body, path, source, &files)
+            if let Some(((path, source), existing)) =
+                self.source.as_ref().zip(self.existing.as_ref())
             {
-                files = BTreeMap::from([(path.clone(), appended)]);
+                let edited = match is_risk {
+                    true => {
+                        if_equivalent(&flow, &body, path, risk::edit(source, existing, definition))
+                    }
+                    false => append_block(&flow, &body, path, source, &files),
+                };
+                if let Some(edited) = edited {
+                    files = BTreeMap::from([(path.clone(), edited)]);
+                }
             }
         }
         let report = check_catalogue(&objects, None, RuleLimits::default());
@@ -118,7 +130,7 @@ impl ServingFlow {
         if !faults.is_empty() {
             return Err(Failure::Faults(with_advice(faults)));
         }
-        Ok(Plan { dir: self.dir, flow: self.flow, files })
+        Ok(Plan { dir: self.dir, flow: self.flow, files, definition: definition.or(self.existing) })
     }
 
     /// Returns an existing flow extended by the model, or `None` if it already refers to the model.
@@ -126,16 +138,20 @@ impl ServingFlow {
         &self,
         existing: &FlowDefinition,
         manifest: &ModelManifest,
+        is_risk: bool,
     ) -> Result<Option<FlowDefinition>, Failure> {
         if self.refers_to_model(existing, &manifest.name) {
             return Ok(None);
+        }
+        if is_risk && let Some(definition) = risk::put_model(existing, &manifest.name)? {
+            return Ok(Some(definition));
         }
         let mut definition = existing.clone();
         let has_no_model = match &definition.classify {
             Some(classify) => classify.model.is_none(),
             None => definition.models.is_empty(),
         };
-        if !has_no_model {
+        if is_risk || !has_no_model {
             return Err(Failure::new(format!(
                 "the flow {flow} names other models than {model}, so that it would not be served: \
                  name one of the flow's models with --name, put {model} into {place} first, or \
@@ -197,14 +213,19 @@ fn append_block(
         block.extend(lines.take_while(|line| line.starts_with([' ', '-'])));
         let end = if source.contains("\r\n") { "\r\n" } else { "\n" };
         let text = format!("{}{end}{}{end}", source.trim_end(), block.join(end));
-        let read = read_files(&BTreeMap::from([(path.to_owned(), text.clone().into_bytes())]));
-        let same = read
-            .ok()?
-            .objects
-            .get(flow)
-            .is_some_and(|object| are_equivalent(flow, &object.body, body));
-        same.then(|| text.into_bytes())
+        if_equivalent(flow, body, path, text)
     })
+}
+
+/// Returns the text of a flow's file, if it represents `body`.
+fn if_equivalent(
+    flow: &ObjectId,
+    body: &serde_json::Value,
+    path: &str,
+    text: String,
+) -> Option<Vec<u8>> {
+    let read = read_files(&BTreeMap::from([(path.to_owned(), text.clone().into_bytes())])).ok()?;
+    are_equivalent(flow, &read.objects.get(flow)?.body, body).then(|| text.into_bytes())
 }
 
 /// The files to write after the training.
@@ -212,6 +233,8 @@ pub(super) struct Plan {
     dir: PathBuf,
     flow: String,
     files: BTreeMap<String, Vec<u8>>,
+    /// The flow as it will be.
+    pub definition: Option<FlowDefinition>,
 }
 
 impl Plan {
@@ -365,6 +388,7 @@ fn empty_flow() -> FlowDefinition {
         label: None,
         fields: indexmap::IndexMap::new(),
         windows: indexmap::IndexMap::new(),
+        features: indexmap::IndexMap::new(),
         rules: Vec::new(),
         classify: None,
         models: indexmap::IndexMap::new(),

@@ -1,4 +1,5 @@
-//! Counts of what a model could not read in its rows: cut texts and unknown categories.
+//! Counts of what a model could not read in its rows: cut texts, unknown categories and outlying
+//! numbers.
 
 use std::collections::BTreeMap;
 
@@ -35,6 +36,11 @@ impl<'m> RowTally<'m> {
     /// Returns the number of unknown categories by the name of their column.
     pub fn unknown_by_column(&self) -> BTreeMap<String, usize> {
         self.categories.by_column()
+    }
+
+    /// Returns the count of numbers far outside the learnt range by the name of their column.
+    pub fn outside_by_column(&self) -> BTreeMap<String, usize> {
+        self.categories.outside_by_column()
     }
 
     /// Prints the counts.

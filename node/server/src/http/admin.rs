@@ -5,15 +5,18 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::{HeaderValue, Response, header};
+use verdict_cluster::audit::{Access, record_access};
 use verdict_cluster::{Cluster, ClusterError};
 use verdict_config::Code;
 use verdict_supervision::spawn;
 
+use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
 use super::query::Query;
 use super::{Services, SharedServices, caller, streams};
 
 mod authority;
+mod backups;
 mod blobs;
 mod certificates;
 mod diff;
@@ -22,6 +25,7 @@ mod node;
 mod transfers;
 
 pub(super) use authority::*;
+pub(super) use backups::*;
 pub(super) use blobs::*;
 pub(super) use certificates::*;
 pub(super) use diff::*;
@@ -40,6 +44,21 @@ pub(super) fn problem(error: ClusterError) -> Problem {
     Problem::new(error.code, error.detail)
 }
 
+/// Records an access in the audit.
+pub(super) async fn audit_access(
+    services: &Services,
+    caller: &Caller,
+    access: Access,
+) -> HandlerResult<()> {
+    Ok(record_access(services.cluster.as_ref(), &services.runtime, caller, access).await?)
+}
+
+/// Records that a caller downloads a backup.
+async fn audit_download(services: &Services, caller: &Caller) -> HandlerResult<()> {
+    let subject = "a download of the cluster's state and models".to_owned();
+    audit_access(services, caller, Access::Backup { subject }).await
+}
+
 /// Returns whether the query requests a dry run. A body can request one as well.
 pub(super) fn asks_dry_run(request: &Request) -> HandlerResult<bool> {
     let mut query = Query::read(request);
@@ -56,6 +75,7 @@ pub(super) async fn backup(
     let caller = caller(&request)?;
     Query::read(&request).finish()?;
     let cluster = cluster(&services)?;
+    audit_download(&services, &caller).await?;
     // Only one backup runs at a time until it is sent, because each stores its state on disk.
     let turn = Arc::clone(&services.backups).acquire_owned().await;
     let turn = turn.map_err(|_| Problem::of(Code::Draining))?;

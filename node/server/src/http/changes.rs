@@ -37,7 +37,7 @@ pub(super) fn require_reason(why: &str) -> HandlerResult<()> {
 }
 
 /// Rejects rules and flows with numbers that would lose digits, for example in the input of a test.
-fn reject_rounded_numbers(changes: &[ObjectChange]) -> HandlerResult<()> {
+pub(super) fn reject_rounded_numbers(changes: &[ObjectChange]) -> HandlerResult<()> {
     let rounded = |(position, change): (usize, &ObjectChange)| {
         // Flags and segments are parsed like in flagd.
         let is_exact = change.kind.object_type().properties().has_exact_numbers;
@@ -180,7 +180,7 @@ pub(crate) fn reject_cluster_objects(set: &ChangeSet) -> HandlerResult<()> {
 }
 
 /// Converts a change of a request to a change of the log.
-fn into_change(change: ObjectChange, flags_strict: bool) -> Change {
+pub(super) fn into_change(change: ObjectChange, flags_strict: bool) -> Change {
     let mut body = change.body.map(|body| body.get().as_bytes().to_vec());
     if !flags_strict
         && change.kind == ObjectKind::Flag
@@ -203,7 +203,7 @@ fn into_change(change: ObjectChange, flags_strict: bool) -> Change {
     }
 }
 
-const fn operation(op: Op) -> Operation {
+pub(super) const fn operation(op: Op) -> Operation {
     match op {
         Op::Put => Operation::Put,
         Op::Delete => Operation::Delete,
@@ -211,7 +211,7 @@ const fn operation(op: Op) -> Operation {
 }
 
 /// Maximum number of findings in a dry run.
-const FINDINGS_MAX: usize = 200;
+pub(super) const FINDINGS_MAX: usize = 200;
 
 /// Kinds of findings that a change can cause in objects it does not touch.
 const INDIRECT_FINDINGS: [&str; 3] = ["windows_partial", "model_misfit", "ineffective"];
@@ -226,27 +226,26 @@ fn dry_run_response(run: &DryRun, check: &CheckReport) -> api::DryRun {
             || run.differences.iter().any(|changed| changed.object == finding.object)
     };
     let findings = check.findings.iter().filter(is_relevant).take(FINDINGS_MAX);
+    let differences = run.differences.iter().filter(|it| it.object.kind != ObjectKind::Source);
     api::DryRun {
         dry_run: true,
         revision: run.revision,
-        applied: run
-            .differences
-            .iter()
-            .map(|difference| applied_change(&difference.object, difference.op))
-            .collect(),
-        differences: run.differences.iter().map(difference_response).collect(),
+        applied: differences.clone().filter_map(|it| applied_change(&it.object, it.op)).collect(),
+        differences: differences.map(difference_response).collect(),
         findings: findings.map(finding_response).collect(),
     }
 }
 
-fn applied_change(object: &ObjectId, op: Op) -> api::AppliedChange {
+/// Returns a change for a client. Sources are left out, because earlier clients do not know the kind.
+fn applied_change(object: &ObjectId, op: Op) -> Option<api::AppliedChange> {
     let ObjectReference { kind, name } = object.into();
-    api::AppliedChange { kind, name, op: operation(op) }
+    (kind != ObjectKind::Source).then(|| api::AppliedChange { kind, name, op: operation(op) })
 }
 
 /// Returns a change set for its author.
 fn applied_response(applied: &Applied, check: &CheckReport) -> api::Applied {
-    let changes = applied.applied.iter().map(|change| applied_change(&change.object, change.op));
+    let changes =
+        applied.applied.iter().filter_map(|change| applied_change(&change.object, change.op));
     let is_changed_experiment = |id: &ObjectId| {
         id.kind == ObjectKind::Experiment
             && applied.applied.iter().any(|change| change.object == *id)
@@ -260,7 +259,8 @@ fn applied_response(applied: &Applied, check: &CheckReport) -> api::Applied {
 
 /// Returns a change set for a watcher.
 pub(super) fn summary_response(summary: &ChangeSummary) -> api::ChangeSummary {
-    let changes = summary.changes.iter().map(|change| applied_change(&change.object, change.op));
+    let changes =
+        summary.changes.iter().filter_map(|change| applied_change(&change.object, change.op));
     api::ChangeSummary {
         revision: summary.revision,
         at: summary.at,
@@ -349,13 +349,17 @@ pub(super) async fn get_history(
     };
     let bodies = query.flag("bodies").unwrap_or(true);
     query.finish()?;
-    let page = services.runtime.log().history(&history);
-    let page = page.map_err(|refused| Problem::new(refused.code(), refused.to_string()))?;
+    let catalogue = services.runtime.log().catalogue();
+    let page = catalogue.history(&history);
+    let mut page = page.map_err(|refused| Problem::new(refused.code(), refused.to_string()))?;
+    if let Some(cluster) = &services.cluster {
+        verdict_cluster::audit::older_history(cluster, &catalogue, &history, &mut page).await?;
+    }
     let entries = page.entries.iter().map(|entry| entry_response(entry, bodies)).collect();
     json(&api::HistoryPage { entries, next: page.next })
 }
 
-fn entry_response(entry: &HistoryEntry, bodies: bool) -> api::HistoryEntry {
+pub(super) fn entry_response(entry: &HistoryEntry, bodies: bool) -> api::HistoryEntry {
     let version = |version: &Version| {
         version_response(&Version { body: version.body.clone().filter(|_| bodies), ..*version })
     };

@@ -32,6 +32,7 @@ pub(super) fn read(services: &Services, state_hash: Option<api::StateHash>) -> a
     let freeze = describe_freeze(&catalogue);
     let mut runtime = runtime_status(services.runtime.health().status());
     runtime.warnings.extend(freeze.clone());
+    runtime.journal.copy = journal_copy(&services.runtime.journals().copying().states.borrow());
     let of_keys = verdict_cluster::keys::unstated_scopes(&catalogue, &state);
     runtime.publisher.findings.extend(of_keys.iter().take(KEY_FINDINGS_MAX).map(finding));
     let members = services.runtime.log().members().members;
@@ -263,6 +264,13 @@ fn log_status(status: LogStatus) -> api::LogStatus {
     }
 }
 
+fn journal_copy(states: &verdict_actors::journals::CopyStates) -> Option<api::JournalCopy> {
+    let lag_ms = u64::try_from(states.lag()?.as_millis()).unwrap_or(u64::MAX);
+    let holder = states.journals.values().find_map(|state| state.holder);
+    let complete = states.journals.values().all(|it| it.holder.is_some() && it.is_complete);
+    Some(api::JournalCopy { holder, lag_ms, complete })
+}
+
 fn journal_status(status: JournalStatus) -> api::JournalStatus {
     let JournalStatus {
         segments,
@@ -281,8 +289,10 @@ fn journal_status(status: JournalStatus) -> api::JournalStatus {
         units,
         segments_dropped,
         failed,
+        ..
     } = status;
     api::JournalStatus {
+        copy: None,
         segments,
         bytes,
         days_held,

@@ -1,17 +1,21 @@
 //! The routes `/v1/objects`: the current catalogue and its retained revisions.
 
+use std::sync::Arc;
+
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::{Response, Uri};
 use serde_json::Value as Json;
 use verdict_api as api;
+use verdict_cluster::audit::Access;
 use verdict_config::kinds::Ownership;
 use verdict_config::{Code, ObjectId, ObjectKind, ObjectName};
-use verdict_consensus::{ChangeRejected, Object};
+use verdict_consensus::{Catalogue, ChangeRejected, Object};
 
+use super::admin::audit_access;
 use super::problem::{HandlerResult, Problem};
 use super::query::{Query, decode_segment};
-use super::{SharedServices, json};
+use super::{SharedServices, caller, json};
 
 /// Lists the objects of a kind.
 pub(super) async fn list(
@@ -22,7 +26,12 @@ pub(super) async fn list(
     let mut query = Query::read(&request);
     let revision = query.number("revision", 0, u64::MAX >> 11);
     let bodies = query.flag("bodies").unwrap_or(true);
+    let is_export = query.flag("export").unwrap_or(false);
     query.finish()?;
+    if is_export {
+        let (caller, subject) = (caller(&request)?, "the catalogue".to_owned());
+        audit_access(&services, &caller, Access::Export { subject }).await?;
+    }
     let catalogue = services.runtime.log().catalogue();
     let objects: Vec<api::Object> = match revision {
         None => catalogue.of_kind(kind).map(|object| object_response(object, bodies)).collect(),
@@ -39,8 +48,17 @@ pub(super) async fn get(
     State(services): SharedServices,
     request: Request,
 ) -> HandlerResult<Response<Body>> {
+    let (object, _) = find_object(&services.runtime.log().catalogue(), &request)?;
+    json(&object_response(&object, true))
+}
+
+/// Returns the object that a request names, and the revision for which it asks.
+pub(super) fn find_object(
+    catalogue: &Catalogue,
+    request: &Request,
+) -> HandlerResult<(Arc<Object>, Option<u64>)> {
     let (kind, name) = path_of(request.uri())?;
-    let mut query = Query::read(&request);
+    let mut query = Query::read(request);
     let revision = query.number("revision", 0, u64::MAX >> 11);
     query.finish()?;
     let name = name.unwrap_or_default();
@@ -48,13 +66,11 @@ pub(super) async fn get(
         || Problem::new(Code::ObjectNotFound, format!("There is no {kind} {name:?} here."));
     let name = ObjectName::new(kind, name.as_str()).map_err(|_| absent())?;
     let id = ObjectId { kind, name: name.clone() };
-    let catalogue = services.runtime.log().catalogue();
     let object = match revision {
         None => catalogue.get(&id).cloned(),
         Some(revision) => catalogue.object_at(&id, revision).map_err(|refused| gone(&refused))?,
     };
-    let object = object.ok_or_else(absent)?;
-    json(&object_response(&object, true))
+    Ok((object.ok_or_else(absent)?, revision))
 }
 
 fn gone(refused: &ChangeRejected) -> Problem {
@@ -77,7 +93,7 @@ fn object_response(object: &Object, with_body: bool) -> api::Object {
 }
 
 fn path_of(uri: &Uri) -> HandlerResult<(ObjectKind, Option<String>)> {
-    let rest = uri.path().strip_prefix("/v1/objects/").unwrap_or_default();
+    let rest = uri.path().splitn(4, '/').nth(3).unwrap_or_default();
     let (kind, name) = match rest.split_once('/') {
         Some((kind, name)) => (kind, Some(name)),
         None => (rest, None),

@@ -111,7 +111,7 @@ async fn read(services: &Services, request: Request) -> HandlerResult<axum::body
     body::read(&parts.headers, content, services.http.body_bytes_max).await
 }
 
-fn context_of(
+pub(super) fn context_of(
     services: &Services,
     state: &ServingState,
     bytes: &[u8],

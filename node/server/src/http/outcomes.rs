@@ -3,21 +3,23 @@
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::{Response, StatusCode};
-use verdict_actors::NewOutcomeInput;
+use verdict_actors::{NewOutcomeInput, OwnId};
 use verdict_api::{self as api, OutcomeResult, ReportedOutcome};
 use verdict_cluster::ErasureResult;
-use verdict_cluster::outcomes::{OutcomeReceipt, ReceiptState};
+use verdict_cluster::outcomes::{OutcomeReceipt, ReceiptState, resolve_ids};
 use verdict_config::Code;
 
 use super::decisions::problem_of;
-use super::problem::{HandlerResult, Problem};
+use super::problem::HandlerResult;
 use super::query::Query;
 use super::{SharedServices, body, caller, json, json_with_status, last_segment};
 
 /// Returns an outcome as the runtime takes it.
-fn outcome_input(outcome: ReportedOutcome, key: Option<String>) -> NewOutcomeInput {
-    let ReportedOutcome { id, decision_id, unit, metric, value, at, source } = outcome;
-    NewOutcomeInput { id, decision_id, unit, metric, value, at, source, key }
+fn outcome_input(outcome: ReportedOutcome, key: Option<String>) -> (NewOutcomeInput, OwnId) {
+    let ReportedOutcome { id, decision_id, request_id, flow, unit, metric, value, at, source } =
+        outcome;
+    let input = NewOutcomeInput { id, decision_id, unit, metric, value, at, source, key };
+    (input, OwnId { request_id, flow })
 }
 
 fn outcome_result(receipt: OutcomeReceipt) -> OutcomeResult {
@@ -46,8 +48,9 @@ pub(super) async fn post_outcomes(
     let outcomes: Vec<_> =
         body.outcomes.into_iter().map(|one| outcome_input(one, key.clone())).collect();
     let (runtime, flows) = (&services.runtime, caller.scope().flows);
-    let names = outcomes.iter().map(|outcome| &outcome.metric);
+    let names = outcomes.iter().map(|(outcome, _)| &outcome.metric);
     caller.require_outcomes(&runtime.serving(), names.map(String::as_str))?;
+    let outcomes = resolve_ids(services.cluster.as_ref(), runtime, flows, outcomes).await?;
     let (reasons, mut unread): (Vec<_>, Vec<_>) = (outcomes.iter())
         .filter_map(|one| Some((runtime.outcomes().uncounted_reason(one)?, one.metric.clone())))
         .unzip();
@@ -77,12 +80,11 @@ pub(super) async fn delete_unit(
     let caller = caller(&request)?;
     Query::read(&request).finish()?;
     let unit = last_segment(request.uri())?;
-    if unit.is_empty() || unit.chars().count() > 256 {
-        return Err(Problem::parameter("key", "1 to 256 characters"));
-    }
+    super::units::check_unit("key", &unit)?;
     let erased = match &services.cluster {
-        Some(cluster) => cluster.erase_unit(&services.runtime, caller.proof(), &unit).await?,
+        Some(cluster) => cluster.erase_unit(&services.runtime, &caller, &unit).await?,
         None => {
+            verdict_cluster::holds::check_erasure(&services.runtime, &unit).await?;
             let erasing = services.runtime.outcomes().erase_unit(&unit).await;
             let found = erasing.map_err(|error| problem_of(&error))?;
             ErasureResult { found, pending: Vec::new() }

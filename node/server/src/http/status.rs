@@ -30,6 +30,7 @@ pub const fn status(code: Code) -> StatusCode {
         Code::FlagNotFound
         | Code::FlowNotFound
         | Code::DecisionNotFound
+        | Code::BacktestNotFound
         | Code::ModelNotFound
         | Code::ObjectNotFound
         | Code::RouteNotFound => StatusCode::NOT_FOUND,
@@ -40,6 +41,8 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::ExperimentState
         | Code::JobState
         | Code::JobLimit
+        | Code::BacktestLimit
+        | Code::UnitHeld
         | Code::RebuildRefused
         | Code::RolloutState
         | Code::MembershipRefused

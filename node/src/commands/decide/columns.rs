@@ -44,11 +44,12 @@ impl ColumnUse {
     pub fn check(
         flow: &FlowDefinition,
         arguments: &DecideArgs,
+        as_of: Option<&str>,
         names: &[String],
         rows: u64,
     ) -> Result<Self, Failure> {
-        let options = [&arguments.label, &arguments.unit, &arguments.as_of];
-        let is_option = |name: &String| options.iter().any(|option| option.as_ref() == Some(name));
+        let options = [arguments.label.as_deref(), arguments.unit.as_deref(), as_of];
+        let is_option = |name: &String| options.contains(&Some(name.as_str()));
         let columns: HashSet<&str> = names.iter().map(String::as_str).collect();
         let has_column = |name: &str| columns.contains(name);
         let (read, others): (Vec<String>, Vec<String>) =

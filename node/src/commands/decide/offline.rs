@@ -10,13 +10,14 @@ use std::time::Duration;
 use verdict_actors::{DecideOptions, DecisionResponse, Handle, Proposal, RuntimeError};
 use verdict_cli::Failure;
 use verdict_cli::client::{Sent, unreadable};
+use verdict_cli::output::Output;
 use verdict_compiler::LastCompiled;
 use verdict_config::definition::FlowDefinition;
 use verdict_config::settings::Settings;
 use verdict_config::{ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::{Author, Catalogue, Change, ChangeSet, Log, MemoryLog};
 use verdict_decisions::request::parse_body;
-use verdict_decisions::{Decision, RequestRejected};
+use verdict_decisions::{CompiledFlow, Decision, RequestRejected};
 
 use super::{Decided, DecisionResult, Run, Summary};
 use crate::folder_sync::{FolderSync, Synced};
@@ -97,6 +98,10 @@ async fn serve(
     })?;
     let definition = served.flow.definition();
     let mut run = run.start(definition)?;
+    warn_of_empty_windows(&served.flow, output);
+    if !run.has_times() && !served.flow.windows().is_empty() {
+        output.note("Note: without --as-of, windows count all rows as if they arrived now.");
+    }
     handle.models().start_category_tallies();
     while let Some(requests) = run.next_requests(BATCH_RECORDS)? {
         let requests =
@@ -114,12 +119,29 @@ async fn serve(
             let text = format!("Model {model}: {note}");
             if is_high { output.warn(text) } else { output.note(text) }
         }
+        let outside = tally.outside_by_column();
+        summary.numbers_outside.extend((!outside.is_empty()).then(|| (model.clone(), outside)));
         let columns = tally.by_column();
         if !columns.is_empty() {
             summary.unknown_categories.insert(model, columns);
         }
     }
     Ok(summary)
+}
+
+/// Names the windows that the rows of a file cannot fill.
+fn warn_of_empty_windows(flow: &CompiledFlow, output: &Output) {
+    let name = &**flow.name();
+    let empty =
+        flow.windows().iter().filter(|it| it.counts_labels() || it.counted_flow(name) != name);
+    let empty: Vec<&str> = empty.map(|read| read.text.as_str()).collect();
+    if !empty.is_empty() {
+        output.warn(format!(
+            "these windows stay empty, because `decide` counts no labels and no other flows: {}. \
+             `verdict backtest` counts labels, from --outcomes or from --label and --label-time",
+            empty.join(", ")
+        ));
+    }
 }
 
 /// Changes the flow so that its decisions contain all labels, because the measures need all

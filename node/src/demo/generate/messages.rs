@@ -143,7 +143,7 @@ pub fn csv(seeded: &mut Seeded, rows: usize) -> String {
     push_line(&mut csv, &["text", "label"]);
     for _ in 0..rows {
         let fraud = seeded.chance(0.35);
-        let mut text = fill(seeded, if fraud { FRAUD } else { HAM });
+        let mut text = text(seeded, fraud);
         // Some texts combine two messages.
         if seeded.chance(0.15) {
             text.push_str(". ");
@@ -159,6 +159,11 @@ pub fn csv(seeded: &mut Seeded, rows: usize) -> String {
         push_line(&mut csv, &[&text, if label { "fraud" } else { "ham" }]);
     }
     csv
+}
+
+/// Returns the text of one message.
+pub fn text(seeded: &mut Seeded, is_fraud: bool) -> String {
+    fill(seeded, if is_fraud { FRAUD } else { HAM })
 }
 
 /// Fills in the placeholders of a template. Values can contain placeholders, up to a depth of

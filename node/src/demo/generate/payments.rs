@@ -74,7 +74,7 @@ const RESOLD: &[&str] = &[
 
 /// Origin of a payment.
 #[derive(Clone, Copy, PartialEq)]
-enum PaymentOrigin {
+pub enum PaymentOrigin {
     Habit,
     /// A stolen card number, used from far away.
     StolenNumber,
@@ -84,26 +84,26 @@ enum PaymentOrigin {
     Denied,
 }
 
-struct Payment {
-    basket: &'static str,
-    amount: f64,
-    currency: &'static str,
-    channel: &'static str,
-    card: &'static str,
-    merchant: &'static str,
-    ip: &'static str,
-    mcc: &'static str,
-    cvv: &'static str,
-    address: &'static str,
-    account_age: f64,
-    device_age: f64,
-    failed: u64,
-    items: u64,
-    chargebacks: u64,
-    distance: f64,
+pub struct Payment {
+    pub basket: &'static str,
+    pub amount: f64,
+    pub currency: &'static str,
+    pub channel: &'static str,
+    pub card: &'static str,
+    pub merchant: &'static str,
+    pub ip: &'static str,
+    pub mcc: &'static str,
+    pub cvv: &'static str,
+    pub address: &'static str,
+    pub account_age: f64,
+    pub device_age: f64,
+    pub failed: u64,
+    pub items: u64,
+    pub chargebacks: u64,
+    pub distance: f64,
 }
 
-fn payment(seeded: &mut Seeded, origin: PaymentOrigin) -> Payment {
+pub fn payment(seeded: &mut Seeded, origin: PaymentOrigin) -> Payment {
     let card = seeded.weighted(COUNTRIES);
     let honest = matches!(origin, PaymentOrigin::Habit | PaymentOrigin::Denied);
     // Some fraud comes from nearby, and some customers pay while travelling.

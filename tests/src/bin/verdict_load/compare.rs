@@ -56,6 +56,7 @@ pub async fn run(options: &Compare) -> Result<()> {
         }
     }
     for mut bench in benches {
+        bench.measure_record()?;
         bench.measure_memory().await?;
         println!("\n{}: median (minimum to maximum)", bench.program.display());
         for (name, mut values) in bench.figures {
@@ -85,7 +86,8 @@ impl Bench<'_> {
         }
     }
 
-    async fn measure_speed(&mut self) -> Result<()> {
+    /// Starts the demo with the models of payments switched off.
+    fn start_demo(&self) -> Result<Server> {
         let node = Server::node(self.program, None)?;
         let off = json!({"state": "ENABLED", "variants": {"on": true, "off": false}, "defaultVariant": "off"});
         let change = json!({"kind": "flag", "name": "payment-models-on", "op": "put", "body": off});
@@ -93,6 +95,11 @@ impl Bench<'_> {
             "/v1/changes",
             &json!({"request_id": "off", "why": "bench", "changes": [change]}),
         )?;
+        Ok(node)
+    }
+
+    async fn measure_speed(&mut self) -> Result<()> {
+        let node = self.start_demo()?;
         let payments = self.load(&node, PAYMENT_PATH, "payment");
         let rate = self.measure_beside_bare("payment", payments.clone()).await?;
         self.read_metrics(&node)?;
@@ -118,7 +125,7 @@ impl Bench<'_> {
         Ok(rate)
     }
 
-    /// Reads the time of decisions inside the node, and the size of their records.
+    /// Reads the time of decisions inside the node.
     fn read_metrics(&mut self, node: &Server) -> Result<()> {
         let metrics = node.get("/metrics")?;
         let series =
@@ -129,11 +136,24 @@ impl Bench<'_> {
             let within = series(&format!(r#"bucket{{flow="payment",le="{}"}}"#, bound_us / 1e6))?;
             self.add(format!("inside the node: share within {bound_us:>3} us"), within / count);
         }
-        let status: Json = serde_json::from_str(&node.get("/v1/status")?)?;
-        self.add(
-            "payment: bytes of a record",
-            number(&status["runtime"]["journal"]["bytes"])? / count,
-        );
+        Ok(())
+    }
+
+    /// Measures what a payment writes, with too few payments to close a segment.
+    /// `scripts/bench-records` measures the size after compaction.
+    fn measure_record(&mut self) -> Result<()> {
+        let (node, mut sizes) = (self.start_demo()?, Vec::new());
+        let bodies = std::fs::read_to_string(self.folder.join("payment"))?;
+        // The first round also stores the flow.
+        for _ in 0..2 {
+            for body in bodies.lines() {
+                node.post(PAYMENT_PATH, &body.parse()?)?;
+            }
+            let status: Json = node.get("/v1/status")?.parse()?;
+            sizes.push(number(&status["runtime"]["journal"]["bytes"])?);
+        }
+        let bytes = (sizes[1] - sizes[0]) / bodies.lines().count() as f64;
+        self.add("payment: bytes of a record before compaction", bytes);
         Ok(())
     }
 

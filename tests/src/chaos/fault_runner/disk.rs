@@ -12,6 +12,7 @@ use super::{CONVERGE_TIMEOUT, FaultRunner, Roles};
 use crate::chaos::cluster::POLL_INTERVAL;
 use crate::chaos::history::{Kind, Reply};
 use crate::chaos::http::ApiRequest;
+use crate::chaos::journals;
 use crate::chaos::links::Mode;
 use crate::chaos::schedule::Step;
 
@@ -194,7 +195,8 @@ impl FaultRunner {
     /// not need the data. A follower that does not start is replaced.
     pub(super) async fn flipped_bit(&self, step: Step, roles: &Roles) -> Result<()> {
         self.record_fault(step, &[]);
-        let one = roles.follower;
+        journals::wait_copied(self.cluster()).await?;
+        let (one, at_us) = (roles.follower, self.shared.recorder.now_us());
         self.cluster().kill(one);
         let (length, path) = largest_file(&self.cluster().dir(one).join("data/raft"))?;
         let mut bytes = std::fs::read(&path)?;
@@ -209,7 +211,7 @@ impl FaultRunner {
             {
                 ensure!(log.contains("VD0"), "node {one} does not say why it ends: {log}");
                 self.cluster().kill(one);
-                return self.replace_follower(roles).await;
+                return self.replace_follower(roles, at_us).await;
             }
             let ready = self.cluster().ask(one, ApiRequest::get("/readyz")).await;
             if ready.is_ok_and(|answer| answer.status == 200) {
@@ -219,6 +221,6 @@ impl FaultRunner {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         self.cluster().kill(one);
-        self.replace_follower(roles).await
+        self.replace_follower(roles, at_us).await
     }
 }

@@ -158,18 +158,21 @@ fn an_export_has_the_records_of_all_nodes_or_names_the_gap() {
     operator.run(&["experiment", "export", "levels", "--out", "all.parquet"]);
     assert!(std::fs::read(operator.path("all.parquet")).unwrap().ends_with(b"PAR1"));
 
+    // The receipt waits for the copy, which then has all earlier records.
+    assert_eq!(report(cluster, 2, &[by_unit("note", "nobody", "note", 1)]).status, 200);
     cluster.signal(2, "-KILL");
-    for reason in ["unavailable", "removed"] {
-        if reason == "removed" {
-            let remove = || operator.run_with(&operator.key, &["members", "remove", "3"]).code;
-            eventually(remove, |code| *code == Some(0));
-        }
-        let (status, summary, lines) = export_by_command(&operator, &operator.key);
-        let gap = &summary["gaps"][0];
-        assert_eq!((status, &gap["node_id"], &gap["reason"]), (Some(3), &json!(3), &json!(reason)));
-        assert_eq!(summary["next_since"].is_null(), reason == "unavailable");
-        assert!(lines.iter().eq(whole.iter().filter(|line| line["node_id"] != 3)));
-    }
+    let is_whole =
+        |lines: &[Json]| lines.len() == whole.len() && whole.iter().all(|it| lines.contains(it));
+    let (status, summary, lines) = export_by_command(&operator, &operator.key);
+    let gap = &summary["gaps"][0];
+    assert_eq!(json!([status, gap["node_id"], gap["reason"]]), json!([3, 3, "unavailable"]));
+    assert!(summary["next_since"].is_null() && is_whole(&lines), "{summary}");
+
+    let remove = || operator.run_with(&operator.key, &["members", "remove", "3"]).code;
+    eventually(remove, |code| *code == Some(0));
+    let export = || export_by_command(&operator, &operator.key);
+    let (_, summary, lines) = eventually(export, |(status, ..)| *status == Some(0));
+    assert!(summary["next_since"].is_string() && is_whole(&lines), "{summary}");
 }
 
 fn export_by_command(operator: &Operator, key: &Path) -> (Option<i32>, Json, Vec<Json>) {

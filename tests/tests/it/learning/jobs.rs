@@ -7,7 +7,7 @@ use super::support::{DRIFTED, feed, install, job_when, learning, start, trained,
 use crate::experiments::support::{change, put, send};
 
 #[test]
-fn a_job_moves_when_its_node_dies_and_its_set_names_the_gap() {
+fn a_job_moves_when_its_node_dies_and_its_set_reads_the_copy() {
     let mut cluster = up(3, &[("VERDICT_LEARNING_MOVE_AFTER_MS", "6000")]);
     let revision = install(&cluster, "trees");
     change(&cluster, &[learning(&json!({ "approvers": ["ann"] }))]);
@@ -27,8 +27,7 @@ fn a_job_moves_when_its_node_dies_and_its_set_names_the_gap() {
     assert_eq!(job["phase"], "awaiting_approval", "{job}");
     assert_ne!(job["node"], running["node"]);
     let manifest = &job["job"]["result"]["manifest"];
-    assert_eq!(json!([manifest["rows"], manifest["gaps"]]), json!([2_000, [running["node"]]]));
-    assert!(job["job"]["result"]["report"]["notes"].to_string().contains("were away"), "{job}");
+    assert_eq!(json!([manifest["rows"], manifest["gaps"]]), json!([2_100, null]));
 
     // The node deletes what a crash has left.
     let left = cluster.nodes[first].dir.join("data/learning/risk-v2.1");

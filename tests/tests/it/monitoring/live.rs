@@ -168,6 +168,39 @@ fn a_frozen_window_shows_drift_and_no_sensitive_value() {
 }
 
 #[test]
+fn drift_covers_windows_and_features_unless_they_are_sensitive() {
+    let cluster = Cluster::up(1, &["--empty"]);
+    install(&cluster, &[]);
+    let flow = json!({
+        "flow": "computed",
+        "fields": {
+            "card": { "type": "symbol" }, "paid": { "type": "int" },
+            "home": { "type": "int", "sensitive": true },
+        },
+        "windows": { "abroad": { "of": "count", "over": "1h", "key": "card" } },
+        "features": { "amount": "paid * 2", "distance": "home + 1" },
+        "models": read(&cluster, 0, "/v1/objects/flow/checkout")["body"]["models"],
+    });
+    change(&cluster, &[put("flow", "computed", &flow)]);
+    let send = |cards: u64, shift: u64| {
+        let input = |at: u64| json!({ "card": at.to_string(), "paid": at + shift, "home": SECRET });
+        decide(&cluster, "computed", (0..cards).map(input));
+    };
+    let with_rows = |rows| eventually(|| read(&cluster, 0, RISK), |it| it["sampled"] == rows);
+    send(100, 0);
+    send(300, 0);
+    with_rows(400);
+    admin(&cluster, &["monitor", "risk", "--freeze-reference"]);
+    send(300, 500);
+    let found = with_rows(700);
+    let features = found["drift"]["features"].as_array().unwrap().iter();
+    let mut drifted =
+        Vec::from_iter(features.map(|it| format!("{} {}", it["name"], it["drifted"])));
+    drifted.sort();
+    assert_eq!(drifted, [r#""abroad" true"#, r#""amount" true"#], "{found}");
+}
+
+#[test]
 fn arms_have_their_own_measures_and_embeddings_drift() {
     let cluster = Cluster::up(1, &["--empty"]);
     start(&cluster, &draft("limit"));

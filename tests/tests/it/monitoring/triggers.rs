@@ -39,7 +39,10 @@ fn a_record_waits_for_the_end_of_a_freeze_and_outlives_the_leader() {
     assert_eq!(read(other, "/v1/models/risk/monitoring")["retraining"], recorded);
     eventually(
         || read(other, "/v1/alerts"),
-        |list| list["alerts"][0]["name"] == "retrain_recommended",
+        |list| {
+            let mut alerts = list["alerts"].as_array().into_iter().flatten();
+            alerts.any(|alert| alert["name"] == "retrain_recommended")
+        },
     );
 
     // The next leader knows the record: its cool-down holds the age, and the labels are not new.

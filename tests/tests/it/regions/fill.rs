@@ -57,7 +57,14 @@ fn windows_are_carried_over_filled_and_imported_across_nodes() {
     an_upgrade_keeps_the_counts(&cluster);
     a_change_is_served_with_filled_windows(&cluster);
     a_challenger_has_its_windows_filled(&cluster);
+    outcomes_name_their_decision_by_the_clients_id(&cluster);
     an_import_counts_once(&cluster);
+    let outcome = json!({"id": "late", "request_id": "live", "metric": "note", "value": 1});
+    let response = cluster.post(1, "/v1/outcomes", &json!({"outcomes": [outcome]}));
+    assert_eq!(response.body["outcomes"][0]["state"], "pending", "{}", response.body);
+    let outcome = json!({"id": "later", "request_id": "unknown", "metric": "note", "value": 1});
+    let response = cluster.post(1, "/v1/outcomes", &json!({"outcomes": [outcome]}));
+    assert_eq!(response.status, 503, "node 2 may have the id and is away: {}", response.body);
 }
 
 /// Makes a test decision, and returns whether it is partial, and the values of some windows.
@@ -117,6 +124,25 @@ fn a_challenger_has_its_windows_filled(cluster: &Regions) {
     eventually(|| cluster.decide(2, "payment", &body), |decision| decision["outcome"] == "block");
     cluster.admin(&["rollout", "abort", "sum", "--why", "the test goes on"]);
     cluster.wait_served(cluster.get(1, "/v1/status").revision.unwrap());
+}
+
+fn outcomes_name_their_decision_by_the_clients_id(cluster: &Regions) {
+    let import = |id, kind: &str, text: &str| {
+        std::fs::write(cluster.folder.path().join("ids.csv"), text).unwrap();
+        let words = ["--json", "import", kind, "ids.csv", "--flow", "payment", "--id", "tx"];
+        serde_json::from_slice::<Json>(&cluster.command(id, &words).unwrap().stdout).unwrap()
+    };
+    let events = "tx,time,card_id\nold,2018-04-01,c\ntwice,2018-04-01,c\ntwice,2018-04-02,c\n";
+    assert_eq!(import(2, "events", events)["imported"], 3);
+    let body = json!({"request_id": "live", "input": {"card_id": "c", "amount": 1}});
+    cluster.decide(2, "payment", &body);
+    for (id, imported) in [(1, 2), (2, 0)] {
+        let report = import(id, "outcomes", "tx,remark\nold,a\nnone,b\ntwice,c\nlive,d\n");
+        let counts = ["imported", "repeated", "rejected", "unknown"].map(|it| report[it].clone());
+        assert_eq!(counts, [imported, 2 - imported, 2, 1], "{report}");
+        assert_eq!([&report["faults"][0]["line"], &report["faults"][1]["line"]], [3, 4]);
+    }
+    eventually(|| read(cluster, 1, "c", &[CHARGEBACKS]), |found| found.1 == json!([2]));
 }
 
 fn an_import_counts_once(cluster: &Regions) {

@@ -126,7 +126,8 @@ fn a_flow_and_its_data_stay_in_their_regions_while_regions_come_and_go() {
     applied(&cluster, limit(&cluster, "pay", &["eu"]));
     cluster.runtime.block_on(cluster.change_member(new, "drain")).unwrap();
     cluster.kill(new);
-    eventually(|| report(&cluster, 3, &late).body.to_string(), |it| it.contains(WRONG_REGION));
+    // A member outside passes them on to the one that has inherited the records.
+    eventually(|| report(&cluster, 3, &late).body.to_string(), |it| it.contains("repeated"));
     assert_eq!(report(&cluster, 1, &late).status, 200);
     cluster.kill(2);
     cluster.start_again(2);

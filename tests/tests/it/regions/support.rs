@@ -64,6 +64,13 @@ impl Regions {
         Self { cluster: runtime.block_on(starting).unwrap(), runtime, folder }
     }
 
+    /// Starts a cluster of one node from the newest backup in the store of a layout.
+    pub fn restore_from_store(layout: Layout) -> Self {
+        let (runtime, folder) = (Runtime::new().unwrap(), tempfile::tempdir().unwrap());
+        let starting = Cluster::restored_in(VERDICT.as_ref(), folder.path(), layout, None);
+        Self { cluster: runtime.block_on(starting).unwrap(), runtime, folder }
+    }
+
     /// Sends a request that must get a response, of any status.
     pub fn send(&self, id: u64, request: ApiRequest<'_>) -> ApiResponse {
         let path = request.path;

@@ -12,7 +12,11 @@ use shop::{LARGE, SMALL, Shop, list, quick, stricter, table, timeline, waits_for
 const REPORT: &str = "/v1/rollouts/r";
 
 fn fires(name: &str) -> impl Fn(&Json) -> bool {
-    move |list| list["alerts"][0]["name"] == name && list["alerts"][1].is_null()
+    move |list| {
+        let names = list["alerts"].as_array().into_iter().flatten().map(|alert| &alert["name"]);
+        // After a minute at the rate of a test, a small disk has an alert too.
+        names.filter_map(Json::as_str).filter(|name| *name != "retention_short").eq([name])
+    }
 }
 
 #[test]

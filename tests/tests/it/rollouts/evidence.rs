@@ -125,9 +125,15 @@ fn drop_records(cluster: &mut Cluster, node: usize) {
     writeln!(settings, "[journal]\nsegment_bytes = 1048576\nretention_bytes = 4194304").unwrap();
     cluster.restart(node);
     let id = &pay(cluster, node, 0..1, 0)[0]["decision_id"];
-    let note = |number| json!({ "id": format!("n{number}"), "decision_id": id, "metric": "note", "value": "𝄞".repeat(256) });
-    for notes in (0..6_000).map(note).collect::<Vec<_>>().chunks(1_000) {
-        if report(cluster, node, notes).status != 200 {
+    // Compaction cannot shrink a note of random characters below 490 bytes.
+    let note = |number| {
+        let text: String =
+            (0..256).map(|_| rand::random_range('\u{20000}'..='\u{2A6DF}')).collect();
+        json!({ "id": format!("n{number}"), "decision_id": id, "metric": "note", "value": text })
+    };
+    for first in (0..10_000).step_by(1_000) {
+        let notes: Vec<Json> = (first..first + 1_000).map(note).collect();
+        if report(cluster, node, &notes).status != 200 {
             // The decision is dropped already.
             break;
         }
@@ -214,7 +220,15 @@ fn an_export_has_every_entry_also_of_large_values() {
         change(&operator.cluster, &flags);
     }
     assert_eq!(operator.run(&["log", "--export", "audit"])["without_values"], 0);
-    assert!(json!(read_export(&operator)) == operator.cluster.history(0, 0)["entries"]);
+    let mut exported = read_export(&operator);
+    for entry in exported.iter_mut().filter_map(Json::as_object_mut) {
+        let added = ["previous", "position", "part", "hash", "last", "seal"];
+        entry.retain(|field, _| !added.contains(&field.as_str()));
+    }
+    // The chain also has the texts of YAML files, which the history lists only on request.
+    assert!(exported.extract_if(.., |entry| entry["kind"] == "source").count() > 0);
+    assert!(json!(exported) == operator.cluster.history(0, 0)["entries"]);
+    assert_eq!(operator.run(&["log", "--verify", "audit"])["ok"], true);
     let hashes = operator.cluster.get(0, "/v1/history?bodies=false", 0).unwrap().body;
     assert_eq!(hashes["entries"][0]["after"].get("body"), Some(&Json::Null));
 }

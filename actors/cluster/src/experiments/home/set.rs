@@ -19,7 +19,7 @@ use super::{FOLDER, Home, Run};
 use crate::ClusterError;
 
 /// The folder with one folder for each run, in the state folder.
-const RUNS_FOLDER: &str = "regional-rows";
+pub(super) const RUNS_FOLDER: &str = "regional-rows";
 /// The most closed runs that a node remembers.
 const FORMER_RUNS_MAX: usize = 64;
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
-use verdict_actors::RuntimeError;
+
 use verdict_config::Code;
 use verdict_consensus::Log;
 use verdict_windows::{Batch, lag};
@@ -144,9 +144,10 @@ fn set_lag_metric(node_id: u64, lag: Duration) {
 }
 
 async fn take_out_doubles(Agent { cluster, runtime, .. }: &Agent) -> Result<(), ClusterError> {
-    let journal = runtime.windows().window_journal().clone();
-    let taken = cluster.inner.windows.run_blocking(move || journal.take_out_doubles()).await?;
-    metrics::counter!("verdict_window_doubles_total").increment(taken.map_err(RuntimeError::from)?);
+    let runtime = runtime.clone();
+    let taken =
+        cluster.inner.windows.run_blocking(move || runtime.windows().take_out_doubles()).await?;
+    metrics::counter!("verdict_window_doubles_total").increment(taken?);
     Ok(())
 }
 

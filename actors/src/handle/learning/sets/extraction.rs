@@ -2,22 +2,23 @@
 //!
 //! It holds a lock of the journal only while it copies a page of an index, so decisions do not wait.
 
+mod events;
+
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use verdict_config::definition::{Outcome, Quarantine, SetLabel, SetQuery};
-use verdict_config::model::ModelValue;
-use verdict_config::{Code, FieldType, TimestampMs};
-use verdict_decisions::{CompiledFlow, DecisionRecord, OpenRecord};
+use verdict_config::definition::{LabelValue, Outcome, Quarantine, SetLabel, SetQuery};
+use verdict_config::{Code, TimestampMs};
+use verdict_decisions::{DecideRequest, DecisionRecord, OpenRecord};
 use verdict_experiments::event::UnitId;
 use verdict_experiments::label::Label;
-use verdict_journal::{DecisionId, Place, PlacedOutcome, StoredRecord};
+use verdict_journal::{DecisionId, Place, PlacedOutcome, Sensitive, StoredRecord};
 use verdict_learning::set::SetRow;
-use verdict_rules::WindowRead;
 
-use super::pages::{DecisionEvents, DraftRow, Page, PageRequest};
-use super::query::{check_field, is_window};
+use super::cells::{Source, Version};
+use super::columns::Columns;
+use super::pages::{DraftRow, Page, PageRequest};
 use super::{LeftOut, SetError};
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
@@ -25,7 +26,7 @@ use crate::handle::records::recorded_flow::flow_of;
 use crate::labels::{OutcomeReader, Outcomes, Subject, Truth};
 use crate::pace::Pace;
 use crate::recording::record_error;
-use crate::windows::filling::is_decided_again;
+use crate::windows::filling::imported::{ImportedRow, import_flow};
 
 /// A page ends after this time, far below the timeout of a request between nodes.
 const PAGE_TIME: Duration = Duration::from_millis(250);
@@ -33,9 +34,6 @@ const PAGE_TIME: Duration = Duration::from_millis(250);
 const PAGE_BYTES: usize = 1 << 20;
 /// The most past versions of the flow that one page keeps.
 const FLOWS_CACHED_MAX: usize = 16;
-
-/// The windows among the columns of a query, by column.
-pub(super) type WindowColumns = BTreeMap<usize, Arc<WindowRead>>;
 
 /// A decision that cannot become a row, or a failure that ends the page.
 enum Stop {
@@ -61,57 +59,13 @@ impl From<RuntimeError> for Stop {
     }
 }
 
-/// Returns the flow that this node serves and the query's windows, if the flow allows every column.
-pub(super) fn check_columns(
-    core: &RuntimeCore,
-    query: &SetQuery,
-) -> Result<(Arc<CompiledFlow>, WindowColumns), SetError> {
-    let flow = core.serving.state().flows.get(&query.flow).map(|served| Arc::clone(&served.flow));
-    let flow = flow.ok_or_else(|| RuntimeError::FlowNotFound(query.flow.clone()))?;
-    let mut windows = WindowColumns::new();
-    for (position, column) in query.columns.iter().enumerate() {
-        check_field(flow.definition(), &query.training, &column.name)?;
-        if !is_window(&column.name) {
-            continue;
-        }
-        let read = flow.find_window(&column.name).ok_or_else(|| {
-            SetError::invalid(format!(
-                "no rule of the flow {} reads {}: name a window of its rules",
-                query.flow, column.name
-            ))
-        })?;
-        check_window(&flow, read)?;
-        for name in flow.window_fields(read) {
-            check_field(flow.definition(), &query.training, name)?;
-        }
-        windows.insert(position, Arc::clone(read));
-    }
-    Ok((flow, windows))
-}
-
-/// Checks that a window is a number, and that a backfill can compute it from the flow's records.
-fn check_window(flow: &CompiledFlow, read: &WindowRead) -> Result<(), SetError> {
-    let problem = if !matches!(read.result, FieldType::Int | FieldType::Decimal | FieldType::Float)
-    {
-        "is no number"
-    } else if read.counted_flow(flow.name()) != &**flow.name() {
-        "counts another flow"
-    } else if read.counts_labels() {
-        "counts labels"
-    } else {
-        return Ok(());
-    };
-    let text = &read.text;
-    Err(SetError::invalid(format!("a set cannot have {text}, which {problem}: remove the column")))
-}
-
 /// Reads one page. Blocking.
 pub(super) fn read_page(
     core: &RuntimeCore,
     query: &SetQuery,
     request: PageRequest,
 ) -> Result<Page, SetError> {
-    let (served, windows) = check_columns(core, query)?;
+    let columns = Columns::find(core, query)?;
     let naming = query.label.as_ref().ok_or_else(|| SetError::invalid("the query has no label"))?;
     let unit_key = core.log.unit_key();
     let mut reader = Reader {
@@ -120,16 +74,16 @@ pub(super) fn read_page(
         naming,
         label: Label::new(&naming.definition),
         unit_key: unit_key.ok_or_else(|| SetError::invalid("upgrade every node first"))?,
-        served,
-        windows,
-        outcomes: OutcomeReader::new(&core.recording.journal),
+        columns,
+        outcomes: OutcomeReader::beside(&core.recording.journal, &core.journals.own),
         flows: BTreeMap::new(),
         deadline: Instant::now() + PAGE_TIME,
         bytes: 0,
         pace: Pace::new(Instant::now(), core.recording.journal.records_written()),
     };
     Ok(match request {
-        PageRequest::Rows { before, full_from } => reader.read_rows(before, full_from)?,
+        PageRequest::Rows { before, full_from } => reader.read_rows(before, full_from, false)?,
+        PageRequest::Imports { before, full_from } => reader.read_rows(before, full_from, true)?,
         PageRequest::Events { from, since } => reader.read_events(from, since)?,
     })
 }
@@ -140,11 +94,10 @@ struct Reader<'a> {
     naming: &'a SetLabel,
     label: Label,
     unit_key: [u8; 16],
-    served: Arc<CompiledFlow>,
-    windows: WindowColumns,
+    columns: Columns,
     outcomes: OutcomeReader<'a>,
     /// The flows that decided, by content hash, or why their records give no rows.
-    flows: BTreeMap<[u8; 32], Result<Arc<CompiledFlow>, LeftOut>>,
+    flows: BTreeMap<[u8; 32], Result<Rc<Version>, LeftOut>>,
     deadline: Instant,
     bytes: usize,
     pace: Pace,
@@ -166,19 +119,24 @@ impl Reader<'_> {
         &mut self,
         mut before: Place,
         full_from: Option<TimestampMs>,
+        of_imports: bool,
     ) -> Result<Page, RuntimeError> {
         let (journal, query) = (&self.core.recording.journal, self.query);
         let mature_ms = query.as_of.0.saturating_sub(self.label.mature_after_ms());
         let first_ms = mature_ms.saturating_sub(query.data.window.0);
         let mut page = Page::default();
-        while let Some(index) = journal.decisions_before(&query.flow, before)? {
+        let flow = if of_imports { import_flow(&query.flow) } else { query.flow.clone() };
+        while let Some(index) = journal.decisions_before(&flow, before)? {
             for (place, entry) in index.rows {
-                let row = match entry.at_ms {
-                    at if at > query.as_of.0 => continue,
+                let id = DecisionId(entry.id);
+                // The id of an imported event has the event's own time.
+                let row = match if of_imports { id.at().0 } else { entry.at_ms } {
+                    _ if entry.at_ms > query.as_of.0 => continue,
                     at if at > mature_ms => Err(LeftOut::Immature.into()),
                     at if at < first_ms => Err(LeftOut::BeforeWindow.into()),
                     at if Some(TimestampMs(at)) < full_from => Err(LeftOut::BeyondRowsMax.into()),
-                    _ => self.read_row(DecisionId(entry.id)),
+                    _ if of_imports => self.read_imported_row(id),
+                    _ => self.read_row(id),
                 };
                 match row {
                     Ok(row) => {
@@ -200,7 +158,7 @@ impl Reader<'_> {
         Ok(page)
     }
 
-    fn read_record(&mut self, id: DecisionId) -> Result<Recorded, Stop> {
+    fn read_stored(&mut self, id: DecisionId) -> Result<StoredRecord, Stop> {
         let recording = &self.core.recording;
         if let Some(pause) =
             self.pace.pause_due(Instant::now(), recording.journal.records_written())
@@ -209,7 +167,11 @@ impl Reader<'_> {
             self.pace.resume(Instant::now());
         }
         let stored = recording.journal.get(id).map_err(RuntimeError::from)?;
-        let stored = stored.ok_or(LeftOut::Unreadable)?;
+        Ok(stored.ok_or(LeftOut::Unreadable)?)
+    }
+
+    fn read_record(&mut self, id: DecisionId) -> Result<Recorded, Stop> {
+        let (stored, recording) = (self.read_stored(id)?, &self.core.recording);
         let record = recording.decode(&stored)?;
         let unit = record.unit().map(|unit| UnitId::new(&self.unit_key, unit));
         if record.is_erased() || unit.is_some_and(|it| recording.journal.is_erased(it, stored.at)) {
@@ -218,32 +180,90 @@ impl Reader<'_> {
         Ok(Recorded { stored, record, unit: unit.map(|unit| u128::from_le_bytes(unit.0)) })
     }
 
+    /// Returns an imported event of a flow with its unit, unless that is erased.
+    fn read_import(
+        &mut self,
+        id: DecisionId,
+        flow: &str,
+    ) -> Result<(ImportedRow, Option<u128>), Stop> {
+        let stored = self.read_stored(id)?;
+        let row = ImportedRow::decode(&stored).ok_or(LeftOut::Unreadable)?;
+        let request = DecideRequest { input: row.input.clone(), ..DecideRequest::default() };
+        let state = self.core.serving.state();
+        let unit = state.flows.get(flow).and_then(|served| served.flow.unit_in(&request));
+        let unit = unit.map(|(unit, _)| UnitId::new(&self.unit_key, &unit));
+        let is_erased = |unit| self.core.recording.journal.is_erased(unit, stored.at);
+        if stored.sensitive == Sensitive::Erased || unit.is_some_and(is_erased) {
+            return Err(LeftOut::Erased.into());
+        }
+        if self.reveals(flow, |name| row.hidden.iter().any(|hidden| hidden == name)) {
+            return Err(LeftOut::Sensitive.into());
+        }
+        Ok((row, unit.map(|unit| u128::from_le_bytes(unit.0))))
+    }
+
     fn read_row(&mut self, id: DecisionId) -> Result<DraftRow, Stop> {
         let recorded = self.read_record(id)?;
         let Recorded { stored, record, unit } = &recorded;
         let subject = Subject { id, at_ms: stored.at.0, unit: *unit };
+        let mut row = self.label_row(subject, stored.outcome >= Outcome::Decline, None)?;
+        if let Some(weight) = record.control_weight() {
+            (row.weight, row.declined) = (weight, true);
+        }
+        let version = self.deciding_flow(&recorded)?;
+        let input = &record.input().map_err(record_error)?;
+        let source = Source { input, as_of: record.open.as_of, decided: Some((record, &version)) };
+        Ok(source.draft(row, self.query, &self.columns, &self.core.recording.journal))
+    }
+
+    fn read_imported_row(&mut self, id: DecisionId) -> Result<DraftRow, Stop> {
+        let query = self.query;
+        let (imported, unit) = self.read_import(id, &query.flow)?;
+        let subject = Subject { id, at_ms: imported.at.0, unit };
+        let was_stopped = imported.outcome >= Some(Outcome::Decline);
+        let row = self.label_row(subject, was_stopped, Some(&imported))?;
+        let source = Source { input: &imported.input, as_of: imported.at, decided: None };
+        Ok(source.draft(row, query, &self.columns, &self.core.recording.journal))
+    }
+
+    /// Returns a row without cells. An outcome outranks the label that an imported event came with.
+    fn label_row(
+        &mut self,
+        subject: Subject,
+        was_stopped: bool,
+        imported: Option<&ImportedRow>,
+    ) -> Result<SetRow, Stop> {
         let outcomes = self.outcomes.read(subject).map_err(RuntimeError::from)?;
         let outcomes = outcomes.ok_or(LeftOut::Erased)?;
-        let was_stopped = stored.outcome >= Outcome::Decline;
-        let (truth, deciding) = self.find_truth(&outcomes, was_stopped)?;
-        let mature_ms = stored.at.0.saturating_add(self.label.mature_after_ms());
+        let own = imported.and_then(|row| row.label).filter(|(_, at)| *at <= self.query.as_of);
+        let (truth, deciding) = match (self.find_truth(&outcomes, was_stopped), own) {
+            (
+                Ok((_, None)) | Err(LeftOut::Unlabelled | LeftOut::DeclinedWithoutLabel),
+                Some(own),
+            ) => (Truth { positive: own.0 == LabelValue::Positive, class: None }, None),
+            (found, _) => found?,
+        };
+        // The outcomes of a past arrive all at once, which is no burst.
+        let arrival = |outcome: &PlacedOutcome| match imported {
+            Some(_) => outcome.at_ms.min(outcome.event.received_ms),
+            None => outcome.event.received_ms,
+        };
+        let mature_ms = subject.at_ms.saturating_add(self.label.mature_after_ms());
+        let labelled_ms = deciding.map(arrival).or(own.map(|(_, at)| at.0)).unwrap_or(mature_ms);
         let sender = deciding.map(|outcome| outcome.sender.clone()).unwrap_or_default();
-        let control_weight = record.control_weight();
-        let row = SetRow {
-            decision: id.0,
-            unit: *unit,
-            at: stored.at,
+        Ok(SetRow {
+            decision: subject.id.0,
+            unit: subject.unit,
+            at: TimestampMs(subject.at_ms),
             cells: Vec::with_capacity(self.query.columns.len()),
             label: class_of(self.naming, truth).ok_or(LeftOut::WithoutClass)?.clone(),
-            labelled_at: TimestampMs(deciding.map_or(mature_ms, |one| one.event.received_ms)),
+            labelled_at: TimestampMs(labelled_ms),
             key: sender.key,
             source: sender.source,
-            weight: control_weight.unwrap_or(1.0),
-            declined: was_stopped || control_weight.is_some(),
+            weight: 1.0,
+            declined: was_stopped,
             backfilled: false,
-        };
-        let flow = self.deciding_flow(&recorded)?;
-        self.add_cells(row, &flow, record)
+        })
     }
 
     /// Returns the label by the outcomes that had arrived at the query's time.
@@ -272,15 +292,22 @@ impl Reader<'_> {
         }
     }
 
-    fn deciding_flow(&mut self, recorded: &Recorded) -> Result<Arc<CompiledFlow>, Stop> {
+    fn deciding_flow(&mut self, recorded: &Recorded) -> Result<Rc<Version>, Stop> {
         let open = &recorded.record.open;
         if let Some(known) = self.flows.get(&open.flow_hash) {
             return Ok(known.clone()?);
         }
         let found = flow_of(self.core, open, OpenRecord::stored_flow(&recorded.stored.open));
         let found = match found.map_err(Stop::from) {
-            Ok(flow) if self.hides_column(&flow) => Err(LeftOut::Sensitive),
-            Ok(flow) => Ok(flow),
+            Ok(flow) => {
+                let was_sensitive =
+                    |name: &str| flow.schema().slot(name).is_some_and(|it| flow.is_sensitive(it));
+                if self.reveals(flow.name(), was_sensitive) {
+                    Err(LeftOut::Sensitive)
+                } else {
+                    Ok(Rc::new(Version::new(flow, &self.columns)))
+                }
+            }
             Err(Stop::LeftOut(reason)) => Err(reason),
             Err(failed) => return Err(failed),
         };
@@ -291,93 +318,17 @@ impl Reader<'_> {
         Ok(found?)
     }
 
-    /// Returns whether a past version of the flow took a field as sensitive that the set may not have.
-    fn hides_column(&self, flow: &CompiledFlow) -> bool {
-        let columns = self.query.columns.iter().map(|column| column.name.as_str());
-        let of_windows = self.windows.values().flat_map(|read| self.served.window_fields(read));
-        let allowed = self.served.definition().training.iter().flat_map(|it| &it.sensitive);
-        columns.chain(of_windows).any(|name| {
-            flow.schema().slot(name).is_some_and(|slot| flow.is_sensitive(slot))
-                && !allowed.clone().any(|field| field == name)
-        })
-    }
-
-    fn add_cells(
-        &self,
-        row: SetRow,
-        flow: &CompiledFlow,
-        record: &DecisionRecord,
-    ) -> Result<DraftRow, Stop> {
-        let input = record.input().map_err(record_error)?;
-        let mut draft = DraftRow { row, absent: Vec::new(), windows: Vec::new() };
-        let mut pending = Vec::new();
-        for (position, column) in self.query.columns.iter().enumerate() {
-            let (cell, list) = match self.windows.get(&position) {
-                Some(read) => (flow.recorded_window(&self.served, read, record), &mut pending),
-                None => (flow.recorded_cell(column, &input), &mut draft.absent),
-            };
-            list.extend(cell.is_none().then_some(position));
-            draft.row.cells.push(cell.unwrap_or(ModelValue::Missing));
-        }
-        if !pending.is_empty() {
-            let series = |column: usize| {
-                let read = self.windows.get(&column)?;
-                let key = self.served.recorded_key(read, &input)?;
-                Some((column, self.core.recording.journal.series(&self.query.flow, read, &key).0))
-            };
-            draft.windows = pending.into_iter().filter_map(series).collect();
-        }
-        Ok(draft)
-    }
-
-    fn events_of(&self, record: &DecisionRecord) -> DecisionEvents {
-        let (journal, all) = (&self.core.recording.journal, self.served.window_events(record));
-        let events = self.windows.iter().filter_map(|(column, read)| {
-            let event = all.iter().find(|event| event.read == *read)?;
-            let series = journal.series(&self.query.flow, read, &event.key);
-            Some((*column, series.0, event.value.as_ref().map(Into::into)))
-        });
-        DecisionEvents { decision: 0, at: record.open.as_of, events: events.collect() }
-    }
-
-    fn read_events(
-        &mut self,
-        from: Option<Place>,
-        since: TimestampMs,
-    ) -> Result<Page, RuntimeError> {
-        let (journal, query) = (&self.core.recording.journal, self.query);
-        let from = from.unwrap_or_else(|| journal.place_before(since.0));
-        let end = journal.places().end;
-        let index = journal.decisions_in(&query.flow, &(from..end))?;
-        let mut page = Page::default();
-        for (place, entry) in index.rows {
-            if !(since.0..=query.as_of.0).contains(&entry.at_ms) {
-                continue;
-            }
-            let id = DecisionId(entry.id);
-            match self.read_record(id).and_then(|it| self.deciding_flow(&it).map(|_| it)) {
-                Ok(Recorded { stored, record, .. }) => {
-                    if journal.counts_event(record.open.as_of, stored.at) {
-                        self.bytes += size_of::<DecisionEvents>()
-                            + (record.open.input.len() + 64) * self.windows.len()
-                            + record.sensitive.as_ref().map_or(0, |part| part.input.len());
-                        let mut events =
-                            DecisionEvents { decision: id.0, ..self.events_of(&record) };
-                        // The first decision of a repeated request counts, on another node.
-                        if is_decided_again(&record.open) || journal.is_taken_out(id)? {
-                            events.events.clear();
-                        }
-                        page.events.push(events);
-                    }
-                }
-                Err(Stop::LeftOut(_)) => {}
-                Err(Stop::Failed(error)) => return Err(error),
-            }
-            if self.is_full() {
-                return Ok(Page { next: Some(place.after()), ..page });
-            }
-        }
-        Ok(Page { next: (index.next < end).then_some(index.next), ..page })
+    /// Returns whether the set reveals a field that was sensitive in a record of a flow, and that this
+    /// flow does not allow.
+    fn reveals(&self, flow: &str, was_sensitive: impl Fn(&str) -> bool) -> bool {
+        let (columns, own, state) = (&self.columns, &self.query.flow, self.core.serving.state());
+        let training = state.flows.get(flow).and_then(|it| it.flow.definition().training.as_ref());
+        let is_allowed =
+            |name: &str| training.is_some_and(|it| it.sensitive.iter().any(|it| it == name));
+        let windows = columns.windows.values().filter(|read| read.counted_flow(own) == flow);
+        let of_rows = columns.revealed.iter().map(String::as_str).filter(|_| flow == own);
+        let mut names = of_rows.chain(windows.flat_map(|read| columns.revealed_by(read)));
+        names.any(|name| was_sensitive(name) && !is_allowed(name))
     }
 }
 

@@ -1,20 +1,20 @@
 //! The gathering of a set on the node that trains.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
+use verdict_config::Code;
 use verdict_config::definition::{SetManifest, SetQuery, SetSource};
 use verdict_config::model::{ColumnKind, ModelColumn, ModelValue};
-use verdict_config::{Code, TimestampMs};
 use verdict_decisions::CompiledFlow;
 use verdict_experiments::event::UnitId;
-use verdict_journal::Place;
+use verdict_journal::{JournalId, Place};
 use verdict_learning::set::TrainingSet;
 
 use super::backfill::Backfill;
-use super::extraction::{WindowColumns, check_columns};
+use super::columns::Columns;
 use super::file::content_hash;
-use super::pages::{DecisionEvents, DraftRow, Page, PageRequest};
+use super::pages::{DraftRow, Page, PageRequest};
+use super::query::hash_computed;
 use super::selection::Selection;
 use super::tables::Table;
 use super::{LeftOut, SetError, is_erased};
@@ -26,19 +26,19 @@ const SET_BYTES_MAX: usize = 512 << 20;
 /// The most pages of one pass through a journal.
 const PAGES_MAX: usize = 1 << 20;
 
-/// The journals from which a set is gathered.
+/// The journals from which a set is gathered. The low 16 bits of a key are the node that decided.
 pub trait Journals: Sync {
-    /// Returns what [`crate::Learning::read_set_page`] returns on a node.
+    /// Returns what [`crate::Learning::read_set_page`] returns for a journal.
     fn read_page(
         &self,
-        node: u16,
+        key: u64,
         query: &SetQuery,
         request: PageRequest,
     ) -> impl Future<Output = Result<Page, SetError>> + Send;
 }
 
 impl Learning<'_> {
-    /// Builds a set from the journals of some nodes, one after the other.
+    /// Builds a set from the journals with some keys, one after the other.
     ///
     /// # Errors
     /// `TrainingData` if the flow does not allow a column or a table does not fit, `JobLimit` beyond
@@ -46,7 +46,7 @@ impl Learning<'_> {
     pub async fn gather_set(
         self,
         query: &SetQuery,
-        nodes: &[u16],
+        journal_keys: &[u64],
         journals: &impl Journals,
     ) -> Result<TrainingSet, SetError> {
         if let Some(fault) = query.data.faults().first() {
@@ -56,29 +56,32 @@ impl Learning<'_> {
         let mut asked = query.clone();
         let keys = query.data.files.iter().filter_map(|file| file.key.clone());
         asked.columns.extend(keys.map(|name| ModelColumn { name, kind: ColumnKind::Category }));
-        let (flow, windows) = check_columns(self.core, &asked)?;
-        let mut gathering = Gathering { query: &asked, journals, selection: Selection::new(query) };
-        for &node in nodes {
-            gathering.add_rows(node).await?;
+        // Members must agree with this node. A rebuild may follow the change of another window.
+        let state = self.core.serving.state();
+        if let Some((hash, served)) = asked.computed.as_mut().zip(state.flows.get(&query.flow)) {
+            *hash = hash_computed(served.flow.definition());
         }
-        gathering.fill_windows(nodes, &windows).await?;
-        let (selection, query, nodes) = (gathering.selection, query.clone(), nodes.to_vec());
+        let columns = Columns::find(self.core, &asked)?;
+        let mut gathering = Gathering { query: &asked, journals, selection: Selection::new(query) };
+        for &key in journal_keys {
+            gathering.add_rows(key, false).await?;
+            if query.data.imported == Some(true) {
+                gathering.add_rows(key, true).await?;
+            }
+        }
+        let mut backfill = Backfill::new(query, &columns, &gathering.selection);
+        for &key in journal_keys {
+            gathering.add_events(key, &mut backfill).await?;
+        }
+        let nodes: Vec<u16> = journal_keys.iter().map(|key| JournalId(*key).node()).collect();
+        let (mut selection, query) = (gathering.selection, query.clone());
         self.set_work(move |core| {
-            let selection = add_tables(core, &flow, &query, selection)?;
-            Ok(finish(core, query, &nodes, selection))
+            backfill.finish(&query, &columns, &mut selection);
+            let selection = add_tables(core, &columns.flow, &query, selection)?;
+            Ok(finish(core, query, &columns, &nodes, selection))
         })
         .await
     }
-}
-
-/// The events of one node's journal that a backfill has not counted yet.
-struct EventStream {
-    node: u16,
-    page: std::vec::IntoIter<DecisionEvents>,
-    /// The start of the next page; `None` for the first.
-    from: Option<Place>,
-    is_last_page: bool,
-    pages: usize,
 }
 
 struct Gathering<'a, J> {
@@ -88,16 +91,22 @@ struct Gathering<'a, J> {
 }
 
 impl<J: Journals> Gathering<'_, J> {
-    async fn read(&self, node: u16, request: PageRequest) -> Result<Page, SetError> {
-        let page = self.journals.read_page(node, self.query, request).await;
-        page.map_err(|error| SetError { node: Some(node), ..error })
+    async fn read(&self, key: u64, request: PageRequest) -> Result<Page, SetError> {
+        let page = self.journals.read_page(key, self.query, request).await;
+        page.map_err(|error| SetError { node: error.node.or(Some(JournalId(key).node())), ..error })
     }
 
-    async fn add_rows(&mut self, node: u16) -> Result<(), SetError> {
+    async fn add_rows(&mut self, key: u64, of_imports: bool) -> Result<(), SetError> {
+        let node = JournalId(key).node();
         let mut before = Place(u64::MAX);
         for _ in 0..PAGES_MAX {
             let full_from = self.selection.full_from();
-            let page = self.read(node, PageRequest::Rows { before, full_from }).await?;
+            let request = if of_imports {
+                PageRequest::Imports { before, full_from }
+            } else {
+                PageRequest::Rows { before, full_from }
+            };
+            let page = self.read(key, request).await?;
             if !page.rows.iter().all(|draft| fits(self.query, draft)) {
                 break;
             }
@@ -115,47 +124,20 @@ impl<J: Journals> Gathering<'_, J> {
         Err(invalid_pages(node))
     }
 
-    /// Passes the events of all nodes through the backfill, in the order of their decisions' ids.
-    async fn fill_windows(
-        &mut self,
-        nodes: &[u16],
-        windows: &WindowColumns,
-    ) -> Result<(), SetError> {
-        let mut backfill = Backfill::new(windows, &self.selection);
+    async fn add_events(&self, key: u64, backfill: &mut Backfill) -> Result<(), SetError> {
         let Some(since) = backfill.since() else { return Ok(()) };
-        let mut streams = Vec::with_capacity(nodes.len());
-        for &node in nodes {
-            let page = Vec::new().into_iter();
-            let mut stream = EventStream { node, page, from: None, is_last_page: false, pages: 0 };
-            self.refill(&mut stream, since).await?;
-            streams.push(stream);
-        }
-        while !backfill.is_done() {
-            let heads = streams.iter_mut().filter(|stream| stream.page.len() > 0);
-            let next_id =
-                |stream: &EventStream| stream.page.as_slice().first().map(|it| it.decision);
-            let Some(stream) = heads.min_by_key(|stream| next_id(stream)) else { break };
-            if let Some(decision) = stream.page.next() {
-                backfill.add(&decision, &mut self.selection);
+        let mut from = None;
+        for _ in 0..PAGES_MAX {
+            let page = self.read(key, PageRequest::Events { from, since }).await?;
+            let next = page.next;
+            backfill.add(key, page)?;
+            match next {
+                None => return Ok(()),
+                Some(_) if next > from => from = next,
+                Some(_) => break,
             }
-            self.refill(stream, since).await?;
         }
-        Ok(())
-    }
-
-    /// Reads pages until the stream has an event or its journal ends.
-    async fn refill(&self, stream: &mut EventStream, since: TimestampMs) -> Result<(), SetError> {
-        while stream.page.len() == 0 && !stream.is_last_page {
-            let page =
-                self.read(stream.node, PageRequest::Events { from: stream.from, since }).await?;
-            stream.pages += 1;
-            if stream.pages > PAGES_MAX || (page.next.is_some() && page.next <= stream.from) {
-                return Err(invalid_pages(stream.node));
-            }
-            (stream.from, stream.is_last_page) = (page.next, page.next.is_none());
-            stream.page = page.events.into_iter();
-        }
-        Ok(())
+        Err(invalid_pages(JournalId(key).node()))
     }
 }
 
@@ -186,7 +168,7 @@ fn check_size(selection: &Selection) -> Result<(), SetError> {
 /// Joins the tables with a key, and then adds the rows of the others.
 fn add_tables(
     core: &RuntimeCore,
-    flow: &Arc<CompiledFlow>,
+    flow: &CompiledFlow,
     query: &SetQuery,
     mut selection: Selection,
 ) -> Result<Selection, SetError> {
@@ -209,7 +191,7 @@ fn add_tables(
                 selection.count(LeftOut::Erased, 1);
                 continue;
             }
-            selection.add(None, DraftRow { row, absent: Vec::new(), windows: Vec::new() });
+            selection.add(None, DraftRow::of(row));
             check_size(&selection)?;
         }
     }
@@ -219,6 +201,7 @@ fn add_tables(
 fn finish(
     core: &RuntimeCore,
     query: SetQuery,
+    columns: &Columns,
     nodes: &[u16],
     mut selection: Selection,
 ) -> TrainingSet {
@@ -239,7 +222,9 @@ fn finish(
     let mut labels = BTreeMap::new();
     rows.iter().for_each(|row| *labels.entry(&row.label).or_insert(0) += 1);
     let left_out = selection.left_out.iter();
+    let definitions = query.computed.as_ref().map(|_| columns.flow.definitions(&query.columns));
     let manifest = SetManifest {
+        definitions: definitions.unwrap_or_default(),
         query,
         content_hash: content_hash(&rows),
         rows: rows.len() as u64,

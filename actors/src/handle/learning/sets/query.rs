@@ -3,13 +3,14 @@
 //! The query copies everything that may change later, such as the label object. So a rebuild needs
 //! only the query, the journals and the tables.
 
+use sha2::{Digest, Sha256};
 use verdict_config::definition::{
     FlowDefinition, FlowTraining, LabelDefinition, LearningDefinition, ModelChoice,
     RiskModelDefinition, SetLabel, SetQuery, TableDefinition,
 };
 use verdict_config::model::{ColumnKind, ModelColumn, ModelManifest};
 use verdict_config::{FieldType, FromText, ObjectId, ObjectKind, ObjectName, TimestampMs};
-use verdict_consensus::{Catalogue, Object};
+use verdict_consensus::{Catalogue, EVALUATION_V3_SINCE, Object};
 
 use super::{SetError, tables};
 
@@ -38,8 +39,10 @@ pub fn plan_query(
             .collect::<Result<_, _>>()?,
         label: Some(plan_label(catalogue, &flow, &definition.learning, champion)?),
         tables: Default::default(),
+        computed: None,
     };
     let mut joined = Vec::new();
+    let is_computed = |name: &str| is_computed(&flow, name);
     for file in &definition.data.files {
         let object = find(catalogue, ObjectKind::Table, &file.table)?;
         let table: TableDefinition = parse(object)?;
@@ -60,23 +63,52 @@ pub fn plan_query(
             }
         }
     }
-    for name in &definition.gates.slices {
+    for name in definition.gates.columns() {
         if !query.columns.iter().any(|column| column.name == *name) {
             let kind = slice_kind(&flow, &joined, name)?;
             query.columns.push(ModelColumn { name: name.clone(), kind });
         }
     }
     for ModelColumn { name, .. } in &query.columns {
-        if !(flow.fields.contains_key(name) || joined.contains(name) || is_window(name)) {
+        if !(flow.fields.contains_key(name) || joined.contains(name) || is_computed(name)) {
             return Err(SetError::invalid(format!(
-                "the model reads the column {name:?}, but the flow {} has no such field: name the \
-                 flow that calls the model",
+                "the model reads the column {name:?}, but the flow {} has no such field, window or \
+                 feature: name the flow that calls the model",
                 flow.flow
             )));
         }
         check_field(&flow, &query.training, name)?;
     }
+    let needs_version = |it: &&ModelColumn| {
+        is_computed(&it.name) && !is_window(&it.name) && !joined.contains(&it.name)
+    };
+    if catalogue.version() >= EVALUATION_V3_SINCE {
+        if champion.columns.iter().any(|column| is_computed(&column.name)) {
+            query.data.imported.get_or_insert(true);
+        }
+        let has_computed = query.columns.iter().any(|column| is_computed(&column.name));
+        let computes = has_computed || query.data.imported == Some(true);
+        query.computed = computes.then(|| hash_computed(&flow));
+    } else if let Some(column) = query.columns.iter().find(needs_version) {
+        return Err(SetError::invalid(format!(
+            "the column {:?} needs version {EVALUATION_V3_SINCE} of the cluster: upgrade every node",
+            column.name
+        )));
+    }
     Ok(query)
+}
+
+/// Returns the hash of everything that determines the windows and features of a flow.
+pub(super) fn hash_computed(flow: &FlowDefinition) -> String {
+    let parts = (&flow.fields, &flow.windows, &flow.features);
+    hex::encode(Sha256::digest(serde_json::to_vec(&parts).unwrap_or_default()))
+}
+
+/// Returns whether a column is a window or a feature. A field outranks a window of its name.
+fn is_computed(flow: &FlowDefinition, name: &str) -> bool {
+    let feature = name.strip_prefix(verdict_rules::FEATURE_PREFIX).unwrap_or(name);
+    let is_named = flow.windows.contains_key(name) || flow.features.contains_key(feature);
+    !flow.fields.contains_key(name) && (is_named || is_window(name))
 }
 
 /// Returns whether a column is the call of a window. No field has a parenthesis in its name.
@@ -111,11 +143,11 @@ fn slice_kind(
     match flow.fields.get(name).map(|field| field.field_type) {
         Some(FieldType::Int | FieldType::Decimal | FieldType::Float) => Ok(ColumnKind::Number),
         Some(FieldType::Bool | FieldType::Symbol | FieldType::String) => Ok(ColumnKind::Category),
-        None if is_window(name) => Ok(ColumnKind::Number),
+        None if is_computed(flow, name) => Ok(ColumnKind::Number),
         None if joined.iter().any(|column| column == name) => Ok(ColumnKind::Category),
         Some(FieldType::Time | FieldType::Set) | None => Err(SetError::invalid(format!(
             "gates.slices: {name:?} cannot be a slice: write a field of the flow {} that is no time \
-             and no set, a window of its rules, or a column of a table in data.files",
+             and no set, a window, a feature, or a column of a table in data.files",
             flow.flow
         ))),
     }

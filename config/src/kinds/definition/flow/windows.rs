@@ -20,6 +20,10 @@ pub struct WindowDefinition {
     pub of: WindowAggregate,
     /// Length of the window, from `1s` to `90d`.
     pub over: String,
+    /// The time by which the window ends earlier, from `1s` to `90d`. A label then counts at the
+    /// time of its decision, once it has arrived.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delay: Option<String>,
     /// The field of this flow whose value selects the events.
     pub key: String,
     /// The field of the counted flow that the function is computed over. A count needs none.
@@ -57,6 +61,11 @@ pub enum WindowAggregate {
     Distinct,
     /// Value of the newest event.
     Last,
+    /// Standard deviation of the values, as that of a sample.
+    #[serde(alias = "std", alias = "stdev")]
+    Stddev,
+    /// Seconds since the newest event.
+    SinceLast,
 }
 
 impl FlowDefinition {

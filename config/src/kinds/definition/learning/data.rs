@@ -25,6 +25,9 @@ pub struct DataPlan {
     /// Tables of the catalogue that add columns or old rows; at most 8.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<DataFile>,
+    /// Whether imported events are rows. Without it they are if the model reads a window or a feature.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub imported: Option<bool>,
 }
 
 impl Default for DataPlan {
@@ -35,6 +38,7 @@ impl Default for DataPlan {
             recent_rows: 5_000,
             replay: 0.3,
             files: Vec::new(),
+            imported: None,
         }
     }
 }

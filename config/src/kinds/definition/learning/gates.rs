@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::definition::DetectionLimits;
 use crate::{Code, Fault, Faults};
 
 /// The lowest value of [`LearningGates::labels_min`].
@@ -38,6 +39,13 @@ pub struct LearningGates {
     pub slice_loss_max: f64,
     /// The largest rise of the Brier score on old rows.
     pub forgetting_max: f64,
+    /// The margin by which the challenger's average precision must be above the champion's, -1 to 1.
+    /// Without it a significant loss fails, if under 5 percent of the test rows are positive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub average_precision_gain_min: Option<f64>,
+    /// Limits of the challenger's average precision, precision, recall and money on the test rows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub detection: Option<DetectionLimits>,
 }
 
 impl Default for LearningGates {
@@ -54,11 +62,18 @@ impl Default for LearningGates {
             slices: Vec::new(),
             slice_loss_max: 0.005,
             forgetting_max: 0.2,
+            average_precision_gain_min: None,
+            detection: None,
         }
     }
 }
 
 impl LearningGates {
+    /// Returns the columns that the gates read, beside those of the model.
+    pub fn columns(&self) -> impl Iterator<Item = &String> {
+        self.slices.iter().chain(self.detection.iter().flat_map(|limits| &limits.amount))
+    }
+
     /// Returns the values that are out of range.
     #[must_use]
     pub fn faults(&self) -> Faults {
@@ -77,10 +92,19 @@ impl LearningGates {
             ("champion_auc_min", self.champion_auc_min, 0.0, 0.5),
             ("slice_loss_max", self.slice_loss_max, 0.0, 1.0),
             ("forgetting_max", self.forgetting_max, 0.0, 1.0),
+            (
+                "average_precision_gain_min",
+                self.average_precision_gain_min.unwrap_or(0.0),
+                -1.0,
+                1.0,
+            ),
         ] {
             if !(low..=high).contains(&value) {
                 refuse(path, format!("write a number from {low} to {high}"));
             }
+        }
+        for (key, advice) in self.detection.iter().flat_map(DetectionLimits::invalid_keys) {
+            refuse(&format!("detection.{key}"), advice.to_owned());
         }
         if self.slices.len() > SLICES_MAX {
             refuse("slices", format!("name at most {SLICES_MAX} columns"));

@@ -32,6 +32,10 @@ pub struct SetQuery {
     /// The SHA-256 of each table of `data.files`, by name.
     #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
     pub tables: IndexMap<String, String>,
+    /// The SHA-256 of the flow's fields, windows and features, if the set has such a column or imported
+    /// events. A query without it computes windows as before cluster version 11.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub computed: Option<String>,
 }
 
 /// The conversion of outcomes to the labels of a model.
@@ -75,6 +79,9 @@ pub struct SetManifest {
     /// The rows with a cell that was computed afterwards.
     #[serde(default)]
     pub backfilled: u64,
+    /// The definition of each window and feature among the columns.
+    #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
+    pub definitions: IndexMap<String, String>,
 }
 
 /// One node's share in a set.

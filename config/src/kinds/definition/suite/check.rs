@@ -1,6 +1,6 @@
 //! Checks of a suite that need neither a model nor its data.
 
-use super::{QualityLimits, SuiteDefinition, TextChange};
+use super::{DetectionLimits, QualityLimits, SuiteDefinition, TextChange};
 use crate::fault::BoundedFaults;
 use crate::name::is_plain_name;
 use crate::{Code, Fault, Faults};
@@ -54,6 +54,9 @@ impl Check {
         self.share("quality.auc_min", limits.auc_min);
         self.share("quality.brier_max", limits.brier_max);
         self.share("quality.ece_max", limits.ece_max);
+        for (key, advice) in limits.detection.iter().flat_map(DetectionLimits::invalid_keys) {
+            self.require(false, &format!("quality.detection.{key}"), advice);
+        }
     }
 }
 

@@ -185,7 +185,7 @@ impl Check<'_> {
             let message = format!("base is 0 to {SCORE_MAX}, got {}", score.base);
             self.fault(Code::InvalidValue, "score.base", message);
         }
-        self.levels("score.levels", &score.levels);
+        score.levels.points().iter().for_each(|levels| self.levels("score.levels", levels));
         let mut names: Vec<&str> = Vec::new();
         for (position, segment) in score.segments.iter().enumerate() {
             let path = format!("score.segments[{position}]");

@@ -47,8 +47,11 @@ pub(super) fn risk_problem(
 
 impl Compiler<'_> {
     pub(super) fn models(&mut self) {
+        // Earlier versions of evaluation give a model only fields.
+        let is_earlier = self.dependencies.limits.evaluation < EvaluationVersion::V3;
+        let known = if is_earlier { self.schema.fields().len() } else { self.columns.len() };
         for (name, interface) in self.dependencies.models {
-            match FlowModel::resolve(interface, &self.schema) {
+            match FlowModel::resolve(interface, &self.columns[..known], &self.features) {
                 Ok(model) => {
                     self.models.insert(name.clone(), Arc::new(model));
                 }
@@ -169,7 +172,7 @@ impl Compiler<'_> {
 
     pub(super) fn risks(&mut self) -> Vec<RiskStage> {
         let mut stages = Vec::new();
-        for (key, definition) in &self.definition.models {
+        for (key, definition) in &self.risk_definitions.clone() {
             let path = format!("models.{key}.model");
             let choice = self.choice(&definition.model, &path);
             if let Some(Choice::Fixed(selection)) = &choice {

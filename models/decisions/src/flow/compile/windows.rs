@@ -2,29 +2,13 @@
 
 use std::sync::Arc;
 
-use verdict_config::definition::{
-    FlowDefinition, LabelValue, WindowAggregate, WindowDefinition, allows_region,
-};
+use verdict_config::definition::{FlowDefinition, LabelValue, WindowDefinition, allows_region};
 use verdict_config::{ChangeRejection, Code, Fault, Faults, Schema};
-use verdict_rules::{CounterContext, WindowCounter, WindowRead};
+use verdict_rules::{CounterContext, WindowCounter};
 
 use super::Compiler;
 use crate::dependencies::FlowDependencies;
-use crate::flow::{CompiledFlow, FlowFinding};
-
-impl CompiledFlow {
-    /// Returns the named windows of a flow, for a rule set that is compiled without its flow. Those
-    /// with faults are left out.
-    #[must_use]
-    pub fn named_windows(
-        definition: &FlowDefinition,
-        dependencies: &FlowDependencies<'_>,
-    ) -> Vec<Arc<WindowRead>> {
-        let mut compiler = Compiler::new(definition, dependencies);
-        compiler.named_windows();
-        compiler.windows
-    }
-}
+use crate::flow::FlowFinding;
 
 impl Compiler<'_> {
     /// Compiles the named windows, and returns whether all are valid.
@@ -42,6 +26,13 @@ impl Compiler<'_> {
             match self.compile_window(name, window) {
                 Ok(counter) => {
                     self.add_window_findings(&path, window, &counter);
+                    if definition.fields.contains_key(name) {
+                        let message = format!(
+                            "{name} is also a field, so a model's column {name} reads the field: \
+                             rename the window"
+                        );
+                        self.finding(path.as_str(), message);
+                    }
                     self.windows.push(Arc::clone(counter.read()));
                     self.counters.push(counter);
                 }
@@ -102,8 +93,9 @@ impl Compiler<'_> {
         window: &WindowDefinition,
         counter: &WindowCounter,
     ) {
-        if window.of == WindowAggregate::Count && window.value.is_some() {
-            self.finding(format!("{path}.value"), "a count has no value, so this has no effect");
+        if !counter.read().function.has_value() && window.value.is_some() {
+            let message = "a count has no value, nor has since_last, so this has no effect";
+            self.finding(format!("{path}.value"), message);
         }
         if let Some(label) = counter.label()
             && label.outcomes.iter().all(|rule| rule.means == LabelValue::Positive)

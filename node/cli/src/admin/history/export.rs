@@ -1,26 +1,30 @@
-//! The command `verdict admin log --export`: the whole retained history in one file.
+//! The command `verdict admin log --export`: the whole audit in one file.
 
 use std::io::{BufWriter, Write};
 use std::path::Path;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use verdict_admin::{CallMethod, GeneralCall, Request};
-use verdict_api::{HISTORY, HistoryEntry, HistoryFilter};
+use serde_json::Value as Json;
+use verdict_api::{AUDIT, HISTORY, HistoryFilter, Route};
 use verdict_config::{Code, ObjectKind};
 
-use super::PAGE_ENTRIES;
-use crate::client::{Client, Sent};
+use super::seal::Seal;
+use super::{PAGE_ENTRIES, audit};
+use crate::client::Client;
 use crate::output::Output;
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure, data};
 
 #[derive(Deserialize)]
-struct Page {
-    entries: Vec<Sent<HistoryEntry>>,
-    next: Option<String>,
+pub(super) struct Page<Entry> {
+    pub(super) entries: Vec<Entry>,
+    pub(super) next: Option<String>,
 }
 
 /// A reader of the history, newest first. Its pages shrink when their values are too large.
 pub(super) struct Pages {
+    /// The history, or the audit, which takes the same filter without a kind.
+    route: &'static Route,
     /// The filter of the next page.
     next: Option<HistoryFilter>,
     /// Entries whose values do not fit into a response.
@@ -29,23 +33,19 @@ pub(super) struct Pages {
 
 impl Pages {
     pub(super) fn new(kind: Option<ObjectKind>) -> Self {
-        Self { next: Some(HistoryFilter { kind, ..HistoryFilter::default() }), too_large: 0 }
+        let next = Some(HistoryFilter { kind, ..HistoryFilter::default() });
+        Self { route: &HISTORY, next, too_large: 0 }
     }
 
     /// Returns the next page, or `None` after the last one.
-    pub(super) fn fetch(
+    pub(super) fn fetch<Entry: DeserializeOwned>(
         &mut self,
         client: &mut dyn Client,
-    ) -> Result<Option<Vec<Sent<HistoryEntry>>>, Failure> {
+    ) -> Result<Option<Vec<Entry>>, Failure> {
         let Some(mut filter) = self.next.take() else { return Ok(None) };
         loop {
             let limit = *filter.limit.get_or_insert(PAGE_ENTRIES.into());
-            let call = GeneralCall {
-                method: CallMethod::Get,
-                path: HISTORY.call(&filter).path,
-                body: None,
-            };
-            match client.call(&Request::Call(call)) {
+            match audit::get(client, self.route.call(&filter)) {
                 Err(Failure::Failed(text))
                     if text.contains(Code::BodyTooLarge.as_str()) && filter.bodies.is_none() =>
                 {
@@ -126,18 +126,36 @@ fn write_lines(
     output: &Output,
     failed: impl Fn(std::io::Error) -> Failure,
 ) -> Result<Summary, Failure> {
-    let (mut target, mut pages) = (BufWriter::new(target), Pages::new(None));
+    let (mut target, mut pages) =
+        (BufWriter::new(target), Pages { route: &AUDIT, ..Pages::new(None) });
+    let mut page = match pages.fetch::<Json>(client) {
+        Err(Failure::Failed(text)) if audit::is_unavailable(&text) => {
+            output.warn(format!("the export has only the history, without the chain: {text}"));
+            pages = Pages::new(None);
+            pages.fetch(client)?
+        }
+        page => page?,
+    };
     let (mut summary, bar) = (Summary::default(), output.progress(0, "exporting"));
-    while let Some(entries) = pages.fetch(client)? {
+    // A line waits for the next entry, because the last one has a mark.
+    let (mut seal, mut waiting) = (Seal::default(), None);
+    while let Some(entries) = page {
         for entry in entries {
-            writeln!(target, "{}", entry.json()).map_err(&failed)?;
-            let mut versions = entry.before.iter().chain(&entry.after);
-            summary.without_values += u64::from(versions.any(|version| version.body.is_null()));
-            summary.newest_revision = summary.newest_revision.max(entry.revision);
-            summary.oldest_revision = entry.revision;
+            if let Some(line) = waiting.replace(entry.to_string()) {
+                target.write_all(seal.line(line, false).as_bytes()).map_err(&failed)?;
+            }
+            let lacks_value = |version: &Json| version.is_object() && version["body"].is_null();
+            summary.without_values +=
+                u64::from(lacks_value(&entry["before"]) || lacks_value(&entry["after"]));
+            summary.oldest_revision = entry["revision"].as_u64().unwrap_or_default();
+            summary.newest_revision = summary.newest_revision.max(summary.oldest_revision);
             summary.entries += 1;
         }
         bar.set_position(summary.entries);
+        page = pages.fetch(client)?;
+    }
+    if let Some(line) = waiting {
+        target.write_all(seal.line(line, true).as_bytes()).map_err(&failed)?;
     }
     bar.finish_and_clear();
     target.flush().map_err(failed)?;

@@ -163,7 +163,7 @@ impl Report {
 
     fn check_history(&mut self, client: &mut dyn Client) -> Result<(), Failure> {
         let mut pages = Pages::new(Some(ObjectKind::RolloutState));
-        while let Some(entries) = pages.fetch(client)? {
+        while let Some(entries) = pages.fetch::<HistoryEntry>(client)? {
             entries.iter().for_each(|entry| self.check_entry(entry));
             if entries.last().is_some_and(|entry| entry.revision < self.revision) {
                 break;

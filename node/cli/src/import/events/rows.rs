@@ -1,6 +1,7 @@
 //! The rows of a file of events, read one at a time, and their conversion to events.
 
 use std::collections::{BTreeSet, HashMap};
+use std::path::Path;
 
 use serde_json::{Map, Value as Json};
 use sha2::{Digest, Sha256};
@@ -14,7 +15,7 @@ use verdict_tables::TableReader;
 use super::EventsArgs;
 use crate::Failure;
 use crate::output::{Output, as_text};
-use crate::tables::{self, FieldReader, Purpose};
+use crate::tables::{self, FieldReader, Purpose, TableArgs};
 
 /// Maximum names of ignored columns in a report. Each `input` may have other ones.
 const IGNORED_MAX: usize = 4_096;
@@ -28,12 +29,12 @@ pub struct RowReader {
     pub table: TableReader,
     first: Option<NumberedRow>,
     /// The columns of the table, and the fields of the first row.
-    columns: Vec<String>,
+    pub columns: Vec<String>,
 }
 
 impl RowReader {
-    pub fn open(arguments: &EventsArgs, output: &Output) -> Result<Self, Failure> {
-        let table = arguments.table.open(&arguments.file, Purpose::Import, output)?;
+    pub fn open(file: &Path, table: &TableArgs, output: &Output) -> Result<Self, Failure> {
+        let table = table.open(file, Purpose::Import, output)?;
         let mut reader = Self { columns: tables::columns(table.header()), table, first: None };
         reader.first = reader.read();
         match &reader.first {
@@ -89,6 +90,8 @@ pub struct Converter {
     seen: HashMap<[u8; 16], u32>,
     /// Columns without a meaning.
     pub ignored: BTreeSet<String>,
+    /// Whether any row had a label.
+    pub has_labels: bool,
 }
 
 impl Converter {
@@ -130,7 +133,7 @@ impl Converter {
             reader.table.spelling(name)
         });
         let mut converter = Self {
-            fields: FieldReader::new(&definition, &reader.table, output),
+            fields: tables::field_reader(&definition, &reader.table, output),
             spellings,
             flow: flow.to_owned(),
             time,
@@ -141,6 +144,7 @@ impl Converter {
             definition,
             seen: HashMap::new(),
             ignored: BTreeSet::new(),
+            has_labels: false,
         };
         converter.note_ignored(&reader.columns);
         Ok(converter)
@@ -196,6 +200,7 @@ impl Converter {
             Some((_, id)) => (as_text(id), None),
             None => (self.id_of_values(at, &input), Some(self.id_of_cells(row))),
         };
+        self.has_labels |= label.is_some();
         Ok(ImportedEvent { id, alias, at, input, outcome, label, labelled_at })
     }
 
@@ -238,7 +243,10 @@ impl Converter {
     }
 }
 
-fn read_time((column, value): (&str, &Json), spelling: &Spelling) -> Result<TimestampMs, Fault> {
+pub fn read_time(
+    (column, value): (&str, &Json),
+    spelling: &Spelling,
+) -> Result<TimestampMs, Fault> {
     let time = spelling.time(&as_text(value));
     time.map_err(|message| Fault::new(Code::InvalidValue, column, message))
 }

@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::Response;
 use verdict_api as api;
-use verdict_config::ObjectId;
+use verdict_config::{ObjectId, ObjectKind};
 use verdict_consensus::{Catalogue, Object};
 
 use super::super::problem::{HandlerResult, Problem};
@@ -55,7 +55,8 @@ pub(in crate::http) async fn diff(
 }
 
 fn by_name(catalogue: &Catalogue) -> BTreeMap<&ObjectId, &Object> {
-    catalogue.objects().map(|object| (&object.id, &**object)).collect()
+    let objects = catalogue.objects().filter(|object| object.id.kind != ObjectKind::Source);
+    objects.map(|object| (&object.id, &**object)).collect()
 }
 
 fn value_of(object: &Object) -> api::ObjectAtRevision {

@@ -73,6 +73,7 @@ pub(in crate::http) async fn post_transfer(
     if purpose == Purpose::Backup {
         let transfer = services.transfers.get(&caller.name, &id);
         let transfer = transfer.map_err(|error| transfer_problem(&error))?;
+        super::audit_download(&services, &caller).await?;
         tracing::info!(by = caller.name, "a backup is made");
         let making = make_backup(Arc::clone(&services), id.clone(), transfer);
         services.runtime.spawn_background("backup", making);

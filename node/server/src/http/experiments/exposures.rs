@@ -4,11 +4,13 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::Response;
 use verdict_api as api;
+use verdict_cluster::audit::Access;
 use verdict_cluster::experiments::exports::export_page;
 use verdict_cluster::order_format::DecisionRead;
 use verdict_decisions::decision::Detail;
 use verdict_journal::SearchQuery;
 
+use crate::http::admin::audit_access;
 use crate::http::decisions::problem_of;
 use crate::http::problem::{HandlerResult, Problem};
 use crate::http::query::{Query, decode_segment};
@@ -32,7 +34,8 @@ pub async fn search(
     State(services): SharedServices,
     request: Request,
 ) -> HandlerResult<Response<Body>> {
-    let sees_units = caller(&request)?.role >= SENSITIVE_FIELDS_ROLE;
+    let caller = caller(&request)?;
+    let sees_units = caller.role >= SENSITIVE_FIELDS_ROLE;
     let mut query = Query::read(&request);
     let search = SearchQuery {
         flow: query.text("flag"),
@@ -44,6 +47,10 @@ pub async fn search(
         ..SearchQuery::default()
     };
     query.finish()?;
+    if sees_units {
+        let subject = "the units of exposures".to_owned();
+        audit_access(&services, &caller, Access::SensitiveRead { subject }).await?;
+    }
     let found = services.runtime.experiments().search_exposures(search, sees_units).await;
     let found = found.map_err(|error| problem_of(&error))?;
     let (mut exposures, mut unreadable) = (Vec::new(), Vec::new());
@@ -76,5 +83,9 @@ pub async fn export(
         limit: query.number("limit", 1, api::EXPORT_LINES_MAX),
     };
     query.finish()?;
-    json(&export_page(services.cluster.as_ref(), &services.runtime, &caller, &parameters).await?)
+    let cluster = services.cluster.as_ref();
+    let page = export_page(cluster, &services.runtime, &caller, &parameters).await?;
+    let subject = format!("the experiment {}", parameters.key);
+    audit_access(&services, &caller, Access::Export { subject }).await?;
+    json(&page)
 }

@@ -1,0 +1,97 @@
+//! Backups in the store, and the jobs that make and verify them.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use verdict_config::TimestampMs;
+
+use crate::{Role, Route};
+
+/// A request to make or to verify a backup.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct BackupRequest {
+    /// Restores a backup into a scratch folder and reads it, instead of making one.
+    pub verify: bool,
+    /// Id of the backup to verify; the newest if absent.
+    #[schemars(length(min = 26, max = 26))]
+    pub backup: Option<String>,
+}
+
+/// A job of the leader.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BackupJob {
+    /// Id of the job.
+    pub id: String,
+    /// Whether it verifies a backup.
+    pub verify: bool,
+    /// Id of the backup, once it is known.
+    pub backup: Option<String>,
+    /// Its current or last step.
+    pub step: String,
+    /// Whether it has ended.
+    pub done: bool,
+    /// The reason why it failed.
+    pub error: Option<String>,
+    /// The findings of a verification.
+    pub checks: Vec<BackupCheck>,
+}
+
+/// One part of a backup that was read.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BackupCheck {
+    /// The part, such as `state` or a journal.
+    pub part: String,
+    /// What it holds, if it is intact.
+    pub found: Option<String>,
+    /// What is wrong with it.
+    pub fault: Option<String>,
+}
+
+/// A complete backup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct StoredBackup {
+    /// Its id.
+    pub id: String,
+    /// When it began. It has everything that was acknowledged before.
+    pub at: TimestampMs,
+    /// Id of its cluster.
+    pub cluster_id: String,
+    /// The revision of its catalogue.
+    pub revision: u64,
+    /// Its journals.
+    pub journals: u64,
+    /// Their records.
+    pub records: u64,
+}
+
+/// The backups in the store.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BackupList {
+    /// The leader's last job.
+    pub job: Option<BackupJob>,
+    /// The complete backups, newest first; `null` while a job runs.
+    pub backups: Option<Vec<StoredBackup>>,
+}
+
+/// `GET /v1/admin/backups`.
+pub const BACKUPS: Route = Route::get(
+    "/v1/admin/backups",
+    "backups",
+    "Lists the backups in the store, and the last job that made or verified one.",
+)
+.whole_scope(Role::Operator)
+.counted_as("/v1/admin")
+.returns::<BackupList>("The backups.")
+.refuses(&[404]);
+
+/// `POST /v1/admin/backups`.
+pub const START_BACKUP: Route = Route::post(
+    "/v1/admin/backups",
+    "start_backup",
+    "Lets the leader make a backup of everything in the store, or verify one.",
+)
+.whole_scope(Role::Operator)
+.counted_as("/v1/admin")
+.body::<BackupRequest>()
+.returns::<BackupJob>("The job has begun.")
+.refuses(&[404]);

@@ -1,0 +1,200 @@
+//! The routes of editors: the files of objects, the check of a draft, and trials.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use serde_json::{Map, Value as Json};
+use verdict_config::{ObjectKind, TimestampMs};
+use verdict_decisions::Explanation;
+
+use crate::{Area, EvaluatedFlag, ObjectChange, ObjectParameters, ObjectReference, Role, Route};
+
+/// An object as the text of its file.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ObjectFile {
+    /// Kind of the object.
+    pub kind: ObjectKind,
+    /// Name of the object.
+    pub name: String,
+    /// The path in a catalogue folder.
+    pub path: String,
+    /// The last revision that changed the object or its text.
+    pub revision: u64,
+    /// The text. YAML has its comments and layout, as far as they are stored.
+    pub text: String,
+    /// SHA-256 of each text that was stored for the object, newest first.
+    pub stored: Vec<String>,
+}
+
+/// The objects with a stored text.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ObjectFiles {
+    /// The files, by kind and name.
+    pub files: Vec<ObjectFile>,
+}
+
+/// An object of a draft. Without `text` and `body`, the draft deletes it.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct DraftObject {
+    /// Kind of the object.
+    pub kind: ObjectKind,
+    /// Name of the object.
+    #[schemars(length(min = 1, max = 256))]
+    pub name: String,
+    /// The text of its file: YAML, or CSV for a list or a table.
+    #[serde(default)]
+    pub text: Option<String>,
+    /// Its value, in place of a text.
+    #[serde(default)]
+    #[schemars(with = "Option<Map<String, Json>>")]
+    pub body: Option<Box<RawValue>>,
+    /// The revision of the file or object on which the edit began; 0 for a new one.
+    #[serde(default)]
+    #[schemars(range(min = 0, max = 9_007_199_254_740_991_u64))]
+    pub revision: Option<u64>,
+}
+
+/// Objects that change together.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct DraftRequest {
+    /// The objects.
+    #[schemars(length(min = 1, max = 100))]
+    pub objects: Vec<DraftObject>,
+}
+
+/// A fault or a finding, with its place.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DraftRemark {
+    /// The object, which need not be in the draft.
+    pub object: Option<ObjectReference>,
+    /// The code of a fault, or the kind of a finding.
+    pub code: String,
+    /// The path in the object.
+    pub path: String,
+    /// The description. For an expression it begins with `column N:`, the place in it.
+    pub message: String,
+    /// The line in the draft's text, from 1.
+    pub line: Option<u32>,
+    /// The column in that line, from 1.
+    pub column: Option<u32>,
+}
+
+/// The result of a draft's check.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct DraftCheck {
+    /// The changes for `/v1/changes` or a backtest, with the texts; empty if the draft has faults.
+    pub changes: Vec<ObjectChange>,
+    /// What blocks the draft, also failed tests.
+    pub faults: Vec<DraftRemark>,
+    /// Suspicious places, first those in the draft; at most 200.
+    pub findings: Vec<DraftRemark>,
+    /// The objects that somebody has changed since the edit began. They block the draft too.
+    pub conflicts: Vec<ObjectReference>,
+    /// The number of tests that ran.
+    pub tests_run: u64,
+    /// The rules that no test hits, as `RULE_SET/RULE`.
+    pub untested: Vec<String>,
+}
+
+/// A request to a flow, with the values that a node would read for it.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FlowTrialRequest {
+    /// The flow.
+    pub flow: String,
+    /// The input, by field.
+    pub input: Map<String, Json>,
+    /// The unit, if no field supplies it.
+    #[serde(default)]
+    pub unit: Option<String>,
+    /// The time of the decision; now if absent.
+    #[serde(default)]
+    pub as_of: Option<TimestampMs>,
+    /// The values of windows by name; `null` is unknown. Any other window has counted nothing.
+    #[serde(default)]
+    pub windows: Map<String, Json>,
+    /// A draft.
+    #[serde(default)]
+    #[schemars(length(max = 1000))]
+    pub changes: Vec<ObjectChange>,
+}
+
+/// What a flow would decide.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct FlowTrial {
+    /// The outcome with its explanation.
+    pub explanation: Explanation,
+    /// The given windows that the flow does not read for this input.
+    pub ignored_windows: Vec<String>,
+}
+
+/// A context for a flag.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FlagTrialRequest {
+    /// The flag's key.
+    pub flag: String,
+    /// The context, as in OFREP.
+    #[serde(default)]
+    pub context: Map<String, Json>,
+    /// A draft.
+    #[serde(default)]
+    #[schemars(length(max = 1000))]
+    pub changes: Vec<ObjectChange>,
+}
+
+/// The stored texts.
+pub const LIST_FILES: Route =
+    Route::get("/v1/files", "list_files", "Returns the YAML of every object with a stored text.")
+        .area(Area::Changing)
+        .role(Role::Viewer)
+        .returns::<ObjectFiles>("The files.");
+
+/// The file of an object.
+pub const GET_FILE: Route =
+    Route::get("/v1/files/{kind}/{name}", "get_file", "Returns an object as the text of its file.")
+        .area(Area::Changing)
+        .role(Role::Viewer)
+        .counted_as("/v1/files")
+        .parameters::<ObjectParameters>()
+        .returns::<ObjectFile>("The file.")
+        .refuses(&[404]);
+
+/// The check of a draft.
+pub const CHECK_DRAFT: Route =
+    Route::post("/v1/checks", "check_draft", "Checks a draft, and returns its change set.")
+        .describe("It changes nothing. The faults of the draft are part of the response.")
+        .area(Area::Changing)
+        .role(Role::Viewer)
+        .body::<DraftRequest>()
+        .returns::<DraftCheck>("The result.")
+        .refuses(&[422]);
+
+/// The trial of a flow.
+pub const TRY_FLOW: Route =
+    Route::post("/v1/trials/flow", "try_flow", "Explains what a flow or its draft would decide.")
+        .describe(
+            "It stores and counts nothing. As in a flow's tests, kill switches, experiments and \
+             rollouts have no effect.",
+        )
+        .area(Area::Deciding)
+        .role(Role::Viewer)
+        .counted_as("/v1/trials")
+        .body::<FlowTrialRequest>()
+        .returns::<FlowTrial>("The explanation.")
+        .refuses(&[404, 422]);
+
+/// The trial of a flag.
+pub const TRY_FLAG: Route = Route::post(
+    "/v1/trials/flag",
+    "try_flag",
+    "Evaluates a flag or its draft, and counts nothing.",
+)
+.area(Area::Flags)
+.role(Role::Viewer)
+.counted_as("/v1/trials")
+.body::<FlagTrialRequest>()
+.returns::<EvaluatedFlag>("The result, or the error of the evaluation.")
+.refuses(&[422]);

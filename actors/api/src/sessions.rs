@@ -1,0 +1,61 @@
+//! Sessions of browsers.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{Role, Route};
+
+/// The proof that begins a session: `key` or `token`.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SignInRequest {
+    /// An API key with the role `viewer` or a stronger one.
+    #[serde(default)]
+    #[schemars(length(max = 1024))]
+    pub key: Option<String>,
+    /// The one-time token that `verdict dev` prints.
+    #[serde(default)]
+    pub token: Option<String>,
+    /// The path below which the browser reaches the node, for the cookie; `/` if absent.
+    #[serde(default)]
+    #[schemars(regex(pattern = "^/[!-:<-~]{0,255}$"))]
+    pub path: Option<String>,
+}
+
+/// The caller of a request.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Session {
+    /// The name of the key.
+    pub name: String,
+    /// Its role.
+    pub role: Role,
+    /// The flows to which it is limited; `null` for all.
+    pub flows: Option<Vec<String>>,
+    /// Whether it is limited to flows or to regions.
+    pub is_limited: bool,
+    /// The value of `X-CSRF-Token` for each request with the cookie but `GET`; `null` without a cookie.
+    pub csrf_token: Option<String>,
+    /// The percentage of its history that `verdict dev --live` has generated; `null` on other nodes.
+    pub generated_percent: Option<u8>,
+}
+
+/// The start of a session.
+pub const SIGN_IN: Route =
+    Route::post("/sign-in", "sign_in", "Sets a cookie that stands for an API key on every node.")
+        .describe("The session lasts twelve hours, and ends with its key.")
+        .counted_as("/v1/session")
+        .body::<SignInRequest>()
+        .returns::<Session>("The session.")
+        .refuses(&[400, 401, 403, 413, 415, 422, 503]);
+
+/// The caller.
+pub const GET_SESSION: Route =
+    Route::get("/v1/session", "get_session", "Returns the name and the role of the caller.")
+        .role(Role::Viewer)
+        .returns::<Session>("The caller.");
+
+/// The end of a session.
+pub const SIGN_OUT: Route =
+    Route::delete("/v1/session", "sign_out", "Removes the cookie of a session.")
+        .role(Role::Viewer)
+        .returns::<Session>("The session that has ended.");

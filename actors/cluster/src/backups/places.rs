@@ -1,0 +1,364 @@
+//! The objects of backups in the stores, and the manifest that lists them. Every call blocks.
+//!
+//! ```text
+//! backups/ID/manifest.json    makes the backup complete
+//! backups/ID/...              what changes: state, open segments, windows, rows, outboxes
+//! backups/models/HASH.tar     models, which all backups share
+//! journals/JOURNAL/...        compacted segments, shared with the archive and held by pins/JOURNAL/ID
+//! keys/ID/...                 keys, in their own store if the settings name one
+//! erasures/JOURNAL/ID         notes of erasures
+//! ```
+
+use std::collections::BTreeSet;
+use std::io::Read;
+use std::path::{Component, Path, PathBuf};
+
+use rand::Rng;
+use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use verdict_config::model::sha256_hex;
+use verdict_config::settings::Settings;
+use verdict_config::{Fault, TimestampMs};
+use verdict_journal::{Contents, JournalId, Place, files};
+use verdict_store::{Store, StoreError};
+
+/// The result of a step. Its error is a text for the operator.
+pub type Step<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+/// The format of a manifest.
+pub(crate) const FORMAT: u32 = 1;
+pub(crate) const MODELS: &str = "backups/models/";
+/// The message for settings without a store.
+pub(crate) const NO_STORE: &str = "no store is set for backups: set archive.url on every node, or \
+    name a FILE for a backup of the state and the models";
+
+/// One object of a backup.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Item {
+    /// The path within its part.
+    pub name: String,
+    pub object: String,
+    /// The size. The keys of units may have grown beyond it.
+    pub bytes: u64,
+    /// `None` for the keys of units, which erasures change, and for blocks that only the archive has.
+    pub sha256: Option<String>,
+    /// The key that encrypts it.
+    pub key: Option<Box<Item>>,
+}
+
+/// A journal in a backup.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct JournalPart {
+    pub id: JournalId,
+    /// The place after its last frame.
+    pub end: Place,
+    pub contents: Contents,
+    /// Whether it has the windows of its writer.
+    pub has_windows: bool,
+    /// Its flows that are limited to regions.
+    pub limited: Vec<(String, Vec<String>)>,
+    pub keys: Vec<Item>,
+    pub files: Vec<Item>,
+    /// The blocks that stay in the archive.
+    pub evicted: Vec<Item>,
+}
+
+/// What one member has written.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct MemberPart {
+    pub node_id: u64,
+    pub journals: Vec<JournalPart>,
+    /// The rows of each home. The name is its folder.
+    pub rows: Vec<Item>,
+    /// The outcomes that wait for other nodes.
+    pub outbox: Option<Item>,
+}
+
+/// The description of a complete backup.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Manifest {
+    pub format: u32,
+    pub id: String,
+    pub cluster_id: String,
+    /// A fingerprint that a cluster shares with those that are restored from it.
+    pub lineage: String,
+    pub revision: u64,
+    pub state: Item,
+    pub audit: Vec<Item>,
+    pub models: Vec<String>,
+    /// The leader's part comes first.
+    pub members: Vec<MemberPart>,
+}
+
+impl Manifest {
+    pub fn journals(&self) -> impl Iterator<Item = &JournalPart> {
+        self.members.iter().flat_map(|member| &member.journals)
+    }
+
+    pub fn describe(&self) -> verdict_api::StoredBackup {
+        verdict_api::StoredBackup {
+            id: self.id.clone(),
+            at: time_of(&self.id).unwrap_or(TimestampMs(0)),
+            cluster_id: self.cluster_id.clone(),
+            revision: self.revision,
+            journals: self.journals().count() as u64,
+            records: self.journals().map(|journal| journal.contents.records).sum(),
+        }
+    }
+}
+
+/// Returns the time at which a backup began; `None` if the text is no id.
+pub(crate) fn time_of(id: &str) -> Option<TimestampMs> {
+    Some(TimestampMs(ulid::Ulid::from_string(id).ok()?.timestamp_ms().cast_signed()))
+}
+
+pub(crate) fn manifest_object(id: &str) -> String {
+    format!("backups/{id}/manifest.json")
+}
+
+/// Returns the SHA-256 of a file of any size.
+pub(crate) fn hash_file(path: &Path) -> Step<String> {
+    let (mut file, mut hash) = (std::fs::File::open(path)?, Sha256::new());
+    let mut buffer = vec![0; 1 << 16];
+    loop {
+        match file.read(&mut buffer)? {
+            0 => return Ok(hex::encode(hash.finalize())),
+            read => hash.update(&buffer[..read]),
+        }
+    }
+}
+
+/// A folder that is empty at first, and is removed with this value.
+pub(crate) struct Scratch(pub PathBuf);
+
+impl Scratch {
+    pub fn new(folder: PathBuf) -> Step<Self> {
+        let _ = std::fs::remove_dir_all(&folder);
+        files::make_folder(&folder)?;
+        Ok(Self(folder))
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.0);
+    }
+}
+
+/// Returns the path of a name in a folder, and creates the folders on the way.
+pub(crate) fn path_in(folder: &Path, name: &str) -> Step<PathBuf> {
+    if !Path::new(name).components().all(|part| matches!(part, Component::Normal(_))) {
+        return Err(format!("{name:?} does not belong into a backup").into());
+    }
+    let path = folder.join(name);
+    files::make_folder(path.parent().unwrap_or(folder))?;
+    Ok(path)
+}
+
+/// Returns the cipher of one object. No key encrypts twice, so the nonce is constant.
+fn cipher(key: &[u8]) -> Step<(LessSafeKey, Nonce)> {
+    let key = UnboundKey::new(&CHACHA20_POLY1305, key).map_err(|_| "a key is not whole")?;
+    Ok((LessSafeKey::new(key), Nonce::assume_unique_for_key([0; 12])))
+}
+
+/// The store of the data, and that of the keys.
+#[derive(Clone)]
+pub(crate) struct Places {
+    pub data: Store,
+    pub keys: Store,
+}
+
+impl Places {
+    /// Returns the stores of the settings, if they name one.
+    pub fn open(settings: &Settings, data_dir: Option<&Path>) -> Result<Option<Self>, Fault> {
+        let Some(data) = Store::open_for_node(&settings.archive, data_dir)? else {
+            return Ok(None);
+        };
+        let of_keys =
+            |fault: Fault| Fault { path: fault.path.replace("archive", "backup.keys"), ..fault };
+        let keys = Store::open(&settings.backup.keys).map_err(of_keys)?;
+        Ok(Some(Self { keys: keys.unwrap_or_else(|| data.clone()), data }))
+    }
+
+    pub fn store_of(&self, object: &str) -> &Store {
+        if object.starts_with("keys/") { &self.keys } else { &self.data }
+    }
+
+    pub fn put(&self, name: &str, object: String, bytes: &[u8]) -> Step<Item> {
+        self.store_of(&object).put(&object, bytes)?;
+        let (name, sha256) = (name.to_owned(), Some(sha256_hex(bytes)));
+        Ok(Item { name, object, bytes: bytes.len() as u64, sha256, key: None })
+    }
+
+    pub fn put_file(&self, name: &str, object: String, path: &Path) -> Step<Item> {
+        self.store_of(&object).put_file(&object, path)?;
+        let (bytes, sha256) = (path.metadata()?.len(), Some(hash_file(path)?));
+        Ok(Item { name: name.to_owned(), object, bytes, sha256, key: None })
+    }
+
+    /// Stores bytes that may name units, encrypted under a new key.
+    pub fn put_sealed(&self, id: &str, name: &str, mut bytes: Vec<u8>) -> Step<Item> {
+        let mut secret = [0; 32];
+        rand::rng().fill_bytes(&mut secret);
+        let (key, nonce) = cipher(&secret)?;
+        let sealed = key.seal_in_place_append_tag(nonce, Aad::empty(), &mut bytes);
+        sealed.map_err(|_| format!("{name} is too large"))?;
+        let key = Some(Box::new(self.put(name, format!("keys/{id}/{name}.key"), &secret)?));
+        Ok(Item { key, ..self.put(name, format!("backups/{id}/{name}"), &bytes)? })
+    }
+
+    /// Reads an object, checks it and decrypts it.
+    pub fn get(&self, item: &Item) -> Step<Vec<u8>> {
+        let mut bytes = self.store_of(&item.object).get(&item.object, None)?;
+        item.compare(bytes.len() as u64, &sha256_hex(&bytes))?;
+        if let Some(key) = &item.key {
+            let (key, nonce) = cipher(&self.get(key)?)?;
+            let plain = key.open_in_place(nonce, Aad::empty(), &mut bytes);
+            let length = plain.map_err(|_| format!("{} does not decrypt", item.object))?.len();
+            bytes.truncate(length);
+        }
+        Ok(bytes)
+    }
+
+    /// Copies an object to its name in a folder, and checks it.
+    pub fn get_into(&self, item: &Item, folder: &Path) -> Step<PathBuf> {
+        let path = path_in(folder, &item.name)?;
+        let parent = path.parent().unwrap_or(folder);
+        if item.key.is_some() {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            files::replace_file(parent, &name, &self.get(item)?)?;
+        } else {
+            self.store_of(&item.object).get_to_file(&item.object, &path)?;
+            item.compare(path.metadata()?.len(), &hash_file(&path)?)?;
+            files::sync_folder(parent)?;
+        }
+        Ok(path)
+    }
+
+    pub fn get_json<T: serde::de::DeserializeOwned>(&self, object: &str) -> Step<T> {
+        let bytes = self.data.get(object, None)?;
+        Ok(serde_json::from_slice(&bytes).map_err(|_| format!("{object} is corrupted"))?)
+    }
+
+    /// Returns the objects with the keys of units, oldest first, each with its journal.
+    pub fn backups_of_keys(&self) -> Step<Vec<(JournalId, String)>> {
+        let journal =
+            |name: &str| JournalId::parse(name.strip_suffix("/units")?.split('/').nth(2)?);
+        let objects = self.keys.list("keys/")?.into_iter();
+        Ok(objects.filter_map(|object| Some((journal(&object.name)?, object.name))).collect())
+    }
+
+    /// Returns the ids of the complete backups, newest first.
+    pub fn complete_ids(&self) -> Step<Vec<String>> {
+        let objects = self.data.list("backups/")?;
+        let ids = objects.iter().rev().filter_map(|object| {
+            object.name.strip_prefix("backups/")?.strip_suffix("/manifest.json")
+        });
+        Ok(ids.filter(|id| time_of(id).is_some()).map(str::to_owned).collect())
+    }
+
+    /// Reads a manifest. The inner error says why its content is of no use.
+    pub fn manifest(&self, id: &str) -> Result<Result<Manifest, String>, StoreError> {
+        let bytes = self.data.get(&manifest_object(id), None)?;
+        let json: serde_json::Value = serde_json::from_slice(&bytes).unwrap_or_default();
+        Ok(match json["format"].as_u64() {
+            Some(format) if format > u64::from(FORMAT) => {
+                Err(format!("a newer program wrote backup {id}: use that one"))
+            }
+            _ => serde_json::from_value(json)
+                .map_err(|_| format!("the manifest of backup {id} is corrupted: name another one")),
+        })
+    }
+
+    /// Returns the manifests that this program can read, newest first.
+    pub fn manifests(&self) -> Step<Vec<Manifest>> {
+        let mut all = Vec::new();
+        for id in self.complete_ids()? {
+            match self.manifest(&id) {
+                Err(StoreError::Absent(_)) => {}
+                read => all.extend(read?.ok()),
+            }
+        }
+        Ok(all)
+    }
+
+    /// Deletes the backups before `newest` that are unfinished, or older than the last `keep` of a
+    /// lineage. Those of other clusters stay, so an empty cluster cannot push them out.
+    pub fn rotate(&self, newest: &str, lineage: &str, keep: usize) -> Step<()> {
+        let (mut kept, manifests) = (self.complete_ids()?, self.manifests()?);
+        for old in manifests.iter().filter(|it| it.lineage == lineage).skip(keep.max(1)) {
+            self.data.delete(&manifest_object(&old.id))?;
+            kept.retain(|id| *id != old.id);
+        }
+        let is_over = |id: &str| {
+            time_of(id).is_some() && id < newest && !kept.iter().any(|other| other == id)
+        };
+        for (prefix, position) in [("keys/", 1), ("backups/", 1), ("pins/", 2)] {
+            for object in self.store_of(prefix).list(prefix)? {
+                if object.name.split('/').nth(position).is_some_and(is_over) {
+                    self.store_of(prefix).delete(&object.name)?;
+                }
+            }
+        }
+        let known: Vec<&Manifest> = manifests.iter().filter(|it| kept.contains(&it.id)).collect();
+        let hashes = known.iter().flat_map(|manifest| &manifest.models);
+        let needed: BTreeSet<String> = hashes.map(|hash| model_object(hash)).collect();
+        // A manifest that cannot be read may need any model.
+        for model in self.data.list(MODELS)?.iter().filter(|_| known.len() == kept.len()) {
+            if !needed.contains(&model.name) {
+                self.data.delete(&model.name)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn model_object(hash: &str) -> String {
+    format!("{MODELS}{hash}.tar")
+}
+
+impl Item {
+    fn compare(&self, bytes: u64, sha256: &str) -> Step<()> {
+        if bytes < self.bytes || self.sha256.as_ref().is_some_and(|known| known != sha256) {
+            return Err(
+                format!("{} is corrupted: it differs from the manifest", self.object).into()
+            );
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rotation_keeps_the_newest_backups_and_those_of_other_clusters() {
+        let (folder, mut settings) = (tempfile::tempdir().unwrap(), Settings::default());
+        settings.archive.url = folder.path().join("data").display().to_string();
+        settings.backup.keys.url = folder.path().join("vault").display().to_string();
+        let places = Places::open(&settings, None).unwrap().unwrap();
+        let ids = [1, 2, 3, 4, 5].map(|time| ulid::Ulid::from_parts(time, 0).to_string());
+        // The third backup is unfinished, and the fifth is running.
+        for (id, lineage) in ids.iter().zip(["other", "own", "", "own", ""]) {
+            let state = places.put_sealed(id, "state", b"4111-1111".to_vec()).unwrap();
+            assert_eq!(places.get(&state).unwrap(), b"4111-1111");
+            assert!(!places.data.get(&state.object, None).unwrap().starts_with(b"4111"));
+            places.data.put(&format!("pins/journal/{id}"), b"name").unwrap();
+            if !lineage.is_empty() {
+                places.data.put(&model_object(id), b"model").unwrap();
+                let manifest = serde_json::json!({
+                    "format": 1, "id": id, "cluster_id": "c", "lineage": lineage, "revision": 1,
+                    "state": state, "audit": [], "models": [id], "members": [],
+                });
+                places.data.put(&manifest_object(id), manifest.to_string().as_bytes()).unwrap();
+            }
+        }
+        places.rotate(&ids[4], "own", 1).unwrap();
+        assert_eq!(places.complete_ids().unwrap(), [ids[3].clone(), ids[0].clone()]);
+        let count = |store: &Store, prefix| store.list(prefix).unwrap().len();
+        let left = ["pins/", MODELS, "keys/"].map(|prefix| count(&places.data, prefix));
+        assert_eq!((left, count(&places.keys, "keys/")), ([3, 2, 0], 3));
+    }
+}

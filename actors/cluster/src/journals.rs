@@ -1,0 +1,163 @@
+//! The journals of the cluster: which exist, and at which member each can be read.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::join_all;
+use serde::{Deserialize, Serialize};
+use verdict_actors::Handle;
+use verdict_actors::journals::{JOURNALS_SINCE, JournalInfo};
+use verdict_consensus::Log;
+use verdict_journal::{JournalId, JournalRole};
+
+use crate::topic::{Incoming, OlderForm, Senders, Topic};
+use crate::{Cluster, ClusterError, wire};
+
+/// Time after which a member counts as away. It answers from its memory.
+const LIST_TIMEOUT: Duration = Duration::from_secs(2);
+/// The same for a member that the exchange of windows does not reach. It may have just returned.
+const SUSPECT_TIMEOUT: Duration = Duration::from_millis(400);
+
+/// The requests about a member's journals. They reveal no record, so they need no proof of a person.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum JournalRequest {
+    List,
+}
+
+/// The journals of a member.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Listing {
+    /// Its own, inherited ones and copies.
+    pub journals: Vec<JournalInfo>,
+    /// The conditions that endanger records, each with the name of its alert.
+    pub troubles: Vec<(String, String)>,
+}
+
+impl Listing {
+    fn of(runtime: &Handle) -> Self {
+        Self { journals: runtime.journals().list(), troubles: runtime.journals().troubles() }
+    }
+}
+
+impl OlderForm for JournalRequest {}
+
+impl Topic for JournalRequest {
+    const NAME: &'static str = "journals";
+    const VERSION: u16 = 1;
+    const SINCE: u16 = JOURNALS_SINCE;
+    type Response = Listing;
+
+    fn senders(&self) -> Senders {
+        Senders::Members
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<Listing, ClusterError> {
+        Ok(Listing::of(incoming.runtime))
+    }
+}
+
+/// The place at which a journal is read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Source {
+    /// The journal.
+    pub journal: JournalId,
+    /// The member that has it. On this node, `runtime.journals().open` gives its handle.
+    pub member: u64,
+    /// What it is to that member.
+    pub role: JournalRole,
+    /// The member that writes it.
+    pub owner: u64,
+    /// Whether it has all older records. A copy may still be getting them.
+    pub is_complete: bool,
+}
+
+/// One source for each journal of the cluster.
+#[derive(Debug, Clone, Default)]
+pub struct Sources {
+    /// The journal at its owner if that answered, and else its most advanced copy.
+    pub found: Vec<Source>,
+    /// The members that did not answer.
+    pub silent: Vec<u64>,
+    /// The members whose records are missing or incomplete: no whole copy stands in for them.
+    pub uncovered: Vec<u64>,
+}
+
+impl Sources {
+    /// Chooses the sources among the listings of all members.
+    #[must_use]
+    pub fn of(listings: &BTreeMap<u64, Option<Listing>>) -> Self {
+        let mut all: Vec<(u64, &JournalInfo)> = Vec::new();
+        for (member, listing) in listings {
+            all.extend(listing.iter().flat_map(|it| &it.journals).map(|info| (*member, info)));
+        }
+        // The best of each journal comes first.
+        all.sort_by_key(|(member, it)| {
+            (
+                it.id,
+                it.role == JournalRole::Copy,
+                std::cmp::Reverse((it.end, it.is_complete)),
+                *member,
+            )
+        });
+        all.dedup_by_key(|(_, info)| info.id);
+        let source = |(member, info): (u64, &JournalInfo)| {
+            let &JournalInfo { id: journal, role, owner, is_complete, .. } = info;
+            Source { journal, member, role, owner, is_complete }
+        };
+        let found: Vec<Source> = all.into_iter().map(source).collect();
+        let silent: Vec<u64> =
+            listings.iter().filter(|it| it.1.is_none()).map(|it| *it.0).collect();
+        let has_none = |member: &&u64| !found.iter().any(|it| it.owner == **member);
+        let partial = found.iter().filter(|it| !it.is_complete).map(|it| it.owner);
+        let mut uncovered: Vec<u64> =
+            silent.iter().filter(has_none).copied().chain(partial).collect();
+        uncovered.sort_unstable();
+        uncovered.dedup();
+        Self { found, silent, uncovered }
+    }
+}
+
+/// Asks all members for their journals. Below [`JOURNALS_SINCE`] the others count as silent.
+pub async fn listings(
+    cluster: Option<&Cluster>,
+    runtime: &Handle,
+) -> BTreeMap<u64, Option<Listing>> {
+    let own = Listing::of(runtime);
+    let own_id = own.journals.first().map_or(0, |journal| journal.owner);
+    let mut listings = BTreeMap::from([(own_id, Some(own))]);
+    if let Some(cluster) = cluster {
+        let members = cluster.log().members().members.into_iter().map(|member| member.node_id);
+        let others = members.filter(|member| *member != own_id);
+        let asking = others.map(|member| async move { (member, cluster.listing_of(member).await) });
+        listings.extend(join_all(asking).await);
+    }
+    listings
+}
+
+/// Finds the place at which each journal of the cluster is read.
+pub async fn sources(cluster: Option<&Cluster>, runtime: &Handle) -> Sources {
+    Sources::of(&listings(cluster, runtime).await)
+}
+
+impl Cluster {
+    pub(crate) fn seems_away(&self, node_id: u64) -> bool {
+        self.inner.windows.links.lock().get(&node_id).is_some_and(|link| link.is_unreachable)
+    }
+
+    pub(crate) async fn listing_of(&self, node_id: u64) -> Option<Listing> {
+        let limit = if self.seems_away(node_id) { SUSPECT_TIMEOUT } else { LIST_TIMEOUT };
+        tokio::time::timeout(limit, self.request(node_id, &JournalRequest::List)).await.ok()?.ok()
+    }
+
+    /// Sends a request to another member, which handles it with one of its journals in place of its own.
+    /// The topic must have [`Topic::FOR_ANY_JOURNAL`].
+    pub(crate) async fn request_at<T: Topic>(
+        &self,
+        source: Source,
+        request: &T,
+    ) -> Result<T::Response, ClusterError> {
+        let request = wire::encode_request(T::NAME, T::VERSION, request)?;
+        let bytes = [&wire::JOURNAL_MAGIC[..], &source.journal.0.to_le_bytes(), &request].concat();
+        wire::decode_response(&self.exchange(source.member, T::CHANNEL, bytes).await?)
+    }
+}

@@ -1,0 +1,274 @@
+//! Compaction: it writes the frames of a closed segment that stay into compressed blocks.
+//!
+//! The same step later takes out what has expired, adds a newly indexed field, and forgets the terms of
+//! an erased unit.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use verdict_config::time::DAY_MS;
+use verdict_consensus::ContentHash;
+use verdict_decisions::OpenRecord;
+use verdict_experiments::event::UnitId;
+
+use super::core::JournalCore;
+use super::event_part::Parts;
+use super::frame::{FILE_HEAD_BYTES, Frames, KIND_ENCRYPTED_OUTCOME, KIND_OUTCOME, Step};
+use super::head::{RecordHead, push_head, push_part, read_head, split_part};
+use super::index::{COPY_BODY, Index};
+use super::pack::blocks::{self, Frame, Writer};
+use super::pack::{FlowSummary, Pack, PackName, Shelf, Summary};
+use super::policy::Policy;
+use super::segment::{Segment, SegmentIndex};
+use super::{DecisionId, IMPORT_PREFIX, JournalError, content_hash, events, files, tail};
+
+/// The frames that a compaction drops, unless a hold keeps them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cut {
+    Nothing,
+    /// Those that are too old at a time.
+    Expired(i64),
+    All,
+}
+
+impl Cut {
+    /// Returns whether it drops the frames of a flow until a time.
+    pub fn drops(self, keep_days: u32, at_ms: i64) -> bool {
+        match self {
+            Self::Nothing => false,
+            Self::Expired(now_ms) => at_ms < now_ms.saturating_sub(i64::from(keep_days) * DAY_MS),
+            Self::All => true,
+        }
+    }
+}
+
+/// A compacted segment that is being built.
+pub struct Packer {
+    writer: Writer,
+    index: Index,
+    flows: BTreeMap<String, FlowSummary>,
+    end: u32,
+}
+
+/// The flow of a frame, which is empty unless it is a record, and its time.
+struct Origin {
+    flow: String,
+    at_ms: i64,
+    /// The body and the target of its row in the index of outcomes.
+    outcome: Option<(u128, u128)>,
+}
+
+impl Origin {
+    fn of(frame: &Frame) -> Result<Self, String> {
+        let mut index = Index::default();
+        let head = index.push_frame(frame.kind, &frame.payload, frame.offsets.clone())?;
+        let flow = head.map(|head| head.flow.into_owned()).unwrap_or_default();
+        let outcome = index.outcomes.first().map(|row| (row.body, row.target));
+        Ok(Self { flow, at_ms: index.span.at_max, outcome })
+    }
+}
+
+impl Packer {
+    fn new() -> Self {
+        Self { writer: Writer::new(), index: Index::default(), flows: BTreeMap::new(), end: 0 }
+    }
+
+    /// Adds a frame that the index has already.
+    fn push(&mut self, frame: &Frame, origin: Origin, is_held: bool) -> Result<(), JournalError> {
+        self.writer.push(frame, origin.flow.starts_with(IMPORT_PREFIX))?;
+        self.end = frame.offsets.end;
+        let flow = self.flows.entry(origin.flow).or_insert_with_key(|name| FlowSummary {
+            name: name.clone(),
+            frames: 0,
+            at_max: i64::MIN,
+            mark: 0,
+            is_held: true,
+        });
+        flow.frames += 1;
+        flow.at_max = flow.at_max.max(origin.at_ms);
+        flow.is_held &= is_held;
+        Ok(())
+    }
+
+    /// Writes the files as the successor of `old`. Without a policy the rows count as lacking facts.
+    fn finish(
+        self,
+        shelf: &Arc<Shelf>,
+        (old, length): (PackName, u64),
+        policy: Option<&Policy>,
+    ) -> Result<Pack, JournalError> {
+        let (file, table) = self.writer.finish()?;
+        let generation =
+            verdict_supervision::clock::now().0.cast_unsigned().max(old.generation + 1);
+        let name = PackName { generation, content: content_hash(&file) as u64, ..old };
+        // Blocks that are in the archive only stay there. Those on the disk may be corrupted.
+        if name.content != old.content || shelf.folder.join(name.blocks()).exists() {
+            files::ensure_file(&shelf.folder, &name.blocks(), &file)?;
+            files::sync_folder(&shelf.folder)?;
+        }
+        let mut flows: Vec<FlowSummary> = self.flows.into_values().collect();
+        flows.iter_mut().for_each(|it| it.mark = policy.map_or(0, |policy| policy.mark(&it.name)));
+        let holds = policy.map_or(0, Policy::holds_mark);
+        let summary = Summary { bytes: file.len() as u64, flows, holds };
+        Pack::write(shelf, (name, length.max(self.end.into())), &self.index, (&summary, &table))
+    }
+
+    /// Builds a lost index again. Returns it with the number of corrupted blocks, which it drops.
+    pub fn rebuild(shelf: &Arc<Shelf>, name: PackName) -> Result<(Pack, u64), JournalError> {
+        let (mut packer, mut corrupted) = (Self::new(), 0);
+        for frames in blocks::read_file(&shelf.read_blocks(name)?) {
+            corrupted += u64::from(frames.is_none());
+            for frame in frames.iter().flatten() {
+                let Ok(origin) = Origin::of(frame) else { continue };
+                let _ = packer.index.push_frame(frame.kind, &frame.payload, frame.offsets.clone());
+                packer.push(frame, origin, false)?;
+            }
+        }
+        Ok((packer.finish(shelf, (name, 0), None)?, corrupted))
+    }
+}
+
+impl JournalCore {
+    /// Adds a frame to an index, a record with its facts.
+    pub fn index_frame(
+        &self,
+        index: &mut Index,
+        (kind, payload): (u8, &[u8]),
+        offsets: Range<u32>,
+        policy: &Policy,
+    ) -> Result<(), JournalError> {
+        let offset = offsets.start;
+        let damaged = |detail: &str| JournalError::corrupted(&self.folder, offset.into(), detail);
+        if index.push_frame(kind, payload, offsets).map_err(|detail| damaged(&detail))?.is_some() {
+            let facts = match self.read_record(kind, payload, &damaged) {
+                Err(JournalError::Corrupted { .. }) => Default::default(),
+                stored => self.facts_of(&stored?, policy),
+            };
+            index.columns.set_facts(&mut index.numbers, vec![(offset, facts)], policy);
+        }
+        Ok(())
+    }
+
+    /// Replaces a closed segment by a compacted one, or drops it if no frame stays.
+    pub fn compact(&self, segment: &Arc<Segment>, cut: Cut) -> Result<(), JournalError> {
+        let (retention, mut packer) = (self.retention(), Packer::new());
+        let (policy, mut dropped) = (&retention.policy, BTreeMap::new());
+        self.each_frame(segment, &mut |mut frame| {
+            let at = frame.offsets.start.into();
+            let origin = Origin::of(&frame);
+            let origin =
+                origin.map_err(|detail| JournalError::corrupted(&segment.path, at, detail))?;
+            let keep_days = policy.keep_days(&origin.flow, self.options.days_max);
+            let is_due = cut.drops(keep_days, origin.at_ms);
+            if is_due && !self.is_held(&frame, &origin, policy)? {
+                let at_max = dropped.entry(origin.flow).or_insert(i64::MIN);
+                *at_max = origin.at_ms.max(*at_max);
+                return Ok(());
+            }
+            if let Some(payload) = frame.id.and_then(|_| self.shrink(&frame)) {
+                frame.payload = payload;
+            }
+            let content = (frame.kind, frame.payload.as_slice());
+            self.index_frame(&mut packer.index, content, frame.offsets.clone(), policy)?;
+            packer.push(&frame, origin, is_due)
+        })?;
+        self.note_expired(segment.number, dropped)?;
+        if packer.flows.is_empty() {
+            return self.replace_segment(segment, None);
+        }
+        // The records must not be durable before their keys.
+        self.keys.sync()?;
+        files::allow_packs(&self.folder)?;
+        let first = PackName { number: segment.number, generation: 0, content: 0 };
+        let old = segment.with_pack(|pack| pack.name).unwrap_or(first);
+        let pack = packer.finish(&self.shelf, (old, segment.length()), Some(policy))?;
+        self.replace_segment(segment, Some(pack))
+    }
+
+    /// Visits all frames of a closed segment. It refuses a corrupted one, which then stays as it is.
+    pub fn each_frame(
+        &self,
+        segment: &Segment,
+        visit: &mut dyn FnMut(Frame) -> Result<(), JournalError>,
+    ) -> Result<(), JournalError> {
+        let damaged = |at| JournalError::corrupted(&segment.path, at, "it cannot be compacted");
+        if let SegmentIndex::Packed(pack) = &*segment.index.read() {
+            let file = self.shelf.read_blocks(pack.name)?;
+            if file.len() as u64 != pack.summary.bytes {
+                return Err(damaged(file.len() as u64));
+            }
+            return blocks::read_file(&file).try_for_each(|frames| {
+                frames.ok_or_else(|| damaged(0))?.into_iter().try_for_each(&mut *visit)
+            });
+        }
+        let mut next = FILE_HEAD_BYTES as u64;
+        while next < segment.length() {
+            let (start, chunk) = (next, tail::read_chunk(segment, next..segment.length())?);
+            for step in Frames::new(&chunk, 0) {
+                let Step::Frame { header, payload, .. } = step else { break };
+                let frame = Frame::new(next as u32, header.kind, payload);
+                next = frame.offsets.end.into();
+                visit(frame)?;
+            }
+            if next == start {
+                return Err(damaged(next));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a record's payload without what a compacted segment does not need, and with its open
+    /// part in full, which the block then compresses beside its neighbours.
+    fn shrink(&self, frame: &Frame) -> Option<Vec<u8>> {
+        let plain = Parts::split(frame.kind, &frame.payload).ok()?.plain;
+        let (mut head, rest) = read_head::<RecordHead>(plain).ok()?;
+        let (open, sealed) = split_part(rest)?;
+        let low = |hash: u128| u128::from(hash as u64);
+        head.request = head.request.map(|(request, body)| (low(request), low(body)));
+        head.key.iter_mut().for_each(|key| key.unit = 0);
+        head.windows = events::strip(&head.windows).unwrap_or(head.windows);
+        let template = OpenRecord::stored_flow(open).map(|it| self.flows.template(ContentHash(it)));
+        let full = template.and_then(|template| OpenRecord::expand(open, &template.ok()?).ok());
+        // A record has no sender, so its plain part is the end of the payload.
+        let mut payload = frame.payload[..frame.payload.len() - plain.len()].to_vec();
+        push_head(&mut payload, &head).ok()?;
+        push_part(&mut payload, full.as_deref().unwrap_or(open));
+        payload.extend_from_slice(sealed);
+        Some(payload)
+    }
+
+    /// Returns whether a frame is of a unit with a hold, or is an outcome of such a unit's decision.
+    fn is_held(
+        &self,
+        frame: &Frame,
+        origin: &Origin,
+        policy: &Policy,
+    ) -> Result<bool, JournalError> {
+        if policy.holds.is_empty() {
+            return Ok(false);
+        }
+        let damaged = |detail: &str| JournalError::corrupted(&self.folder, 0, detail);
+        let parts = Parts::split(frame.kind, &frame.payload).map_err(|detail| damaged(&detail))?;
+        let record = match origin.outcome {
+            Some((COPY_BODY, unit)) => {
+                return Ok(policy.holds.contains(&UnitId(unit.to_le_bytes())));
+            }
+            Some((_, target)) if matches!(parts.kind, KIND_OUTCOME | KIND_ENCRYPTED_OUTCOME) => {
+                let body = self.read_outcome(&parts).ok().flatten().map(|outcome| outcome.body);
+                let body: serde_json::Value =
+                    serde_json::from_slice(&body.unwrap_or_default()).unwrap_or_default();
+                if let Some((key, unit)) = policy.unit_key.zip(body["unit"].as_str()) {
+                    return Ok(policy.holds.contains(&UnitId::new(&key, unit)));
+                }
+                self.get(DecisionId(target))?
+            }
+            _ => frame
+                .id
+                .map(|_| self.read_record(frame.kind, &frame.payload, &damaged))
+                .transpose()?,
+        };
+        let unit = record.and_then(|record| self.facts_of(&record, policy).unit);
+        Ok(unit.is_some_and(|unit| policy.holds.contains(&unit)))
+    }
+}

@@ -1,0 +1,146 @@
+//! Scans for counts and labels. They read columns and outcomes, and no record.
+
+use std::ops::Range;
+use std::time::Instant;
+
+use verdict_config::TimestampMs;
+use verdict_config::definition::Outcome;
+use verdict_experiments::event::{OutcomeEvent, UnitId};
+
+use super::columns::{Columns, Row, Tag, outcome_of};
+use super::event_part::Parts;
+use super::search::{Filter, UnitsByOffset};
+use super::{
+    DecisionId, FLAG_PREFIX, IMPORT_PREFIX, Journal, JournalError, LabelTarget, Page, Place,
+    SearchQuery,
+};
+
+/// A decision that a query matches.
+#[derive(Debug, Clone, Copy)]
+pub struct Match<'a> {
+    /// The flow.
+    pub flow: &'a str,
+    /// The id.
+    pub id: DecisionId,
+    /// Arrival time of the request.
+    pub at_ms: i64,
+    /// The outcome.
+    pub outcome: Outcome,
+    /// The money in parts of [`crate::AMOUNT_SCALE`].
+    pub amount: i64,
+    /// Its unit, if that is one of those that the caller named.
+    pub unit: Option<UnitId>,
+    /// Whether its unit is erased.
+    pub is_erased: bool,
+    /// Its reasons and tags, as positions in `names`.
+    pub numbers: &'a [u16],
+    /// The names of its segment.
+    pub names: &'a [String],
+}
+
+impl<'a> Match<'a> {
+    pub(super) fn of(columns: &'a Columns, row: &Row, units: &UnitsByOffset) -> Self {
+        Self {
+            flow: columns.names.get(usize::from(row.flow)).map_or("", String::as_str),
+            id: DecisionId(row.id),
+            at_ms: row.at_ms,
+            outcome: outcome_of(row.outcome),
+            amount: row.amount,
+            unit: units.get(&row.offset).copied(),
+            is_erased: columns.is_erased(row),
+            numbers: columns.names_of(row),
+            names: &columns.names,
+        }
+    }
+
+    /// Returns the ids of the rules that matched.
+    pub fn rules(&self) -> impl Iterator<Item = &'a str> {
+        let names = self.names;
+        self.numbers.iter().filter_map(|number| Tag::Rule.value(names.get(usize::from(*number))?))
+    }
+}
+
+/// An outcome with its time; `None` if it cannot be read.
+pub type TimedOutcome = Option<(i64, OutcomeEvent)>;
+
+impl Journal {
+    /// Searches the decisions that `keeps` accepts. It must not call the journal.
+    ///
+    /// # Errors
+    /// An invalid cursor, or an unreadable index.
+    pub fn search_where(
+        &self,
+        query: &SearchQuery,
+        units: &[UnitId],
+        keeps: &dyn Fn(&Match<'_>) -> bool,
+    ) -> Result<Page, JournalError> {
+        self.core().search_where(query, units, keeps)
+    }
+
+    /// Returns the time before which retention has dropped decisions, if a query reaches back so far.
+    #[must_use]
+    pub fn dropped_before(&self, query: &SearchQuery) -> Option<TimestampMs> {
+        let is_flow = |name: &str| {
+            query.has_flow(name)
+                && !name.starts_with(FLAG_PREFIX)
+                && !name.starts_with(IMPORT_PREFIX)
+        };
+        self.core().dropped_since(0, is_flow).filter(|time| query.since < Some(*time))
+    }
+
+    /// Visits the matches in the segments below `end`, at least one segment and then until a deadline.
+    /// Returns the `end` of the next call, if segments are left. `visit` must not call the journal.
+    ///
+    /// # Errors
+    /// An unreadable index.
+    pub fn scan(
+        &self,
+        query: &SearchQuery,
+        units: &[UnitId],
+        (end, deadline): (u64, Instant),
+        visit: &mut dyn FnMut(&Match<'_>),
+    ) -> Result<Option<u64>, JournalError> {
+        let mut filter = Filter::new(self.core(), query, units)?;
+        filter.needs_facts = true;
+        let mut segments = filter.segments();
+        segments.retain(|segment| segment.number < end);
+        segments.sort_by_key(|segment| segment.number);
+        while let Some(segment) = segments.pop() {
+            let units = filter.units_in(&segment)?;
+            filter.scan(&segment, &mut |columns, row| visit(&Match::of(columns, row, &units)))?;
+            if !segments.is_empty() && Instant::now() >= deadline {
+                return Ok(Some(segment.number));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Visits the first page of the outcomes in a range that label units, or decisions with a time in
+    /// `decided`. Returns the start of the next page.
+    ///
+    /// # Errors
+    /// An unreadable index.
+    pub fn visit_outcomes(
+        &self,
+        range: &Range<Place>,
+        decided: &Range<i64>,
+        visit: &mut dyn FnMut(LabelTarget, TimedOutcome),
+    ) -> Result<Place, JournalError> {
+        let page = self.targets_in(range)?;
+        for (place, target) in page.rows {
+            if matches!(target, LabelTarget::Decision(id) if !decided.contains(&id.at().0)) {
+                continue;
+            }
+            let frame = self.frame_at(place)?;
+            let parts = frame.as_ref().and_then(|(kind, bytes)| Parts::split(*kind, bytes).ok());
+            let outcome = parts.and_then(|parts| match target {
+                LabelTarget::Decision(id) => self.read_reported(id, &parts),
+                LabelTarget::Unit(unit) => self.read_copy(parts.plain).filter(|(_, event)| {
+                    !self.core().tombstones.covers(UnitId(unit.to_le_bytes()), event.received_ms)
+                }),
+            });
+            visit(target, outcome);
+        }
+        Ok(page.next)
+    }
+}

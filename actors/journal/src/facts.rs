@@ -1,0 +1,167 @@
+//! The facts of a record that searches find, and their way into the columns of a segment.
+//!
+//! They are read from the stored record when a search or the compaction first needs them. So a
+//! decision pays nothing for them, and records of every release and of every policy have them.
+
+use std::sync::Arc;
+
+use serde::Deserialize;
+use serde_json::{Map, Value as Json};
+use verdict_consensus::ContentHash;
+use verdict_decisions::{DecisionRecord, OpenRecord};
+use verdict_experiments::event::UnitId;
+
+use super::columns::{Columns, ERASED_TAG, Facts, Numbers, Tag, TermKind, term};
+use super::core::JournalCore;
+use super::policy::Policy;
+use super::segment::{Segment, SegmentIndex};
+use super::{JournalError, Sensitive, StoredRecord};
+
+/// The parts of an amount's unit that the index counts in, so that sums are exact.
+pub const AMOUNT_SCALE: f64 = 10_000.0;
+
+/// The parts of a response that the record has nowhere else.
+#[derive(Default, Deserialize)]
+struct Response {
+    risk: Option<Risk>,
+    rules: Option<Rules>,
+}
+
+#[derive(Deserialize)]
+struct Risk {
+    score: Option<i32>,
+}
+
+#[derive(Deserialize)]
+struct Rules {
+    hits: Vec<String>,
+}
+
+impl JournalCore {
+    pub fn unit_term(&self, unit: UnitId) -> u64 {
+        term(self.keys.hash(b"unit term", &[&unit.0]), TermKind::Unit)
+    }
+
+    pub fn value_term(&self, field: &str, text: &str, kind: TermKind) -> u64 {
+        term(self.keys.hash(b"value term", &[field.as_bytes(), text.as_bytes()]), kind)
+    }
+
+    pub fn decode(&self, stored: &StoredRecord) -> Option<DecisionRecord> {
+        let open = match OpenRecord::stored_flow(&stored.open) {
+            Some(flow) => {
+                let template = self.flows.template(ContentHash(flow)).ok()?;
+                OpenRecord::decode_compact(&stored.open, &template)
+            }
+            None => OpenRecord::decode(&stored.open),
+        };
+        let sensitive = match &stored.sensitive {
+            Sensitive::Plain(bytes) => Some(bytes.as_slice()),
+            Sensitive::None | Sensitive::Erased => None,
+        };
+        DecisionRecord::with_sensitive(open.ok()?, sensitive).ok()
+    }
+
+    /// Returns the facts of a record. One that cannot be decoded has none.
+    pub fn facts_of(&self, stored: &StoredRecord, policy: &Policy) -> Facts {
+        let record = (!stored.is_exposure() && !stored.is_import()).then(|| self.decode(stored));
+        let record = record.flatten();
+        let unit = match &stored.sensitive {
+            Sensitive::Plain(unit) if stored.is_exposure() => str::from_utf8(unit).ok(),
+            _ => record.as_ref().and_then(|record| Some(&**record.unit()?)),
+        };
+        let unit = policy.unit_key.zip(unit).map(|(key, unit)| UnitId::new(&key, unit));
+        let is_erased = unit.is_some_and(|unit| self.tombstones.covers(unit, stored.at.0));
+        let mut facts = Facts { unit: unit.filter(|_| !is_erased), ..Facts::default() };
+        facts.terms.extend(facts.unit.map(|unit| self.unit_term(unit)));
+        let Some(DecisionRecord { open, sensitive }) = record else { return facts };
+        let response: Response = serde_json::from_slice(&open.answer).unwrap_or_default();
+        facts.score = response.risk.and_then(|risk| risk.score);
+        if is_erased || stored.sensitive == Sensitive::Erased {
+            facts.tags.push(ERASED_TAG.to_owned());
+        }
+        let hits = response.rules.iter().flat_map(|rules| &rules.hits);
+        facts.tags.extend(hits.map(|rule| Tag::Rule.name(rule)));
+        facts.tags.extend(open.calls.iter().map(|call| Tag::Model.name(&call.model)));
+        facts.tags.push(Tag::Revision.name(&open.revision.to_string()));
+        let Some(flow) = policy.flows.get(&stored.flow) else { return facts };
+        let parse = |input| serde_json::from_slice::<Map<String, Json>>(input).unwrap_or_default();
+        let input = parse(&open.input);
+        let amount = flow.amount.as_ref().and_then(|field| input.get(field));
+        let amount = amount.and_then(|it| it.as_f64().or_else(|| it.as_str()?.parse().ok()));
+        facts.amount = amount.map_or(0, |amount| (amount * AMOUNT_SCALE).round() as i64);
+        let hidden = sensitive.as_ref().filter(|_| !is_erased && !flow.indexed.is_empty());
+        let hidden = hidden.map(|part| parse(&part.input)).unwrap_or_default();
+        for (values, kind) in [(&input, TermKind::Open), (&hidden, TermKind::Sensitive)] {
+            for field in &flow.indexed {
+                let text = match values.get(field) {
+                    None | Some(Json::Null) => continue,
+                    Some(Json::String(text)) => text.clone(),
+                    // An int may arrive as `5.0`.
+                    Some(Json::Number(number)) if number.is_f64() => {
+                        (number.as_f64().unwrap_or_default() as i64).to_string()
+                    }
+                    Some(other) => other.to_string(),
+                };
+                facts.terms.push(self.value_term(field, &text, kind));
+            }
+        }
+        facts
+    }
+
+    /// Reads the facts of the rows at some offsets.
+    fn read_facts(
+        &self,
+        segment: &Segment,
+        offsets: Vec<u32>,
+        policy: &Policy,
+    ) -> Result<Vec<(u32, Facts)>, JournalError> {
+        let read = |offset| match self.record_at(segment, offset) {
+            Ok(stored) => Ok((offset, self.facts_of(&stored, policy))),
+            Err(JournalError::Corrupted { .. }) => Ok((offset, Facts::default())),
+            Err(error) => Err(error),
+        };
+        offsets.into_iter().map(read).collect()
+    }
+
+    /// Gives the rows of a segment in memory their facts. Returns how many lacked them, or `None`
+    /// for another segment. The caller holds the lock `describing`.
+    pub fn describe_live(
+        &self,
+        segment: &Segment,
+        policy: &Policy,
+    ) -> Result<Option<usize>, JournalError> {
+        let stale = match &*segment.index.read() {
+            SegmentIndex::Live(index) => index.columns.stale_offsets(policy),
+            SegmentIndex::Sealed(_) | SegmentIndex::Packed(_) => return Ok(None),
+        };
+        // Decisions wait for the lock, so it is held for few rows at a time.
+        for offsets in stale.chunks(256) {
+            let facts = self.read_facts(segment, offsets.to_vec(), policy)?;
+            if let SegmentIndex::Live(index) = &mut *segment.index.write() {
+                index.columns.set_facts(&mut index.numbers, facts, policy);
+            }
+        }
+        Ok(Some(stale.len()))
+    }
+
+    /// Returns the columns of a closed segment whose index lacks facts, with facts and terms. The
+    /// caller holds the lock `describing`.
+    pub fn describe_closed(
+        &self,
+        segment: &Segment,
+        policy: &Policy,
+    ) -> Result<Arc<Columns>, JournalError> {
+        let known = self.described.find(|number| *number == segment.number);
+        if let Some(known) = known.filter(|known| known.stale_offsets(policy).is_empty()) {
+            return Ok(known);
+        }
+        let mut columns = self.with_columns(segment, Columns::clone)?;
+        if let SegmentIndex::Packed(pack) = &*segment.index.read() {
+            columns.terms = pack.terms()?;
+        }
+        let facts = self.read_facts(segment, columns.stale_offsets(policy), policy)?;
+        let mut numbers = Numbers::of(&columns);
+        columns.set_facts(&mut numbers, facts, policy);
+        Ok(self.described.insert(segment.number, columns))
+    }
+}

@@ -1,0 +1,421 @@
+//! A compacted segment: a file of compressed blocks, and its index.
+//!
+//! ```text
+//! segment-N-HASH.vp      the frames, in blocks; it may be in the archive only
+//! segment-N-HASH-G.vi    generation G of its index, which always stays on the disk
+//! ```
+//!
+//! Both files never change, so a copy or an archive compares only names. A frame keeps the offset that
+//! it had in its segment, so every stored place and cursor stays valid. In memory are only a summary
+//! and the filters of outcomes and of recent requests, and no file stays open.
+
+pub mod blocks;
+mod rows;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use parking_lot::RwLock;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use self::blocks::{Block, Frame, Part};
+use super::bloom::Bloom;
+use super::columns::{Columns, TermKind, import_key, is_same_term, term};
+use super::head::{push_head, read_head};
+use super::index::Index;
+use super::policy::Policy;
+use super::recent::Recent;
+use super::sidecar::{self, Sidecar};
+use super::{DecisionId, JournalError, JournalId, files};
+
+const INDEX_VERSION: u32 = 2;
+/// The sections of the index that differ from those of a sidecar.
+const SUMMARY: usize = 0;
+const REQUEST_FILTER: usize = 1;
+const BLOCKS: usize = 4;
+const TERMS: usize = 5;
+const ROWS: usize = 8;
+const NAMES: usize = 9;
+/// A term has 7 bytes, and the offset of its record follows.
+const TERM_BYTES: usize = 11;
+/// Bytes of one read from the archive. Most readers go on with the next block.
+const ARCHIVE_READ_BYTES: u64 = 512 << 10;
+
+/// The place of the files that have left a journal's disk.
+pub trait Archive: Send + Sync {
+    /// Reads a range of a file, or all of it. Blocking.
+    ///
+    /// # Errors
+    /// A description of the failure.
+    fn read(
+        &self,
+        journal: JournalId,
+        name: &str,
+        range: Option<Range<u64>>,
+    ) -> Result<Vec<u8>, String>;
+}
+
+/// What the compacted segments of a journal share.
+pub struct Shelf {
+    pub folder: PathBuf,
+    pub journal: JournalId,
+    pub archive: Option<Arc<dyn Archive>>,
+    tables: Recent<u64, Vec<Block>, 64>,
+    records: Recent<(u64, u64), Vec<Frame>, 4>,
+    others: Recent<(u64, u64), Vec<Frame>, 16>,
+    fetched: Recent<(u64, Range<u64>), (u64, Vec<u8>), 4>,
+}
+
+impl Shelf {
+    pub fn new(folder: &Path, journal: JournalId, archive: Option<Arc<dyn Archive>>) -> Self {
+        let (tables, records, others, fetched) = Default::default();
+        Self { folder: folder.to_owned(), journal, archive, tables, records, others, fetched }
+    }
+
+    fn fetch(&self, name: &str, range: Option<Range<u64>>) -> Result<Vec<u8>, JournalError> {
+        let absent = || "this node has no archive in its settings".to_owned();
+        let archive = self.archive.as_ref().ok_or_else(absent);
+        archive
+            .and_then(|archive| archive.read(self.journal, name, range))
+            .map_err(|detail| JournalError::Archive { file: name.to_owned(), detail })
+    }
+
+    /// Reads a whole file of blocks, from the disk or from the archive.
+    pub fn read_blocks(&self, name: PackName) -> Result<Vec<u8>, JournalError> {
+        let local = files::read_if_present(&self.folder, &name.blocks())?;
+        local.map_or_else(|| self.fetch(&name.blocks(), None), Ok)
+    }
+}
+
+/// The parts of the names of a compacted segment's files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PackName {
+    pub number: u64,
+    /// A time in milliseconds, so that no restored journal uses a name again.
+    pub generation: u64,
+    /// Hash of the blocks.
+    pub content: u64,
+}
+
+impl PackName {
+    pub fn blocks(self) -> String {
+        format!("segment-{:010}-{:016x}.vp", self.number, self.content)
+    }
+
+    pub fn index(self) -> String {
+        format!("segment-{:010}-{:016x}-{}.vi", self.number, self.content, self.generation)
+    }
+
+    /// Returns the indexes among the names of a folder, by segment and newest first. With `has_all`, a
+    /// file of blocks counts as an index of generation 0, so that a lost index is built again.
+    pub fn find(names: &[String], has_all: bool) -> BTreeMap<u64, Vec<Self>> {
+        let parse = |name: &String| {
+            let name = if has_all { name.replace(".vp", "-0.vi") } else { name.clone() };
+            let mut parts = name.strip_prefix("segment-")?.strip_suffix(".vi")?.split('-');
+            let number = parts.next()?.parse().ok()?;
+            let content = u64::from_str_radix(parts.next()?, 16).ok()?;
+            Some(Self { number, content, generation: parts.next()?.parse().ok()? })
+        };
+        let mut found: BTreeMap<u64, Vec<Self>> = BTreeMap::new();
+        for name in names.iter().filter_map(parse) {
+            found.entry(name.number).or_default().push(name);
+        }
+        found.values_mut().for_each(|names| names.sort_by_key(|name| std::cmp::Reverse(*name)));
+        found
+    }
+}
+
+/// What retention and searches need to know of a segment without a read.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Summary {
+    /// Size of the file of blocks.
+    pub bytes: u64,
+    /// The flows, and with an empty name the frames that are no records.
+    pub flows: Vec<FlowSummary>,
+    /// The [`Policy::holds_mark`] under which frames were held.
+    pub holds: u64,
+}
+
+/// The frames of one flow in a segment.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct FlowSummary {
+    pub name: String,
+    pub frames: u64,
+    pub at_max: i64,
+    /// The [`Policy::mark`] of their facts; 0 without facts.
+    pub mark: u32,
+    /// Whether only holds keep them.
+    pub is_held: bool,
+}
+
+/// A compacted segment.
+pub struct Pack {
+    pub name: PackName,
+    pub index: Sidecar,
+    pub summary: Summary,
+    shelf: Arc<Shelf>,
+    is_local: AtomicBool,
+    requests: RwLock<Option<Bloom>>,
+    /// Files to delete after the last reader.
+    obsolete: RwLock<Vec<String>>,
+}
+
+impl std::fmt::Debug for Pack {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str(&self.name.index())
+    }
+}
+
+impl Drop for Pack {
+    fn drop(&mut self) {
+        // The next start removes a file that is left.
+        for name in self.obsolete.get_mut() {
+            let _ = std::fs::remove_file(self.shelf.folder.join(name));
+        }
+    }
+}
+
+fn compress(value: &impl Serialize) -> Result<Vec<u8>, JournalError> {
+    let mut bytes = Vec::new();
+    push_head(&mut bytes, value).map_err(JournalError::Failed)?;
+    blocks::compress(&bytes)
+}
+
+impl Pack {
+    /// Writes the index of a file of blocks, and opens it. `length` is that of the segment.
+    pub fn write(
+        shelf: &Arc<Shelf>,
+        (name, length): (PackName, u64),
+        index: &Index,
+        (summary, table): (&Summary, &[Block]),
+    ) -> Result<Self, JournalError> {
+        let mut terms = index.columns.terms.clone();
+        terms.sort_unstable();
+        terms.dedup();
+        let requests = terms.iter().filter(|(term, _)| TermKind::Request.is_of(*term));
+        let requests: Vec<u128> = requests.map(|(term, _)| (*term).into()).collect();
+        let encode = |(term, offset): &(u64, u32)| {
+            (u128::from(*term) << 32 | u128::from(*offset))
+                .to_le_bytes()
+                .into_iter()
+                .take(TERM_BYTES)
+        };
+        let mut summary_bytes = Vec::new();
+        push_head(&mut summary_bytes, summary).map_err(JournalError::Failed)?;
+        let sections = [
+            summary_bytes,
+            Bloom::from_keys(requests.into_iter()).to_bytes(),
+            compress(&table)?,
+            terms.iter().flat_map(encode).collect(),
+            compress(&rows::Rows::of(&index.columns))?,
+            compress(&index.columns.names)?,
+        ];
+        let bytes = sidecar::encode(INDEX_VERSION, length, index, sections);
+        files::replace_file(&shelf.folder, &name.index(), &bytes)?;
+        Self::open(shelf, name).ok_or_else(|| JournalError::Io {
+            file: name.index(),
+            detail: "the new index cannot be read".to_owned(),
+        })
+    }
+
+    /// Opens an index. Returns `None` if it is not intact.
+    pub fn open(shelf: &Arc<Shelf>, name: PackName) -> Option<Self> {
+        let index = Sidecar::open_file(shelf.folder.join(name.index()), INDEX_VERSION)?;
+        let (summary, _) = read_head(&index.section(SUMMARY).ok()?).ok()?;
+        let is_local = shelf.folder.join(name.blocks()).exists().into();
+        let (shelf, (requests, obsolete)) = (Arc::clone(shelf), Default::default());
+        Some(Self { name, index, summary, shelf, is_local, requests, obsolete })
+    }
+
+    pub fn is_local(&self) -> bool {
+        self.is_local.load(Ordering::Acquire)
+    }
+
+    /// Returns the bytes of both files on the disk.
+    pub fn disk_bytes(&self) -> u64 {
+        self.index.file_bytes() + if self.is_local() { self.summary.bytes } else { 0 }
+    }
+
+    /// Returns whether the facts of a flow are not those that the policy asks for.
+    pub fn is_stale(&self, policy: &Policy) -> bool {
+        self.summary.flows.iter().any(|it| !it.name.is_empty() && it.mark != policy.mark(&it.name))
+    }
+
+    /// Deletes the blocks from the disk. The archive must have them.
+    pub fn evict(&self) -> Result<(), JournalError> {
+        self.is_local.store(false, Ordering::Release);
+        let path = self.shelf.folder.join(self.name.blocks());
+        std::fs::remove_file(&path).map_err(|error| JournalError::io(&path, &error))
+    }
+
+    /// Deletes the files after the last reader, apart from the blocks of a successor.
+    pub fn retire(&self, successor: Option<PackName>) {
+        let mut obsolete = self.obsolete.write();
+        obsolete.push(self.name.index());
+        if successor.is_none_or(|next| next.content != self.name.content) {
+            obsolete.push(self.name.blocks());
+        }
+    }
+
+    fn corrupted(&self, at: u64, detail: &str) -> JournalError {
+        JournalError::corrupted(&self.shelf.folder.join(self.name.blocks()), at, detail)
+    }
+
+    fn read<T: DeserializeOwned>(&self, section: usize) -> Result<T, JournalError> {
+        let bytes = blocks::decompress(&self.index.section(section)?);
+        let value = bytes.and_then(|bytes| Some(read_head(&bytes).ok()?.0));
+        value.ok_or_else(|| self.corrupted(0, "its index cannot be decoded"))
+    }
+
+    pub fn names(&self) -> Result<Vec<String>, JournalError> {
+        self.read(NAMES)
+    }
+
+    /// Reads the columns, without their terms.
+    pub fn columns(&self) -> Result<Columns, JournalError> {
+        Ok(self.read::<rows::Rows>(ROWS)?.into_columns(self.names()?, &self.summary))
+    }
+
+    pub fn terms(&self) -> Result<Vec<(u64, u32)>, JournalError> {
+        Ok(self.index.section(TERMS)?.as_chunks().0.iter().map(decode_term).collect())
+    }
+
+    /// Returns the offsets of the records with a term.
+    pub fn offsets_of(&self, wanted: u64) -> Result<Vec<u32>, JournalError> {
+        const ENTRIES_PER_READ: usize = 64;
+        let _open = self.index.hold()?;
+        let read = |first: usize, count: usize| {
+            let bytes = self.index.entries(TERMS, TERM_BYTES, first..first + count)?;
+            Ok::<Vec<_>, JournalError>(bytes.as_chunks().0.iter().map(decode_term).collect())
+        };
+        let is_less = |(term, _): &(u64, u32)| *term < wanted && !is_same_term(*term, wanted);
+        let (mut low, mut high) = (0, self.index.count(TERMS, TERM_BYTES));
+        while high - low > ENTRIES_PER_READ {
+            let middle = low.midpoint(high);
+            if read(middle, 1)?.iter().any(is_less) { low = middle + 1 } else { high = middle }
+        }
+        let (mut offsets, mut count) = (Vec::new(), 2 * ENTRIES_PER_READ);
+        loop {
+            let entries = read(low, count)?;
+            let found = entries.iter().filter(|(term, _)| is_same_term(*term, wanted));
+            offsets.extend(found.map(|(_, offset)| *offset));
+            let goes_on = entries.last().is_some_and(|(term, _)| is_same_term(*term, wanted));
+            if entries.len() < count || !goes_on {
+                return Ok(offsets);
+            }
+            (low, count) = (low + count, 2 * count);
+        }
+    }
+
+    /// Returns the offsets of a request's records, oldest first.
+    pub fn offsets_of_request(&self, request: u128) -> Result<Vec<u32>, JournalError> {
+        let wanted = term(request, TermKind::Request);
+        let known = self.requests.read().as_ref().map(|filter| filter.may_contain(wanted.into()));
+        if known.is_none() {
+            // Without its filter a damaged index would refuse every decision with a request id.
+            let filter = self.index.section(REQUEST_FILTER).ok();
+            *self.requests.write() = filter.map(|bytes| Bloom::from_bytes(&bytes));
+        }
+        if known == Some(false) { Ok(Vec::new()) } else { self.offsets_of(wanted) }
+    }
+
+    /// Frees the filter of requests until its next use.
+    pub fn forget_requests(&self) {
+        *self.requests.write() = None;
+    }
+
+    pub fn table(&self) -> Result<Arc<Vec<Block>>, JournalError> {
+        self.shelf.tables.load(self.name.content, || self.read(BLOCKS))
+    }
+
+    fn read_range(&self, range: Range<u64>) -> Result<Vec<u8>, JournalError> {
+        let (shelf, name) = (&self.shelf, self.name.blocks());
+        match files::read_range(&shelf.folder.join(&name), range.clone()) {
+            Err(_) if !self.is_local() => {}
+            read => return read,
+        }
+        let covers = |(content, known): &(u64, Range<u64>)| {
+            *content == self.name.content && known.start <= range.start && range.end <= known.end
+        };
+        let fetched = match shelf.fetched.find(covers) {
+            Some(fetched) => fetched,
+            None => {
+                // Searches read backwards, and backtests forwards.
+                let start = range.start - range.start % ARCHIVE_READ_BYTES;
+                let end = range.end.next_multiple_of(ARCHIVE_READ_BYTES).min(self.summary.bytes);
+                let bytes = shelf.fetch(&name, Some(start..end))?;
+                let known = start..start + bytes.len() as u64;
+                shelf.fetched.insert((self.name.content, known), (start, bytes))
+            }
+        };
+        let (start, bytes) = &*fetched;
+        let bytes = bytes.get((range.start - start) as usize..(range.end - start) as usize);
+        Ok(bytes.ok_or_else(|| self.corrupted(range.start, "the archive has less"))?.to_vec())
+    }
+
+    /// Returns the records of a block, or its other frames.
+    pub fn frames(&self, block: &Block, part: Part) -> Result<Arc<Vec<Frame>>, JournalError> {
+        let range = block.range(part);
+        if range.is_empty() {
+            return Ok(Arc::default());
+        }
+        let key = (self.name.content, range.start);
+        let load = || {
+            let frames = blocks::decode(&self.read_range(range)?);
+            frames.ok_or_else(|| self.corrupted(key.1, "a block cannot be decompressed"))
+        };
+        match part {
+            Part::Records => self.shelf.records.load(key, load),
+            Part::Others => self.shelf.others.load(key, load),
+        }
+    }
+
+    /// Returns the kind and the payload of the frame at an offset.
+    pub fn frame(&self, offset: u32) -> Result<(u8, Vec<u8>), JournalError> {
+        let table = self.table()?;
+        let block = table.get(table.partition_point(|block| block.end <= offset));
+        for (block, part) in
+            block.into_iter().flat_map(|it| [(it, Part::Others), (it, Part::Records)])
+        {
+            let frames = self.frames(block, part)?;
+            if let Ok(found) = frames.binary_search_by_key(&offset, |frame| frame.offsets.start) {
+                return Ok((frames[found].kind, frames[found].payload.clone()));
+            }
+        }
+        Err(self.corrupted(offset.into(), "no record stands there"))
+    }
+
+    /// Returns the offset of a record.
+    pub fn find_id(&self, id: DecisionId) -> Result<Option<u32>, JournalError> {
+        let table = self.table()?;
+        // The id of an imported event may have any time, but the index of requests has it.
+        let imported = match self.index.span.has_imports() {
+            true => self.offsets_of_request(import_key(id.0))?,
+            false => Vec::new(),
+        };
+        let mut start = 0;
+        for block in table.iter() {
+            let offsets = std::mem::replace(&mut start, block.end)..block.end;
+            if (block.id_min..=block.id_max).contains(&id.at().0)
+                || imported.iter().any(|offset| offsets.contains(offset))
+            {
+                let frames = self.frames(block, Part::Records)?;
+                if let Some(frame) = frames.iter().find(|frame| frame.id == Some(id.0)) {
+                    return Ok(Some(frame.offsets.start));
+                }
+            }
+        }
+        Ok(None)
+    }
+}
+
+fn decode_term(bytes: &[u8; TERM_BYTES]) -> (u64, u32) {
+    let mut whole = [0; 16];
+    whole[..TERM_BYTES].copy_from_slice(bytes);
+    let whole = u128::from_le_bytes(whole);
+    ((whole >> 32) as u64, whole as u32)
+}

@@ -1,0 +1,181 @@
+//! The policy of the catalogue for records: how long they stay, where they may go, what is indexed.
+//!
+//! The file `retention` keeps it, because records outlive their flow, and a copy has no catalogue.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use verdict_config::definition::allows_region;
+use verdict_experiments::event::UnitId;
+
+use super::core::JournalCore;
+use super::head::{push_head, read_head};
+use super::{CorruptedRange, IMPORT_PREFIX, Journal, JournalError, JournalRole};
+use super::{content_hash, files};
+
+pub const FILE_NAME: &str = "retention";
+
+/// The policy for the records of one flow.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FlowPolicy {
+    /// Days for which records stay; the journal's default if absent.
+    pub keep_days: Option<u32>,
+    /// The regions to which records may go; all if empty.
+    pub regions: Vec<String>,
+    /// The fields by which searches find records.
+    pub indexed: Vec<String>,
+    /// The field with the money.
+    pub amount: Option<String>,
+}
+
+/// The policy for all records.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Policy {
+    /// The flows. One that leaves the catalogue stays here until its last record is gone.
+    pub flows: BTreeMap<String, FlowPolicy>,
+    /// The units whose records must not expire.
+    pub holds: BTreeSet<UnitId>,
+    /// The cluster's key of units.
+    #[serde(skip)]
+    pub unit_key: Option<[u8; 16]>,
+    /// Whether the node can no longer return to a program that cannot read compacted segments.
+    #[serde(skip)]
+    pub may_compact: bool,
+    /// Whether the node is in touch with its cluster. Otherwise it may have missed a hold.
+    #[serde(skip)]
+    pub is_current: bool,
+}
+
+impl Policy {
+    /// Returns whether the records of every flow may go to a region.
+    #[must_use]
+    pub fn allows_region(&self, region: &str) -> bool {
+        self.flows.values().all(|flow| allows_region(&flow.regions, region))
+    }
+
+    /// Returns the days for which the records of a flow stay. The empty name stands for outcomes and
+    /// other frames, which stay as long as any record.
+    #[must_use]
+    pub fn keep_days(&self, flow: &str, default: u32) -> u32 {
+        if flow.is_empty() {
+            return self.flows.values().filter_map(|it| it.keep_days).fold(default, u32::max);
+        }
+        let flow = self.flows.get(flow.strip_prefix(IMPORT_PREFIX).unwrap_or(flow));
+        flow.and_then(|flow| flow.keep_days).unwrap_or(default)
+    }
+
+    /// Returns a number that changes with what the index must have of a flow's records. It is never 0.
+    pub(super) fn mark(&self, flow: &str) -> u32 {
+        let wanted = self.flows.get(flow).map(|flow| (&flow.indexed, &flow.amount));
+        content_hash(format!("{wanted:?} {}", self.unit_key.is_some()).as_bytes()) as u32 | 1
+    }
+
+    pub(super) fn holds_mark(&self) -> u64 {
+        content_hash(&self.holds.iter().flat_map(|unit| unit.0).collect::<Vec<_>>()) as u64
+    }
+}
+
+/// The policy, and what retention and erasures have done under it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Retention {
+    pub policy: Policy,
+    /// The flows that the catalogue has.
+    pub served: BTreeSet<String>,
+    /// For each flow, the newest segment that lost records, and a time after the newest of them.
+    pub expired: BTreeMap<String, (u64, i64)>,
+    /// Erased units that indexes may still have, each with the last time that is erased.
+    pub unscrubbed: BTreeMap<UnitId, i64>,
+    /// Whether a segment has ever left the disk for the archive.
+    pub has_evicted: bool,
+}
+
+/// The file of [`Retention`], and its content in memory.
+pub struct RetentionFile {
+    pub current: ArcSwap<Retention>,
+    /// The bytes of the file. The lock orders changes.
+    stored: Mutex<Vec<u8>>,
+}
+
+impl RetentionFile {
+    pub fn open(
+        folder: &std::path::Path,
+        damage: &mut Vec<CorruptedRange>,
+    ) -> Result<Self, JournalError> {
+        let bytes = files::read_if_present(folder, FILE_NAME)?;
+        let current = bytes.as_deref().map_or(Some(Retention::default()), |bytes| {
+            let (body, checksum) = bytes.split_last_chunk()?;
+            let is_intact = crc32fast::hash(body) == u32::from_le_bytes(*checksum);
+            Some(read_head(body).ok().filter(|_| is_intact)?.0)
+        });
+        damage.extend(current.is_none().then(|| CorruptedRange {
+            file: FILE_NAME.to_owned(),
+            offset: 0,
+            bytes: 0,
+            records: Some(0),
+            detail: "records of deleted flows stay for journal.retention_days".to_owned(),
+        }));
+        let stored = Mutex::new(bytes.unwrap_or_default());
+        Ok(Self { current: ArcSwap::from_pointee(current.unwrap_or_default()), stored })
+    }
+}
+
+impl JournalCore {
+    pub fn retention(&self) -> Arc<Retention> {
+        self.retention.current.load_full()
+    }
+
+    /// Changes the state, also if the disk then refuses it. The next change writes it again.
+    pub fn update_retention(
+        &self,
+        change: impl FnOnce(&mut Retention),
+    ) -> Result<(), JournalError> {
+        let mut stored = self.retention.stored.lock();
+        let mut next = Retention::clone(&self.retention());
+        change(&mut next);
+        let mut bytes = Vec::new();
+        push_head(&mut bytes, &next).map_err(JournalError::Failed)?;
+        bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
+        self.retention.current.store(Arc::new(next));
+        if *stored != bytes && self.role != JournalRole::Copy {
+            files::replace_file(&self.folder, FILE_NAME, &bytes)?;
+            *stored = bytes;
+            self.note_change();
+        }
+        Ok(())
+    }
+}
+
+impl Journal {
+    /// Returns the policy, with the flows that have left the catalogue and still have records.
+    #[must_use]
+    pub fn policy(&self) -> Policy {
+        self.core().retention().policy.clone()
+    }
+
+    /// Returns the days for which a flow's records stay. The empty name gives the longest time.
+    #[must_use]
+    pub fn keep_days(&self, flow: &str) -> u32 {
+        self.core().retention().policy.keep_days(flow, self.core().options.days_max)
+    }
+
+    /// Sets the policy. Blocking if it has changed.
+    ///
+    /// # Errors
+    /// The disk fails. The policy applies nevertheless.
+    pub fn set_policy(&self, mut policy: Policy) -> Result<(), JournalError> {
+        let (core, served) = (self.core(), policy.flows.keys().cloned().collect());
+        let known = core.retention();
+        for (name, flow) in &known.policy.flows {
+            policy.flows.entry(name.clone()).or_insert_with(|| flow.clone());
+        }
+        if known.policy == policy && known.served == served {
+            return Ok(());
+        }
+        let stored = core.update_retention(|it| (it.policy, it.served) = (policy, served));
+        core.maintenance.wake();
+        stored
+    }
+}

@@ -1,0 +1,277 @@
+//! The upkeep of closed segments: which are compacted, cut, dropped, or left to the archive.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use verdict_config::time::HOUR_MS;
+
+use super::compaction::Cut;
+use super::core::JournalCore;
+use super::pack::Pack;
+use super::policy::Policy;
+use super::segment::{Segment, SegmentIndex};
+use super::tail::unread_range;
+use super::{Journal, JournalError, JournalRole, files, sidecar};
+
+/// Time after which a segment that could not be compacted is tried again.
+const RETRY_AFTER: Duration = Duration::from_secs(600);
+
+/// When the compaction of each segment failed. Its lock lets one thread change closed segments.
+pub type Failures = BTreeMap<u64, Instant>;
+
+impl JournalCore {
+    /// Returns the closed segments, oldest first.
+    fn closed_segments(&self) -> Vec<Arc<Segment>> {
+        self.segments.read().split_last().map(|(_, closed)| closed.to_vec()).unwrap_or_default()
+    }
+
+    /// Returns the bytes of all segments and stored flows on the disk.
+    pub fn disk_bytes(&self) -> u64 {
+        self.segments.read().iter().map(|it| it.disk_bytes()).sum::<u64>() + self.flows.bytes()
+    }
+
+    /// Returns what may be dropped from a segment by age. Events that are not released keep it.
+    fn cut_by_age(&self, segment: &Segment, policy: &Policy) -> Cut {
+        let knows_holds =
+            policy.is_current || (!policy.may_compact && !files::has_packs(&self.folder));
+        let is_released = || unread_range(segment, self.release.cursor()).is_none();
+        match knows_holds && (self.may_expire)() && is_released() {
+            true => Cut::Expired(self.now().0),
+            false => Cut::Nothing,
+        }
+    }
+
+    /// Drops the oldest segments while the journal is too large or all their records are too old.
+    /// The active segment always stays. A stored flow is dropped with its last record. With an
+    /// archive, nothing is dropped for its size.
+    pub fn apply_retention(&self) -> Result<(), JournalError> {
+        let _turn = self.upkeep.lock();
+        let (first, retention) = (self.oldest(), self.retention());
+        let (policy, mut bytes) = (&retention.policy, self.disk_bytes());
+        self.flows.collect(first)?;
+        let has_archive = self.shelf.archive.is_some();
+        for segment in self.closed_segments() {
+            let is_too_large = bytes > self.options.bytes_max && !has_archive;
+            if !policy.holds.is_empty() {
+                // Only a compaction can tell the records with a hold from the others.
+                if !is_too_large || !policy.may_compact {
+                    break;
+                }
+                let is_cut = |pack: &Pack| {
+                    pack.summary.holds == policy.holds_mark()
+                        && pack.summary.flows.iter().all(|flow| flow.is_held)
+                };
+                if segment.with_pack(is_cut) != Some(true) {
+                    self.count_undelivered(&segment);
+                    self.require_checkpoint(&segment)?;
+                    // A corrupted segment stays, and the next one makes room.
+                    match self.compact(&segment, Cut::All) {
+                        Err(JournalError::Corrupted { .. }) => {}
+                        cut => cut?,
+                    }
+                }
+            } else {
+                let longest = policy.keep_days("", self.options.days_max);
+                let at_max = segment.span().at_max;
+                let is_too_old = Cut::Expired(self.now().0).drops(longest, at_max)
+                    && self.cut_by_age(&segment, policy) != Cut::Nothing;
+                if !is_too_large && !is_too_old {
+                    break;
+                }
+                self.count_undelivered(&segment);
+                self.replace_segment(&segment, None)?;
+            }
+            self.flows.collect(self.oldest())?;
+            bytes = self.disk_bytes();
+        }
+        if self.collected.swap(self.oldest(), Ordering::Relaxed) != self.oldest() {
+            self.keys.collect(self.oldest())?;
+            self.tombstones.collect(self.oldest())?;
+        }
+        self.release.store(&self.folder)
+    }
+
+    fn count_undelivered(&self, segment: &Segment) {
+        let undelivered = self.count_events(segment, self.release.cursor());
+        if undelivered > 0 {
+            self.release.count_dropped(undelivered);
+        }
+    }
+
+    /// Makes sure that the windows need no event of a segment after a restart.
+    fn require_checkpoint(&self, segment: &Segment) -> Result<(), JournalError> {
+        let is_covered = segment.number < self.windows.checkpointed.load(Ordering::Acquire);
+        if is_covered { Ok(()) } else { self.checkpoint_windows() }
+    }
+
+    /// Puts a compacted segment in the place of another one, or drops that one.
+    pub fn replace_segment(&self, old: &Segment, pack: Option<Pack>) -> Result<(), JournalError> {
+        let successor = pack.as_ref().map(|pack| pack.name);
+        let new = pack.map(|pack| Arc::new(Segment::packed(&self.folder, pack)));
+        {
+            let mut segments = self.segments.write();
+            if let Some(at) = segments.iter().position(|it| it.number == old.number) {
+                segments.splice(at..=at, new);
+            }
+        }
+        self.described.clear();
+        self.note_change();
+        if old.with_pack(|pack| pack.retire(successor)).is_none() {
+            std::fs::remove_file(&old.path).map_err(|error| JournalError::io(&old.path, &error))?;
+            let _ = std::fs::remove_file(self.folder.join(sidecar::name(old.number)));
+        }
+        if successor.is_none() {
+            self.counts.segments_dropped.fetch_add(1, Ordering::Relaxed);
+            self.release.store(&self.folder)?;
+        }
+        // After a crash, the records must not return without their flows.
+        files::sync_folder(&self.folder)
+    }
+
+    /// Notes that a segment has lost the frames of some flows, each until a time.
+    pub fn note_expired(
+        &self,
+        number: u64,
+        flows: BTreeMap<String, i64>,
+    ) -> Result<(), JournalError> {
+        self.update_retention(|retention| {
+            for (flow, at_ms) in flows.into_iter().filter(|(flow, _)| !flow.is_empty()) {
+                let (segment, until_ms) = retention.expired.entry(flow).or_insert((0, i64::MIN));
+                (*segment, *until_ms) =
+                    (number.max(*segment), at_ms.saturating_add(1).max(*until_ms));
+            }
+        })
+    }
+
+    /// Does the most urgent compaction. Returns whether there was one.
+    pub fn compact_next(&self) -> Result<bool, JournalError> {
+        let mut failures = self.upkeep.lock();
+        failures.retain(|_, at| at.elapsed() < RETRY_AFTER);
+        let retention = self.retention();
+        let (policy, closed) = (&retention.policy, self.closed_segments());
+        // A record's window events go only if a lost checkpoint can be filled again.
+        let can_fill = self.role != JournalRole::Own || self.keys.window_key().is_some();
+        let may_compact = policy.may_compact && can_fill;
+        // After a start, compacted segments may have an erased unit before the policy allows work.
+        let mut is_scrubbed = may_compact || closed.iter().all(|it| it.with_pack(|_| ()).is_none());
+        for segment in closed.iter().rev().filter(|_| may_compact) {
+            let has_erased = |pack: &Pack| {
+                retention.unscrubbed.iter().any(|(unit, until_ms)| {
+                    // Later records of the unit keep their terms.
+                    let is_erased = |offsets: Vec<u32>| {
+                        let has_erased = |columns: &super::columns::Columns| {
+                            let mut rows = offsets.iter().filter_map(|it| columns.row_at(*it));
+                            rows.any(|row| row.at_ms <= *until_ms)
+                        };
+                        !offsets.is_empty() && self.with_columns(segment, has_erased) != Ok(false)
+                    };
+                    pack.offsets_of(self.unit_term(*unit)).map_or(true, is_erased)
+                })
+            };
+            let is_due = |pack: &Pack, cut: Cut| {
+                pack.summary.flows.iter().any(|flow| {
+                    cut.drops(policy.keep_days(&flow.name, self.options.days_max), flow.at_max)
+                        && !(flow.is_held && pack.summary.holds == policy.holds_mark())
+                })
+            };
+            let cut = self.cut_by_age(segment, policy);
+            let must_scrub = segment.with_pack(has_erased) == Some(true);
+            let needs_work = segment.with_pack(|pack| {
+                is_due(pack, cut) || pack.is_stale(policy) || pack.index.is_damaged()
+            });
+            if failures.contains_key(&segment.number) {
+                is_scrubbed &= !must_scrub;
+            } else if must_scrub || needs_work != Some(false) {
+                let done =
+                    self.require_checkpoint(segment).and_then(|()| self.compact(segment, cut));
+                failures.extend(done.is_err().then(|| (segment.number, Instant::now())));
+                return done.map(|()| true);
+            }
+        }
+        if is_scrubbed && !retention.unscrubbed.is_empty() {
+            self.forget_facts();
+            let done = &retention.unscrubbed;
+            self.update_retention(|it| {
+                it.unscrubbed.retain(|unit, at| done.get(unit) != Some(at))
+            })?;
+        }
+        self.forget_unused(&closed).map(|()| false)
+    }
+
+    /// Drops the facts in memory. Searches read them again, and leave out those of erased units.
+    fn forget_facts(&self) {
+        let _turn = self.describing.lock();
+        self.described.clear();
+        for segment in self.newest_first().iter().filter(|it| it.with_pack(|_| ()).is_none()) {
+            if let SegmentIndex::Live(index) = &mut *segment.index.write() {
+                index.columns.forget_facts();
+            }
+        }
+    }
+
+    /// Frees the filters of old requests, and the policies of deleted flows without records.
+    fn forget_unused(&self, closed: &[Arc<Segment>]) -> Result<(), JournalError> {
+        let since = self.now().0.saturating_sub(i64::from(self.options.request_hours) * HOUR_MS);
+        for segment in closed.iter().filter(|segment| segment.span().at_max < since) {
+            segment.with_pack(Pack::forget_requests);
+        }
+        let retention = self.retention();
+        let deleted = retention.policy.flows.keys().filter(|it| !retention.served.contains(*it));
+        let mut unused: BTreeSet<&String> = deleted.collect();
+        for segment in self.newest_first() {
+            unused.retain(|flow| !segment.may_have_flow(flow));
+        }
+        if unused.is_empty() {
+            return Ok(());
+        }
+        self.update_retention(|it| {
+            it.policy.flows.retain(|flow, _| it.served.contains(flow) || !unused.contains(flow));
+        })
+    }
+
+    /// Returns the number of the oldest segment.
+    pub fn oldest(&self) -> u64 {
+        self.segments.read().first().map_or(0, |segment| segment.number)
+    }
+}
+
+impl Journal {
+    /// Closes the active segment unless it is empty, and does all upkeep that is due. Blocking.
+    ///
+    /// # Errors
+    /// The journal is closed or a copy, or the disk fails.
+    pub fn compact(&self) -> Result<(), JournalError> {
+        self.core().close_segment(|_| true)?;
+        while self.core().compact_next()? {}
+        self.core().apply_retention()
+    }
+
+    /// Deletes the oldest blocks from the disk while the journal exceeds its bound, if `is_archived`
+    /// accepts the name of their file. Returns whether it is within the bound. Blocking.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn evict(&self, is_archived: &dyn Fn(&str) -> bool) -> Result<bool, JournalError> {
+        let core = self.core();
+        let _turn = core.upkeep.lock();
+        let mut bytes = core.disk_bytes();
+        for segment in core.closed_segments() {
+            let evict = |pack: &Pack| {
+                if bytes > core.options.bytes_max
+                    && pack.is_local()
+                    && is_archived(&pack.name.blocks())
+                {
+                    core.update_retention(|retention| retention.has_evicted = true)?;
+                    pack.evict()?;
+                    core.note_change();
+                    bytes = bytes.saturating_sub(pack.summary.bytes);
+                }
+                Ok::<(), JournalError>(())
+            };
+            segment.with_pack(evict).transpose()?;
+        }
+        Ok(bytes <= core.options.bytes_max)
+    }
+}

@@ -1,0 +1,252 @@
+//! The comparison of a draft with a base on the records of a period.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value as Json, json};
+use verdict_compiler::{CatalogueObjects, ServingState};
+use verdict_config::{Code, Fault, ObjectKind, ObjectType};
+use verdict_consensus::{Change, ChangeRejected, Op};
+use verdict_decisions::CompiledFlow;
+use verdict_history::PastDecision;
+use verdict_history::backtest::{Backtest, BacktestOptions, Case, Compared};
+
+use super::board::{Needs, Rows};
+use super::gathering::Records;
+use super::pages::Decided;
+use super::version::Version;
+use super::work::Work;
+use super::{Grant, Period};
+use crate::core::RuntimeCore;
+use crate::error::RuntimeError;
+use crate::handle::changes::NodeModels;
+
+/// A draft and a base that compile.
+pub(super) struct Comparison {
+    draft: Version,
+    base: Version,
+    backtest: Backtest,
+    /// The fields whose values can show in the result.
+    shown: BTreeSet<String>,
+    /// Whether the draft or the base changes a label.
+    is_relabelled: bool,
+}
+
+fn invalid(fault: Fault) -> RuntimeError {
+    ChangeRejected::Invalid(vec![fault]).into()
+}
+
+fn compile(
+    core: &RuntimeCore,
+    current: &CatalogueObjects,
+    flow: &str,
+    path: &str,
+    changes: &[Change],
+) -> Result<Version, RuntimeError> {
+    for (position, change) in changes.iter().enumerate() {
+        let path = format!("{path}[{position}]");
+        change.object().map_err(|fault| invalid(fault.under(&path)))?;
+        if change.op == Op::Put && change.body.is_none() {
+            return Err(invalid(Fault::new(
+                Code::MissingKey,
+                path + ".body",
+                "a put needs a body",
+            )));
+        }
+    }
+    Version::compile(core, &current.changed(changes), flow)
+}
+
+/// Returns the field with the money, as a report chooses it.
+pub(super) fn amount_field(
+    version: &Version,
+    options: &BacktestOptions,
+) -> Result<Option<String>, RuntimeError> {
+    let backtest = Backtest::new(version.timeline(), None, options.clone());
+    let name = backtest.map_err(|fault| invalid(fault.under("options")))?.finish().money;
+    match name {
+        Some(name) if version.flow.schema().slot(&name).is_none() => Err(RuntimeError::Invalid(
+            format!("a recall takes its money from a field, and {name} is none"),
+        )),
+        name => Ok(name),
+    }
+}
+
+/// Returns the names of a flow's fields that are sensitive, or of those that are not.
+fn fields(flow: &CompiledFlow, sensitive: bool) -> impl Iterator<Item = String> {
+    let fields = flow.schema().fields().filter(move |(_, field)| field.sensitive == sensitive);
+    fields.map(|(name, _)| name.to_owned())
+}
+
+impl Comparison {
+    /// Compiles the changes of the draft and of the base. Blocking.
+    pub fn new(
+        core: &RuntimeCore,
+        flow: &str,
+        [draft, base]: [Vec<Change>; 2],
+        options: BacktestOptions,
+    ) -> Result<Self, RuntimeError> {
+        let changes = || draft.iter().chain(&base);
+        let is_relabelled = changes().any(|change| change.kind == ObjectKind::Label);
+        // These objects can single out a unit.
+        let targets_units = changes().any(|change| {
+            matches!(change.kind, ObjectKind::Flag | ObjectKind::Segment | ObjectKind::Experiment)
+                || change.object_type() == ObjectType::Snooze
+        });
+        let current = CatalogueObjects::from(&*core.log.catalogue());
+        let draft = compile(core, &current, flow, "changes", &draft)?;
+        let base = compile(core, &current, flow, "base", &base).map_err(|error| match error {
+            RuntimeError::Check(report) => {
+                let faults = report.to_faults().into_iter().map(|fault| fault.under("base"));
+                ChangeRejected::Invalid(faults.collect()).into()
+            }
+            other => other,
+        })?;
+        let mut shown = BTreeSet::new();
+        for version in [&draft, &base] {
+            shown.extend(version.read_fields().into_iter().chain(fields(&version.flow, false)));
+            shown.extend(version.flow.definition().unit.clone().filter(|_| targets_units));
+        }
+        let backtest = Backtest::new(draft.timeline(), Some(base.timeline()), options);
+        let backtest = backtest.map_err(|fault| invalid(fault.under("options")))?;
+        Ok(Self { draft, base, backtest, shown, is_relabelled })
+    }
+
+    /// Returns what a reader of the result needs, and checks that the grant has the right to see it.
+    pub fn needs(&self, served: &ServingState, grant: &Grant) -> Result<Needs, RuntimeError> {
+        let sides = [&self.draft.flow, &self.base.flow];
+        let flows = sides.iter().flat_map(|flow| flow.counted_flows().iter().chain([flow.name()]));
+        let flows: BTreeSet<String> = flows.map(ToString::to_string).collect();
+        let mut hidden: BTreeSet<String> =
+            sides.iter().flat_map(|flow| fields(flow, true)).collect();
+        hidden.retain(|name| self.shown.contains(name));
+        for flow in &flows {
+            grant.require_flow(flow)?;
+            let sensitive =
+                served.flows.get(flow).into_iter().flat_map(|it| fields(&it.flow, true));
+            hidden.extend(sensitive.filter(|name| self.shown.contains(name)));
+        }
+        if let Some(name) = hidden.first() {
+            grant.require_sensitive(&format!("the backtest reads the sensitive field {name}"))?;
+        }
+        Ok(Needs { flows, is_sensitive: !hidden.is_empty() })
+    }
+
+    pub fn run(
+        self,
+        work: &mut Work<'_>,
+        period: Period,
+        keeps_rows: bool,
+    ) -> Result<(), RuntimeError> {
+        let Self { draft, base, mut backtest, shown, is_relabelled } = self;
+        let records = Records::gather(work, &[&draft, &base], period)?;
+        work.admit_fields(&shown, &records.hidden)?;
+        let layout = RowLayout::new(&draft.flow, &base.flow, &records.hidden);
+        let mut rows = keeps_rows.then(|| Rows::new(layout.columns()));
+        let models = NodeModels(&work.handle.core.inference);
+        let (is_unchanged, base_hash) = (draft.is_same(&base), *base.flow.content_hash());
+        let targeted_at = base.targeting.iter().map(|object| object.revision).max().unwrap_or(0);
+        let is_of_base = |it: &Decided| it.flow_hash == base_hash && it.revision >= targeted_at;
+        let warm_from = records.warm_from(&draft.flow).max(records.warm_from(&base.flow));
+        let (mut degraded, mut cold) = (0, 0);
+        work.progress.total = records.entries.len() as u64;
+        for (flow, entry) in &records.entries {
+            work.progress.done += 1;
+            work.step()?;
+            let past = entry.to_past();
+            let Some(decided) = entry
+                .decided
+                .as_ref()
+                .filter(|_| **flow == *work.flow && period.contains(entry.as_of))
+            else {
+                backtest.count_only(flow, &past);
+                continue;
+            };
+            // A replay of the same flow reads what the decision read, complete or not.
+            let is_replay = is_unchanged && is_of_base(decided);
+            let is_computed = std::cell::Cell::new(false);
+            let recorded = |flow: &CompiledFlow, at: usize| {
+                let version = if std::ptr::eq(flow, &*draft.flow) { &draft } else { &base };
+                let read = flow.windows().get(at)?;
+                let may_differ = decided.is_partial
+                    || flow.counts_outcomes(read)
+                    || (is_relabelled && read.counts_labels());
+                let value = records
+                    .recorded(entry, version.definitions.get(at)?)
+                    .filter(|_| is_replay || !may_differ);
+                is_computed.set(is_computed.get() || value.is_none());
+                value
+            };
+            let case = Case {
+                control_weight: decided.control_weight,
+                // The hash of a flow does not cover its flags.
+                decided_by: Some(if is_of_base(decided) { base_hash } else { [0; 32] }),
+                recorded: &recorded,
+                ..Case::new(&past, decided.label)
+            };
+            let compared = backtest.add(case, [&models, &models]);
+            degraded += u64::from(decided.is_degraded && is_of_base(decided));
+            cold += u64::from(is_computed.get() && Some(entry.as_of) < warm_from);
+            if let Some(rows) = &mut rows {
+                rows.push(layout.row(&past, &compared))?;
+            }
+        }
+        if degraded > 0 {
+            work.note(format!("Replayed decisions whose rules or a model failed or was skipped at the time: {degraded}."));
+        }
+        if cold > 0 {
+            work.note(format!("Decisions with a computed window that reaches back before the oldest record: {cold}."));
+        }
+        let mut report = backtest.finish();
+        report.notes.append(&mut work.notes);
+        work.job.update(|shared| (shared.status.report, shared.rows) = (Some(report), rows));
+        Ok(())
+    }
+}
+
+/// The columns of the rows.
+struct RowLayout {
+    fields: Vec<String>,
+    stages: Vec<String>,
+}
+
+impl RowLayout {
+    const FIRST: [&str; 2] = ["decision_id", "as_of"];
+    const RESULTS: [&str; 3] = ["outcome", "base_outcome", "risk_score"];
+
+    fn new(draft: &CompiledFlow, base: &CompiledFlow, hidden: &BTreeSet<String>) -> Self {
+        let mut left_out: BTreeSet<String> =
+            fields(draft, true).chain(fields(base, true)).chain(hidden.clone()).collect();
+        let open = fields(draft, false)
+            .chain(fields(base, false))
+            .filter(|name| left_out.insert(name.clone()));
+        let stages = draft.definition().models.keys().map(|key| format!("scores.{key}"));
+        Self { fields: open.collect(), stages: stages.collect() }
+    }
+
+    fn columns(&self) -> Vec<String> {
+        let is_taken = |name: &str| Self::FIRST.contains(&name) || Self::RESULTS.contains(&name);
+        let fields = self
+            .fields
+            .iter()
+            .map(|name| if is_taken(name) { format!("input.{name}") } else { name.clone() });
+        let (first, results) = (Self::FIRST.map(str::to_owned), Self::RESULTS.map(str::to_owned));
+        first.into_iter().chain(fields).chain(results).chain(self.stages.clone()).collect()
+    }
+
+    fn row(&self, past: &PastDecision, compared: &Compared) -> Vec<Json> {
+        let draft = compared.draft.as_ref().and_then(|it| it.as_ref().ok());
+        let mut row = vec![json!(*past.id), json!(past.as_of)];
+        row.extend(
+            self.fields.iter().map(|name| past.input.get(name).cloned().unwrap_or_default()),
+        );
+        row.extend([
+            json!(draft.map(|it| it.outcome)),
+            json!(compared.base_outcome),
+            json!(draft.and_then(|it| it.risk_score)),
+        ]);
+        row.extend(
+            (0..self.stages.len()).map(|at| json!(draft.and_then(|it| *it.scores.get(at)?))),
+        );
+        row
+    }
+}

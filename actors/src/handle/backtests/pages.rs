@@ -1,0 +1,327 @@
+//! The pages in which a journal's records travel to a backtest. A node keeps no state between them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value as Json};
+use verdict_config::definition::{LabelDefinition, LabelValue, Outcome};
+use verdict_config::time::DAY_MS;
+use verdict_config::{Code, TimestampMs};
+use verdict_decisions::record::StoredValue;
+use verdict_decisions::{DecisionRecord, OpenRecord};
+use verdict_experiments::event::UnitId;
+use verdict_experiments::label::Label;
+use verdict_history::PastDecision;
+use verdict_journal::{DecisionId, Place, Sensitive, StoredRecord};
+use verdict_supervision::clock;
+
+use super::Period;
+use crate::core::RuntimeCore;
+use crate::error::RuntimeError;
+use crate::handle::records::recorded_flow::flow_of;
+use crate::labels::{OutcomeReader, Subject, is_mature};
+use crate::pace::Pace;
+use crate::recording::record_error;
+use crate::windows::filling::imported::{ImportedRow, import_flow};
+use crate::windows::filling::is_decided_again;
+use crate::windows::labels::{arrivals, stored_outcomes};
+
+/// A page ends after this time, far below the timeout of a request between nodes.
+const PAGE_TIME: Duration = Duration::from_millis(250);
+/// A page ends with the record that makes it larger than this many bytes.
+const PAGE_BYTES: usize = 1 << 20;
+
+/// A request for a page.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum PageQuery {
+    /// One decision, by its id.
+    Decision(String),
+    /// The decisions and imported events of a flow, oldest first.
+    Records {
+        /// The flow.
+        flow: String,
+        /// The range of their `as_of`.
+        period: Period,
+        /// The flow's label.
+        label: Option<Box<LabelDefinition>>,
+        /// The start of the page; absent for the first.
+        from: Option<Place>,
+    },
+}
+
+/// A page of records of one flow.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Page {
+    pub(super) flow: String,
+    pub(super) entries: Vec<Entry>,
+    /// The definitions of the windows of each deciding flow, by its hash.
+    pub(super) definitions: BTreeMap<[u8; 32], Vec<String>>,
+    /// The fields that some of the records hold as sensitive.
+    pub(super) hidden: BTreeSet<String>,
+    pub(super) erased: u64,
+    pub(super) unreadable: u64,
+    /// The time before which retention has dropped records.
+    pub(super) retained_since: Option<TimestampMs>,
+    pub(super) next: Option<Place>,
+}
+
+/// A decision or an imported event.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Entry {
+    /// The region of its node, which the gathering adds.
+    #[serde(skip)]
+    pub region: Option<Arc<str>>,
+    pub id: u128,
+    pub as_of: TimestampMs,
+    /// The unit, if it is not the value of the flow's unit field.
+    pub unit: Option<Box<str>>,
+    /// The input as JSON, which takes less memory than its tree.
+    pub input: Box<str>,
+    pub outcome: Option<Outcome>,
+    pub labels: Vec<(LabelValue, TimestampMs)>,
+    /// Absent for an imported event.
+    pub decided: Option<Decided>,
+}
+
+/// What a record has beyond its request.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Decided {
+    pub flow_hash: [u8; 32],
+    pub revision: u64,
+    pub label: Option<LabelValue>,
+    pub control_weight: Option<f64>,
+    /// Empty if the decision read no windows.
+    pub windows: Vec<Option<StoredValue>>,
+    pub is_partial: bool,
+    /// Whether its rules or one of its models failed.
+    pub is_degraded: bool,
+}
+
+impl Entry {
+    /// Estimates the size in memory.
+    pub fn bytes(&self) -> usize {
+        let windows = self.decided.as_ref().map_or(0, |it| size_of_val(&*it.windows));
+        size_of::<Self>() + self.input.len() + self.unit.as_ref().map_or(0, |it| it.len()) + windows
+    }
+
+    pub fn to_past(&self) -> PastDecision {
+        PastDecision {
+            id: DecisionId(self.id).to_string().into(),
+            as_of: self.as_of,
+            unit: self.unit.as_deref().map(str::to_owned),
+            region: self.region.clone(),
+            input: serde_json::from_str(&self.input).unwrap_or_default(),
+            outcome: self.outcome,
+            labels: self.labels.clone(),
+        }
+    }
+}
+
+/// Reads one page. Blocking.
+pub(super) fn read(core: &RuntimeCore, query: &PageQuery) -> Result<Page, RuntimeError> {
+    let outcomes = OutcomeReader::beside(&core.recording.journal, &core.journals.own);
+    let (units, page) = (BTreeMap::new(), Page::default());
+    let mut reader = Reader { core, period: Period::default(), label: None, outcomes, units, page };
+    match query {
+        PageQuery::Decision(id) => {
+            let missing = || RuntimeError::DecisionNotFound(id.chars().take(64).collect());
+            let stored = core.recording.journal.get(id.parse().map_err(|_| missing())?)?;
+            let stored = stored.filter(|it| !it.is_import()).ok_or_else(missing)?;
+            let entry = reader.read_decision(&stored, &core.recording.decode(&stored)?)?;
+            Ok(Page { flow: stored.flow, entries: vec![entry], ..reader.page })
+        }
+        PageQuery::Records { flow, period, label, from } => {
+            reader.period = *period;
+            reader.label = label.as_deref().map(|definition| (definition, Label::new(definition)));
+            reader.page.next = reader.read_records(flow, *from)?;
+            Ok(Page { flow: flow.clone(), ..reader.page })
+        }
+    }
+}
+
+struct Reader<'a> {
+    core: &'a RuntimeCore,
+    period: Period,
+    label: Option<(&'a LabelDefinition, Label)>,
+    outcomes: OutcomeReader<'a>,
+    /// The unit field of each deciding flow.
+    units: BTreeMap<[u8; 32], Option<String>>,
+    page: Page,
+}
+
+impl Reader<'_> {
+    /// Fills the page, and returns the start of the next.
+    fn read_records(
+        &mut self,
+        flow: &str,
+        from: Option<Place>,
+    ) -> Result<Option<Place>, RuntimeError> {
+        let journal = &self.core.recording.journal;
+        // A record arrives after its `as_of`, unless the client's clock is ahead.
+        let since = self.period.since.filter(|since| *since <= clock::now());
+        let first =
+            || journal.place_before(since.map_or(i64::MIN, |it| it.0.saturating_sub(DAY_MS)));
+        let (from, end) = (from.unwrap_or_else(first), journal.places().end);
+        let index = journal.records_in(&[flow, &import_flow(flow)], &(from..end))?;
+        self.page.retained_since = journal.dropped_after(flow, Place::default());
+        let (began, mut bytes) = (Instant::now(), 0);
+        let mut pace = Pace::new(began, journal.records_written());
+        for (place, row) in index.rows {
+            pace.rest(journal.records_written());
+            match self.read_entry(DecisionId(row.id)) {
+                Ok(entry) => {
+                    bytes += entry.as_ref().map_or(0, Entry::bytes);
+                    self.page.entries.extend(entry);
+                }
+                Err(error) => match error.code() {
+                    Code::UnitErased => self.page.erased += 1,
+                    Code::StateDamaged | Code::StateVersion | Code::DecisionNotFound => {
+                        self.page.unreadable += 1
+                    }
+                    _ => return Err(error),
+                },
+            }
+            if bytes > PAGE_BYTES || began.elapsed() > PAGE_TIME {
+                return Ok(Some(place.after()));
+            }
+        }
+        Ok((index.next < end).then_some(index.next))
+    }
+
+    /// Returns `None` for a record outside the period, and for the double of another decision.
+    fn read_entry(&mut self, id: DecisionId) -> Result<Option<Entry>, RuntimeError> {
+        let recording = &self.core.recording;
+        let stored = recording
+            .journal
+            .get(id)?
+            .ok_or_else(|| RuntimeError::DecisionNotFound(id.to_string()))?;
+        if stored.is_import() {
+            return self.read_import(&stored);
+        }
+        let record = recording.decode(&stored)?;
+        let open = &record.open;
+        if !self.period.contains(open.as_of)
+            || is_decided_again(open)
+            || (open.request.is_some() && recording.journal.is_taken_out(id)?)
+        {
+            return Ok(None);
+        }
+        self.read_decision(&stored, &record).map(Some)
+    }
+
+    fn read_import(&mut self, stored: &StoredRecord) -> Result<Option<Entry>, RuntimeError> {
+        let row = ImportedRow::decode(stored);
+        let row = row.ok_or_else(|| RuntimeError::DecisionNotFound(stored.id.to_string()))?;
+        if !self.period.contains(row.at) {
+            return Ok(None);
+        }
+        if stored.sensitive == Sensitive::Erased {
+            return Err(RuntimeError::UnitErased);
+        }
+        let later = self.read_arrivals(stored.id)?.into_iter();
+        let later = later.filter(|(value, _)| row.label.is_none_or(|(own, _)| own != *value));
+        let labels = row.label.into_iter().chain(later).collect();
+        self.page.hidden.extend(row.hidden);
+        let (id, input) = (stored.id.0, Json::Object(row.input).to_string().into());
+        Ok(Some(Entry {
+            id,
+            as_of: row.at,
+            region: None,
+            unit: None,
+            input,
+            outcome: row.outcome,
+            labels,
+            decided: None,
+        }))
+    }
+
+    fn read_arrivals(
+        &self,
+        id: DecisionId,
+    ) -> Result<Vec<(LabelValue, TimestampMs)>, RuntimeError> {
+        let Some((definition, _)) = self.label else { return Ok(Vec::new()) };
+        let outcomes = stored_outcomes(&self.core.recording.journal, id)?;
+        Ok(arrivals(definition, &outcomes).into_iter().map(|(_, value, at)| (value, at)).collect())
+    }
+
+    fn read_decision(
+        &mut self,
+        stored: &StoredRecord,
+        record: &DecisionRecord,
+    ) -> Result<Entry, RuntimeError> {
+        let (core, open) = (self.core, &record.open);
+        let unit =
+            core.log.unit_key().zip(record.unit()).map(|(key, unit)| UnitId::new(&key, unit));
+        if record.is_erased()
+            || unit.is_some_and(|it| core.recording.journal.is_erased(it, stored.at))
+        {
+            return Err(RuntimeError::UnitErased);
+        }
+        let input = record.input().map_err(record_error)?;
+        if let Some(part) = &record.sensitive {
+            let hidden: Map<String, Json> = serde_json::from_slice(&part.input).unwrap_or_default();
+            self.page.hidden.extend(hidden.into_iter().map(|(name, _)| name));
+        }
+        // Without the deciding flow, the backtest computes the windows.
+        let unit_field = self.units.entry(open.flow_hash).or_insert_with(|| {
+            let flow = flow_of(core, open, OpenRecord::stored_flow(&stored.open)).ok()?;
+            let definitions = flow.windows().iter().map(|read| flow.window_definition(read));
+            self.page.definitions.insert(open.flow_hash, definitions.collect());
+            flow.definition().unit.clone()
+        });
+        let of_field = unit_field.as_ref().and_then(|name| input.get(name)?.as_str());
+        let own_unit = record.unit().map(|unit| &**unit).filter(|unit| Some(*unit) != of_field);
+        let count = self
+            .page
+            .definitions
+            .get(&open.flow_hash)
+            .filter(|_| open.windows_read)
+            .map_or(0, Vec::len);
+        let decided = Decided {
+            flow_hash: open.flow_hash,
+            revision: open.revision,
+            control_weight: record.control_weight(),
+            windows: (0..count).map(|at| record.computed(at).as_ref().map(Into::into)).collect(),
+            is_partial: open.windows_partial,
+            is_degraded: open.rules_failure.is_some()
+                || open.calls.iter().any(|call| call.result.is_err()),
+            label: self.read_label(stored, open.as_of, unit)?,
+        };
+        Ok(Entry {
+            id: stored.id.0,
+            as_of: open.as_of,
+            region: None,
+            unit: own_unit.map(Into::into),
+            outcome: Some(open.outcome),
+            labels: self.read_arrivals(stored.id)?,
+            decided: Some(decided),
+            input: Json::Object(input).to_string().into(),
+        })
+    }
+
+    fn read_label(
+        &mut self,
+        stored: &StoredRecord,
+        as_of: TimestampMs,
+        unit: Option<UnitId>,
+    ) -> Result<Option<LabelValue>, RuntimeError> {
+        let Some((_, label)) = &self.label else { return Ok(None) };
+        let subject = Subject {
+            id: stored.id,
+            at_ms: stored.at.0,
+            unit: unit.map(|it| u128::from_le_bytes(it.0)),
+        };
+        let outcomes = self.outcomes.read(subject)?.ok_or(RuntimeError::UnitErased)?;
+        // Silence says nothing about a young decision, and a declined one could cause no outcome.
+        let trusts_silence = stored.outcome < Outcome::Decline
+            && !outcomes.is_incomplete
+            && is_mature(label, stored.at.min(as_of).0, clock::now());
+        let truth = outcomes.truth_by(label, |_| true);
+        let truth = truth.filter(|(_, deciding)| deciding.is_some() || trusts_silence);
+        Ok(truth.map(
+            |(truth, _)| if truth.positive { LabelValue::Positive } else { LabelValue::Negative },
+        ))
+    }
+}

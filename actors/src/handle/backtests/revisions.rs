@@ -1,0 +1,327 @@
+//! Blame and recall: recorded requests under past revisions of the catalogue.
+//!
+//! A decision keeps the window values that it read. Only a window that its flow lacked is computed.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::{Value as Json, json};
+use verdict_compiler::CatalogueObjects;
+use verdict_config::definition::Outcome;
+use verdict_config::{Code, ObjectId, ObjectKind, TimestampMs};
+use verdict_consensus::{Catalogue, HistoryEntry};
+use verdict_history::backtest::BacktestOptions;
+use verdict_history::{Blame, PastRevision, Recall, undo_change};
+use verdict_journal::DecisionId;
+
+use super::board::Rows;
+use super::compare::amount_field;
+use super::gathering::Records;
+use super::pages::Entry;
+use super::version::{Version, reach_ms};
+use super::work::Work;
+use super::{Period, refusal};
+use crate::error::RuntimeError;
+use crate::handle::changes::NodeModels;
+
+/// The most objects that the description of a revision names.
+const OBJECTS_NAMED_MAX: usize = 20;
+
+fn changes_of(catalogue: &Catalogue, revision: u64) -> impl Iterator<Item = &Arc<HistoryEntry>> {
+    let entries = catalogue.history_entries().skip_while(move |it| it.head.revision > revision);
+    entries.take_while(move |it| it.head.revision == revision)
+}
+
+fn describe(catalogue: &Catalogue, revision: u64) -> Option<PastRevision> {
+    let head = &changes_of(catalogue, revision).next()?.head;
+    let objects = changes_of(catalogue, revision).filter(|it| it.object.kind != ObjectKind::Source);
+    Some(PastRevision {
+        revision,
+        at: head.at,
+        author: head.author.name.clone(),
+        why: head.why.clone(),
+        objects: objects.take(OBJECTS_NAMED_MAX).map(|it| it.object.to_string()).collect(),
+    })
+}
+
+fn objects_at(catalogue: &Catalogue, revision: u64) -> Result<CatalogueObjects, RuntimeError> {
+    Ok(CatalogueObjects::from(&catalogue.at_revision(revision)?))
+}
+
+/// Returns whether a version has a window that a decision did not read.
+fn lacks_windows(version: &Version, records: &Records, entry: &Entry) -> bool {
+    version.definitions.iter().any(|definition| records.recorded(entry, definition).is_none())
+}
+
+/// Decides the entries at some ascending positions. `None` is a request that the flow rejects.
+fn decide(
+    work: &mut Work<'_>,
+    version: &Version,
+    records: &Records,
+    chosen: &[usize],
+) -> Result<Vec<Option<Outcome>>, RuntimeError> {
+    let (entries, mut timeline) = (&records.entries, version.timeline());
+    let computes = chosen.iter().any(|at| lacks_windows(version, records, &entries[*at].1));
+    let first = chosen.first().map_or_else(TimestampMs::default, |at| entries[*at].1.as_of);
+    if let Some(warm) = records.warm_from(&version.flow).filter(|warm| computes && first < *warm) {
+        work.note(format!("Computed windows lack dropped records until {warm}."));
+    }
+    let start_ms = first.0.saturating_sub_unsigned(reach_ms(&version.flow));
+    let mut counted = entries.partition_point(|(_, entry)| entry.as_of.0 < start_ms);
+    let models = NodeModels(&work.handle.core.inference);
+    let mut outcomes = Vec::with_capacity(chosen.len());
+    for &position in chosen {
+        for (flow, earlier) in
+            entries.get(counted..position).filter(|_| computes).unwrap_or_default()
+        {
+            timeline.count_only(flow, &earlier.to_past());
+            work.step()?;
+        }
+        counted = position;
+        let entry = &entries[position].1;
+        let recorded = |at: usize| records.recorded(entry, version.definitions.get(at)?);
+        let session = timeline.begin_with(&entry.to_past(), recorded).ok();
+        let decision = session.map(|mut session| timeline.decide(&mut session, &models));
+        if let Some(failure) = decision.as_ref().and_then(|it| it.model_failure.as_deref()) {
+            let model = failure.split(':').next().unwrap_or_default();
+            work.note(format!("The model {model} failed on some requests."));
+        }
+        outcomes.push(decision.map(|it| it.outcome));
+        work.step()?;
+    }
+    Ok(outcomes)
+}
+
+/// Decides the only entry of `single`, and gathers its past if the version needs that.
+fn decide_one(
+    work: &mut Work<'_>,
+    version: &Version,
+    single: &Records,
+) -> Result<Option<Outcome>, RuntimeError> {
+    let Some((flow, entry)) = single.entries.first() else { return Ok(None) };
+    if !lacks_windows(version, single, entry) {
+        return Ok(decide(work, version, single, &[0])?.pop().flatten());
+    }
+    let until = TimestampMs(entry.as_of.0.saturating_add(1));
+    let mut past =
+        Records::gather(work, &[version], Period { since: Some(entry.as_of), until: Some(until) })?;
+    // A test and a double are not among the gathered records.
+    let position = past.entries.iter().position(|(_, it)| it.id == entry.id).unwrap_or_else(|| {
+        past.entries.push((Arc::clone(flow), entry.clone()));
+        past.entries.len() - 1
+    });
+    Ok(decide(work, version, &past, &[position])?.pop().flatten())
+}
+
+/// Finds the revision from which the only entry of `single` came out as it did.
+pub(super) fn blame(
+    work: &mut Work<'_>,
+    catalogue: &Catalogue,
+    single: &Records,
+) -> Result<(), RuntimeError> {
+    let found =
+        single.entries.first().and_then(|(_, it)| Some((it.id, it.outcome?, it.decided.as_ref()?)));
+    let (id, outcome, decided) =
+        found.ok_or_else(|| RuntimeError::internal("the page has no decision"))?;
+    let core = &work.handle.core;
+    let mut later = Version::compile(core, &objects_at(catalogue, decided.revision)?, &work.flow)?;
+    let replayed = decide_one(work, &later, single)?;
+    if replayed != Some(outcome) {
+        let replayed = replayed.map_or("no outcome", Outcome::as_str);
+        work.note(format!(
+            "Its own revision gives {replayed}, so a rollout, a control group, a region or a failure \
+             gave it its outcome. The search is for the origin of {replayed}."
+        ));
+    }
+    let mut revisions: Vec<u64> = catalogue.history_entries().map(|it| it.head.revision).collect();
+    revisions.dedup();
+    revisions.retain(|revision| *revision <= decided.revision);
+    work.progress.total = revisions.len() as u64;
+    let (mut cause, mut outcome_before) = (None, None);
+    let mut end = "the catalogue's history ends there".to_owned();
+    let mut reached = decided.revision;
+    for (position, &revision) in revisions.iter().enumerate() {
+        work.progress.done += 1;
+        work.step()?;
+        reached = revision;
+        let before = revisions.get(position + 1).copied().unwrap_or(revision.saturating_sub(1));
+        let compiled =
+            objects_at(catalogue, before).and_then(|it| Version::compile(core, &it, &work.flow));
+        let earlier = match compiled {
+            Ok(earlier) if earlier.is_same(&later) => continue,
+            Ok(earlier) => earlier,
+            Err(RuntimeError::FlowNotFound(_)) => {
+                cause = Some(revision);
+                break;
+            }
+            Err(error) => {
+                end = format!("revision {before} cannot decide: {error}");
+                break;
+            }
+        };
+        let then = decide_one(work, &earlier, single)?;
+        if then != replayed {
+            (cause, outcome_before) = (Some(revision), then);
+            break;
+        }
+        later = earlier;
+    }
+    if cause.is_none() {
+        work.note(format!("The outcome is the same back to revision {reached}, and {end}."));
+    }
+    let blame = Blame {
+        decision_id: DecisionId(id).to_string(),
+        decided_at_revision: decided.revision,
+        outcome,
+        cause: cause.and_then(|revision| describe(catalogue, revision)),
+        outcome_before,
+        notes: std::mem::take(&mut work.notes),
+    };
+    work.job.update(|shared| shared.status.blame = Some(blame));
+    Ok(())
+}
+
+/// The search for the decisions that a revision altered.
+pub(super) struct RecallSearch {
+    catalogue: Arc<Catalogue>,
+    cause: PastRevision,
+    options: BacktestOptions,
+}
+
+/// A changed object, with its values before and after the change.
+type Undo = (ObjectId, Option<Json>, Option<Json>);
+
+impl RecallSearch {
+    pub fn new(
+        catalogue: Arc<Catalogue>,
+        revision: u64,
+        options: BacktestOptions,
+    ) -> Result<Self, RuntimeError> {
+        let Some(cause) = describe(&catalogue, revision) else {
+            let (first, last) = (catalogue.restorable_from() + 1, catalogue.revision());
+            let detail = format!(
+                "the history has no revision {revision}: it reaches from {first} to {last}"
+            );
+            let code =
+                if revision > last { Code::RequestInvalid } else { Code::RevisionNotRetained };
+            return Err(refusal(code, detail));
+        };
+        Ok(Self { catalogue, cause, options })
+    }
+
+    fn changes(&self) -> Result<Vec<Undo>, RuntimeError> {
+        let read = |entry: &Arc<HistoryEntry>| {
+            let [before, after] = [&entry.before, &entry.after].map(|version| {
+                let Some(version) = version else { return Ok(None) };
+                let json = version.body.as_ref().and_then(|body| serde_json::from_slice(body).ok());
+                let detail = || format!("the history no longer has that value of {}", entry.object);
+                json.map(Some).ok_or_else(|| refusal(Code::RevisionNotRetained, detail()))
+            });
+            Ok((entry.object.clone(), before?, after?))
+        };
+        changes_of(&self.catalogue, self.cause.revision).map(read).collect()
+    }
+
+    /// Compiles a revision as it was, and with the changes taken back.
+    fn versions(
+        &self,
+        work: &Work<'_>,
+        changes: &[Undo],
+        revision: u64,
+    ) -> Result<[Version; 2], RuntimeError> {
+        let (core, mut objects) = (&work.handle.core, objects_at(&self.catalogue, revision)?);
+        let with = Version::compile(core, &objects, &work.flow)?;
+        for (id, before, after) in changes {
+            let current = objects.objects.get(id).and_then(|object| object.json().ok());
+            match undo_change(before.as_ref(), after.as_ref(), current.as_ref()) {
+                Some(value) => objects.put(id.clone(), value.to_string().into_bytes()),
+                None => objects.delete(id),
+            }
+        }
+        Ok([with, Version::compile(core, &objects, &work.flow)?])
+    }
+
+    pub fn run(self, work: &mut Work<'_>, period: Period) -> Result<(), RuntimeError> {
+        let changes = self.changes()?;
+        let newest = CatalogueObjects::from(&*self.catalogue);
+        let newest = Version::compile(&work.handle.core, &newest, &work.flow)?;
+        let first = self.versions(work, &changes, self.cause.revision).ok();
+        let versions: Vec<&Version> = first.iter().flatten().chain([&newest]).collect();
+        let records = Records::gather(work, &versions, period)?;
+        let field = amount_field(&newest, &self.options)?;
+        work.admit_fields(&field.iter().cloned().collect(), &records.hidden)?;
+        let mut by_revision: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
+        for (position, (flow, entry)) in records.entries.iter().enumerate() {
+            let decided = entry.decided.as_ref().filter(|it| it.revision >= self.cause.revision);
+            if let Some(decided) =
+                decided.filter(|_| **flow == *work.flow && period.contains(entry.as_of))
+            {
+                by_revision.entry(decided.revision).or_default().push(position);
+                work.progress.total += 1;
+            }
+        }
+        let (mut altered, mut skipped, mut first_error) = (BTreeMap::new(), 0, None);
+        for (revision, chosen) in by_revision {
+            match self.versions(work, &changes, revision) {
+                Ok([with, without]) if with.is_same(&without) => {}
+                Ok([with, without]) => {
+                    let outcomes = decide(work, &with, &records, &chosen)?.into_iter();
+                    let outcomes = outcomes.zip(decide(work, &without, &records, &chosen)?);
+                    // A control group may have given the outcome that the change took away.
+                    let is_altered = |(at, (with, without)): &(usize, (_, _))| {
+                        with != without && records.entries[*at].1.outcome != *without
+                    };
+                    let found = chosen.iter().copied().zip(outcomes).filter(is_altered);
+                    altered.extend(found.map(|(at, (_, without))| (at, without)));
+                }
+                Err(error) => {
+                    skipped += chosen.len() as u64;
+                    first_error.get_or_insert_with(|| format!("revision {revision}: {error}"));
+                }
+            }
+            work.progress.done += chosen.len() as u64;
+            work.step()?;
+        }
+        if let Some(error) = first_error {
+            work.note(format!(
+                "Decisions that cannot be made without the revision: {skipped}. At {error}."
+            ));
+        }
+        let (rows, amount) = list(&work.flow, &records, &altered, field.as_deref())?;
+        let recall = Recall {
+            cause: self.cause,
+            decisions: work.progress.total - skipped,
+            changed: altered.len() as u64,
+            amount: field.map(|_| amount),
+            notes: std::mem::take(&mut work.notes),
+        };
+        work.job.update(|shared| (shared.status.recall, shared.rows) = (Some(recall), Some(rows)));
+        Ok(())
+    }
+}
+
+/// Returns a row for each altered decision, and the sum of their money.
+fn list(
+    flow: &str,
+    records: &Records,
+    altered: &BTreeMap<usize, Option<Outcome>>,
+    field: Option<&str>,
+) -> Result<(Rows, f64), RuntimeError> {
+    let columns = ["decision_id", "flow", "as_of", "outcome", "outcome_without", "amount"];
+    let (mut rows, mut sum) = (Rows::new(columns.map(str::to_owned).into()), 0.0);
+    for (position, without) in altered {
+        let past = records.entries[*position].1.to_past();
+        let money = field.and_then(|name| past.input.get(name));
+        let money = money.and_then(|json| json.as_f64().or_else(|| json.as_str()?.parse().ok()));
+        sum += money.unwrap_or(0.0);
+        rows.push([
+            json!(*past.id),
+            json!(flow),
+            json!(past.as_of),
+            json!(past.outcome),
+            json!(without),
+            json!(money),
+        ])?;
+    }
+    Ok((rows, sum))
+}

@@ -1,0 +1,107 @@
+//! A flow as some catalogue defines it: a draft, a base, or a past revision.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use verdict_compiler::{CatalogueObjects, CompileOptions, compile};
+use verdict_config::ObjectKind;
+use verdict_config::definition::LabelDefinition;
+use verdict_config::flags::FlagSet;
+use verdict_consensus::Object;
+use verdict_decisions::CompiledFlow;
+use verdict_history::{Knowledge, Timeline};
+
+use crate::core::RuntimeCore;
+use crate::error::RuntimeError;
+use crate::labels::label_of;
+
+pub(super) struct Version {
+    pub flow: Arc<CompiledFlow>,
+    pub label: Option<Arc<LabelDefinition>>,
+    /// The definition of each window.
+    pub definitions: Vec<String>,
+    /// The objects that target its decisions, and that its hash does not cover.
+    pub targeting: Vec<Arc<Object>>,
+    flags: Arc<FlagSet>,
+}
+
+/// Returns how far the windows of a flow reach back. Whole buckets make a window a little longer.
+pub(super) fn reach_ms(flow: &CompiledFlow) -> u64 {
+    flow.windows()
+        .iter()
+        .map(|read| read.window_ms.saturating_add(read.window_ms / 8))
+        .max()
+        .unwrap_or(0)
+}
+
+/// Returns whether an object's value has a name as a text, or as the start of a path.
+fn mentions(object: &Object, name: &str) -> bool {
+    let text = object.json().map(|json| json.to_string()).unwrap_or_default();
+    text.contains(&format!("\"{name}\"")) || text.contains(&format!("\"{name}."))
+}
+
+impl Version {
+    /// Compiles a flow, and loads its models. Blocking.
+    pub fn compile(
+        core: &RuntimeCore,
+        objects: &CatalogueObjects,
+        name: &str,
+    ) -> Result<Self, RuntimeError> {
+        let options = CompileOptions { limits: core.options.limits, check: false };
+        let compilation = compile(objects, Some(&core.serving.state()), options);
+        let Some(state) = compilation.state else {
+            return Err(RuntimeError::Check(Box::new(compilation.report)));
+        };
+        let missing = || RuntimeError::FlowNotFound(name.chars().take(80).collect());
+        let flow = Arc::clone(&state.flows.get(name).ok_or_else(missing)?.flow);
+        for hash in state.called_models(name) {
+            core.inference.load_now(&hash).map_err(|error| RuntimeError::Model {
+                code: error.code(),
+                detail: format!("the model {hash:.12} cannot be loaded on this node: {error}"),
+            })?;
+        }
+        let is_read = |flag: &&Arc<Object>| {
+            flow.flag_keys().iter().any(|key| **key == *flag.id.name.as_str())
+        };
+        let mut targeting: Vec<_> =
+            state.objects_of(ObjectKind::Flag).filter(is_read).cloned().collect();
+        let has_flags = !targeting.is_empty();
+        let experiments = state.objects_of(ObjectKind::Experiment);
+        targeting.extend(experiments.filter(|it| has_flags || mentions(it, name)).cloned());
+        if !targeting.is_empty() {
+            targeting.extend(state.objects_of(ObjectKind::Segment).cloned());
+        }
+        Ok(Self {
+            label: label_of(&state, name).cloned(),
+            definitions: flow.windows().iter().map(|read| flow.window_definition(read)).collect(),
+            flags: Arc::clone(&state.flags),
+            targeting,
+            flow,
+        })
+    }
+
+    /// Returns whether two versions decide alike.
+    pub fn is_same(&self, other: &Self) -> bool {
+        let hashes = |of: &Self| of.targeting.iter().map(|it| it.hash).collect::<Vec<_>>();
+        self.flow.content_hash() == other.flow.content_hash() && hashes(self) == hashes(other)
+    }
+
+    /// Returns the fields whose values can change an outcome.
+    pub fn read_fields(&self) -> BTreeSet<String> {
+        let names = self.flow.schema().fields().map(|(name, _)| name);
+        let unit = self.flow.definition().unit.as_deref();
+        let is_targeted = |name: &&str| {
+            let targets = |it: &Arc<Object>| {
+                mentions(it, name) || (unit == Some(name) && mentions(it, "targetingKey"))
+            };
+            self.targeting.iter().any(targets)
+        };
+        names.filter(is_targeted).chain(self.flow.read_fields()).map(str::to_owned).collect()
+    }
+
+    /// Returns empty windows.
+    pub fn timeline(&self) -> Timeline {
+        let knowledge = Knowledge { labels: true, other_flows: true };
+        Timeline::new(Arc::clone(&self.flow), Arc::clone(&self.flags), knowledge)
+    }
+}

@@ -1,0 +1,86 @@
+//! The thread of a running backtest: its pace, its progress, and its rights.
+
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+use verdict_history::{BacktestProgress, BacktestState};
+
+use super::Peers;
+use super::board::Job;
+use crate::error::RuntimeError;
+use crate::handle::Handle;
+use crate::pace::Pace;
+
+pub(super) struct Work<'a> {
+    pub handle: &'a Handle,
+    pub job: &'a Job,
+    pub peers: &'a dyn Peers,
+    pub flow: String,
+    pub progress: BacktestProgress,
+    /// What the result cannot know.
+    pub notes: Vec<String>,
+    runtime: tokio::runtime::Handle,
+    pace: Pace,
+}
+
+impl<'a> Work<'a> {
+    pub fn begin(
+        handle: &'a Handle,
+        job: &'a Job,
+        peers: &'a dyn Peers,
+        runtime: tokio::runtime::Handle,
+    ) -> Result<Self, RuntimeError> {
+        job.update(|shared| shared.status.state = BacktestState::Running);
+        let pace = Pace::new(Instant::now(), handle.core.recording.journal.records_written());
+        let (flow, progress) = (job.status().flow, BacktestProgress::default());
+        let mut work =
+            Self { handle, job, peers, flow, progress, notes: Vec::new(), runtime, pace };
+        work.step().map(|()| work)
+    }
+
+    /// Publishes the progress, and rests beside live decisions. Fails once the job must stop.
+    pub fn step(&mut self) -> Result<(), RuntimeError> {
+        self.job.update(|shared| shared.status.progress = self.progress);
+        self.pace.rest(self.handle.core.recording.journal.records_written());
+        if self.job.stop.is_cancelled() { Err(RuntimeError::Draining) } else { Ok(()) }
+    }
+
+    /// Blocks until a future ends or the job must stop.
+    pub fn wait<T>(
+        &mut self,
+        future: impl Future<Output = Result<T, RuntimeError>>,
+    ) -> Result<T, RuntimeError> {
+        let result = self.runtime.block_on(self.job.stop.run_until_cancelled(future));
+        self.pace.resume(Instant::now());
+        result.ok_or(RuntimeError::Draining)?
+    }
+
+    pub fn note(&mut self, text: String) {
+        if !self.notes.contains(&text) {
+            self.notes.push(text);
+        }
+    }
+
+    /// Checks that the job may read a flow, and makes that a need of its readers.
+    pub fn admit_flow(&self, flow: &str) -> Result<(), RuntimeError> {
+        self.job.grant.require_flow(flow)?;
+        self.handle.backtests().check_receiver(flow, self.handle.core.options.node_id.into())?;
+        self.job.update(|shared| shared.needs.flows.extend([flow.to_owned()]));
+        Ok(())
+    }
+
+    /// Does the same for the fields that the job reads and that records hold as sensitive.
+    pub fn admit_fields(
+        &self,
+        read: &BTreeSet<String>,
+        hidden: &BTreeSet<String>,
+    ) -> Result<(), RuntimeError> {
+        if let Some(name) = read.intersection(hidden).next() {
+            self.job
+                .grant
+                .require_sensitive(&format!("the backtest reads the sensitive field {name}"))?;
+            self.job.update(|shared| shared.needs.is_sensitive = true);
+        }
+        Ok(())
+    }
+}

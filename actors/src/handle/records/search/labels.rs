@@ -1,0 +1,151 @@
+//! The labels of the decisions that a search finds, from outcomes that are gathered before the scan.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::{Duration, Instant};
+
+use verdict_config::definition::{LabelValue, Outcome};
+use verdict_config::time::DAY_MS;
+use verdict_config::{Code, TimestampMs};
+use verdict_experiments::event::UnitId;
+use verdict_experiments::label::Label;
+use verdict_journal::{LabelTarget, Match, SearchQuery, TimedOutcome};
+
+use crate::core::RuntimeCore;
+use crate::error::RuntimeError;
+use crate::labels::{is_mature, label_of};
+
+/// The most decisions and units with outcomes that a search keeps in memory.
+const TARGETS_MAX: usize = 1_000_000;
+/// The most outcomes of one decision or unit that count, as in the journal.
+const TARGET_OUTCOMES_MAX: usize = 10_000;
+/// The time for reading outcomes. It leaves time for the scan within a request between nodes.
+const GATHER_TIME_MAX: Duration = Duration::from_secs(3);
+const MARKS: usize = 1 << 20;
+
+/// The labels of the searched flows, and the outcomes that they read.
+pub struct Labels {
+    by_flow: BTreeMap<String, Label>,
+    now: TimestampMs,
+    of_decisions: HashMap<u128, Vec<TimedOutcome>>,
+    of_units: HashMap<u128, Vec<TimedOutcome>>,
+    /// Whether a decision with these low bits has outcomes. Most have none, and then need no hash.
+    marks: Vec<bool>,
+}
+
+pub fn limit_exceeded(detail: String) -> RuntimeError {
+    RuntimeError::Journal { code: Code::LimitExceeded, detail, retryable: false }
+}
+
+impl Labels {
+    /// Creates the labels without any outcome.
+    pub fn new(core: &RuntimeCore, query: &SearchQuery) -> Self {
+        let state = core.serving.state();
+        let flows = state.flows.keys().filter(|flow| query.has_flow(flow));
+        let compile = |flow: &String| Some((flow.clone(), Label::new(label_of(&state, flow)?)));
+        Self {
+            by_flow: flows.filter_map(compile).collect(),
+            now: verdict_supervision::clock::now(),
+            of_decisions: HashMap::new(),
+            of_units: HashMap::new(),
+            marks: vec![false; MARKS],
+        }
+    }
+
+    /// Creates the labels with the outcomes of the query's period. Blocking.
+    pub fn gather(core: &RuntimeCore, query: &SearchQuery) -> Result<Self, RuntimeError> {
+        let (mut labels, journal) = (Self::new(core, query), &core.recording.journal);
+        // The time of an outcome may be a day after its receipt.
+        let since = query.since.map_or(i64::MIN, |since| since.0.saturating_sub(DAY_MS));
+        let until = query.until.map_or(i64::MAX, |until| until.0.saturating_add(DAY_MS));
+        let (own, began) = (&core.journals.own, Instant::now());
+        // Only a node's own journal gets the newest outcomes of units.
+        for journal in [journal].into_iter().chain((own.id() != journal.id()).then_some(own)) {
+            let mut range = journal.place_before(since)..journal.places().end;
+            let is_searched = journal.id() == core.recording.journal.id();
+            while !range.is_empty() && !labels.by_flow.is_empty() {
+                let targets = labels.of_decisions.len() + labels.of_units.len();
+                if targets > TARGETS_MAX || began.elapsed() > GATHER_TIME_MAX {
+                    return Err(limit_exceeded(
+                        "the period has too many outcomes for one request: shorten it with since and until"
+                            .to_owned(),
+                    ));
+                }
+                let mut add = |target, outcome| {
+                    if is_searched || matches!(target, LabelTarget::Unit(_)) {
+                        labels.add(target, outcome);
+                    }
+                };
+                range.start = journal.visit_outcomes(&range, &(since..until), &mut add)?;
+            }
+        }
+        Ok(labels)
+    }
+
+    /// Adds the outcomes of one decision and of its unit. Blocking.
+    pub fn load(&mut self, core: &RuntimeCore, found: &Match<'_>) -> Result<(), RuntimeError> {
+        if !self.by_flow.contains_key(found.flow) {
+            return Ok(());
+        }
+        let unit = found.unit.map(|unit| u128::from_le_bytes(unit.0));
+        let unit = unit.filter(|unit| !self.of_units.contains_key(unit)).map(LabelTarget::Unit);
+        let (journal, own) = (&core.recording.journal, &core.journals.own);
+        let targets = unit.into_iter().chain([LabelTarget::Decision(found.id)]);
+        let of_own = unit.filter(|_| own.id() != journal.id()).map(|unit| (own, unit));
+        for (journal, target) in targets.map(|target| (journal, target)).chain(of_own) {
+            let (outcomes, unreadable) = journal.label_outcomes(target)?;
+            outcomes.iter().for_each(|one| self.add(target, Some((one.at_ms, one.event))));
+            if unreadable > 0 {
+                self.add(target, None);
+            }
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, target: LabelTarget, outcome: TimedOutcome) {
+        let is_read = |name| self.by_flow.values().any(|label| label.reads(name));
+        if outcome.is_some_and(|(_, event)| !is_read(event.name)) {
+            return;
+        }
+        let known = match target {
+            LabelTarget::Decision(id) => {
+                self.marks[id.0 as usize % MARKS] = true;
+                self.of_decisions.entry(id.0).or_default()
+            }
+            LabelTarget::Unit(_) if outcome.is_none() => return,
+            LabelTarget::Unit(unit) => self.of_units.entry(unit).or_default(),
+        };
+        // Of the outcomes with one id, the one received first counts.
+        let id_of = |one: &TimedOutcome| one.map(|(_, event)| event.id);
+        let receipt_of = |one: &TimedOutcome| one.map(|(_, event)| event.received_ms);
+        match known.iter().position(|one| id_of(one) == id_of(&outcome)) {
+            Some(at) if receipt_of(&outcome) < receipt_of(&known[at]) => known[at] = outcome,
+            None if known.len() < TARGET_OUTCOMES_MAX => known.push(outcome),
+            Some(_) | None => {}
+        }
+    }
+
+    /// Returns the units that have outcomes.
+    pub fn units(&self) -> Vec<UnitId> {
+        self.of_units.keys().map(|unit| UnitId(unit.to_le_bytes())).collect()
+    }
+
+    /// Returns the label of a decision; `None` if it is unknown.
+    pub fn of(&self, found: &Match<'_>) -> Option<LabelValue> {
+        let label = self.by_flow.get(found.flow)?;
+        let is_marked = self.marks[found.id.0 as usize % MARKS];
+        let own = if is_marked { self.of_decisions.get(&found.id.0) } else { None };
+        let of_unit = found.unit.and_then(|unit| self.of_units.get(&u128::from_le_bytes(unit.0)));
+        let (own, of_unit) =
+            (own.map_or(&[][..], Vec::as_slice), of_unit.map_or(&[][..], Vec::as_slice));
+        let later = of_unit.iter().flatten().filter(|(at_ms, _)| *at_ms >= found.at_ms);
+        let outcomes = own.iter().flatten().chain(later);
+        let rank = outcomes.filter_map(|(_, event)| label.rank(event.name, event.value)).min();
+        // Silence says nothing about a young decision, and a declined one could cause no outcome.
+        // An erasure may have removed an outcome of the unit.
+        let trusts_silence = found.outcome < Outcome::Decline
+            && !found.is_erased
+            && own.iter().all(Option::is_some)
+            && is_mature(label, found.at_ms, self.now);
+        label.value_of(rank).filter(|_| rank.is_some() || trusts_silence)
+    }
+}

@@ -1,0 +1,99 @@
+//! The journals that a node keeps: its own, those of members that are gone, and copies.
+
+mod copies;
+mod copying;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use parking_lot::{Mutex, RwLock};
+use serde::{Deserialize, Serialize};
+use verdict_journal::{
+    Journal, JournalError, JournalHost, JournalId, JournalOptions, JournalRole, Place, files,
+};
+
+pub use copies::{Copies, CopyInfo, CopyOwner};
+pub use copying::{CopyState, CopyStates, Copying, Reach};
+
+/// The first cluster version with compacted segments, copies and searches of the whole cluster.
+pub const JOURNALS_SINCE: u16 = 11;
+/// The folder below the state folder with one inherited journal for each id.
+pub const INHERITED_FOLDER: &str = "inherited";
+
+/// A journal that a node keeps.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JournalInfo {
+    /// The journal.
+    pub id: JournalId,
+    /// What it is to the node.
+    pub role: JournalRole,
+    /// The member that writes it: this node, unless it is a copy.
+    pub owner: u64,
+    /// The place after its newest frame.
+    pub end: Place,
+    /// Whether it has every older frame. A new copy gets the newest ones first.
+    pub is_complete: bool,
+}
+
+/// The journals of this node.
+pub(crate) struct KeptJournals {
+    pub own: Journal,
+    pub inherited: RwLock<BTreeMap<JournalId, Journal>>,
+    pub copies: std::sync::Arc<Copies>,
+    /// The conditions that endanger records, by the name of their alert.
+    pub troubles: Mutex<BTreeMap<&'static str, String>>,
+    pub data_dir: PathBuf,
+    options: JournalOptions,
+    host: JournalHost,
+}
+
+impl KeptJournals {
+    /// Opens the inherited journals beside the node's own. Blocking.
+    pub fn open(
+        own: Journal,
+        data_dir: PathBuf,
+        (options, host): (JournalOptions, JournalHost),
+    ) -> Result<Self, JournalError> {
+        let folder = data_dir.join(INHERITED_FOLDER);
+        let (inherited, troubles) = Default::default();
+        let copies = Copies::open(&data_dir, &options).into();
+        let kept = Self { own, inherited, copies, troubles, data_dir, options, host };
+        let names = if folder.exists() { files::names(&folder)? } else { Vec::new() };
+        for id in names.iter().filter_map(|name| JournalId::parse(name)) {
+            kept.open_inherited(id)?;
+        }
+        Ok(kept)
+    }
+
+    /// Opens the journal of another writer in a folder below the state folder. Blocking.
+    pub fn open_other(
+        &self,
+        folder: &str,
+        id: JournalId,
+        role: JournalRole,
+    ) -> Result<Journal, JournalError> {
+        let folder = self.data_dir.join(folder).join(id.to_string());
+        let host = JournalHost { node: id.node(), role, ..self.host.clone() };
+        let (journal, report) = Journal::open_for(&folder, self.options.clone(), host)?;
+        for damage in report.damage.iter().filter(|_| role == JournalRole::Inherited) {
+            let (file, detail) = (&damage.file, &damage.detail);
+            tracing::error!(%id, file, detail, "records of a journal cannot be read: check the disk");
+        }
+        Ok(journal)
+    }
+
+    /// Opens an inherited journal, and keeps it from now on. Blocking.
+    pub fn open_inherited(&self, id: JournalId) -> Result<(), JournalError> {
+        let journal = self.open_other(INHERITED_FOLDER, id, JournalRole::Inherited)?;
+        // No node delivers its events, so they must not keep its segments.
+        let never = verdict_journal::EventCursor { segment: u64::MAX, offset: 0 };
+        journal.release_events(never);
+        self.inherited.write().insert(id, journal);
+        Ok(())
+    }
+
+    /// Returns the journals that this node writes, its own first.
+    pub fn owned(&self) -> Vec<Journal> {
+        std::iter::once(&self.own).chain(self.inherited.read().values()).cloned().collect()
+    }
+}

@@ -1,0 +1,106 @@
+//! The progress of the copies of this node's journals, and the wait for it.
+//!
+//! The cluster's duty writes this state. Without a cluster nothing does, and nothing waits.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+use verdict_journal::{Journal, JournalId, JournalRole, Place};
+
+/// The longest wait for a copy. It covers the change to another holder.
+const WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// Whether a member can hold this node's copies.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Reach {
+    /// The node is alone, the cluster's version is too old, or copies are off.
+    #[default]
+    Unwanted,
+    /// No other member is in a region to which the records may go.
+    Forbidden,
+    /// Every member that may has failed.
+    Unreachable,
+    /// One takes the pushes, or is being tried.
+    Reachable,
+}
+
+/// The copy of one journal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CopyState {
+    /// The member that took the last push; `None` after a failure.
+    pub holder: Option<u64>,
+    /// The place before which a holder has synced the new frames.
+    pub end: Place,
+    /// Whether the holder has every older frame.
+    pub is_complete: bool,
+    /// When a holder last had all that was written.
+    pub current_at: Instant,
+}
+
+/// The copies of all journals that this node writes.
+#[derive(Debug, Clone, Default)]
+pub struct CopyStates {
+    /// Whether a member can hold them.
+    pub reach: Reach,
+    /// The state of each. It is empty while no copy is wanted.
+    pub journals: BTreeMap<JournalId, CopyState>,
+}
+
+impl CopyStates {
+    /// Returns the lag of the copy that is furthest behind; `None` if no copy is wanted.
+    #[must_use]
+    pub fn lag(&self) -> Option<Duration> {
+        self.journals.values().map(|state| state.current_at.elapsed()).max()
+    }
+}
+
+/// The copying of this node's journals.
+#[derive(Debug, Default)]
+pub struct Copying {
+    /// The setting `journal.copy`.
+    pub is_on: bool,
+    /// The setting `journal.wait_for_copy`.
+    delays_durable: bool,
+    /// The states after the last pushes.
+    pub states: watch::Sender<CopyStates>,
+    /// Signal that somebody waits for a push.
+    pub wanted: Notify,
+    /// The members that have failed as holders, each with the time before which it is passed over.
+    pub failed: Mutex<BTreeMap<u64, Instant>>,
+}
+
+impl Copying {
+    pub(crate) fn new(is_on: bool, delays_durable: bool) -> Self {
+        Self { is_on, delays_durable, ..Self::default() }
+    }
+
+    /// Waits until all that is written to a journal is synced at its copy. Returns at once if no
+    /// member can hold one, and after three seconds at the latest.
+    pub async fn wait(&self, journal: &Journal) {
+        let (id, end, mut states) = (journal.id(), journal.places().end, self.states.subscribe());
+        let is_copied =
+            |states: &CopyStates| states.journals.get(&id).is_some_and(|it| it.end >= end);
+        let is_over = |states: &CopyStates| states.reach != Reach::Reachable || is_copied(states);
+        if journal.role() == JournalRole::Copy {
+            return;
+        }
+        if !is_over(&states.borrow()) {
+            self.wanted.notify_one();
+            drop(tokio::time::timeout(WAIT_MAX, states.wait_for(is_over)).await);
+        }
+        let last = states.borrow();
+        if last.reach != Reach::Unwanted && !is_copied(&last) {
+            metrics::counter!("verdict_journal_copy_waits_missed_total").increment(1);
+        }
+    }
+
+    /// Waits as the response of a `durable` flow does.
+    pub(crate) async fn wait_if_set(&self, journal: &Journal) {
+        if self.delays_durable {
+            // The box keeps the future of every decision small.
+            Box::pin(self.wait(journal)).await;
+        }
+    }
+}

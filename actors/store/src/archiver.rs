@@ -1,0 +1,279 @@
+//! The work that keeps the archive of one journal current: upload, write tables, evict, delete.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use verdict_config::definition::allows_region;
+use verdict_journal::{CompactedSegment, FileKind, Journal, JournalError, JournalFile};
+
+use crate::journals::{journal_object, stored_files};
+use crate::sweep::Sweep;
+use crate::table_files::TableFiles;
+use crate::tables::build_tables;
+use crate::{Store, StoreError};
+
+/// The object that names the cluster's region in which the store lies.
+const REGION: &str = "region";
+/// Time after which the store is listed again, so that a lost object is noticed.
+const LISTING_LIFE: Duration = Duration::from_secs(3_600);
+/// Time after which a step of a pass starts no further request, so that a drain need not wait long.
+const STEP_TIME: Duration = Duration::from_secs(2);
+
+/// The state of a journal's archive after a pass.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ArchiveProgress {
+    /// Whether the next pass has work at once.
+    pub has_more: bool,
+    /// What the store lacks and no retry brings.
+    pub gap: Option<String>,
+    /// Why evictions cannot keep the journal within its bound.
+    pub overflow: Option<String>,
+}
+
+/// What the store has of the journal.
+struct Known {
+    listed_at: Instant,
+    files: BTreeMap<String, u64>,
+    tables: TableFiles,
+    /// The error of each index whose segment gives no tables.
+    unreadable: BTreeMap<String, String>,
+}
+
+/// The archive of one journal. Only the node that owns the journal may have one.
+pub struct Archiver {
+    store: Store,
+    journal: Journal,
+    grace: Duration,
+    known: Option<Known>,
+    sweep: Sweep,
+    pending_bytes: u64,
+}
+
+impl Archiver {
+    /// Creates it. An object stays for `grace` after the journal has dropped it, for readers and copies
+    /// that lag behind.
+    #[must_use]
+    pub fn new(store: Store, journal: Journal, grace: Duration) -> Self {
+        let sweep = Sweep::open(journal.folder());
+        Self { store, journal, grace, known: None, sweep, pending_bytes: 0 }
+    }
+
+    /// Returns the bytes that waited for their upload at the last pass.
+    #[must_use]
+    pub const fn pending_bytes(&self) -> u64 {
+        self.pending_bytes
+    }
+
+    /// Does a bounded part of what is due. `region` is that of this node.
+    ///
+    /// # Errors
+    /// The store or the disk fails, or the store is outside a flow's regions. Nothing is lost.
+    pub fn run_pass(&mut self, region: &str) -> Result<ArchiveProgress, StoreError> {
+        // In this order, a segment that is compacted meanwhile waits for the next pass.
+        let segments = self.journal.compacted_segments();
+        let mut files = self.journal.files(self.journal.places().end)?;
+        files.retain(|file| matches!(file.kind, FileKind::Fixed | FileKind::Evicted));
+        let id = self.journal.id();
+        self.sweep.note_listed(files.iter().map(|file| journal_object(id, &file.name)));
+        self.count_pending(&files);
+        self.check_region(region)?;
+        let mut known = match self.known.take().filter(|it| it.listed_at.elapsed() < LISTING_LIFE) {
+            Some(known) => known,
+            None => Known {
+                listed_at: Instant::now(),
+                files: stored_files(&self.store, id)?,
+                tables: TableFiles::load(&self.store, id)?,
+                unreadable: BTreeMap::new(),
+            },
+        };
+        // After an error the store is listed again, because a request may have failed half-way.
+        let steps = [
+            self.upload(&mut known, &files)?,
+            self.write_tables(&mut known, &segments)?,
+            self.evict(&mut known, &files, &segments)?,
+            self.delete_unlisted(&mut known, &files, &segments)?,
+        ];
+        let is_lost = |file: &&JournalFile| file.kind == FileKind::Evicted && !known.has(file);
+        let lost = files.iter().find(is_lost).map(|file| {
+            let name = journal_object(id, &file.name);
+            format!("the store lacks {name}, which has left the disk: bring the object back")
+        });
+        let unreadable = segments.iter().find_map(|segment| known.unreadable.get(&segment.index));
+        let gap = lost.or(unreadable.map(|error| format!("a segment gives no Parquet: {error}")));
+        self.known = Some(known);
+        self.count_pending(&files);
+        Ok(ArchiveProgress {
+            has_more: steps.contains(&true),
+            gap,
+            overflow: self.overflow(&files),
+        })
+    }
+
+    fn count_pending(&mut self, files: &[JournalFile]) {
+        // Without a listing, only the files that have left the disk are certain to be in the store.
+        let is_stored = |file: &JournalFile| self.known.as_ref().is_some_and(|it| it.has(file));
+        let pending = files.iter().filter(|it| it.kind == FileKind::Fixed && !is_stored(it));
+        self.pending_bytes = pending.map(|file| file.bytes).sum();
+    }
+
+    /// Refuses a store that nodes of another region began, if a flow of this node must not go there.
+    fn check_region(&self, region: &str) -> Result<(), StoreError> {
+        let named = match self.store.get(REGION, None) {
+            Err(StoreError::Absent(_)) => {
+                return self.store.put(REGION, format!("{region}\n").as_bytes());
+            }
+            named => String::from_utf8_lossy(&named?).trim().chars().take(64).collect::<String>(),
+        };
+        for (name, flow) in self.journal.policy().flows {
+            if allows_region(&flow.regions, region) && !allows_region(&flow.regions, &named) {
+                return Err(StoreError::Failed(format!(
+                    "the store's object `{REGION}` says that it lies in {named}, where the records \
+                     of the flow {name} must not go: give the nodes of {region} their own store, or \
+                     correct that object"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Uploads what the store lacks. Like every step, it returns whether it has left work.
+    fn upload(&self, known: &mut Known, files: &[JournalFile]) -> Result<bool, StoreError> {
+        let started = Instant::now();
+        for file in files.iter().filter(|file| file.kind == FileKind::Fixed) {
+            if known.has(file) {
+                continue;
+            } else if started.elapsed() > STEP_TIME {
+                return Ok(true);
+            }
+            let path = self.journal.folder().join(&file.name);
+            match self.store.put_file(&journal_object(self.journal.id(), &file.name), &path) {
+                // Upkeep has replaced the file.
+                Err(_) if !path.exists() => continue,
+                stored => stored?,
+            }
+            known.files.insert(file.name.clone(), file.bytes);
+            metrics::counter!("verdict_archive_uploaded_bytes_total").increment(file.bytes);
+        }
+        Ok(false)
+    }
+
+    /// Writes the tables of the oldest segment that lacks them.
+    fn write_tables(
+        &self,
+        known: &mut Known,
+        segments: &[CompactedSegment],
+    ) -> Result<bool, StoreError> {
+        let is_due = |segment: &&CompactedSegment| {
+            self.store.settings().parquet
+                && known.files.contains_key(&segment.blocks)
+                && !known.tables.is_current(segment)
+                && !known.unreadable.contains_key(&segment.index)
+        };
+        let Some(segment) = segments.iter().find(is_due) else { return Ok(false) };
+        match build_tables(&self.journal, segment.number) {
+            Err(error @ JournalError::Corrupted { .. }) => {
+                known.unreadable.insert(segment.index.clone(), error.to_string());
+            }
+            tables => known.tables.replace(&self.store, segment, tables?)?,
+        }
+        Ok(true)
+    }
+
+    /// Deletes the oldest blocks from the disk while the journal exceeds its bound.
+    fn evict(
+        &self,
+        known: &mut Known,
+        files: &[JournalFile],
+        segments: &[CompactedSegment],
+    ) -> Result<bool, StoreError> {
+        let status = self.journal.status();
+        let (mut excess, started) = (status.bytes.saturating_sub(status.bytes_max), Instant::now());
+        let local = files.iter().filter(|file| file.kind == FileKind::Fixed && known.has(file));
+        let local: BTreeMap<&str, u64> = local.map(|it| (it.name.as_str(), it.bytes)).collect();
+        let (mut checked, mut has_more) = (BTreeSet::new(), false);
+        for segment in segments {
+            let has_tables = !self.store.settings().parquet || known.tables.is_current(segment);
+            let Some(&bytes) = local.get(segment.blocks.as_str()).filter(|_| has_tables) else {
+                continue;
+            };
+            if excess == 0 || started.elapsed() > STEP_TIME {
+                has_more |= excess > 0;
+                break;
+            }
+            // The last copy of these records must not depend on a listing of an hour ago.
+            let name = journal_object(self.journal.id(), &segment.blocks);
+            if self.store.list(&name)?.iter().any(|it| it.name == name && it.bytes == bytes) {
+                checked.insert(segment.blocks.as_str());
+                excess = excess.saturating_sub(bytes);
+            } else {
+                known.files.remove(&segment.blocks);
+            }
+        }
+        if !checked.is_empty() {
+            self.journal.evict(&|name| checked.contains(name))?;
+        }
+        Ok(has_more)
+    }
+
+    /// Deletes what the journal no longer lists and no pin names.
+    fn delete_unlisted(
+        &mut self,
+        known: &mut Known,
+        files: &[JournalFile],
+        segments: &[CompactedSegment],
+    ) -> Result<bool, StoreError> {
+        let (store, id) = (&self.store, self.journal.id());
+        let objects = known.files.keys().map(|name| journal_object(id, name));
+        let stored = objects.chain(known.tables.lists().cloned()).collect();
+        // Tables that nobody writes again must not outlast an erasure.
+        let with_tables =
+            segments.iter().filter(|it| store.settings().parquet || known.tables.is_current(it));
+        let lists = with_tables.map(|segment| known.tables.list_name(segment.number));
+        let listed = files.iter().map(|it| journal_object(id, &it.name)).chain(lists).collect();
+        let due = self.sweep.find_due(self.journal.folder(), stored, listed, self.grace)?;
+        if due.is_empty() {
+            return Ok(false);
+        }
+        let mut pinned = BTreeSet::new();
+        for pin in store.list(&format!("pins/{id}/"))? {
+            let names = store.get(&pin.name, None)?;
+            pinned.extend(String::from_utf8_lossy(&names).lines().map(str::to_owned));
+        }
+        let (prefix, started) = (journal_object(id, ""), Instant::now());
+        for object in &due {
+            match object.strip_prefix(&prefix) {
+                Some(name) if pinned.contains(name) || pinned.contains(object) => {}
+                _ if started.elapsed() > STEP_TIME => return Ok(true),
+                Some(name) => {
+                    store.delete(object)?;
+                    known.files.remove(name);
+                }
+                None => known.tables.delete(store, object)?,
+            }
+        }
+        Ok(false)
+    }
+
+    fn overflow(&self, files: &[JournalFile]) -> Option<String> {
+        let status = self.journal.status();
+        if status.bytes > status.bytes_max && !self.journal.policy().may_compact {
+            let advice = "finish the upgrade, because only compacted segments go to the archive";
+            return Some(format!("the journal exceeds journal.retention_bytes: {advice}"));
+        }
+        let staying = files.iter().filter(|file| !file.name.ends_with(".vp"));
+        let bytes: u64 = staying.map(|file| file.bytes).sum();
+        (bytes > status.bytes_max).then(|| {
+            format!(
+                "the indexes and flows stay on the disk, and their {bytes} bytes exceed the bound \
+                 of {}: raise journal.retention_bytes, or lower keep_days",
+                status.bytes_max
+            )
+        })
+    }
+}
+
+impl Known {
+    fn has(&self, file: &JournalFile) -> bool {
+        self.files.get(&file.name) == Some(&file.bytes)
+    }
+}

@@ -1,0 +1,249 @@
+//! The tables of decisions, outcomes and exposures: their schemas, and the rows of one segment.
+//!
+//! docs/records/archive.md describes the columns. Add a new one at the end.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+
+use parquet::errors::ParquetError;
+use serde::Deserialize;
+use serde_json::{Value as Json, json};
+use verdict_config::TimestampMs;
+use verdict_decisions::OpenRecord;
+use verdict_journal::{Journal, JournalError, Policy, SegmentEntry, StoredOutcome};
+
+use crate::parquet_file::ParquetFile;
+
+/// The partition of rows without a flow. No flow has this name.
+const NO_FLOW: &str = "_none";
+/// Estimated bytes of waiting rows after which all files write a row group. It bounds the memory.
+const WAITING_BYTES_MAX: usize = 32 << 20;
+
+/// The name and the schema of a table.
+type Table = (&'static str, &'static str);
+
+const DECISIONS: Table = (
+    "decisions",
+    "message decisions {
+        optional binary decision_id (STRING);
+        optional int64 received_at (TIMESTAMP(MILLIS, true));
+        optional int64 as_of (TIMESTAMP(MILLIS, true));
+        optional binary request_id (STRING);
+        optional binary unit_hash (STRING);
+        optional boolean test;
+        optional int64 revision;
+        optional binary outcome (STRING);
+        optional int64 score;
+        optional binary classification (STRING);
+        optional double amount;
+        optional double control_weight;
+        optional int64 took_us;
+        required group reasons (LIST) { repeated group list { required binary element (STRING); } }
+        required group rules (LIST) { repeated group list { required binary element (STRING); } }
+        required group degraded (LIST) { repeated group list { required binary element (STRING); } }
+        optional binary models (STRING);
+        optional binary input (STRING);
+    }",
+);
+
+const OUTCOMES: Table = (
+    "outcomes",
+    "message outcomes {
+        optional binary outcome_id (STRING);
+        optional binary decision_id (STRING);
+        optional binary unit_hash (STRING);
+        optional int64 received_at (TIMESTAMP(MILLIS, true));
+        optional int64 observed_at (TIMESTAMP(MILLIS, true));
+        optional binary metric (STRING);
+        optional double value;
+        optional binary text (STRING);
+        optional binary source (STRING);
+    }",
+);
+
+const EXPOSURES: Table = (
+    "exposures",
+    "message exposures {
+        optional binary decision_id (STRING);
+        optional int64 received_at (TIMESTAMP(MILLIS, true));
+        optional binary unit_hash (STRING);
+        optional boolean test;
+        optional binary kind (STRING);
+        optional binary name (STRING);
+        optional binary flag (STRING);
+        optional binary arm (STRING);
+        optional boolean forced;
+    }",
+);
+
+/// The parts of a response that the record has nowhere else. Every release may lack some.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Response {
+    risk: Json,
+    classification: Json,
+    rules: Json,
+    models: Vec<Json>,
+    degraded: Json,
+    took_us: Json,
+    control_group: Json,
+}
+
+/// The files of one segment.
+pub(crate) struct SegmentTables {
+    /// The content of each file, by its name in the store.
+    pub files: BTreeMap<String, Vec<u8>>,
+    /// Older segments whose files have outcomes of a unit that this one erases.
+    pub outdated: BTreeSet<u64>,
+}
+
+struct Builder {
+    /// The last part of each file's name.
+    file_name: String,
+    policy: Policy,
+    files: BTreeMap<String, ParquetFile>,
+    waiting_bytes: usize,
+}
+
+fn hex(hash: Option<u128>) -> Json {
+    hash.map(|hash| format!("{hash:032x}")).into()
+}
+
+impl Builder {
+    /// Adds a row, which is an array in the order of the schema.
+    fn push(
+        &mut self,
+        (table, schema): Table,
+        flow: &str,
+        at: TimestampMs,
+        row: Json,
+    ) -> Result<(), ParquetError> {
+        let Json::Array(row) = row else { return Ok(()) };
+        let day: String = at.to_string().chars().take(10).collect();
+        let name = format!("parquet/{table}/flow={flow}/day={day}/{}", self.file_name);
+        let file = match self.files.entry(name) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(ParquetFile::new(schema)?),
+        };
+        let size = |cell: &Json| {
+            let items = cell.as_array().map_or(0, Vec::len);
+            size_of::<Json>() * (1 + 2 * items) + cell.as_str().map_or(0, str::len)
+        };
+        self.waiting_bytes += row.iter().map(size).sum::<usize>();
+        file.rows.push(row);
+        if self.waiting_bytes > WAITING_BYTES_MAX {
+            self.waiting_bytes = 0;
+            self.files.values_mut().try_for_each(ParquetFile::write_group)?;
+        }
+        Ok(())
+    }
+
+    fn decision_row(&self, record: &OpenRecord, unit_hash: Option<u128>) -> Json {
+        let response: Response = serde_json::from_slice(&record.answer).unwrap_or_default();
+        let field = self.policy.flows.get(&*record.flow).and_then(|flow| flow.amount.as_ref());
+        let amount = field.and_then(|field| {
+            let input: Json = serde_json::from_slice(&record.input).ok()?;
+            input[field].as_f64().or_else(|| input[field].as_str()?.parse().ok())
+        });
+        // The detail of a model's failure may quote its input.
+        let keys = ["stage", "model", "role", "score", "label", "failure"];
+        let select = |model: &Json| keys.into_iter().map(|key| (key, model[key].clone())).collect();
+        let models = Json::Array(response.models.iter().map(select).collect());
+        let has_control = !response.control_group.is_null();
+        json!([
+            record.decision_id,
+            record.received_at.0,
+            record.as_of.0,
+            record.request.as_ref().map(|request| &request.request_id),
+            hex(unit_hash),
+            record.test,
+            record.revision,
+            record.outcome.as_str(),
+            response.risk["score"],
+            response.classification["label"],
+            amount,
+            has_control.then(|| record.control_weight()).flatten(),
+            response.took_us,
+            record.reasons,
+            response.rules["hits"],
+            response.degraded,
+            models.to_string(),
+            String::from_utf8_lossy(&record.input),
+        ])
+    }
+
+    fn add(&mut self, entry: SegmentEntry<'_>) -> Result<(), ParquetError> {
+        match entry {
+            SegmentEntry::Decision { record, unit_hash, exposures } => {
+                let (id, at, test) = (&record.decision_id, record.received_at, record.test);
+                for (it, hash) in exposures {
+                    let row = json!([
+                        id,
+                        at.0,
+                        hex(hash),
+                        test,
+                        it.kind,
+                        it.key,
+                        it.flag,
+                        it.arm,
+                        it.forced
+                    ]);
+                    self.push(EXPOSURES, &record.flow, at, row)?;
+                }
+                self.push(DECISIONS, &record.flow, at, self.decision_row(record, unit_hash))
+            }
+            SegmentEntry::Exposure { record: it, unit_hash } => {
+                let (hash, kind) = (hex(unit_hash), "experiment");
+                let row = json!([
+                    it.id,
+                    it.at.0,
+                    hash,
+                    false,
+                    kind,
+                    it.experiment,
+                    it.flag,
+                    it.arm,
+                    it.forced
+                ]);
+                self.push(EXPOSURES, NO_FLOW, it.at, row)
+            }
+            SegmentEntry::Outcome { outcome, flow, unit_hash } => {
+                let row = outcome_row(&outcome, unit_hash);
+                self.push(OUTCOMES, flow.unwrap_or(NO_FLOW), outcome.received_at, row)
+            }
+        }
+    }
+}
+
+fn outcome_row(outcome: &StoredOutcome, unit_hash: Option<u128>) -> Json {
+    let body: Json = serde_json::from_slice(&outcome.body).unwrap_or_default();
+    let observed_at = TimestampMs::deserialize(&body["at"]).unwrap_or(outcome.received_at);
+    let value = &body["value"];
+    json!([
+        Some(&outcome.id).filter(|id| !id.is_empty()),
+        body["decision_id"],
+        hex(unit_hash),
+        outcome.received_at.0,
+        observed_at.0,
+        body["metric"],
+        value.as_f64().or(value.as_bool().map(f64::from)),
+        value.as_str(),
+        outcome.sender.source,
+    ])
+}
+
+/// Builds the files of a segment. Their names depend only on the journal and its content, so that a
+/// second try, also by another node, replaces them.
+pub(crate) fn build_tables(journal: &Journal, segment: u64) -> Result<SegmentTables, JournalError> {
+    let failed = |error: ParquetError| JournalError::Failed(format!("Parquet: {error}"));
+    let file_name = format!("{}-{segment:010}.parquet", journal.id());
+    let policy = journal.policy();
+    let mut builder = Builder { file_name, policy, files: BTreeMap::new(), waiting_bytes: 0 };
+    let outdated =
+        journal.read_entries(segment, &mut |entry| builder.add(entry).map_err(failed))?;
+    let mut files = BTreeMap::new();
+    for (name, file) in builder.files {
+        files.insert(name, file.finish().map_err(failed)?);
+    }
+    Ok(SegmentTables { files, outdated })
+}

@@ -1,0 +1,134 @@
+//! The key `record` of a flow: how its records are written and kept.
+
+use serde::de::value::{MapAccessDeserializer, StrDeserializer};
+use serde::de::{MapAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::FlowDefinition;
+use crate::fault::BoundedFaults;
+use crate::{Code, Fault, Field, FieldType};
+
+/// Maximum days for which a flow keeps its records.
+pub const KEEP_DAYS_MAX: u32 = 3_660;
+/// Maximum indexed fields of a flow. Each adds 11 bytes to a record.
+pub const INDEXED_MAX: usize = 16;
+
+/// Time at which the record is synced to the disk.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
+pub enum RecordMode {
+    /// Written to the operating system before the response, and synced in groups soon after.
+    #[default]
+    Async,
+    /// Synced to the disk before the response.
+    Durable,
+}
+
+/// How records are written and kept.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RecordOptions {
+    /// Whether the record is synced to the disk before (`durable`) or after the response (`async`).
+    #[serde(default)]
+    pub mode: RecordMode,
+    /// Days for which records stay, 1 to 3,660; `journal.retention_days` if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_days: Option<u32>,
+    /// The numeric field that counts sum as money; the field `amount` if absent. It must not be sensitive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub amount: Option<String>,
+}
+
+/// The key `record` of a flow: the mode alone, or a map with it.
+#[derive(Debug, Clone, PartialEq, Eq, Default, schemars::JsonSchema)]
+pub struct RecordDefinition(#[schemars(with = "Written")] pub RecordOptions);
+
+#[derive(Serialize, schemars::JsonSchema)]
+#[serde(untagged)]
+#[schemars(inline)]
+enum Written {
+    Mode(RecordMode),
+    Options(RecordOptions),
+}
+
+impl Serialize for RecordDefinition {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        // The plain word keeps the hashes of older flows.
+        match &self.0 {
+            RecordOptions { mode, keep_days: None, amount: None } => Written::Mode(*mode),
+            options => Written::Options(options.clone()),
+        }
+        .serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for RecordDefinition {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct WordOrMap;
+        impl<'de> Visitor<'de> for WordOrMap {
+            type Value = RecordOptions;
+
+            fn expecting(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                formatter.write_str("`async`, `durable`, or a map with `mode` and `keep_days`")
+            }
+
+            fn visit_str<E: serde::de::Error>(self, word: &str) -> Result<RecordOptions, E> {
+                let mode = RecordMode::deserialize(StrDeserializer::<E>::new(word))?;
+                Ok(RecordOptions { mode, ..RecordOptions::default() })
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<RecordOptions, A::Error> {
+                RecordOptions::deserialize(MapAccessDeserializer::new(map))
+            }
+        }
+        deserializer.deserialize_any(WordOrMap).map(Self)
+    }
+}
+
+const fn is_money(field: &Field) -> bool {
+    !field.sensitive
+        && matches!(field.field_type, FieldType::Int | FieldType::Decimal | FieldType::Float)
+}
+
+impl FlowDefinition {
+    /// Returns the field that counts of records sum as money, if there is one.
+    #[must_use]
+    pub fn amount_field(&self) -> Option<&str> {
+        let name = self.record.0.amount.as_deref().unwrap_or("amount");
+        self.fields.get(name).is_some_and(is_money).then_some(name)
+    }
+
+    /// Returns the fields by which searches find records.
+    pub fn indexed_fields(&self) -> impl Iterator<Item = &String> {
+        self.fields.iter().filter(|(_, field)| field.indexed).map(|(name, _)| name)
+    }
+
+    pub(super) fn add_record_faults(&self, faults: &mut BoundedFaults) {
+        let mut fault = |path: &str, message: String| {
+            faults.push(Fault::new(Code::InvalidValue, path, message));
+        };
+        let RecordOptions { keep_days, amount, .. } = &self.record.0;
+        if let Some(days) = keep_days.filter(|days| !(1..=KEEP_DAYS_MAX).contains(days)) {
+            fault("record.keep_days", format!("{days} is not between 1 and {KEEP_DAYS_MAX}"));
+        }
+        if let Some(name) = amount.as_ref().filter(|_| self.amount_field().is_none()) {
+            let message =
+                format!("{name:?} is no numeric field, or is sensitive: name another one");
+            fault("record.amount", message);
+        }
+        for (position, name) in self.indexed_fields().enumerate() {
+            let path = format!("fields.{name}.indexed");
+            // Equal values of other types can have different texts.
+            if !matches!(
+                self.fields[name].field_type,
+                FieldType::String | FieldType::Symbol | FieldType::Int
+            ) {
+                fault(&path, "only a string, a symbol or an int can be indexed".to_owned());
+            } else if position == INDEXED_MAX {
+                fault(&path, format!("at most {INDEXED_MAX} fields can be indexed"));
+            }
+        }
+    }
+}

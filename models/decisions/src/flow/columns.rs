@@ -1,0 +1,201 @@
+//! The columns of a flow: its fields, named windows and features under the names that models use.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use indexmap::IndexMap;
+use verdict_config::definition::FlowDefinition;
+use verdict_config::model::ModelColumn;
+use verdict_config::{FieldType, Schema};
+use verdict_rules::{FEATURE_PREFIX, Feature, FeatureSet, WINDOW_PREFIX, WindowRead};
+
+use super::CompiledFlow;
+use crate::dependencies::ModelInterface;
+
+/// The place of a column's value.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ColumnSource {
+    /// The slot of a field.
+    Field(u32),
+    /// A position in [`CompiledFlow::windows`].
+    Window(usize),
+    /// A position in [`CompiledFlow::features`].
+    Feature(usize),
+}
+
+/// A value of a decision that a model can read.
+#[derive(Debug, Clone)]
+pub struct FlowColumn {
+    /// The name. A window that has the name of a field keeps its prefix.
+    pub name: Arc<str>,
+    /// The type of its values.
+    pub field_type: FieldType,
+    /// Whether it is a sensitive field, or is computed from the value of one.
+    pub is_sensitive: bool,
+    /// The description, for people.
+    pub description: Option<Arc<str>>,
+    /// The place of its value.
+    pub source: ColumnSource,
+}
+
+/// Returns whether a window is computed over a sensitive field. Its key does not matter.
+pub(crate) fn is_sensitive_window(read: &WindowRead, schema: &Schema) -> bool {
+    read.value_field.and_then(|slot| schema.field(slot)).is_some_and(|(_, field)| field.sensitive)
+}
+
+pub(super) fn is_sensitive_feature(feature: &Feature, set: &FeatureSet, schema: &Schema) -> bool {
+    let mut fields = feature.reads.fields.iter().filter_map(|slot| schema.field(*slot));
+    let mut windows = feature.reads.windows.iter().filter_map(|at| set.windows.get(*at));
+    fields.any(|(_, field)| field.sensitive)
+        || windows.any(|read| is_sensitive_window(read, schema))
+}
+
+/// Returns the fields, then the named windows, then the features.
+pub(super) fn list(flow: &FlowDefinition, schema: &Schema, set: &FeatureSet) -> Vec<FlowColumn> {
+    let fields = (0..).zip(schema.fields()).map(|(slot, (name, field))| FlowColumn {
+        name: name.into(),
+        field_type: field.field_type,
+        is_sensitive: field.sensitive,
+        description: field.description.as_deref().map(Arc::from),
+        source: ColumnSource::Field(slot),
+    });
+    let windows = flow.windows.iter().zip(&set.windows).enumerate();
+    let windows = windows.map(|(at, ((name, window), read))| FlowColumn {
+        name: if flow.fields.contains_key(name) { &read.text } else { name }.as_str().into(),
+        field_type: read.result,
+        is_sensitive: is_sensitive_window(read, schema),
+        description: window.description.as_deref().map(Arc::from),
+        source: ColumnSource::Window(at),
+    });
+    let features = set.features.iter().enumerate().map(|(at, feature)| FlowColumn {
+        name: Arc::clone(&feature.name),
+        field_type: feature.field_type,
+        is_sensitive: is_sensitive_feature(feature, set, schema),
+        description: flow
+            .features
+            .get(&*feature.name)
+            .and_then(|it| it.description())
+            .map(Arc::from),
+        source: ColumnSource::Feature(at),
+    });
+    fields.chain(windows).chain(features).collect()
+}
+
+/// Finds a column by its name, which may also be written as rules write it.
+pub(super) fn find<'c>(columns: &'c [FlowColumn], name: &str) -> Option<&'c FlowColumn> {
+    columns.iter().find(|column| {
+        let prefix = match column.source {
+            ColumnSource::Field(_) => "",
+            ColumnSource::Window(_) => WINDOW_PREFIX,
+            ColumnSource::Feature(_) => FEATURE_PREFIX,
+        };
+        *column.name == *name || name.strip_prefix(prefix) == Some(&column.name)
+    })
+}
+
+/// Returns the positions of the windows that a column reads.
+pub(super) fn windows_of(source: ColumnSource, set: &FeatureSet) -> BTreeSet<usize> {
+    match source {
+        ColumnSource::Field(_) => BTreeSet::new(),
+        ColumnSource::Window(at) => [at].into(),
+        ColumnSource::Feature(at) => {
+            set.features.get(at).map(|it| it.reads.windows.clone()).unwrap_or_default()
+        }
+    }
+}
+
+impl CompiledFlow {
+    /// Returns the fields, then the named windows, then the features.
+    #[must_use]
+    pub fn columns(&self) -> &[FlowColumn] {
+        &self.columns
+    }
+
+    /// Returns the named windows and the features.
+    #[must_use]
+    pub fn computed_columns(&self) -> &[FlowColumn] {
+        &self.columns[self.field_names.len()..]
+    }
+
+    /// Returns a column by its name, or by `windows.NAME` or `features.NAME`.
+    #[must_use]
+    pub fn column(&self, name: &str) -> Option<&FlowColumn> {
+        find(&self.columns, name)
+    }
+
+    /// Returns the compiled features.
+    #[must_use]
+    pub const fn features(&self) -> &FeatureSet {
+        &self.features
+    }
+
+    /// Returns the positions in [`Self::windows`] that a column reads.
+    #[must_use]
+    pub fn column_windows(&self, column: &FlowColumn) -> BTreeSet<usize> {
+        windows_of(column.source, &self.features)
+    }
+
+    /// Returns a text that two windows share exactly if they count alike, whatever their names.
+    #[must_use]
+    pub fn window_definition(&self, read: &WindowRead) -> String {
+        let key = self.schema.field(read.key_field).map_or("", |(name, _)| name);
+        let mut text = format!("{}({}", read.function.as_str(), read.series_text());
+        if let Some(named) = &read.named {
+            text.extend(named.flow.iter().flat_map(|flow| [" of the flow ", flow]));
+            text.extend(named.has_source_key.then_some([" by ", key]).into_iter().flatten());
+        }
+        text
+    }
+
+    /// Returns the definition of a window or a feature, with those of all that it reads. The entries
+    /// of lists and tables are data, and no part of it.
+    #[must_use]
+    pub fn column_definition(&self, column: &FlowColumn) -> Option<String> {
+        let feature = match column.source {
+            ColumnSource::Field(_) => return None,
+            ColumnSource::Window(at) => return Some(self.window_definition(self.windows.get(at)?)),
+            ColumnSource::Feature(at) => self.features.features.get(at)?,
+        };
+        let windows = feature.reads.windows.iter().filter_map(|at| self.windows.get(*at));
+        let windows = windows.filter(|read| read.named.is_some());
+        let features =
+            feature.reads.features.iter().filter_map(|at| self.features.features.get(*at));
+        let parts: BTreeSet<String> = windows
+            .map(|read| format!("; {} = {}", read.text, self.window_definition(read)))
+            .chain(features.map(|it| format!("; {FEATURE_PREFIX}{} = {}", it.name, it.text)))
+            .collect();
+        Some(std::iter::once(feature.text.clone()).chain(parts).collect())
+    }
+
+    /// Returns what a model with these columns remembers in its manifest.
+    #[must_use]
+    pub fn definitions(&self, columns: &[ModelColumn]) -> IndexMap<String, String> {
+        let define = |it: &ModelColumn| {
+            Some((it.name.clone(), self.column_definition(self.column(&it.name)?)?))
+        };
+        columns.iter().filter_map(define).collect()
+    }
+
+    /// Returns the path and a message for each column that a model learnt from another definition.
+    #[must_use]
+    pub fn changed_definitions(&self, model: &ModelInterface) -> Vec<(String, String)> {
+        let compare = |(name, learnt): (&String, &String)| {
+            let column = self.column(name)?;
+            let now = self.column_definition(column).unwrap_or_else(|| "a field".to_owned());
+            let path = match column.source {
+                ColumnSource::Field(_) => format!("fields.{name}"),
+                ColumnSource::Window(at) => self.windows.get(at)?.text.clone(),
+                ColumnSource::Feature(_) => format!("{FEATURE_PREFIX}{}", column.name),
+            };
+            let describe = || {
+                format!(
+                    "model {} learnt {name} as `{learnt}`, and the flow {} defines it as `{now}`: \
+                     train the model again, or give the new definition another name",
+                    model.name, self.name
+                )
+            };
+            (now != *learnt).then(|| (path, describe()))
+        };
+        model.definitions.iter().filter_map(compare).collect()
+    }
+}

@@ -1,0 +1,68 @@
+//! Compilation of a flow's features. They follow the named windows, and precede the rule sets.
+
+use verdict_config::definition::{FlowDefinition, WindowAggregate};
+use verdict_config::{Code, EvaluationVersion};
+use verdict_rules::{DerivedFacts, FeatureSet};
+
+use super::Compiler;
+use crate::dependencies::FlowDependencies;
+use crate::flow::{CompiledFlow, columns};
+
+impl CompiledFlow {
+    /// Returns the derived facts and the features with the named windows, for a rule set that is
+    /// compiled without its flow. Windows with faults are left out, and then so are all features.
+    #[must_use]
+    pub fn facts_for_rules(
+        definition: &FlowDefinition,
+        dependencies: &FlowDependencies<'_>,
+    ) -> (DerivedFacts, FeatureSet) {
+        let mut compiler = Compiler::new(definition, dependencies);
+        if !(compiler.named_windows() && compiler.features()) {
+            compiler.features.windows = compiler.windows;
+        }
+        (compiler.derived, compiler.features)
+    }
+}
+
+impl Compiler<'_> {
+    /// Compiles the features, and returns whether all are valid.
+    pub(super) fn features(&mut self) -> bool {
+        match FeatureSet::compile(&self.definition.features, &self.environment()) {
+            Ok(features) => self.features = features,
+            Err(faults) => {
+                self.faults.extend(faults);
+                return false;
+            }
+        }
+        self.windows.clone_from(&self.features.windows);
+        self.derived = std::mem::take(&mut self.derived).after_features(self.features.facts());
+        self.columns = columns::list(self.definition, &self.schema, &self.features);
+        let quotients = self.features.features.iter().filter(|it| it.divides_ints);
+        for name in quotients.map(|it| it.name.clone()).collect::<Vec<_>>() {
+            let message = "a quotient of ints has no fraction: write double(a) / double(b), or \
+                           int(double(a) / double(b)) if that is meant";
+            self.finding(format!("features.{name}"), message);
+        }
+        true
+    }
+
+    /// Rejects the keys that programs before cluster version 11 cannot read.
+    pub(super) fn check_version(&mut self) {
+        if self.dependencies.limits.evaluation >= EvaluationVersion::V3 {
+            return;
+        }
+        let flow = self.definition;
+        let windows = flow.windows.iter().filter(|(_, it)| {
+            it.delay.is_some()
+                || matches!(it.of, WindowAggregate::Stddev | WindowAggregate::SinceLast)
+        });
+        let paths = (windows.map(|(name, _)| format!("windows.{name}")))
+            .chain((!flow.features.is_empty()).then(|| "features".to_owned()))
+            .chain(flow.score.levels.probabilities().map(|_| "score.levels".to_owned()));
+        for path in paths {
+            let message = "this needs version 11 of the cluster: upgrade every node first, and \
+                           release the version if it is held";
+            self.fault(Code::UnknownKey, path, message);
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! A backtest: past decisions under a draft of a flow, compared with a base.
+//!
+//! Each side has its own [`Timeline`], so its windows follow its own outcomes. The caller passes the
+//! decisions in the order of time. Beside the windows, memory does not grow with their number.
+
+mod chart;
+mod curve;
+mod declines;
+mod notes;
+mod options;
+mod page;
+mod report;
+mod segments;
+mod side;
+mod tables;
+mod totals;
+
+use verdict_config::definition::{LabelValue, Outcome};
+use verdict_config::{Fault, Value};
+use verdict_decisions::{BriefDecision, CompiledFlow, RequestRejected, Session, TestScorer};
+
+pub use options::{BacktestCosts, BacktestOptions};
+pub use report::{
+    BacktestExample, BacktestReport, BacktestSegment, BacktestSide, BacktestTally, BaseKind,
+    ControlEstimate, DayOfReviews, Disposition, LetIn, OutcomeChange, OutcomeTally, ReplayProof,
+    ReviewLoad, RuleTally, ThresholdPoint,
+};
+pub use tables::ReportTable;
+
+use crate::{PastDecision, Timeline};
+use options::Plan;
+use report::Observation;
+use side::Side;
+use totals::Totals;
+
+/// The source of the window values that a record has, by the flow and the window's position in it.
+pub type RecordedWindows<'a> = &'a dyn Fn(&CompiledFlow, usize) -> Option<Option<Value>>;
+
+/// A past decision with what the history knows about it.
+#[derive(Clone, Copy)]
+pub struct Case<'a> {
+    /// The request.
+    pub past: &'a PastDecision,
+    /// Its label; `None` if that is unknown, or if it has no outcome and is not mature.
+    pub label: Option<LabelValue>,
+    /// Whether it is in the period. Other cases only count in windows.
+    pub is_selected: bool,
+    /// 100 divided by the control group's percent, if the group turned its decline into an approval.
+    pub control_weight: Option<f64>,
+    /// The content hash of the flow that made a recorded decision.
+    pub decided_by: Option<[u8; 32]>,
+    /// The values for [`Timeline::begin_with`].
+    pub recorded: RecordedWindows<'a>,
+}
+
+impl<'a> Case<'a> {
+    /// Creates a case of the period that has no record.
+    #[must_use]
+    pub fn new(past: &'a PastDecision, label: Option<LabelValue>) -> Self {
+        let recorded = &|_: &CompiledFlow, _| None;
+        Self { past, label, is_selected: true, control_weight: None, decided_by: None, recorded }
+    }
+
+    /// Returns the outcome in the history, before a control group lifted it. No side draws one.
+    fn past_outcome(&self) -> Option<Outcome> {
+        self.control_weight.map(|_| Outcome::Decline).or(self.past.outcome)
+    }
+}
+
+/// The decision of one side, or its rejection of the request.
+pub type Decided = Result<BriefDecision, RequestRejected>;
+
+/// The results of both sides for one case.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Compared {
+    /// The draft's result; `None` if the case is outside the period and needed no decision.
+    pub draft: Option<Decided>,
+    /// The base's result; `None` in that case too, and without a base.
+    pub base: Option<Decided>,
+    /// The outcome that the draft's is compared with; `None` if the base has not decided.
+    pub base_outcome: Option<Outcome>,
+    /// The money of a case of the period.
+    pub amount: Option<f64>,
+}
+
+fn outcome_of(decided: Option<&Decided>) -> Option<Outcome> {
+    Some(decided?.as_ref().ok()?.outcome)
+}
+
+/// A backtest in progress.
+#[derive(Debug)]
+pub struct Backtest {
+    draft: Side,
+    base: Option<Side>,
+    plan: Plan,
+    totals: Totals,
+}
+
+impl Backtest {
+    /// Starts a backtest. Without a base, the draft is compared with the outcomes that the history
+    /// has, and else with `approve`.
+    ///
+    /// # Errors
+    /// An option names an absent or sensitive column, or a cost is invalid.
+    pub fn new(
+        draft: Timeline,
+        base: Option<Timeline>,
+        options: BacktestOptions,
+    ) -> Result<Self, Fault> {
+        let flows = std::iter::once(&draft).chain(&base).map(|timeline| &**timeline.flow());
+        let plan = Plan::new(options, &flows.collect::<Vec<_>>())?;
+        let totals = Totals::new(&plan);
+        Ok(Self { draft: Side::new(draft), base: base.map(Side::new), plan, totals })
+    }
+
+    /// Returns the draft's windows.
+    #[must_use]
+    pub const fn draft(&self) -> &Timeline {
+        &self.draft.timeline
+    }
+
+    /// Returns the base's windows.
+    #[must_use]
+    pub fn base(&self) -> Option<&Timeline> {
+        self.base.as_ref().map(|base| &base.timeline)
+    }
+
+    /// Decides a case on both sides, with the models of the draft and of the base.
+    pub fn add(&mut self, case: Case<'_>, models: [&dyn TestScorer; 2]) -> Compared {
+        self.add_each(case, [Ok(case.past), Ok(case.past)], models)
+    }
+
+    /// Does what [`Self::add`] does, where the draft and the base read a request differently.
+    pub fn add_each(
+        &mut self,
+        case: Case<'_>,
+        [draft_request, base_request]: [Result<&PastDecision, RequestRejected>; 2],
+        [draft_models, base_models]: [&dyn TestScorer; 2],
+    ) -> Compared {
+        let (draft_session, draft) = self.draft.run(&case, draft_request, draft_models);
+        let base = self.base.as_mut().map(|base| base.run(&case, base_request, base_models));
+        let (base_session, base) = base.unwrap_or_default();
+        let base_outcome = match self.base {
+            Some(_) => outcome_of(base.as_ref()),
+            None => case.past_outcome().or(Some(Outcome::Approve)),
+        };
+        let mut compared = Compared { draft, base, base_outcome, amount: None };
+        if case.is_selected {
+            let sessions: Vec<&Session> = draft_session.iter().chain(&base_session).collect();
+            compared.amount = self.plan.amount_of(&sessions);
+            self.measure(&case, &compared, &sessions);
+        }
+        compared
+    }
+
+    /// Counts a request of any flow in the windows of both sides, with its own outcome.
+    pub fn count_only(&mut self, flow: &str, past: &PastDecision) {
+        for side in std::iter::once(&mut self.draft).chain(&mut self.base) {
+            side.timeline.count_only(flow, past);
+        }
+    }
+
+    fn measure(&mut self, case: &Case<'_>, compared: &Compared, sessions: &[&Session]) {
+        let seen = Observation {
+            label: case.label,
+            amount: compared.amount.unwrap_or(0.0),
+            weight: case.control_weight.unwrap_or(1.0),
+            from: compared.base_outcome.into(),
+            to: outcome_of(compared.draft.as_ref()).into(),
+        };
+        self.draft.measure(case, compared.draft.as_ref(), seen);
+        if let Some(base) = &mut self.base {
+            base.measure(case, compared.base.as_ref(), seen);
+            self.totals.prove(case, compared, seen, base.timeline.flow().content_hash());
+        }
+        self.totals.add(case, compared, seen, sessions);
+    }
+
+    /// Returns the report on the cases so far.
+    #[must_use]
+    pub fn finish(&self) -> BacktestReport {
+        let (totals, costs) = (&self.totals, self.plan.costs);
+        let all = totals.sum(|_, _| true);
+        let mut report = BacktestReport {
+            flow: self.draft().flow().name().to_string(),
+            base_kind: match (&self.base, totals.with_outcome) {
+                (Some(_), _) => BaseKind::Catalogue,
+                (None, 0) => BaseKind::Approve,
+                (None, _) => BaseKind::History,
+            },
+            proof: Some(totals.proof.clone()).filter(|it| it.replayed + it.not_replayed > 0),
+            period: totals.period,
+            decisions: all.count,
+            changed: totals.sum(|from, to| from != to).count,
+            changes: totals.changes(),
+            total: all,
+            money: self.plan.money.clone(),
+            costs,
+            base: totals.side(|from, _| from, costs),
+            draft: totals.side(|_, to| to, costs),
+            reviews: totals.days(),
+            examples: totals.examples(),
+            segments: totals.segments.report(),
+            curve: Vec::new(),
+            best_threshold: None,
+            declined: totals.declines.count,
+            let_in: totals.declines.report(),
+            notes: Vec::new(),
+        };
+        self.draft.complete(&mut report.draft, all);
+        self.base.iter().for_each(|base| base.complete(&mut report.base, all));
+        (report.curve, report.best_threshold) = self.draft.scores.curve(self.draft().flow(), costs);
+        report.notes = self.notes(&report);
+        report
+    }
+}

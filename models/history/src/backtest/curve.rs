@@ -1,0 +1,119 @@
+//! Histograms of the scores of one side, for their average precision and the curve over thresholds.
+
+use std::collections::BTreeMap;
+
+use verdict_config::definition::LabelValue;
+use verdict_decisions::score::SCORE_MAX;
+use verdict_decisions::{BriefDecision, CompiledFlow};
+use verdict_stats::ranking::{Cut, Mass, Ranking};
+
+use super::report::Observation;
+use super::{BacktestCosts, ThresholdPoint};
+
+/// Bins of a stage for each unit of its logit. A stage has fewer than 70,000 in all.
+const BINS_PER_LOGIT: f64 = 2_048.0;
+/// The bin of the decisions without a score, which no threshold flags.
+const NO_SCORE: i32 = i32::MIN;
+
+/// The number of decisions in each bin, and the mass of those with a label.
+#[derive(Debug, Default)]
+struct Histogram(BTreeMap<i32, (u64, Mass)>);
+
+impl Histogram {
+    fn add(&mut self, bin: Option<i32>, seen: Observation) {
+        let (count, mass) = self.0.entry(bin.unwrap_or(NO_SCORE)).or_default();
+        *count += 1;
+        let (weight, amount) = match seen.label {
+            Some(LabelValue::Positive) => (&mut mass.positives, &mut mass.positive_amount),
+            Some(LabelValue::Negative) => (&mut mass.negatives, &mut mass.negative_amount),
+            None => return,
+        };
+        *weight += seen.weight;
+        *amount += seen.weight * seen.amount;
+    }
+
+    /// Returns the bins that have a score, ascending.
+    fn bins(&self) -> impl DoubleEndedIterator<Item = i32> {
+        self.0.keys().copied().filter(|bin| *bin != NO_SCORE)
+    }
+
+    fn ranking(&self) -> Ranking {
+        Ranking::new(self.0.iter().map(|(bin, (_, mass))| (f64::from(*bin), *mass)))
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Scores {
+    risk: Histogram,
+    stages: Vec<(String, Histogram)>,
+}
+
+impl Scores {
+    pub fn new(flow: &CompiledFlow) -> Self {
+        let keys = flow.definition().models.keys();
+        let stages = keys.map(|key| (format!("scores.{key}"), Histogram::default()));
+        Self { risk: Histogram::default(), stages: stages.collect() }
+    }
+
+    pub fn add(&mut self, decided: Option<&BriefDecision>, seen: Observation) {
+        self.risk.add(decided.and_then(|it| it.risk_score), seen);
+        for (at, (_, histogram)) in self.stages.iter_mut().enumerate() {
+            let score = decided.and_then(|it| *it.scores.get(at)?);
+            let score = score.map(|score| score.clamp(1e-7, 1.0 - 1e-7));
+            histogram.add(
+                score.map(|it| ((it / (1.0 - it)).ln() * BINS_PER_LOGIT).round() as i32),
+                seen,
+            );
+        }
+    }
+
+    pub fn average_precision(&self) -> BTreeMap<String, f64> {
+        let stages = self.stages.iter().map(|(name, histogram)| (name.as_str(), histogram));
+        let all = stages.chain([("risk_score", &self.risk)]);
+        let scored = all.filter(|(_, histogram)| histogram.bins().next().is_some());
+        scored
+            .filter_map(|(name, it)| Some((name.to_owned(), it.ranking().average_precision()?)))
+            .collect()
+    }
+
+    /// Returns the curve, and the best threshold. A score with one value has neither.
+    pub fn curve(
+        &self,
+        flow: &CompiledFlow,
+        costs: Option<BacktestCosts>,
+    ) -> (Vec<ThresholdPoint>, Option<ThresholdPoint>) {
+        if self.risk.bins().nth(1).is_none() {
+            return (Vec::new(), None);
+        }
+        let ranking = self.risk.ranking();
+        let point = |threshold: i32| {
+            let cut @ Cut { flagged, passed } = ranking.above(f64::from(threshold) - 0.5);
+            let (missed, amount_missed) = (passed.positives, passed.positive_amount);
+            ThresholdPoint {
+                threshold,
+                probability: flow.probability_at(threshold),
+                flagged: self.risk.0.range(threshold..).map(|(_, (count, _))| count).sum(),
+                caught: flagged.positives,
+                missed,
+                false_alarms: flagged.negatives,
+                amount_caught: flagged.positive_amount,
+                amount_missed,
+                precision: cut.precision(),
+                recall: cut.recall(),
+                cost: costs
+                    .map(|it| it.total(missed, amount_missed, flagged.negatives, flagged.weight())),
+            }
+        };
+        let mut curve: Vec<ThresholdPoint> = self.risk.bins().map(point).collect();
+        // If flagging is free, the best threshold is always 0.
+        let has_best =
+            ranking.total().positives > 0.0 && costs.is_some_and(BacktestCosts::prices_alarms);
+        let nothing = point(SCORE_MAX + 1);
+        // Of equal costs the first wins, which flags the fewest decisions.
+        let candidates = std::iter::once(&nothing).chain(curve.iter().rev()).filter(|_| has_best);
+        let cost = |point: &ThresholdPoint| point.cost.unwrap_or(0.0);
+        let best = candidates.min_by(|left, right| cost(left).total_cmp(&cost(right))).cloned();
+        curve.dedup_by_key(|point| point.threshold / 10);
+        (curve, best)
+    }
+}

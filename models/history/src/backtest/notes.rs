@@ -1,0 +1,155 @@
+//! The notes of a report: what the backtest assumes, and what it cannot know.
+
+use super::segments::COUNTED_MAX;
+use super::side::Side;
+use super::{Backtest, BacktestCosts, BacktestReport, BaseKind, Disposition, LetIn};
+
+impl Backtest {
+    pub(super) fn notes(&self, report: &BacktestReport) -> Vec<String> {
+        if report.decisions == 0 {
+            return vec!["The period has no decisions.".to_owned()];
+        }
+        let mut notes = self.input_notes(report);
+        notes.extend(self.decline_notes(report));
+        notes.extend(side_notes(
+            &self.draft,
+            "draft",
+            self.totals.sum(|_, to| to == Disposition::Rejected).count,
+        ));
+        if let Some(base) = &self.base {
+            notes.extend(side_notes(
+                base,
+                "base",
+                self.totals.sum(|from, _| from == Disposition::Rejected).count,
+            ));
+        }
+        notes.push(match (report.curve.is_empty(), report.costs.is_some_and(BacktestCosts::prices_alarms)) {
+            (true, _) => "The draft's risk score does not vary, so there is no curve over thresholds.",
+            (false, false) => "Give the cost of a false alarm or of a review to get the best threshold.",
+            (false, true) => {
+                "The best threshold fits this period, so confirm it on a later one. It leaves out \
+                 the outcomes that rules demand, and charges a review for each flagged decision if \
+                 reviews have a cost."
+            }
+        }.to_owned());
+        notes.extend(self.totals.segments.overflowed().map(|column| {
+            format!("{column} has more than {COUNTED_MAX} values. The later ones count as (other).")
+        }));
+        notes
+    }
+
+    fn input_notes(&self, report: &BacktestReport) -> Vec<String> {
+        let mut notes = Vec::new();
+        let assumed = report.decisions - self.totals.with_outcome;
+        if report.base_kind == BaseKind::History && assumed > 0 {
+            notes.push(format!(
+                "Decisions without a recorded outcome, which count as approved before: {assumed}."
+            ));
+        }
+        match report.total.unlabelled() {
+            0 => {}
+            all if all == report.decisions => {
+                notes.push(
+                    "No decision has a mature label, so nothing counts as caught or missed.".into(),
+                );
+            }
+            some => notes.push(format!(
+                "Decisions whose label is unknown or not mature: {some}. They count neither as \
+                 caught or missed, nor as false alarms, nor in costs. A young decision with an outcome \
+                 does count, so many young ones make precision look too high."
+            )),
+        }
+        match (&report.money, self.totals.without_amount) {
+            (None, _) => notes.push(
+                "There is no money in this report: the flow has no number `amount`, or it is \
+                 sensitive. Name another column for the money."
+                    .into(),
+            ),
+            (Some(_), 0) => {}
+            (Some(money), count) => {
+                notes.push(format!("Decisions without {money}, whose money counts as 0: {count}."))
+            }
+        }
+        notes
+    }
+
+    fn decline_notes(&self, report: &BacktestReport) -> Vec<String> {
+        let mut notes = Vec::new();
+        if self.totals.with_outcome == 0 {
+            notes.push(
+                "The history has no outcomes of its decisions. If it declined some, they had no \
+                 chance of a positive label, and a looser draft looks better than it is."
+                    .into(),
+            );
+        }
+        let unlabelled: u64 = report.let_in.iter().map(|it| it.tally.unlabelled()).sum();
+        if unlabelled > 0 {
+            notes.push(format!(
+                "Declined requests have no label. The draft lets in {unlabelled} such requests, and \
+                 their positives are not among the missed ones."
+            ));
+        }
+        let lacks_estimate = |it: &LetIn| it.estimate.is_none() && it.tally.unlabelled() > 0;
+        for LetIn { outcome, .. } in report.let_in.iter().filter(|it| lacks_estimate(it)) {
+            notes.push(format!(
+                "No label of a control group stands for the declines that become {}, so their \
+                 positives cannot be estimated.",
+                outcome.as_str()
+            ));
+        }
+        if report.let_in.iter().any(|it| it.estimate.is_some()) {
+            notes.push(
+                "The estimate covers declines by the score whose labels are mature. A control group \
+                 shows nothing about declines that a rule demanded.".into(),
+            );
+        }
+        if self.totals.declines.controls > 0 {
+            notes.push(format!(
+                "Declines that a control group approved: {}. They count as declines of the history. \
+                 In the curve and in average precision, each stands for all declines like it.",
+                self.totals.declines.controls
+            ));
+        }
+        notes
+    }
+}
+
+fn side_notes(side: &Side, name: &str, rejected: u64) -> Vec<String> {
+    let (timeline, mut notes) = (&side.timeline, Vec::new());
+    if rejected > 0 {
+        notes.push(format!(
+            "Requests that the {name} rejects as invalid: {rejected}. They count in none of its \
+             windows, and are neither caught nor missed."
+        ));
+    }
+    if let Some(failure) = &side.first_model_failure {
+        notes.push(format!(
+            "Decisions in which a model of the {name} failed, so that the flow's policy decided: {}. \
+             The first: {failure}", side.model_failures
+        ));
+    }
+    if let Some(warm_from) = timeline.warm_from().filter(|_| side.not_warm > 0) {
+        notes.push(format!(
+            "Before {warm_from}, windows of the {name} reach back before the history, and may lack \
+             events. Decisions before then: {}.",
+            side.not_warm
+        ));
+    }
+    if timeline.evicted() > 0 {
+        notes.push(format!(
+            "The windows of the {name} had too many keys, and lost the events of {} series. Some \
+             values are too small: remove windows, or shorten them.",
+            timeline.evicted()
+        ));
+    }
+    if side.counts_outcomes {
+        notes.push(format!("The {name}'s windows over outcomes count the {name}'s own outcomes."));
+    }
+    if timeline.flow().windows().iter().any(|read| read.counts_labels()) {
+        notes.push(format!(
+            "The {name}'s windows over labels count those of the history, also for requests that \
+             the {name} declines. In service, these would get no label."
+        ));
+    }
+    notes
+}

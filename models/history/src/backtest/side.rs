@@ -1,0 +1,106 @@
+//! The draft or the base: its windows, and the counts that need its rules and models.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use verdict_config::definition::Outcome;
+use verdict_decisions::{RequestRejected, Session, TestScorer};
+
+use super::curve::Scores;
+use super::report::Observation;
+use super::{BacktestSide, BacktestTally, Case, Decided, RuleTally};
+use crate::{PastDecision, Timeline};
+
+#[derive(Debug)]
+pub(super) struct Side {
+    pub timeline: Timeline,
+    /// Whether a window counts outcomes, so that cases before the period need a decision too.
+    pub counts_outcomes: bool,
+    rules: BTreeMap<Arc<str>, RuleTally>,
+    pub scores: Scores,
+    /// The decisions with a window that reaches back before the history.
+    pub not_warm: u64,
+    pub model_failures: u64,
+    pub first_model_failure: Option<String>,
+}
+
+impl Side {
+    pub fn new(timeline: Timeline) -> Self {
+        let flow = timeline.flow();
+        Self {
+            counts_outcomes: flow.windows().iter().any(|read| flow.counts_outcomes(read)),
+            rules: flow.rule_names().map(|name| (name.into(), RuleTally::default())).collect(),
+            scores: Scores::new(flow),
+            not_warm: 0,
+            model_failures: 0,
+            first_model_failure: None,
+            timeline,
+        }
+    }
+
+    /// Decides a request if its outcome matters, and counts it in the windows.
+    pub fn run(
+        &mut self,
+        case: &Case<'_>,
+        request: Result<&PastDecision, RequestRejected>,
+        models: &dyn TestScorer,
+    ) -> (Option<Session>, Option<Decided>) {
+        let decides = case.is_selected || self.counts_outcomes;
+        let flow = Arc::clone(self.timeline.flow());
+        let recorded = |window| if decides { (case.recorded)(&flow, window) } else { Some(None) };
+        let begun = request.and_then(|past| Ok((self.timeline.begin_with(past, recorded)?, past)));
+        let (mut session, past) = match begun {
+            Ok(begun) => begun,
+            Err(rejected) => return (None, Some(Err(self.without_secrets(rejected)))),
+        };
+        let decided = decides.then(|| self.timeline.decide(&mut session, models));
+        // The control group would have lifted this decline again.
+        let is_drawn = case.control_weight.and(flow.definition().control_percent()).is_some();
+        let outcome = match decided.as_ref().map(|it| it.outcome) {
+            Some(Outcome::Decline) if is_drawn => Some(Outcome::Approve),
+            outcome => outcome.or(past.outcome),
+        };
+        self.timeline.count(&session, past, outcome);
+        if let Some(failure) = decided.as_ref().and_then(|it| it.model_failure.as_ref()) {
+            self.model_failures += 1;
+            self.first_model_failure.get_or_insert_with(|| failure.clone());
+        }
+        (Some(session), decided.map(Ok))
+    }
+
+    /// Replaces the messages that may quote the value of a sensitive field.
+    fn without_secrets(&self, mut rejected: RequestRejected) -> RequestRejected {
+        let columns = self.timeline.flow().columns();
+        for fault in &mut rejected.faults {
+            let mut parts = fault.path.split(['.', '[']);
+            if parts.any(|part| columns.iter().any(|it| it.is_sensitive && *it.name == *part)) {
+                fault.message = "this sensitive value is absent, or does not fit its field".into();
+            }
+        }
+        rejected
+    }
+
+    pub fn measure(&mut self, case: &Case<'_>, decided: Option<&Decided>, seen: Observation) {
+        let decided = decided.and_then(|decided| decided.as_ref().ok());
+        self.scores.add(decided, seen);
+        self.not_warm += u64::from(Some(case.past.as_of) < self.timeline.warm_from());
+        for name in decided.iter().flat_map(|decided| &decided.hits) {
+            let rule = self.rules.entry(Arc::clone(name)).or_default();
+            rule.tally.add(seen);
+            rule.changed += u64::from(seen.from != seen.to);
+        }
+    }
+
+    /// Adds the results of rules and models to a report.
+    pub fn complete(&self, report: &mut BacktestSide, all: BacktestTally) {
+        let complete = |(name, hits): (&Arc<str>, &RuleTally)| RuleTally {
+            rule: name.to_string(),
+            missed: all.positives.saturating_sub(hits.tally.positives),
+            ..hits.clone()
+        };
+        report.rules = self.rules.iter().map(complete).collect();
+        report.rules.sort_by_key(|rule| std::cmp::Reverse(rule.tally.count));
+        report.average_precision = self.scores.average_precision();
+        report.model_failures = self.model_failures;
+    }
+}

@@ -1,0 +1,296 @@
+//! Backtests of small histories, whose results are computed by hand.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::{Value as Json, from_value, json};
+use verdict_config::TimestampMs;
+use verdict_config::definition::{LabelValue, Outcome};
+use verdict_config::flags::FlagSet;
+use verdict_config::model::{ColumnKind, ModelColumn, ModelScores, ModelTask, ModelValue};
+use verdict_decisions::{
+    CompiledFlow, FlowDependencies, ModelCall, ModelInterface, RuleSetDependency, TestScorer,
+};
+use verdict_history::backtest::{Backtest, BacktestReport, BaseKind, Case, Compared, Disposition};
+use verdict_history::{Knowledge, PastDecision, Timeline};
+use verdict_rules::RuleLimits;
+
+const FRAUD: Option<LabelValue> = Some(LabelValue::Positive);
+const GOOD: Option<LabelValue> = Some(LabelValue::Negative);
+
+/// A model whose probability is a thousandth of the amount.
+struct ByAmount;
+
+impl TestScorer for ByAmount {
+    fn score(&self, call: &ModelCall) -> Result<ModelScores, String> {
+        let [ModelValue::Number(amount)] = call.row[..] else { return Err("no amount".into()) };
+        let risk = amount as f32 / 1_000.0;
+        Ok(ModelScores {
+            scores: vec![1.0 - risk, risk],
+            ood_distance: None,
+            kernel: "test".into(),
+        })
+    }
+}
+
+/// Compiles a flow with these rules, and with more keys of its definition.
+fn timeline(rules: Json, more: Json) -> Timeline {
+    let mut flow = json!({"flow": "pay", "rules": ["risk"], "unit": "card", "fields": {
+        "card": {"type": "symbol", "sensitive": true},
+        "country": {"type": "symbol"},
+        "amount": {"type": "decimal"},
+    }});
+    flow.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    let set = from_value(json!({"rule_set": "risk", "flow": "pay", "rules": rules})).unwrap();
+    let set = RuleSetDependency { definition: Arc::new(set), revision: 1, compiled: None };
+    let model = ModelInterface {
+        name: "m".into(),
+        version: "1".into(),
+        content_hash: "hash".into(),
+        task: ModelTask::Classification,
+        labels: vec!["good".into(), "bad".into()],
+        positive_label: Some("bad".into()),
+        columns: vec![ModelColumn { name: "amount".into(), kind: ColumnKind::Number }],
+        ood_threshold: None,
+        definitions: Default::default(),
+    };
+    let flags = Arc::new(FlagSet::default());
+    let parts = FlowDependencies {
+        rule_sets: &BTreeMap::from([("risk".to_owned(), set)]),
+        lists: &BTreeMap::new(),
+        snoozes: &BTreeMap::new(),
+        tables: &BTreeMap::new(),
+        flows: &BTreeMap::new(),
+        labels: &BTreeMap::new(),
+        models: &BTreeMap::from([("m".to_owned(), Arc::new(model))]),
+        flags: &flags,
+        experiments: &[],
+        limits: RuleLimits::default(),
+    };
+    let flow = CompiledFlow::compile(&from_value(flow).unwrap(), &parts).unwrap();
+    Timeline::new(Arc::new(flow), flags, Knowledge { labels: true, other_flows: false })
+}
+
+/// Returns a rule that hits above an amount.
+fn above(amount: u32, then: Json) -> Json {
+    json!({"id": format!("above_{amount}"), "when": format!("amount > {amount}"), "then": then})
+}
+
+fn declining(amount: u32) -> Timeline {
+    timeline(json!([above(amount, json!({"outcome": "decline"}))]), json!({}))
+}
+
+fn start(draft: Timeline, base: Option<Timeline>, options: Json) -> Backtest {
+    Backtest::new(draft, base, from_value(options).unwrap()).unwrap()
+}
+
+/// Returns a payment of the card `card-1`, so many hours after the start of 2026.
+fn payment(hour: i64, amount: u32) -> PastDecision {
+    PastDecision {
+        id: format!("p{hour}").into(),
+        as_of: TimestampMs(1_767_225_600_000 + hour * 3_600_000),
+        input: from_value(json!({"card": "card-1", "amount": amount, "country": "DE"})).unwrap(),
+        ..PastDecision::default()
+    }
+}
+
+fn add(backtest: &mut Backtest, case: Case<'_>) -> Compared {
+    backtest.add(case, [&ByAmount, &ByAmount])
+}
+
+fn run(mut backtest: Backtest, rows: &[(i64, u32, Option<LabelValue>)]) -> BacktestReport {
+    for &(hour, amount, label) in rows {
+        add(&mut backtest, Case::new(&payment(hour, amount), label));
+    }
+    backtest.finish()
+}
+
+fn has_note(report: &BacktestReport, text: &str) -> bool {
+    report.notes.iter().any(|note| note.contains(text))
+}
+
+#[test]
+fn a_stricter_draft_has_its_changes_errors_money_rules_and_reviews() {
+    let rules = json!([
+        above(100, json!({"outcome": "review"})),
+        above(500, json!({"outcome": "decline"}))
+    ]);
+    let costs = json!({"costs": {"false_alarm": 10, "review": 2}});
+    let backtest = start(timeline(rules, json!({})), Some(declining(800)), costs);
+    let rows = [
+        (0, 20, GOOD),
+        (1, 50, FRAUD),
+        (2, 200, FRAUD),
+        (3, 300, GOOD),
+        (48, 400, None),
+        (49, 600, FRAUD),
+        (50, 900, GOOD),
+    ];
+    let report = run(backtest, &rows);
+    let document = json!(report);
+    assert_eq!((report.decisions, report.changed, &report.proof), (7, 4, &None));
+    let changes = document["changes"].as_array().unwrap().iter();
+    let changes: Json = changes
+        .map(|it| json!([it["from"], it["to"], it["count"], it["positives"], it["amount"]]))
+        .collect();
+    assert_eq!(
+        changes,
+        json!([["approve", "review", 3, 1, 900.0], ["approve", "decline", 1, 1, 600.0]])
+    );
+
+    let (base, draft) = (&report.base, &report.draft);
+    assert_eq!((base.caught, base.missed, base.false_alarms, base.cost), (0, 3, 1, Some(860.0)));
+    assert_eq!((draft.caught, draft.missed, draft.false_alarms, draft.cost), (2, 1, 2, Some(74.0)));
+    assert_eq!((draft.amount_caught, draft.amount_false_alarms), (800.0, 1_200.0));
+    // The day without decisions counts in the mean.
+    assert_eq!(json!(draft.reviews), json!({"mean": 1.0, "peak": 2, "peak_day": "2026-01-01"}));
+    assert_eq!(report.reviews.iter().map(|day| day.draft).collect::<Vec<_>>(), [2, 0, 1]);
+    let rule = &draft.rules[0];
+    assert_eq!((&*rule.rule, rule.tally.count, rule.changed), ("above_100", 5, 4));
+    assert_eq!((rule.tally.positives, rule.missed, rule.tally.negatives), (2, 1, 2));
+    let segments = report.segments.iter().map(|it| (&*it.value, it.tally.count, it.changed));
+    assert_eq!(
+        segments.collect::<Vec<_>>(),
+        [("10 to below 100", 2, 0), ("100 to below 1000", 5, 4)]
+    );
+    let example = report.examples.iter().find(|it| it.id == "p49").unwrap();
+    assert_eq!((example.to, example.rules_after.len()), (Disposition::Decline, 2));
+    assert!(has_note(&report, "unknown or not mature: 1."), "{:?}", report.notes);
+    assert_eq!(from_value::<BacktestReport>(document).unwrap(), report);
+}
+
+#[test]
+fn the_curve_has_probabilities_and_the_cheapest_threshold() {
+    let more = json!({
+        "models": {"risk": {"model": "m", "points_per_logit": 100}},
+        "score": {"base": 500},
+    });
+    let draft = timeline(json!([above(5_000, json!({"outcome": "block"}))]), more);
+    let rows = [(0, 100, GOOD), (1, 200, FRAUD), (2, 400, GOOD), (3, 500, FRAUD), (4, 900, FRAUD)];
+    let report = run(start(draft, None, json!({"costs": {"false_alarm": 250}})), &rows);
+    assert_eq!(report.base_kind, BaseKind::Approve);
+    let curve: Vec<_> =
+        report.curve.iter().map(|it| (it.threshold, it.flagged, it.cost.unwrap())).collect();
+    assert_eq!(
+        curve,
+        [(280, 5, 500.0), (361, 4, 250.0), (459, 3, 450.0), (500, 2, 200.0), (720, 1, 700.0)]
+    );
+    let best = report.best_threshold.as_ref().unwrap();
+    assert_eq!((best.threshold, best.probability, best.precision), (500, Some(0.5), Some(1.0)));
+    for score in ["risk_score", "scores.risk"] {
+        assert!((report.draft.average_precision[score] - 2.75 / 3.0).abs() < 1e-12, "{score}");
+    }
+    // Precision and recall, cost and money, and the reviews of both sides.
+    assert_eq!(report.html().matches("<polyline").count(), 6);
+}
+
+#[test]
+fn windows_follow_the_outcomes_of_their_own_side_also_before_the_period() {
+    let side = |limit| {
+        let again =
+            json!({"id": "again", "when": "windows.declined >= 1", "then": {"outcome": "block"}});
+        let window =
+            json!({"of": "count", "over": "1d", "key": "card", "where": "outcome == \"decline\""});
+        let rules = json!([above(limit, json!({"outcome": "decline"})), again]);
+        timeline(rules, json!({"windows": {"declined": window}}))
+    };
+    let mut backtest = start(side(100), Some(side(800)), json!({}));
+    let early = PastDecision { outcome: Some(Outcome::Approve), ..payment(0, 200) };
+    add(&mut backtest, Case { is_selected: false, ..Case::new(&early, GOOD) });
+    let report = run(backtest, &[(1, 5, GOOD)]);
+    let change = &report.changes[0];
+    assert_eq!(
+        (report.decisions, change.from, change.to),
+        (1, Disposition::Approve, Disposition::Block)
+    );
+
+    let mut plain = start(declining(100), None, json!({}));
+    assert_eq!(add(&mut plain, Case { is_selected: false, ..Case::new(&early, GOOD) }).draft, None);
+}
+
+#[test]
+fn the_proof_replays_only_the_decisions_of_the_base() {
+    let base = declining(100);
+    let hash = *base.flow().content_hash();
+    let mut backtest = start(declining(100), Some(base), json!({}));
+    for (hour, amount, decided_by) in [(0, 5, hash), (1, 200, hash), (2, 200, [0; 32])] {
+        let past = PastDecision { outcome: Some(Outcome::Approve), ..payment(hour, amount) };
+        add(&mut backtest, Case { decided_by: Some(decided_by), ..Case::new(&past, None) });
+    }
+    let proof = backtest.finish().proof.unwrap();
+    assert_eq!((proof.replayed, proof.differing, proof.not_replayed), (2, 1, 1));
+    assert_eq!((&*proof.examples[0].id, proof.examples[0].to), ("p1", Disposition::Decline));
+}
+
+/// Runs 200 declines of 300 each. Every tenth is in a control group, and the first of these are frauds.
+fn with_control_group(limit: u32, has_base: bool, frauds: i64) -> BacktestReport {
+    let mut backtest = start(declining(limit), has_base.then(|| declining(100)), json!({}));
+    for hour in 0..200 {
+        let is_control = hour % 10 == 0;
+        let outcome = Some(if is_control { Outcome::Approve } else { Outcome::Decline });
+        let past = PastDecision { outcome, unit: Some(format!("u{hour}")), ..payment(hour, 300) };
+        let label = if hour < frauds * 10 { FRAUD } else { GOOD }.filter(|_| is_control);
+        add(
+            &mut backtest,
+            Case { control_weight: is_control.then_some(10.0), ..Case::new(&past, label) },
+        );
+    }
+    backtest.finish()
+}
+
+#[test]
+fn a_control_group_is_no_change_and_estimates_what_a_looser_draft_lets_in() {
+    let same = with_control_group(100, true, 3);
+    assert_eq!((same.changed, same.proof.unwrap().differing, same.let_in.len()), (0, 0, 0));
+    assert_eq!(with_control_group(100, false, 3).changed, 0);
+
+    let looser = with_control_group(800, true, 3);
+    let estimate = looser.let_in[0].estimate.as_ref().unwrap();
+    assert_eq!((looser.declined, looser.let_in[0].tally.unlabelled()), (200, 180));
+    assert_eq!((estimate.stands_for, estimate.positives, estimate.amount), (200.0, 30.0, 9_000.0));
+    assert_eq!(estimate.positives_interval.map(f64::round), [6.0, 88.0]);
+    assert!(has_note(&looser, "lets in 180 such requests"), "{:?}", looser.notes);
+
+    let without_frauds = with_control_group(800, true, 0).let_in.remove(0).estimate.unwrap();
+    assert_eq!(without_frauds.positives_interval.map(f64::round), [0.0, 37.0]);
+}
+
+#[test]
+fn rejections_are_shown_and_users_texts_stay_texts() {
+    let fields = json!({"card": {"type": "int", "sensitive": true}, "amount": {"type": "decimal"}});
+    let draft =
+        timeline(json!([above(100, json!({"outcome": "review"}))]), json!({"fields": fields}));
+    let mut backtest = start(draft, Some(declining(100)), json!({"segments": ["country"]}));
+    for hour in 0..30 {
+        let mut past = payment(hour, 5);
+        past.input["country"] = format!("<b>{hour}").into();
+        add(&mut backtest, Case::new(&past, FRAUD));
+    }
+    let report = backtest.finish();
+    assert_eq!(
+        (report.changed, report.changes[0].to, report.draft.caught),
+        (30, Disposition::Rejected, 0)
+    );
+    let other = report.segments.last().unwrap();
+    assert_eq!((report.segments.len(), &*other.value, other.tally.count), (21, "(other)", 10));
+    let page = report.html();
+    assert!(
+        page.contains("&lt;b&gt;0") && !page.contains("<b>") && !page.contains("card-1"),
+        "{page}"
+    );
+}
+
+#[test]
+fn options_that_cannot_apply_are_refused() {
+    for (options, message) in [
+        (json!({"segments": ["card"]}), "card is sensitive"),
+        (json!({"segments": ["town"]}), "the flow has no column"),
+        (json!({"money": "country"}), "country is no number"),
+        (json!({"costs": {"review": -1}}), "at least 0"),
+    ] {
+        let fault = Backtest::new(declining(1), None, from_value(options).unwrap()).unwrap_err();
+        assert!(fault.message.contains(message), "{fault}");
+    }
+}

@@ -1,0 +1,137 @@
+//! The filters of a search as options, and the warnings about what a search did not cover.
+
+use std::collections::BTreeSet;
+
+use clap::Args;
+use serde::de::DeserializeOwned;
+use verdict_api::{DecisionFilter, FIELD_PREFIX, FoundLabel, SearchCoverage, SearchScope};
+use verdict_config::TimestampMs;
+use verdict_config::definition::Outcome;
+
+use crate::Failure;
+use crate::export_decisions::parse_time;
+use crate::output::Output;
+
+/// The filters of a search. A decision must match all.
+#[derive(Debug, Default, PartialEq, Args)]
+pub struct FilterArgs {
+    /// Only requests that arrived then or later: a date in UTC, or a time in RFC 3339.
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    since: Option<TimestampMs>,
+    /// Only requests that arrived before then.
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    until: Option<TimestampMs>,
+    /// Only this flow.
+    #[arg(long, value_name = "NAME")]
+    pub flow: Option<String>,
+    /// Only this unit.
+    #[arg(long, value_name = "UNIT", allow_negative_numbers = true)]
+    unit: Option<String>,
+    /// Only this id of a request.
+    #[arg(long, value_name = "ID")]
+    request_id: Option<String>,
+    /// Only this value of an indexed field. The option can be repeated.
+    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_field)]
+    field: Vec<(String, String)>,
+    /// Only this outcome: approve, challenge, review, decline or block.
+    #[arg(long, value_name = "OUTCOME", value_parser = parse_word::<Outcome>)]
+    outcome: Option<Outcome>,
+    /// Only this label: positive, negative or unknown.
+    #[arg(long, value_name = "LABEL", value_parser = parse_word::<FoundLabel>)]
+    label: Option<FoundLabel>,
+    /// Only decisions with this reason code.
+    #[arg(long, value_name = "CODE")]
+    reason: Option<String>,
+    /// Only decisions in which this rule matched.
+    #[arg(long, value_name = "ID")]
+    rule: Option<String>,
+    /// Only decisions that called this model: NAME or NAME@VERSION.
+    #[arg(long, value_name = "MODEL")]
+    model: Option<String>,
+    /// Only risk scores of at least this.
+    #[arg(long, value_name = "SCORE", allow_negative_numbers = true)]
+    score_min: Option<i32>,
+    /// Only risk scores of at most this.
+    #[arg(long, value_name = "SCORE", allow_negative_numbers = true)]
+    score_max: Option<i32>,
+    /// Only this revision of the catalogue.
+    #[arg(long, value_name = "NUMBER")]
+    revision: Option<u64>,
+    /// Include test decisions.
+    #[arg(long)]
+    test: bool,
+}
+
+fn parse_word<T: DeserializeOwned>(text: &str) -> Result<T, &'static str> {
+    serde_json::from_value(text.into()).map_err(|_| "expected one of the words that --help lists")
+}
+
+fn parse_field(text: &str) -> Result<(String, String), &'static str> {
+    // The name goes into the query as it is.
+    let is_name = |name: &str| {
+        !name.is_empty()
+            && name.bytes().all(|it| it.is_ascii_alphanumeric() || b"_.-".contains(&it))
+    };
+    let parts = text.split_once('=').filter(|(name, _)| is_name(name));
+    let (name, value) =
+        parts.ok_or("expected the name of a field and a value, like card_id=tok-1")?;
+    Ok((format!("{FIELD_PREFIX}{name}"), value.to_owned()))
+}
+
+impl FilterArgs {
+    /// Returns the filters of a request.
+    pub(crate) fn to_filter(&self, is_cluster: bool) -> Result<DecisionFilter, Failure> {
+        let filter = DecisionFilter {
+            // A node of an earlier release has no such parameter.
+            scope: is_cluster.then_some(SearchScope::Cluster),
+            flow: self.flow.clone(),
+            outcome: self.outcome,
+            reason: self.reason.clone(),
+            since: self.since,
+            until: self.until,
+            test: Some(self.test),
+            unit: self.unit.clone(),
+            request_id: self.request_id.clone(),
+            rule: self.rule.clone(),
+            model: self.model.clone(),
+            score_min: self.score_min,
+            score_max: self.score_max,
+            label: self.label,
+            revision: self.revision,
+            fields: self.field.iter().cloned().collect(),
+        };
+        if filter.fields.len() < self.field.len() {
+            return Err(Failure::new("--field names a field twice: give each field one value"));
+        }
+        Ok(filter)
+    }
+}
+
+/// Adds what one page did not cover to what the earlier ones did not.
+pub(crate) fn add_coverage(total: &mut SearchCoverage, page: SearchCoverage) {
+    for (total, page) in [(&mut total.silent, page.silent), (&mut total.missing, page.missing)] {
+        let Some(page) = page else { continue };
+        let members: BTreeSet<u64> = total.iter().flatten().copied().chain(page).collect();
+        *total = Some(members.into_iter().collect());
+    }
+    total.flows_left_out.extend(page.flows_left_out);
+    total.complete_since = total.complete_since.max(page.complete_since);
+}
+
+/// Warns of what a search did not cover. Returns whether it had the records of all members.
+pub(crate) fn report_coverage(coverage: &SearchCoverage, output: &Output) -> bool {
+    let missing = coverage.missing.as_deref().unwrap_or_default();
+    for node in coverage.silent.iter().flatten().filter(|node| !missing.contains(node)) {
+        output.warn(format!("node {node} did not respond; a copy of its records was searched"));
+    }
+    for node in missing {
+        output.warn(format!("records of node {node} are missing: check it with `verdict status`"));
+    }
+    for (flow, reason) in &coverage.flows_left_out {
+        output.warn(format!("the flow {flow} was left out: {reason}"));
+    }
+    if let Some(time) = coverage.complete_since {
+        output.warn(format!("records before {time} have expired, so the result may lack some"));
+    }
+    missing.is_empty()
+}

@@ -1,0 +1,99 @@
+//! The texts of YAML files in `apply` and `export`, so that comments and layout reach both sides.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value as Json;
+use verdict_api::{GET_SESSION, LIST_FILES, ObjectFile, ObjectFiles};
+use verdict_config::catalogue::{CatalogueText, FilePlan, fit_text, plain_text};
+use verdict_config::definition::{SOURCE_BYTES_MAX, SourceValue};
+use verdict_config::model::sha256_hex;
+use verdict_config::{ObjectId, ObjectKind, ObjectName};
+use verdict_consensus::Change;
+
+use crate::Failure;
+use crate::admin::changes::kinds_of_cluster;
+use crate::catalogue_dir::{accompanies, source_change, source_deletes};
+use crate::client::{HttpClient, require_success};
+use crate::output::Output;
+
+type StoredTexts = BTreeMap<ObjectId, ObjectFile>;
+
+/// Returns the texts that a cluster has, or `None` if its version stores none.
+fn fetch(client: &mut HttpClient) -> Result<Option<StoredTexts>, Failure> {
+    if !kinds_of_cluster(client)?.contains(&ObjectKind::Source) {
+        return Ok(None);
+    }
+    let listed = require_success(client.send(&LIST_FILES.call(&()))?)?;
+    let listed: ObjectFiles = serde_json::from_value(listed).map_err(anyhow::Error::from)?;
+    let with_id = |file: ObjectFile| {
+        let name = ObjectName::new(file.kind, &file.name).ok()?;
+        Some((ObjectId { kind: file.kind, name }, file))
+    };
+    Ok(Some(listed.files.into_iter().filter_map(with_id).collect()))
+}
+
+/// Returns the changes that make the stored texts those of a folder.
+pub(crate) fn changes(
+    client: &mut HttpClient,
+    folder: &CatalogueText,
+    of_objects: &[Change],
+    output: &Output,
+) -> Result<Vec<Change>, Failure> {
+    let Some(stored) = fetch(client)? else { return Ok(Vec::new()) };
+    let mut changes = source_deletes(of_objects, |id| stored.contains_key(id));
+    for (id, object) in &folder.objects {
+        let Some(text) = folder.yaml_text(id) else { continue };
+        let hash = sha256_hex(text.as_bytes());
+        let is_known = |file: &ObjectFile| file.text == text || file.stored.first() == Some(&hash);
+        if text.len() > SOURCE_BYTES_MAX {
+            output.note(format!("{} is above 1 MiB, so its comments are not stored.", object.file));
+        } else if !stored.get(id).is_some_and(is_known) {
+            changes.extend(source_change(folder, id, stored.contains_key(id)));
+        }
+    }
+    if changes.iter().any(|source| !accompanies(source, of_objects)) && !may_store_all(client)? {
+        output.note("Comments of unchanged objects are not stored: the key may not change all.");
+        changes.retain(|source| accompanies(source, of_objects));
+    }
+    Ok(changes)
+}
+
+/// Returns whether the client's key may change the text of any object.
+fn may_store_all(client: &HttpClient) -> Result<bool, Failure> {
+    let session = require_success(client.send(&GET_SESSION.call(&()))?)?;
+    let session: verdict_api::Session =
+        serde_json::from_value(session).map_err(anyhow::Error::from)?;
+    Ok(session.role >= verdict_api::Role::Editor && !session.is_limited)
+}
+
+/// Returns a line for each text that changes without its object.
+pub(crate) fn describe(sources: &[Change], of_objects: &[Change]) -> Vec<String> {
+    let alone = sources.iter().filter(|source| !accompanies(source, of_objects));
+    let ids = alone.filter_map(|source| SourceValue::described(&source.name));
+    ids.map(|id| format!("~ {} {} (comments or layout)", id.kind, id.name)).collect()
+}
+
+/// Lets an export write the stored texts. A file with the right meaning and comments of its own stays.
+pub(crate) fn plan(
+    client: &mut HttpClient,
+    folder: &CatalogueText,
+    objects: &BTreeMap<ObjectId, Json>,
+    plan: &mut FilePlan,
+    output: &Output,
+) -> Result<(), Failure> {
+    for (id, file) in fetch(client)?.unwrap_or_default() {
+        let Some(body) = objects.get(&id) else { continue };
+        let Some(text) = fit_text(&id, body, &[file.text]) else { continue };
+        let is_own = |local: &str| {
+            local != text
+                && !file.stored.contains(&sha256_hex(local.as_bytes()))
+                && plain_text(&id, body).as_deref() != Some(local)
+        };
+        if !plan.rewrites(folder, &id) && folder.yaml_text(&id).is_some_and(is_own) {
+            output.note(format!("{} keeps comments that the node lacks: apply it.", file.path));
+        } else {
+            plan.use_text(folder, &id, text);
+        }
+    }
+    Ok(())
+}

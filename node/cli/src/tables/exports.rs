@@ -1,0 +1,109 @@
+//! A file of `export-decisions` as a table, with the columns that models read.
+
+use std::collections::BTreeSet;
+use std::io::{BufWriter, Write};
+
+use serde_json::{Map, Value as Json};
+use verdict_decisions::decision::REDACTED;
+use verdict_tables::{ReadOptions, TableReader};
+
+use super::Purpose;
+use crate::Failure;
+use crate::output::Output;
+
+/// Maximum names of redacted columns in a warning.
+const NAMES_MAX: usize = 32;
+
+/// Returns whether a table has the columns of an export.
+#[must_use]
+pub fn is_export(columns: &[String]) -> bool {
+    ["decision", "flow_hash", "input"].iter().all(|name| columns.iter().any(|it| it == name))
+}
+
+/// Returns a table with one row for each record.
+pub(super) fn flatten(
+    mut export: TableReader,
+    purpose: Purpose,
+    output: &Output,
+) -> Result<TableReader, Failure> {
+    let file = tempfile::tempfile().map_err(anyhow::Error::from)?;
+    let (mut writer, mut redacted) = (BufWriter::new(&file), BTreeSet::new());
+    let mut tests = 0_u64;
+    while let Some(read) = export.read() {
+        let record = read.map_err(|fault| vec![fault])?.to_object(export.header());
+        let row =
+            if purpose == Purpose::History { request_of(&record) } else { Some(row_of(&record)) };
+        let Some(mut row) = row else {
+            tests += 1;
+            continue;
+        };
+        for (name, value) in row.iter_mut().filter(|(_, value)| **value == REDACTED) {
+            redacted.extend((redacted.len() < NAMES_MAX).then(|| name.clone()));
+            *value = Json::Null;
+        }
+        writeln!(writer, "{}", Json::Object(row)).map_err(anyhow::Error::from)?;
+    }
+    writer.flush().map_err(anyhow::Error::from)?;
+    drop(writer);
+    if tests > 0 {
+        output.note(format!("{}: {tests} test decisions are left out.", export.name()));
+    }
+    if !redacted.is_empty() {
+        output.warn(format!(
+            "{}: redacted values count as missing ({}): export with a key of the role operator.",
+            export.name(),
+            Vec::from_iter(redacted).join(", ")
+        ));
+    }
+    Ok(TableReader::open(file, export.name(), &ReadOptions::default(), &mut |_, _| {})?)
+}
+
+/// Returns the fields, the ids, the time and the outcome of a record, unless it is a test.
+fn request_of(record: &Map<String, Json>) -> Option<Map<String, Json>> {
+    let decision = record.get("decision").filter(|decision| decision["test"] != true)?;
+    let mut row = record.get("input").and_then(Json::as_object).cloned().unwrap_or_default();
+    for name in ["decision_id", "request_id", "as_of", "outcome"] {
+        if !decision[name].is_null() {
+            row.entry(name).or_insert_with(|| decision[name].clone());
+        }
+    }
+    Some(row)
+}
+
+/// Returns the fields, windows and features of a record, its id and time, and its newest outcomes.
+fn row_of(record: &Map<String, Json>) -> Map<String, Json> {
+    let parts = ["input", "windows", "features"].map(|name| record.get(name)?.as_object());
+    let mut row: Map<String, Json> = parts.into_iter().flatten().flat_map(Map::clone).collect();
+    for name in ["decision_id", "as_of"] {
+        if let Some(value) = record.get("decision").and_then(|decision| decision.get(name)) {
+            row.entry(name).or_insert_with(|| value.clone());
+        }
+    }
+    for outcome in record.get("observed").and_then(Json::as_array).into_iter().flatten() {
+        if let Some(metric) = outcome["metric"].as_str() {
+            row.insert(format!("observed.{metric}"), outcome["value"].clone());
+        }
+    }
+    row
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_record_becomes_the_columns_of_a_model() {
+        let record = json!({
+            "decision": {"decision_id": "d", "as_of": "t", "outcome": "review"}, "flow_hash": "00",
+            "input": {"amount": 5}, "windows": {"n_1d": 2}, "features": {"ratio": null},
+            "observed": [{"metric": "review", "value": "fine"}, {"metric": "review", "value": "fraud"}],
+        });
+        let expected = json!({
+            "amount": 5, "n_1d": 2, "ratio": null, "decision_id": "d", "as_of": "t",
+            "observed.review": "fraud",
+        });
+        assert_eq!(Json::Object(row_of(record.as_object().unwrap())), expected);
+    }
+}

@@ -1,0 +1,302 @@
+//! Training on a history: the flow's own code computes the windows and features of each row.
+
+use std::sync::Arc;
+
+use serde_json::{Value as Json, json};
+use verdict_config::TimestampMs;
+use verdict_config::csv::CsvText;
+use verdict_config::model::{ColumnKind, ModelColumn};
+use verdict_decisions::CompiledFlow;
+use verdict_decisions::flow::{ColumnSource, FlowColumn};
+use verdict_engines::dataset::ROWS_MAX;
+use verdict_engines::{Dataset, DatasetOptions, FeatureSelection};
+use verdict_history_files::{FeatureRows, History, Problems, TrainingCounts};
+
+use super::serve::{ServingFlow, kind_of};
+use super::{Meter, TrainArgs, selection};
+use crate::Failure;
+use crate::history::{FolderFlow, HistoryArgs, HistoryFileArgs, report_evictions, report_problems};
+use crate::output::Output;
+
+/// The label of the rows with a positive outcome, as `features` writes it.
+pub(super) const POSITIVE: &str = "1";
+
+/// Refuses options that do not fit together.
+pub(super) fn check_arguments(arguments: &TrainArgs) -> Result<(), Failure> {
+    let message = if !arguments.is_history() && arguments.past != HistoryArgs::default() {
+        "--id, --label-time, --outcome, --since and --until describe a history: add --outcomes FILE \
+         or --history, or leave them out"
+    } else if arguments.is_history() && arguments.catalogue.is_none() {
+        "a history needs the flow that defines its windows and features: add --catalogue and --flow. \
+         `verdict init` writes one"
+    } else {
+        return Ok(());
+    };
+    Err(Failure::new(message))
+}
+
+/// A history that is ready to be read.
+pub(super) struct TrainingHistory {
+    folder: FolderFlow,
+    history: History,
+    /// The columns that a model reads unless the options name others.
+    defaults: Vec<String>,
+    /// The columns that nobody knows at the time of a decision.
+    later: Vec<String>,
+}
+
+/// What the training did with the rows of a history.
+pub(super) struct HistoryReport {
+    counts: TrainingCounts,
+    warm_from: Option<TimestampMs>,
+    labels_as_of: TimestampMs,
+    problems: Problems,
+    pub status: u8,
+}
+
+impl TrainingHistory {
+    pub(super) fn open(
+        arguments: &TrainArgs,
+        serving: &ServingFlow,
+        output: &Output,
+    ) -> Result<Self, Failure> {
+        let folder = serving.compile(&arguments.model_name())?;
+        let files = HistoryFileArgs {
+            data: Some(arguments.data.clone()),
+            time: arguments.time.clone(),
+            label: arguments.label.clone(),
+            more: arguments.past.clone(),
+            table: arguments.table.clone(),
+        };
+        let (table, definition) = (files.open_table(output)?, folder.flow.definition());
+        let options = files.options(&table, |name| definition.fields.contains_key(name))?;
+        let later: Vec<String> =
+            [options.label, options.label_time, options.outcome].into_iter().flatten().collect();
+        let is_nested = table.header().find_column("input").is_some();
+        let mut defaults = default_columns(&folder.flow);
+        defaults.retain(|name| {
+            let is_given = is_nested || table.header().find_column(name).is_some();
+            let is_described =
+                later.contains(name) || options.id.as_ref() == Some(name) || *name == options.time;
+            !definition.fields.contains_key(name) || (is_given && !is_described)
+        });
+        let history = files.open_from(table, definition, folder.label.as_ref(), output)?;
+        Ok(Self { folder, history, defaults, later })
+    }
+
+    pub(super) fn flow(&self) -> Arc<CompiledFlow> {
+        Arc::clone(&self.folder.flow)
+    }
+
+    /// Returns the header of the file, and the columns that the arguments choose.
+    pub(super) fn choose(&self, arguments: &TrainArgs) -> (CsvText, DatasetOptions) {
+        let names = match selection(arguments.features.as_deref()) {
+            FeatureSelection::Columns(names) => names,
+            FeatureSelection::None if !arguments.text.is_empty() => Vec::new(),
+            FeatureSelection::None | FeatureSelection::All => self.defaults.clone(),
+        };
+        let options = DatasetOptions {
+            text: arguments.text.clone(),
+            features: FeatureSelection::Columns(names),
+            ..DatasetOptions::default()
+        };
+        (self.history.table().empty_table(), options)
+    }
+
+    /// Computes the rows.
+    pub(super) fn read(
+        self,
+        options: &DatasetOptions,
+        output: &Output,
+    ) -> Result<(Dataset, HistoryReport), Failure> {
+        let Self { folder, history, later, .. } = self;
+        let columns = find_columns(&folder.flow, options, &later)?;
+        let timeline = folder.timeline(&history, output);
+        let mut rows = FeatureRows::new(history, timeline, &folder.models);
+        if rows.decides() {
+            output.note(
+                "Windows count outcomes, so the flow decides each row: --outcome names a column.",
+            );
+        }
+        let mut meter = Meter::new(output, "computing");
+        let set = rows.collect_training_rows(&columns, ROWS_MAX, &mut |done, all| {
+            meter.update(done, all, "")
+        });
+        let set = set.map_err(|fault| vec![fault])?;
+        drop(meter);
+        report_evictions(&rows.timeline, output);
+        let report = HistoryReport {
+            counts: set.counts,
+            warm_from: rows.summary.warm_from,
+            labels_as_of: rows.history.newest,
+            status: report_problems(&rows.history.problems, output),
+            problems: rows.history.problems,
+        };
+        report.check(!set.labels.is_empty())?;
+        let column = |(column, kind): &(&FlowColumn, ColumnKind)| ModelColumn {
+            name: column.name.to_string(),
+            kind: *kind,
+        };
+        let dataset = Dataset {
+            columns: columns.iter().map(column).collect(),
+            label_names: if set.labels.is_empty() {
+                Vec::new()
+            } else {
+                vec!["0".to_owned(), POSITIVE.to_owned()]
+            },
+            rows: set.rows,
+            labels: set.labels,
+            lines: set.lines,
+            times: set.times,
+            sha256: Some(hex::encode(set.sha256)),
+            notes: Vec::new(),
+        };
+        Ok((dataset, report))
+    }
+}
+
+/// Returns the columns that a model can read, without ids, which it would memorise, and without
+/// sensitive values that the flow keeps out of training.
+pub(super) fn default_columns(flow: &CompiledFlow) -> Vec<String> {
+    let definition = flow.definition();
+    let allowed: Vec<&String> = definition.training.iter().flat_map(|it| &it.sensitive).collect();
+    let is_hidden = |slot: u32| {
+        let field = flow.schema().field(slot);
+        field.is_some_and(|(name, field)| field.sensitive && allowed.iter().all(|it| *it != name))
+    };
+    let is_input = |column: &&FlowColumn| {
+        let windows = flow.column_windows(column);
+        let mut slots: Vec<u32> =
+            windows.iter().filter_map(|at| flow.windows().get(*at)?.value_field).collect();
+        match column.source {
+            ColumnSource::Field(slot)
+                if flow.windows().iter().any(|read| read.key_field == slot) =>
+            {
+                return false;
+            }
+            ColumnSource::Field(_) if definition.unit.as_deref() == Some(&*column.name) => {
+                return false;
+            }
+            ColumnSource::Field(slot) => slots.push(slot),
+            ColumnSource::Window(_) => {}
+            ColumnSource::Feature(at) => {
+                slots.extend(
+                    flow.features().features.get(at).into_iter().flat_map(|it| &it.reads.fields),
+                );
+            }
+        }
+        kind_of(column.field_type).is_some() && !slots.into_iter().any(is_hidden)
+    };
+    flow.columns().iter().filter(is_input).map(|column| column.name.to_string()).collect()
+}
+
+fn find_columns<'f>(
+    flow: &'f CompiledFlow,
+    options: &DatasetOptions,
+    later: &[String],
+) -> Result<Vec<(&'f FlowColumn, ColumnKind)>, Failure> {
+    let named = match &options.features {
+        FeatureSelection::Columns(names) => names.as_slice(),
+        FeatureSelection::None | FeatureSelection::All => &[],
+    };
+    let mut found: Vec<(&FlowColumn, ColumnKind)> = Vec::new();
+    for name in options.text.iter().chain(named) {
+        let refuse =
+            |problem: String| Failure::new(format!("no model can read `{name}`: {problem}"));
+        let column = flow.column(name).ok_or_else(|| {
+            let names = flow.columns().iter().map(|column| &*column.name);
+            let near = verdict_config::name_suggestions::suggest_name(name, names);
+            let near = near.map(|near| format!(" (did you mean `{near}`?)")).unwrap_or_default();
+            refuse(format!("the flow {} has no such field, window or feature{near}", flow.name()))
+        })?;
+        if later.contains(name) && matches!(column.source, ColumnSource::Field(_)) {
+            return Err(refuse("it is known only after the decision".to_owned()));
+        }
+        let of_type = || refuse(format!("it is a {}", column.field_type.as_str()));
+        let kind =
+            match (kind_of(column.field_type).ok_or_else(of_type)?, options.text.contains(name)) {
+                (ColumnKind::Number, true) => {
+                    return Err(refuse("it is a number, and no --text".to_owned()));
+                }
+                (_, true) => ColumnKind::Text,
+                (ColumnKind::Text, false) if !options.text.is_empty() => ColumnKind::Category,
+                (kind, false) => kind,
+            };
+        if found.iter().all(|(known, _)| known.name != column.name) {
+            found.push((column, kind));
+        }
+    }
+    if found.is_empty() {
+        let message = "the flow has no column for a model: add windows or features, or name columns with --features";
+        return Err(Failure::new(message));
+    }
+    Ok(found)
+}
+
+impl HistoryReport {
+    /// Refuses rows from which nothing can be learnt, and names each cause with its remedy.
+    fn check(&self, has_labels: bool) -> Result<(), Failure> {
+        let TrainingCounts { rows, invalid, not_warm, immature, unlabelled, used, positives } =
+            self.counts;
+        let problem = match used {
+            _ if rows == 0 => "the period has no rows: check --since and --until".to_owned(),
+            0 => format!("none of the {rows} rows is left for training"),
+            _ if has_labels && (positives == 0 || positives == used) => format!(
+                "all {used} rows that are left have the label {}: check the outcomes and the period",
+                positives.min(1)
+            ),
+            _ => return Ok(()),
+        };
+        let warm_from = self.warm_from.unwrap_or(self.labels_as_of);
+        let causes = [
+            (invalid, "are invalid: correct the file or the flow's fields".to_owned()),
+            (
+                not_warm,
+                format!(
+                    "have windows that are not warm before {warm_from}: add older rows, or shorten the longest window"
+                ),
+            ),
+            (
+                immature,
+                format!(
+                    "have a label that is not mature at {}: add newer outcomes, or shorten mature_after",
+                    self.labels_as_of
+                ),
+            ),
+            (
+                unlabelled,
+                "have no known label: check their ids and outcomes, and the label's `silence`"
+                    .to_owned(),
+            ),
+        ];
+        let causes = causes.iter().filter(|(count, _)| *count > 0);
+        let causes: String =
+            causes.map(|(count, cause)| format!("\n  {count} rows {cause}")).collect();
+        Err(Failure::new(problem + &causes))
+    }
+
+    pub(super) fn to_json(&self) -> Json {
+        let mut report = json!(self.counts);
+        report["warm_from"] = json!(self.warm_from);
+        report["labels_as_of"] = json!(self.labels_as_of);
+        report["problems"] = json!(self.problems);
+        report
+    }
+
+    pub(super) fn print(&self, output: &Output) {
+        let TrainingCounts { rows, invalid, not_warm, immature, unlabelled, used, positives } =
+            self.counts;
+        let head = [
+            "rows",
+            "invalid",
+            "windows not warm",
+            "label not mature",
+            "no label",
+            "used",
+            "with label 1",
+        ];
+        let counts = [rows, invalid, not_warm, immature, unlabelled, used, positives];
+        output.print(format!("History, with the labels as of {}:", self.labels_as_of));
+        output.table(&head, vec![counts.map(|count| count.to_string()).into()]);
+    }
+}

@@ -1,0 +1,34 @@
+// Takes the README's screenshots from `verdict dev --live`. With a folder, it takes every page in four looks.
+//   CONSOLE_PROGRAM=target/debug/verdict node node/console/screenshots.js [FOLDER]
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { settle } from "./tests/support.js";
+import { withDemo } from "./tests/demo.js";
+
+await withDemo(async ({ page, address, read }) => {
+  const { decisions } = await read("v1/decisions?flow=payment&outcome=review&label=positive&input=true&score_min=600&limit=1");
+  const decision = `decisions/${decisions[0].decision_id}`;
+  const take = async (view, path, fullPage) => {
+    await page.goto(address.replace(/#.*/, `#/${view}`));
+    await page.reload();
+    await settle(page);
+    await page.screenshot({ path, fullPage });
+  };
+  if (!process.argv[2]) {
+    const images = fileURLToPath(new URL("../../docs/images/", import.meta.url));
+    await take("overview", join(images, "overview.png"));
+    await page.emulateMedia({ colorScheme: "dark" });
+    await take(decision, join(images, "decision.png"));
+  }
+  const views = [
+    "overview", "decisions", decision, `units/${decisions[0].unit}`, "rules", "rules/rule_set/payment_fraud", "rules/table/payment_bands",
+    "models/payment-risk", "flags/risk-model", "experiments/earlier-decline", "rollouts/earlier-review", "history", "cluster", "api",
+  ];
+  for (const colorScheme of process.argv[2] ? ["light", "dark"] : []) {
+    await page.emulateMedia({ colorScheme });
+    for (const width of [1360, 380]) {
+      await page.setViewportSize({ width, height: 900 });
+      for (const [number, view] of views.entries()) await take(view, join(process.argv[2], `${number}-${colorScheme}-${width}.png`), true);
+    }
+  }
+});

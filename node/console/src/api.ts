@@ -1,0 +1,134 @@
+// Calls of the node's public API. Addresses are relative, so the console works below a path prefix.
+import { signal } from "@preact/signals";
+import type { components } from "./schema";
+
+export type Api = components["schemas"];
+export type Kind = Api["ObjectKind"];
+export type Fields = Record<string, unknown>;
+export type Query = Record<string, string | number | boolean | null | undefined>;
+
+export const ROOT = new URL("../", import.meta.url);
+const ROLES = ["decider", "viewer", "editor", "releaser", "operator"] as const;
+const TIMEOUT_MS = 45_000;
+
+/** The signed-in key: `undefined` until the node has responded, and `null` without a session. */
+export const session = signal<Api["Session"] | null | undefined>(undefined);
+export const connection = signal<"live" | "stale" | "away">("live");
+/** The newest revision that this tab has seen. */
+export const revision = signal(0);
+let written = 0;
+
+export function may(role: (typeof ROLES)[number]): boolean {
+  return ROLES.indexOf(session.value?.role ?? "decider") >= ROLES.indexOf(role);
+}
+
+/** A refusal of the node, or its silence with the status 0. */
+export class Failure extends Error {
+  constructor(readonly status: number, readonly problem: Partial<Api["Problem"]>) {
+    super(problem.detail ?? `The node responded with the status ${status}.`);
+  }
+
+  get isPassing(): boolean {
+    return [0, 429, 502, 503, 504].includes(this.status);
+  }
+}
+
+export function failureOf(error: unknown): Failure {
+  return error instanceof Failure ? error : new Failure(400, { detail: error instanceof Error ? error.message : String(error) });
+}
+
+const exact = JSON as typeof JSON & { rawJSON?: (text: string) => unknown };
+
+/** Parses JSON. A number with more digits than a double has keeps its text, where the browser can. */
+export function parse(text: string): unknown {
+  if (!/\d{16}/.test(text)) return JSON.parse(text);
+  return JSON.parse(text, (_: string, value: unknown, context?: { source?: string }) => {
+    const source = context?.source ?? "";
+    const isRounded = typeof value === "number" && /^-?[\d.]{16,}$/.test(source) && String(value) !== source.replace(/\.0+$/, "");
+    const isLong = isRounded && (!source.includes(".") || source.replace(/^[-0.]+|\./g, "").length > 17);
+    return isLong && exact.rawJSON ? exact.rawJSON(source) : value;
+  });
+}
+
+/** Encodes the values in a path, so that a name stays one segment. */
+export function path(parts: TemplateStringsArray, ...values: (string | number)[]): string {
+  return String.raw({ raw: parts }, ...values.map(encodeURIComponent));
+}
+
+export function withQuery(address: string, query: Query): string {
+  const pairs = Object.entries(query).filter(([, value]) => value != null && value !== "");
+  const text = pairs.map(([name, value]) => `${encodeURIComponent(name)}=${encodeURIComponent(String(value))}`).join("&");
+  return text ? `${address}?${text}` : address;
+}
+
+export async function send(method: string, address: string, body?: string | Blob): Promise<Response> {
+  const headers: Record<string, string> = { "X-CSRF-Token": session.peek()?.csrf_token ?? "" };
+  if (body !== undefined) headers["Content-Type"] = typeof body === "string" ? "application/json" : "application/octet-stream";
+  // Behind a load balancer the next node may lag. A person must still see their own change.
+  if (written) headers["X-Verdict-Min-Revision"] = String(written);
+  const signal = body instanceof Blob ? undefined : AbortSignal.timeout(TIMEOUT_MS);
+  const response = await fetch(new URL(address, ROOT), { method, headers, body, signal, cache: "no-store" }).catch(() => null);
+  if (!response?.headers.has("X-Verdict-Revision") && (!response || response.status >= 500)) {
+    connection.value = "away";
+    throw new Failure(0, { detail: "The node does not respond." });
+  }
+  connection.value = response.headers.has("X-Verdict-Stale") ? "stale" : "live";
+  return response;
+}
+
+export async function call<T>(method: string, address: string, body?: unknown): Promise<T> {
+  const response = await send(method, address, body instanceof Blob || body === undefined ? body : JSON.stringify(body));
+  const value = await response.text().then(parse).catch(() => null);
+  if (response.status === 401) session.value = null;
+  if (value === null) throw new Failure(response.ok ? 0 : response.status, {});
+  if (!response.ok) throw new Failure(response.status, value as Api["Problem"]);
+  return value as T;
+}
+
+export const get = <T>(address: string, query: Query = {}): Promise<T> => call<T>("GET", withQuery(address, query));
+export const post = <T>(address: string, body: unknown): Promise<T> => call<T>("POST", address, body);
+export const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+
+export function noteWritten(applied: number): void {
+  written = Math.max(written, applied);
+  revision.value = Math.max(revision.peek(), applied);
+}
+
+export type Stored<T> = Omit<Api["Object"], "body"> & { body: T };
+
+export async function objects<T = null>(kind: Kind, bodies = true): Promise<Stored<T>[]> {
+  return (await get<{ objects: Stored<T>[] }>(path`v1/objects/${kind}`, { bodies })).objects;
+}
+
+export const object = <T>(kind: Kind, name: string, at?: number): Promise<Stored<T>> =>
+  get(path`v1/objects/${kind}/${name}`, { revision: at });
+export const file = (kind: Kind, name: string, at?: number): Promise<Api["ObjectFile"]> =>
+  get(path`v1/files/${kind}/${name}`, { revision: at });
+
+/** Turns the refusal of something that does not exist into `null`. */
+export function unlessMissing(error: unknown): null {
+  if (error instanceof Failure && error.status === 404) return null;
+  throw error;
+}
+
+/** Follows the catalogue by one event stream, until the returned function is called. */
+export function watch(): () => void {
+  let source: EventSource;
+  let timer = 0;
+  const open = (): void => {
+    source = new EventSource(new URL("v1/watch", ROOT));
+    source.addEventListener("change", (event) => (revision.value = Math.max(revision.peek(), Number(event.lastEventId))));
+    source.onerror = () => {
+      source.close();
+      timer = setTimeout(open, 2_000);
+      // A stream does not say why it ended.
+      get("v1/session").catch(() => undefined);
+    };
+    source.onopen = () => void (connection.peek() === "away" && (connection.value = "live"));
+  };
+  open();
+  return () => {
+    clearTimeout(timer);
+    source.close();
+  };
+}

@@ -1,0 +1,36 @@
+// A backtest job, followed until it ends.
+import { useEffect, useRef, useState } from "preact/hooks";
+import { type Api, type Failure, failureOf, type Fields, get, path, pause, post } from "./api";
+
+type Job = Api["BacktestJob"];
+export interface Run { job?: Job; failure?: Failure; isRunning: boolean; start: (order: Fields) => void; cancel: () => void }
+
+export function useBacktest(id?: string, onStart?: (id: string) => void): Run {
+  const [state, setState] = useState<Omit<Run, "start" | "cancel">>({ isRunning: false });
+  const turn = useRef(0);
+  const follow = async (first: Promise<Job>): Promise<void> => {
+    const own = ++turn.current;
+    setState({ isRunning: true });
+    try {
+      let job = await first;
+      if (turn.current === own) onStart?.(job.id);
+      while (turn.current === own && ["queued", "running"].includes(job.state)) {
+        setState({ job, isRunning: true });
+        await pause(400);
+        job = await get<Job>(path`v1/backtests/${job.id}`);
+      }
+      if (turn.current === own) setState({ job, isRunning: false, failure: job.error ? failureOf(job.error) : undefined });
+    } catch (error) {
+      if (turn.current === own) setState({ failure: failureOf(error), isRunning: false });
+    }
+  };
+  useEffect(() => {
+    if (id) void follow(get(path`v1/backtests/${id}`));
+    return () => void turn.current++;
+  }, []);
+  return {
+    ...state,
+    start: (order) => void follow(post("v1/backtests", order)),
+    cancel: () => void (state.job && follow(post(path`v1/backtests/${state.job.id}:cancel`, {}))),
+  };
+}

@@ -1,0 +1,82 @@
+// Places in YAML, and edits that leave every other character as it is.
+import { Document, isMap, isNode, isScalar, isSeq, type Node, parseDocument, visit } from "yaml";
+
+/** Returns the deepest node on a path such as `rules[0].when`. Keys may hold dots. */
+function find(node: unknown, path: string): Node | undefined {
+  if (!isNode(node)) return undefined;
+  const rest = path.replace(/^\./, "");
+  const position = /^\[(\d+)]/.exec(rest);
+  if (position && isSeq(node)) return find(node.items[Number(position[1])], rest.slice(position[0].length)) ?? node;
+  for (const { key, value } of isMap(node) ? node.items : []) {
+    const name = String(isScalar(key) ? key.value : "");
+    if (rest.startsWith(name) && /^($|[.[])/.test(rest.slice(name.length))) return find(value, rest.slice(name.length)) ?? node;
+  }
+  return node;
+}
+
+export interface Place { path: string; message: string; line?: number | null; column?: number | null }
+
+/** Returns a function that finds the characters to mark for a remark of the node. */
+export function locator(text: string): (place: Place) => [from: number, to: number] {
+  const root = parseDocument(text).contents;
+  return ({ path, message, line, column }) => {
+    const node = path ? find(root, path) : undefined;
+    const lineStart = text.split("\n", (line ?? 1) - 1).reduce((length, above) => length + above.length + 1, 0);
+    let from = Math.min(text.length, node?.range?.[0] ?? lineStart + (column ?? 1) - 1);
+    const inside = /^column (\d+):/.exec(message);
+    if (inside && isScalar(node) && node.range) {
+      // Quotes, escapes and folded lines only add characters, so the value's own appear in their order.
+      if (/[>|]/.test(text[from] ?? "")) from = text.indexOf("\n", from);
+      const sought = [...String(node.value)].slice(0, Number(inside[1])).filter((character) => character.trim());
+      let next = from;
+      for (const character of sought) {
+        const found = text.indexOf(character, next);
+        if (found < 0 || found >= node.range[1]) break;
+        [from, next] = [found, found + character.length];
+      }
+    }
+    const marked = (inside ? /^("[^"\n]*"|[\w.]+|.)/ : /^.*/).exec(text.slice(from, node?.range?.[1]));
+    return [from, from + (marked?.[0].length ?? 0)];
+  };
+}
+
+function root(text: string): unknown {
+  const document = parseDocument(text);
+  if (document.errors.length) throw new Error("The draft of this file is no valid YAML: correct it in the editor first.");
+  return document.contents;
+}
+
+export const readYaml = (text: string): unknown => {
+  const document = parseDocument(text);
+  return document.errors.length ? null : document.toJS();
+};
+
+/** Writes a value with its nested parts on one line each. */
+export function writeYaml(value: unknown): string {
+  const exact = (_: unknown, part: unknown): unknown => (part && typeof part === "object" && "rawJSON" in part ? String(part.rawJSON) : part);
+  const document = new Document(value, exact);
+  visit(document, { Collection: (_, node, above) => void (node.flow = above.length > 1) });
+  return document.toString({ lineWidth: 0 });
+}
+
+/** Adds an item to the list under a key at the top. */
+export function append(text: string, key: string, item: unknown): string {
+  const top = root(text);
+  const list = isMap(top) ? top.get(key, true) : undefined;
+  const lines = (indent: string): string => writeYaml(item).replace(/^(?=.)/gm, `${indent}  `).replace(`${indent}  `, `${indent}- `);
+  const withEnd = (part: string): string => (part.endsWith("\n") ? part : `${part}\n`);
+  const added = (part: string): string => (text.includes("\r\n") ? part.replaceAll("\n", "\r\n") : part);
+  if (!isSeq(list) || !list.range) return withEnd(text) + added(`${key}:\n${lines("  ")}`);
+  const [start, end] = list.range;
+  if (list.flow && !list.items.length) return text.slice(0, start).trimEnd() + added(`\n${lines("  ").trimEnd()}`) + text.slice(end);
+  if (list.flow) return `${text.slice(0, end - 1).trimEnd().replace(/,$/, "")}, ${JSON.stringify(item)}${text.slice(end - 1)}`;
+  const indent = text.slice(text.lastIndexOf("\n", start) + 1, start);
+  return withEnd(text.slice(0, end)) + added(`\n${lines(indent)}`) + text.slice(end);
+}
+
+/** Replaces the single value at a path, which must be written out in the text. */
+export function setScalar(text: string, path: string, value: number): string {
+  const node = find(root(text), path);
+  if (!isScalar(node) || !node.range) throw new Error(`The file does not state ${path}: add it in the editor.`);
+  return text.slice(0, node.range[0]) + String(value) + text.slice(node.range[1]);
+}

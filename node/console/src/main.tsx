@@ -1,0 +1,151 @@
+// The frame: signing in, the navigation, and the state of the connection.
+import "./style.css";
+import { render, type VNode } from "preact";
+import { useEffect, useErrorBoundary, useState } from "preact/hooks";
+import { type Api, call, connection, type Failure, failureOf, get, may, post, ROOT, session, watch } from "./api";
+import { draft, isKept } from "./draft";
+import { useLoad } from "./load";
+import { ApiPage } from "./pages/api";
+import { ChangePage } from "./pages/change";
+import { ClusterPage } from "./pages/cluster";
+import { DecisionPage } from "./pages/decision";
+import { DecisionsPage } from "./pages/decisions";
+import { ExperimentPage, ExperimentsPage } from "./pages/experiments";
+import { FlagPage, FlagsPage } from "./pages/flags";
+import { HistoryPage } from "./pages/history";
+import { ModelPage, ModelsPage } from "./pages/models";
+import { ObjectPage } from "./pages/object";
+import { OverviewPage } from "./pages/overview";
+import { RolloutPage, RolloutsPage } from "./pages/rollouts";
+import { RulesPage } from "./pages/rules";
+import { UnitPage, UnitsPage } from "./pages/unit";
+import { go, link, route } from "./router";
+import { Form } from "./ui/action";
+import { Card, Empty, Failed, Heading, Input, Note } from "./ui/basics";
+import { Palette } from "./ui/palette";
+
+type Page = [address: string, title: string, list: () => VNode, one?: (props: { name: string }) => VNode];
+const PAGES: Page[] = [
+  ["overview", "Overview", OverviewPage],
+  ["decisions", "Decisions", DecisionsPage, DecisionPage],
+  ["units", "Units", UnitsPage, UnitPage],
+  ["rules", "Rules", RulesPage, ObjectPage],
+  ["change", "Change", ChangePage],
+  ["models", "Models", ModelsPage, ModelPage],
+  ["flags", "Flags", FlagsPage, FlagPage],
+  ["experiments", "Experiments", ExperimentsPage, ExperimentPage],
+  ["rollouts", "Rollouts", RolloutsPage, RolloutPage],
+  ["history", "History", HistoryPage],
+  ["cluster", "Cluster", ClusterPage],
+  ["api", "API", ApiPage],
+];
+
+async function signIn(proof: { key: string } | { token: string }): Promise<void> {
+  session.value = await post<Api["Session"]>("sign-in", { ...proof, path: ROOT.pathname });
+}
+
+function setTheme(theme: string): void {
+  document.documentElement.dataset.theme = theme;
+  localStorage.setItem("verdict.theme", theme);
+}
+
+function switchTheme(): void {
+  const chosen = document.documentElement.dataset.theme;
+  setTheme((chosen ? chosen === "dark" : matchMedia("(prefers-color-scheme: dark)").matches) ? "light" : "dark");
+}
+
+function SignIn({ failure }: { failure?: Failure }): VNode {
+  const [key, setKey] = useState("");
+  return (
+    <main class="door">
+      <Heading title="Sign in to Verdict" />
+      <Failed failure={failure} />
+      <Card>
+        <Form verb="Sign in" onSubmit={() => signIn({ key: key.trim() })}>
+          <Input label="API key" type="password" value={key} onChange={setKey} required autofocus />
+          <small>An operator makes one with <code>verdict admin keys api NAME --role editor</code>. The key of <code>verdict dev</code> is in <code>verdict-dev/api-key</code>.</small>
+        </Form>
+      </Card>
+    </main>
+  );
+}
+
+function Banners(): VNode {
+  const generated = session.value?.generated_percent;
+  const isFilling = generated != null && generated < 100;
+  useLoad(async () => (session.value = await get<Api["Session"]>("v1/session")), [], { everyMs: isFilling ? 1_500 : 10_000, isFixed: true });
+  const status = useLoad(() => get<Api["NodeStatus"]>("v1/status"), [], { isFixed: true }).value?.cluster;
+  const others = status?.peers.map(({ member }) => member).filter((member) => member.node_id !== status.node_id) ?? [];
+  return (
+    <>
+      {connection.value === "away" && (
+        <Note tone="bad">
+          The node does not respond, and this page tries again. Your draft is safe in this browser.{" "}
+          {others.map(({ node_id, attributes }) => <><a key={node_id} href={`${location.protocol}//${attributes.http_address}/ui${location.hash}`}>Open node {node_id}</a>{" "}</>)}
+        </Note>
+      )}
+      {connection.value === "stale" && <Note tone="warn">This node has lost contact with its cluster. What you see may be outdated, and changes must wait.</Note>}
+      {!isKept.value && <Note tone="warn">The draft is too large for this browser's storage. Publish or download it before you close the tab.</Note>}
+      {generated != null && <small>Demo: the payments and chargebacks here are generated.{isFilling && ` Two months of history are ${generated}% done.`}</small>}
+    </>
+  );
+}
+
+function View({ page }: { page?: Page }): VNode {
+  const [error] = useErrorBoundary();
+  const name = route.value.parts.at(-1) ?? "";
+  if (error) return <><Heading title="This page has a bug" /><Failed failure={failureOf(error)} /></>;
+  if (!page) return <><Heading title="No such page" /><Empty>Choose a page from the menu.</Empty></>;
+  const [, , List, One] = page;
+  return One && route.value.parts.length > 1 && name ? <One name={name} /> : <List />;
+}
+
+function Frame(): VNode {
+  useEffect(watch, []);
+  const { parts } = route.value;
+  const page = PAGES.find(([address]) => address === (parts[0] || "overview"));
+  const view = parts.join("/");
+  useEffect(() => scrollTo(0, 0), [view]);
+  const signOut = (): void => void call("DELETE", "v1/session").then(() => (session.value = null), () => undefined);
+  const pages = PAGES.filter(([address]) => address !== "change" || may("editor"));
+  return (
+    <div class="frame">
+      <header class="side">
+        <button class="skip" onClick={() => document.querySelector("main")?.focus()}>Skip to the page</button>
+        <a class="brand" href="#/"><img src={new URL("ui/icon.svg", ROOT).href} alt="" width={22} height={22} />Verdict</a>
+        <Palette pages={pages.map(([address, title]) => [title, link([address])])} />
+        <nav aria-label="Pages">
+          {pages.map(([address, title]) => (
+            <a key={address} href={link([address])} aria-current={address === page?.[0] ? "page" : undefined}>
+              {title}{address === "change" && draft.value.length > 0 && <span class="badge info">{draft.value.length}</span>}
+            </a>
+          ))}
+        </nav>
+        <small>{session.value?.name} · {session.value?.role}</small>
+        <div class="row"><button onClick={switchTheme}>Theme</button><button onClick={signOut}>Sign out</button></div>
+      </header>
+      <main tabIndex={-1}><Banners /><View key={view} page={page} /></main>
+    </div>
+  );
+}
+
+function App(): VNode | null {
+  const token = /^#token=(\w+)/.exec(location.hash)?.[1];
+  const [failure, setFailure] = useState<Failure>();
+  useEffect(() => {
+    if (token) history.replaceState(null, "", "#/");
+    const resume = async (): Promise<unknown> => (session.value = await get<Api["Session"]>("v1/session"));
+    // A link that was used before still opens in the browser that used it.
+    const entering = token ? signIn({ token }).catch((error: unknown) => resume().catch(() => Promise.reject(error))) : resume();
+    entering.then(() => token && go("#/"), (error: unknown) => {
+      if (token || failureOf(error).status !== 401) setFailure(failureOf(error));
+      session.value = null;
+    });
+  }, []);
+  if (session.value === undefined) return null;
+  return session.value ? <Frame /> : <SignIn failure={failure} />;
+}
+
+document.documentElement.dataset.theme = localStorage.getItem("verdict.theme") ?? "";
+addEventListener("hashchange", () => location.hash.startsWith("#token=") && location.reload());
+render(<App />, document.body.appendChild(document.createElement("div")));

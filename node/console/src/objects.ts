@@ -1,0 +1,48 @@
+// The parts of catalogue objects that pages read. The API describes their values as free JSON.
+import { type Fields, objects, session, type Stored } from "./api";
+
+export interface Levels { medium: number; high: number; critical: number }
+export interface Flow {
+  description?: string;
+  unit?: string;
+  label?: string;
+  fields: Record<string, { type: string; description?: string; indexed?: boolean }>;
+  windows?: Fields;
+  features?: Fields;
+  models?: Fields;
+  rules?: string[];
+  record?: string | { amount?: string };
+  score?: { levels?: Levels; outcomes?: Record<string, string> };
+}
+export interface Rule { id: string; description?: string; when?: string; table?: { name: string }; then?: Fields }
+export interface RuleSet { flow: string; description?: string; rules: Rule[] }
+export interface Flag {
+  state: string;
+  variants: Fields;
+  defaultVariant?: string | null;
+  off?: string;
+  targeting?: unknown;
+  rollout?: { variant: string; percent: number };
+  metadata?: { description?: string };
+}
+export interface Table { columns: string[]; rows: string[][] }
+export interface List { entries: Record<string, string>[] }
+
+/** Returns the flows that the key may read. Those with a label come first, because they have most to show. */
+export async function flows(): Promise<Stored<Flow>[]> {
+  const own = session.peek()?.flows;
+  const all = (await objects<Flow>("flow")).filter((flow) => !own || own.includes(flow.name));
+  return all.sort((left, right) => Number(!left.body.label) - Number(!right.body.label));
+}
+
+export function moneyField(flow?: Flow): string {
+  return (typeof flow?.record === "object" && flow.record.amount) || "amount";
+}
+
+/** Returns why a flow's sums of money or of fraud are zero whatever happens. */
+export function blindSpots({ name, body }: Stored<Flow>): string[] {
+  const notes = [];
+  if (!(moneyField(body) in body.fields)) notes.push(`No money is counted, because ${name} has no field "amount". Name its field in the flow: record: { mode: async, amount: FIELD }.`);
+  if (!body.label) notes.push(`No fraud is counted, because ${name} names no label.`);
+  return notes;
+}

@@ -1,0 +1,102 @@
+// The draft: its difference, its check and its backtest, and the three ways to ship it.
+import { applyPatch, structuredPatch } from "diff";
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { type Api, type Failure, failureOf, get, may } from "../api";
+import { asText, draft, type Edit, readDraft, readOriginal, setDraft, setEdit, useCheck } from "../draft";
+import { plural, words } from "../format";
+import { useLoad } from "../load";
+import { flows } from "../objects";
+import { go, link, objectLink, route } from "../router";
+import { Action } from "../ui/action";
+import { Card, Data, download, Empty, Failed, FilePicker, Heading, Note } from "../ui/basics";
+import { Diff } from "../ui/diff";
+import { Backtest } from "./backtest";
+import { Remarks } from "./object";
+import { StartExperiment, StartRollout } from "./ship";
+
+/** Applies a person's edit to a newer version. Returns `null` if both changed the same place. */
+function merge(edit: Edit, theirs: Edit["before"]): Edit["after"] | null {
+  const [before, after, newer] = [asText(edit.kind, edit.before), asText(edit.kind, edit.after), asText(edit.kind, theirs)];
+  if (before === newer) return edit.after;
+  if (typeof theirs !== "string") return null;
+  return applyPatch(newer, structuredPatch("", "", before, after, "", "", { context: 2 })) || null;
+}
+
+function Conflict({ edit }: { edit: Edit }): VNode {
+  const { kind, name } = edit;
+  const loaded = useLoad(() => Promise.all([readOriginal(kind, name), get<Api["HistoryPage"]>("v1/history", { kind, name, limit: 5, bodies: false })]), [kind, name]);
+  return (
+    <Data of={loaded}>
+      {([theirs, { entries }]) => {
+        const merged = merge(edit, theirs.before);
+        const authors = entries.filter((entry) => entry.revision > edit.revision).map((entry) => `${entry.author} (“${entry.why}”)`);
+        return (
+          <>
+            <Note tone="warn">{authors.join(", ") || "Somebody"} changed this after you began. {merged ? "Both changes fit together." : "Your edit cannot be merged: start again from their version."}</Note>
+            <h3>Their change</h3>
+            <Diff before={asText(kind, edit.before)} after={asText(kind, theirs.before)} />
+            {merged && <div><button class="primary" onClick={() => setEdit(theirs, merged)}>Keep both changes</button></div>}
+            <h3>Your change</h3>
+          </>
+        );
+      }}
+    </Data>
+  );
+}
+
+function OpenDraft(): VNode {
+  const [failure, setFailure] = useState<Failure>();
+  const open = (file: File): void => void file.text().then((text) => setDraft(readDraft(text))).catch((error: unknown) => setFailure(failureOf(error)));
+  return (
+    <Card>
+      <Empty>The draft is empty. Edit a <a href="#/rules">rule</a>, a table, a list or a <a href="#/flags">flag</a>, and it appears here.</Empty>
+      <FilePicker label="Or open a downloaded draft" onPick={([file]) => file && open(file)} />
+      <Failed failure={failure} />
+    </Card>
+  );
+}
+
+export function ChangePage(): VNode {
+  const edits = draft.value;
+  const checked = useCheck();
+  const all = useLoad(flows, []).value ?? [];
+  const changes = (checked.isCurrent && checked.value?.changes) || [];
+  const named = changes.map((change) => change.body?.flow).find((flow) => typeof flow === "string");
+  const flow = all.find((it) => it.name === (route.value.query.flow ?? named)) ?? all[0];
+  const published = (revision: number): void => {
+    setDraft([]);
+    go(link(["history"], { revision }));
+  };
+  return (
+    <>
+      <Heading title="Change" about={`${plural(edits.length, "object")} in your draft. It stays in this browser until you ship it.`}>
+        {edits.length > 0 && may("editor") && (
+          <>
+            <button onClick={() => download("draft.json", JSON.stringify(edits))}>Download</button>
+            <Action title="Publish now" disabled={!changes.length} route="v1/changes" body={{ changes }} words={["apply", "DIR"]} isShown onDone={published}>
+              <Note tone="warn">Every node serves the change at once, to all traffic.</Note>
+            </Action>
+            {flow && <StartExperiment flow={flow} changes={changes} />}
+            {flow && may("releaser") && <StartRollout flow={flow} changes={changes} />}
+          </>
+        )}
+      </Heading>
+      {!edits.length && <OpenDraft />}
+      {edits.length > 0 && (
+        <div class="aside">
+          <div class="stack">
+            {edits.map((edit) => (
+              <Card key={`${edit.kind}/${edit.name}`} title={`${words(edit.kind)} ${edit.name}`} side={<><a class="button" href={objectLink(edit.kind, edit.name)}>Edit</a><button class="danger" onClick={() => confirm(`Discard your edits of ${edit.name}?`) && setEdit(edit, edit.before)}>Discard</button></>}>
+                {checked.value?.conflicts.some(({ kind, name }) => kind === edit.kind && name === edit.name) && <Conflict edit={edit} />}
+                <Diff before={asText(edit.kind, edit.before)} after={asText(edit.kind, edit.after)} />
+              </Card>
+            ))}
+          </div>
+          <Remarks checked={checked} of={edits} />
+        </div>
+      )}
+      {flow && (edits.length > 0 || route.value.query.backtest) && <Backtest flow={flow} flows={all.map((it) => it.name)} changes={changes} />}
+    </>
+  );
+}

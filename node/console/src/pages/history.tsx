@@ -1,0 +1,98 @@
+// The history: who changed what and why, and the way back.
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { type Api, file, get, may, object } from "../api";
+import { asText } from "../draft";
+import { plural, words } from "../format";
+import { useLoad } from "../load";
+import { go, here, link, objectLink, route } from "../router";
+import { Action } from "../ui/action";
+import { Card, Data, Empty, Heading, Note, Select, Time } from "../ui/basics";
+import { Diff } from "../ui/diff";
+
+type Entry = Api["HistoryEntry"];
+const KINDS = ["rule_set", "flow", "list", "table", "flag", "model", "alias", "experiment", "rollout", "rollout_state", "key", "member"];
+const AS_TEXT = ["rule_set", "flow", "label", "metric", "alias"];
+
+export function byRevision(entries: Entry[]): { head: Entry; entries: Entry[] }[] {
+  const heads = entries.filter((entry, at) => entries[at - 1]?.revision !== entry.revision);
+  return heads.map((head) => ({ head, entries: entries.filter((entry) => entry.revision === head.revision) }));
+}
+
+async function textsOf({ kind, name, revision, before, after }: Entry): Promise<[string, string]> {
+  const read = async (exists: unknown, at: number): Promise<string> => {
+    if (!exists) return "";
+    if (AS_TEXT.includes(kind)) return (await file(kind, name, at)).text;
+    const { body } = await object<{ text?: string }>(kind, name, at);
+    return asText(kind, kind === "source" ? body.text : body);
+  };
+  return Promise.all([read(before, revision - 1), read(after, revision)]);
+}
+
+function Difference({ entry }: { entry: Entry }): VNode {
+  const texts = useLoad(() => textsOf(entry), [], { isFixed: true });
+  return <Data of={texts}>{([before, after]) => <Diff before={before} after={after} />}</Data>;
+}
+
+function Changed({ entry, isOpen }: { entry: Entry; isOpen: boolean }): VNode {
+  const [wasOpened, setOpened] = useState(isOpen);
+  return (
+    <details open={isOpen} onToggle={() => setOpened(true)}>
+      <summary>{entry.after ? (entry.before ? "Changed" : "Created") : "Deleted"} {words(entry.kind)} {entry.name}</summary>
+      {wasOpened && <div class="stack"><Difference entry={entry} /><a href={objectLink(entry.kind, entry.name)}>Open {entry.name}</a></div>}
+    </details>
+  );
+}
+
+function Revision({ head, entries, isChosen }: { head: Entry; entries: Entry[]; isChosen: boolean }): VNode {
+  const [scope, setScope] = useState("these");
+  const objects = scope === "these" ? entries.filter(({ kind }) => !/^(rollout|automation|member|key|learning_job|hold)/.test(kind)).map(({ kind, name }) => ({ kind, name })) : [];
+  const named = objects.flatMap(({ kind, name }) => ["--object", `${kind}/${name}`]);
+  const canUndo = may("releaser") && (scope === "all" || objects.length > 0) && head.revision > 1;
+  return (
+    <Card title={head.why} side={canUndo && (
+      <Action title="Roll back" route="v1/rollback" body={{ to_revision: head.revision - 1, objects }} words={["admin", "rollback", "--to", head.revision - 1, ...named]} onDone={(revision) => go(link(["history"], { revision }))}>
+        <Select label={`Restore, as before revision ${head.revision}`} value={scope} onChange={setScope} options={[["these", "the objects shown, also if they have changed since"], ["all", "everything"]]} />
+      </Action>
+    )}>
+      <small>Revision {head.revision} · {head.author}{head.address && ` from ${head.address}`} · <Time at={head.at} />{head.restores != null && ` · restores revision ${head.restores}`}</small>
+      <div>
+        {entries.slice(0, 12).map((entry) => <Changed key={`${entry.kind}/${entry.name}`} entry={entry} isOpen={isChosen && entries.length < 4} />)}
+        {entries.length > 12 && <small>and {plural(entries.length - 12, "more object")}</small>}
+      </div>
+    </Card>
+  );
+}
+
+/** Reads pages until one has a wanted revision, and completes the last revision of the result. */
+async function readHistory({ kind, name, cursor, revision }: Record<string, string>): Promise<Api["HistoryPage"]> {
+  const read = (cursor?: string | null): Promise<Api["HistoryPage"]> => get("v1/history", { kind, name, cursor, limit: revision ? 1_000 : 200, bodies: false });
+  let page = await read(cursor);
+  for (let pages = 0; revision && pages < 20 && page.next && (page.entries.at(-1)?.revision ?? Infinity) >= Number(revision); pages++) {
+    const older = await read(page.next);
+    page = { entries: [...page.entries.filter((entry) => entry.revision <= Number(revision)), ...older.entries], next: older.next };
+  }
+  return revision ? { entries: page.entries.filter((entry) => entry.revision === Number(revision)), next: null } : page;
+}
+
+export function HistoryPage(): VNode {
+  const { query } = route.value;
+  const loaded = useLoad(() => readHistory(query), [JSON.stringify(query)]);
+  return (
+    <>
+      <Heading title="History" about={query.revision ? `Revision ${query.revision}` : query.name}>
+        {(query.revision || query.name || query.cursor) && <a class="button" href="#/history">All changes</a>}
+        <Select label="Kind" value={query.kind ?? ""} options={[["", "any"], ...KINDS.map((kind): [string, string] => [kind, words(kind)]), ["source", "comments and layout"]]} onChange={(kind) => go(link(["history"], { kind }))} />
+      </Heading>
+      <Data of={loaded}>
+        {({ entries, next }) => (
+          <>
+            {!entries.length && <Card><Empty>No change of an object is here. One of comments alone is under “comments and layout”.</Empty></Card>}
+            {byRevision(entries).map((it) => <Revision key={it.head.revision} {...it} isChosen={!!query.revision} />)}
+            {next && <Note tone="plain">The last revision may have more objects. <a href={here({ cursor: next })}>Older changes</a></Note>}
+          </>
+        )}
+      </Data>
+    </>
+  );
+}

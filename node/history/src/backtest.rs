@@ -1,0 +1,147 @@
+//! A backtest on the rows of a file.
+
+use serde_json::Value as Json;
+use verdict_config::{Code, Fault};
+use verdict_decisions::{RequestRejected, TestScorer};
+use verdict_experiments::label::LabelState;
+use verdict_history::backtest::{Backtest, BacktestReport, Case, Compared};
+use verdict_history::{PastDecision, Timeline};
+use verdict_tables::{Fields, Progress, Row, TableWriter};
+
+use crate::{History, HistoryRow, ProblemKind, ResultFile};
+
+/// A history on its way through a draft and a base.
+pub struct FileBacktest {
+    /// The history, with its problems.
+    pub history: History,
+    backtest: Backtest,
+    draft_fields: Fields,
+    /// The base's fields, if their names or types differ from the draft's.
+    base_fields: Option<Fields>,
+}
+
+impl FileBacktest {
+    /// Starts before the first row.
+    #[must_use]
+    pub fn new(mut history: History, backtest: Backtest) -> Self {
+        let types = |timeline: &Timeline| -> Vec<_> {
+            let fields = timeline.flow().definition().fields.iter();
+            fields.map(|(name, field)| (name.clone(), field.field_type)).collect()
+        };
+        let draft = types(backtest.draft());
+        let base = backtest.base().map(types).filter(|base| *base != draft);
+        let reader = |types: Vec<_>| {
+            Fields::new(types.iter().map(|(name, field_type)| (name, *field_type)), history.table())
+        };
+        let (draft_fields, base_fields) = (reader(draft), base.map(reader));
+        // A cell that one side cannot read may be valid for the other.
+        history.read_no_fields();
+        Self { history, backtest, draft_fields, base_fields }
+    }
+
+    /// Returns the names of the columns that follow the input's in the file of results.
+    #[must_use]
+    pub fn added_columns(&self) -> Vec<String> {
+        let stages = self.backtest.draft().flow().definition().models.keys();
+        let first = ["outcome", "base_outcome", "risk_score"].map(str::to_owned);
+        first.into_iter().chain(stages.map(|key| format!("scores.{key}"))).collect()
+    }
+
+    /// Decides all rows with the models of the draft and of the base, and writes those of the period.
+    ///
+    /// # Errors
+    /// A file cannot be read or written.
+    pub fn run(
+        &mut self,
+        models: [&dyn TestScorer; 2],
+        writer: Option<&mut TableWriter>,
+        progress: Progress<'_>,
+    ) -> Result<BacktestReport, Fault> {
+        let mut file = writer.map(|writer| ResultFile::new(writer, &self.history));
+        let (width, mut unread) = (self.added_columns().len(), 0_u64);
+        while let Some(mut row) = self.history.read(progress)? {
+            let compared = self.decide(&mut row, models);
+            unread += u64::from(row.is_selected && compared.is_none());
+            if let Some(file) = file.as_mut().filter(|_| row.is_selected) {
+                let mut added = compared.as_ref().map(cells).unwrap_or_default();
+                added.resize(width, Json::Null);
+                file.write(row, added)?;
+            }
+        }
+        file.map(ResultFile::finish).transpose()?;
+        let mut report = self.backtest.finish();
+        if unread > 0 {
+            report.notes.push(format!(
+                "Rows without a valid time or outcome, which count nowhere: {unread}."
+            ));
+        }
+        // The page must show them too, and has no standard error.
+        let of_labels = |kind: &ProblemKind| {
+            !matches!(
+                kind,
+                ProblemKind::InvalidRow | ProblemKind::OutOfOrder | ProblemKind::ModelFailed
+            )
+        };
+        let problems = self.history.problems.0.iter().filter(|(kind, _)| of_labels(kind));
+        report
+            .notes
+            .extend(problems.map(|(kind, it)| format!("{}: {}.", kind.describe(), it.count)));
+        Ok(report)
+    }
+
+    fn decide(&mut self, row: &mut HistoryRow, models: [&dyn TestScorer; 2]) -> Option<Compared> {
+        let past = row.past.take()?;
+        let request = |fields: &Fields| match fields.input_of(&row.row) {
+            Ok(input) => Ok(PastDecision { input, ..past.clone() }),
+            Err(fault) => Err(RequestRejected::new(Code::InputInvalid, vec![fault])),
+        };
+        let (draft, base) = (request(&self.draft_fields), self.base_fields.as_ref().map(request));
+        let requests =
+            [&draft, base.as_ref().unwrap_or(&draft)].map(|it| it.as_ref().map_err(Clone::clone));
+        let label = match row.label {
+            LabelState::Known(value) => Some(value),
+            // As on records, an outcome that has arrived counts at once.
+            LabelState::Immature => {
+                past.labels.last().filter(|(_, at)| *at <= self.history.newest).map(|(it, _)| *it)
+            }
+            LabelState::Unknown => None,
+        };
+        let case = Case { is_selected: row.is_selected, ..Case::new(&past, label) };
+        let compared = self.backtest.add_each(case, requests, models);
+        self.add_problems(&row.row, &compared);
+        Some(compared)
+    }
+
+    /// Counts a row that a side rejects, and one for which a model failed.
+    fn add_problems(&mut self, row: &Row, compared: &Compared) {
+        let sides = [("draft", &compared.draft), ("base", &compared.base)];
+        let results = sides.into_iter().filter_map(|(side, result)| Some((side, result.as_ref()?)));
+        let rejection = results.clone().find_map(|(side, it)| Some((side, it.as_ref().err()?)));
+        if let Some((side, rejected)) = rejection {
+            self.history.add_problem(ProblemKind::InvalidRow, row, || {
+                let first = rejected.faults.first().cloned();
+                let mut fault =
+                    first.unwrap_or_else(|| Fault::new(rejected.code, "", "invalid input"));
+                fault.message = format!("the {side} rejects the row: {}", fault.message);
+                fault
+            });
+        }
+        let mut decisions = results.filter_map(|(side, it)| Some((side, it.as_ref().ok()?)));
+        if let Some((side, failure)) =
+            decisions.find_map(|(side, it)| Some((side, it.model_failure.as_ref()?)))
+        {
+            let fault = || Fault::new(Code::ModelInput, "", format!("in the {side}, {failure}"));
+            self.history.add_problem(ProblemKind::ModelFailed, row, fault);
+        }
+    }
+}
+
+/// Returns the added cells of a row, up to the last one that has a value.
+fn cells(compared: &Compared) -> Vec<Json> {
+    let draft = compared.draft.as_ref().and_then(|decided| decided.as_ref().ok());
+    let outcomes = [draft.map(|it| it.outcome), compared.base_outcome];
+    let outcomes = outcomes.map(|outcome| Json::from(outcome.map_or("rejected", |it| it.as_str())));
+    let scores = draft.into_iter().flat_map(|it| &it.scores).map(|score| Json::from(*score));
+    let risk_score = Json::from(draft.and_then(|it| it.risk_score));
+    outcomes.into_iter().chain([risk_score]).chain(scores).collect()
+}

@@ -1,0 +1,46 @@
+//! A column that an option names, with the spelling of its cells.
+
+use verdict_config::cell::Spelling;
+use verdict_config::{Code, Fault, TimestampMs};
+use verdict_tables::{Row, TableReader};
+
+/// A column that an option names.
+pub(crate) struct Column {
+    pub name: String,
+    position: usize,
+    pub spelling: Spelling,
+}
+
+impl Column {
+    pub fn find(table: &TableReader, name: &str) -> Option<Self> {
+        let position = table.header().find_column(name)?;
+        Some(Self { name: name.to_owned(), position, spelling: table.spelling(name) })
+    }
+
+    pub fn require(table: &TableReader, name: &str, content: &str) -> Result<Self, Fault> {
+        Self::find(table, name).ok_or_else(|| {
+            let names: Vec<&str> = table.header().iter().take(40).collect();
+            let message = format!(
+                "there is no column `{name}` with {content}: the file has {}",
+                names.join(", ")
+            );
+            Fault::new(Code::MissingKey, "", message).at(
+                table.name(),
+                table.header().line().max(1),
+                1,
+            )
+        })
+    }
+
+    pub fn text<'r>(&self, row: &'r Row) -> Option<&'r str> {
+        row.cells.get(self.position).map(str::trim).filter(|text| !text.is_empty())
+    }
+
+    pub fn time(&self, row: &Row) -> Result<TimestampMs, String> {
+        self.spelling.time(self.text(row).ok_or("the row has no time")?)
+    }
+
+    pub fn fault(&self, table: &TableReader, row: &Row, code: Code, message: String) -> Fault {
+        Fault::new(code, &self.name, message).at(table.name(), row.line, 1)
+    }
+}

@@ -1,0 +1,211 @@
+//! The file of outcomes, joined with the decisions by their ids.
+
+use std::collections::HashMap;
+
+use serde_json::Value as Json;
+use siphasher::sip128::SipHasher13;
+use smallvec::SmallVec;
+use verdict_config::cell::{is_missing, parse_bool};
+use verdict_config::csv::quote_excerpt;
+use verdict_config::definition::{LabelDefinition, LabelValue};
+use verdict_config::{Code, Fault, TimestampMs};
+use verdict_experiments::event::{OutcomeValue, TextHash};
+use verdict_experiments::label::Label;
+use verdict_tables::{Row, TableReader};
+
+use crate::column::Column;
+use crate::{ProblemKind, Problems};
+
+/// Maximum rows of the file, which the memory must hold.
+const OUTCOMES_MAX: u64 = 10_000_000;
+
+/// What the files say about the label of a decision.
+pub(crate) enum Labelled {
+    /// The final value, and each value with its arrival.
+    Known(LabelValue, Vec<(LabelValue, TimestampMs)>),
+    /// It has no outcome.
+    Silent,
+    /// Its outcomes cannot be trusted, or the history has none.
+    Unknown,
+}
+
+/// The outcomes with one id.
+#[derive(Default)]
+struct Entry {
+    /// The time and the rank of each outcome that the label reads, in the order of time.
+    outcomes: SmallVec<[(TimestampMs, u8); 1]>,
+    /// The number of decisions with the id, and the time of the last.
+    decisions: u32,
+    decided_at: TimestampMs,
+    is_invalid: bool,
+}
+
+/// The outcomes of a history.
+pub struct Outcomes {
+    table: TableReader,
+    id: Column,
+    time: Column,
+    metric: Option<Column>,
+    value: Option<Column>,
+    label: Label,
+    /// The first outcome that means positive, with a value that matches it.
+    positive: (String, Json),
+    by_id: HashMap<u128, Entry>,
+    pub newest: Option<TimestampMs>,
+}
+
+/// Returns the key of an id. A data frame writes 1000 as 1000.0 if one id is missing.
+pub fn key_of(id: &str) -> u128 {
+    let whole = id.strip_suffix(".0").filter(|it| it.bytes().all(|byte| byte.is_ascii_digit()));
+    SipHasher13::new().hash(whole.unwrap_or(id).as_bytes()).as_u128()
+}
+
+/// Refuses a file of outcomes that the memory may not hold.
+pub fn check_size(table: &TableReader) -> Result<(), Fault> {
+    if table.rows() > OUTCOMES_MAX {
+        let message = format!(
+            "a history has at most {OUTCOMES_MAX} outcomes: leave out those that silence implies"
+        );
+        return Err(Fault::new(Code::LimitExceeded, "", message).at(table.name(), 1, 1));
+    }
+    Ok(())
+}
+
+impl Outcomes {
+    pub fn read(
+        table: TableReader,
+        [id, time]: [&str; 2],
+        definition: &LabelDefinition,
+    ) -> Result<Self, Fault> {
+        check_size(&table)?;
+        let positive = definition.outcomes.iter().find(|rule| rule.means == LabelValue::Positive);
+        let positive = positive
+            .map(|it| (it.outcome.clone(), it.values.first().cloned().unwrap_or(true.into())));
+        let mut all = Self {
+            id: Column::require(&table, id, "the ids of the decisions")?,
+            time: Column::require(&table, time, "the times at which the outcomes arrived")?,
+            metric: Column::find(&table, "metric"),
+            value: Column::find(&table, "value"),
+            label: Label::new(definition),
+            positive: positive.unwrap_or_default(),
+            by_id: HashMap::new(),
+            newest: None,
+            table,
+        };
+        while let Some(row) = all.table.read().transpose()? {
+            let (at, rank) = (all.time.time(&row), all.rank(&row));
+            let Some(id) = all.id.text(&row) else { continue };
+            let entry = all.by_id.entry(key_of(id)).or_default();
+            all.newest = all.newest.max(at.as_ref().ok().copied());
+            match (at, rank) {
+                (_, Err(_)) => {}
+                (Ok(at), Ok(rank)) => entry.outcomes.push((at, rank)),
+                (Err(_), Ok(_)) => entry.is_invalid = true,
+            }
+        }
+        all.by_id.values_mut().for_each(|entry| entry.outcomes.sort_unstable());
+        Ok(all)
+    }
+
+    /// Returns the position of the label's rule that an outcome matches, or describes the outcome.
+    fn rank(&self, row: &Row) -> Result<u8, String> {
+        let [metric, value] = [&self.metric, &self.value].map(|it| it.as_ref()?.text(row));
+        let metric = metric.unwrap_or(&self.positive.0);
+        let readings = match value.filter(|text| !is_missing(text)) {
+            None if metric == self.positive.0 => vec![self.positive.1.clone()],
+            None => vec![true.into()],
+            Some(text) => {
+                let number = self.value.as_ref().and_then(|it| it.spelling.number(text).ok()?);
+                let plain = number.map(Json::from).or_else(|| parse_bool(text).map(Json::from));
+                // A cell does not say whether it is a text, and 0 or false must not match as one.
+                let is_false = plain.as_ref().and_then(OutcomeValue::from_json)
+                    == Some(OutcomeValue::Number(0.0));
+                plain.into_iter().chain((!is_false).then(|| text.into())).collect()
+            }
+        };
+        let values = readings.iter().filter_map(OutcomeValue::from_json);
+        let rank = values.filter_map(|value| self.label.rank(TextHash::new(metric), value)).min();
+        rank.map(|rank| rank as u8).ok_or_else(|| {
+            format!(
+                "the label has no entry for {} with the value {}",
+                quote_excerpt(metric),
+                quote_excerpt(value.unwrap_or("true"))
+            )
+        })
+    }
+
+    /// Notes that a decision has an id.
+    pub fn note_decision(&mut self, id: &str, at: TimestampMs) {
+        if let Some(entry) = self.by_id.get_mut(&key_of(id)) {
+            (entry.decisions, entry.decided_at) = (entry.decisions.saturating_add(1), at);
+        }
+    }
+
+    /// Reports every outcome that does not count as it is. Note all decisions first.
+    pub fn report(&mut self, problems: &mut Problems) -> Result<(), Fault> {
+        self.table.rewind()?;
+        while let Some(row) = self.table.read().transpose()? {
+            if let Some((kind, code, column, message)) = self.find_problem(&row) {
+                problems.add(kind, || column.fault(&self.table, &row, code, message));
+            }
+        }
+        Ok(())
+    }
+
+    fn find_problem(&self, row: &Row) -> Option<(ProblemKind, Code, &Column, String)> {
+        use ProblemKind as Kind;
+        let id = self.id.text(row).unwrap_or_default();
+        let (entry, id) =
+            (self.by_id.get(&key_of(id)).filter(|it| it.decisions > 0), quote_excerpt(id));
+        let Some(&Entry { decisions, decided_at, .. }) = entry else {
+            let message = format!("no decision has the id {id}");
+            return Some((Kind::UnknownId, Code::DecisionNotFound, &self.id, message));
+        };
+        let (kind, column, message) = match (self.rank(row), self.time.time(row)) {
+            (Err(message), _) => {
+                (Kind::UnreadOutcome, self.metric.as_ref().or(self.value.as_ref())?, message)
+            }
+            (_, Err(message)) => (Kind::InvalidOutcome, &self.time, message),
+            _ if decisions > 1 => {
+                (Kind::AmbiguousId, &self.id, format!("{decisions} decisions have the id {id}"))
+            }
+            (_, Ok(at)) => {
+                let (kind, message) = compare_times(at, decided_at)?;
+                (kind, &self.time, message)
+            }
+        };
+        Some((kind, Code::OutcomeInvalid, column, message))
+    }
+
+    /// Returns the label of a decision.
+    pub fn label_of(&self, id: Option<&str>, at: TimestampMs) -> Labelled {
+        // No outcome can name a decision without an id, so its silence means nothing.
+        let Some(id) = id else { return Labelled::Unknown };
+        let entry =
+            self.by_id.get(&key_of(id)).filter(|it| it.is_invalid || !it.outcomes.is_empty());
+        let Some(Entry { outcomes, decisions, is_invalid, .. }) = entry else {
+            return Labelled::Silent;
+        };
+        if *is_invalid || *decisions > 1 || outcomes.first().is_some_and(|(first, _)| *first < at) {
+            return Labelled::Unknown;
+        }
+        let ranks = || outcomes.iter().map(|(_, rank)| usize::from(*rank));
+        let arrivals = self.label.arrivals(ranks().map(Some)).into_iter();
+        let arrivals = arrivals.map(|(position, value)| (value, outcomes[position].0)).collect();
+        self.label
+            .value_of(ranks().min())
+            .map_or(Labelled::Unknown, |it| Labelled::Known(it, arrivals))
+    }
+}
+
+/// Returns the problem of an outcome that is not later than its decision.
+pub fn compare_times(at: TimestampMs, decided_at: TimestampMs) -> Option<(ProblemKind, String)> {
+    let kind = if at < decided_at {
+        ProblemKind::OutcomeBeforeDecision
+    } else {
+        ProblemKind::OutcomeWithDecision
+    };
+    (at <= decided_at).then(|| {
+        (kind, format!("it arrived at {at}, and its decision was at {decided_at}: check the column and the zone"))
+    })
+}

@@ -1,0 +1,78 @@
+//! Counts and examples of the rows that a history cannot use as they are.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use verdict_config::Fault;
+
+/// Maximum examples of one kind.
+const EXAMPLES_MAX: usize = 5;
+
+/// What is wrong with a row.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ProblemKind {
+    /// A decision has no valid time, or its flow rejects it.
+    InvalidRow,
+    /// A decision is older than the one before it.
+    OutOfOrder,
+    /// An outcome or a label cannot be read.
+    InvalidOutcome,
+    /// No decision has the id of an outcome.
+    UnknownId,
+    /// Several decisions have the id of an outcome.
+    AmbiguousId,
+    /// An outcome is older than its decision.
+    OutcomeBeforeDecision,
+    /// An outcome has the time of its decision.
+    OutcomeWithDecision,
+    /// The label reads no such outcome.
+    UnreadOutcome,
+    /// A model could not run.
+    ModelFailed,
+}
+
+impl ProblemKind {
+    /// Describes the rows, and what became of them.
+    #[must_use]
+    pub const fn describe(self) -> &'static str {
+        match self {
+            Self::InvalidRow => "Invalid rows, which have no values and count in no window",
+            Self::OutOfOrder => "Rows that are older than the row before, so the file was sorted",
+            Self::InvalidOutcome => "Invalid outcomes, whose decisions have no label",
+            Self::UnknownId => "Outcomes with an unknown id, which count nowhere",
+            Self::AmbiguousId => "Outcomes whose id names several decisions, which have no label",
+            Self::OutcomeBeforeDecision => "Outcomes before their decision, which has no label",
+            Self::OutcomeWithDecision => {
+                "Outcomes at the very time of their decision. If they arrived later, windows know \
+                 them too early"
+            }
+            Self::UnreadOutcome => "Outcomes that the label does not read, which count nowhere",
+            Self::ModelFailed => "Rows for which a model failed, so the flow's policy decided",
+        }
+    }
+}
+
+/// The rows with one kind of problem.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+pub struct Problem {
+    /// Their number.
+    pub count: u64,
+    /// The first ones, with file and line.
+    pub examples: Vec<Fault>,
+}
+
+/// The problems of a history by kind.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+pub struct Problems(pub BTreeMap<ProblemKind, Problem>);
+
+impl Problems {
+    /// Counts a row.
+    pub fn add(&mut self, kind: ProblemKind, fault: impl FnOnce() -> Fault) {
+        let problem = self.0.entry(kind).or_default();
+        problem.count += 1;
+        if problem.examples.len() < EXAMPLES_MAX {
+            problem.examples.push(fault());
+        }
+    }
+}

@@ -1,0 +1,329 @@
+//! The rows of a history in the order of time, each with its label.
+
+use serde_json::{Map, Value as Json};
+use verdict_config::cell::{is_missing, parse_bool};
+use verdict_config::csv::quote_excerpt;
+use verdict_config::definition::{LabelDefinition, LabelValue, Outcome};
+use verdict_config::{Code, Fault, TimestampMs};
+use verdict_experiments::label::{Label, LabelState};
+use verdict_history::{Knowledge, PastDecision};
+use verdict_tables::{Fields, Progress, Row, TableReader};
+
+use crate::column::Column;
+use crate::outcomes::{Labelled, Outcomes, compare_times};
+use crate::sorter::{self, Sorted, Sorter};
+use crate::{ProblemKind, Problems, disk_fault};
+
+/// The meaning of a history's columns, and its period.
+#[derive(Debug, Clone, Default)]
+pub struct HistoryOptions {
+    /// The column with the time, in both files.
+    pub time: String,
+    /// The column with the id, in both files.
+    pub id: Option<String>,
+    /// The column with the label, in place of a file of outcomes.
+    pub label: Option<String>,
+    /// The column with the label's arrival. A label without one arrives when it is mature.
+    pub label_time: Option<String>,
+    /// The column with the outcome that the decision had.
+    pub outcome: Option<String>,
+    /// Earlier rows only count in windows.
+    pub since: Option<TimestampMs>,
+    /// Rows from this time on are not used.
+    pub until: Option<TimestampMs>,
+}
+
+/// A row of a history.
+#[derive(Debug, Clone)]
+pub struct HistoryRow {
+    /// Its position in the file, from 0.
+    pub number: u64,
+    /// Its cells.
+    pub row: Row,
+    /// Whether it is in the period. Other rows only count in windows.
+    pub is_selected: bool,
+    /// The label at the newest time of the history.
+    pub label: LabelState,
+    /// The request; `None` if the row is invalid, which the history has counted.
+    pub past: Option<PastDecision>,
+}
+
+/// A history that is read once, in the order of time.
+pub struct History {
+    table: TableReader,
+    fields: Fields,
+    time: Column,
+    id: Option<Column>,
+    label: Option<Column>,
+    label_time: Option<Column>,
+    outcome: Option<Column>,
+    period: [Option<TimestampMs>; 2],
+    definition: Option<Label>,
+    outcomes: Option<Outcomes>,
+    /// The rows, if the file is in another order.
+    sorted: Option<Sorted>,
+    read: u64,
+    /// The oldest and the newest time of a decision.
+    pub span: Option<[TimestampMs; 2]>,
+    /// The time at which labels are taken: the newest in both files.
+    pub newest: TimestampMs,
+    /// The rows so far that are not used as they are.
+    pub problems: Problems,
+}
+
+impl History {
+    /// Reads the outcomes, and the times and ids of the decisions, and sorts these if it must.
+    ///
+    /// # Errors
+    /// A column is absent, no row has a time, or a file cannot be read or written.
+    pub fn open(
+        (table, fields): (TableReader, Fields),
+        outcomes: Option<TableReader>,
+        definition: Option<&LabelDefinition>,
+        options: &HistoryOptions,
+        progress: Progress<'_>,
+    ) -> Result<Self, Fault> {
+        let column = |name: &Option<String>, content| {
+            name.as_deref().map(|name| Column::require(&table, name, content)).transpose()
+        };
+        let outcomes = outcomes.map(|file| match (&options.id, definition) {
+            (Some(id), Some(label)) => Outcomes::read(file, [id, &options.time], label),
+            (None, _) => Err(Fault::new(Code::MissingKey, "", "outcomes name their decisions by an id: name its column with --id")),
+            (_, None) => Err(Fault::new(Code::UnknownReference, "", "the flow has no label that says what outcomes mean: write labels/NAME.yaml, and `label: NAME` in the flow")),
+        });
+        let mut history = Self {
+            time: Column::require(&table, &options.time, "the times")?,
+            id: column(&options.id, "the ids")?,
+            label: column(&options.label, "the labels")?,
+            label_time: column(&options.label_time, "the times of the labels")?,
+            outcome: column(&options.outcome, "the outcomes of the decisions")?,
+            period: [options.since, options.until],
+            definition: definition.map(Label::new),
+            outcomes: outcomes.transpose()?,
+            sorted: None,
+            read: 0,
+            span: None,
+            newest: TimestampMs(i64::MIN),
+            problems: Problems::default(),
+            table,
+            fields,
+        };
+        history.survey(progress)?;
+        if !history.is_in_order() {
+            history.sort(progress)?;
+        }
+        Ok(history)
+    }
+
+    fn survey(&mut self, progress: Progress<'_>) -> Result<(), Fault> {
+        let (mut before, mut unreadable) = (TimestampMs(i64::MIN), None);
+        for done in 0.. {
+            let Some(row) = self.table.read().transpose()? else { break };
+            report(progress, done, self.rows());
+            let at = self.time.time(&row).map_err(|reason| {
+                unreadable.get_or_insert_with(|| {
+                    self.time.fault(&self.table, &row, Code::InvalidValue, reason)
+                });
+            });
+            let Ok(at) = at else { continue };
+            if at < before {
+                let message = || format!("{at} follows {before}");
+                let fault = || self.time.fault(&self.table, &row, Code::InvalidValue, message());
+                self.problems.add(ProblemKind::OutOfOrder, fault);
+            }
+            before = at;
+            self.span =
+                Some(self.span.map_or([at; 2], |[first, last]| [first.min(at), last.max(at)]));
+            let labelled_at = self.label_time.as_ref().and_then(|it| it.time(&row).ok());
+            self.newest = self.newest.max(at).max(labelled_at.unwrap_or(at));
+            let id = self.id.as_ref().and_then(|id| id.text(&row));
+            if let Some((outcomes, id)) = self.outcomes.as_mut().zip(id) {
+                outcomes.note_decision(id, at);
+            }
+        }
+        if let (None, Some(fault)) = (self.span, unreadable) {
+            return Err(fault);
+        }
+        if let Some(outcomes) = &mut self.outcomes {
+            self.newest = self.newest.max(outcomes.newest.unwrap_or(self.newest));
+            outcomes.report(&mut self.problems)?;
+        }
+        self.table.rewind()
+    }
+
+    /// Sorts by time. Equal times go by id, short ones first, so that no order of the file matters.
+    fn sort(&mut self, progress: Progress<'_>) -> Result<(), Fault> {
+        let mut sorter = Sorter::default();
+        for number in 0_u64.. {
+            let Some(row) = self.table.read().transpose()? else { break };
+            report(progress, number, self.rows());
+            let at = self.time.time(&row).map_or(i64::MIN, |at| at.0);
+            let id = self.id.as_ref().and_then(|id| id.text(&row)).unwrap_or_default();
+            let (at, length) = ((at ^ i64::MIN).to_be_bytes(), (id.len() as u32).to_be_bytes());
+            let key = [&at[..], &length, id.as_bytes(), &number.to_be_bytes()].concat();
+            sorter::encode(key, &row, &number)
+                .and_then(|it| sorter.push(it))
+                .map_err(disk_fault)?;
+        }
+        self.sorted = Some(sorter.finish().map_err(disk_fault)?);
+        Ok(())
+    }
+
+    /// Returns the table of the decisions, for its columns and their spellings.
+    #[must_use]
+    pub const fn table(&self) -> &TableReader {
+        &self.table
+    }
+
+    /// Returns the number of rows, those outside the period included.
+    #[must_use]
+    pub const fn rows(&self) -> u64 {
+        self.table.rows()
+    }
+
+    /// Returns whether the file is in the order of time.
+    #[must_use]
+    pub fn is_in_order(&self) -> bool {
+        !self.problems.0.contains_key(&ProblemKind::OutOfOrder)
+    }
+
+    /// Returns whether rows have the outcomes of their decisions.
+    #[must_use]
+    pub const fn has_outcome_column(&self) -> bool {
+        self.outcome.is_some()
+    }
+
+    /// Returns what windows can know from these files.
+    #[must_use]
+    pub const fn knowledge(&self) -> Knowledge {
+        Knowledge { labels: self.outcomes.is_some() || self.label.is_some(), other_flows: false }
+    }
+
+    /// Leaves the input of each request empty, for a caller that reads the fields itself.
+    pub(crate) fn read_no_fields(&mut self) {
+        self.fields = Fields::new(std::iter::empty(), &self.table);
+    }
+
+    /// Counts a row with a problem that its reader has found.
+    pub fn add_problem(&mut self, kind: ProblemKind, row: &Row, fault: impl FnOnce() -> Fault) {
+        self.problems.add(kind, || fault().at(self.table.name(), row.line, 1));
+    }
+
+    /// Returns the next row before `until`, and reports the progress.
+    ///
+    /// # Errors
+    /// A file cannot be read.
+    pub fn read(&mut self, progress: Progress<'_>) -> Result<Option<HistoryRow>, Fault> {
+        loop {
+            let next = match &mut self.sorted {
+                Some(sorted) => {
+                    let record = sorted.next().map_err(disk_fault)?;
+                    record.map(|it| sorter::decode(&it)).transpose().map_err(disk_fault)?
+                }
+                None => self.table.read().transpose()?.map(|row| (row, self.read)),
+            };
+            let Some((row, number)) = next else { return Ok(None) };
+            report(progress, self.read, self.rows());
+            self.read += 1;
+            let (at, [since, until]) = (self.time.time(&row), self.period);
+            if at.as_ref().is_ok_and(|at| until.is_some_and(|until| *at >= until)) {
+                continue;
+            }
+            let is_selected = at.as_ref().map_or(true, |at| Some(*at) >= since);
+            let at = at.map_err(|reason| Fault::new(Code::InvalidValue, &self.time.name, reason));
+            let (past, label) = match at.and_then(|at| self.read_decision(&row, at)) {
+                Ok((past, label)) => (Some(past), label),
+                Err(fault) => {
+                    self.add_problem(ProblemKind::InvalidRow, &row, || fault);
+                    (None, LabelState::Unknown)
+                }
+            };
+            return Ok(Some(HistoryRow { number, row, is_selected, label, past }));
+        }
+    }
+
+    fn read_decision(
+        &mut self,
+        row: &Row,
+        as_of: TimestampMs,
+    ) -> Result<(PastDecision, LabelState), Fault> {
+        let input: Map<String, Json> = self.fields.input_of(row)?;
+        let outcome = self.outcome.as_ref().and_then(|column| {
+            let text = column.text(row).filter(|text| !is_missing(text))?;
+            let found = Outcome::ALL.iter().find(|it| it.as_str().eq_ignore_ascii_case(text));
+            Some(found.copied().ok_or_else(|| {
+                let message = format!(
+                    "{} is no outcome: write approve, challenge, review, decline or block",
+                    quote_excerpt(text)
+                );
+                Fault::new(Code::InvalidValue, &column.name, message)
+            }))
+        });
+        let outcome = outcome.transpose()?;
+        let mature_ms = self.definition.as_ref().map_or(0, Label::mature_after_ms);
+        let mature_at = TimestampMs(as_of.0.saturating_add(mature_ms));
+        let id = self.id.as_ref().and_then(|id| id.text(row));
+        let labelled = match &self.outcomes {
+            Some(outcomes) => outcomes.label_of(id, as_of),
+            None => self.read_label(row, as_of, mature_at),
+        };
+        let (value, labels) = match labelled {
+            Labelled::Known(value, arrivals) => (Some(value), arrivals),
+            // A declined request had no chance to cause an outcome.
+            Labelled::Silent if outcome < Some(Outcome::Decline) => {
+                (self.definition.as_ref().and_then(|it| it.value_of(None)), Vec::new())
+            }
+            Labelled::Silent | Labelled::Unknown => (None, Vec::new()),
+        };
+        let label = match value {
+            Some(_) if self.newest < mature_at => LabelState::Immature,
+            value => value.map_or(LabelState::Unknown, LabelState::Known),
+        };
+        let id = id.map_or_else(|| format!("line {}", row.line).into(), Into::into);
+        Ok((PastDecision { id, as_of, unit: None, region: None, input, outcome, labels }, label))
+    }
+
+    fn read_label(&mut self, row: &Row, as_of: TimestampMs, mature_at: TimestampMs) -> Labelled {
+        let Some(column) = &self.label else { return Labelled::Unknown };
+        let Some(text) = column.text(row).filter(|text| !is_missing(text)) else {
+            return Labelled::Silent;
+        };
+        let mut report = |kind, column: &Column, message| {
+            self.problems
+                .add(kind, || column.fault(&self.table, row, Code::OutcomeInvalid, message));
+            Labelled::Unknown
+        };
+        let named = ["negative", "positive"].iter().position(|it| it.eq_ignore_ascii_case(text));
+        let value =
+            match named.map(|at| at == 1).or_else(|| parse_bool(text.trim_end_matches(".0"))) {
+                Some(true) => LabelValue::Positive,
+                Some(false) => LabelValue::Negative,
+                None => {
+                    let message = format!(
+                        "{} is no label: write 1 or 0, true or false, or positive or negative",
+                        quote_excerpt(text)
+                    );
+                    return report(ProblemKind::InvalidOutcome, column, message);
+                }
+            };
+        let timed = self
+            .label_time
+            .as_ref()
+            .filter(|it| it.text(row).is_some_and(|text| !is_missing(text)));
+        let Some(time) = timed else { return Labelled::Known(value, vec![(value, mature_at)]) };
+        let at = match time.time(row) {
+            Ok(at) => at,
+            Err(reason) => return report(ProblemKind::InvalidOutcome, time, reason),
+        };
+        if let Some((kind, message)) = compare_times(at, as_of) {
+            report(kind, time, message);
+        }
+        if at < as_of { Labelled::Unknown } else { Labelled::Known(value, vec![(value, at)]) }
+    }
+}
+
+pub(crate) fn report(progress: Progress<'_>, done: u64, all: u64) {
+    if done.is_multiple_of(4_096) {
+        progress(done, all);
+    }
+}

@@ -1,0 +1,92 @@
+//! The routes of the audit, and the entry for the read of a decision.
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::Response;
+use serde_json::Value as Json;
+use verdict_api as api;
+use verdict_cluster::audit::{self, Access};
+use verdict_cluster::order_format::DecisionRead;
+use verdict_consensus::Catalogue;
+use verdict_consensus::audit::{ACCESS_KIND, Entry};
+
+use super::admin::{audit_access, cluster};
+use super::changes::entry_response;
+use super::keys::Caller;
+use super::problem::HandlerResult;
+use super::query::Query;
+use super::{Services, SharedServices, json};
+
+/// The entries after which a search for accesses returns a page.
+const SCANNED_MAX: u64 = 10_000;
+const POSITION_MAX: u64 = u64::MAX >> 11;
+
+/// Lists changes and accesses, newest first.
+pub(super) async fn list(
+    State(services): SharedServices,
+    request: Request,
+) -> HandlerResult<Response<Body>> {
+    let mut query = Query::read(&request);
+    let only_accesses = query.flag("accesses").unwrap_or(false);
+    let limit = query.number("limit", 1, 1_000).unwrap_or(100) as usize;
+    let before = query.number("cursor", 0, POSITION_MAX).unwrap_or(POSITION_MAX);
+    let bodies = query.flag("bodies").unwrap_or(true);
+    query.finish()?;
+    let cluster = cluster(&services)?;
+    let chain = audit::chain(cluster).await?;
+    let catalogue = services.runtime.log().catalogue();
+    let start = before.min(chain.end);
+    let (mut entries, mut end) = (Vec::new(), start);
+    while end > chain.first && entries.len() < limit && start - end < SCANNED_MAX {
+        for entry in audit::entries_before(cluster, &chain, end).await?.into_iter().rev() {
+            end -= 1;
+            if !only_accesses || entry.kind == ACCESS_KIND {
+                entries.push(with_values(entry, &catalogue, bodies));
+            }
+            if entries.len() == limit {
+                break;
+            }
+        }
+    }
+    json(&api::AuditPage { entries, next: (end > chain.first).then(|| end.to_string()) })
+}
+
+/// Returns an entry with its hash. A change also gets what the history still has of it.
+fn with_values(entry: Entry, catalogue: &Catalogue, bodies: bool) -> Json {
+    let older = entry.to_change();
+    let change = catalogue.history_entry(entry.key()).map(|it| &**it).or(older.as_ref());
+    let mut line: Json = serde_json::from_str(&entry.into_line().0).unwrap_or_default();
+    let full = change.and_then(|it| serde_json::to_value(entry_response(it, bodies)).ok());
+    if let Some((mut full, line)) = full.zip(line.as_object_mut()) {
+        for field in ["before", "after", "evidence"] {
+            line.insert(field.to_owned(), full[field].take());
+        }
+    }
+    line
+}
+
+/// Checks a page of the audit's files on every member.
+pub(super) async fn check(
+    State(services): SharedServices,
+    request: Request,
+) -> HandlerResult<Response<Body>> {
+    let mut query = Query::read(&request);
+    let before = query.number("before", 0, POSITION_MAX);
+    query.finish()?;
+    json(&audit::check_members(cluster(&services)?, before).await?)
+}
+
+/// Records the read of a decision, if it shows sensitive fields.
+pub(super) async fn record_read(
+    services: &Services,
+    caller: &Caller,
+    id: &str,
+    read: DecisionRead,
+) -> HandlerResult<()> {
+    let subject = match read {
+        DecisionRead::Explain { sees_sensitive: true } => format!("decision/{id}"),
+        DecisionRead::Exposure { sees_sensitive: true } => format!("exposure/{id}"),
+        _ => return Ok(()),
+    };
+    audit_access(services, caller, Access::SensitiveRead { subject }).await
+}

@@ -1,0 +1,112 @@
+//! The routes of backtests.
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::{HeaderValue, Response, header};
+use verdict_actors::backtests::{BacktestOrder, Period, Question};
+use verdict_api::{BacktestRequest, ObjectChange};
+use verdict_cluster::audit::Access;
+use verdict_cluster::backtests::{self, JobCall};
+use verdict_config::Code;
+
+use super::admin::audit_access;
+use super::changes::{into_change, parse_value, reject_rounded_numbers};
+use super::keys::Caller;
+use super::problem::{HandlerResult, Problem};
+use super::query::Query;
+use super::{Services, SharedServices, caller, last_segment};
+
+type Handled = HandlerResult<Response<Body>>;
+
+/// Starts a backtest.
+pub(super) async fn post_start(State(services): SharedServices, request: Request) -> Handled {
+    let caller = caller(&request)?;
+    let body: BacktestRequest = parse_value(&services, request).await?;
+    let BacktestRequest { flow, since, until, changes, base, options, rows, blame, recall } = body;
+    let convert = |changes: Vec<ObjectChange>| {
+        reject_rounded_numbers(&changes)?;
+        let changes = changes.into_iter().map(|change| into_change(change, services.flags_strict));
+        HandlerResult::Ok(changes.collect())
+    };
+    let has_draft = !changes.is_empty() || !base.is_empty();
+    let question = match (flow, blame, recall) {
+        (Some(flow), None, None) => Question::Compare {
+            flow,
+            draft: convert(changes)?,
+            base: convert(base)?,
+            keeps_rows: rows,
+        },
+        (_, Some(id), None) if !has_draft && since.or(until).is_none() => Question::Blame(id),
+        (Some(flow), None, Some(revision)) if !has_draft => Question::Recall { flow, revision },
+        _ => {
+            let detail =
+                "Send `flow` with or without a draft, or `flow` and `recall`, or `blame` alone.";
+            return Err(Problem::new(Code::RequestInvalid, detail));
+        }
+    };
+    let (period, options) = (Period { since, until }, options.unwrap_or_default());
+    let order = BacktestOrder { question, period, options, grant: caller.grant() };
+    let job =
+        backtests::start(services.cluster.as_ref(), &services.runtime, &caller, order).await?;
+    let started: serde_json::Value = serde_json::from_slice(&job).unwrap_or_default();
+    audit_read(&services, &caller, started["id"].as_str().unwrap_or_default()).await?;
+    Ok(respond(job))
+}
+
+/// Returns a backtest.
+pub(super) async fn get(State(services): SharedServices, request: Request) -> Handled {
+    Query::read(&request).finish()?;
+    let (caller, id) = (caller(&request)?, last_segment(request.uri())?);
+    call(&services, &caller, &id, JobCall::Status).await
+}
+
+/// Cancels a backtest.
+pub(super) async fn post_cancel(State(services): SharedServices, request: Request) -> Handled {
+    let (caller, target) = (caller(&request)?, last_segment(request.uri())?);
+    let Some(id) = target.strip_suffix(":cancel") else {
+        return Err(Problem::new(
+            Code::RouteNotFound,
+            format!("{target:?} has no verb: append :cancel."),
+        ));
+    };
+    call(&services, &caller, id, JobCall::Cancel).await
+}
+
+/// Returns a page of a backtest's rows.
+pub(super) async fn rows(State(services): SharedServices, request: Request) -> Handled {
+    let mut query = Query::read(&request);
+    let offset = query.number("offset", 0, u32::MAX.into()).unwrap_or(0);
+    query.finish()?;
+    let id = request.uri().path().rsplit('/').nth(1).unwrap_or_default().to_owned();
+    let caller = caller(&request)?;
+    call(&services, &caller, &id, JobCall::Rows(offset)).await
+}
+
+async fn call(services: &Services, caller: &Caller, id: &str, call: JobCall) -> Handled {
+    let is_export = matches!(call, JobCall::Rows(_));
+    let body =
+        backtests::call(services.cluster.as_ref(), &services.runtime, caller, id, call).await?;
+    audit_read(services, caller, id).await?;
+    if is_export {
+        let subject = format!("the rows of the backtest {id}");
+        audit_access(services, caller, Access::Export { subject }).await?;
+    }
+    Ok(respond(body))
+}
+
+/// Records the use of a backtest by a key for which it may read sensitive fields.
+async fn audit_read(services: &Services, caller: &Caller, id: &str) -> HandlerResult<()> {
+    if !caller.grant().sees_sensitive {
+        return Ok(());
+    }
+    let subject = format!("the backtest {id}");
+    audit_access(services, caller, Access::SensitiveRead { subject }).await
+}
+
+fn respond(json: Vec<u8>) -> Response<Body> {
+    let mut response = Response::new(Body::from(json));
+    response
+        .headers_mut()
+        .insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    response
+}

@@ -1,0 +1,142 @@
+//! Sessions of browsers: signing in and out, and the caller of a request with a cookie.
+
+mod cookie;
+
+use std::sync::atomic::Ordering;
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::{HeaderMap, HeaderValue, Method, Response, header};
+use ring::rand::SystemRandom;
+use verdict_api as api;
+use verdict_config::settings::Role;
+use verdict_config::{Code, TimestampMs};
+
+use super::keys::{Caller, digest, unknown_key};
+use super::problem::{HandlerResult, Problem};
+use super::{Services, SharedServices, body, caller, json, now};
+use cookie::{Contents, Seal};
+
+type Handled = HandlerResult<Response<Body>>;
+
+const SESSION_SECONDS: i64 = 12 * 3_600;
+/// Browsers keep cookies of at most 4,096 bytes.
+const KEY_BYTES_MAX: usize = 1_024;
+const PATH_BYTES_MAX: usize = 256;
+const BODY_BYTES_MAX: usize = 8 << 10;
+
+fn seal_of(services: &Services) -> Option<Seal> {
+    Seal::new(&services.runtime.log().unit_key()?)
+}
+
+/// Returns the session of a request. A key in a header goes before it.
+fn session_of(services: &Services, headers: &HeaderMap) -> Option<Contents> {
+    let has_key =
+        || headers.contains_key(header::AUTHORIZATION) || headers.contains_key("x-api-key");
+    if !headers.contains_key(header::COOKIE) || has_key() {
+        return None;
+    }
+    seal_of(services)?.open(headers, now())
+}
+
+/// Returns the caller of a request with a session, or `None` for any other request.
+pub(super) fn authenticate(
+    services: &Services,
+    request: &Request,
+) -> Option<HandlerResult<Caller>> {
+    let session = session_of(services, request.headers())?;
+    let token = request.headers().get("x-csrf-token").and_then(|token| token.to_str().ok());
+    // Equal digests show equal tokens, and the time of their comparison reveals neither.
+    let has_token = token.is_some_and(|token| digest(token) == digest(&session.csrf_token));
+    if !has_token && !matches!(*request.method(), Method::GET | Method::HEAD) {
+        let detail = "With a cookie, send the `csrf_token` of GET /v1/session as X-CSRF-Token.";
+        return Some(Err(Problem::new(Code::Forbidden, detail)));
+    }
+    Some(services.keys.caller(&session.key).ok_or_else(unknown_key))
+}
+
+fn describe(services: &Services, caller: &Caller, csrf_token: Option<String>) -> Handled {
+    let generated = services.console.get().and_then(|console| console.generated_percent.as_ref());
+    json(&api::Session {
+        name: caller.name.clone(),
+        role: caller.role,
+        flows: caller.scope().flows.map(<[String]>::to_vec),
+        is_limited: !caller.scope().is_everything(),
+        csrf_token,
+        generated_percent: generated.map(|percent| percent.load(Ordering::Relaxed)),
+    })
+}
+
+fn with_cookie(mut response: Response<Body>, cookie: Option<String>) -> Handled {
+    response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    if let Some(cookie) = cookie {
+        let cookie = HeaderValue::try_from(cookie + "; HttpOnly; SameSite=Strict");
+        let cookie = cookie.map_err(|_| Problem::of(Code::Internal))?;
+        response.headers_mut().insert(header::SET_COOKIE, cookie);
+    }
+    Ok(response)
+}
+
+fn random<const N: usize>() -> HandlerResult<[u8; N]> {
+    let mut bytes = [0; N];
+    let filled = ring::rand::SecureRandom::fill(&SystemRandom::new(), &mut bytes);
+    filled.map(|()| bytes).map_err(|_| Problem::of(Code::Internal))
+}
+
+/// Returns the key for which a one-time token stands, and ends the token.
+fn redeem(services: &Services, token: &str) -> HandlerResult<String> {
+    let offer = services.console.get().and_then(|console| {
+        console.sign_in.lock().take_if(|offer| digest(&offer.token) == digest(token))
+    });
+    let detail = "This link was used before, or is of an earlier start: sign in with an API key.";
+    offer.map(|offer| offer.key).ok_or_else(|| Problem::new(Code::Unauthenticated, detail))
+}
+
+/// Sets a cookie that stands for an API key.
+pub(super) async fn post_sign_in(State(services): SharedServices, request: Request) -> Handled {
+    let (parts, content) = request.into_parts();
+    body::require_declared_json(&parts.headers)?;
+    let bytes = body::read(&parts.headers, content, BODY_BYTES_MAX).await?;
+    let api::SignInRequest { key, token, path } =
+        body::parse(&bytes, services.http.json_depth_max)?;
+    let path = path.unwrap_or_else(|| "/".to_owned());
+    let is_plain = path.bytes().all(|byte| byte.is_ascii_graphic() && byte != b';');
+    if !is_plain || !path.starts_with('/') || path.len() > PATH_BYTES_MAX {
+        return Err(Problem::new(Code::RequestInvalid, "Send a `path` such as / or /verdict/."));
+    }
+    let no_secret = "Sessions need a newer version of the cluster: finish its upgrade.";
+    let seal = seal_of(&services).ok_or_else(|| Problem::new(Code::Forbidden, no_secret))?;
+    let key = match (key, token) {
+        (Some(key), None) if key.len() <= KEY_BYTES_MAX => key,
+        (None, Some(token)) => redeem(&services, &token)?,
+        _ => {
+            let detail = format!("Send a `key` of at most {KEY_BYTES_MAX} bytes, or a `token`.");
+            return Err(Problem::new(Code::RequestInvalid, detail));
+        }
+    };
+    let caller = services.keys.caller(&key).ok_or_else(unknown_key)?;
+    caller.require(Role::Viewer)?;
+    let until = TimestampMs(now().0.saturating_add(SESSION_SECONDS * 1_000));
+    let contents = Contents { key, csrf_token: hex::encode(random::<16>()?), path, until };
+    let value = seal.close(&contents, random()?).ok_or_else(|| Problem::of(Code::Internal))?;
+    // A proxy may end TLS, so the page's own scheme counts too.
+    let origin = parts.headers.get(header::ORIGIN).map_or(&[][..], HeaderValue::as_bytes);
+    let is_secure = origin.starts_with(b"https:") || !services.http.tls_certificate.is_empty();
+    let secure = if is_secure { "; Secure" } else { "" };
+    let Contents { csrf_token, path, .. } = contents;
+    let cookie = format!("{}={value}; Path={path}; Max-Age={SESSION_SECONDS}{secure}", seal.name);
+    with_cookie(describe(&services, &caller, Some(csrf_token))?, Some(cookie))
+}
+
+/// Returns the caller.
+pub(super) async fn get(State(services): SharedServices, request: Request) -> Handled {
+    let token = session_of(&services, request.headers()).map(|session| session.csrf_token);
+    with_cookie(describe(&services, &caller(&request)?, token)?, None)
+}
+
+/// Removes the cookie of a session.
+pub(super) async fn delete(State(services): SharedServices, request: Request) -> Handled {
+    let session = seal_of(&services).zip(session_of(&services, request.headers()));
+    let cookie = session.map(|(seal, it)| format!("{}=; Path={}; Max-Age=0", seal.name, it.path));
+    with_cookie(describe(&services, &caller(&request)?, None)?, cookie)
+}

@@ -1,0 +1,55 @@
+//! The routes `/v1/trials`: what a flow or a flag would do, with or without a draft.
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::Response;
+use serde_json::Value as Json;
+use verdict_api::{self as api, ObjectChange};
+use verdict_config::Code;
+use verdict_config::definition::FlowTest;
+use verdict_config::flags::ofrep;
+use verdict_consensus::Change;
+
+use super::changes::{into_change, parse_value, reject_rounded_numbers};
+use super::decisions::problem_of;
+use super::ofrep::context_of;
+use super::problem::{HandlerResult, Problem};
+use super::{Services, SharedServices, caller, json, now};
+
+type Handled = HandlerResult<Response<Body>>;
+
+fn convert(services: &Services, changes: Vec<ObjectChange>) -> HandlerResult<Vec<Change>> {
+    reject_rounded_numbers(&changes)?;
+    Ok(changes.into_iter().map(|change| into_change(change, services.flags_strict)).collect())
+}
+
+/// Explains what a flow or its draft would decide.
+pub(super) async fn post_flow(State(services): SharedServices, request: Request) -> Handled {
+    let caller = caller(&request)?;
+    let body: api::FlowTrialRequest = parse_value(&services, request).await?;
+    caller.require_flow(&body.flow)?;
+    let test = FlowTest {
+        input: body.input.into_iter().collect(),
+        unit: body.unit,
+        as_of: Some(body.as_of.unwrap_or_else(now)),
+        windows: body.windows.into_iter().collect(),
+        ..FlowTest::default()
+    };
+    let changes = convert(&services, body.changes)?;
+    let trial = services.runtime.changes().try_flow(changes, body.flow, test).await;
+    let trial = trial.map_err(|error| problem_of(&error))?;
+    json(&api::FlowTrial { explanation: trial.explanation, ignored_windows: trial.ignored_windows })
+}
+
+/// Evaluates a flag or its draft.
+pub(super) async fn post_flag(State(services): SharedServices, request: Request) -> Handled {
+    let body: api::FlagTrialRequest = parse_value(&services, request).await?;
+    let state = services.runtime.changes().compile_draft(convert(&services, body.changes)?).await;
+    let state = state.map_err(|error| problem_of(&error))?;
+    let sent = serde_json::json!({ "context": body.context }).to_string();
+    let evaluated = match context_of(&services, &state, sent.as_bytes()) {
+        Ok(context) => ofrep::evaluate_one(&state.flags, &body.flag, &context, now(), false),
+        Err(error) => ofrep::error_response(&body.flag, &error),
+    };
+    json(&serde_json::from_str::<Json>(&evaluated.body).map_err(|_| Problem::of(Code::Internal))?)
+}

@@ -1,0 +1,96 @@
+//! The additions of `dev --live` to the demo's catalogue folder.
+
+use std::path::Path;
+
+use verdict_cli::{Failure, data};
+
+const LABEL: &str = "\
+label: fraud
+description: A chargeback or a report of the card's issuer means fraud.
+outcomes:
+  - { outcome: chargeback, means: positive }
+  - { outcome: fraud_report, means: positive }
+mature_after: 1m # 90d in real life
+silence: negative
+";
+
+/// Files that need traffic, and so come after the history.
+const TRIALS: [(&str, &str); 5] = [
+    (
+        "metrics/chargeback_rate.yaml",
+        "metric: chargeback_rate\ndescription: The share of accounts with a chargeback.\n\
+         type: binary\nsource: { outcome: chargeback }\ndirection: decrease\n",
+    ),
+    (
+        "metrics/fraud_loss.yaml",
+        "metric: fraud_loss\ndescription: The money in chargebacks for each account.\n\
+         type: sum\nsource: { outcome: chargeback }\ndirection: decrease\n",
+    ),
+    (
+        "metrics/approval_rate.yaml",
+        "metric: approval_rate\ndescription: The share of accounts with an approved payment.\n\
+         type: binary\nsource: { decision: outcome, outcomes: [approve] }\n",
+    ),
+    (
+        "experiments/earlier-decline.yaml",
+        "\
+experiment: earlier-decline
+description: Decline from 600 points instead of 800.
+state: running
+flow: payment
+arms:
+  - { name: control, weight: 50 }
+  - { name: strict, weight: 50, levels: { medium: 300, high: 500, critical: 600 } }
+metrics: [chargeback_rate, fraud_loss]
+guardrails:
+  - { metric: approval_rate, margin: 0.03 } # lose at most 3 points of approvals
+",
+    ),
+    // A flow has one live rollout at most, so this one leaves `payment` free for yours.
+    (
+        "rollouts/earlier-review.yaml",
+        "\
+rollout: earlier-review
+description: Review messages from 480 points instead of 500.
+flow: message
+levels: { medium: 300, high: 480, critical: 750 }
+steps:
+  - { share: 100, shadow: true, samples_min: 40, duration_min: 30s }
+  - { share: 10, samples_min: 40, duration_min: 5m }
+  - { share: 50, samples_min: 400, duration_min: 1h }
+",
+    ),
+];
+
+fn add(catalogue: &Path, file: &str, text: &str) -> Result<(), Failure> {
+    let path = catalogue.join(file);
+    if path.exists() { Ok(()) } else { data::write_bytes(&path, text.as_bytes()) }
+}
+
+/// Gives the flow `payment` a label, and indexes for searches.
+pub(super) fn prepare(catalogue: &Path) -> Result<(), Failure> {
+    let path = catalogue.join("flows/payment.yaml");
+    let mut flow = std::fs::read_to_string(&path).map_err(|error| {
+        Failure::new(format!("--live needs the demo's flow in {}: {error}", path.display()))
+    })?;
+    if flow.lines().any(|line| line.starts_with("label:")) {
+        return Ok(());
+    }
+    flow = flow.replacen("\nrules:", "\nlabel: fraud\nrules:", 1);
+    for field in ["card_id", "device_id", "merchant_id"] {
+        let start = flow.find(&format!("\n  {field}:"));
+        let end = start.and_then(|start| Some(start + flow[start..].find(" }")?));
+        if let Some((_, end)) =
+            start.zip(end).filter(|(from, to)| !flow[*from..*to].contains("indexed"))
+        {
+            flow.insert_str(end, ", indexed: true");
+        }
+    }
+    add(catalogue, "labels/fraud.yaml", LABEL)?;
+    data::write_bytes(&path, flow.as_bytes())
+}
+
+/// Starts an experiment and a rollout.
+pub(super) fn start_trials(catalogue: &Path) -> Result<(), Failure> {
+    TRIALS.iter().try_for_each(|(file, text)| add(catalogue, file, text))
+}

@@ -1,0 +1,120 @@
+//! A cluster that is destroyed and restored from its store.
+
+use std::path::Path;
+
+use serde_json::{Value as Json, json};
+use verdict_harness::http::ApiRequest;
+
+use super::support::{Layout, Place, Regions};
+use crate::process::eventually;
+
+const FLOW: &str = "flow: pay\nunit: card\nrules: [pay]\nscore: { base: 500 }\nfields:\n  \
+    card: { type: symbol, need: required, sensitive: true }\n";
+const RULES: &str = "rule_set: pay\nflow: pay\nrules:\n  - id: often\n    \
+    when: window_count(\"1h\", card) >= 6\n    then: { points: 1, outcome: decline, reason: OFTEN }\n";
+const BUSY: &str = "card-over-its-limit";
+const ERASED: &str = "card-that-is-erased";
+
+fn layout(store: &Path, nodes: usize) -> Layout {
+    let mut layout = Layout::near(&vec![Place::voter("local", "local"); nodes]);
+    layout.setup.sections =
+        format!("[journal]\nsegment_seconds = 1\n[archive]\nurl = {store:?}\n").leak();
+    layout
+}
+
+fn start_experiment(cluster: &Regions) {
+    let metric =
+        json!({ "metric": "lost", "type": "binary", "source": { "outcome": "chargeback" } });
+    let levels = json!({ "medium": 300, "high": 400, "critical": 850 });
+    let experiment = json!({ "experiment": "e", "flow": "pay", "metrics": ["lost"], "arms": [
+        { "name": "control", "weight": 50 }, { "name": "strict", "weight": 50, "levels": levels },
+    ]});
+    for (kind, name, body) in [("metric", "lost", metric), ("experiment", "e", experiment)] {
+        let response = cluster.put(1, kind, name, &body);
+        assert_eq!(response.status, 200, "{}", response.body);
+    }
+    let body = json!({ "request_id": "start", "why": "a test" });
+    let started = cluster.post(1, "/v1/experiments/e:start", &body).body;
+    cluster.wait_served(started["revision"].as_u64().unwrap());
+}
+
+/// Returns every file below a folder, with its bytes.
+fn files_in(folder: &Path) -> Vec<(String, Vec<u8>)> {
+    let paths = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path());
+    let read = |path: std::path::PathBuf| match std::fs::read(&path) {
+        Ok(bytes) => vec![(path.display().to_string(), bytes)],
+        Err(_) => files_in(&path),
+    };
+    paths.flat_map(read).collect()
+}
+
+/// Counts the live keys of units in the backups of keys.
+fn live_keys(store: &Path) -> usize {
+    let files = files_in(&store.join("keys")).into_iter().filter(|it| it.0.ends_with("/units"));
+    files.map(|(_, slots)| slots.chunks(128).filter(|slot| slot[0] == 1).count()).sum()
+}
+
+#[test]
+fn a_destroyed_cluster_comes_back_from_its_store_without_an_erased_unit() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = folder.path().join("store");
+    let old = Regions::start(layout(&store, 3));
+    old.apply(&[("flows/pay.yaml", FLOW), ("rules/pay.yaml", RULES)]);
+    start_experiment(&old);
+    let pay = |node, card: &str| old.decide(node, "pay", &json!({ "input": { "card": card } }));
+    let payments = [1, 2, 3, 1, 2, 3].map(|node| pay(node, BUSY));
+    let retry = |card: &str| json!({ "request_id": "once", "input": { "card": card } });
+    let (erased, first) = (pay(2, ERASED), old.decide(3, "pay", &retry("another-card")));
+    assert_eq!(old.command(1, &["backup", "--verify"]).unwrap().status.code(), Some(3));
+    let made: Json = serde_json::from_str(&old.run(2, &["--json", "backup"])).unwrap();
+    assert_eq!((&made["journals"], &made["records"]), (&json!(3), &json!(8)), "{made}");
+
+    let (keys, path) = (live_keys(&store), format!("/v1/units/{ERASED}"));
+    let erasure = ApiRequest { method: "DELETE".parse().unwrap(), ..ApiRequest::get(&path) };
+    assert_eq!(old.send(1, erasure).status, 200);
+    eventually(|| live_keys(&store), |left| *left == keys - 1);
+    let verified = old.run(3, &["backup", "--verify"]);
+    assert!(verified.contains("(1 erased)"), "{verified}");
+    let settings = folder.path().join("node.toml");
+    std::fs::copy(old.dir(1).join("node.toml"), &settings).unwrap();
+    drop(old);
+    for (name, bytes) in files_in(&store) {
+        let text = String::from_utf8_lossy(&bytes);
+        assert!(!text.contains(ERASED) && !text.contains(BUSY), "{name}");
+    }
+
+    let new = Regions::restore_from_store(layout(&store, 1));
+    assert!(payments.iter().all(|payment| new.record(1, payment).to_string().contains(BUSY)));
+    let path = format!("/v1/decisions/{}", erased["decision_id"].as_str().unwrap());
+    assert_eq!(new.get(1, &path).body["code"], "VD0406");
+    assert_eq!(new.decide(1, "pay", &retry("another-card"))["decision_id"], first["decision_id"]);
+    assert_eq!(new.post(1, "/v1/decisions/pay", &retry(BUSY)).body["code"], "VD0405");
+    let probe = new.decide(1, "pay", &json!({ "input": { "card": BUSY }, "test": true }));
+    assert_eq!(
+        (&probe["outcome"], &probe["windows"]["partial"]),
+        (&json!("decline"), &json!(true))
+    );
+    assert_eq!(new.record(1, &probe)["windows"][0]["value"], 6);
+    let decision = &payments[1]["decision_id"];
+    let late =
+        json!({ "id": "late", "decision_id": decision, "metric": "chargeback", "value": true });
+    let receipt = new.post(1, "/v1/outcomes", &json!({ "outcomes": [late] })).body;
+    assert_eq!(receipt["outcomes"][0]["state"], "recorded", "{receipt}");
+    assert!(new.record(1, &payments[1]).to_string().contains("chargeback"));
+    let result = eventually(|| new.get(1, "/v1/experiments/e/results").body, |it| it["units"] == 2);
+    assert_eq!(result["coverage"]["losses"], json!([]), "{result}");
+
+    let verify = || {
+        let output =
+            new.command(1, &["backup", "--verify", "--config", settings.to_str().unwrap()]);
+        output.map(|it| (it.status.code(), String::from_utf8(it.stdout).unwrap())).unwrap()
+    };
+    let id = made["id"].as_str().unwrap();
+    let state = store.join(format!("backups/{id}/state"));
+    let mut bytes = std::fs::read(&state).unwrap();
+    bytes[0] ^= 1;
+    std::fs::write(&state, bytes).unwrap();
+    assert!(matches!(verify(), (Some(3), text) if text.contains("corrupted")));
+    std::fs::remove_dir_all(store.join("keys")).unwrap();
+    assert!(matches!(verify(), (Some(3), text) if text.contains("state.key")));
+}
