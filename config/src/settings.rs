@@ -35,7 +35,7 @@ pub use alerts::*;
 pub use archive::ArchiveSettings;
 pub use audit::AuditSettings;
 pub use backup::BackupSettings;
-pub use cluster::{ClusterSettings, NetworkProfile};
+pub use cluster::{ClusterSettings, NetworkProfile, PEERS_MAX};
 pub use experiments::ExperimentsSettings;
 pub use learning::*;
 pub use monitoring::*;
@@ -147,6 +147,9 @@ pub struct Settings {
 pub struct NodeSettings {
     /// ID of the node in the cluster, 1 to 65535, never reused. It is part of every decision's ID.
     pub id: u16,
+    /// Name by which a node with `cluster.peers` is known again after the loss of its state folder.
+    /// If empty, its host in `cluster.peer_advertise` or `cluster.peers`, or the machine's name.
+    pub name: String,
     /// Region, a plain name.
     pub region: String,
     /// Zone inside the region, a plain name.
@@ -158,6 +161,9 @@ pub struct NodeSettings {
     /// File with the API key for changes that are saved in the catalogue folder. Without a key they
     /// are rejected. The leader must know the key, so add it to the catalogue.
     pub catalogue_key_file: String,
+    /// Time for which a node that is told to stop fails its readiness and goes on serving, so that
+    /// load balancers can take it out before the drain.
+    pub drain_delay_ms: u64,
     /// Maximum duration of a drain. After it the process ends anyway.
     pub drain_timeout_ms: u64,
     /// Whether the node may run learning jobs. `verdict dev` needs `--learning`.
@@ -168,11 +174,13 @@ impl Default for NodeSettings {
     fn default() -> Self {
         Self {
             id: 1,
+            name: String::new(),
             region: "local".to_owned(),
             zone: "local".to_owned(),
             data_dir: "verdict-data".to_owned(),
             catalogue_dir: String::new(),
             catalogue_key_file: String::new(),
+            drain_delay_ms: 0,
             drain_timeout_ms: 30_000,
             learning: true,
         }
@@ -254,8 +262,9 @@ impl Settings {
             fault("http.tls_key", "give both tls_certificate and tls_key, or neither".to_owned());
         }
         if !http.address.ip().is_loopback() {
-            if http.tls_certificate.is_empty() {
-                let message = "an address other than loopback needs tls_certificate and tls_key";
+            if http.tls_certificate.is_empty() && !http.plain {
+                let message = "an address other than loopback needs tls_certificate and tls_key, \
+                    or http.plain behind a proxy that ends TLS";
                 fault("http.address", message.to_owned());
             }
             if self.keys.is_empty() {
@@ -273,7 +282,12 @@ impl Settings {
             if self.keys[..position].iter().any(|other| other.name == key.name) {
                 fault(&format!("{path}.name"), format!("{:?} is used twice", key.name));
             }
-            if key.sha256.len() != 64 || !key.sha256.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            let is_hex = key.sha256.bytes().all(|byte| byte.is_ascii_hexdigit());
+            if key.key.is_some() {
+                if !key.sha256.is_empty() {
+                    fault(&format!("{path}.key"), "give key or sha256, not both".to_owned());
+                }
+            } else if key.sha256.len() != 64 || !is_hex {
                 let message = "64 hex digits, as `printf %s KEY | sha256sum` prints them";
                 fault(&format!("{path}.sha256"), message.to_owned());
             }
@@ -281,10 +295,11 @@ impl Settings {
     }
 
     /// Returns the numeric settings with their minimum and maximum values.
-    fn ranges(&self) -> [(&'static str, u64, u64, u64); 37] {
+    fn ranges(&self) -> [(&'static str, u64, u64, u64); 38] {
         let (http, rules) = (&self.http, &self.rules);
         let (inference, journal) = (&self.inference, &self.journal);
         [
+            ("node.drain_delay_ms", self.node.drain_delay_ms, 0, 600_000),
             ("node.drain_timeout_ms", self.node.drain_timeout_ms, 100, 600_000),
             ("http.body_bytes_max", http.body_bytes_max as u64, 1 << 10, 64 << 20),
             ("http.change_body_bytes_max", http.change_body_bytes_max as u64, 1 << 10, 64 << 20),

@@ -32,6 +32,8 @@ mod audit;
 mod backtests;
 #[path = "it/bad_input.rs"]
 mod bad_input;
+#[path = "it/bootstrap.rs"]
+mod bootstrap;
 #[path = "it/bugs.rs"]
 mod bugs;
 #[path = "it/catalogue_folder.rs"]
@@ -60,6 +62,10 @@ mod experiments;
 mod fixture;
 #[path = "it/flows.rs"]
 mod flows;
+#[path = "it/guards_files.rs"]
+mod guards_files;
+#[path = "it/guards_http.rs"]
+mod guards_http;
 #[path = "it/inventory.rs"]
 mod inventory;
 #[path = "it/large_objects.rs"]
@@ -76,8 +82,12 @@ mod module_cycles;
 mod monitoring;
 #[path = "it/names.rs"]
 mod names;
+#[path = "it/on_call.rs"]
+mod on_call;
 #[path = "it/operating.rs"]
 mod operating;
+#[path = "it/outbound.rs"]
+mod outbound;
 #[path = "it/pause.rs"]
 mod pause;
 #[path = "it/process.rs"]

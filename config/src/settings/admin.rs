@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::ClusterSettings;
+use super::{ClusterSettings, SecretText};
 
 /// Admin endpoint for operators.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, schemars::JsonSchema)]
@@ -18,6 +18,9 @@ pub struct AdminSettings {
     /// File for the cluster's first operator key. It is written once, at the first start of the
     /// first node, if no operator is enrolled yet. If empty, no file is written.
     pub first_key_file: String,
+    /// A secret of at least 32 characters, or `file:PATH`, from which the first operator's key is
+    /// derived. Every node that has it writes the same key to `first_key_file`.
+    pub first_key: Option<SecretText>,
 }
 
 impl AdminSettings {
@@ -45,6 +48,12 @@ impl AdminSettings {
         http: SocketAddr,
         fault: &mut impl FnMut(&str, String),
     ) {
+        if self.first_key.is_some() && self.first_key_file.is_empty() {
+            fault(
+                "admin.first_key_file",
+                "name the file for the key of admin.first_key".to_owned(),
+            );
+        }
         if !self.is_on() {
             return;
         }
@@ -52,7 +61,7 @@ impl AdminSettings {
             let message = format!("{:?} is no address like 127.0.0.1:7702, nor off", self.address);
             return fault("admin.address", message);
         };
-        if address.ip().is_unspecified() && self.advertise.is_empty() {
+        if address.ip().is_unspecified() && self.advertise.is_empty() && cluster.peers.is_empty() {
             let message = "name the host and port that operators find this node at";
             fault("admin.advertise", message.to_owned());
         }

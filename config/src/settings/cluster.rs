@@ -5,7 +5,10 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
 
-use super::Settings;
+use super::{SecretText, Settings};
+
+/// The most entries of `cluster.peers`, and the most nodes that found a cluster together.
+pub const PEERS_MAX: usize = 64;
 
 /// Profile of the log's timeouts, by the distance between the nodes.
 #[derive(
@@ -27,12 +30,21 @@ pub struct ClusterSettings {
     /// Listen address for other nodes, always with mutual TLS. If empty, the HTTP address with the
     /// next port.
     pub peer_address: String,
-    /// Address at which other nodes reach this one, as host and port; if empty, `peer_address`.
+    /// Address at which other nodes reach this one, as host and port. If empty, the entry of
+    /// `peers` that leads to this node, or `peer_address`.
     pub peer_advertise: String,
     /// Address at which clients reach this node, as host and port; if empty, the HTTP address.
     pub http_advertise: String,
-    /// One-time token to join a cluster at the first start. If empty, a node without state creates
-    /// its own cluster.
+    /// Peer addresses of the nodes that form the cluster by themselves, as host and port, this node
+    /// included. One DNS name may stand for several nodes.
+    pub peers: Vec<String>,
+    /// Number of empty nodes that found the cluster together; 0 is the length of `peers`.
+    pub expect: usize,
+    /// The secret that all of `peers` share, of at least 32 characters, or `file:PATH`. Whoever has
+    /// it can add a node.
+    pub secret: Option<SecretText>,
+    /// One-time token to join a cluster at the first start, or `file:PATH`. Without it and without
+    /// `peers`, a node without state creates its own cluster.
     pub join: String,
     /// Provided certificate chain, PEM, for connections between nodes, with the name
     /// `node-N.CLUSTER.verdict.internal`. If empty, the cluster's own certificate authority issues
@@ -77,6 +89,9 @@ impl Default for ClusterSettings {
             peer_address: String::new(),
             peer_advertise: String::new(),
             http_advertise: String::new(),
+            peers: Vec::new(),
+            expect: 0,
+            secret: None,
             join: String::new(),
             tls_certificate: String::new(),
             tls_key: String::new(),
@@ -95,6 +110,52 @@ impl Default for ClusterSettings {
 }
 
 impl ClusterSettings {
+    /// Returns the number of empty nodes that found the cluster together.
+    #[must_use]
+    pub fn expected(&self) -> usize {
+        if self.expect == 0 { self.peers.len() } else { self.expect }
+    }
+
+    fn validate_peers(&self, fault: &mut impl FnMut(&str, String)) {
+        for (position, peer) in self.peers.iter().enumerate() {
+            if !is_host_and_port(peer) {
+                let message = format!("{peer:?} is no host and port like node-1.example:7701");
+                fault(&format!("cluster.peers[{position}]"), message);
+            }
+        }
+        let mut refuse = |path, message: &str| fault(path, message.to_owned());
+        if self.peers.is_empty() {
+            if self.expect > 0 || self.secret.is_some() {
+                refuse("cluster.peers", "name the nodes that share cluster.secret");
+            }
+            return;
+        }
+        if self.peers.len().max(self.expect) > PEERS_MAX {
+            refuse("cluster.peers", &format!("at most {PEERS_MAX} nodes found a cluster"));
+        }
+        if self.secret.is_none() {
+            refuse("cluster.secret", "give all peers one secret, from `openssl rand -hex 32`");
+        }
+        if self.peers.len() == 1 && self.expect == 0 {
+            refuse("cluster.expect", "say how many nodes the one name stands for");
+        }
+        if self.expected() * 2 <= self.peers.len() {
+            refuse(
+                "cluster.expect",
+                "it must exceed half of the peers, or two clusters could form",
+            );
+        }
+        if !self.join.is_empty() {
+            refuse(
+                "cluster.join",
+                "a node with cluster.peers needs no token: remove one of the two",
+            );
+        }
+        if !self.tls_certificate.is_empty() {
+            refuse("cluster.peers", "a node with a certificate of your own joins by a token");
+        }
+    }
+
     /// Returns the routes by node ID, without invalid ones.
     #[must_use]
     pub fn routes(&self) -> BTreeMap<u64, String> {
@@ -133,7 +194,9 @@ impl Settings {
             let message = format!("{:?} is no address like 127.0.0.1:7701", cluster.peer_address);
             return fault("cluster.peer_address", message);
         };
-        if peer.ip().is_unspecified() && cluster.peer_advertise.is_empty() {
+        cluster.validate_peers(fault);
+        let is_found = !cluster.peer_advertise.is_empty() || !cluster.peers.is_empty();
+        if peer.ip().is_unspecified() && !is_found {
             let message = "name the host and port that others find this node at";
             fault("cluster.peer_advertise", message.to_owned());
         }

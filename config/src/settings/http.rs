@@ -16,6 +16,8 @@ pub struct HttpSettings {
     pub tls_certificate: String,
     /// PEM file of the private key.
     pub tls_key: String,
+    /// Whether an address other than loopback may serve plain HTTP, because a mesh or proxy ends TLS.
+    pub plain: bool,
     /// Origins from which browsers may call the node. `*` lets any page evaluate flags by OFREP,
     /// with a key. All other routes accept only listed origins.
     pub cors_origins: Vec<String>,
@@ -50,6 +52,7 @@ impl Default for HttpSettings {
             address: SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 7700),
             tls_certificate: String::new(),
             tls_key: String::new(),
+            plain: false,
             cors_origins: vec!["*".to_owned()],
             hosts: Vec::new(),
             body_bytes_max: 2 << 20,
@@ -73,7 +76,11 @@ pub struct KeySettings {
     /// Owner of the key, recorded as the author of its changes.
     pub name: String,
     /// SHA-256 of the key, 64 hex digits (`printf %s KEY | sha256sum`).
+    #[serde(default)]
     pub sha256: String,
+    /// In place of `sha256`: `file:PATH` for a file that holds the key, of at least 32 characters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<super::SecretText>,
     /// Role of the key.
     pub role: Role,
 }

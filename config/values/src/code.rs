@@ -114,6 +114,7 @@ codes! {
     LeaderUnknown = "VD0622", "the node does not know its leader", "Start the voters that the node knows; where they are gone, stop the node and name a leader with `verdict recover --trust-leader NODE`.";
     PeerTopicUnknown = "VD0623", "another node does not know the request's topic or version", "Use the same program on all nodes; `verdict admin version` shows the version of the cluster.";
     PeerMessageInvalid = "VD0624", "a message between nodes cannot be read", "Use the same program on all nodes; if they do, report it with the logs of both nodes.";
+    ClusterForming = "VD0625", "the node has found no cluster yet", "Start all nodes of cluster.peers with the same cluster.secret, and open their peer addresses.";
     StateDamaged = "VD0701", "a file of the state folder is damaged", "Restore the folder from a backup, or move the file away and start again.";
     StateVersion = "VD0702", "the state folder was written by a newer program", "Start the newer program, or restore a backup that this one has written.";
     StateLocked = "VD0703", "another process uses the state folder", "Stop the other process first.";
@@ -121,6 +122,7 @@ codes! {
     StateGap = "VD0705", "acknowledged entries of the log are gone", "Move the folder away and join again under a new node id.";
     StateForeign = "VD0706", "the state folder belongs to another node or cluster", "Start with the folder that belongs to these settings.";
     StateObsolete = "VD0707", "the state folder has the log of a program before clusters existed", "Start with an empty state folder, and apply your catalogue files again. No release wrote such a folder.";
+    StateOutdated = "VD0708", "the state folder is an old copy", "Start the node with an empty state folder: with cluster.peers it joins by itself, otherwise with the token of `verdict admin members replace`.";
     Unauthenticated = "VD0801", "no valid API key", "Send Authorization: Bearer KEY, or X-API-Key.";
     Forbidden = "VD0802", "the API key's role may not do this", "Ask for a key with the role that is named.";
     BodyTooLarge = "VD0803", "the body is too large", "Send at most the number of bytes that is named.";
