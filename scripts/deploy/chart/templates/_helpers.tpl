@@ -1,0 +1,53 @@
+{{/* The name of the release's objects. A StatefulSet's name has at most 52 characters, and a Job's adds a suffix. */}}
+{{- define "verdict.name" -}}
+{{- ternary .Release.Name (printf "%s-verdict" .Release.Name) (contains "verdict" .Release.Name) | trunc 48 | trimSuffix "-" -}}
+{{- end -}}
+
+{{- define "verdict.selector" -}}
+app.kubernetes.io/name: verdict
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
+{{- define "verdict.labels" -}}
+{{ include "verdict.selector" . }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- end -}}
+
+{{- define "verdict.secret" -}}
+{{- .Values.existingSecret | default (include "verdict.name" .) -}}
+{{- end -}}
+
+{{- define "verdict.scheme" -}}
+{{- if .Values.tls.existingSecret }}https{{ else }}http{{ end -}}
+{{- end -}}
+
+{{/* The domain below which each pod has a name that outlasts its address. */}}
+{{- define "verdict.domain" -}}
+{{ include "verdict.name" . }}-peers.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end -}}
+
+{{- define "verdict.claim" -}}
+accessModes: [ReadWriteOnce]
+{{- with .Values.storage.className }}
+storageClassName: {{ . | quote }}
+{{- end }}
+resources:
+  requests: { storage: {{ .Values.storage.size | quote }} }
+{{- end -}}
+
+{{/* One value as TOML. Helm's toToml would write the integers of a values file as floats. */}}
+{{- define "verdict.toml" -}}
+{{- $parts := list -}}
+{{- if kindIs "map" . -}}
+  {{- range $key, $value := . -}}
+    {{- $parts = append $parts (printf "%s = %s" (toJson $key) (include "verdict.toml" $value)) -}}
+  {{- end -}}
+  { {{ join ", " $parts }} }
+{{- else if kindIs "slice" . -}}
+  {{- range . }}{{ $parts = append $parts (include "verdict.toml" .) }}{{ end -}}
+  [{{ join ", " $parts }}]
+{{- else -}}
+  {{- toJson . -}}
+{{- end -}}
+{{- end -}}

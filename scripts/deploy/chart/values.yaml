@@ -1,0 +1,108 @@
+# The values of the chart, with their defaults. docs/deploy/kubernetes.md explains them.
+
+image:
+  # Build the image with scripts/deploy/Containerfile, and push it to a registry of yours.
+  repository: localhost/verdict
+  # If empty, the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# The number of nodes. Further nodes join by themselves. Retire a member before you lower the number.
+replicas: 3
+# The first pods, which found the cluster together. Later pods find the cluster through them.
+founders: 3
+clusterDomain: cluster.local
+
+# A Secret with cluster-secret, operator-secret, api-key and metrics-key, each of at least 32 characters.
+# If empty, the first install makes one. Name one if a tool renders the chart without the cluster, as Argo CD does.
+existingSecret: ""
+
+tls:
+  # A Secret with tls.crt and tls.key for the HTTP port. If empty, the port serves plain HTTP.
+  existingSecret: ""
+
+# Settings of the nodes, by section (docs/reference/settings.md). They override those of the chart.
+# A list `keys` adds API keys to the chart's own.
+settings: {}
+
+storage:
+  size: 20Gi
+  # If empty, the default class.
+  className: ""
+
+# The node derives its budgets from the limits.
+resources:
+  requests: { cpu: 500m, memory: 1Gi }
+  limits: { memory: 1Gi }
+
+# The store of backups and of the archive (docs/records/backups.md). Give `url` or `existingClaim`, or there is no backup.
+backup:
+  # s3://BUCKET/PREFIX
+  url: ""
+  endpoint: ""
+  region: ""
+  # A Secret with access-key and secret-key.
+  existingSecret: ""
+  # A claim with the access mode ReadWriteMany.
+  existingClaim: ""
+  intervalSeconds: 86400
+  keep: 7
+
+# A Job that begins a new cluster on one pod's volume, while no node runs (docs/deploy/disaster.md).
+recovery:
+  # "restore" reads a backup. "recover" continues from the volume's own state.
+  command: ""
+  pod: 0
+  # The id of the backup. If empty, the newest.
+  backup: ""
+
+service:
+  type: ClusterIP
+  port: 7700
+  annotations: {}
+
+ingress:
+  enabled: false
+  className: ""
+  host: ""
+  # A Secret with the certificate of `host`.
+  tlsSecret: ""
+  annotations: {}
+
+# A ServiceMonitor and alert rules for the Prometheus operator, and a ConfigMap with the dashboard for Grafana.
+monitoring:
+  enabled: false
+  # Most rules cover all clusters that a Prometheus scrapes, so turn them off in a second release.
+  rules: true
+  dashboard: true
+  interval: 30s
+  # The labels by which your Prometheus selects ServiceMonitors and rules.
+  labels: {}
+  # With TLS. If empty, Prometheus expects ca.crt in the Secret, and the name SERVICE.NAMESPACE.svc in the certificate.
+  tlsConfig: {}
+
+# ScheduleAnyway prefers different zones and machines. DoNotSchedule requires them.
+spread:
+  zones: ScheduleAnyway
+  machines: ScheduleAnyway
+
+# Set the three ids to null where the platform assigns them, as OpenShift does.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  # Otherwise each start opens the node's private files to the group.
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+
+podAnnotations: {}
+podLabels: {}
+nodeSelector: {}
+tolerations: []
+affinity: {}
+priorityClassName: ""
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
