@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use verdict_config::Code;
 
 use crate::admission::{Admission, NodeIdentity, RejectedRequest};
-use crate::envelope::{EnvelopeFault, NodeSigner, ResponseEnvelope};
+use crate::envelope::{EnvelopeFault, NodeSigner, ResponseEnvelope, generate_random};
 use crate::request::Request;
 use crate::service::{AdminService, Refusal, RequestOrigin, ResponseBody};
 use crate::tls::SharedAdminIdentity;
@@ -30,6 +30,9 @@ pub enum AdminMessage {
     /// A message that is not a request.
     Unexpected,
 }
+
+/// The actor that started last, and its boot id.
+pub(crate) type CurrentActor = Arc<Mutex<Option<(ActorRef<AdminMessage>, u32)>>>;
 
 /// Parts of an admin actor.
 #[derive(Clone)]
@@ -49,7 +52,7 @@ pub struct AdminActor {
     /// Number of requests in progress.
     pub(crate) requests_in_progress: Arc<AtomicU64>,
     /// The actor that started last. New connections call it.
-    pub(crate) current: Arc<Mutex<Option<ActorRef<AdminMessage>>>>,
+    pub(crate) current: CurrentActor,
 }
 
 /// State of the actor between messages.
@@ -69,10 +72,11 @@ impl Actor for AdminActor {
         myself: ActorRef<Self::Msg>,
         (): (),
     ) -> Result<Self::State, ActorProcessingErr> {
-        *self.current.lock() = Some(myself);
+        let boot_id = u32::from_be_bytes(generate_random()?);
+        *self.current.lock() = Some((myself, boot_id));
         let started_at = self.options.service.now();
         let node = NodeIdentity { started_at, ..self.options.node.clone() };
-        let admission = Admission::new(node);
+        let admission = Admission::new(node).with_boot_id(boot_id);
         Ok(AdminState { admission, started: Instant::now(), tasks: JoinSet::new() })
     }
 

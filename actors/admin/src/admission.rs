@@ -1,7 +1,7 @@
 //! Admission of requests: every check before the program reads a request's content. Pure.
 //!
 //! ```text
-//! bytes -> read -> cluster, node -> times -> key known? -> signature -> nonce unseen -> request
+//! bytes -> read -> cluster, node, boot id -> times -> key known? -> signature -> nonce unseen -> request
 //! ```
 //!
 //! Cheap checks come first. The actor stores only nonces of requests that a known key has signed,
@@ -46,7 +46,7 @@ pub struct NodeIdentity {
     pub cluster_id: String,
     /// Id of the node.
     pub node_id: u64,
-    /// Start time of the node. Requests signed before are rejected, because their nonces are lost.
+    /// Start time of the node. It replaces the boot id for requests of older clients.
     pub started_at: TimestampMs,
 }
 
@@ -74,6 +74,7 @@ pub struct RejectedRequest {
 #[derive(Debug)]
 pub struct Admission {
     node: NodeIdentity,
+    boot_id: u32,
     nonces: NonceMemory,
 }
 
@@ -81,7 +82,13 @@ impl Admission {
     /// Creates an admission without any nonce.
     #[must_use]
     pub fn new(node: NodeIdentity) -> Self {
-        Self { node, nonces: NonceMemory::default() }
+        Self { node, boot_id: 0, nonces: NonceMemory::default() }
+    }
+
+    /// Sets the random id of this run. The nonces of other runs are lost, so their requests fail.
+    #[must_use]
+    pub fn with_boot_id(self, boot_id: u32) -> Self {
+        Self { boot_id, ..self }
     }
 
     /// Updates the node's start time from its uptime. A clock that was ahead at the start may have
@@ -137,6 +144,10 @@ impl Admission {
                 format!("this is node {} of the cluster {}", node.node_id, node.cluster_id);
             return Err(EnvelopeFault::new(Code::EnvelopeForeign, detail));
         }
+        if claims.boot_id().is_some_and(|boot_id| boot_id != self.boot_id) {
+            let detail = "the request was signed for an earlier run of this node";
+            return Err(EnvelopeFault::new(Code::EnvelopeReplayed, detail));
+        }
         let (issued, expires) = (claims.issued_at.0, claims.expires_at.0);
         let expired = |detail: &str| Err(EnvelopeFault::new(Code::EnvelopeExpired, detail));
         if expires.saturating_sub(issued) > VALID_MS_MAX || expires <= issued {
@@ -148,7 +159,7 @@ impl Admission {
         if issued > now.0.saturating_add(CLOCK_SLACK_MS) {
             return expired("the request was signed in the future: the clocks differ");
         }
-        if issued < node.started_at.0 {
+        if claims.boot_id().is_none() && issued < node.started_at.0 {
             return expired("the request was signed before this node started");
         }
         Ok(())

@@ -6,7 +6,6 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use ring::rand::{SecureRandom, SystemRandom};
 use rustls_pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -250,7 +249,7 @@ impl Client {
         let connecting = timeout(self.options.connect_timeout, self.connect(connector, address));
         let connected = connecting.await.map_err(|_| "no connection in time")?;
         let Connection { node_id, mut session, .. } = connected.map_err(|error| error.detail)?;
-        let nonce = generate_nonce()?;
+        let nonce = RequestEnvelope::generate_nonce(session.boot_id())?;
         let sealed = self.seal(node_id, nonce, &Request::Renew {})?;
         let bytes = session.call(sealed).await.map_err(|_| "the connection ended")?;
         match serde_json::from_slice(&unverified_response_body(&bytes)?)? {
@@ -296,7 +295,7 @@ impl Client {
             return Ok(Err(FailedAttempt::NotSent("the connection is gone".to_owned())));
         }
         let node_id = connection.node_id;
-        let nonce = generate_nonce()?;
+        let nonce = RequestEnvelope::generate_nonce(connection.session.boot_id())?;
         let sealed = self.seal(node_id, nonce, request)?;
         let call = connection.session.call(sealed);
         let bytes = match timeout(self.options.response_timeout, call).await {
@@ -394,13 +393,6 @@ fn is_retryable_elsewhere(refusal: &Refusal) -> bool {
                 | Code::NotAVoter
         )
     )
-}
-
-fn generate_nonce() -> Result<[u8; 16], EnvelopeFault> {
-    let mut nonce = [0; 16];
-    let filled = SystemRandom::new().fill(&mut nonce);
-    filled.map_err(|_| EnvelopeFault::new(Code::Internal, "the system has no randomness"))?;
-    Ok(nonce)
 }
 
 #[allow(clippy::disallowed_methods, reason = "the clock of the client, not of a node")]

@@ -10,8 +10,11 @@
 //! Operators sign requests with Ed25519 keys. Nodes sign responses with their TLS key (ECDSA on
 //! P-256). Verification uses the received bytes, never a second encoding of their meaning. Both
 //! formats are versioned bincode, and tests compare them with fixed bytes.
+//!
+//! The nonce is `"boot"`, the node's boot id, and eight random bytes. A field of its own would need a
+//! new version, which older nodes and leaders reject. The nonces of older clients are all random.
 
-use ring::rand::SystemRandom;
+use ring::rand::{SecureRandom, SystemRandom};
 use ring::signature::{
     ECDSA_P256_SHA256_ASN1_SIGNING, ED25519, EcdsaKeyPair, Ed25519KeyPair, KeyPair,
     UnparsedPublicKey,
@@ -31,6 +34,8 @@ const SEALED_RESPONSE_MAGIC: [u8; 4] = *b"VDAT";
 const RESPONSE_MAGIC: [u8; 4] = *b"VDAA";
 const SEALED_STATEMENT_MAGIC: [u8; 4] = *b"VDAU";
 const STATEMENT_MAGIC: [u8; 4] = *b"VDAW";
+/// The first bytes of a nonce that has a boot id.
+const BOOT_MAGIC: [u8; 4] = *b"boot";
 /// Newest version of both envelopes.
 pub const ENVELOPE_VERSION: u16 = 1;
 /// Maximum length of a request in bytes.
@@ -89,7 +94,7 @@ pub struct RequestEnvelope {
     pub node_id: u64,
     /// Name of the operator's key.
     pub key: String,
-    /// Random bytes that a key never uses twice.
+    /// Bytes that a key never uses twice, from [`Self::generate_nonce`].
     pub nonce: [u8; 16],
     /// Time of signing.
     pub issued_at: TimestampMs,
@@ -97,6 +102,31 @@ pub struct RequestEnvelope {
     pub expires_at: TimestampMs,
     /// The request as JSON of [`Request`](crate::Request).
     pub body: Vec<u8>,
+}
+
+impl RequestEnvelope {
+    /// Returns a new nonce that a node accepts only during the run with this boot id.
+    ///
+    /// # Errors
+    /// The system has no randomness.
+    pub fn generate_nonce(boot_id: u32) -> Result<[u8; 16], EnvelopeFault> {
+        let mut nonce: [u8; 16] = generate_random()?;
+        nonce[..4].copy_from_slice(&BOOT_MAGIC);
+        nonce[4..8].copy_from_slice(&boot_id.to_be_bytes());
+        Ok(nonce)
+    }
+
+    /// Returns the boot id that the request was signed for. An older client names none.
+    pub(crate) fn boot_id(&self) -> Option<u32> {
+        self.nonce.strip_prefix(&BOOT_MAGIC)?.first_chunk().copied().map(u32::from_be_bytes)
+    }
+}
+
+pub(crate) fn generate_random<const N: usize>() -> Result<[u8; N], EnvelopeFault> {
+    let mut bytes = [0; N];
+    let filled = SystemRandom::new().fill(&mut bytes);
+    filled.map_err(|_| EnvelopeFault::new(Code::Internal, "the system has no randomness"))?;
+    Ok(bytes)
 }
 
 /// The signed content of a response.

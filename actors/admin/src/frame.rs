@@ -47,8 +47,8 @@ pub const FRAME_SLACK_BYTES: usize = 4 << 10;
 pub const REPLY_BYTES_MAX: usize = RESPONSE_BYTES_MAX + FRAME_SLACK_BYTES;
 /// Name of the only remote call.
 pub const CALL: &str = "request";
-/// Challenge that both ends send. It is constant, because the cookie is public anyway. Access
-/// control relies on certificates and signatures.
+/// Challenge that a client sends. It is constant, because the cookie is public anyway. Access
+/// control relies on certificates and signatures. A node's challenge is its boot id.
 pub const CHALLENGE: u32 = 1;
 /// Name of the protocol, which both ends hash with the other's challenge.
 const COOKIE: &[u8] = b"verdict-admin-1";

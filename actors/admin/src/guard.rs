@@ -77,6 +77,7 @@ enum Action {
 pub struct Guard {
     limits: GuardLimits,
     node_name: String,
+    boot_id: u32,
     stage: Stage,
     /// Time of the last call, or of the start before the first call.
     idle_from: Instant,
@@ -87,7 +88,13 @@ pub struct Guard {
 impl Guard {
     pub fn new(limits: GuardLimits, node_name: String, now: Instant) -> Self {
         let allowance = f64::from(limits.frames_per_second);
-        Self { limits, node_name, stage: Stage::Name, idle_from: now, allowance, refilled: now }
+        let (boot_id, stage) = (CHALLENGE, Stage::Name);
+        Self { limits, node_name, boot_id, stage, idle_from: now, allowance, refilled: now }
+    }
+
+    /// Sets the boot id that the greeting sends to the client.
+    pub fn with_boot_id(self, boot_id: u32) -> Self {
+        Self { boot_id, ..self }
     }
 
     /// Takes one frame from the rate limit's allowance.
@@ -109,10 +116,12 @@ impl Guard {
         let responses = match (self.stage, frame) {
             (Stage::Name, Frame::Name(_)) => {
                 self.stage = Stage::Proof;
-                let challenge = Challenge { name: self.node_name.clone(), challenge: CHALLENGE };
+                let challenge = Challenge { name: self.node_name.clone(), challenge: self.boot_id };
                 vec![Frame::Accepted, Frame::Challenge(challenge)]
             }
-            (Stage::Proof, Frame::Proof(proof)) if proof.digest == digest_challenge(CHALLENGE) => {
+            (Stage::Proof, Frame::Proof(proof))
+                if proof.digest == digest_challenge(self.boot_id) =>
+            {
                 self.stage = Stage::Ready;
                 let confirmation = Confirmation { digest: digest_challenge(proof.challenge) };
                 let announcement = Announcement {

@@ -119,7 +119,18 @@ impl KeyFile {
     pub fn generate(name: &str, passphrase: Option<&str>) -> Result<DecryptedKey, EnvelopeFault> {
         let pkcs8 = Ed25519KeyPair::generate_pkcs8(&SystemRandom::new())
             .map_err(|_| EnvelopeFault::new(Code::Internal, "the system has no randomness"))?;
-        let pkcs8 = pkcs8.as_ref().to_vec();
+        Self::of_key(name, pkcs8.as_ref().to_vec(), passphrase)
+    }
+
+    /// Creates the file of an Ed25519 key, PKCS#8, which is not enrolled yet.
+    ///
+    /// # Errors
+    /// The bytes are no such key, or the system has no randomness.
+    pub fn of_key(
+        name: &str,
+        pkcs8: Vec<u8>,
+        passphrase: Option<&str>,
+    ) -> Result<DecryptedKey, EnvelopeFault> {
         let public_key = hex::encode(OperatorSigner::from_pkcs8(&pkcs8)?.public());
         let private_key = match passphrase {
             None => PrivateKey::Plain(hex::encode(&pkcs8)),

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use verdict_consensus::peers::{node_of_certificate, set_socket_options};
 
-use crate::actor::{AdminActor, AdminActorOptions, AdminMessage};
+use crate::actor::{AdminActor, AdminActorOptions, AdminMessage, CurrentActor};
 use crate::guard::{Guard, GuardEnd, GuardLimits};
 use crate::tls::{SharedAdminIdentity, key_of_certificate, wait_until_distrusted};
 
@@ -196,7 +196,7 @@ struct ServerState {
     /// Number of requests in progress.
     requests_in_progress: Arc<AtomicU64>,
     /// The admin actor that started last.
-    current_actor: Arc<Mutex<Option<ActorRef<AdminMessage>>>>,
+    current_actor: CurrentActor,
     stop: CancellationToken,
     tasks: TaskTracker,
     identity: SharedAdminIdentity,
@@ -254,8 +254,9 @@ impl ServerState {
             return Err(GuardEnd::Refused("a certificate of a node, not of an operator"));
         }
         let _connection = self.reserve_connection(key_of_certificate(certificate))?;
-        let actor = self.current_actor.lock().clone().ok_or(GuardEnd::Closed)?;
-        let guard = Guard::new(self.options.guard.clone(), self.name.clone(), Instant::now());
+        let (actor, boot_id) = self.current_actor.lock().clone().ok_or(GuardEnd::Closed)?;
+        let guard = Guard::new(self.options.guard.clone(), self.name.clone(), Instant::now())
+            .with_boot_id(boot_id);
         let end = tokio::select! {
             served = guard.serve(stream, from, &actor) => served.err().unwrap_or(GuardEnd::Closed),
             () = wait_until_distrusted(identities, chain) => {

@@ -21,6 +21,7 @@ pub struct Session<S> {
     frames: FrameStream<S>,
     /// Id of the admin actor.
     actor: u64,
+    boot_id: u32,
     /// Tag of the last call.
     tag: u64,
     call_timeout: Duration,
@@ -34,10 +35,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
     /// The connection ends, or the node has no admin actor.
     pub async fn open(stream: S, call_timeout: Duration) -> Result<Self, GuardEnd> {
         let frames = FrameStream::new(stream, call_timeout);
-        let mut session = Self { frames, actor: 0, tag: 0, call_timeout };
+        let mut session = Self { frames, actor: 0, boot_id: 0, tag: 0, call_timeout };
         session.frames.send(&[Frame::Name(Name { name: "operator".to_owned() })]).await?;
         let Frame::Accepted = session.receive().await? else { return Err(UNEXPECTED) };
         let Frame::Challenge(node) = session.receive().await? else { return Err(UNEXPECTED) };
+        session.boot_id = node.challenge;
         let proof = Proof { challenge: CHALLENGE, digest: digest_challenge(node.challenge) };
         session.frames.send(&[Frame::Proof(proof)]).await?;
         match session.receive().await? {
@@ -51,6 +53,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
         let Frame::Ready = session.receive().await? else { return Err(UNEXPECTED) };
         session.frames.send(&[Frame::Ready]).await?;
         Ok(session)
+    }
+
+    /// Returns the id of the node's present run. An older node sends a number that it never checks.
+    pub const fn boot_id(&self) -> u32 {
+        self.boot_id
     }
 
     /// Sends a sealed request and returns the sealed response.
