@@ -15,27 +15,32 @@
 //!
 //! A certificate is valid for one name, `node-ID.CLUSTER.verdict.internal`. The usual TLS check of
 //! the name therefore also verifies the node. A connection without a certificate may only request
-//! to join.
+//! to join, or the renewal of a certificate that has expired.
 
 mod certificate_authority;
 mod client;
 mod connection;
 mod frame;
+mod greeting;
 mod handshake;
 mod identity;
 mod liveness;
 mod messages;
 mod server;
+mod strangers;
 mod tls;
 mod trust;
 
-pub use certificate_authority::{CertificateAuthority, CredentialError, NodeKey};
+pub use certificate_authority::{CertificateAuthority, CredentialError, LONG_VALIDITY, NodeKey};
 pub use client::{PeerClients, PeerClientsOptions};
 pub use connection::PeerConnectionCounts;
 pub use frame::PEER_FRAME_BYTES_MAX;
+pub use greeting::{GREETING_CLUSTER, GREETING_NODE, identity_of_secret, key_of_secret};
 pub use handshake::TRUST_PROTOCOL;
 pub use identity::{NonSigningCa, StoredIdentity};
-pub use messages::{Admitted, JoinRequest, JoinResponse, Secret, WIRE_JOIN_BYTES_MAX, WireError};
+pub use messages::{
+    Admitted, JoinRequest, JoinResponse, RenewalRequest, Secret, WIRE_JOIN_BYTES_MAX, WireError,
+};
 pub use server::{
     JoiningNode, PeerListener, PeerServerOptions, PeerService, ServiceFuture, set_socket_options,
 };
@@ -44,7 +49,7 @@ pub use tls::{
     is_for as is_certificate_of_node, names_of_certificate, node_name as name_of_node,
     node_of_certificate,
 };
-pub use trust::{check_chain_of_node, is_endorsed, is_signed_by};
+pub use trust::{check_chain_of_node, is_endorsed, is_key_of, is_signed_by};
 
 #[cfg(test)]
 mod tests;

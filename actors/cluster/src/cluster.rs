@@ -24,6 +24,7 @@ use crate::audit_store::AuditStore;
 use crate::backups::shared::Backups;
 use crate::experiments::home::{Home, HomeSet};
 use crate::learning::job_board::JobBoard;
+use crate::membership::forming::Peers;
 use crate::membership::provided_certificates::ProvidedCertificatePaths;
 use crate::proof::ForwardedRequestAuthoriser;
 
@@ -51,6 +52,10 @@ pub(crate) struct Inner {
     pub(crate) tls: SharedPeerIdentity,
     /// Files that `tls` comes from, instead of the cluster's own certificate authority.
     pub(crate) provided_certificates: Option<ProvidedCertificatePaths>,
+    /// The validity of the certificates that this node signs.
+    pub(crate) certificate_days: u16,
+    /// The peers of the settings, if the cluster forms by itself.
+    pub(crate) peers: Option<Arc<Peers>>,
     pub(crate) folder: PathBuf,
     /// Interval between regular checkpoints of experiments.
     pub(crate) checkpoint_interval: Duration,
@@ -103,6 +108,8 @@ pub(crate) struct ClusterParts {
     pub(crate) tls: SharedPeerIdentity,
     /// Files that `tls` comes from, instead of the cluster's own certificate authority.
     pub(crate) provided_certificates: Option<ProvidedCertificatePaths>,
+    pub(crate) certificate_days: u16,
+    pub(crate) peers: Option<Arc<Peers>>,
     /// Folder of the identity.
     pub(crate) folder: PathBuf,
     pub(crate) identity: StoredIdentity,
@@ -128,6 +135,8 @@ impl Cluster {
             identity_changed: watch::Sender::new(0),
             tls,
             provided_certificates,
+            certificate_days: parts.certificate_days,
+            peers: parts.peers,
             folder,
             checkpoint_interval: parts.checkpoint_interval,
             attributes: parts.attributes,

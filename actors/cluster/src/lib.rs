@@ -45,6 +45,7 @@ pub mod recovery;
 pub mod request_ids;
 pub mod rollouts;
 pub mod search;
+pub mod secrets;
 pub mod service;
 pub mod start;
 #[cfg(test)]

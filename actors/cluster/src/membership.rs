@@ -3,11 +3,13 @@
 pub mod audit;
 pub mod certificate_authority;
 pub mod enrolment;
+pub mod forming;
 pub mod join;
 pub(crate) mod member_objects;
 pub mod members;
 pub(crate) mod observation;
 pub mod provided_certificates;
+pub(crate) mod renewal;
 pub mod rotation;
 pub mod token;
 pub mod voter_regions;

@@ -14,7 +14,7 @@ use verdict_actors::Handle;
 use verdict_config::Code;
 use verdict_consensus::PeerChannel;
 use verdict_consensus::peers::{
-    JoinRequest, JoinResponse, JoiningNode, PeerService, ServiceFuture,
+    JoinRequest, JoinResponse, JoiningNode, PeerService, RenewalRequest, ServiceFuture,
 };
 
 use verdict_journal::JournalId;
@@ -184,11 +184,18 @@ impl PeerService for ClusterService {
 
     fn join(&self, caller: JoiningNode, request: Vec<u8>) -> ServiceFuture<'_> {
         Box::pin(async move {
-            let response = match JoinRequest::decode(&request) {
-                Ok(request) => self.cluster.admit(request, caller, &self.tasks).await,
-                Err(error) => JoinResponse::Refused { detail: error.to_string(), retryable: false },
+            let response = match (JoinRequest::decode(&request), RenewalRequest::decode(&request)) {
+                (Ok(request), _) => self.cluster.admit(request, caller, &self.tasks).await,
+                (_, Ok(request)) => self.cluster.answer_renewal(request),
+                (Err(error), _) => {
+                    JoinResponse::Refused { detail: error.to_string(), retryable: false }
+                }
             };
             response.encode().unwrap_or_default()
         })
+    }
+
+    fn greet(&self, request: Vec<u8>) -> ServiceFuture<'_> {
+        Box::pin(async move { self.cluster.answer_greeting(&request).await })
     }
 }

@@ -1,6 +1,7 @@
 //! Start of the cluster part of a node: from a state folder to an open log and a bound listener.
 
 mod checks;
+mod new_node;
 
 pub use checks::{check_settings, require_no_other_cluster};
 
@@ -16,8 +17,8 @@ use verdict_config::model::sha256_hex;
 use verdict_config::settings::{NetworkProfile, Settings};
 use verdict_config::{Code, TimestampMs};
 use verdict_consensus::peers::{
-    CertificateAuthority, NodeKey, PeerClients, PeerClientsOptions, PeerListener,
-    PeerServerOptions, PeerService, SharedPeerIdentity, StoredIdentity,
+    PeerClients, PeerClientsOptions, PeerIdentity, PeerListener, PeerServerOptions, PeerService,
+    SharedPeerIdentity, StoredIdentity,
 };
 use verdict_consensus::{
     Catalogue, FolderIdentity, FolderStart, LogError, NodeAttributes, PeerTransport, ProofCheck,
@@ -36,11 +37,16 @@ use crate::backups::shared::Backups;
 use crate::cluster::ClusterParts;
 use crate::experiments::home::HomeSet;
 use crate::keys::KeyRing;
+use crate::membership::forming::{Obstacle, Peers, find_place};
 use crate::membership::join;
-use crate::membership::provided_certificates::{ProvidedCertificatePaths, ProvidedCertificates};
+use crate::membership::provided_certificates::ProvidedCertificatePaths;
 use crate::proof::ForwardedRequestAuthoriser;
 use crate::{Cluster, ClusterError};
 
+use new_node::{NewNode, create_identity};
+
+/// Time for which a member waits for the names of `cluster.peers`. Then it keeps its last address.
+const PLACE_WAIT: Duration = Duration::from_secs(10);
 /// Assumed round-trip time of the network profile `wan`.
 const WAN_ROUND_TRIP: Duration = Duration::from_millis(150);
 
@@ -86,6 +92,7 @@ pub struct OpenedNode {
 pub struct BoundPeerListener {
     listener: std::net::TcpListener,
     identity: SharedPeerIdentity,
+    greeting: Option<Arc<PeerIdentity>>,
 }
 
 impl BoundPeerListener {
@@ -104,11 +111,13 @@ impl BoundPeerListener {
             let listener = self.listener.try_clone();
             let (identity, service) = (self.identity.clone(), Arc::clone(&service));
             let (ending, threads) = (leave.child_token(), threads.clone());
+            let greeting = self.greeting.clone();
             let end = ending.clone().drop_guard();
             let serving = async move {
                 let listener = tokio::net::TcpListener::from_std(listener?)?;
                 let options = PeerServerOptions::default();
-                PeerListener::new(listener, identity, options).serve(service, ending).await;
+                let listener = PeerListener::new(listener, identity, options);
+                listener.with_greeting(greeting).serve(service, ending).await;
                 Ok::<_, std::io::Error>(())
             };
             async move {
@@ -149,6 +158,7 @@ pub async fn open(
     admin: Option<SocketAddr>,
     blobs: &BlobStore,
     keys: &KeyRing,
+    obstacle: &Obstacle,
 ) -> Result<OpenedNode, StartError> {
     let data_dir = PathBuf::from(&settings.node.data_dir);
     check_state_folder(&data_dir).map_err(|error| log_error(&error))?;
@@ -156,7 +166,7 @@ pub async fn open(
     let listener = bind(settings, http);
     let bound = listener.as_ref().ok().and_then(|listener| listener.local_addr().ok());
     let alerts = open_alerts(settings).await?;
-    let attributes = attributes(settings, http, bound, admin);
+    let mut attributes = attributes(settings, http, bound, admin);
     let files = ProvidedCertificatePaths::from_settings(&settings.cluster);
     let provided =
         files.as_ref().map(|files| files.load(verdict_supervision::clock::now())).transpose();
@@ -165,25 +175,29 @@ pub async fn open(
     let last_run = last_run_time(&data_dir);
     let has_run = stored_identity.as_ref().is_some_and(|stored_identity| stored_identity.complete);
     checks::prepare_journal(&data_dir, has_run)?;
-    let (stored_identity, joined) = match stored_identity
-        .filter(|stored_identity| stored_identity.node_id != 0)
-    {
-        Some(stored_identity) => (stored_identity, false),
-        None if settings.cluster.join.is_empty() => {
-            (create_identity(settings, &folder, provided.as_ref())?, false)
-        }
-        None => {
-            // An unreachable node would use up the token and remain among the members.
-            if bound.is_none() {
-                return Err(listener.err().unwrap_or_else(|| {
-                    StartError::Process("the address for peers cannot be used".to_owned())
-                }));
+    let stored_identity = stored_identity.filter(|stored_identity| stored_identity.node_id != 0);
+    let peers = Peers::open(&settings.cluster).map_err(|it| settings_error(&it))?.map(Arc::new);
+    let mut is_placed = true;
+    if let Some(bound) = bound.filter(|_| peers.is_some()) {
+        // A member goes on deciding while its name server is down.
+        let wait = if stored_identity.is_some() { PLACE_WAIT } else { Duration::MAX };
+        let finding = find_place(settings, bound, &mut attributes, obstacle);
+        is_placed = tokio::time::timeout(wait, finding).await.is_ok();
+    }
+    let is_alone = settings.cluster.join.is_empty() && peers.is_none();
+    let (stored_identity, joined) = match (stored_identity, &listener) {
+        (Some(stored_identity), _) => (stored_identity, false),
+        (None, _) if is_alone => (create_identity(settings, &folder, provided.as_ref())?, false),
+        (None, Ok(listener)) => {
+            let (attributes, provided) = (&attributes, provided.as_ref());
+            let node = NewNode { settings, folder: &folder, attributes, provided };
+            match &peers {
+                Some(peers) => node.form(peers, listener, obstacle).await?,
+                None => (node.join_by_setting().await?, true),
             }
-            let routes = settings.cluster.routes();
-            let token = &settings.cluster.join;
-            let joining = join::join(&folder, token, &attributes, &routes, provided.as_ref()).await;
-            (joining.map_err(|error| cluster_error(&error))?, true)
         }
+        // An unreachable node would use up the token and remain among the members.
+        (None, Err(_)) => return Err(listener.err().unwrap_or(StartError::Process(String::new()))),
     };
     let first_authority = stored_identity.authorities.first().filter(|_| provided.is_none());
     let first_authority = first_authority.map(|der| sha256_hex(der));
@@ -219,9 +233,14 @@ pub async fn open(
         .map_err(|error| StartError::Process(error.to_string()))?
         .map_err(|error| log_error(&error))?;
     let log = Arc::new(log);
-    let is_single = verdict_consensus::Log::members(&*log).members.len() < 2;
+    let members = verdict_consensus::Log::members(&*log);
+    if let Some(known) = members.get(stored_identity.node_id).filter(|_| !is_placed) {
+        attributes = known.attributes.clone();
+    }
+    let is_single = members.members.len() < 2 && peers.is_none();
+    let greeting = peers.as_ref().map(|peers| Arc::clone(&peers.identity));
     let listener = match listener {
-        Ok(listener) => Some(BoundPeerListener { listener, identity: identity.clone() }),
+        Ok(listener) => Some(BoundPeerListener { listener, identity: identity.clone(), greeting }),
         Err(error) if is_single && !joined && settings.cluster.peer_address.is_empty() => {
             tracing::warn!(%error, "no other node can join: name a free cluster.peer_address");
             None
@@ -235,6 +254,8 @@ pub async fn open(
         clients,
         tls: identity,
         provided_certificates: files,
+        certificate_days: settings.cluster.certificate_days,
+        peers,
         folder,
         identity: stored_identity,
         checkpoint_interval: Duration::from_millis(settings.experiments.checkpoint_interval_ms),
@@ -348,32 +369,6 @@ fn last_run_time(data_dir: &Path) -> Option<TimestampMs> {
     let changed = files.filter_map(|file| file.ok()?.metadata().ok()?.modified().ok());
     let since = changed.max()?.duration_since(UNIX_EPOCH).ok()?;
     i64::try_from(since.as_millis()).ok().map(TimestampMs)
-}
-
-/// Creates the identity of a cluster's first node: id, certificate authority and key. The log's
-/// folder is created afterwards.
-fn create_identity(
-    settings: &Settings,
-    folder: &Path,
-    provided: Option<&ProvidedCertificates>,
-) -> Result<StoredIdentity, StartError> {
-    let creation_failed = |error: verdict_consensus::peers::CredentialError| StartError::State {
-        code: error.code(),
-        message: error.to_string(),
-    };
-    let (now, node_id) = (verdict_supervision::clock::now(), u64::from(settings.node.id));
-    let cluster_id = match provided {
-        Some(provided) => {
-            provided.cluster_id_for(node_id).map_err(|error| cluster_error(&error))?
-        }
-        None => ulid::Ulid::generate().to_string().to_lowercase(),
-    };
-    let authority = CertificateAuthority::generate(&cluster_id, now).map_err(creation_failed)?;
-    let key = NodeKey::generate().map_err(creation_failed)?;
-    let certificate = authority.issue(node_id, &key.public(), now).map_err(creation_failed)?;
-    let stored_identity = StoredIdentity::first(node_id, &key, certificate, &authority);
-    stored_identity.save(folder).map_err(|error| log_error(&error))?;
-    Ok(stored_identity)
 }
 
 struct LogOpening {

@@ -16,7 +16,8 @@ pub(crate) async fn start_node(folder: &std::path::Path) -> (Cluster, Handle) {
     settings.node.data_dir = folder.display().to_string();
     let blobs = BlobStore::open(folder.join("blobs")).unwrap();
     let http = "127.0.0.1:0".parse().unwrap();
-    let opened = start::open(&settings, http, None, &blobs, &KeyRing::default()).await;
+    let opened =
+        start::open(&settings, http, None, &blobs, &KeyRing::default(), &Default::default()).await;
     let cluster = opened.map_err(|error| error.to_string()).unwrap().cluster;
     let log = Arc::clone(cluster.log()) as Arc<dyn Log>;
     let mut options = RuntimeOptions::from_settings(folder, log, &settings);

@@ -54,6 +54,9 @@ pub struct ClusterSettings {
     pub tls_key: String,
     /// Certificates, PEM, of the certificate authorities to trust with provided certificates.
     pub tls_authorities: String,
+    /// Validity of the certificates that this node signs for nodes, in days. A node renews its
+    /// certificate after a third of that time.
+    pub certificate_days: u16,
     /// Timeout profile.
     pub network: NetworkProfile,
     /// Measured round-trip time between voters in milliseconds. It replaces the profile as the
@@ -96,6 +99,7 @@ impl Default for ClusterSettings {
             tls_certificate: String::new(),
             tls_key: String::new(),
             tls_authorities: String::new(),
+            certificate_days: 30,
             network: NetworkProfile::Lan,
             round_trip_ms: 0,
             stale_after_ms: 10_000,
@@ -164,8 +168,8 @@ impl ClusterSettings {
     }
 
     /// Returns the listen address for other nodes, given the HTTP address. If HTTP listens on all
-    /// interfaces, the result is loopback, because no address is known at which others reach this
-    /// node.
+    /// interfaces and there are no `peers`, the result is loopback, because no address is known at
+    /// which others reach this node.
     #[must_use]
     pub fn peer_address(&self, http: SocketAddr) -> Option<SocketAddr> {
         if !self.peer_address.is_empty() {
@@ -177,7 +181,8 @@ impl ClusterSettings {
         } else {
             IpAddr::V6(Ipv6Addr::LOCALHOST)
         };
-        Some(SocketAddr::new(if http.ip().is_unspecified() { loopback } else { http.ip() }, port))
+        let is_unknown = http.ip().is_unspecified() && self.peers.is_empty();
+        Some(SocketAddr::new(if is_unknown { loopback } else { http.ip() }, port))
     }
 }
 
@@ -195,6 +200,10 @@ impl Settings {
             return fault("cluster.peer_address", message);
         };
         cluster.validate_peers(fault);
+        if !(1..=3_650).contains(&cluster.certificate_days) {
+            let message = format!("{} is not between 1 and 3650", cluster.certificate_days);
+            fault("cluster.certificate_days", message);
+        }
         let is_found = !cluster.peer_advertise.is_empty() || !cluster.peers.is_empty();
         if peer.ip().is_unspecified() && !is_found {
             let message = "name the host and port that others find this node at";

@@ -15,8 +15,8 @@ use verdict_config::{Code, TimestampMs};
 use super::tls::node_name;
 use super::trust;
 
-/// The validity of a node's certificate. Rotation replaces it much earlier.
-const NODE_VALIDITY: Duration = Duration::from_secs(10 * 365 * 86_400);
+/// The validity of a certificate that nothing renews. Rotation replaces it much earlier.
+pub const LONG_VALIDITY: Duration = Duration::from_secs(10 * 365 * 86_400);
 /// The validity of the CA's own certificate.
 const CA_VALIDITY: Duration = Duration::from_secs(20 * 365 * 86_400);
 /// The largest tolerated difference between the clocks of nodes.
@@ -128,7 +128,14 @@ impl CertificateAuthority {
     /// # Errors
     /// The system has no randomness.
     pub fn generate(cluster_id: &str, now: TimestampMs) -> Result<Self, CredentialError> {
-        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
+        Self::with_key(cluster_id, KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?, now)
+    }
+
+    pub(super) fn with_key(
+        cluster_id: &str,
+        key: KeyPair,
+        now: TimestampMs,
+    ) -> Result<Self, CredentialError> {
         let mut parameters = ca_parameters(cluster_id);
         set_validity(&mut parameters, now, CA_VALIDITY);
         let certificate = parameters.self_signed(&key)?.der().to_vec();
@@ -185,8 +192,7 @@ impl CertificateAuthority {
         self.key.serialize_pem()
     }
 
-    /// Signs a node's public key in the form of [`NodeKey::public`]. Returns a certificate, DER,
-    /// for the node's name.
+    /// Signs a node's public key for [`LONG_VALIDITY`].
     ///
     /// # Errors
     /// The bytes are not a public key.
@@ -196,12 +202,27 @@ impl CertificateAuthority {
         public_key: &[u8],
         now: TimestampMs,
     ) -> Result<Vec<u8>, CredentialError> {
+        self.issue_for(node_id, public_key, now, LONG_VALIDITY)
+    }
+
+    /// Signs a node's public key in the form of [`NodeKey::public`]. Returns a certificate, DER,
+    /// for the node's name.
+    ///
+    /// # Errors
+    /// The bytes are not a public key.
+    pub fn issue_for(
+        &self,
+        node_id: u64,
+        public_key: &[u8],
+        now: TimestampMs,
+        validity: Duration,
+    ) -> Result<Vec<u8>, CredentialError> {
         if public_key.len() != PUBLIC_KEY_BYTES || public_key.first() != Some(&4) {
             return Err(CredentialError("this is no public key of a node".to_owned()));
         }
         let name = node_name(&self.cluster_id, node_id);
         let mut parameters = CertificateParams::new(vec![name.clone()])?;
-        set_validity(&mut parameters, now, NODE_VALIDITY);
+        set_validity(&mut parameters, now, validity);
         parameters.distinguished_name = common_name(&name);
         parameters.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
@@ -224,7 +245,7 @@ impl CertificateAuthority {
         }
         let name = format!("operator.{}.verdict.internal", self.cluster_id);
         let mut parameters = CertificateParams::new(vec![name])?;
-        set_validity(&mut parameters, now, NODE_VALIDITY);
+        set_validity(&mut parameters, now, LONG_VALIDITY);
         parameters.distinguished_name = common_name(&format!("Verdict operator {key_name}"));
         parameters.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         self.sign(parameters, PublicKey(public_key.to_vec(), &PKCS_ED25519))

@@ -80,6 +80,8 @@ pub struct PeerClients {
     identity: SharedPeerIdentity,
     options: PeerClientsOptions,
     slots: Mutex<BTreeMap<(u64, PeerChannel), Arc<Slot>>>,
+    /// The members that have moved: the address that the log has, and the new one.
+    moved: Mutex<BTreeMap<u64, (String, String)>>,
     tasks: TaskTracker,
     counts: Arc<PeerConnectionCounts>,
 }
@@ -98,6 +100,7 @@ impl PeerClients {
             identity: identity.into(),
             options,
             slots: Mutex::default(),
+            moved: Mutex::default(),
             tasks: TaskTracker::new(),
             counts: Arc::default(),
         }
@@ -113,6 +116,7 @@ impl PeerClients {
     /// certificate are released; they close when their pending requests end.
     pub fn retain_members(&self, member: impl Fn(u64) -> bool) {
         let identity = self.identity.current();
+        self.moved.lock().retain(|node_id, _| member(*node_id));
         self.slots.lock().retain(|(node_id, _), slot| {
             let keep = member(*node_id);
             if keep
@@ -186,6 +190,7 @@ impl PeerClients {
         // Concurrent callers wait for the same connection.
         let mut state = slot.state.lock().await;
         let (address, identity) = (self.address(peer), self.identity.current());
+        let address = address.as_str();
         if let Some(connection) = &state.connection
             && connection.takes_requests()
             && state.address == address
@@ -223,8 +228,18 @@ impl PeerClients {
     }
 
     /// Returns the address at which this node reaches a peer.
-    fn address<'a>(&'a self, peer: &'a Peer) -> &'a str {
-        self.options.routes.get(&peer.node_id).unwrap_or(&peer.attributes.peer_address)
+    #[must_use]
+    pub fn address(&self, peer: &Peer) -> String {
+        let (moved, published) = (self.moved.lock(), &peer.attributes.peer_address);
+        let moved = moved.get(&peer.node_id).filter(|(from, _)| from == published);
+        let route = self.options.routes.get(&peer.node_id);
+        route.or(moved.map(|(_, to)| to)).unwrap_or(published).clone()
+    }
+
+    /// Calls a member at another address for as long as the log has the address `from`. Without
+    /// that, members that have all moved could elect no leader to change the log.
+    pub fn note_move(&self, node_id: u64, from: &str, to: &str) {
+        self.moved.lock().insert(node_id, (from.to_owned(), to.to_owned()));
     }
 
     async fn open_connection(
@@ -234,7 +249,7 @@ impl PeerClients {
         identity: &PeerIdentity,
     ) -> Result<Arc<Connection>, PeerError> {
         let name = tls::server_name(&identity.cluster_id, peer.node_id).map_err(unusable)?;
-        let stream = connect(self.address(peer)).await?;
+        let stream = connect(&self.address(peer)).await?;
         let connect_error = |error: std::io::Error| match error.kind() {
             std::io::ErrorKind::PermissionDenied => PeerError::Removed(peer.node_id),
             _ if is_untrusted_ca(&error) => PeerError::Distrusted(peer.node_id),

@@ -225,7 +225,7 @@ async fn read_responses(
 ) {
     let liveness = stream.liveness;
     let mut stream = BufReader::with_capacity(64 << 10, stream);
-    while let Ok(Some(frame)) = frame::read(&mut stream).await {
+    while let Ok(Some(frame)) = frame::read(&mut stream, frame::PEER_FRAME_BYTES_MAX).await {
         counts.bytes_received.fetch_add(frame.bytes.len() as u64, Ordering::Relaxed);
         let result = match frame.kind {
             FrameKind::Response => Ok(frame.bytes),

@@ -71,7 +71,10 @@ pub async fn write(stream: &mut (impl AsyncWrite + Unpin), frame: &Frame) -> std
 ///
 /// # Errors
 /// The frame is too long or has an unknown type, or the connection failed.
-pub async fn read(stream: &mut (impl AsyncRead + Unpin)) -> std::io::Result<Option<Frame>> {
+pub async fn read(
+    stream: &mut (impl AsyncRead + Unpin),
+    bytes_max: usize,
+) -> std::io::Result<Option<Frame>> {
     let mut head = [0; 4 + HEAD_BYTES];
     match stream.read_exact(&mut head[..1]).await {
         Ok(_) => {}
@@ -83,7 +86,7 @@ pub async fn read(stream: &mut (impl AsyncRead + Unpin)) -> std::io::Result<Opti
     let length = u32::from_be_bytes([a, b, c, d]) as usize;
     let bytes = length
         .checked_sub(HEAD_BYTES)
-        .filter(|bytes| *bytes <= PEER_FRAME_BYTES_MAX)
+        .filter(|bytes| *bytes <= bytes_max)
         .ok_or_else(|| invalid("a frame's length is out of range"))?;
     let kind = FrameKind::from_byte(kind).ok_or_else(|| invalid("a frame is of no known kind"))?;
     let mut content = Vec::with_capacity(bytes.min(64 << 10));

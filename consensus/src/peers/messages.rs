@@ -11,6 +11,7 @@ pub use crate::proof::Secret;
 
 const JOIN_MAGIC: [u8; 4] = *b"VDPJ";
 const JOINED_MAGIC: [u8; 4] = *b"VDPK";
+const RENEWAL_MAGIC: [u8; 4] = *b"VDPN";
 const VERSION: u16 = 1;
 /// The longest join request or response in bytes.
 pub const WIRE_JOIN_BYTES_MAX: usize = 64 << 10;
@@ -45,7 +46,17 @@ impl std::fmt::Debug for JoinRequest {
     }
 }
 
-/// The response to a join request.
+/// A member's request for a new certificate. It needs no proof: the response is for the same name
+/// and key, and of no use without the private key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RenewalRequest {
+    /// The member's certificate, DER. It may have expired.
+    pub certificate: Vec<u8>,
+    /// The public key in it.
+    pub public_key: Vec<u8>,
+}
+
+/// The response to a join request, or to a renewal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JoinResponse {
     /// The node is now a member.
@@ -107,6 +118,7 @@ macro_rules! messages {
 
 messages! {
     JoinRequest, JOIN_MAGIC, WIRE_JOIN_BYTES_MAX;
+    RenewalRequest, RENEWAL_MAGIC, WIRE_JOIN_BYTES_MAX;
     JoinResponse, JOINED_MAGIC, WIRE_JOIN_BYTES_MAX;
 }
 

@@ -13,26 +13,33 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio_rustls::LazyConfigAcceptor;
+use tokio_rustls::rustls::server::Acceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::connection::{self, PeerConnectionCounts};
-use super::frame::{self, Frame, FrameKind};
+use super::frame::{self, Frame, FrameKind, PEER_FRAME_BYTES_MAX};
+use super::greeting::{GREETING_CLUSTER, GREETING_NODE};
 use super::handshake::{self, HandshakeContext, Hello, Purpose};
-use super::tls::{PeerIdentity, SharedPeerIdentity};
+use super::messages::WIRE_JOIN_BYTES_MAX;
+use super::strangers::Strangers;
+use super::tls::{PeerIdentity, SharedPeerIdentity, node_name};
 use crate::transport::PeerChannel;
 
 /// The timeout for the rest of a frame after its first byte.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(60);
+/// The longest life of a connection that is no member's.
+const STRANGER_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// Limits of the server side.
 #[derive(Debug, Clone)]
 pub struct PeerServerOptions {
-    /// The most open connections.
+    /// The most open connections of members.
     pub connections_max: usize,
-    /// The most concurrent handshakes. Further ones wait.
-    pub handshakes_max: usize,
-    /// The timeout for TLS and the hello together.
+    /// The most other connections: handshakes, and requests to join.
+    pub strangers_max: usize,
+    /// The timeout for TLS and the hello together, and for the request of a stranger.
     pub handshake_timeout: Duration,
     /// The time without a request after which a connection is closed.
     pub idle_timeout: Duration,
@@ -42,7 +49,7 @@ impl Default for PeerServerOptions {
     fn default() -> Self {
         Self {
             connections_max: 512,
-            handshakes_max: 64,
+            strangers_max: 128,
             handshake_timeout: Duration::from_secs(5),
             idle_timeout: Duration::from_secs(300),
         }
@@ -70,6 +77,11 @@ pub trait PeerService: Send + Sync + 'static {
 
     /// Handles a join request.
     fn join(&self, caller: JoiningNode, request: Vec<u8>) -> ServiceFuture<'_>;
+
+    /// Handles a request of a node that has the secret of [`PeerListener::with_greeting`].
+    fn greet(&self, _request: Vec<u8>) -> ServiceFuture<'_> {
+        Box::pin(async { Vec::new() })
+    }
 }
 
 /// A node that requests to join.
@@ -85,6 +97,7 @@ pub struct JoiningNode {
 pub struct PeerListener {
     listener: TcpListener,
     identity: SharedPeerIdentity,
+    greeting: Option<Arc<PeerIdentity>>,
     options: PeerServerOptions,
     counts: Arc<PeerConnectionCounts>,
 }
@@ -132,7 +145,19 @@ impl PeerListener {
         identity: impl Into<SharedPeerIdentity>,
         options: PeerServerOptions,
     ) -> Self {
-        Self { listener, identity: identity.into(), options, counts: Arc::default() }
+        Self {
+            listener,
+            identity: identity.into(),
+            greeting: None,
+            options,
+            counts: Arc::default(),
+        }
+    }
+
+    /// Also serves the nodes that ask for the identity of a shared secret.
+    #[must_use]
+    pub fn with_greeting(self, greeting: Option<Arc<PeerIdentity>>) -> Self {
+        Self { greeting, ..self }
     }
 
     /// Returns the bound address.
@@ -152,11 +177,12 @@ impl PeerListener {
     /// Serves until `stop` is cancelled. Open connections then end at once.
     pub async fn serve(self, service: Arc<dyn PeerService>, stop: CancellationToken) {
         let tasks = TaskTracker::new();
-        let connections = Arc::new(Semaphore::new(self.options.connections_max));
-        let handshakes = Arc::new(Semaphore::new(self.options.handshakes_max));
+        let mut strangers = Strangers::default();
         let server = Arc::new(ServerState {
             service,
             identity: self.identity,
+            greeting: self.greeting,
+            members: Semaphore::new(self.options.connections_max),
             options: self.options,
             counts: self.counts,
             tasks: tasks.clone(),
@@ -172,19 +198,11 @@ impl PeerListener {
                 tokio::time::sleep(Duration::from_millis(20)).await;
                 continue;
             };
-            // A connection beyond the limit is closed instead of queued. The client tries again.
-            let Ok(connection) = Arc::clone(&connections).try_acquire_owned() else {
-                server.counts.refused.fetch_add(1, Ordering::Relaxed);
-                continue;
-            };
-            let (server, handshakes, stop) =
-                (Arc::clone(&server), Arc::clone(&handshakes), stop.clone());
+            let place = strangers.add(server.options.strangers_max);
+            let (server, stop) = (Arc::clone(&server), stop.clone());
             tasks.spawn(async move {
-                tokio::select! {
-                    () = stop.cancelled() => {}
-                    () = server.connection(stream, &handshakes) => {}
-                }
-                drop(connection);
+                let _free = place.clone().drop_guard();
+                stop.run_until_cancelled(server.connection(stream, &place)).await;
             });
         }
         tasks.close();
@@ -208,6 +226,8 @@ struct Caller {
     protocol: u16,
     /// The client's certificate with the intermediate certificates.
     chain: Vec<CertificateDer<'static>>,
+    /// Whether the certificate proves the shared secret, and not a node.
+    is_greeting: bool,
 }
 
 /// Waits until a replaced identity no longer trusts the client's certificate.
@@ -243,6 +263,9 @@ async fn wait_until_removed(service: &dyn PeerService, node: u64) {
 struct ServerState {
     service: Arc<dyn PeerService>,
     identity: SharedPeerIdentity,
+    greeting: Option<Arc<PeerIdentity>>,
+    /// The places of members' connections.
+    members: Semaphore,
     options: PeerServerOptions,
     counts: Arc<PeerConnectionCounts>,
     tasks: TaskTracker,
@@ -250,62 +273,78 @@ struct ServerState {
 }
 
 impl ServerState {
-    async fn connection(self: &Arc<Self>, stream: TcpStream, handshakes: &Semaphore) {
+    async fn connection(self: &Arc<Self>, stream: TcpStream, place: &CancellationToken) {
         // Subscribes before the handshake, so that no replacement is missed.
         let mut identities = self.identity.subscribe();
         let identity = Arc::clone(&identities.borrow_and_update());
-        let handshake = async {
-            let _turn = handshakes.acquire().await.map_err(std::io::Error::other)?;
-            tokio::time::timeout(
-                self.options.handshake_timeout,
-                self.accept_handshake(stream, &identity),
-            )
-            .await
-            .map_err(|_| std::io::Error::from(std::io::ErrorKind::TimedOut))?
+        let handshake = self.accept_handshake(stream, &identity);
+        let handshake = tokio::time::timeout(self.options.handshake_timeout, handshake);
+        let (stream, caller) = match place.run_until_cancelled(handshake).await {
+            Some(Ok(Ok(accepted))) => accepted,
+            Some(Ok(Err(error))) => return self.refuse(&error),
+            Some(Err(_)) | None => return self.refuse(&"its handshake took too long"),
         };
-        match handshake.await {
-            Ok((stream, caller)) => {
-                self.counts.opened.fetch_add(1, Ordering::Relaxed);
-                let (from, chain) = (caller.hello.from, caller.chain.clone());
-                tokio::select! {
-                    () = self.serve(stream, caller) => {}
-                    () = wait_until_distrusted(identities, chain) => {
-                        tracing::info!(
-                            from,
-                            "connection closed: the CA of its certificate is no longer trusted"
-                        );
-                    }
-                    () = wait_until_removed(&*self.service, from) => {
-                        tracing::info!(
-                            from,
-                            "connection closed: the node was removed from the cluster"
-                        );
-                    }
-                }
+        if caller.hello.purpose == Purpose::Join {
+            self.counts.opened.fetch_add(1, Ordering::Relaxed);
+            let serving = tokio::time::timeout(STRANGER_TIMEOUT, self.serve(stream, caller));
+            place.run_until_cancelled(serving).await;
+            return;
+        }
+        place.cancel();
+        // A connection beyond the limit is closed instead of queued. The client tries again.
+        let Ok(_member) = self.members.try_acquire() else {
+            return self.refuse(&"all places of members are taken");
+        };
+        self.counts.opened.fetch_add(1, Ordering::Relaxed);
+        let (from, chain) = (caller.hello.from, caller.chain.clone());
+        tokio::select! {
+            () = self.serve(stream, caller) => {}
+            () = wait_until_distrusted(identities, chain) => {
+                tracing::info!(
+                    from,
+                    "connection closed: the CA of its certificate is no longer trusted"
+                );
             }
-            Err(error) => {
-                self.counts.refused.fetch_add(1, Ordering::Relaxed);
-                tracing::debug!(%error, "a peer's connection was not taken");
+            () = wait_until_removed(&*self.service, from) => {
+                tracing::info!(from, "connection closed: the node was removed from the cluster");
             }
         }
+    }
+
+    fn refuse(&self, error: &dyn std::fmt::Display) {
+        self.counts.refused.fetch_add(1, Ordering::Relaxed);
+        tracing::debug!(%error, "a peer's connection was not taken");
     }
 
     async fn accept_handshake(
         &self,
         stream: TcpStream,
-        identity: &PeerIdentity,
+        own: &PeerIdentity,
     ) -> std::io::Result<(tokio_rustls::server::TlsStream<TcpStream>, Caller)> {
         set_socket_options(&stream)?;
-        let mut stream = identity.acceptor.accept(stream).await?;
+        let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+        let greeting_name = node_name(GREETING_CLUSTER, GREETING_NODE);
+        let greeting = self.greeting.as_deref();
+        let greeting =
+            greeting.filter(|_| start.client_hello().server_name() == Some(&greeting_name));
+        if greeting.is_none() && &*own.cluster_id == GREETING_CLUSTER {
+            // A member would take an unknown CA as a sign of its own removal.
+            return Err(std::io::Error::other("this node is in no cluster yet"));
+        }
+        let (identity, is_greeting) = (greeting.unwrap_or(own), greeting.is_some());
+        let mut stream = start.into_stream(Arc::clone(identity.acceptor.config())).await?;
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
         let context = HandshakeContext {
             node_id: identity.node_id,
             cluster_id: &identity.cluster_id,
             certificate: chain.first().map(|certificate| certificate.as_ref()),
-            is_removed: &|node| self.service.is_removed(node),
+            is_removed: &|node| !is_greeting && self.service.is_removed(node),
         };
         let (hello, protocol) = handshake::receive_hello(&mut stream, &context).await?;
-        Ok((stream, Caller { hello, protocol, chain }))
+        if is_greeting && (chain.is_empty() || hello.purpose != Purpose::Join) {
+            return Err(std::io::Error::other("a greeting needs the secret, and opens no channel"));
+        }
+        Ok((stream, Caller { hello, protocol, chain, is_greeting }))
     }
 
     async fn serve<S>(self: &Arc<Self>, stream: S, caller: Caller)
@@ -332,7 +371,7 @@ impl ServerState {
         loop {
             let frame = tokio::select! {
                 () = closed.cancelled() => return,
-                frame = self.next_request(&mut reading) => match frame {
+                frame = self.next_request(&mut reading, caller.hello.purpose) => match frame {
                     ReadEvent::Request(frame) => frame,
                     // A response may still be pending on a connection without new requests.
                     ReadEvent::Idle if slots.available_permits() < in_flight => continue,
@@ -352,14 +391,23 @@ impl ServerState {
         }
     }
 
-    async fn next_request(&self, reading: &mut (impl AsyncBufRead + Unpin)) -> ReadEvent {
+    async fn next_request(
+        &self,
+        reading: &mut (impl AsyncBufRead + Unpin),
+        purpose: Purpose,
+    ) -> ReadEvent {
+        let short = self.options.handshake_timeout;
+        let (idle, rest, bytes_max) = match purpose {
+            Purpose::Channel(_) => (self.options.idle_timeout, FRAME_TIMEOUT, PEER_FRAME_BYTES_MAX),
+            Purpose::Join => (short, short, WIRE_JOIN_BYTES_MAX),
+        };
         // The wait for the first byte can be cancelled without losing part of a frame.
-        match tokio::time::timeout(self.options.idle_timeout, reading.fill_buf()).await {
+        match tokio::time::timeout(idle, reading.fill_buf()).await {
             Err(_) => return ReadEvent::Idle,
             Ok(Ok([])) | Ok(Err(_)) => return ReadEvent::Ended,
             Ok(Ok(_)) => {}
         }
-        match tokio::time::timeout(FRAME_TIMEOUT, frame::read(reading)).await {
+        match tokio::time::timeout(rest, frame::read(reading, bytes_max)).await {
             Ok(Ok(Some(frame))) if frame.kind == FrameKind::Request => ReadEvent::Request(frame),
             _ => ReadEvent::Ended,
         }
@@ -373,7 +421,7 @@ impl ServerState {
         responses: mpsc::Sender<Frame>,
     ) {
         let Hello { from, purpose, .. } = caller.hello;
-        let server = Arc::clone(self);
+        let (server, is_greeting) = (Arc::clone(self), caller.is_greeting);
         if server.service.is_removed(from) {
             // The connection is about to be closed.
             return;
@@ -383,6 +431,7 @@ impl ServerState {
         self.tasks.spawn(async move {
             let handling = match purpose {
                 Purpose::Channel(channel) => server.service.handle(from, channel, bytes),
+                Purpose::Join if is_greeting => server.service.greet(bytes),
                 Purpose::Join => server.service.join(joining, bytes),
             };
             let response = tokio::select! {

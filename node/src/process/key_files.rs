@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use verdict_cli::catalogue_dir::FolderError;
 use verdict_cluster::keys::{KeyEntry, KeyRing, digest};
+use verdict_cluster::secrets::read_secret;
 use verdict_config::settings::{Role, Settings};
 use verdict_disk::{Access, Durability, write_atomically};
 
@@ -13,14 +14,21 @@ use crate::node_error::NodeError;
 /// Returns the keys that the node accepts.
 pub(super) fn key_ring(settings: &Settings, keys: Vec<KeyEntry>) -> Result<KeyRing, NodeError> {
     let mut entries = keys;
-    for key in &settings.keys {
+    for (position, key) in settings.keys.iter().enumerate() {
+        let (name, role) = (key.name.clone(), key.role);
+        if let Some(secret) = &key.key {
+            let secret = read_secret(&format!("keys[{position}].key"), secret.expose());
+            let secret = secret.map_err(|fault| NodeError::Settings(vec![fault]))?;
+            entries.push(KeyEntry { name, role, digest: digest(&secret) });
+            continue;
+        }
         // Validation guarantees 64 hex digits.
         let bytes = hex::decode(&key.sha256).unwrap_or_default();
         let digest = bytes.try_into().map_err(|_| {
             let message = format!("keys: {} has no SHA-256", key.name);
             NodeError::Process(message)
         })?;
-        entries.push(KeyEntry { name: key.name.as_str().into(), role: key.role, digest });
+        entries.push(KeyEntry { name, role, digest });
     }
     Ok(KeyRing::new(entries))
 }

@@ -34,6 +34,9 @@ impl Duty for PublishAddresses {
             tracing::error!(reason, "the node's setting has another region than the cluster knows");
             attributes.region.clone_from(published);
         }
+        if known.attributes.peer_address != attributes.peer_address {
+            cluster.announce_address().await;
+        }
         if known.attributes != attributes {
             cluster.change(MemberCommand::SetAttributes { node_id, attributes }, None).await?;
         }

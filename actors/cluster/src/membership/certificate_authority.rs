@@ -145,8 +145,9 @@ impl Cluster {
         node_id: u64,
         public_key: &[u8],
     ) -> Option<Result<Vec<u8>, ClusterError>> {
-        let signed =
-            self.authority()?.issue(node_id, public_key, verdict_supervision::clock::now());
+        let (now, validity) =
+            (verdict_supervision::clock::system_now(), self.certificate_validity());
+        let signed = self.authority()?.issue_for(node_id, public_key, now, validity);
         Some(signed.map_err(|error| refused(error.to_string())))
     }
 

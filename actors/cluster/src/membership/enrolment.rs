@@ -8,13 +8,16 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use verdict_admin::{AdminAddress, Enrolment, KeyFile};
 use verdict_config::definition::{AUTHORITY_NAME, ClusterAuthority};
-use verdict_config::{Code, ObjectKind};
+use verdict_config::settings::{AdminSettings, SecretText};
+use verdict_config::{Code, Fault, ObjectKind};
+use verdict_consensus::peers::key_of_secret;
 use verdict_consensus::{
     Author, Change, ChangeRejected, ChangeSet, HistoryQuery, Log, Proof, ProofV1, ProposeError,
 };
 
 use crate::keys::{operator_key, public_key_of};
 use crate::proof::Sender;
+use crate::secrets::read_secret;
 use crate::topic::{Incoming, Senders, TOPICS_VERSION, Topic};
 use crate::{Cluster, ClusterError};
 
@@ -35,6 +38,33 @@ enum FirstEnrolment {
     OtherOperators,
 }
 
+/// The settings of the first operator's key.
+#[derive(Clone)]
+pub struct FirstOperator {
+    path: PathBuf,
+    /// The key that `admin.first_key` gives.
+    derived: Option<KeyFile>,
+}
+
+impl FirstOperator {
+    /// Reads the settings. Returns `None` if they name no file. It blocks.
+    ///
+    /// # Errors
+    /// The secret cannot be read.
+    pub fn open(settings: &AdminSettings) -> Result<Option<Self>, Fault> {
+        let derive = |secret: &SecretText| {
+            let secret = read_secret("admin.first_key", secret.expose())?;
+            let key =
+                KeyFile::of_key(FIRST_OPERATOR, key_of_secret(&secret, "Verdict operator"), None);
+            let invalid = |error| Fault::new(Code::SettingsInvalid, "admin.first_key", error);
+            key.map(|key| key.file).map_err(|error| invalid(error.to_string()))
+        };
+        let derived = settings.first_key.as_ref().map(derive).transpose()?;
+        let path = PathBuf::from(&settings.first_key_file);
+        Ok((!settings.first_key_file.is_empty()).then_some(Self { path, derived }))
+    }
+}
+
 fn failed(error: &dyn std::fmt::Display) -> ClusterError {
     ClusterError {
         code: Code::OperatorUnknown,
@@ -50,8 +80,9 @@ fn failed(error: &dyn std::fmt::Display) -> ClusterError {
 /// would leave the cluster with an operator whose key nobody has.
 async fn enrol_first_operator(
     cluster: &Cluster,
-    path: &Path,
+    first: &FirstOperator,
 ) -> Result<FirstEnrolment, ClusterError> {
+    let path = &first.path;
     let catalogue = cluster.log().linearizable().await?;
     let keys = catalogue.of_kind(ObjectKind::Key);
     let enrolled: Vec<String> =
@@ -65,9 +96,12 @@ async fn enrol_first_operator(
     }
     let pending = path.with_extension("key.pending");
     let state_folder = std::fs::metadata(&cluster.inner.folder).map_err(|error| failed(&error))?;
-    let file = match load_own_key(&pending, state_folder.uid()) {
+    let file = match first.derived.clone().or_else(|| load_own_key(&pending, state_folder.uid())) {
         Some(file) if enrolled.contains(&file.public_key) => Some(file),
         _ if !enrolled.is_empty() => None,
+        _ if cluster.inner.peers.is_some() && cluster.log().leader() != Some(cluster.node_id()) => {
+            return Err(ClusterError::new(Code::NoLeader, "the leader enrols the operator", true));
+        }
         earlier => {
             let file = earlier.map_or_else(|| generate_key(&pending), Ok)?;
             propose_first_key(cluster, &file.public_key).await?.then_some(file)
@@ -76,7 +110,9 @@ async fn enrol_first_operator(
     let Some(file) = file else { return Ok(FirstEnrolment::OtherOperators) };
     keep_older_file(path).map_err(|error| failed(&error))?;
     save_certified(cluster, file, path).await?;
-    std::fs::remove_file(&pending).map_err(|error| failed(&error))?;
+    if first.derived.is_none() {
+        std::fs::remove_file(&pending).map_err(|error| failed(&error))?;
+    }
     Ok(FirstEnrolment::Created)
 }
 
@@ -152,11 +188,11 @@ fn keep_older_file(path: &Path) -> std::io::Result<()> {
 
 /// Updates the first operator's key file whenever the cluster's certificate authorities change. The
 /// removal of a voter changes them automatically. `is_due` is the result of [`enrol_first`].
-pub async fn follow_first_operator(cluster: Cluster, path: PathBuf, mut is_due: bool) {
+pub async fn follow_first_operator(cluster: Cluster, first: FirstOperator, mut is_due: bool) {
     let mut changes = cluster.identity_changes();
     if is_due {
         tracing::warn!(
-            file = %path.display(),
+            file = %first.path.display(),
             "the key of the first operator is not checked or written yet: the node tries again \
              until the cluster responds"
         );
@@ -165,15 +201,16 @@ pub async fn follow_first_operator(cluster: Cluster, path: PathBuf, mut is_due: 
         if is_due {
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
-        is_due = enrol_first(&cluster, &path).await;
+        is_due = enrol_first(&cluster, &first).await;
     }
 }
 
 /// Enrols the cluster's first operator once, and writes the key to a file. Returns whether another
 /// attempt is due, because the cluster could not serve this one.
 #[must_use]
-pub async fn enrol_first(cluster: &Cluster, path: &Path) -> bool {
-    match enrol_first_operator(cluster, path).await {
+pub async fn enrol_first(cluster: &Cluster, first: &FirstOperator) -> bool {
+    let path = &first.path;
+    match enrol_first_operator(cluster, first).await {
         Ok(FirstEnrolment::Created) => {
             tracing::info!(file = %path.display(), "the key of the first operator was written");
         }

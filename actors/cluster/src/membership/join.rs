@@ -89,9 +89,9 @@ impl Cluster {
         };
         let authority = authority.ok_or_else(does_not_sign)?;
         let (node_id, promoted) = self.use_token(&catalogue, &request, certified_id).await?;
-        let now = verdict_supervision::clock::now();
+        let now = verdict_supervision::clock::system_now();
         let certificate = authority
-            .issue(node_id, &request.public_key, now)
+            .issue_for(node_id, &request.public_key, now, self.certificate_validity())
             .map_err(|error| ClusterError::refused(error.to_string()))?;
         self.add_member(node_id, request.attributes).await?;
         // The leader promotes a node that replaces another one: see `member_management`.

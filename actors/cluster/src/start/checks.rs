@@ -8,14 +8,16 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 use verdict_alerts::Webhook;
-use verdict_config::settings::Settings;
+use verdict_config::settings::{SecretText, Settings};
 use verdict_config::{Code, Fault, Faults};
 use verdict_consensus::peers::StoredIdentity;
 use verdict_journal::{files, note_if_copied, note_lost_events};
 
 use super::{StartError, state_error};
+use crate::membership::forming::Peers;
 use crate::membership::provided_certificates::ProvidedCertificatePaths;
 use crate::membership::token::JoinToken;
+use crate::secrets::{read_secret, read_text};
 
 /// Time for which a node waits for calls of members before it founds a cluster. Members call a node
 /// that is away at least once a second, and two of them on one machine much more often.
@@ -41,13 +43,24 @@ pub fn check_settings(settings: &Settings) -> Faults {
     if let Some(Err(error)) = provided.map(|files| files.load(verdict_supervision::clock::now())) {
         faults.push(Fault::new(error.code, "cluster.tls_certificate", error.detail));
     }
-    let join = &settings.cluster.join;
-    let is_token = JoinToken::parse(join).is_some_and(|token| token.authorities_der().is_some());
-    if !join.is_empty() && !is_token && !has_identity(settings) {
-        let message = "it is no token: copy the one from `verdict admin members token` whole";
-        faults.push(Fault::new(Code::SettingsInvalid, "cluster.join", message));
+    faults.extend(Peers::open(&settings.cluster).err());
+    let first_key = settings.admin.first_key.as_ref();
+    faults.extend(first_key.and_then(|key| read_secret("admin.first_key", key.expose()).err()));
+    for (position, key) in settings.keys.iter().enumerate() {
+        let read = |key: &SecretText| read_secret(&format!("keys[{position}].key"), key.expose());
+        faults.extend(key.key.as_ref().and_then(|key| read(key).err()));
+    }
+    if !settings.cluster.join.is_empty() && !has_identity(settings) {
+        faults.extend(check_token(&settings.cluster.join).err());
     }
     faults
+}
+
+fn check_token(join: &str) -> Result<(), Fault> {
+    let token = JoinToken::parse(&read_text("cluster.join", join)?);
+    let message = "it is no token: copy the one from `verdict admin members token` whole";
+    let invalid = || Fault::new(Code::SettingsInvalid, "cluster.join", message);
+    token.and_then(|token| token.authorities_der()).map(drop).ok_or_else(invalid)
 }
 
 /// Checks that a node which would found a cluster has no sign of an earlier one. A first node that
@@ -59,7 +72,8 @@ pub async fn require_no_other_cluster(
     settings: &Settings,
     http: SocketAddr,
 ) -> Result<(), StartError> {
-    if !settings.cluster.join.is_empty() || has_identity(settings) {
+    let cluster = &settings.cluster;
+    if !cluster.join.is_empty() || !cluster.peers.is_empty() || has_identity(settings) {
         return Ok(());
     }
     let refuse = |sign: String, to_found: &str| StartError::State {
@@ -71,9 +85,7 @@ pub async fn require_no_other_cluster(
             settings.node.data_dir
         ),
     };
-    let key_file = &settings.admin.first_key_file;
-    if let Some(cluster_id) = cluster_of_key_file(key_file) {
-        let sign = format!("{key_file} is an operator's key of the cluster {cluster_id}");
+    if let Some(sign) = key_file_sign(settings) {
         return Err(refuse(sign, "move the key file away"));
     }
     let address = settings.cluster.peer_address(http).filter(|address| address.port() != 0);
@@ -85,10 +97,12 @@ pub async fn require_no_other_cluster(
     }
 }
 
-/// Returns the cluster that a key file names, whatever the file's mode.
-fn cluster_of_key_file(path: &str) -> Option<String> {
+/// Says which cluster the first operator's key file names, whatever the file's mode.
+pub(super) fn key_file_sign(settings: &Settings) -> Option<String> {
+    let path = &settings.admin.first_key_file;
     let file: serde_json::Value = serde_json::from_slice(&std::fs::read(path).ok()?).ok()?;
-    file["cluster_id"].as_str().filter(|id| !id.is_empty()).map(str::to_owned)
+    let cluster_id = file["cluster_id"].as_str().filter(|id| !id.is_empty())?;
+    Some(format!("{path} is an operator's key of the cluster {cluster_id}"))
 }
 
 /// Waits until a caller asks for a node of a cluster by name, and describes the call.

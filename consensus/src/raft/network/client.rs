@@ -14,6 +14,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
 };
 use openraft::{AnyError, OptionalSend, Snapshot};
+use verdict_config::Code;
 
 use super::super::messages::{
     AppendResponseV1, FailureV1, RequestBody, Response, SNAPSHOT_CHUNK_BYTES, SnapshotChunkV1,
@@ -40,7 +41,7 @@ impl RaftNetworkFactory<TypeConfig> for RaftClients {
 
     async fn new_client(&mut self, target: NodeId, node: &NodeAttributes) -> RaftClient {
         let peer = Peer { node_id: target, attributes: Arc::new(node.clone()) };
-        RaftClient { network: Arc::clone(&self.0), peer, last_append: Duration::ZERO }
+        RaftClient { network: Arc::clone(&self.0), peer, last_append: Duration::ZERO, stored: None }
     }
 }
 
@@ -49,6 +50,8 @@ pub struct RaftClient {
     peer: Peer,
     /// The duration of the last request to append, whether it succeeded or not.
     last_append: Duration,
+    /// The highest index that the peer has acknowledged to this leader.
+    stored: Option<u64>,
 }
 
 fn rpc_error(error: &PeerError) -> RpcError {
@@ -98,6 +101,7 @@ impl RaftNetwork<TypeConfig> for RaftClient {
         {
             self.network.record_acceptance(self.peer.node_id, sent);
         }
+        self.check_stored(&rpc, &response);
         match response {
             Response::Append(AppendResponseV1::Success) => Ok(AppendEntriesResponse::Success),
             Response::Append(AppendResponseV1::PartialSuccess(upto)) => {
@@ -158,6 +162,28 @@ impl RaftNetwork<TypeConfig> for RaftClient {
 }
 
 impl RaftClient {
+    /// Reports a peer that lacks entries which it has acknowledged. openraft sends them again.
+    fn check_stored(&mut self, rpc: &AppendEntriesRequest<TypeConfig>, response: &Response) {
+        let previous = rpc.prev_log_id.map(|id| id.index);
+        match response {
+            Response::Append(AppendResponseV1::Success) => {
+                let last = rpc.entries.last().map(|entry| entry.log_id.index);
+                self.stored = self.stored.max(last.or(previous));
+            }
+            Response::Append(AppendResponseV1::Conflict) if previous <= self.stored => {
+                let (code, stored) = (Code::StateOutdated, self.stored.take());
+                tracing::error!(
+                    %code,
+                    peer = self.peer.node_id,
+                    stored,
+                    advice = code.advice(),
+                    "a member has lost entries that it had stored: it runs on an old copy of its disk"
+                );
+            }
+            _ => {}
+        }
+    }
+
     /// Sends a snapshot in chunks. The receiver returns the next offset, so that an interrupted
     /// transfer resumes.
     async fn send_snapshot(
