@@ -13,6 +13,7 @@ tests:
           - exp_labels: { severity: critical, job: verdict, instance: a }
             exp_annotations:
               summary: The node does not respond. Run `verdict status`.
+              runbook: docs/runbook.md#verdictnodedown
   - name: NodeDown does not fire
     interval: 1m
     input_series:
@@ -31,6 +32,7 @@ tests:
           - exp_labels: { severity: critical, job: verdict, instance: a }
             exp_annotations:
               summary: The node has no leader, so it gets no changes and no rollbacks. Run `verdict status`.
+              runbook: docs/runbook.md#verdictnoleader
   - name: NoLeader does not fire
     interval: 1m
     input_series:
@@ -49,6 +51,7 @@ tests:
           - exp_labels: { severity: warning, job: verdict, instance: a, alert: archive_failing }
             exp_annotations:
               summary: The archive fails, lacks a segment or cannot free the disk. /v1/alerts has the cause.
+              runbook: docs/runbook.md#verdictarchivetrouble
   - name: ArchiveTrouble does not fire
     interval: 1m
     input_series:
@@ -68,6 +71,7 @@ tests:
           - exp_labels: { severity: warning, job: verdict }
             exp_annotations:
               summary: No backup was completed for two intervals. Run `verdict backup` to see why.
+              runbook: docs/runbook.md#verdictbackupold
   - name: BackupOld does not fire
     interval: 1m
     input_series:
@@ -88,6 +92,7 @@ tests:
           - exp_labels: { severity: critical, job: verdict, instance: a }
             exp_annotations:
               summary: A write to the disk failed. Repair the disk and restart the node.
+              runbook: docs/runbook.md#verdictstoragefailed
   - name: StorageFailed does not fire
     interval: 1m
     input_series:
@@ -107,6 +112,7 @@ tests:
           - exp_labels: { severity: warning, job: verdict, instance: a }
             exp_annotations:
               summary: New records of the node have no second copy. /v1/alerts has the cause.
+              runbook: docs/runbook.md#verdictcopybehind
   - name: CopyBehind does not fire
     interval: 1m
     input_series:
@@ -126,6 +132,7 @@ tests:
           - exp_labels: { severity: warning, job: verdict, instance: a }
             exp_annotations:
               summary: The node serves an old revision. Its /v1/status has the reason.
+              runbook: docs/runbook.md#verdictrevisionbehind
   - name: RevisionBehind does not fire
     interval: 1m
     input_series:
@@ -146,6 +153,7 @@ tests:
           - exp_labels: { severity: critical, job: verdict, instance: a }
             exp_annotations:
               summary: More than 1 % of requests fail. Read the node's log.
+              runbook: docs/runbook.md#verdictservererrors
   - name: ServerErrors does not fire
     interval: 1m
     input_series:
@@ -165,6 +173,7 @@ tests:
           - exp_labels: { severity: warning, job: verdict, instance: a }
             exp_annotations:
               summary: The node refuses requests with status 429. Add nodes.
+              runbook: docs/runbook.md#verdictoverloaded
   - name: Overloaded does not fire
     interval: 1m
     input_series:
@@ -185,6 +194,7 @@ tests:
           - exp_labels: { severity: warning, job: verdict, flow: pay }
             exp_annotations:
               summary: More than 1 % of decisions take over 100 ms. Compare the stages in the dashboard.
+              runbook: docs/runbook.md#verdictslowdecisions
   - name: SlowDecisions does not fire
     interval: 1m
     input_series:
@@ -205,6 +215,7 @@ tests:
           - exp_labels: { severity: info, job: verdict, instance: a, result: failed }
             exp_annotations:
               summary: Exports by OTLP fail. Check the collector.
+              runbook: docs/runbook.md#verdicttelemetryfails
   - name: TelemetryFails does not fire
     interval: 1m
     input_series:
@@ -224,6 +235,7 @@ tests:
           - exp_labels: { severity: critical, job: verdict, model: risk }
             exp_annotations:
               summary: More than 1 % of the model's calls fail. Run `verdict admin monitor`.
+              runbook: docs/runbook.md#verdictmodelerrors
   - name: ModelErrors does not fire
     interval: 1m
     input_series:
@@ -243,6 +255,7 @@ tests:
           - exp_labels: { severity: critical, job: verdict, model: risk }
             exp_annotations:
               summary: The model returns NaN. Withdraw it.
+              runbook: docs/runbook.md#verdictmodelnotanumber
   - name: ModelNotANumber does not fire
     interval: 1m
     input_series:
@@ -262,6 +275,7 @@ tests:
           - exp_labels: { severity: warning, job: verdict, model: risk, column: mcc }
             exp_annotations:
               summary: At least 5 % of the rows have a category in this column that the model has not learnt.
+              runbook: docs/runbook.md#verdictunknowncategories
   - name: UnknownCategories does not fire
     interval: 1m
     input_series:
@@ -283,6 +297,7 @@ tests:
           - exp_labels: { severity: warning, job: verdict, model: risk }
             exp_annotations:
               summary: The accuracy is 5 points below what the scores imply. Consider a new training.
+              runbook: docs/runbook.md#verdictmodelaccuracyloss
   - name: ModelAccuracyLoss does not fire
     interval: 1m
     input_series:
@@ -304,6 +319,7 @@ tests:
           - exp_labels: { severity: info, job: verdict, model: risk }
             exp_annotations:
               summary: More than a quarter of the inputs have drifted. Run `verdict admin monitor`.
+              runbook: docs/runbook.md#verdictinputdrift
   - name: InputDrift does not fire
     interval: 1m
     input_series:
@@ -324,6 +340,7 @@ tests:
           - exp_labels: { severity: warning, job: verdict }
             exp_annotations:
               summary: A suite failed or could not run. Run `verdict model suite results`.
+              runbook: docs/runbook.md#verdictsuitefailed
   - name: SuiteFailed does not fire
     interval: 1m
     input_series:
@@ -344,6 +361,7 @@ tests:
           - exp_labels: { severity: warning, job: verdict }
             exp_annotations:
               summary: The cluster withdrew a challenger. Run `verdict admin rollout list`.
+              runbook: docs/runbook.md#verdictrolledback
   - name: RolledBack does not fire
     interval: 1m
     input_series:
@@ -363,6 +381,7 @@ tests:
           - exp_labels: { severity: warning, job: verdict, instance: a }
             exp_annotations:
               summary: The node's circuit breaker stopped a challenger. Run `verdict admin rollout list`.
+              runbook: docs/runbook.md#verdictcanarytripped
   - name: CanaryTripped does not fire
     interval: 1m
     input_series:
@@ -381,6 +400,7 @@ tests:
           - exp_labels: { severity: warning, job: verdict }
             exp_annotations:
               summary: The cluster rolls nothing back. Run `verdict admin freeze --release` when you are done.
+              runbook: docs/runbook.md#verdictautomationfrozen
   - name: AutomationFrozen does not fire
     interval: 1m
     input_series:
@@ -399,9 +419,90 @@ tests:
           - exp_labels: { severity: warning, job: verdict }
             exp_annotations:
               summary: Rollouts take no further step. Wait, or raise the budget in automation/policy.
+              runbook: docs/runbook.md#verdictbudgetspent
   - name: BudgetSpent does not fire
     interval: 1m
     input_series:
       - { series: 'verdict_automation_budget_left{job="verdict",instance="a"}', values: 1x60 }
     alert_rule_test:
       - { alertname: VerdictBudgetSpent, eval_time: 1h, exp_alerts: [] }
+
+  - name: DiskLow fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_disk_free_bytes{job="verdict",instance="a"}', values: 9x60 }
+      - { series: 'verdict_disk_size_bytes{job="verdict",instance="a"}', values: 100x60 }
+    alert_rule_test:
+      - alertname: VerdictDiskLow
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict, instance: a }
+            exp_annotations:
+              summary: Less than 10 % of the disk of the state folder is free. Enlarge it, or lower the retention.
+              runbook: docs/runbook.md#verdictdisklow
+  - name: DiskLow does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_disk_free_bytes{job="verdict",instance="a"}', values: 11x60 }
+      - { series: 'verdict_disk_size_bytes{job="verdict",instance="a"}', values: 100x60 }
+    alert_rule_test:
+      - { alertname: VerdictDiskLow, eval_time: 1h, exp_alerts: [] }
+
+  - name: MemoryHigh fires
+    interval: 1m
+    input_series:
+      - { series: 'process_resident_memory_bytes{job="verdict",instance="a"}', values: 91x60 }
+      - { series: 'verdict_memory_limit_bytes{job="verdict",instance="a"}', values: 100x60 }
+    alert_rule_test:
+      - alertname: VerdictMemoryHigh
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict, instance: a }
+            exp_annotations:
+              summary: The node uses over 90 % of its memory. Give it more, or lower its budgets.
+              runbook: docs/runbook.md#verdictmemoryhigh
+  - name: MemoryHigh does not fire
+    interval: 1m
+    input_series:
+      - { series: 'process_resident_memory_bytes{job="verdict",instance="a"}', values: 89x60 }
+      - { series: 'verdict_memory_limit_bytes{job="verdict",instance="a"}', values: 100x60 }
+    alert_rule_test:
+      - { alertname: VerdictMemoryHigh, eval_time: 1h, exp_alerts: [] }
+
+  - name: CertificateEnds fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_certificate_end_seconds{job="verdict",instance="a",certificate="http"}', values: 600000x60 }
+    alert_rule_test:
+      - alertname: VerdictCertificateEnds
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: verdict, instance: a, certificate: http }
+            exp_annotations:
+              summary: A certificate ends within 7 days. Run `verdict doctor`.
+              runbook: docs/runbook.md#verdictcertificateends
+  - name: CertificateEnds does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_certificate_end_seconds{job="verdict",instance="a",certificate="http"}', values: 610000x60 }
+    alert_rule_test:
+      - { alertname: VerdictCertificateEnds, eval_time: 1h, exp_alerts: [] }
+
+  - name: JournalLost fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_journal_lost{job="verdict",instance="a"}', values: 0x59 1 }
+    alert_rule_test:
+      - alertname: VerdictJournalLost
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: critical, job: verdict, instance: a }
+            exp_annotations:
+              summary: Files of the journal are gone. /readyz has the details.
+              runbook: docs/runbook.md#verdictjournallost
+  - name: JournalLost does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_journal_lost{job="verdict",instance="a"}', values: 0x60 }
+    alert_rule_test:
+      - { alertname: VerdictJournalLost, eval_time: 1h, exp_alerts: [] }

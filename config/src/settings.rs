@@ -25,6 +25,7 @@ mod backup;
 mod cluster;
 mod experiments;
 mod learning;
+mod memory;
 mod monitoring;
 mod rollouts;
 mod telemetry;
@@ -168,6 +169,8 @@ pub struct NodeSettings {
     pub drain_timeout_ms: u64,
     /// Whether the node may run learning jobs. `verdict dev` needs `--learning`.
     pub learning: bool,
+    /// Memory that the default budgets follow; 0 for the limit of the cgroup, or else the machine's.
+    pub memory_bytes: u64,
 }
 
 impl Default for NodeSettings {
@@ -183,6 +186,7 @@ impl Default for NodeSettings {
             drain_delay_ms: 0,
             drain_timeout_ms: 30_000,
             learning: true,
+            memory_bytes: 0,
         }
     }
 }
@@ -234,6 +238,10 @@ impl Settings {
         }
         if self.node.data_dir.is_empty() {
             fault("node.data_dir", "name a folder for the node's state".to_owned());
+        }
+        if (1..memory::MEMORY_BYTES_MIN).contains(&self.node.memory_bytes) {
+            let message = format!("write 0, or at least {} bytes", memory::MEMORY_BYTES_MIN);
+            fault("node.memory_bytes", message);
         }
         self.validate_http(&mut fault);
         self.validate_keys(&mut fault);

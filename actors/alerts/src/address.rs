@@ -1,7 +1,8 @@
 //! The check of addresses before a connection.
 //!
 //! The check is the HTTP client's resolver. So it sees the very addresses that the client connects
-//! to, whatever the spelling of the host and whatever DNS answered a moment before.
+//! to, whatever the spelling of the host and whatever DNS answered a moment before. A proxy
+//! resolves the host again, so only TLS proves which host it has reached.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -78,9 +79,21 @@ pub(crate) struct AddressRefused(IpAddr);
 #[derive(Debug)]
 pub(crate) struct CheckedResolver {
     pub(crate) allowed: Vec<Network>,
+    /// The target, if the client connects to a proxy.
+    pub(crate) behind_proxy: Option<Uri>,
 }
 
 impl CheckedResolver {
+    fn check(&self, uri: &Uri, addresses: &ResolvedSocketAddrs) -> Result<(), ureq::Error> {
+        let has_tls = uri.scheme_str() == Some("https");
+        match addresses.iter().find(|address| !self.allows(address.ip(), has_tls)) {
+            Some(refused) => {
+                Err(ureq::Error::Io(std::io::Error::other(AddressRefused(refused.ip()))))
+            }
+            None => Ok(()),
+        }
+    }
+
     fn allows(&self, address: IpAddr, has_tls: bool) -> bool {
         let address = match address {
             IpAddr::V6(address) if address.to_bits() >> 32 == NAT64_PREFIX => {
@@ -101,14 +114,19 @@ impl Resolver for CheckedResolver {
         config: &Config,
         timeout: NextTimeout,
     ) -> Result<ResolvedSocketAddrs, ureq::Error> {
-        let addresses = DefaultResolver::default().resolve(uri, config, timeout)?;
-        let has_tls = uri.scheme_str() == Some("https");
-        match addresses.iter().find(|address| !self.allows(address.ip(), has_tls)) {
-            Some(refused) => {
-                Err(ureq::Error::Io(std::io::Error::other(AddressRefused(refused.ip()))))
-            }
-            None => Ok(addresses),
+        let resolver = DefaultResolver::default();
+        let Some(target) = &self.behind_proxy else {
+            let addresses = resolver.resolve(uri, config, timeout)?;
+            return self.check(uri, &addresses).map(|()| addresses);
+        };
+        // A network with a proxy often resolves no outside name, and may not even respond.
+        let brief = NextTimeout { after: timeout.after / 4, ..timeout };
+        match resolver.resolve(target, config, brief) {
+            Ok(addresses) => self.check(target, &addresses)?,
+            Err(_) if target.scheme_str() == Some("https") => {}
+            Err(error) => return Err(error),
         }
+        resolver.resolve(uri, config, timeout)
     }
 }
 
@@ -119,7 +137,8 @@ mod tests {
     #[test]
     fn public_addresses_need_tls_and_others_need_their_network() {
         assert!(NOT_PUBLIC.into_iter().all(|text| Network::parse(text).is_some()));
-        let resolver = CheckedResolver { allowed: vec![Network::parse("10.2.0.0/16").unwrap()] };
+        let allowed = vec![Network::parse("10.2.0.0/16").unwrap()];
+        let resolver = CheckedResolver { allowed, behind_proxy: None };
         let check = |addresses: &str, expected: [bool; 2]| {
             for text in addresses.split(' ') {
                 let found = [true, false].map(|tls| resolver.allows(text.parse().unwrap(), tls));

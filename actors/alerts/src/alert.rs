@@ -47,6 +47,12 @@ impl Alert {
         Self { flow, ..self }
     }
 
+    /// Returns the section of the manual that says what to do.
+    #[must_use]
+    pub fn runbook(&self) -> String {
+        format!("docs/runbook.md#{}", self.name)
+    }
+
     /// Returns whether both have the same name and subject.
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {
@@ -81,6 +87,15 @@ impl AlertStatus {
             Self::Resolved => "resolved",
         }
     }
+}
+
+/// The cluster that sends a notification.
+#[derive(Debug, Clone, Copy)]
+pub struct Sender<'a> {
+    /// Its id.
+    pub cluster_id: &'a str,
+    /// Its id before any restore.
+    pub origin: &'a str,
 }
 
 /// One message for the targets.

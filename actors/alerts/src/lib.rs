@@ -11,11 +11,12 @@
 
 mod address;
 mod alert;
+pub mod outbound;
 mod state;
 mod template;
 mod webhook;
 
-pub use alert::{Alert, AlertStatus, Notification};
+pub use alert::{Alert, AlertStatus, Notification, Sender};
 pub use state::{AlertState, Cursor, FIRING_MAX, FiringAlert, NOTIFICATIONS_MAX};
 pub use verdict_config::settings::AlertSeverity;
 pub use webhook::{DeliveryError, Webhook};

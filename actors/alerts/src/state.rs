@@ -52,6 +52,10 @@ pub struct AlertState {
     pub cursors: BTreeMap<String, Cursor>,
     /// The sequence of the newest notification.
     pub sequence: u64,
+    /// The id of the cluster that first had a target. A restore changes a cluster's id and keeps
+    /// this one, so that the restored cluster can resolve earlier incidents.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
 }
 
 impl AlertState {

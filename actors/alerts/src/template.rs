@@ -6,7 +6,7 @@ use ring::digest::{SHA256, digest};
 use serde_json::{Value as Json, json};
 use verdict_config::settings::AlertSeverity;
 
-use crate::alert::{Alert, AlertStatus, Notification};
+use crate::alert::{Alert, AlertStatus, Notification, Sender};
 
 /// Returns Verdict's own body, in the layout that Standard Webhooks recommends.
 pub(crate) fn plain(notification: &Notification, cluster_id: &str) -> Json {
@@ -23,6 +23,7 @@ pub(crate) fn plain(notification: &Notification, cluster_id: &str) -> Json {
             "severity": alert.severity,
             "summary": alert.summary,
             "since": since,
+            "runbook": alert.runbook(),
         },
     })
 }
@@ -44,15 +45,21 @@ pub(crate) fn slack(notification: &Notification) -> Json {
         "blocks": [
             { "type": "section", "text": { "type": "mrkdwn", "text": format!("*{title}*"), "verbatim": true } },
             { "type": "section", "text": { "type": "plain_text", "text": escape(summary) } },
+            { "type": "context", "elements": [{ "type": "plain_text", "text": notification.alert.runbook() }] },
         ],
     })
 }
 
 /// Returns an event of PagerDuty's Events API, version 2. The beginning and the end of an alert
-/// have the same `dedup_key`.
-pub(crate) fn pagerduty(notification: &Notification, cluster_id: &str, routing_key: &str) -> Json {
+/// have the same `dedup_key`, also across a restore.
+pub(crate) fn pagerduty(
+    notification: &Notification,
+    sender: Sender<'_>,
+    routing_key: &str,
+) -> Json {
+    let Sender { cluster_id, origin } = sender;
     let Alert { name, subject, severity, summary, flow } = &notification.alert;
-    let identity = digest(&SHA256, format!("{cluster_id} {name} {subject}").as_bytes());
+    let identity = digest(&SHA256, format!("{origin} {name} {subject}").as_bytes());
     let is_firing = notification.status == AlertStatus::Firing;
     json!({
         "routing_key": routing_key,
@@ -65,7 +72,7 @@ pub(crate) fn pagerduty(notification: &Notification, cluster_id: &str, routing_k
             "timestamp": notification.since,
             "component": subject,
             "class": name,
-            "custom_details": { "flow": flow },
+            "custom_details": { "flow": flow, "runbook": notification.alert.runbook() },
         },
     })
 }

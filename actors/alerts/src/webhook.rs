@@ -2,23 +2,27 @@
 //!
 //! The path of a URL can be a secret. So no error here repeats a URL or a text of the HTTP client.
 
-use std::io::Read;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use parking_lot::Mutex;
 use ring::hmac;
-use ureq::http::Uri;
+use ureq::http::{Response, Uri};
 use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
 use ureq::unversioned::transport::DefaultConnector;
 use verdict_config::settings::{AlertFormat, AlertTarget, AlertsSettings, SecretText};
-use verdict_config::{Code, Fault, TimestampMs};
+use verdict_config::{Fault, TimestampMs};
 
 use crate::address::{AddressRefused, CheckedResolver, Network};
-use crate::alert::Notification;
+use crate::alert::{Notification, Sender};
+use crate::outbound::{invalid, read_file, read_proxy, read_retry_after, read_secret};
 use crate::template;
 
-const FILE_BYTES_MAX: u64 = 1 << 20;
+/// The most signing keys of a target.
+const KEYS_MAX: usize = 4;
+/// The status by which a receiver asks for no more webhooks.
+const GONE: u16 = 410;
 
 /// The failure of one attempt.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -38,9 +42,11 @@ pub struct Webhook {
     settings: AlertsSettings,
     allowed: Vec<Network>,
     url: Uri,
-    key: Option<hmac::Key>,
+    keys: Vec<hmac::Key>,
     routing_key: String,
     agent: ureq::Agent,
+    /// The URL whose last response had status 410.
+    gone: Mutex<Option<Uri>>,
 }
 
 impl std::fmt::Debug for Webhook {
@@ -72,9 +78,12 @@ impl Webhook {
         settings: &AlertsSettings,
         allowed: Vec<Network>,
     ) -> Result<Self, Fault> {
-        // A proxy would resolve the host itself, and a redirect would leave the allow-list.
+        let url = parse_url(&read_secret("url", &target.url)?, &settings.allow_hosts)?;
+        let proxy = read_proxy("proxy", target.proxy.as_ref())?;
+        let behind_proxy = proxy.is_some().then(|| url.clone());
+        // A redirect would leave the allow-list.
         let mut config = ureq::Agent::config_builder()
-            .proxy(None)
+            .proxy(proxy)
             .max_redirects(0)
             .max_idle_connections(0)
             .http_status_as_error(false)
@@ -94,13 +103,14 @@ impl Webhook {
             config = config.tls_config(TlsConfig::builder().root_certs(roots).build());
         }
         let routing_key = target.routing_key.as_ref().map(|key| read_secret("routing_key", key));
-        let resolver = CheckedResolver { allowed: allowed.clone() };
+        let resolver = CheckedResolver { allowed: allowed.clone(), behind_proxy };
         Ok(Self {
             target: target.clone(),
             settings: settings.clone(),
             allowed,
-            url: parse_url(&read_secret("url", &target.url)?, &settings.allow_hosts)?,
-            key: target.secret.as_ref().map(read_key).transpose()?,
+            url,
+            keys: target.secret.as_ref().map(read_keys).transpose()?.unwrap_or_default(),
+            gone: Mutex::default(),
             routing_key: routing_key.transpose()?.unwrap_or_default(),
             agent: ureq::Agent::with_parts(config.build(), DefaultConnector::default(), resolver),
         })
@@ -121,57 +131,73 @@ impl Webhook {
     /// Sends a notification once, signed as version 1 of Standard Webhooks specifies. It blocks for
     /// at most `alerts.timeout_ms`, and never reads the body of the response.
     ///
+    /// After status 410 it sends only tests, until one succeeds or the URL changes.
+    ///
     /// # Errors
     /// The address is refused, there is no response, or its status is not 2xx.
     pub fn send(
         &self,
         notification: &Notification,
-        cluster_id: &str,
+        sender: Sender<'_>,
         now: TimestampMs,
     ) -> Result<(), DeliveryError> {
         // A platform may have replaced the files. If they are invalid, those of the start apply.
-        let current = Self::open(&self.target, &self.settings, self.allowed.clone());
-        current.as_ref().unwrap_or(self).post(notification, cluster_id, now)
+        let reopened = Self::open(&self.target, &self.settings, self.allowed.clone());
+        let current = reopened.as_ref().unwrap_or(self);
+        let is_test = notification.sequence == 0;
+        if !is_test && self.gone.lock().as_ref() == Some(&current.url) {
+            return Err(refusal(GONE, None));
+        }
+        let response = current.post(notification, sender, now).map_err(|error| DeliveryError {
+            detail: describe(&error),
+            is_rejection: false,
+            retry_after: None,
+        })?;
+        let status = response.status().as_u16();
+        *self.gone.lock() = (status == GONE).then(|| current.url.clone());
+        if response.status().is_success() {
+            return Ok(());
+        }
+        let now = UNIX_EPOCH + Duration::from_millis(now.0.try_into().unwrap_or(0));
+        Err(refusal(status, read_retry_after(response.headers(), now)))
     }
 
     fn post(
         &self,
         notification: &Notification,
-        cluster_id: &str,
+        sender: Sender<'_>,
         now: TimestampMs,
-    ) -> Result<(), DeliveryError> {
+    ) -> Result<Response<ureq::Body>, ureq::Error> {
+        let cluster_id = sender.cluster_id;
         let body = match self.target.format {
             AlertFormat::Json => template::plain(notification, cluster_id),
             AlertFormat::Slack => template::slack(notification),
-            AlertFormat::PagerDuty => {
-                template::pagerduty(notification, cluster_id, &self.routing_key)
-            }
+            AlertFormat::PagerDuty => template::pagerduty(notification, sender, &self.routing_key),
         };
         let (body, id, seconds) = (body.to_string(), notification.id(cluster_id), now.seconds());
         let mut request = (self.agent.post(&self.url))
             .content_type("application/json")
             .header("webhook-id", &id)
             .header("webhook-timestamp", seconds);
-        if let Some(key) = &self.key {
-            let tag = hmac::sign(key, format!("{id}.{seconds}.{body}").as_bytes());
-            request = request.header("webhook-signature", format!("v1,{}", STANDARD.encode(tag)));
+        let signed = format!("{id}.{seconds}.{body}");
+        let sign = |key| format!("v1,{}", STANDARD.encode(hmac::sign(key, signed.as_bytes())));
+        let signatures: Vec<String> = self.keys.iter().map(sign).collect();
+        if !signatures.is_empty() {
+            request = request.header("webhook-signature", signatures.join(" "));
         }
-        let response = request.send(&body).map_err(|error| DeliveryError {
-            detail: describe(&error),
-            is_rejection: false,
-            retry_after: None,
-        })?;
-        let status = response.status().as_u16();
-        let detail = match status {
-            200..=299 => return Ok(()),
-            300..=399 => format!("the receiver redirects with status {status}: set the final URL"),
-            _ => format!("the receiver responded with status {status}"),
-        };
-        let pause = response.headers().get("retry-after");
-        let pause = pause.and_then(|value| value.to_str().ok()?.parse().ok());
-        let is_rejection = matches!(status, 400 | 413 | 422);
-        Err(DeliveryError { detail, is_rejection, retry_after: pause.map(Duration::from_secs) })
+        request.send(&body)
     }
+}
+
+fn refusal(status: u16, retry_after: Option<Duration>) -> DeliveryError {
+    let detail = match status {
+        300..=399 => format!("the receiver redirects with status {status}: set the final URL"),
+        GONE => "the receiver is gone (status 410) and gets no more alerts: change its URL, or \
+                 repair it and run `verdict admin alerts test` on the leader"
+            .to_owned(),
+        _ => format!("the receiver responded with status {status}"),
+    };
+    DeliveryError { detail, is_rejection: matches!(status, 400 | GONE | 413 | 422), retry_after }
 }
 
 fn describe(error: &ureq::Error) -> String {
@@ -185,14 +211,13 @@ fn describe(error: &ureq::Error) -> String {
             }
             _ => "the host cannot be resolved or reached".to_owned(),
         },
+        ureq::Error::ConnectProxyFailed(_) => {
+            "the proxy refused the connection: check its rules and its password".to_owned()
+        }
         ureq::Error::Timeout(_) => "no response within alerts.timeout_ms".to_owned(),
         ureq::Error::Tls(_) | ureq::Error::Rustls(_) => TLS.to_owned(),
         _ => "the host sent no valid HTTP response".to_owned(),
     }
-}
-
-fn invalid(path: &str, message: impl Into<String>) -> Fault {
-    Fault::new(Code::SettingsInvalid, path, message.into())
 }
 
 fn parse_url(text: &str, allow_hosts: &[String]) -> Result<Uri, Fault> {
@@ -208,23 +233,15 @@ fn parse_url(text: &str, allow_hosts: &[String]) -> Result<Uri, Fault> {
     Ok(url)
 }
 
-fn read_key(secret: &SecretText) -> Result<hmac::Key, Fault> {
-    let text = read_secret("secret", secret)?;
-    let bytes = text.strip_prefix("whsec_").and_then(|encoded| STANDARD.decode(encoded).ok());
-    let bytes = bytes.filter(|bytes| (24..=64).contains(&bytes.len()));
-    let key = bytes.map(|bytes| hmac::Key::new(hmac::HMAC_SHA256, &bytes));
-    key.ok_or_else(|| invalid("secret", "write whsec_ and 24 to 64 random bytes in base64"))
-}
-
-fn read_secret(path: &str, secret: &SecretText) -> Result<String, Fault> {
-    match secret.expose().strip_prefix("file:") {
-        Some(file) => Ok(read_file(path, file)?.trim().to_owned()),
-        None => Ok(secret.expose().to_owned()),
-    }
-}
-
-fn read_file(path: &str, file: &str) -> Result<String, Fault> {
-    let opened = std::fs::File::open(file);
-    let text = opened.and_then(|opened| std::io::read_to_string(opened.take(FILE_BYTES_MAX)));
-    text.map_err(|error| invalid(path, format!("{file} cannot be read: {}", error.kind())))
+fn read_keys(secret: &SecretText) -> Result<Vec<hmac::Key>, Fault> {
+    let parse = |text: &str| {
+        let bytes = STANDARD.decode(text.strip_prefix("whsec_")?).ok()?;
+        (24..=64).contains(&bytes.len()).then(|| hmac::Key::new(hmac::HMAC_SHA256, &bytes))
+    };
+    let keys: Option<Vec<_>> =
+        read_secret("secret", secret)?.split_whitespace().map(parse).collect();
+    keys.filter(|keys| (1..=KEYS_MAX).contains(&keys.len())).ok_or_else(|| {
+        let form = "write whsec_ and 24 to 64 random bytes in base64";
+        invalid("secret", format!("{form}; during a rotation, up to {KEYS_MAX} such keys"))
+    })
 }

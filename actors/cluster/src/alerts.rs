@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use verdict_alerts::{
-    Alert, AlertSeverity, AlertState, AlertStatus, DeliveryError, Notification, Webhook,
+    Alert, AlertSeverity, AlertState, AlertStatus, DeliveryError, Notification, Sender, Webhook,
 };
 use verdict_config::definition::SilenceDefinition;
 use verdict_config::settings::AlertsSettings;
@@ -24,6 +24,8 @@ pub struct Alerts {
     pub(crate) webhooks: Vec<Arc<Webhook>>,
     /// Pause before the first retry.
     pub(crate) retry: Duration,
+    /// Silence of a voter from which an alert fires.
+    pub(crate) voter_down: Duration,
     /// The checkpoint that was parsed last.
     parsed: Mutex<(Arc<[u8]>, Arc<AlertState>)>,
     /// Held during a write, so that the leader's duties do not conflict with each other.
@@ -38,6 +40,7 @@ impl Alerts {
         Ok(Self {
             webhooks: Webhook::open_all(settings)?.into_iter().map(Arc::new).collect(),
             retry: Duration::from_millis(settings.retry_ms),
+            voter_down: Duration::from_millis(settings.voter_down_ms),
             parsed: Mutex::default(),
             writing: tokio::sync::Mutex::default(),
             testing: tokio::sync::Mutex::default(),
@@ -79,6 +82,9 @@ impl Alerts {
         let before = self.parse(stored.as_ref());
         let mut state = AlertState::clone(&before);
         state.register(&self.webhooks.iter().map(|webhook| webhook.name()).collect::<Vec<_>>());
+        if !self.webhooks.is_empty() {
+            state.origin.get_or_insert_with(|| log.cluster_id().to_owned());
+        }
         change(&mut state);
         let (silences, now) = (silences(&log.catalogue()), clock::now());
         let is_silenced = |alert: &Alert| {
@@ -111,12 +117,41 @@ impl Alerts {
             |status| Notification { sequence: 0, status, alert: alert.clone(), since: at, at };
         let tests = self.webhooks.iter().map(|webhook| async move {
             let both = async {
-                send(webhook, build(AlertStatus::Firing), log).await?;
-                send(webhook, build(AlertStatus::Resolved), log).await
+                self.send(webhook, build(AlertStatus::Firing), log).await?;
+                self.send(webhook, build(AlertStatus::Resolved), log).await
             };
             (webhook.name().to_owned(), both.await)
         });
         futures::future::join_all(tests).await
+    }
+
+    /// Makes one attempt on a blocking thread, and counts it.
+    pub(crate) async fn send(
+        &self,
+        webhook: &Arc<Webhook>,
+        notification: Notification,
+        log: &RaftLog,
+    ) -> Result<(), DeliveryError> {
+        let (target, cluster_id) = (webhook.name().to_owned(), log.cluster_id().to_owned());
+        let webhook = Arc::clone(webhook);
+        let state = self.state(log);
+        let work = move || {
+            let origin = state.origin.as_deref().unwrap_or(&cluster_id);
+            webhook.send(&notification, Sender { cluster_id: &cluster_id, origin }, clock::now())
+        };
+        let sent = spawn::blocking("webhook", work).await.ok();
+        let sent = sent.unwrap_or_else(|| {
+            let detail = "the delivery panicked: report the log of the node".to_owned();
+            Err(DeliveryError { detail, is_rejection: false, retry_after: None })
+        });
+        let result = match &sent {
+            Ok(()) => "delivered",
+            Err(error) if error.is_rejection => "rejected",
+            Err(_) => "failed",
+        };
+        metrics::counter!("verdict_alert_deliveries_total", "target" => target, "result" => result)
+            .increment(1);
+        sent
     }
 }
 
@@ -127,36 +162,13 @@ pub fn silences(catalogue: &Catalogue) -> Vec<(String, SilenceDefinition)> {
     objects.filter_map(|object| Some((object.id.name.to_string(), object.parse().ok()?))).collect()
 }
 
-/// Makes one attempt on a blocking thread, and counts it.
-pub(crate) async fn send(
-    webhook: &Arc<Webhook>,
-    notification: Notification,
-    log: &RaftLog,
-) -> Result<(), DeliveryError> {
-    let (target, cluster_id) = (webhook.name().to_owned(), log.cluster_id().to_owned());
-    let webhook = Arc::clone(webhook);
-    let work = move || webhook.send(&notification, &cluster_id, clock::now());
-    let sent = spawn::blocking("webhook", work).await.ok();
-    let sent = sent.unwrap_or_else(|| {
-        let detail = "the delivery panicked: report the log of the node".to_owned();
-        Err(DeliveryError { detail, is_rejection: false, retry_after: None })
-    });
-    let result = match &sent {
-        Ok(()) => "delivered",
-        Err(error) if error.is_rejection => "rejected",
-        Err(_) => "failed",
-    };
-    metrics::counter!("verdict_alert_deliveries_total", "target" => target, "result" => result)
-        .increment(1);
-    sent
-}
-
 /// Logs alerts that begin or end, also silenced ones.
 fn log_difference(before: &AlertState, after: &AlertState) {
     for alert in after.firing.iter().map(|known| &known.alert) {
         if !before.firing.iter().any(|known| known.alert == *alert) {
             let Alert { name, subject, severity, summary, .. } = alert;
-            tracing::warn!(alert = name, subject, ?severity, summary, "an alert fires");
+            let runbook = alert.runbook();
+            tracing::warn!(alert = name, subject, ?severity, summary, runbook, "an alert fires");
         }
     }
     for alert in before.firing.iter().map(|known| &known.alert) {

@@ -1,13 +1,16 @@
 //! Prometheus metrics of the cluster's log and its connections.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use metrics::{Unit, describe_counter, describe_gauge, gauge};
+use rustls_pki_types::{CertificateDer, UnixTime};
 use verdict_alerts::AlertSeverity::{Critical, Info, Warning};
 use verdict_config::ObjectKind;
 use verdict_config::definition::{RolloutAction, RolloutPhase, Traffic};
 use verdict_consensus::rollouts::read_automation;
 use verdict_consensus::{Catalogue, Log};
+use webpki::KeyUsage;
 
 use crate::Cluster;
 
@@ -74,14 +77,7 @@ const GAUGES: &[(&str, Unit, &str)] = &[
     ("verdict_rows_shards_held", Unit::Count, "Shards of which this node is a holder."),
     ("verdict_rows_shards_moving", Unit::Count, "Shards that this node has to merge or drop."),
     ("verdict_rows_backlog_bytes", Unit::Bytes, "Bytes of the journal that a holder still needs."),
-    ("verdict_peer_connections_opened", Unit::Count, "Connections to peers made since the start."),
-    (
-        "verdict_peer_connections_refused",
-        Unit::Count,
-        "Connections to peers that could not be made since the start.",
-    ),
-    ("verdict_peer_sent_bytes", Unit::Bytes, "Bytes sent to peers since the start."),
-    ("verdict_peer_received_bytes", Unit::Bytes, "Bytes received from peers since the start."),
+    ("verdict_certificate_end_seconds", Unit::Seconds, "End of a certificate, since 1970."),
 ];
 
 /// Registers the description of each metric.
@@ -90,6 +86,10 @@ pub fn describe() {
         describe_gauge!(*name, *unit, *help);
     }
     for (name, help) in [
+        ("verdict_peer_connections_opened", "Connections to peers that this node made."),
+        ("verdict_peer_connections_refused", "Connections to peers that could not be made."),
+        ("verdict_peer_sent_bytes", "Bytes sent to peers."),
+        ("verdict_peer_received_bytes", "Bytes received from peers."),
         ("verdict_alert_deliveries_total", "Attempts to call a webhook, by target and result."),
         ("verdict_alerts_dropped_total", "Notifications that were given up, by target."),
         ("verdict_rollout_transitions_total", "Actions on rollouts while this node led."),
@@ -199,9 +199,30 @@ pub fn record(cluster: &Cluster) {
         .map_or(0, |oldest| verdict_supervision::clock::now().0.saturating_sub(oldest.0));
     set("verdict_outbox_oldest_seconds", age_ms.max(0) as f64 / 1e3);
     let counts = cluster.clients().counts();
-    let current = |count: &std::sync::atomic::AtomicU64| count.load(Ordering::Relaxed) as f64;
-    set("verdict_peer_connections_opened", current(&counts.opened));
-    set("verdict_peer_connections_refused", current(&counts.refused));
-    set("verdict_peer_sent_bytes", current(&counts.bytes_sent));
-    set("verdict_peer_received_bytes", current(&counts.bytes_received));
+    for (name, count) in [
+        ("verdict_peer_connections_opened", &counts.opened),
+        ("verdict_peer_connections_refused", &counts.refused),
+        ("verdict_peer_sent_bytes", &counts.bytes_sent),
+        ("verdict_peer_received_bytes", &counts.bytes_received),
+    ] {
+        metrics::counter!(name).absolute(count.load(Ordering::Relaxed));
+    }
+    if !cluster.has_provided_certificates()
+        && let Some(certificate) = cluster.inner.identity.lock().chain.first()
+    {
+        record_certificate("node", certificate);
+    }
+}
+
+/// Sets the gauge for the end of a certificate, DER.
+pub fn record_certificate(name: &'static str, certificate: &[u8]) {
+    let certificate = CertificateDer::from(certificate);
+    let Ok(parsed) = webpki::EndEntityCert::try_from(&certificate) else { return };
+    // The library gives the end only in the error for a later time.
+    let (late, usage) = (UnixTime::since_unix_epoch(Duration::MAX), KeyUsage::server_auth());
+    let checked = parsed.verify_for_usage(&[], &[], &[], late, usage, None, None);
+    if let Err(webpki::Error::CertExpired { not_after, .. }) = checked {
+        let end = not_after.as_secs() as f64;
+        gauge!("verdict_certificate_end_seconds", "certificate" => name).set(end);
+    }
 }

@@ -21,6 +21,8 @@ pub struct AlertsSettings {
     pub timeout_ms: u64,
     /// Pause before the first retry. It doubles up to 64 times this value.
     pub retry_ms: u64,
+    /// Time for which the leader does not reach a voter before `voter_down` fires.
+    pub voter_down_ms: u64,
 }
 
 impl Default for AlertsSettings {
@@ -31,6 +33,7 @@ impl Default for AlertsSettings {
             allow_networks: Vec::new(),
             timeout_ms: 5_000,
             retry_ms: 1_000,
+            voter_down_ms: 60_000,
         }
     }
 }
@@ -47,6 +50,7 @@ pub struct AlertTarget {
     #[serde(default)]
     pub format: AlertFormat,
     /// The signing key: `whsec_` and 24 to 64 bytes in base64. The format `json` needs it.
+    /// During a rotation it holds several keys, separated by spaces or lines.
     #[serde(default)]
     pub secret: Option<SecretText>,
     /// The integration key for the format `pagerduty`.
@@ -58,6 +62,9 @@ pub struct AlertTarget {
     /// A PEM file with the certificate authority of the receiver, in place of the public ones.
     #[serde(default)]
     pub ca_file: Option<String>,
+    /// The URL of an HTTP proxy for this target, such as `http://proxy.internal:3128`.
+    #[serde(default)]
+    pub proxy: Option<SecretText>,
 }
 
 /// A secret, or `file:PATH` for the file that holds it. It is never printed or serialised.
@@ -132,6 +139,10 @@ impl AlertsSettings {
         let times = [("alerts.timeout_ms", self.timeout_ms), ("alerts.retry_ms", self.retry_ms)];
         for (path, value) in times.into_iter().filter(|(_, value)| !(10..=60_000).contains(value)) {
             fault(path, format!("{value} is not between 10 and 60000"));
+        }
+        if !(100..=86_400_000).contains(&self.voter_down_ms) {
+            let message = format!("{} is not between 100 and 86400000", self.voter_down_ms);
+            fault("alerts.voter_down_ms", message);
         }
         if self.targets.len() > TARGETS_MAX {
             fault("alerts.targets", format!("name at most {TARGETS_MAX} targets"));

@@ -2,16 +2,21 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::SecretText;
+
 /// Export of traces and metrics by OTLP over HTTP.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct TelemetrySettings {
-    /// Base URL of the collector, such as `http://127.0.0.1:4318`. If empty, the export is off.
+    /// Base URL of the collector, such as `http://127.0.0.1:4318`. If empty, the variable
+    /// `OTEL_EXPORTER_OTLP_ENDPOINT` applies. Without both, the export is off.
     pub endpoint: String,
     /// A file of headers for the collector, one `Name: value` a line. None, if empty.
     pub headers_file: String,
     /// A PEM file of the certificate authorities to trust. If empty, the public ones.
     pub ca_file: String,
+    /// The URL of an HTTP proxy, such as `http://proxy.internal:3128`, or `file:PATH`.
+    pub proxy: Option<SecretText>,
     /// The share of decisions without a `traceparent` that get a trace, from 0 to 1.
     pub sample_ratio: f64,
     /// Maximum traces that wait for the export. 0 turns traces off.
@@ -28,6 +33,7 @@ impl Default for TelemetrySettings {
             endpoint: String::new(),
             headers_file: String::new(),
             ca_file: String::new(),
+            proxy: None,
             sample_ratio: 0.01,
             traces_queued_max: 2_048,
             metrics_interval_ms: 15_000,
@@ -38,7 +44,7 @@ impl Default for TelemetrySettings {
 
 impl TelemetrySettings {
     /// Reports each invalid setting with its path.
-    pub(super) fn validate(&self, fault: &mut impl FnMut(&str, String)) {
+    pub fn validate(&self, fault: &mut impl FnMut(&str, String)) {
         let mut require = |holds: bool, key: &str, message: &str| {
             if !holds {
                 fault(&format!("telemetry.{key}"), message.to_owned());

@@ -4,6 +4,8 @@
 //! values come from fixed sets (the declared routes and the status classes), so that no
 //! request can create a new time series.
 
+pub mod process;
+
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -41,6 +43,7 @@ fn build() -> Result<PrometheusHandle, String> {
 pub const UPKEEP_INTERVAL: Duration = Duration::from_millis(50);
 
 fn describe() {
+    process::describe();
     verdict_actors::describe_metrics();
     verdict_cluster::metrics::describe();
     metrics::describe_counter!(

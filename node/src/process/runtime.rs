@@ -1,5 +1,7 @@
 //! Start of the supervision tree on a node's state folder.
 
+mod platform;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -12,6 +14,8 @@ use verdict_consensus::Log;
 use verdict_journal::CorruptedRange;
 
 use crate::node_error::{NodeError, state_error};
+
+pub(super) use platform::adapt_to_platform;
 
 /// Makes room on a full disk, as far as the journal's retention allows.
 pub(super) fn trim_journal(settings: &Settings) -> Result<(), NodeError> {
@@ -68,6 +72,8 @@ pub async fn start_runtime(
     let started = Runtime::start(options).await;
     let (handle, report) =
         started.map_err(|error: StartError| state_error(error.code(), &error))?;
+    let measuring = handle.supervise(verdict_server::metrics::process::child(settings)).await;
+    measuring.map_err(|error| NodeError::Process(error.to_string()))?;
     let journal = &report.journal;
     tracing::info!(
         segments = journal.segments,

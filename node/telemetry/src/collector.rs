@@ -1,17 +1,43 @@
 //! The connection to a collector, by the HTTP client that the program has anyway.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Uri};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 use parking_lot::Mutex;
 use prost::Message;
 use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
+use verdict_alerts::outbound::{read_proxy, read_retry_after};
 use verdict_config::settings::TelemetrySettings;
 use verdict_config::{Code, Fault};
 
 /// The largest response of a collector.
 const RESPONSE_BYTES_MAX: u64 = 64 << 10;
+
+/// An encoded request for the collector.
+#[derive(Debug)]
+pub struct Export {
+    pub(crate) signal: &'static str,
+    pub(crate) body: Vec<u8>,
+}
+
+/// The failure of one attempt.
+#[derive(Debug)]
+pub struct ExportError {
+    /// The cause.
+    pub detail: String,
+    /// Whether OTLP asks for a retry: after no response, or the status 429, 502, 503 or 504.
+    pub is_retryable: bool,
+    /// The pause that the collector asked for.
+    pub retry_after: Option<Duration>,
+}
+
+impl ExportError {
+    /// Returns an error after which no retry may follow.
+    pub fn permanent(cause: impl ToString) -> Self {
+        Self { detail: cause.to_string(), is_retryable: false, retry_after: None }
+    }
+}
 
 /// A blocking client. It follows no redirect, because its headers hold secrets.
 #[derive(Debug)]
@@ -68,7 +94,7 @@ impl Client {
         let mut config = ureq::Agent::config_builder()
             .timeout_global(Some(Duration::from_millis(settings.timeout_ms)))
             .max_redirects(0)
-            .proxy(None)
+            .proxy(read_proxy("telemetry.proxy", settings.proxy.as_ref())?)
             .http_status_as_error(false);
         if let Some(pem) = &ca_pem {
             let roots = parse_pem(pem.as_bytes()).filter_map(|item| match item {
@@ -107,34 +133,46 @@ impl Collector {
         let mut client = self.client.lock();
         match Client::new(&self.settings) {
             // The agent keeps its open connection.
-            Ok(next) if next.ca_pem == client.ca_pem => client.headers = next.headers,
+            Ok(next)
+                if next.ca_pem == client.ca_pem
+                    && next.agent.config().proxy() == client.agent.config().proxy() =>
+            {
+                client.headers = next.headers;
+            }
             Ok(next) => *client = next,
             Err(_) => {}
         }
         client.clone()
     }
 
-    /// Sends one export of a signal. A partial success is an error, so that the node counts it.
-    pub fn send(&self, signal: &str, body: &[u8]) -> Result<(), String> {
+    /// Makes one attempt. A partial success is an error, so that the node counts it.
+    pub fn send(&self, export: &Export, now: SystemTime) -> Result<(), ExportError> {
+        let Export { signal, body } = export;
         let Client { agent, headers, .. } = self.current_client();
         let url = format!("{}/v1/{signal}", self.settings.endpoint.trim_end_matches('/'));
         let request =
             Request::post(url).header(http::header::CONTENT_TYPE, "application/x-protobuf");
-        let mut request = request.body(body).map_err(|error| error.to_string())?;
+        let mut request = request.body(&body[..]).map_err(ExportError::permanent)?;
         request.headers_mut().extend(headers_of_environment(signal));
         request.headers_mut().extend(headers);
-        let (head, mut body) = agent.run(request).map_err(|error| error.to_string())?.into_parts();
+        let unanswered =
+            |error| ExportError { is_retryable: true, ..ExportError::permanent(error) };
+        let (head, mut body) = agent.run(request).map_err(unanswered)?.into_parts();
         let body = body.with_config().limit(RESPONSE_BYTES_MAX).read_to_vec();
-        let body = body.map_err(|error| error.to_string())?;
         if !head.status.is_success() {
-            return Err(format!("the collector responded with {}", head.status));
+            return Err(ExportError {
+                detail: format!("the collector responded with {}", head.status),
+                is_retryable: matches!(head.status.as_u16(), 429 | 502..=504),
+                retry_after: read_retry_after(&head.headers, now),
+            });
         }
+        let body = body.map_err(ExportError::permanent)?;
         // The responses for traces and for metrics have the same encoding.
         let partial =
             ExportTraceServiceResponse::decode(&body[..]).ok().and_then(|it| it.partial_success);
         match partial.map_or(0, |partial| partial.rejected_spans) {
             0 => Ok(()),
-            count => Err(format!("the collector rejected {count} items")),
+            count => Err(ExportError::permanent(format!("the collector rejected {count} items"))),
         }
     }
 }

@@ -14,6 +14,7 @@ mod exporter;
 mod prometheus;
 mod tracer;
 
-pub use exporter::Exporter;
+pub use collector::{Export, ExportError};
+pub use exporter::{Exporter, with_environment};
 pub use opentelemetry::KeyValue;
 pub use tracer::{Stage, Trace, TraceParent, Tracer};

@@ -1,4 +1,6 @@
-//! Duty of the leader: the alerts about the records of all members.
+//! Duty of the leader: the alerts about all members and their records.
+
+mod voters;
 
 use std::time::Duration;
 
@@ -21,6 +23,7 @@ impl LeaderDuty for WatchRecords {
     }
 
     async fn run(&mut self, leader: &Leader) -> DutyResult {
+        voters::report_silent_voters(leader).await?;
         let cluster = &leader.cluster;
         if cluster.log().command_version() < JOURNALS_SINCE {
             return Ok(Next::Period);

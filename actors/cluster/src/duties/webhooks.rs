@@ -6,16 +6,14 @@ use std::time::Duration;
 
 use futures::future::{join, join_all};
 use tokio::time::sleep;
+use verdict_alerts::outbound::BackOff;
 use verdict_alerts::{Cursor, DeliveryError, Webhook};
 
 use crate::Cluster;
-use crate::alerts::send;
 use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
 
 /// The most deliveries between two writes of the cursor. A new leader may repeat as many.
 const BATCH_MAX: usize = 16;
-/// The longest pause as a multiple of the first one.
-const BACK_OFF_MAX: u32 = 64;
 
 /// Delivers notifications for as long as the term lasts.
 pub(super) struct DeliverAlerts;
@@ -48,7 +46,7 @@ async fn follow_silences(cluster: &Cluster) {
 
 async fn deliver(cluster: &Cluster, webhook: &Arc<Webhook>) {
     let (alerts, log, target) = (cluster.alerts(), cluster.log(), webhook.name());
-    let (mut pause, pause_max) = (alerts.retry, alerts.retry * BACK_OFF_MAX);
+    let mut pauses = BackOff::new(alerts.retry);
     // It outlives a failed write, so a leader without a majority repeats no notification.
     let mut progress = Cursor::default();
     loop {
@@ -62,11 +60,8 @@ async fn deliver(cluster: &Cluster, webhook: &Arc<Webhook>) {
             Err(_) => sleep(DeliverAlerts::PERIOD).await,
         }
         match sent {
-            Ok(()) => pause = alerts.retry,
-            Err(error) => {
-                sleep(error.retry_after.unwrap_or_default().clamp(pause, pause_max)).await;
-                pause = (pause * 2).min(pause_max);
-            }
+            Ok(()) => pauses = BackOff::new(alerts.retry),
+            Err(error) => sleep(pauses.next_pause(error.retry_after)).await,
         }
     }
 }
@@ -83,7 +78,7 @@ async fn send_batch(
     for notification in batch {
         let sequence = notification.sequence;
         if webhook.accepts(&notification) {
-            let sent = send(webhook, notification, cluster.log()).await;
+            let sent = cluster.alerts().send(webhook, notification, cluster.log()).await;
             progress.error = sent.as_ref().err().map(ToString::to_string);
             if let Err(error) = sent {
                 tracing::warn!(webhook = webhook.name(), sequence, %error, "a delivery failed");

@@ -19,6 +19,7 @@ pub(super) struct DecisionTrace<'a> {
     telemetry: &'a Telemetry,
     parent: TraceParent,
     received: Instant,
+    path: String,
     attributes: Vec<KeyValue>,
 }
 
@@ -32,8 +33,15 @@ impl<'a> DecisionTrace<'a> {
     ) -> Option<Self> {
         let telemetry = services.telemetry.as_deref()?;
         let parent = telemetry.tracer.sample(headers)?;
-        let attributes = vec![KeyValue::new("verdict.flow", flow.to_owned())];
-        Some(Self { telemetry, parent, received: options.timing.received, attributes })
+        let scheme = if services.http.tls_certificate.is_empty() { "http" } else { "https" };
+        let attributes = vec![
+            KeyValue::new("verdict.flow", flow.to_owned()),
+            KeyValue::new("http.request.method", "POST"),
+            KeyValue::new("http.route", "/v1/decisions/{key}"),
+            KeyValue::new("url.scheme", scheme),
+        ];
+        let path = format!("/v1/decisions/{flow}");
+        Some(Self { telemetry, parent, received: options.timing.received, path, attributes })
     }
 
     pub(super) fn finish_one(mut self, result: &Result<DecisionResponse, RuntimeError>) {
@@ -52,15 +60,18 @@ impl<'a> DecisionTrace<'a> {
             self.attributes.push(KeyValue::new("verdict.items", items.len() as i64));
             self.attributes.push(KeyValue::new("verdict.errors", errors as i64));
         }
+        self.path.push_str(":batch");
         self.finish("decide batch", result.as_ref().err(), Vec::new());
     }
 
     fn finish(self, name: &'static str, error: Option<&RuntimeError>, stages: Vec<Stage>) {
-        let Self { telemetry, parent, received, mut attributes } = self;
+        let Self { telemetry, parent, received, path, mut attributes } = self;
+        attributes.push(KeyValue::new("url.path", path));
         // The text of an error can quote the input, so only its code leaves the node.
         attributes.extend(error.map(|error| KeyValue::new("error.type", error.code().as_str())));
-        let has_failed =
-            error.is_some_and(|error| matches!(problem_of(error).body().status, 429 | 500..));
+        let status = error.map_or(200, |error| problem_of(error).body().status);
+        attributes.push(KeyValue::new("http.response.status_code", i64::from(status)));
+        let has_failed = matches!(status, 429 | 500..);
         let duration = received.elapsed();
         let start = clock::system_time() - duration;
         telemetry.offer(Trace { parent, name, start, duration, attributes, has_failed, stages });

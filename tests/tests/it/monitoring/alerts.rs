@@ -10,7 +10,7 @@ use serde_json::{Value as Json, json};
 use verdict_alerts::AlertSeverity::{Critical, Warning};
 use verdict_alerts::AlertStatus::{Firing, Resolved};
 use verdict_alerts::{
-    Alert, AlertState, DeliveryError, FIRING_MAX, NOTIFICATIONS_MAX, Notification, Webhook,
+    Alert, AlertState, DeliveryError, FIRING_MAX, NOTIFICATIONS_MAX, Notification, Sender, Webhook,
 };
 use verdict_config::TimestampMs;
 use verdict_config::settings::AlertsSettings;
@@ -20,6 +20,7 @@ use crate::process::eventually;
 use crate::rollouts::controller::shop::{Shop, stricter};
 
 const SECRET: &str = "whsec_AAECAwQFBgcICQoLDA0ODxAREhMUFRYX";
+const SENDER: Sender<'_> = Sender { cluster_id: "c", origin: "c" };
 const NOW: TimestampMs = TimestampMs(1_800_000_000_000);
 
 #[derive(Debug, Clone)]
@@ -76,7 +77,7 @@ impl Receiver {
     fn deliver(&self, mut target: Json, sent: &Notification) -> Result<(), DeliveryError> {
         target["url"] = json!(self.url());
         let settings = settings(target, "127.0.0.1", &["127.0.0.1/32"]);
-        Webhook::open_all(&settings).unwrap()[0].send(sent, "c", NOW)
+        Webhook::open_all(&settings).unwrap()[0].send(sent, SENDER, NOW)
     }
 }
 
@@ -103,7 +104,7 @@ fn the_signature_equals_that_of_the_standard_webhooks_library() {
     assert_eq!(headers["webhook-timestamp"], "1800000000");
     // From `standardwebhooks.Webhook(SECRET).sign(id, time, body)` in Python.
     assert_eq!(
-        headers["webhook-signature"], "v1,dPqPLtuiwwS4zL9GlRU3G7sBEZFlmByh0osNpjV7dHg=",
+        headers["webhook-signature"], "v1,fcXEnX+HyaICpkUG17jLtKs4NE4N8ZN+Lw68P8syuyI=",
         "{body}"
     );
 }
@@ -115,9 +116,9 @@ fn each_delivery_reads_the_file_of_a_secret_again() {
     std::fs::write(&file, "whsec_AQECAwQFBgcICQoLDA0ODxAREhMUFRYX").unwrap();
     let target = json!({ "url": receiver.url(), "secret": format!("file:{}", file.display()) });
     let webhooks = Webhook::open_all(&settings(target, "127.0.0.1", &["127.0.0.1/32"])).unwrap();
-    webhooks[0].send(&notification(), "c", NOW).unwrap();
+    webhooks[0].send(&notification(), SENDER, NOW).unwrap();
     std::fs::write(&file, SECRET).unwrap();
-    webhooks[0].send(&notification(), "c", NOW).unwrap();
+    webhooks[0].send(&notification(), SENDER, NOW).unwrap();
     receiver.deliver(json!({ "secret": SECRET }), &notification()).unwrap();
     let signature = |position: usize| receiver.all()[position].headers["webhook-signature"].clone();
     assert_ne!(signature(0), signature(1));
@@ -145,7 +146,7 @@ fn no_spelling_of_a_private_address_and_no_redirect_is_followed() {
     for host in ["localhost", "2130706433", "0x7f.1", "0.0.0.0", "[::1]", "[::ffff:127.0.0.1]"] {
         let settings =
             settings(json!({ "url": format!("https://{host}:{}/", receiver.port) }), host, &[]);
-        let sent = Webhook::open_all(&settings).unwrap()[0].send(&notification(), "c", NOW);
+        let sent = Webhook::open_all(&settings).unwrap()[0].send(&notification(), SENDER, NOW);
         assert!(sent.unwrap_err().detail.contains("alerts.allow_networks"), "{host}");
     }
     let redirect = receiver.deliver(json!({}), &notification()).unwrap_err();

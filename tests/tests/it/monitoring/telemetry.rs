@@ -44,21 +44,21 @@ impl Received {
 }
 
 /// Restarts a node with an export to a listener.
-fn export_to(node: &mut Node, listener: &TcpListener, setting: (&str, &str)) -> Node {
+fn export_to(node: &mut Node, listener: &TcpListener, settings: &[(&str, &str)]) -> Node {
     assert!(!node.get("/metrics").text.contains("telemetry"), "the export is off by default");
     node.terminate();
     write_files(&node.folder, &[("headers", "Authorization: Bearer collector-secret\n")]);
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
     let headers = node.folder.join("headers");
-    let variables = [
+    let mut variables = vec![
         ("VERDICT_TELEMETRY_ENDPOINT", Path::new(&endpoint)),
         ("VERDICT_TELEMETRY_HEADERS_FILE", &headers),
         ("VERDICT_TELEMETRY_METRICS_INTERVAL_MS", Path::new("300")),
         // A platform sets such variables for all its programs.
         ("OTEL_EXPORTER_OTLP_HEADERS", Path::new("x-tenant=risk%20eu,authorization=other")),
         ("OTEL_EXPORTER_OTLP_COMPRESSION", Path::new("gzip")),
-        (setting.0, Path::new(setting.1)),
     ];
+    variables.extend(settings.iter().map(|(name, value)| (*name, Path::new(value))));
     Node::spawn_with(&node.folder, node.address.clone(), &variables)
 }
 
@@ -79,7 +79,7 @@ fn values(text: &str, prefix: &str) -> Vec<f64> {
 #[test]
 fn a_collector_gets_the_stages_of_decisions_and_all_metrics() {
     let (mut first, listener) = (Node::start(FILES), TcpListener::bind("127.0.0.1:0").unwrap());
-    let node = export_to(&mut first, &listener, ("VERDICT_TELEMETRY_SAMPLE_RATIO", "1"));
+    let node = export_to(&mut first, &listener, &[("VERDICT_TELEMETRY_SAMPLE_RATIO", "1")]);
     let received = Arc::new(Mutex::new(Received::default()));
     let shared = Arc::clone(&received);
     let receive = move |uri: Uri, headers: HeaderMap, body: Bytes| async move {
@@ -146,7 +146,9 @@ fn check_metrics(metrics: &[Metric], text: &str) {
 #[test]
 fn a_collector_that_hangs_and_dies_costs_only_counted_traces() {
     let (mut first, listener) = (Node::start(FILES), TcpListener::bind("127.0.0.1:0").unwrap());
-    let mut node = export_to(&mut first, &listener, ("VERDICT_TELEMETRY_TRACES_QUEUED_MAX", "2"));
+    let settings =
+        [("VERDICT_TELEMETRY_TRACES_QUEUED_MAX", "2"), ("VERDICT_TELEMETRY_TIMEOUT_MS", "200")];
+    let mut node = export_to(&mut first, &listener, &settings);
     for trace in 1..=20 {
         assert!(decide(&node, trace, "01", &json!(5))["decision_id"].is_string());
     }
@@ -162,7 +164,7 @@ fn a_collector_that_hangs_and_dies_costs_only_counted_traces() {
 #[test]
 fn a_renewed_file_of_headers_reaches_the_collector() {
     let (mut first, listener) = (Node::start(FILES), TcpListener::bind("127.0.0.1:0").unwrap());
-    let node = export_to(&mut first, &listener, ("VERDICT_TELEMETRY_SAMPLE_RATIO", "1"));
+    let node = export_to(&mut first, &listener, &[("VERDICT_TELEMETRY_SAMPLE_RATIO", "1")]);
     listener.set_nonblocking(true).unwrap();
     let next_head = || {
         let Ok((stream, _)) = listener.accept() else { return String::new() };

@@ -1,0 +1,48 @@
+//! The runbook against the alerts in the sources and in the rules for Prometheus.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use regex::Regex;
+
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+
+/// The places in which the sources name an alert, without white space.
+const NAMING: [&str; 4] = [
+    r#"(?:Alert::new|set_trouble)\("(\w+)""#,
+    r#"\("(\w+)",(?:AlertSeverity::)?(?:Info|Warning|Critical)\b"#,
+    r#"=>"(rollout_\w+)""#,
+    r#"\("(archive_\w+)","#,
+];
+
+fn find_all(pattern: &str, text: &str) -> Vec<String> {
+    Regex::new(pattern).unwrap().captures_iter(text).map(|found| found[1].to_owned()).collect()
+}
+
+fn add_alerts(path: &Path, names: &mut BTreeSet<String>) {
+    for entry in path.read_dir().into_iter().flatten() {
+        add_alerts(&entry.unwrap().path(), names);
+    }
+    let text = std::fs::read_to_string(path).unwrap_or_default();
+    if text.contains("Alert::new(") || text.contains(".set_trouble(") {
+        let text: String = text.split_whitespace().collect();
+        names.extend(NAMING.iter().flat_map(|pattern| find_all(pattern, &text)));
+    }
+}
+
+#[test]
+fn the_runbook_has_a_section_for_each_alert_and_for_no_other() {
+    let read = |path: &str| std::fs::read_to_string(Path::new(ROOT).join(path)).unwrap();
+    let mut alerts = BTreeSet::new();
+    for folder in ["actors/src", "actors/alerts/src", "actors/cluster/src", "node/server/src"] {
+        add_alerts(&Path::new(ROOT).join(folder), &mut alerts);
+    }
+    for rule in read("config/observability/alerts.yaml").split("- alert: ").skip(1) {
+        let anchor = rule.lines().next().unwrap().to_lowercase();
+        assert!(rule.contains(&format!("runbook: docs/runbook.md#{anchor}\n")), "{rule}");
+        alerts.insert(anchor);
+    }
+    let sections = find_all(r"(?m)^### (\w+)$", &read("docs/runbook.md").to_lowercase());
+    let sections = BTreeSet::from_iter(sections);
+    assert_eq!(Vec::from_iter(alerts.symmetric_difference(&sections)), [""; 0]);
+}
