@@ -35,7 +35,7 @@ check("bool", (details.value, details.reason, details.variant), (True, "STATIC",
 details = flags.get_string_details("greeting", "none", german)
 check("targeting", (details.value, details.reason, details.variant), ("Good day", "TARGETING_MATCH", "formal"))
 details = flags.get_string_details("greeting", "none", EvaluationContext("user-1", {"country": "FR"}))
-check("default", (details.value, details.reason, details.variant), ("Hi", "DEFAULT", "plain"))
+check("default", (details.value, details.reason, details.variant), ("Hi", "UNKNOWN", "plain"))
 # A float flag whose value is whole must arrive as a float: the SDK refuses 10.
 check("float", flags.get_float_details("limit", 0.0).value, 10.0)
 check("float type", type(flags.get_float_details("limit", 0.0).value), float)

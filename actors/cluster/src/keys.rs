@@ -24,6 +24,7 @@ mod stream_token;
 pub use catalogue::CatalogueKeys;
 pub use labels::unstated_scopes;
 pub use operators::{is_enrolled, operator_key, public_key_of};
+pub use stream_token::StreamSecret;
 
 /// SHA-256 of a key.
 pub type KeyDigest = [u8; 32];
@@ -65,11 +66,28 @@ pub(crate) struct KnownKey {
     regions: Option<Vec<String>>,
     /// Whether the key has the scope `labels`.
     sends_labels: bool,
+    /// Whether the key has the scope `backups`.
+    makes_backups: bool,
+    /// The key's own rate.
+    requests_per_s: Option<u32>,
     /// Expiry time.
     expires: Option<TimestampMs>,
 }
 
 impl KnownKey {
+    /// Creates a key with the limits and scopes of a key in the settings.
+    const fn new(entry: KeyEntry) -> Self {
+        Self {
+            entry,
+            flows: None,
+            regions: None,
+            sends_labels: true,
+            makes_backups: false,
+            requests_per_s: None,
+            expires: None,
+        }
+    }
+
     fn is_valid_at(&self, at: TimestampMs) -> bool {
         self.expires.is_none_or(|expires| at < expires)
     }
@@ -98,7 +116,8 @@ impl Caller {
         let OperatorKey { name, role, flows, regions, expires, .. } = key;
         // The key cannot be used over HTTP, because no key has a digest of zeros.
         let entry = KeyEntry { name, role, digest: [0; 32] };
-        let known = KnownKey { entry, flows, regions, sends_labels: false, expires };
+        let known =
+            KnownKey { flows, regions, sends_labels: false, expires, ..KnownKey::new(entry) };
         let caller = Self::from_key(&Arc::new(known));
         Self { proof: sealed.map(Proof::Envelope), ..caller }
     }
@@ -165,6 +184,24 @@ impl Caller {
         covered.map_err(|outside| Denied::new(Code::OutOfScope, format!("{outside}.")))
     }
 
+    /// Returns whether the key has the scope `backups`.
+    #[must_use]
+    pub fn makes_backups(&self) -> bool {
+        self.known.makes_backups
+    }
+
+    /// Returns the key's own limit of requests a second, if it states one.
+    #[must_use]
+    pub fn requests_per_s(&self) -> Option<u32> {
+        self.known.requests_per_s
+    }
+
+    /// Returns the digest of the API key.
+    #[must_use]
+    pub fn key_digest(&self) -> &KeyDigest {
+        &self.known.entry.digest
+    }
+
     /// Returns the scope of the key.
     #[must_use]
     pub fn scope(&self) -> Scope<'_> {
@@ -227,15 +264,7 @@ impl KeyRing {
     /// Creates a ring of keys. An empty ring rejects every request.
     #[must_use]
     pub fn new(entries: Vec<KeyEntry>) -> Self {
-        let known = |entry| {
-            Arc::new(KnownKey {
-                entry,
-                flows: None,
-                regions: None,
-                sends_labels: true,
-                expires: None,
-            })
-        };
+        let known = |entry| Arc::new(KnownKey::new(entry));
         Self { settings: entries.into_iter().map(known).collect(), catalogue: None }
     }
 

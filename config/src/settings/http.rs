@@ -18,6 +18,13 @@ pub struct HttpSettings {
     pub tls_key: String,
     /// Whether an address other than loopback may serve plain HTTP, because a mesh or proxy ends TLS.
     pub plain: bool,
+    /// Addresses or networks of proxies, such as `10.0.0.0/8`. Only their headers `X-Forwarded-For`,
+    /// `-Host`, `-Prefix` and `-Proto` count.
+    #[schemars(with = "Vec<String>")]
+    pub trusted_proxies: Vec<Network>,
+    /// A key that reads only `/metrics`, as `file:PATH`, of at least 32 characters. With it,
+    /// `/metrics` needs this key or the API key of a viewer.
+    pub metrics_key: Option<super::SecretText>,
     /// Origins from which browsers may call the node. `*` lets any page evaluate flags by OFREP,
     /// with a key. All other routes accept only listed origins.
     pub cors_origins: Vec<String>,
@@ -36,9 +43,13 @@ pub struct HttpSettings {
     pub idle_timeout_ms: u64,
     /// Timeout of a request.
     pub request_timeout_ms: u64,
-    /// Maximum number of concurrent requests. Further requests get status 429.
+    /// Maximum number of concurrent requests. Further requests get status 429. Requests that need
+    /// the leader are counted apart, up to the same number.
     pub requests_max: usize,
-    /// Maximum number of open connections.
+    /// Requests a second that this node accepts with one API key, unless the key has its own
+    /// `requests_per_s`. Further requests get status 429. 0 means no limit.
+    pub key_requests_per_s: u32,
+    /// Maximum number of open connections. At the limit the node closes the longest idle one.
     pub connections_max: usize,
     /// Maximum nesting of a JSON body.
     pub json_depth_max: usize,
@@ -53,6 +64,8 @@ impl Default for HttpSettings {
             tls_certificate: String::new(),
             tls_key: String::new(),
             plain: false,
+            trusted_proxies: Vec::new(),
+            metrics_key: None,
             cors_origins: vec!["*".to_owned()],
             hosts: Vec::new(),
             body_bytes_max: 2 << 20,
@@ -62,10 +75,59 @@ impl Default for HttpSettings {
             idle_timeout_ms: 75_000,
             request_timeout_ms: 10_000,
             requests_max: 512,
+            key_requests_per_s: 0,
             connections_max: 2_048,
             json_depth_max: 64,
             batch_items_max: 10_000,
         }
+    }
+}
+
+impl HttpSettings {
+    /// Returns whether an address is one of `trusted_proxies`.
+    #[must_use]
+    pub fn is_trusted_proxy(&self, address: IpAddr) -> bool {
+        self.trusted_proxies.iter().any(|network| network.contains(address.to_canonical()))
+    }
+}
+
+/// An IP network, or a single address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct Network {
+    address: IpAddr,
+    prefix_bits: u32,
+}
+
+impl Network {
+    fn contains(self, other: IpAddr) -> bool {
+        let equal_bits = match (self.address, other) {
+            (IpAddr::V4(own), IpAddr::V4(it)) => (own.to_bits() ^ it.to_bits()).leading_zeros(),
+            (IpAddr::V6(own), IpAddr::V6(it)) => (own.to_bits() ^ it.to_bits()).leading_zeros(),
+            _ => return false,
+        };
+        equal_bits >= self.prefix_bits
+    }
+}
+
+impl TryFrom<String> for Network {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        let parse = || {
+            let (address, bits) = text.split_once('/').unzip();
+            let address: IpAddr = address.unwrap_or(&text).parse().ok()?;
+            let bits_max = if address.is_ipv4() { 32 } else { 128 };
+            let prefix_bits = bits.map_or(Some(bits_max), |bits| bits.parse().ok())?;
+            (prefix_bits <= bits_max).then_some(Self { address, prefix_bits })
+        };
+        parse().ok_or_else(|| format!("{text:?}: write an address, or a network as 10.0.0.0/8"))
+    }
+}
+
+impl From<Network> for String {
+    fn from(network: Network) -> Self {
+        format!("{}/{}", network.address, network.prefix_bits)
     }
 }
 

@@ -122,7 +122,7 @@ codes! {
     StateGap = "VD0705", "acknowledged entries of the log are gone", "Move the folder away and join again under a new node id.";
     StateForeign = "VD0706", "the state folder belongs to another node or cluster", "Start with the folder that belongs to these settings.";
     StateObsolete = "VD0707", "the state folder has the log of a program before clusters existed", "Start with an empty state folder, and apply your catalogue files again. No release wrote such a folder.";
-    StateOutdated = "VD0708", "the state folder is an old copy", "Start the node with an empty state folder: with cluster.peers it joins by itself, otherwise with the token of `verdict admin members replace`.";
+    StateOutdated = "VD0708", "a member started from an old copy of its state folder", "Keep the other voters running until it has caught up. Next time, replace the member with an empty state folder.";
     Unauthenticated = "VD0801", "no valid API key", "Send Authorization: Bearer KEY, or X-API-Key.";
     Forbidden = "VD0802", "the API key's role may not do this", "Ask for a key with the role that is named.";
     BodyTooLarge = "VD0803", "the body is too large", "Send at most the number of bytes that is named.";
@@ -148,6 +148,9 @@ codes! {
     OriginRefused = "VD0823", "a web page of another origin may not change anything here", "Add the page's origin to http.cors_origins if it is yours.";
     ResponseUnreadable = "VD0824", "the node's response cannot be read", "Use a program of the node's version.";
     WrongRegion = "VD0825", "the flow is limited to other regions", "Send the request to a node in one of the flow's regions.";
+    RateExceeded = "VD0826", "the API key has sent too many requests", "Try again after the time in Retry-After, or ask an operator to raise the key's requests_per_s.";
+    AddressTooLong = "VD0827", "the request's address is too long", "Send a shorter path and query.";
+    HeadersTooLarge = "VD0828", "the request's headers are too large", "Send fewer or shorter headers.";
     Internal = "VD0901", "a fault of our own", "Report the decision or request id with the node's log. The node goes on.";
 }
 

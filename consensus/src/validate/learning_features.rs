@@ -1,4 +1,4 @@
-//! The gate for keys of objects that programs before continuous learning cannot read.
+//! The gate for keys of objects that programs before version 9 or 11 cannot read.
 
 use serde_json::Value as Json;
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
@@ -6,26 +6,38 @@ use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 use crate::catalogue::Catalogue;
 use crate::command::LEARNING_SINCE;
 
-/// The keys that version 9 added to kinds that existed before.
-const NEW_KEYS: &[(ObjectKind, &str)] =
-    &[(ObjectKind::Flow, "training"), (ObjectKind::Key, "labels")];
+/// The first version of the cluster whose API keys have a rate and the scope `backups`.
+const KEY_LIMITS_SINCE: u16 = 11;
+
+/// The keys that were added to kinds that existed before, each with its version.
+const NEW_KEYS: &[(ObjectKind, &str, u16)] = &[
+    (ObjectKind::Flow, "training", LEARNING_SINCE),
+    (ObjectKind::Key, "labels", LEARNING_SINCE),
+    (ObjectKind::Key, "backups", KEY_LIMITS_SINCE),
+    (ObjectKind::Key, "requests_per_s", KEY_LIMITS_SINCE),
+];
 
 /// Rejects the objects with such a key, and online models, until the cluster has the version.
 pub(super) fn check(next: &Catalogue, touched: &[ObjectId]) -> Faults {
-    if next.version() >= LEARNING_SINCE {
+    if next.version() >= KEY_LIMITS_SINCE {
         return Faults::new();
     }
     let fault = |(position, id): (usize, &ObjectId)| {
         let value = || serde_json::from_slice::<Json>(&next.get(id)?.body).ok();
-        let (feature, key) = if id.kind == ObjectKind::Model {
-            let is_online = value()?["manifest"]["network"] == "linear";
-            is_online.then(|| ("the network `linear`".to_owned(), "manifest.network"))?
+        let (feature, key, since) = if id.kind == ObjectKind::Model {
+            let is_early =
+                next.version() < LEARNING_SINCE && value()?["manifest"]["network"] == "linear";
+            is_early
+                .then(|| ("the network `linear`".to_owned(), "manifest.network", LEARNING_SINCE))?
         } else {
-            let (_, key) = NEW_KEYS.iter().find(|(kind, _)| *kind == id.kind)?;
-            value()?.get(key).map(|_| (format!("the key `{key}`"), *key))?
+            let (_, key, since) = NEW_KEYS.iter().find(|(kind, key, since)| {
+                let is_early = *kind == id.kind && next.version() < *since;
+                is_early && value().is_some_and(|value| value.get(key).is_some())
+            })?;
+            (format!("the key `{key}`"), *key, *since)
         };
         let message = format!(
-            "{feature} needs version {LEARNING_SINCE} of the cluster, which has version {}: \
+            "{feature} needs version {since} of the cluster, which has version {}: \
              upgrade every node first, and release the version if it is held",
             next.version()
         );
@@ -48,6 +60,15 @@ mod tests {
         let propose = Propose { change_set, author: Author::named("ann"), at: TimestampMs(1) };
         let catalogue = Catalogue::default().at_version(version);
         crate::apply(&catalogue, &Command::Propose(propose), 1, &DefinitionValidator).is_ok()
+    }
+
+    #[test]
+    fn limits_of_api_keys_wait_for_their_version() {
+        for (key, new) in [("backups", json!(true)), ("requests_per_s", json!(5))] {
+            let value = json!({"role": "decider", "hash": "a".repeat(64), key: new});
+            assert!(!is_accepted(KEY_LIMITS_SINCE - 1, ObjectKind::Key, &value));
+            assert!(is_accepted(KEY_LIMITS_SINCE, ObjectKind::Key, &value));
+        }
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! The gateway: all processing of a request before and after its handler.
 //!
 //! ```text
-//! request  -> request id -> small body -> preflight? -> key -> minimum revision -> permit
-//!          -> timeout -> handler
+//! request  -> request id -> proxy's headers -> small body -> preflight? -> key -> its rate
+//!          -> minimum revision -> permit -> timeout -> handler
 //! response <- count <- CORS <- X-Verdict-Revision <- X-Request-Id <- problem or body
 //! ```
 //!
@@ -21,7 +21,7 @@ use axum::http::{HeaderMap, HeaderValue, Method, Request, Response, Version, hea
 use axum::response::IntoResponse;
 use futures::FutureExt;
 use metrics_exporter_prometheus::PrometheusHandle;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::Semaphore;
 use tokio::time::error::Elapsed;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -29,6 +29,7 @@ use tracing::Instrument;
 use verdict_actors::Handle;
 use verdict_api::{Deadline, Route};
 use verdict_cluster::Cluster;
+use verdict_cluster::keys::StreamSecret;
 use verdict_config::Code;
 use verdict_config::settings::HttpSettings;
 use verdict_consensus::Catalogue;
@@ -44,6 +45,7 @@ pub mod cors;
 mod decision_trace;
 pub mod keys;
 mod learning;
+mod metrics_key;
 pub mod problem;
 pub mod query;
 pub mod status;
@@ -54,12 +56,16 @@ mod alerts;
 mod audit;
 mod backtests;
 mod changes;
+mod consistency;
 mod decisions;
 mod drafts;
 mod experiments;
 mod files;
 mod flag_events;
+mod forwarding;
 mod infer;
+mod limits;
+mod majority;
 mod models;
 mod monitoring;
 mod node_status;
@@ -86,11 +92,14 @@ pub(crate) use verdict_supervision::clock::now;
 
 pub(crate) use access::caller;
 pub use decisions::problem_of;
+pub(crate) use limits::Reserved;
 pub(crate) use responses::{json, json_with_revision, json_with_status};
 pub use router::declarations;
 
 use access::{RequestContext, check_access};
 use keys::{Caller, CatalogueKeys, KeyRing};
+use limits::Limits;
+use metrics_key::MetricsReaders;
 use origin::Origins;
 use problem::{HandlerResult, Problem};
 use responses::remove_body;
@@ -165,6 +174,8 @@ pub(crate) struct Services {
     pub(crate) analyses: Arc<Semaphore>,
     pub(crate) draining: CancellationToken,
     pub(crate) ready: AtomicBool,
+    /// Whether the node still serves, but drains soon.
+    is_stopping: AtomicBool,
     console: OnceLock<console::Console>,
     /// Rejected admin requests.
     pub(crate) rejections: Arc<RecentRejections>,
@@ -177,7 +188,8 @@ pub(crate) struct Services {
 /// Handler of all HTTP requests, shared by every connection.
 pub struct Gateway {
     services: Arc<Services>,
-    permits: Semaphore,
+    limits: Limits,
+    metrics_readers: MetricsReaders,
     origins: Origins,
     routes: RouteTable,
 }
@@ -196,7 +208,7 @@ impl Gateway {
         let GatewayOptions { runtime, http, flags_strict, keys, prometheus, .. } = options;
         let GatewayOptions { cluster, data_dir, activation_wait, rejections, stop, tasks, .. } =
             options;
-        let permits = Semaphore::new(http.requests_max);
+        let metrics_readers = MetricsReaders::new(&http);
         let origins = Origins::new(&http);
         let keys = keys.with_catalogue(CatalogueKeys::new(runtime.log().watch()));
         let transfers = Arc::new(Transfers::new(data_dir.join("transfers")));
@@ -222,12 +234,14 @@ impl Gateway {
             analyses: Arc::new(Semaphore::new(experiments::results::CONCURRENT_MAX)),
             draining: CancellationToken::new(),
             ready: AtomicBool::new(false),
+            is_stopping: AtomicBool::new(false),
             console: OnceLock::new(),
             rejections,
             stop,
             tasks,
         });
-        Self { services, permits, origins, routes }
+        let limits = Limits::new(&services.http, services.metrics.shed.clone());
+        Self { services, limits, metrics_readers, origins, routes }
     }
 
     /// Returns the served revision.
@@ -252,6 +266,11 @@ impl Gateway {
         self.services.ready.store(true, Ordering::Release);
     }
 
+    /// Marks the node as not ready for good. It goes on serving.
+    pub fn announce_stop(&self) {
+        self.services.is_stopping.store(true, Ordering::Release);
+    }
+
     /// Marks the node as not ready, disconnects watchers, and makes responses close their
     /// connections.
     pub fn start_draining(&self) {
@@ -262,6 +281,7 @@ impl Gateway {
     pub async fn perform(&self, caller: Caller, request: Request<Body>) -> Response<Body> {
         let started = Instant::now();
         let found = self.routes.resolve(request.method(), request.uri().path());
+        let caller = caller.with_backup_scope(&self.catalogue());
         let response = match self.run(found, Some(caller), request).await {
             Ok(response) => response,
             Err(problem) => problem.into_response(),
@@ -271,8 +291,9 @@ impl Gateway {
     }
 
     /// Handles one request. It never fails and never panics.
-    pub async fn handle(&self, request: Request<Body>) -> Response<Body> {
+    pub async fn handle(&self, mut request: Request<Body>) -> Response<Body> {
         let started = Instant::now();
+        forwarding::apply(&self.services.http, &mut request);
         let found = self.routes.resolve(request.method(), request.uri().path());
         let http2 = request.version() == Version::HTTP_2;
         let is_head = request.method() == Method::HEAD;
@@ -329,17 +350,27 @@ impl Gateway {
         if let Some(file) = console.and_then(|console| console.respond(&request)) {
             return Ok(file);
         }
+        let route = found.route();
+        // A stream stays open for hours and has its own limit.
+        let is_stream = route.is_some_and(|route| route.is_stream);
         let caller = if found.is_guarded() {
             let from = request.extensions().get::<PeerAddress>().map(|peer| peer.0);
-            Some(self.caller(found.route(), &request)?.with_address(from))
+            let caller = self.caller(route, &request)?.with_address(from);
+            if request.extensions().get::<Reserved>().is_some() {
+                self.limits.check_reserved(&caller, is_stream)?;
+            }
+            self.limits.check_rate(&caller)?;
+            Some(caller)
         } else {
+            if route.is_some_and(|route| route.operation == verdict_api::METRICS.operation) {
+                self.metrics_readers.check(&self.services.keys, request.headers())?;
+            }
             None
         };
-        self.wait_for_min_revision(request.headers()).await?;
-        self.ensure_linearizable(&mut request).await?;
-        // A stream stays open for hours and has its own limit.
-        let is_stream = found.route().is_some_and(|route| route.is_stream);
-        let _permit = if caller.is_some() && !is_stream { Some(self.permit()?) } else { None };
+        consistency::wait_for_min_revision(&self.services, request.headers()).await?;
+        consistency::ensure_linearizable(&self.services, &mut request).await?;
+        let needs_permit = caller.is_some() && !is_stream;
+        let _permit = needs_permit.then(|| self.limits.take_permit(route)).transpose()?;
         let _running = InFlight::enter(&self.services.metrics.in_flight);
         self.run(found, caller, request).await
     }
@@ -353,14 +384,6 @@ impl Gateway {
             Deadline::Activation => of_request + self.services.activation_wait,
             Deadline::Upload => MODEL_UPLOAD_TIMEOUT,
         }
-    }
-
-    fn permit(&self) -> HandlerResult<SemaphorePermit<'_>> {
-        self.permits.try_acquire().map_err(|_| {
-            self.services.metrics.shed.increment(1);
-            let most = self.services.http.requests_max;
-            Problem::new(Code::Overloaded, format!("{most} requests are already running."))
-        })
     }
 
     /// Checks the caller's access and runs the handler with a timeout. Every request passes here. A
@@ -397,43 +420,11 @@ impl Gateway {
         if route.is_some_and(|route| route.accepts_token)
             && let Some(token) = flag_events::token_of(request.uri())
         {
-            return keys.by_stream_token(token, now()).ok_or_else(keys::unknown_key);
+            let secret = StreamSecret::of(&**self.services.runtime.log());
+            return keys.by_stream_token(secret, token, now()).ok_or_else(keys::unknown_key);
         }
         let of_session = sessions::authenticate(&self.services, request);
         of_session.unwrap_or_else(|| keys::authenticate(keys, request.headers()))
-    }
-
-    /// Handles `?consistency=linearizable`: waits, for a limited time, until the node serves every
-    /// change acknowledged before this request. The parameter is removed before the handler runs.
-    async fn ensure_linearizable(&self, request: &mut Request<Body>) -> HandlerResult<()> {
-        let Some((value, rest)) = request.uri().query().and_then(split_consistency) else {
-            return Ok(());
-        };
-        if value != "linearizable" {
-            return Err(Problem::parameter("consistency", "expected linearizable"));
-        }
-        let runtime = &self.services.runtime;
-        let catalogue = runtime.log().linearizable().await;
-        let catalogue = catalogue.map_err(|error| Problem::new(error.code(), error.to_string()))?;
-        let reached =
-            runtime.wait_for_revision(catalogue.revision(), self.services.revision_wait).await;
-        reached.map_err(|error| problem_of(&error))?;
-        let path = request.uri().path();
-        let query = if rest.is_empty() { String::new() } else { format!("?{rest}") };
-        if let Ok(uri) = format!("{path}{query}").parse() {
-            *request.uri_mut() = uri;
-        }
-        Ok(())
-    }
-
-    /// Waits, for a limited time, until the node serves the revision that the client has already
-    /// seen.
-    async fn wait_for_min_revision(&self, headers: &HeaderMap) -> HandlerResult<()> {
-        let Some(value) = headers.get(MIN_REVISION_HEADER) else { return Ok(()) };
-        let wanted = parse_revision("X-Verdict-Min-Revision", value)?;
-        let reached =
-            self.services.runtime.wait_for_revision(wanted, self.services.revision_wait).await;
-        reached.map(|_| ()).map_err(|error| problem_of(&error))
     }
 }
 
@@ -455,15 +446,6 @@ fn parse_revision(header: &'static str, value: &HeaderValue) -> HandlerResult<u6
         let message = format!("expected a revision, a number such as 42; got {text:?}");
         Problem::parameter(header, message)
     })
-}
-
-/// Splits the parameter `consistency` from a query.
-fn split_consistency(query: &str) -> Option<(String, String)> {
-    let is_consistency = |pair: &&str| *pair == "consistency" || pair.starts_with("consistency=");
-    let pair = query.split('&').find(is_consistency)?;
-    let value = pair.split_once('=').map(|(_, value)| value).unwrap_or_default();
-    let rest: Vec<&str> = query.split('&').filter(|other| !is_consistency(other)).collect();
-    Some((value.to_owned(), rest.join("&")))
 }
 
 /// Counts a request as running until it is dropped, even if the client disconnects.

@@ -1,7 +1,8 @@
 //! Connections: accepting, TLS, limits of time and number, and the drain.
 //!
 //! ```text
-//! accept (permit) -> TLS handshake (bounded) -> head timeout -> hyper (idle timeout) -> Gateway
+//! accept (place) -> TLS handshake (bounded) -> head timeout -> hyper (idle timeout) -> Gateway
+//! SIGTERM: fail the readiness -> serve during the delay -> stop
 //! stop: accept during the grace period -> accept the backlog -> close the listener
 //!       -> every connection ends after its request -> bounded wait
 //! ```
@@ -13,9 +14,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::Body;
-use axum::http::{Request, Response, StatusCode};
+use axum::body::{Body, HttpBody};
+use axum::http::{HeaderValue, Request, Response, StatusCode, Version, header};
 use axum::response::{IntoResponse, Json};
+use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -27,27 +29,42 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SetOnce};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use verdict_cluster::membership::forming::Obstacle;
 use verdict_config::Code;
 
-use crate::http::{Gateway, PeerAddress};
+use crate::http::{Gateway, PeerAddress, Reserved};
 
-use head_timeout::{HeadTimeout, RequestCounters};
+use activity::{Activity, Work};
+use head_timeout::HeadTimeout;
+use places::{Place, Places, RESERVED_MAX};
 use tls::HttpCertificate;
 
+mod activity;
 mod head_timeout;
+mod places;
+mod refusal;
 pub mod tls;
+
+/// Maximum size of a request's head.
+const HEAD_BYTES_MAX: usize = 64 * 1024;
+/// Maximum number of headers of an HTTP/1 request.
+const HEADERS_MAX: usize = 64;
+/// Maximum number of HTTP/2 streams that a client resets before the node has taken them.
+const EARLY_RESETS_MAX: usize = 20;
 
 /// Options of the server.
 #[derive(Debug, Clone)]
 pub struct ServerOptions {
     /// The address to listen on; port 0 selects any free port.
     pub address: SocketAddr,
-    /// Maximum number of open connections; more wait in the backlog.
+    /// Maximum number of open connections, without the few that are reserved.
     pub connections_max: usize,
     /// Timeout for a request's headers, and for the TLS handshake.
     pub header_read: Duration,
     /// Maximum idle time of an HTTP/1 connection between two requests.
     pub idle: Duration,
+    /// Time for which the server goes on serving after the notice of a stop.
+    pub drain_delay: Duration,
     /// Time for which the server still accepts connections after a stop.
     pub drain_grace: Duration,
     /// Maximum time for accepted requests after that.
@@ -83,12 +100,31 @@ impl ServerError {
     }
 }
 
+/// The notice that a server stops soon, by which load balancers can take it out before its drain.
+#[derive(Debug, Clone)]
+pub struct StopNotice {
+    given: CancellationToken,
+    delay: Duration,
+}
+
+impl StopNotice {
+    /// Fails the readiness, and completes when the drain may begin.
+    pub async fn give(&self) {
+        self.given.cancel();
+        if !self.delay.is_zero() {
+            tracing::info!(delay = ?self.delay, "not ready: the node serves until its drain");
+            tokio::time::sleep(self.delay).await;
+        }
+    }
+}
+
 /// A bound listener with its connections.
 pub struct Server {
     listener: TcpListener,
     options: ServerOptions,
     connection: Arc<Connection>,
     slots: Arc<Semaphore>,
+    notice: StopNotice,
     tasks: TaskTracker,
     graceful: GracefulShutdown,
 }
@@ -110,13 +146,29 @@ impl Server {
         })?;
         let connection = Arc::new(Connection {
             gateway: SetOnce::new(),
+            obstacle: Obstacle::default(),
+            places: Arc::new(Places::new(options.connections_max)),
             tls,
             builder: connection_builder(options.idle),
             header_read: options.header_read,
         });
-        let slots = Arc::new(Semaphore::new(options.connections_max));
+        let slots = Arc::new(Semaphore::new(options.connections_max + RESERVED_MAX));
+        let notice = StopNotice { given: CancellationToken::new(), delay: options.drain_delay };
+        refusal::register_metrics();
         let (tasks, graceful) = (TaskTracker::new(), GracefulShutdown::new());
-        Ok(Self { listener, options, connection, slots, tasks, graceful })
+        Ok(Self { listener, options, connection, slots, notice, tasks, graceful })
+    }
+
+    /// Returns the handle for the notice of a stop.
+    #[must_use]
+    pub fn stop_notice(&self) -> StopNotice {
+        self.notice.clone()
+    }
+
+    /// Returns the cause that `/readyz` gives while the node starts.
+    #[must_use]
+    pub fn obstacle(&self) -> &Obstacle {
+        &self.connection.obstacle
     }
 
     /// Returns the bound address.
@@ -152,7 +204,7 @@ impl Server {
     pub async fn run(self, gateway: Arc<Gateway>, stop: CancellationToken) -> bool {
         // This method takes the server, so the gateway is not set yet.
         let _ = self.connection.gateway.set(Arc::clone(&gateway));
-        self.accept_during(wait_for_drain(&gateway, &stop, self.options.drain_grace)).await;
+        self.accept_during(self.wait_for_drain(&gateway, &stop)).await;
         self.accept_backlog();
         let Self { listener, options, tasks, graceful, .. } = self;
         drop(listener);
@@ -162,6 +214,16 @@ impl Server {
             tasks.wait().await;
         };
         tokio::time::timeout(options.drain_wait, ended).await.is_ok()
+    }
+
+    /// Completes when the grace period after the stop has passed.
+    async fn wait_for_drain(&self, gateway: &Gateway, stop: &CancellationToken) {
+        if stop.run_until_cancelled(self.notice.given.cancelled()).await.is_some() {
+            gateway.announce_stop();
+        }
+        stop.cancelled().await;
+        gateway.start_draining();
+        tokio::time::sleep(self.options.drain_grace).await;
     }
 
     /// Serves the clients in the backlog, because they regard themselves as connected.
@@ -175,21 +237,15 @@ impl Server {
 }
 
 /// Returns the response to a probe while the node starts: it is alive, but not ready.
-fn respond_to_probe(path: &str) -> Option<Response<Body>> {
+fn respond_to_probe(path: &str, obstacle: &Obstacle) -> Option<Response<Body>> {
     let (code, status) = match path {
         "/healthz" => (StatusCode::OK, "ok"),
         "/readyz" => (StatusCode::SERVICE_UNAVAILABLE, "starting"),
         _ => return None,
     };
-    let health = verdict_api::Health { status: status.to_owned(), details: Vec::new() };
+    let details = obstacle.borrow().iter().filter(|_| path == "/readyz").cloned().collect();
+    let health = verdict_api::Health { status: status.to_owned(), details };
     Some((code, Json(health)).into_response())
-}
-
-/// Completes when the grace period after the stop has passed.
-async fn wait_for_drain(gateway: &Gateway, stop: &CancellationToken, grace: Duration) {
-    stop.cancelled().await;
-    gateway.start_draining();
-    tokio::time::sleep(grace).await;
 }
 
 /// Waits after a failed accept. If file descriptors have run out, accepting again at once would
@@ -210,21 +266,46 @@ fn connection_builder(idle: Duration) -> Builder<TokioExecutor> {
         .http1()
         .timer(TokioTimer::new())
         .header_read_timeout(idle)
-        .max_headers(64)
-        .max_buf_size(64 * 1024);
+        .half_close(true)
+        .max_headers(HEADERS_MAX)
+        .max_buf_size(HEAD_BYTES_MAX);
     builder
         .http2()
         .timer(TokioTimer::new())
         .max_concurrent_streams(128)
+        .max_pending_accept_reset_streams(EARLY_RESETS_MAX)
+        // This size also bounds the number of continuation frames.
         .max_header_list_size(64 * 1024)
         .keep_alive_interval(Duration::from_secs(20))
         .keep_alive_timeout(Duration::from_secs(20));
     builder
 }
 
+/// Keeps a connection busy while the body of a response is being made.
+fn track_stream(mut response: Response<Body>, activity: &Arc<Activity>) -> Response<Body> {
+    if response.body().size_hint().exact().is_some() {
+        return response;
+    }
+    let media_type = response.headers().get(header::CONTENT_TYPE);
+    let has_events = media_type.is_some_and(|value| value == "text/event-stream");
+    if has_events {
+        // nginx otherwise holds events back until its buffer is full.
+        response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
+    }
+    let running = activity.begin(if has_events { Work::Events } else { Work::Download });
+    response.map(|body| {
+        Body::new(body.map_frame(move |frame| {
+            let _running = &running;
+            frame
+        }))
+    })
+}
+
 struct Connection {
     /// Empty while the node starts.
     gateway: SetOnce<Arc<Gateway>>,
+    obstacle: Obstacle,
+    places: Arc<Places>,
     tls: Option<Arc<HttpCertificate>>,
     builder: Builder<TokioExecutor>,
     header_read: Duration,
@@ -240,20 +321,26 @@ impl Connection {
     ) {
         let watcher = graceful.watcher();
         let this = Arc::clone(self);
+        let place = self.places.take(slot);
         tasks.spawn(async move {
             // Small responses must not wait for the client's acknowledgement of the previous one.
             let _ = stream.set_nodelay(true);
             let from = PeerAddress(from.ip().to_canonical());
-            match this.tls.as_deref().map(HttpCertificate::acceptor) {
-                None => this.serve(stream, from, watcher).await,
-                Some(tls) => match tokio::time::timeout(this.header_read, tls.accept(stream)).await
-                {
-                    Ok(Ok(stream)) => this.serve(stream, from, watcher).await,
+            let serving = async {
+                let Some(tls) = this.tls.as_deref().map(HttpCertificate::acceptor) else {
+                    return this.serve(stream, from, &place, watcher).await;
+                };
+                match tokio::time::timeout(this.header_read, tls.accept(stream)).await {
+                    Ok(Ok(stream)) => this.serve(stream, from, &place, watcher).await,
                     Ok(Err(error)) => tracing::debug!(%error, "TLS handshake failed"),
                     Err(_) => tracing::debug!("TLS handshake timed out"),
-                },
+                }
+            };
+            tokio::select! {
+                biased;
+                () = serving => {}
+                () = place.lost() => {}
             }
-            drop(slot);
         });
     }
 
@@ -261,32 +348,41 @@ impl Connection {
         self: &Arc<Self>,
         stream: S,
         from: PeerAddress,
+        place: &Place,
         watcher: hyper_util::server::graceful::Watcher,
     ) where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let this = Arc::clone(self);
-        let requests = Arc::new(RequestCounters::default());
-        let stream = HeadTimeout::new(stream, Arc::clone(&requests), self.header_read);
+        let (activity, is_reserved) = (Arc::clone(&place.activity), place.is_reserved());
+        let stream = HeadTimeout::new(stream, Arc::clone(&activity), self.header_read);
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(from);
-            let this = Arc::clone(&this);
-            let running = requests.begin();
+            if is_reserved {
+                request.extensions_mut().insert(Reserved);
+            }
+            let is_last = is_reserved && request.version() < Version::HTTP_2;
+            let (this, activity) = (Arc::clone(&this), Arc::clone(&activity));
+            let running = activity.begin(Work::Request);
             async move {
                 let _running = running;
                 let gateway = match this.gateway.get() {
                     Some(gateway) => gateway,
-                    None => match respond_to_probe(request.uri().path()) {
+                    None => match respond_to_probe(request.uri().path(), &this.obstacle) {
                         Some(response) => return Ok(response),
                         None => this.gateway.wait().await,
                     },
                 };
-                let response = gateway.handle(request.map(Body::new)).await;
+                let mut response = gateway.handle(request.map(Body::new)).await;
+                if is_last {
+                    let close = HeaderValue::from_static("close");
+                    response.headers_mut().insert(header::CONNECTION, close);
+                }
                 // A busy thread first handles the other requests that are ready, and then sends all
                 // responses. Running the same code many times in a row is faster than alternating
                 // with the kernel's network code.
                 tokio::task::yield_now().await;
-                Ok::<_, std::convert::Infallible>(response)
+                Ok::<_, std::convert::Infallible>(track_stream(response, &activity))
             }
         });
         let connection = self.builder.serve_connection(TokioIo::new(stream), service);

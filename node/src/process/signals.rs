@@ -1,4 +1,7 @@
 //! Signals of a node process: SIGTERM and SIGINT drain it, and SIGHUP reloads its certificate.
+//!
+//! After SIGTERM the node first fails its readiness for `node.drain_delay_ms`. A second signal ends
+//! that delay.
 
 use std::io::IsTerminal;
 use std::sync::Arc;
@@ -6,6 +9,7 @@ use std::sync::Arc;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use verdict_server::listener::StopNotice;
 use verdict_server::listener::tls::HttpCertificate;
 use verdict_supervision::spawn;
 
@@ -16,6 +20,7 @@ use crate::node_error::NodeError;
 pub(super) fn watch_signals(
     tasks: &TaskTracker,
     stop: &CancellationToken,
+    notice: StopNotice,
     certificate: Option<Arc<HttpCertificate>>,
     on_event: EventHandler,
 ) -> Result<(), NodeError> {
@@ -27,7 +32,14 @@ pub(super) fn watch_signals(
     tasks.spawn(async move {
         loop {
             tokio::select! {
-                _ = terminate.recv() => break,
+                _ = terminate.recv() => {
+                    tokio::select! {
+                        () = notice.give() => break,
+                        _ = terminate.recv() => break,
+                        _ = interrupt.recv() => break,
+                        () = stop.cancelled() => return,
+                    }
+                }
                 _ = interrupt.recv() => break,
                 _ = hangup.recv() => {}
                 () = stop.cancelled() => return,

@@ -344,6 +344,8 @@ const ELSEWHERE: &[(Code, &str)] = &[
     (Code::NotAVoter, "needs a learner: see admin_members.rs"),
     (Code::CertificateInvalid, "needs certificates: see provided_certificates.rs"),
     (Code::NodeRemoved, "needs a removed node: see attacks.rs"),
+    (Code::ClusterForming, "needs peers that are away: see bootstrap.rs"),
+    (Code::StateOutdated, "needs an old copy of a disk: see bootstrap.rs"),
     (Code::LeaderUnknown, "needs voters that are gone: see attacks.rs"),
     (Code::PeerTopicUnknown, "only other nodes receive it: see attacks_topics.rs"),
     (Code::PeerMessageInvalid, "only other nodes receive it: see attacks_topics.rs"),
@@ -358,6 +360,9 @@ const ELSEWHERE: &[(Code, &str)] = &[
     (Code::ProofInvalid, "needs a node that forwards: see attacks_proof.rs"),
     (Code::ResponseUnreadable, "needs a node of another version: see client.rs of node"),
     (Code::WrongRegion, "needs nodes in two regions: see regions/placement.rs"),
+    (Code::RateExceeded, "needs a key with a rate: see guards_http/keys.rs"),
+    (Code::AddressTooLong, "needs a raw socket: see guards_http/connections.rs"),
+    (Code::HeadersTooLarge, "needs a raw socket: see guards_http/connections.rs"),
     (Code::Internal, "needs a fault of the program"),
 ];
 

@@ -87,8 +87,17 @@ fn read_key(object: &Object) -> Option<Arc<KnownKey>> {
     let key: KeyDefinition = object.parse().ok()?;
     let digest = hex::decode(key.hash.as_ref()?).ok()?.try_into().ok()?;
     let entry = KeyEntry { name: object.id.name.as_str().to_owned(), role: key.role, digest };
-    let KeyDefinition { flows, regions, labels, expires, .. } = key;
+    let KeyDefinition { flows, regions, labels, backups, requests_per_s, expires, .. } = key;
+    let makes_backups = backups.unwrap_or(false);
     // Keys from before the scope existed must keep working.
     let sends_labels = labels.unwrap_or(true);
-    Some(Arc::new(KnownKey { entry, flows, regions, sends_labels, expires }))
+    Some(Arc::new(KnownKey {
+        entry,
+        flows,
+        regions,
+        sends_labels,
+        makes_backups,
+        requests_per_s,
+        expires,
+    }))
 }

@@ -39,6 +39,13 @@ pub struct KeyDefinition {
     /// that does not state it may, and has a finding.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub labels: Option<bool>,
+    /// Whether the key may make, list and verify backups in the store, whatever its role.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backups: Option<bool>,
+    /// Requests a second that each node accepts with this API key; `http.key_requests_per_s` if
+    /// absent. 0 means no limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requests_per_s: Option<u32>,
     /// Time from which the key is rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<TimestampMs>,
@@ -74,6 +81,10 @@ impl KeyDefinition {
                 let message = "expected either hash (an API key) or public_key (an operator's)";
                 faults.push(Fault::new(Code::InvalidValue, "hash", message));
             }
+        }
+        if self.public_key.is_some() && self.requests_per_s.is_some() {
+            let message = "only an API key has a rate: remove it from this operator's key";
+            faults.push(Fault::new(Code::InvalidValue, "requests_per_s", message));
         }
         let regions = self.regions.as_deref().unwrap_or_default();
         if regions.len() > KEY_FLOWS_MAX {

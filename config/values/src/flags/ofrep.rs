@@ -12,7 +12,7 @@ use super::canonical::{PartsHash, write_canonical, write_text};
 use super::compiled::CompiledFlag;
 use super::context::{ContextError, EvaluationContext};
 use super::json::parse_strict;
-use super::resolution::{ErrorCode, Resolution, ResolutionError};
+use super::resolution::{ErrorCode, Reason, Resolution, ResolutionError};
 use super::set::FlagSet;
 use crate::TimestampMs;
 
@@ -47,6 +47,8 @@ pub struct BulkOptions<'o> {
 
 /// Metadata key with the value `true` if the flags may be out of date.
 pub const STALE_KEY: &str = "verdict.stale";
+/// Metadata key with a reason that the protocol lacks.
+const REASON_KEY: &str = "verdict.reason";
 
 /// Version of the assignment, a part of all ETags. Change it if equal flags and contexts may give
 /// other results than before.
@@ -255,7 +257,9 @@ fn write_resolution(
     out.push_str("{\"key\":");
     write_text(out, &flag.key);
     out.push_str(",\"reason\":\"");
-    out.push_str(resolution.reason.as_str());
+    // The protocol lacks `DEFAULT`. `STATIC` would let clients cache the value for other contexts.
+    let is_default = resolution.reason == Reason::Default;
+    out.push_str(if is_default { "UNKNOWN" } else { resolution.reason.as_str() });
     out.push_str("\",\"variant\":");
     write_text(out, resolution.variant.unwrap_or_default());
     let variant = resolution
@@ -265,25 +269,22 @@ fn write_resolution(
         out.push_str(",\"value\":");
         out.push_str(&variant.text);
     }
-    match (&flag.metadata, stale) {
-        (None, false) => {}
-        (Some(metadata), false) => {
-            out.push_str(",\"metadata\":");
-            out.push_str(&metadata.text);
+    let added = [(stale, STALE_KEY, "true"), (is_default, REASON_KEY, "\"DEFAULT\"")];
+    let mut opening = ",\"metadata\":{";
+    for (_, key, value) in added.into_iter().filter(|(applies, ..)| *applies) {
+        out.push_str(std::mem::replace(&mut opening, ","));
+        write_text(out, key);
+        out.push(':');
+        out.push_str(value);
+    }
+    // Non-empty text begins with a brace.
+    match flag.metadata.as_ref().and_then(|metadata| metadata.text.strip_prefix('{')) {
+        Some(rest) => {
+            out.push_str(opening);
+            out.push_str(rest);
         }
-        (metadata, true) => {
-            out.push_str(",\"metadata\":{");
-            write_text(out, STALE_KEY);
-            out.push_str(":true");
-            // Non-empty text begins with a brace.
-            match metadata.as_ref().and_then(|metadata| metadata.text.strip_prefix('{')) {
-                Some(rest) => {
-                    out.push(',');
-                    out.push_str(rest);
-                }
-                None => out.push('}'),
-            }
-        }
+        None if stale || is_default => out.push('}'),
+        None => {}
     }
     out.push('}');
 }

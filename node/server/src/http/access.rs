@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::http::Request;
-use verdict_api::{Access, Route};
+use verdict_api::{Access, BACKUPS, Route, START_BACKUP};
 use verdict_config::Code;
 
 use super::keys::Caller;
@@ -40,6 +40,11 @@ pub(super) fn check_access(
         Access::WholeScope(role) => (role, true),
     };
     let caller = caller.ok_or_else(|| Problem::of(Code::Unauthenticated))?;
+    // A download is not in the scope `backups`: it holds the cluster's secrets.
+    let of_store = [BACKUPS.operation, START_BACKUP.operation];
+    if caller.makes_backups() && of_store.contains(&route.operation) {
+        return Ok(());
+    }
     caller.require(role)?;
     if needs_whole_scope {
         caller.require_whole_scope()?;

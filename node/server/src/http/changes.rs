@@ -82,14 +82,19 @@ pub(super) async fn plan_and_propose(
     intent: Intent,
     dry_run: bool,
 ) -> HandlerResult<Response<Body>> {
+    let needs_plan = intent.needs_plan(&services.runtime.log().catalogue());
     let attempt = |intent| async move {
-        let planned = services.runtime.changes().plan(intent).await;
+        let planning = services.runtime.changes().plan(intent);
+        let planned = match needs_plan {
+            true => super::majority::require(services, Code::NoLeader, planning).await?,
+            false => planning.await,
+        };
         let (set, catalogue) = planned.map_err(|error| problem_of(&error))?;
         caller.require_permission(Action::Change(&set))?;
         caller.require_objects(&set, &catalogue)?;
         propose_or_dry_run(services, caller, set, dry_run).await
     };
-    if intent.needs_plan(&services.runtime.log().catalogue()) {
+    if needs_plan {
         for _ in 1..PLANS_MAX {
             match attempt(intent.clone()).await {
                 Err(problem)
@@ -123,7 +128,8 @@ pub(super) async fn post_rollback(
     }
     // A rollback is planned on the committed state, not on this node's possibly older one.
     let log = services.runtime.log();
-    let catalogue = log.linearizable().await.map_err(|error| problem_of(&error.into()))?;
+    let catalogue = super::majority::require(&services, Code::NoLeader, log.linearizable()).await?;
+    let catalogue = catalogue.map_err(|error| problem_of(&error.into()))?;
     let planned = plan_rollback(&catalogue, body.request_id, body.why, body.to_revision, &objects);
     let set = planned.map_err(|refused| rejection_problem(&refused))?;
     caller.require_permission(Action::Rollback(&set))?;
@@ -157,8 +163,9 @@ pub(super) async fn propose_or_dry_run(
             .map_err(|error| problem_of(&error))?;
         return json(&dry_run_response(&run, &check));
     }
-    let proposed =
-        services.runtime.changes().propose(proposal).await.map_err(|error| problem_of(&error))?;
+    let proposing = services.runtime.changes().propose(proposal);
+    let proposed = super::majority::require(services, Code::OutcomeUnknown, proposing).await?;
+    let proposed = proposed.map_err(|error| problem_of(&error))?;
     let Proposed { applied, check, .. } = proposed;
     json_with_revision(&applied_response(&applied, &check), applied.revision)
 }

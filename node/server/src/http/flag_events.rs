@@ -16,9 +16,11 @@ use futures::Stream;
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use verdict_actors::serving::ServingState;
 use verdict_api::{self as api, EventStream, EventStreamEndpoint, FlagEvent};
+use verdict_cluster::keys::StreamSecret;
 use verdict_config::Code;
 use verdict_config::flags::ofrep;
 
+use super::forwarding::Forwarded;
 use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
 use super::query::Query;
@@ -34,11 +36,15 @@ const OPENING_DELAY_MS_MAX: i64 = 60_000;
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Returns the event streams of a caller for a bulk response.
-pub(super) fn streams(caller: &Caller) -> serde_json::Value {
-    let request_uri = match caller.stream_token(now()) {
-        Some(token) => format!("{}?{TOKEN}={token}", api::FLAG_EVENTS.path),
-        None => api::FLAG_EVENTS.path.to_owned(),
-    };
+pub(super) fn streams(
+    services: &Services,
+    caller: &Caller,
+    request: &Request,
+) -> serde_json::Value {
+    // Clients add the address to the origin of their base URL, without its path.
+    let prefix = request.extensions().get::<Forwarded>().map_or("", |it| &it.prefix);
+    let token = caller.stream_token(StreamSecret::of(&**services.runtime.log()), now());
+    let request_uri = format!("{prefix}{}?{TOKEN}={token}", api::FLAG_EVENTS.path);
     let stream = EventStream {
         kind: "sse".to_owned(),
         endpoint: EventStreamEndpoint { request_uri },

@@ -30,7 +30,7 @@ pub(super) fn unknown_key() -> Problem {
 }
 
 /// Returns the keys of a request, one per header, or `None` for a header without a valid key.
-fn presented_keys(headers: &HeaderMap) -> impl Iterator<Item = Option<&str>> {
+pub(super) fn presented_keys(headers: &HeaderMap) -> impl Iterator<Item = Option<&str>> {
     let plain = headers.get_all("x-api-key").iter().map(|value| value.to_str().ok());
     let bearer = headers.get_all(header::AUTHORIZATION).iter().map(|value| {
         let (scheme, key) = value.to_str().ok()?.split_once(' ')?;

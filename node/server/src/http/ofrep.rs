@@ -81,6 +81,7 @@ async fn evaluate_all(services: &Services, request: Request) -> HandlerResult<Re
     let query = Query::read(&request);
     let flag_config_etag = query.text("flagConfigEtag");
     let if_none_match = request.headers().get(header::IF_NONE_MATCH).cloned();
+    let streams = flag_events::streams(services, &caller, &request);
     let bytes = read(services, request).await?;
     let state = services.runtime.serving();
     let context = match context_of(services, &state, &bytes) {
@@ -90,7 +91,6 @@ async fn evaluate_all(services: &Services, request: Request) -> HandlerResult<Re
     let at = now();
     let flags = services.runtime.rollouts().flags_for(&state, &context, at).await;
     let scope = flag_events::scope(services, &state, &caller);
-    let streams = flag_events::streams(&caller);
     let options = ofrep::BulkOptions {
         auth_scope: &scope,
         if_none_match: if_none_match.as_ref().and_then(|tag| tag.to_str().ok()),

@@ -33,6 +33,9 @@ pub(super) async fn readyz(
     if services.draining.is_cancelled() {
         return not_ready("draining");
     }
+    if services.is_stopping.load(Ordering::Acquire) {
+        return not_ready("stopping");
+    }
     if !services.ready.load(Ordering::Acquire) {
         return not_ready("starting");
     }

@@ -11,6 +11,7 @@ use verdict_config::Code;
 use verdict_config::settings::HttpSettings;
 
 use super::cors::Cors;
+use super::forwarding::Forwarded;
 use super::problem::{HandlerResult, Problem};
 
 /// The Host names and origins that a node accepts.
@@ -74,8 +75,9 @@ impl Origins {
         }
         // A page of the node itself. The scheme is not compared, because a proxy may terminate TLS.
         let of_page = as_text(origin).split_once("://").map(|(_, rest)| rest);
-        if let (Some(of_page), Some(authority)) = (of_page, authority)
-            && of_page.eq_ignore_ascii_case(authority)
+        let forwarded = request.extensions().get::<Forwarded>().and_then(|it| it.host.as_deref());
+        if let Some(of_page) = of_page
+            && authority.into_iter().chain(forwarded).any(|own| own.eq_ignore_ascii_case(of_page))
         {
             return Ok(());
         }

@@ -27,7 +27,9 @@ impl Problem {
     /// Creates a problem with a code and a description of this occurrence.
     pub fn new(code: Code, detail: impl Into<String>) -> Self {
         let retry_after_s = match code {
-            Code::Overloaded => Some(1),
+            Code::Overloaded | Code::RateExceeded | Code::NoLeader | Code::OutcomeUnknown => {
+                Some(1)
+            }
             Code::DeadlineExceeded | Code::Draining | Code::StorageFailed | Code::OutboxFull => {
                 Some(2)
             }

@@ -12,6 +12,7 @@ use verdict_api as api;
 use verdict_config::settings::Role;
 use verdict_config::{Code, TimestampMs};
 
+use super::forwarding::Forwarded;
 use super::keys::{Caller, digest, unknown_key};
 use super::problem::{HandlerResult, Problem};
 use super::{Services, SharedServices, body, caller, json, now};
@@ -121,7 +122,9 @@ pub(super) async fn post_sign_in(State(services): SharedServices, request: Reque
     let value = seal.close(&contents, random()?).ok_or_else(|| Problem::of(Code::Internal))?;
     // A proxy may end TLS, so the page's own scheme counts too.
     let origin = parts.headers.get(header::ORIGIN).map_or(&[][..], HeaderValue::as_bytes);
-    let is_secure = origin.starts_with(b"https:") || !services.http.tls_certificate.is_empty();
+    let is_forwarded = parts.extensions.get::<Forwarded>().is_some_and(|it| it.is_https);
+    let is_secure =
+        origin.starts_with(b"https:") || is_forwarded || !services.http.tls_certificate.is_empty();
     let secure = if is_secure { "; Secure" } else { "" };
     let Contents { csrf_token, path, .. } = contents;
     let cookie = format!("{}={value}; Path={path}; Max-Age={SESSION_SECONDS}{secure}", seal.name);

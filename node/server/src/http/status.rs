@@ -84,14 +84,18 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::ModelInvalid
         | Code::TrainingData
         | Code::ChangeInvalid => StatusCode::UNPROCESSABLE_ENTITY,
-        Code::Overloaded => StatusCode::TOO_MANY_REQUESTS,
+        Code::Overloaded | Code::RateExceeded => StatusCode::TOO_MANY_REQUESTS,
+        Code::AddressTooLong => StatusCode::URI_TOO_LONG,
+        Code::HeadersTooLarge => StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
         Code::StateDamaged
         | Code::StateVersion
         | Code::StateLocked
         | Code::StateGap
         | Code::StateForeign
         | Code::StateObsolete
+        | Code::StateOutdated
         | Code::NoLeader
+        | Code::ClusterForming
         | Code::OutcomeUnknown
         | Code::PeerUnreachable
         | Code::OutboxFull

@@ -1,60 +1,41 @@
-//! Timeout for receiving the head of a request.
+//! The stream below hyper: the timeout for the head of a request, and the ends of a connection.
 //!
 //! hyper has one timeout for heads and for idle connections, but they need different limits. A
 //! client that sends byte by byte must be disconnected after seconds. A connection pool or a load
 //! balancer must find its connections open after a quiet minute. So hyper's timeout bounds
 //! idleness, and this stream, below hyper, bounds the time from the first byte of a head until its
 //! request begins.
+//!
+//! The stream also replaces the responses to refused heads, and detects that the client of an event
+//! stream has left.
 
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep};
 
+use super::activity::{Activity, Work};
+use super::refusal::Refusal;
+
 /// The first bytes of an HTTP/2 connection. It gets no head timeout after its first request: other
 /// frames arrive between requests, and pings detect dead clients.
 const HTTP2_PREFACE: &[u8] = b"PRI ";
 
-/// Counters of the requests of one connection.
-#[derive(Debug, Default)]
-pub struct RequestCounters {
-    begun: AtomicUsize,
-    running: AtomicUsize,
-}
-
-/// Guard of a running request.
-pub struct RunningRequest(Arc<RequestCounters>);
-
-impl RequestCounters {
-    /// Registers a request whose head has arrived.
-    pub fn begin(self: &Arc<Self>) -> RunningRequest {
-        self.begun.fetch_add(1, Ordering::Relaxed);
-        self.running.fetch_add(1, Ordering::Relaxed);
-        RunningRequest(Arc::clone(self))
-    }
-}
-
-impl Drop for RunningRequest {
-    fn drop(&mut self) {
-        self.0.running.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
 /// A stream that fails with a timeout if a request head does not arrive in time.
 pub struct HeadTimeout<S> {
     stream: S,
-    requests: Arc<RequestCounters>,
+    requests: Arc<Activity>,
     timeout: Duration,
     /// The head that is arriving.
     head: Option<ArrivingHead>,
     /// Whether nothing has been read yet.
     fresh: bool,
     http2: bool,
+    refusal: Option<Refusal>,
 }
 
 /// A request head of which some bytes are missing.
@@ -62,26 +43,38 @@ struct ArrivingHead {
     /// Number of requests begun before it.
     begun_before: usize,
     since: Instant,
+    /// The bytes of its first line so far, and whether that line is whole.
+    line_bytes: usize,
+    has_line: bool,
     /// Set once the connection waits for more bytes. Most heads arrive whole and need no timer.
     timer: Option<Pin<Box<Sleep>>>,
 }
 
 impl ArrivingHead {
     fn after(begun_before: usize) -> Self {
-        Self { begun_before, since: Instant::now(), timer: None }
+        Self { begun_before, since: Instant::now(), line_bytes: 0, has_line: false, timer: None }
     }
 }
 
 impl<S> HeadTimeout<S> {
     /// Wraps a stream whose first head must arrive within the given time.
-    pub fn new(stream: S, requests: Arc<RequestCounters>, timeout: Duration) -> Self {
+    pub fn new(stream: S, requests: Arc<Activity>, timeout: Duration) -> Self {
         let head = Some(ArrivingHead::after(0));
-        Self { stream, requests, timeout, head, fresh: true, http2: false }
+        Self { stream, requests, timeout, head, fresh: true, http2: false, refusal: None }
+    }
+
+    /// Returns whether written bytes are the response to a refused head, and keeps its replacement.
+    fn intercepts(&mut self, written: &[u8]) -> bool {
+        if !self.http2 && !self.requests.is_busy() && self.refusal.is_none() {
+            let line_bytes = self.head.as_ref().map_or(0, |head| head.line_bytes);
+            self.refusal = Refusal::replace(written, line_bytes);
+        }
+        self.refusal.is_some()
     }
 
     /// Updates the arriving head after a read and returns whether it is late.
     fn is_late(&mut self, context: &mut Context<'_>, read: &[u8]) -> bool {
-        let begun = self.requests.begun.load(Ordering::Relaxed);
+        let begun = self.requests.begun();
         if self.head.as_ref().is_some_and(|head| head.begun_before != begun) {
             self.head = None;
         }
@@ -89,12 +82,17 @@ impl<S> HeadTimeout<S> {
             if std::mem::take(&mut self.fresh) {
                 self.http2 = read.starts_with(HTTP2_PREFACE);
             }
-            let between = self.requests.running.load(Ordering::Relaxed) == 0;
+            let between = !self.requests.runs(Work::Request);
             if between && self.head.is_none() && !self.http2 {
                 self.head = Some(ArrivingHead::after(begun));
             }
         }
         let Some(head) = &mut self.head else { return false };
+        if !head.has_line {
+            let end = read.iter().position(|byte| *byte == b'\n');
+            head.line_bytes += end.unwrap_or(read.len());
+            head.has_line = end.is_some();
+        }
         if !read.is_empty() && head.timer.is_none() {
             // If the head is not whole, hyper reads again at once.
             return false;
@@ -122,21 +120,39 @@ impl<S: AsyncRead + Unpin> AsyncRead for HeadTimeout<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for HeadTimeout<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for HeadTimeout<S> {
     fn poll_write(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.get_mut().stream).poll_write(context, buffer)
+        let this = self.get_mut();
+        if this.intercepts(buffer) {
+            return Poll::Ready(Ok(buffer.len()));
+        }
+        Pin::new(&mut this.stream).poll_write(context, buffer)
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_flush(context)
+        let this = self.get_mut();
+        ready!(Pin::new(&mut this.stream).poll_flush(context))?;
+        // hyper lets clients half-close, so it does not read during a response. An event stream
+        // would then keep its place until a write fails. Its client has nothing more to send.
+        if !this.http2 && this.requests.runs(Work::Events) {
+            let read = Pin::new(&mut this.stream).poll_read(context, &mut ReadBuf::new(&mut [0]));
+            if read.is_ready() {
+                return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+            }
+        }
+        Poll::Ready(Ok(()))
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_shutdown(context)
+        let this = self.get_mut();
+        match &mut this.refusal {
+            Some(refusal) => refusal.poll_finish(Pin::new(&mut this.stream), context),
+            None => Pin::new(&mut this.stream).poll_shutdown(context),
+        }
     }
 
     fn poll_write_vectored(
@@ -144,7 +160,13 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for HeadTimeout<S> {
         context: &mut Context<'_>,
         buffers: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.get_mut().stream).poll_write_vectored(context, buffers)
+        let this = self.get_mut();
+        if let [only] = buffers
+            && this.intercepts(only)
+        {
+            return Poll::Ready(Ok(only.len()));
+        }
+        Pin::new(&mut this.stream).poll_write_vectored(context, buffers)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -161,9 +183,9 @@ mod tests {
     const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
     const MINUTE: Duration = Duration::from_secs(60);
 
-    fn connection() -> (DuplexStream, HeadTimeout<DuplexStream>, Arc<RequestCounters>) {
+    fn connection() -> (DuplexStream, HeadTimeout<DuplexStream>, Arc<Activity>) {
         let (client, server) = duplex(64);
-        let requests = Arc::new(RequestCounters::default());
+        let requests = Arc::new(Activity::new());
         (client, HeadTimeout::new(server, Arc::clone(&requests), HEAD_TIMEOUT), requests)
     }
 
@@ -185,7 +207,7 @@ mod tests {
         let (mut client, mut stream, requests) = connection();
         client.write_all(b"GET / HTTP/1.1\r\n\r\n").await.expect("sent");
         assert!(matches!(read(&mut stream).await, Some(Ok(_))));
-        let running = requests.begin();
+        let running = requests.begin(Work::Request);
         assert_eq!(read(&mut stream).await, None, "while a request runs");
         client.write_all(b"its body").await.expect("sent");
         assert!(matches!(read(&mut stream).await, Some(Ok(_))));
@@ -203,7 +225,7 @@ mod tests {
         let (mut client, mut stream, requests) = connection();
         client.write_all(b"PRI * HTTP/2.0\r\n").await.expect("sent");
         assert!(matches!(read(&mut stream).await, Some(Ok(_))));
-        drop(requests.begin());
+        drop(requests.begin(Work::Request));
         client.write_all(b"a ping").await.expect("sent");
         assert!(matches!(read(&mut stream).await, Some(Ok(_))));
         assert_eq!(read(&mut stream).await, None);

@@ -1,0 +1,47 @@
+//! The protection of `/metrics`, whose labels name flows, rules and models.
+
+use axum::http::HeaderMap;
+use verdict_cluster::secrets::read_secret;
+use verdict_config::settings::{HttpSettings, Role};
+
+use super::keys::{KeyDigest, KeyRing, authenticate, digest, presented_keys};
+use super::problem::HandlerResult;
+
+/// Who may read the metrics.
+pub(super) enum MetricsReaders {
+    Everybody,
+    /// Viewers, and the owner of the metrics key if it can be used.
+    Keys(Option<KeyDigest>),
+}
+
+impl MetricsReaders {
+    pub(super) fn new(http: &HttpSettings) -> Self {
+        let key =
+            http.metrics_key.as_ref().map(|key| read_secret("http.metrics_key", key.expose()));
+        match key.transpose() {
+            Ok(None) => {
+                if !http.address.ip().is_loopback() {
+                    tracing::warn!("/metrics needs no key, and names rules: set http.metrics_key");
+                }
+                Self::Everybody
+            }
+            Ok(Some(key)) => Self::Keys(Some(digest(&key))),
+            Err(fault) => {
+                tracing::error!(%fault, "only viewers can read /metrics: correct the setting");
+                Self::Keys(None)
+            }
+        }
+    }
+
+    /// Checks that a request may read the metrics.
+    pub(super) fn check(&self, keys: &KeyRing, headers: &HeaderMap) -> HandlerResult<()> {
+        let Self::Keys(own) = self else { return Ok(()) };
+        // The time of a comparison of digests reveals nothing about the key.
+        if presented_keys(headers).flatten().any(|key| Some(digest(key)) == *own) {
+            return Ok(());
+        }
+        let caller = authenticate(keys, headers)?;
+        caller.require(Role::Viewer)?;
+        Ok(caller.require_whole_scope()?)
+    }
+}
