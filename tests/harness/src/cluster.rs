@@ -21,6 +21,7 @@ use crate::topology::Place;
 
 mod members;
 mod regions;
+mod successors;
 
 /// Maximum nodes over a cluster's life, including removed ones.
 pub const NODES_MAX: u64 = 24;

@@ -169,6 +169,7 @@ impl FaultRunner {
             Fault::JoinLeaderChange => return self.join_leader_change(step, roles).await,
             Fault::Learner => return self.learner(step, roles).await,
             Fault::Replace => return self.replace(step, roles).await,
+            Fault::LoseVolume => return self.lose_volume(step).await,
             Fault::RollbackCutOff => return self.rollback_cut_off(step, roles).await,
             Fault::RollbackLeaderChange => return self.rollback_leader_change(step, roles).await,
             Fault::CutRegion | Fault::CutLeaderRegion => self.cut_region(step, roles)?,
@@ -313,6 +314,19 @@ impl FaultRunner {
         let at_us = self.shared.recorder.now_us();
         self.cluster().kill(roles.follower);
         self.replace_follower(roles, at_us).await
+    }
+
+    async fn lose_volume(&self, step: Step) -> Result<()> {
+        self.record_fault(step, &[]);
+        self.cluster().share_secret().await?;
+        journals::wait_copied(self.cluster()).await?;
+        tokio::time::sleep(Duration::from_millis(step.hold_ms)).await;
+        let roles = self.roles(step.choice).await?;
+        let node = if step.choice.is_multiple_of(3) { roles.leader } else { roles.follower };
+        self.shared.recorder.add(Record::Destroyed { node, at_us: self.shared.recorder.now_us() });
+        self.cluster().remove_node(node);
+        std::fs::remove_dir_all(self.cluster().dir(node).join("data"))?;
+        self.cluster().start_successor(node).await.map(drop)
     }
 
     /// Destroys the follower that was stopped at a time, and lets another node join.

@@ -47,6 +47,8 @@ pub enum Fault {
     Learner,
     /// A follower is lost with its folder: it is removed, and another node joins.
     Replace,
+    /// A node is lost with its folder, and an empty one with its name takes its place by itself.
+    LoseVolume,
     /// A rollback is sent to a disconnected follower first, and then to any node.
     RollbackCutOff,
     /// The leader is killed during a rollback.
@@ -100,7 +102,7 @@ impl Fault {
     ];
 
     /// The kinds of an episode at one site.
-    pub const ALL: [Self; 33] = [
+    pub const ALL: [Self; 34] = [
         Self::KillLeader,
         Self::IsolateLeader,
         Self::Corrupt,
@@ -134,6 +136,7 @@ impl Fault {
         Self::FlippedBit,
         Self::Swallow,
         Self::LongerRecord,
+        Self::LoseVolume,
     ];
 
     /// Returns the fault's name.
@@ -159,6 +162,7 @@ impl Fault {
             Self::Reset => "reset",
             Self::Learner => "learner",
             Self::Replace => "replace",
+            Self::LoseVolume => "lose-volume",
             Self::RollbackCutOff => "rollback-cut-off",
             Self::RollbackLeaderChange => "rollback-leader-change",
             Self::Overload => "overload",
