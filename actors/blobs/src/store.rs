@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -55,6 +56,10 @@ impl BlobStore {
     pub fn open(root: impl Into<PathBuf>) -> Result<Self, BlobError> {
         let root = root.into();
         fs::create_dir_all(root.join(OBJECTS))?;
+        // Lists and models may hold personal data. A volume of another owner must still open.
+        if let Err(error) = fs::set_permissions(&root, fs::Permissions::from_mode(0o700)) {
+            tracing::warn!(%error, "other users may read the blobs: give their folder the mode 0700");
+        }
         for entry in fs::read_dir(&root)? {
             let entry = entry?;
             if entry.file_name().to_string_lossy().starts_with(STAGING) {

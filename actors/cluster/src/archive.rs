@@ -1,8 +1,12 @@
 //! Packing and unpacking of folders as tar streams. At most one buffer of a file is in memory.
 
+use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::Path;
+
+/// Maximum bytes between the contents of two files. The library reads a long name into memory.
+pub(crate) const HEADERS_BYTES_MAX: u64 = 64 << 10;
 
 /// Appends bytes under a path. The header contains only the path, the size and the mode.
 ///
@@ -41,6 +45,24 @@ impl<R: Read> Read for Counted<R> {
     }
 }
 
+/// A reader that fails when its allowance is used up.
+struct Bounded<'a, R> {
+    from: R,
+    allowance: &'a Cell<u64>,
+}
+
+impl<R: Read> Read for Bounded<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let allowance = self.allowance.get();
+        if allowance == 0 {
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "a header is too long"));
+        }
+        let read = self.from.by_ref().take(allowance).read(buffer)?;
+        self.allowance.set(allowance - read as u64);
+        Ok(read)
+    }
+}
+
 /// Appends a file from disk.
 ///
 /// # Errors
@@ -60,18 +82,23 @@ pub fn each_file<E: From<io::Error>>(
     archive: impl Read,
     mut each: impl FnMut(&str, &mut dyn Read) -> Result<(), E>,
 ) -> Result<(), E> {
-    let mut archive = tar::Archive::new(archive);
+    let allowance = Cell::new(HEADERS_BYTES_MAX);
+    let mut archive = tar::Archive::new(Bounded { from: archive, allowance: &allowance });
     for entry in archive.entries()? {
         let mut entry = entry?;
         let kind = entry.header().entry_type();
         if kind.is_dir() {
+            allowance.set(HEADERS_BYTES_MAX);
             continue;
         }
         if !kind.is_file() {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "only plain files").into());
         }
         let path = entry.path()?.to_string_lossy().into_owned();
+        allowance.set(u64::MAX);
         each(path.trim_start_matches("./"), &mut entry)?;
+        io::copy(&mut entry, &mut io::sink())?;
+        allowance.set(HEADERS_BYTES_MAX);
     }
     Ok(())
 }

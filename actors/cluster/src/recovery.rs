@@ -22,7 +22,7 @@ use verdict_consensus::{
     BackupInfo, FolderIdentity, Log, NodeAttributes, RaftLogOptions, SurvivorReport, read_backup,
     recover_survivor, restore_backup, rollouts,
 };
-use verdict_journal::note_lost_events;
+use verdict_journal::{files, note_lost_events};
 use verdict_supervision::clock::now;
 use verdict_supervision::spawn;
 
@@ -127,7 +127,7 @@ pub struct BackupSource {
 pub fn read_backup_source(backup: &Path) -> Result<BackupSource, String> {
     let named = |detail: String| format!("{} is not a backup: {detail}", backup.display());
     let file = File::open(backup).map_err(|error| named(plain_io_error(&error)))?;
-    let mut archive = tar::Archive::new(file);
+    let mut archive = tar::Archive::new(file.take(archive::HEADERS_BYTES_MAX + INFO_BYTES_MAX));
     let entries = archive.entries().map_err(|error| named(plain_io_error(&error)))?;
     let first = entries.into_iter().next().and_then(Result::ok);
     let first = first.ok_or_else(|| named("it is empty".to_owned()))?;
@@ -251,8 +251,10 @@ pub(crate) fn begin_cluster(
     })
     .map_err(error_message)?;
     record_restore_time(&raft, info.revision)?;
-    // Every backup lacks the events after it.
-    note_lost_events(&data_dir.join("journal")).map_err(error_message)?;
+    // Every backup lacks the events after it. The folder comes first, because it is new, not lost.
+    let journal = data_dir.join("journal");
+    let noted = files::make_folder(&journal).and_then(|()| note_lost_events(&journal));
+    noted.map_err(error_message)?;
     stored_identity.save(&data_dir.join("identity")).map_err(error_message)?;
     Ok(rows)
 }

@@ -73,6 +73,8 @@ pub struct JournalCore {
     pub role: JournalRole,
     /// The oldest segment when keys and tombstones were last freed.
     pub collected: AtomicU64,
+    /// The first loss of files that this run has detected.
+    pub loss: std::sync::OnceLock<String>,
     /// The number of changes of the journal's files.
     pub changes: AtomicU64,
     pub counts: Counts,

@@ -42,6 +42,7 @@ mod keys;
 mod label_outcomes;
 mod listing;
 mod lookup;
+mod loss;
 mod lost_events;
 mod maintenance;
 mod options;
@@ -118,7 +119,7 @@ pub use record::{
 pub use samples::{ArmResult, RolloutSample};
 pub use sender::Sender;
 pub use series_names::KeyWindows;
-pub use space::{default_bytes_max, trim_if_full};
+pub use space::{default_bytes_max, disk_space, stored_bytes, trim_if_full};
 pub use tail::EventFrame;
 pub use tail::{EventBatch, EventCursor};
 
@@ -230,6 +231,7 @@ impl Journal {
             describing: Mutex::new(()),
             upkeep: Mutex::default(),
             collected: oldest.into(),
+            loss: Default::default(),
             changes: 0.into(),
             counts: Counts::default(),
             closed: AtomicBool::new(false),
@@ -239,6 +241,8 @@ impl Journal {
             clock,
             may_expire,
         });
+        recovered.loss.inspect(|loss| core.report_loss(loss));
+        core.store_dropped();
         core.apply_erasure_notes()?;
         if role == JournalRole::Copy {
             core.detach_copy();

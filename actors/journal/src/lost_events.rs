@@ -27,12 +27,16 @@ fn read_number<T: std::str::FromStr>(folder: &Path, name: &str) -> Option<T> {
     std::fs::read_to_string(folder.join(name)).ok()?.parse().ok()
 }
 
-/// Notes in the folder of a closed journal that it lacks events until its next start.
+/// Notes in the folder of a closed journal that it lacks events until its next start. If the folder
+/// is absent, that start reports its loss.
 ///
 /// # Errors
 /// The disk fails.
 pub fn note_lost_events(folder: &Path) -> Result<(), JournalError> {
-    files::make_folder(folder)?;
+    if !folder.exists() {
+        files::make_folder(folder)?;
+        super::loss::note_lost_folder(folder)?;
+    }
     files::replace_file(folder, LOST_FILE, b"")
 }
 

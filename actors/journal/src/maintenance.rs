@@ -88,6 +88,7 @@ impl JournalCore {
         let open_ms = self.options.segment_ms_max.unwrap_or(u64::MAX);
         let interval = RETENTION_INTERVAL.min(Duration::from_millis(open_ms / 2));
         while let Some(full) = self.maintenance.next(interval) {
+            self.check_oldest_file();
             let maintained = full
                 .map_or(Ok(()), |segment| self.seal(&segment))
                 .and_then(|()| self.checkpoint_received_windows())

@@ -13,6 +13,7 @@ use super::frame::{self, FILE_HEAD_BYTES, Frames, KIND_WINDOW_EVENTS, Step};
 use super::head::{RecordHead, read_head};
 use super::index::Index;
 use super::keys::Keys;
+use super::loss::find_loss;
 use super::options::{CorruptedRange, JournalRecovery};
 use super::pack::{Pack, PackName, Shelf};
 use super::policy::RetentionFile;
@@ -36,6 +37,8 @@ pub struct Recovered {
     pub offset: u64,
     pub sequence: u32,
     pub report: JournalRecovery,
+    /// A description of segments that are gone.
+    pub loss: Option<String>,
 }
 
 struct Recovery<'a> {
@@ -75,6 +78,8 @@ pub fn recover(
     numbers.sort_unstable();
     numbers.dedup();
     let newest = numbers.last().copied().unwrap_or(0);
+    let synced = synced_length::read(folder).unwrap_or_default().0;
+    let loss = find_loss(folder, &numbers, synced).filter(|_| role == JournalRole::Own);
     for orphan in files::numbered(folder, "segment", ".vx")? {
         if !plain.contains(&orphan) {
             let path = folder.join(sidecar::name(orphan));
@@ -117,7 +122,7 @@ pub fn recover(
         remove_replaced(folder, &names, &packs);
     }
     recovery.choose_windows_start(packs.keys().next_back().copied())?;
-    recovery.open_segments(&numbers, packs, (shelf, retention))
+    Ok(Recovered { loss, ..recovery.open_segments(&numbers, packs, (shelf, retention))? })
 }
 
 /// Removes the files that a compacted segment has replaced, and those of an unfinished one.
@@ -229,7 +234,9 @@ impl Recovery<'_> {
         if self.role == JournalRole::Copy {
             segments.push(Arc::new(Segment::create_at(self.folder.join(OVERLAY_NAME), next)?));
         } else if segments.last().is_none_or(|last| last.with_pack(|_| ()).is_some()) {
-            segments.push(Arc::new(self.create_segment(next)?));
+            // Cursors may point into a segment that is gone, so its number is not used again.
+            let synced = synced_length::read(self.folder).unwrap_or_default().0;
+            segments.push(Arc::new(self.create_segment(next.max(synced.saturating_add(1)))?));
         }
         files::sync_folder(self.folder)?;
         if let Some(oldest) = segments.first().filter(|one| one.number > self.windows_from.0.max(1))
@@ -241,7 +248,17 @@ impl Recovery<'_> {
         self.report.segments = segments.len() as u64;
         self.report.window_series = self.windows.store.series_count();
         let Recovery { keys, windows, report, .. } = self;
-        Ok(Recovered { keys, windows, shelf, retention, segments, offset, sequence, report })
+        Ok(Recovered {
+            keys,
+            windows,
+            shelf,
+            retention,
+            segments,
+            offset,
+            sequence,
+            report,
+            loss: None,
+        })
     }
 
     fn create_segment(&self, number: u64) -> Result<Segment, JournalError> {

@@ -118,6 +118,9 @@ impl JournalCore {
         }
         self.described.clear();
         self.note_change();
+        if successor.is_none() {
+            self.store_dropped();
+        }
         if old.with_pack(|pack| pack.retire(successor)).is_none() {
             std::fs::remove_file(&old.path).map_err(|error| JournalError::io(&old.path, &error))?;
             let _ = std::fs::remove_file(self.folder.join(sidecar::name(old.number)));

@@ -27,10 +27,22 @@ pub fn free_bytes(folder: &Path) -> u64 {
 /// much for another node's copy. It is less on a disk that others have filled, but at least 2 GiB.
 #[must_use]
 pub fn default_bytes_max(folder: &Path) -> u64 {
-    let used: u64 = segment_files(folder).unwrap_or_default().iter().map(|file| file.2).sum();
-    let space = folder.ancestors().chain([Path::new(".")]).find_map(|path| fs2::statvfs(path).ok());
-    let share = space.map_or(0, |it| (it.total_space() / 3).min(used + it.available_space() / 2));
-    share.clamp(2 << 30, 1 << 44)
+    let share = |(free, total): (u64, u64)| (total / 3).min(stored_bytes(folder) + free / 2);
+    disk_space(folder).map_or(0, share).clamp(2 << 30, 1 << 44)
+}
+
+/// Returns the free and the total bytes of the disk that has, or would have, a folder.
+#[must_use]
+pub fn disk_space(folder: &Path) -> Option<(u64, u64)> {
+    let space =
+        folder.ancestors().chain([Path::new(".")]).find_map(|path| fs2::statvfs(path).ok())?;
+    Some((space.available_space(), space.total_space())).filter(|(_, total)| *total > 0)
+}
+
+/// Returns the bytes of the segments in a folder.
+#[must_use]
+pub fn stored_bytes(folder: &Path) -> u64 {
+    segment_files(folder).unwrap_or_default().iter().map(|file| file.2).sum()
 }
 
 /// Returns the number, the name and the size of each file of segments, oldest first.
@@ -69,6 +81,7 @@ pub fn trim_if_full(folder: &Path, bytes_max: u64, segment_bytes: u64) -> Result
         if bytes <= bytes_max || !is_full() {
             break;
         }
+        super::loss::forget_dropped(folder);
         for (_, name, length) in *segment {
             bytes = bytes.saturating_sub(*length);
             let path = folder.join(name);

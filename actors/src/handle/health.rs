@@ -102,7 +102,8 @@ impl Health<'_> {
                  `verdict admin actors`"
             )
         });
-        let details = log.forwarding.into_iter().chain(restarted).collect();
+        let loss = self.core.recording.journal.loss();
+        let details = log.forwarding.into_iter().chain(loss).chain(restarted).collect();
         Readiness { ready: reasons.is_empty(), reasons, details }
     }
 

@@ -61,6 +61,7 @@ impl MetricsReporter {
         gauge!("verdict_window_series").set(journal.window_series as f64);
         metrics::counter!("verdict_windows_evicted_total").absolute(journal.window_series_evicted);
         gauge!("verdict_journal_failed").set(f64::from(u8::from(journal.failed.is_some())));
+        gauge!("verdict_journal_lost").set(f64::from(u8::from(self.journal.loss().is_some())));
         let log = self.log.status();
         gauge!("verdict_catalogue_revision").set(log.revision as f64);
         gauge!("verdict_log_bytes").set(log.log_bytes as f64);
