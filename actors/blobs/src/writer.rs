@@ -52,7 +52,14 @@ impl FolderWriter {
                 "a model folder has at most {FILES_MAX} files"
             )));
         }
-        if self.files.iter().any(|file| file.path == path) {
+        // A path has one spelling, because the content hash covers it.
+        if path.contains('\0') || path.split('/').any(|part| matches!(part, "" | ".")) {
+            return Err(BlobError::Invalid(format!("{path:?} is no path of a file")));
+        }
+        let overlaps = |file: &ModelFile| {
+            Path::new(&file.path).starts_with(path) || Path::new(path).starts_with(&file.path)
+        };
+        if self.files.iter().any(overlaps) {
             return Err(BlobError::Invalid(format!("{path:?} stands twice in the folder")));
         }
         let place = self.staging.join(path);

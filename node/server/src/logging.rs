@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tracing_subscriber::EnvFilter;
-use tracing_subscriber::fmt::format::FmtSpan;
+use tracing_subscriber::field::RecordFields;
+use tracing_subscriber::fmt::format::{DefaultFields, FmtSpan, FormatFields, Writer};
 use verdict_config::settings::{LogFormat, LogSettings};
 
 type FilterSetter = Box<dyn Fn(EnvFilter) -> Result<(), String> + Send + Sync>;
@@ -153,6 +154,25 @@ pub fn check_settings(settings: &LogSettings) -> Result<(), String> {
     filter(&settings.level).map(|_| ())
 }
 
+/// The fields of a text line without control characters. The library escapes only the message.
+struct EscapedFields;
+
+impl<'writer> FormatFields<'writer> for EscapedFields {
+    fn format_fields<R: RecordFields>(
+        &self,
+        mut to: Writer<'writer>,
+        fields: R,
+    ) -> std::fmt::Result {
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        text.chars().try_for_each(|character| match character {
+            '\n' | '\t' => to.write_char(character),
+            _ if character.is_control() => write!(to, "{}", character.escape_unicode()),
+            _ => to.write_char(character),
+        })
+    }
+}
+
 /// Starts the log. A second start in the same process has no effect.
 ///
 /// # Errors
@@ -167,7 +187,8 @@ pub fn start(settings: &LogSettings) -> Result<(), String> {
     let change: Option<FilterSetter> = match settings.format {
         LogFormat::Text => {
             let colour = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
-            let builder = builder.with_ansi(colour).with_filter_reloading();
+            let builder =
+                builder.with_ansi(colour).fmt_fields(EscapedFields).with_filter_reloading();
             let handle = builder.reload_handle();
             let change = move |filter| handle.reload(filter).map_err(|error| error.to_string());
             builder.try_init().ok().map(|()| Box::new(change) as FilterSetter)

@@ -14,11 +14,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use tokio::sync::Semaphore;
 use verdict_api::TransferResult;
 use verdict_config::Code;
 
 /// Maximum number of transfers at one time.
 const TRANSFERS_MAX: usize = 4;
+/// Maximum number of uploads in one request at one time. Each takes a thread and disk space.
+pub(crate) const UPLOADS_MAX: usize = 8;
 /// Idle time after which a transfer may be dropped.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -88,12 +91,14 @@ impl TransferError {
 pub(crate) struct Transfers {
     folder: PathBuf,
     open: Mutex<BTreeMap<String, Transfer>>,
+    /// Permits for uploads in one request.
+    pub uploads: Semaphore,
 }
 
 impl Transfers {
     /// Creates the set of transfers. Their files go into `folder`, which is created when needed.
     pub(crate) fn new(folder: PathBuf) -> Self {
-        Self { folder, open: Mutex::default() }
+        Self { folder, open: Mutex::default(), uploads: Semaphore::new(UPLOADS_MAX) }
     }
 
     /// Begins a transfer of `bytes` bytes and returns its id.

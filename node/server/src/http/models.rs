@@ -20,6 +20,7 @@ use super::decisions::problem_of;
 use super::problem::{HandlerResult, Problem};
 use super::query::Query;
 use super::{SharedServices, body, caller, json, last_segment, streams};
+use crate::transfers::UPLOADS_MAX;
 use verdict_cluster::archive;
 
 /// Suffix of a content hash in a path that requests the nodes' readiness.
@@ -36,8 +37,11 @@ pub(super) async fn post_blob(
     {
         return Err(Problem::new(Code::MediaTypeUnsupported, "Send application/x-tar."));
     }
-    // Only one folder is staged at a time, because loading the model as a check takes memory.
-    let _turn = services.staging.acquire().await.map_err(|_| Problem::of(Code::Draining))?;
+    let Ok(_upload) = services.transfers.uploads.try_acquire() else {
+        let detail =
+            format!("{UPLOADS_MAX} uploads of models are under way here. Try again later.");
+        return Err(Problem::new(Code::Overloaded, detail));
+    };
     let mut writer = services.runtime.models().blobs().writer().map_err(|error| problem(&error))?;
     let (sender, reader) = streams::reader();
     let unpacking = spawn::blocking("models", move || unpack(reader, &mut writer).map(|()| writer));
@@ -46,7 +50,10 @@ pub(super) async fn post_blob(
     let unpacked = unpacking.await.map_err(|_| Problem::of(Code::Internal))?;
     // If the body was cut off, that error is reported instead of the resulting broken stream.
     sent?;
-    let staged = services.runtime.models().stage_written(unpacked?).await;
+    let writer = unpacked?;
+    // Only one folder is staged at a time, because loading the model as a check takes memory.
+    let _turn = services.staging.acquire().await.map_err(|_| Problem::of(Code::Draining))?;
+    let staged = services.runtime.models().stage_written(writer).await;
     json(&staged.map_err(|error| problem_of(&error))?)
 }
 
