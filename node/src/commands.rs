@@ -19,6 +19,7 @@ use verdict_config::Fault;
 
 mod cluster;
 mod decide;
+mod doctor;
 mod node;
 
 /// Environment variable that a shell sets to request completions.
@@ -61,6 +62,9 @@ enum Command {
     /// Check a settings file and print the effective settings.
     #[command(after_help = "Example: verdict check-config --config node.toml")]
     CheckConfig(node::NodeArgs),
+    /// Check a node, or its settings and its machine, and name the remedy for each finding.
+    #[command(after_help = doctor::HELP)]
+    Doctor(doctor::DoctorArgs),
     /// Check a catalogue folder: every fault with file, line and column.
     #[command(after_help = "Example: verdict check ./catalogue")]
     Check(check::CheckArgs),
@@ -101,8 +105,8 @@ enum Command {
     /// Find drift and problems of data quality, and set the reference of a model.
     #[command(subcommand)]
     Drift(drift::DriftCommand),
-    /// Apply a catalogue folder to a node in one change set.
-    #[command(after_help = "Example: verdict apply ./catalogue --why \"stricter gambling rules\"")]
+    /// Apply a catalogue folder to a node in one change set, or promote another cluster's catalogue.
+    #[command(after_help = objects::APPLY_HELP)]
     Apply(objects::ApplyArgs),
     /// Write a node's catalogue to a folder.
     #[command(after_help = "Example: verdict export ./catalogue")]
@@ -259,6 +263,7 @@ fn dispatch(command: Command, output: &Output) -> CommandResult {
         Command::Dev(arguments) => node::dev(&arguments, output),
         Command::Node(arguments) => node::node(&arguments, output),
         Command::CheckConfig(arguments) => node::check_config(&arguments, output),
+        Command::Doctor(arguments) => doctor::doctor(&arguments, output),
         Command::Check(arguments) => check::check(&arguments, output),
         Command::Test(arguments) => check::test(&arguments, output),
         Command::Train(arguments) => train::train(&arguments, output),

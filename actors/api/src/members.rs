@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::definition::{MembershipState, PendingRotation};
 
-use crate::{Role, Route, is_false};
+use crate::{Machine, Role, Route, is_false};
 
 /// The cluster as a node sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -62,6 +62,16 @@ pub struct MembersResponse {
     /// Place, lag and homes of each member.
     #[serde(default)]
     pub members: Vec<MemberSummary>,
+    /// The machine of the responding node; absent if it was not requested.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine: Option<Machine>,
+}
+
+/// Options of [`MEMBERS`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MembersParameters {
+    /// Whether to return the clock, limits, disk and certificates of the responding node.
+    pub machine: Option<bool>,
 }
 
 /// Place, lag and homes of a member.
@@ -355,6 +365,7 @@ pub const MEMBERS: Route = Route::get(
 )
 .role(Role::Viewer)
 .counted_as("/v1/admin")
+.parameters::<MembersParameters>()
 .returns::<MembersResponse>("The members.")
 .refuses(&[404]);
 

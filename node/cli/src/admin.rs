@@ -14,6 +14,7 @@ use crate::output::Output;
 mod alerts;
 mod authority;
 pub mod changes;
+mod debug;
 mod experiments;
 mod flags;
 mod freeze;
@@ -48,6 +49,12 @@ enum AdminCommand {
     /// serves.
     #[command(after_help = "Example: verdict admin status")]
     Status,
+    /// Check the responding node: limits, disk, clock, certificates, peers and backups.
+    #[command(after_help = "Example: verdict admin --node 127.0.0.1:7722 doctor")]
+    Doctor,
+    /// Write a bundle for a report of a problem, without secrets or inputs.
+    #[command(after_help = debug::HELP)]
+    Debug(debug::DebugArgs),
     /// Show the audit, newest first: who changed what, when, why and from which address.
     #[command(after_help = history::LOG_HELP)]
     Log(history::LogArgs),
@@ -207,6 +214,8 @@ pub fn run(arguments: &AdminArgs, output: &Output) -> CommandResult {
     let client = &mut client;
     match &arguments.command {
         C::Status => operations::status(client, output),
+        C::Doctor => crate::doctor::check_node(client).show(output),
+        C::Debug(arguments) => debug::run(arguments, client, output),
         C::Log(log) => history::log(log, client, output),
         C::History(asked) => history::history(asked, client, output),
         C::Inventory(arguments) => inventory::run(arguments, client, output),

@@ -55,15 +55,18 @@ impl Target {
                  verdict-cluster",
             )
         })?;
-        let url = if url.contains("://") { url } else { format!("http://{url}") };
         let key = match (&self.api_key, &self.key) {
             (Some(key), _) => Some(key.clone()),
             (None, Some(file)) => Some(read_key(file)?),
             (None, None) => found.as_ref().map(|found| found.key.clone()),
         };
         let ca = self.ca.clone().or_else(|| found.and_then(|found| found.ca));
-        HttpClient::new(url, key, ca.as_deref())
+        HttpClient::new(with_scheme(url), key, ca.as_deref())
     }
+}
+
+pub(crate) fn with_scheme(url: String) -> String {
+    if url.contains("://") { url } else { format!("http://{url}") }
 }
 
 struct FoundNode {
@@ -95,7 +98,7 @@ fn find_node(folder: &Path) -> Result<Option<FoundNode>, Failure> {
     Ok(found.map(|(url, key)| FoundNode { url, key, ca: cluster.ca }))
 }
 
-fn read_key(file: &Path) -> Result<String, Failure> {
+pub(crate) fn read_key(file: &Path) -> Result<String, Failure> {
     let bytes = super::data::read_bytes(file)?;
     String::from_utf8(bytes)
         .map(|text| text.trim().to_owned())

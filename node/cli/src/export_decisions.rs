@@ -76,7 +76,7 @@ pub fn export(
     output: &Output,
 ) -> CommandResult {
     let summary = match &arguments.out {
-        None => write_records(arguments, client, &mut std::io::stdout().lock(), output)?,
+        None => write_records(arguments, client, &mut crate::output::json_lines(), output)?,
         Some(path) => {
             let failed = |error: std::io::Error| Failure::new(unwritable(path, &error));
             // The file gets its name only when it is complete.

@@ -13,6 +13,7 @@ pub mod connect;
 pub mod data;
 pub mod decisions;
 pub mod device;
+pub mod doctor;
 pub mod drift;
 pub mod error_text;
 pub mod explanation;

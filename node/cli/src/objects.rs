@@ -1,5 +1,6 @@
 //! The commands `apply` and `export`, which exchange whole catalogues with a node.
 
+mod promotion;
 mod texts;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +11,7 @@ use serde::Serialize;
 use serde_json::Value as Json;
 use verdict_admin::{ChangeRequest, ObjectChange, Request};
 use verdict_api::{AppliedChange, ChangeResponse, GET_MODEL, ModelParameters, ObjectList};
-use verdict_config::catalogue::{plan_files, read_files};
+use verdict_config::catalogue::{CatalogueText, plan_files, read_files};
 use verdict_config::{ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::{Change, Op};
 
@@ -21,16 +22,26 @@ use super::{CommandResult, EXIT_OK, Failure, data};
 use crate::catalogue_dir::{self, PresentObject};
 use crate::output::{BAD, GOOD, Output, WARN};
 
+/// The text below the options of `apply`.
+pub const APPLY_HELP: &str = "With --from, the command shows the difference and asks. Members, keys, \
+experiments, rollouts and snoozes stay as they are.
+
+Examples:
+  verdict apply ./catalogue --why \"stricter gambling rules\"
+  verdict apply --from https://staging:7700 --from-key staging.key --url https://prod:7700 --key prod.key";
+
 /// Arguments of `apply`.
 #[derive(Debug, Args)]
 pub struct ApplyArgs {
     /// Catalogue folder to apply.
-    #[arg(value_name = "DIR")]
-    dir: PathBuf,
+    #[arg(value_name = "DIR", required_unless_present = "from")]
+    dir: Option<PathBuf>,
+    #[command(flatten)]
+    source: promotion::SourceArgs,
     /// Reason for the history.
     #[arg(long, value_name = "TEXT", default_value = "verdict apply")]
     why: String,
-    /// Delete objects that the folder does not have.
+    /// Delete objects that the folder, or the cluster of --from, does not have.
     #[arg(long)]
     prune: bool,
     /// Only show the differences.
@@ -43,7 +54,8 @@ pub struct ApplyArgs {
 impl ApplyArgs {
     /// Creates the arguments that apply a complete folder without deleting anything.
     pub fn new(dir: PathBuf, why: &str, target: Target) -> Self {
-        Self { dir, why: why.to_owned(), prune: false, dry_run: false, target }
+        let source = promotion::SourceArgs::default();
+        Self { dir: Some(dir), source, why: why.to_owned(), prune: false, dry_run: false, target }
     }
 }
 
@@ -83,30 +95,58 @@ fn fetch_kinds(
     Ok(present)
 }
 
-/// Applies a catalogue folder to a node.
+/// The changes that make a node match a folder.
+struct Plan {
+    changes: Vec<Change>,
+    /// The changes of the objects' texts.
+    sources: Vec<Change>,
+}
+
+impl Plan {
+    const fn is_empty(&self) -> bool {
+        self.changes.is_empty() && self.sources.is_empty()
+    }
+}
+
+fn plan(
+    client: &mut HttpClient,
+    text: &CatalogueText,
+    present: &BTreeMap<ObjectId, PresentObject>,
+    prune: bool,
+    output: &Output,
+) -> Result<Plan, Failure> {
+    let changes = catalogue_dir::changes(text, present, prune).map_err(anyhow::Error::from)?;
+    for held in catalogue_dir::describe_held_kills(text, present, prune) {
+        output.warn(held);
+    }
+    let sources = texts::changes(client, text, &changes, output)?;
+    Ok(Plan { changes, sources })
+}
+
+/// Applies a catalogue folder, or the catalogue of another cluster, to a node.
 pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
-    let files = read_catalogue(&arguments.dir)?;
+    let dir = match (&arguments.dir, &arguments.source.from) {
+        (Some(dir), _) => dir,
+        (None, Some(url)) => return promotion::promote(arguments, url, output),
+        (None, None) => return Err(Failure::new("name a folder, or a cluster with --from")),
+    };
+    let files = read_catalogue(dir)?;
     let text = read_files(&files)?;
     for remark in &text.remarks {
         output.note(remark.to_string());
     }
     let mut client = arguments.target.connect()?;
     let present = fetch_kinds(&mut client, shapes_files)?;
-    let changes =
-        catalogue_dir::changes(&text, &present, arguments.prune).map_err(anyhow::Error::from)?;
-    for held in catalogue_dir::describe_held_kills(&text, &present, arguments.prune) {
-        output.warn(held);
-    }
-    let sources = texts::changes(&mut client, &text, &changes, output)?;
-    let of_texts = texts::describe(&sources, &changes);
-    if changes.is_empty() && sources.is_empty() {
-        return report_no_changes(output);
+    let plan = plan(&mut client, &text, &present, arguments.prune, output)?;
+    if plan.is_empty() {
+        return report_no_changes("The node says what the folder says already.", output);
     }
     // A dry run sends the models too, because the node checks that it can load them. The node
     // removes models that no object names.
     let mut staged = Vec::new();
-    for change in changes.iter().filter(|it| it.kind == ObjectKind::Model && it.op == Op::Put) {
-        let folder = arguments.dir.join("models").join(&change.name);
+    for change in plan.changes.iter().filter(|it| it.kind == ObjectKind::Model && it.op == Op::Put)
+    {
+        let folder = dir.join("models").join(&change.name);
         let prefix = format!("models/{}/", change.name);
         let inner = files.keys().filter_map(|path| path.strip_prefix(&prefix));
         let places = inner.map(|path| (path.to_owned(), folder.join(path))).collect();
@@ -114,13 +154,26 @@ pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
         staged.push(model.read::<models::ModelFolder>()?.content_hash);
     }
     models::wait_until_loaded(&mut client, &staged, output)?;
+    send(&mut client, plan, &arguments.why, arguments.dry_run, output)
+}
+
+/// Sends a plan whose models are staged, and prints the result.
+fn send(
+    client: &mut HttpClient,
+    plan: Plan,
+    why: &str,
+    dry_run: bool,
+    output: &Output,
+) -> CommandResult {
+    let Plan { changes, sources } = plan;
+    let of_texts = texts::describe(&sources, &changes);
     let parts = catalogue_dir::batches_with_sources(changes.clone(), sources);
     let (count_parts, mut responses) = (parts.len(), Vec::new());
     for part in parts {
-        responses.push(propose(&mut client, &part, &arguments.why, arguments.dry_run)?);
+        responses.push(propose(client, &part, why, dry_run)?);
         // A later change set can refer to objects that an earlier one creates, so a dry run covers
         // only the first.
-        if arguments.dry_run && count_parts > 1 {
+        if dry_run && count_parts > 1 {
             output.note(format!(
                 "The changes need {count_parts} change sets; the node looked at the first only."
             ));
@@ -148,10 +201,10 @@ pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
             }
         };
     }
-    let verb = if arguments.dry_run { "Would make" } else { "Made" };
+    let verb = if dry_run { "Would make" } else { "Made" };
     let count = changes.len() + of_texts.len();
     let noun = if count == 1 { "change" } else { "changes" };
-    let parts = if count_parts > 1 && !arguments.dry_run {
+    let parts = if count_parts > 1 && !dry_run {
         format!(", in {count_parts} change sets")
     } else {
         String::new()
@@ -206,7 +259,7 @@ fn print_responses(responses: &[Response], output: &Output) -> Result<(), Failur
     Ok(())
 }
 
-fn report_no_changes(output: &Output) -> CommandResult {
+fn report_no_changes(text: &str, output: &Output) -> CommandResult {
     #[derive(Serialize)]
     struct NothingApplied {
         applied: [(); 0],
@@ -214,7 +267,7 @@ fn report_no_changes(output: &Output) -> CommandResult {
     if output.is_json() {
         output.json(&NothingApplied { applied: [] });
     } else {
-        output.print("The node says what the folder says already.");
+        output.print(text);
     }
     Ok(EXIT_OK)
 }
@@ -253,6 +306,12 @@ fn reject_mass_deletes(deleted: usize, files: usize, dir: &Path) -> Result<(), F
     )))
 }
 
+/// Puts an export into the audit. An older node has none, and rejects the parameter.
+fn record_export(client: &HttpClient) -> Result<(), Failure> {
+    let audited = serde_json::json!({ "kind": ObjectKind::Flow, "bodies": false, "export": true });
+    client.send(&verdict_api::LIST_OBJECTS.call(&audited)).map(drop)
+}
+
 /// Writes a node's catalogue to a folder. Files with equivalent content stay unchanged.
 pub fn export(arguments: &ExportArgs, output: &Output) -> CommandResult {
     #[derive(Serialize)]
@@ -263,9 +322,7 @@ pub fn export(arguments: &ExportArgs, output: &Output) -> CommandResult {
         models: usize,
     }
     let mut client = arguments.target.connect()?;
-    // This puts the export into the audit. An older node has none, and rejects the parameter.
-    let audited = serde_json::json!({ "kind": ObjectKind::Flow, "bodies": false, "export": true });
-    client.send(&verdict_api::LIST_OBJECTS.call(&audited))?;
+    record_export(&client)?;
     let present = fetch_kinds(&mut client, shapes_files)?;
     let stored = |id: &ObjectId| Some(present.get(id)?.body.clone());
     let objects: BTreeMap<ObjectId, Json> = present

@@ -21,6 +21,7 @@ use verdict_config::Fault;
 mod text;
 
 pub use text::for_spreadsheet;
+pub(crate) use text::for_terminal;
 
 /// Setting for coloured output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
@@ -172,7 +173,7 @@ impl Output {
     }
 
     fn write_error(&self, content: &str) {
-        write_err(&text::for_terminal(content, self.colour_err));
+        write_styled_err(content, self.colour_err);
     }
 
     /// Prints faults, one per line: place, code, description and advice.
@@ -220,6 +221,12 @@ impl Output {
     }
 }
 
+/// Returns standard output for lines of JSON. A pipe gets them unchanged.
+pub(crate) fn json_lines() -> Box<dyn Write> {
+    let stdout = std::io::stdout().lock();
+    if stdout.is_terminal() { Box::new(text::JsonLines::new(stdout)) } else { Box::new(stdout) }
+}
+
 /// Returns a value as text for a line or a table: texts without quotes, `-` for an absent value, and
 /// everything else as in JSON.
 pub fn as_text<T: Serialize + ?Sized>(value: &T) -> String {
@@ -250,6 +257,11 @@ fn write_out(text: &str) {
 }
 
 pub(crate) fn write_err(text: &str) {
+    write_styled_err(text, false);
+}
+
+fn write_styled_err(content: &str, coloured: bool) {
+    let text = text::for_terminal(content, coloured);
     // A failed write to standard error cannot be reported anywhere.
     drop(writeln!(std::io::stderr().lock(), "{text}"));
 }

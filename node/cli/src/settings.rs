@@ -24,8 +24,8 @@ use verdict_config::{Code, Fault, Faults};
 const ENV_PREFIX: &str = "VERDICT_";
 
 /// Variables with the prefix `VERDICT_` that are options of commands, not settings.
-pub const ENV_OTHERS: [&str; 4] =
-    ["VERDICT_TESTDATA", "VERDICT_URL", "VERDICT_API_KEY", "VERDICT_LOG"];
+pub const ENV_OTHERS: [&str; 5] =
+    ["VERDICT_TESTDATA", "VERDICT_URL", "VERDICT_API_KEY", "VERDICT_FROM_API_KEY", "VERDICT_LOG"];
 
 /// Sources of settings, in order of precedence.
 #[derive(Debug, Default)]

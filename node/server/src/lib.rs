@@ -12,6 +12,7 @@ pub mod http;
 mod listen_error;
 pub mod listener;
 pub mod logging;
+pub mod machine;
 pub mod metrics;
 pub mod rejections;
 pub mod telemetry;

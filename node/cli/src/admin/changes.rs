@@ -212,7 +212,9 @@ pub fn show_difference(
         text.unwrap_or_default().lines().map(str::to_owned).collect()
     };
     let (before, after) = (lines(before), lines(after));
-    for line in differing_lines(&before, &after).into_iter().take(LINES_SHOWN) {
+    let differing = differing_lines(&before, &after);
+    let hidden = differing.len().saturating_sub(LINES_SHOWN);
+    for line in differing.into_iter().take(LINES_SHOWN) {
         output.print(match line {
             Line::Removed(text) => output.styled(BAD, &format!("  - {text}")),
             Line::Added(text) => output.styled(GOOD, &format!("  + {text}")),
@@ -220,6 +222,9 @@ pub fn show_difference(
                 output.styled(FAINT, &format!("    ... {count} lines as before"))
             }
         });
+    }
+    if hidden > 0 {
+        output.print(output.styled(WARN, &format!("    ... {hidden} more lines are not shown")));
     }
 }
 

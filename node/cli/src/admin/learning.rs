@@ -191,7 +191,7 @@ fn show(id: &str, wait: &WaitArgs, client: &mut dyn Client, output: &Output) -> 
             if let Some(progress) = report.progress {
                 bar.set_length(progress.total);
                 bar.set_position(progress.done);
-                bar.set_message(progress.stage);
+                bar.set_message(crate::output::for_terminal(&progress.stage, false));
             }
             std::thread::sleep(POLL_INTERVAL);
             response = get(client, path.clone())?;

@@ -5,6 +5,8 @@
 //! are zero-width marks until the final step turns them into escape sequences. This also keeps
 //! table columns aligned.
 
+use std::io::{self, Write};
+
 use anstyle::{AnsiColor, Style};
 
 /// Code point that marks the first of [`STYLES`]; the other styles follow it. Unicode assigns no
@@ -75,6 +77,34 @@ pub fn for_json(json: &str) -> String {
     safe
 }
 
+/// A writer that escapes each complete line with [`for_json`].
+pub struct JsonLines<W> {
+    to: W,
+    line: Vec<u8>,
+}
+
+impl<W> JsonLines<W> {
+    pub const fn new(to: W) -> Self {
+        Self { to, line: Vec::new() }
+    }
+}
+
+impl<W: Write> Write for JsonLines<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let piece = bytes.split_inclusive(|byte| *byte == b'\n').next().unwrap_or_default();
+        self.line.extend_from_slice(piece);
+        if piece.ends_with(b"\n") {
+            let line = std::mem::take(&mut self.line);
+            self.to.write_all(for_json(&String::from_utf8_lossy(&line)).as_bytes())?;
+        }
+        Ok(piece.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.to.flush()
+    }
+}
+
 /// Returns whether a character moves the cursor, ends the line for some programs, or changes the
 /// text direction.
 const fn is_hidden(character: char) -> bool {
@@ -105,6 +135,15 @@ mod tests {
         assert_eq!(for_terminal(&styled, false), "no\\u{7}");
         let coloured = for_terminal(&styled, true);
         assert!(coloured.starts_with("\u{1b}[") && coloured.ends_with("\u{1b}[0m"), "{coloured:?}");
+    }
+
+    #[test]
+    fn a_character_of_a_line_is_escaped_across_writes() {
+        let mut lines = JsonLines::new(Vec::new());
+        for piece in "\"a\u{9b}\"\n1\n".as_bytes().chunks(3) {
+            lines.write_all(piece).unwrap();
+        }
+        assert_eq!(lines.to, b"\"a\\u009b\"\n1\n");
     }
 
     #[test]

@@ -78,7 +78,9 @@ pub fn run(arguments: &ExportArgs, client: &mut dyn Client, output: &Output) -> 
             output.print(format!("Wrote {exposures} exposures and {outcomes} outcomes to {path}."));
             summary
         }
-        None => fetch(arguments, client, output, |lines| write_lines(std::io::stdout(), &lines))?,
+        None => fetch(arguments, client, output, |lines| {
+            write_lines(crate::output::json_lines(), &lines)
+        })?,
     };
     for gap in &summary.gaps {
         output.warn(format!("records of node {} are missing: {}", gap.node_id, gap.detail));

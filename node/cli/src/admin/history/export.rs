@@ -80,7 +80,7 @@ pub(super) fn run(path: &Path, client: &mut dyn Client, output: &Output) -> Comm
     data::check_out_file(path, output.is_json())?;
     let failed = |error: std::io::Error| Failure::new(data::unwritable(path, &error));
     let summary = if data::is_stdout(path) {
-        write_lines(std::io::stdout(), client, output, failed)?
+        write_lines(crate::output::json_lines(), client, output, failed)?
     } else if path.exists() && !path.is_file() {
         // A device or a pipe must not be replaced.
         write_lines(std::fs::File::create(path).map_err(failed)?, client, output, failed)?

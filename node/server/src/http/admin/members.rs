@@ -1,5 +1,6 @@
 //! The members of the cluster: their status, join tokens, and membership changes.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -14,6 +15,7 @@ use verdict_cluster::{Cluster, ClusterError};
 use verdict_config::Code;
 use verdict_config::definition::MembershipState;
 use verdict_consensus::{Log, Member, MemberCommand, MemberPlan, PlannedMember};
+use verdict_supervision::spawn;
 
 use super::super::changes::require_reason;
 use super::super::keys::Caller;
@@ -21,6 +23,8 @@ use super::super::problem::{HandlerResult, Problem};
 use super::super::query::Query;
 use super::super::{Services, SharedServices, body, caller, json, last_segment, node_status};
 use super::{BODY_BYTES_MAX, asks_dry_run, cluster, problem};
+use crate::machine::{self, NodeFacts};
+use crate::metrics::process::find_number;
 
 /// Maximum validity of a token.
 const TOKEN_SECONDS_MAX: u64 = 7 * 86_400;
@@ -39,12 +43,36 @@ pub(in crate::http) async fn members(
     State(services): SharedServices,
     request: Request,
 ) -> HandlerResult<Response<Body>> {
-    Query::read(&request).finish()?;
+    let mut query = Query::read(&request);
+    let wants_machine = query.flag("machine").unwrap_or(false);
+    query.finish()?;
     let cluster = cluster(&services)?;
+    let machine = if wants_machine { Some(read_machine(&services, cluster).await?) } else { None };
     let status = cluster.log().cluster().ok_or_else(|| Problem::of(Code::NotReady))?;
     let members = cluster.member_summaries(&services.runtime, &status).await;
     let status = node_status::cluster_status(status);
-    json(&api::MembersResponse { cluster: status, rotation: cluster.current_rotation(), members })
+    let rotation = cluster.current_rotation();
+    json(&api::MembersResponse { cluster: status, rotation, members, machine })
+}
+
+async fn read_machine(services: &Arc<Services>, cluster: &Cluster) -> HandlerResult<api::Machine> {
+    let (services, identity) = (Arc::clone(services), cluster.tls_identity());
+    let reading = spawn::blocking("members", move || {
+        let metrics = services.prometheus.render();
+        let limit = find_number(&metrics, "verdict_memory_limit_bytes ");
+        let memory = limit
+            .zip(find_number(&metrics, "process_resident_memory_bytes "))
+            .map(|(limit_bytes, resident_bytes)| api::Memory { limit_bytes, resident_bytes });
+        let machine = machine::read(NodeFacts {
+            data_dir: &services.data_dir,
+            http: &services.http,
+            journal_bytes_max: services.runtime.journals().current().status().bytes_max,
+            chain: &identity.chain,
+            authorities: &identity.authorities,
+        });
+        api::Machine { memory, ..machine }
+    });
+    reading.await.map_err(|_| Problem::of(Code::Internal))
 }
 
 /// Issues a one-time token that lets a node join.

@@ -1,0 +1,289 @@
+//! The command `doctor`: checks of a node, each with a remedy.
+//!
+//! A finding quotes no text that a person or a request has supplied, because bundles of `admin debug`
+//! have the findings.
+
+mod machine;
+
+use serde::Serialize;
+use verdict_admin::{CallMethod, GeneralCall, Request};
+use verdict_api::{BACKUPS, BackupList, MEMBERS, MembersResponse, NodeStatus};
+use verdict_config::time::HOUR_MS;
+use verdict_config::{Code, TimestampMs};
+use verdict_supervision::clock::now;
+
+use crate::client::{Client, Response};
+use crate::output::{BAD, FAINT, GOOD, Output, WARN, as_text};
+use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure};
+
+pub use machine::check_machine;
+
+/// Maximum difference between the clocks of two machines that is no warning.
+const CLOCK_DIFFERENCE_MS_MAX: i64 = 2_000;
+/// Maximum number of log entries that a healthy member lacks.
+const LAG_ENTRIES_MAX: u64 = 1_000;
+/// The default of `backup.interval_seconds`. A node does not report its own.
+const BACKUP_INTERVAL_MS: i64 = 24 * HOUR_MS;
+
+/// The result of a check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Level {
+    /// Nothing is to be done.
+    Ok,
+    /// The check was not possible.
+    Skipped,
+    /// The node serves, and somebody should act.
+    Warning,
+    /// The node does not serve as it should.
+    Failure,
+}
+
+#[derive(Debug, Serialize)]
+struct Finding {
+    check: &'static str,
+    result: Level,
+    found: String,
+    remedy: Option<String>,
+}
+
+/// The findings of all checks.
+#[derive(Debug, Default, Serialize)]
+pub struct Report {
+    failures: usize,
+    warnings: usize,
+    findings: Vec<Finding>,
+}
+
+impl Report {
+    /// Adds a finding. One that is [`Level::Ok`] gets no remedy.
+    pub fn add(&mut self, check: &'static str, result: Level, found: &str, remedy: &str) {
+        self.failures += usize::from(result == Level::Failure);
+        self.warnings += usize::from(result == Level::Warning);
+        let remedy = (result != Level::Ok).then(|| remedy.to_owned());
+        self.findings.push(Finding { check, result, found: found.to_owned(), remedy });
+    }
+
+    /// Adds a check that has passed.
+    pub fn pass(&mut self, check: &'static str, found: &str) {
+        self.add(check, Level::Ok, found, "");
+    }
+
+    /// Prints the findings, and returns the exit status.
+    pub fn show(&self, output: &Output) -> CommandResult {
+        let row = |Finding { check, result, found, remedy }: &Finding| {
+            let style = match result {
+                Level::Ok => GOOD,
+                Level::Skipped => FAINT,
+                Level::Warning => WARN,
+                Level::Failure => BAD,
+            };
+            let result = output.styled(style, &as_text(result));
+            vec![(*check).to_owned(), result, found.clone(), remedy.clone().unwrap_or_default()]
+        };
+        if output.is_json() {
+            output.json(self);
+        }
+        output.table(
+            &["check", "result", "found", "remedy"],
+            self.findings.iter().map(row).collect(),
+        );
+        output.print(format!("Failures: {}. Warnings: {}.", self.failures, self.warnings));
+        Ok(if self.failures == 0 { EXIT_OK } else { EXIT_FAULTS })
+    }
+
+    /// Adds the finding that no store for backups is set.
+    pub fn add_no_store(&mut self) {
+        let remedy = "Set archive.url to a bucket, or to a folder on another disk.";
+        self.add("backups", Level::Warning, "no store for backups is set", remedy);
+    }
+
+    /// Adds the finding about the newest backup. One may be late by another interval.
+    pub fn add_backup(&mut self, newest: Option<TimestampMs>, interval_ms: i64) {
+        let remedy = "Run `verdict backup`, and check backup.interval_seconds.";
+        let Some(at) = newest else {
+            return self.add("backups", Level::Warning, "the store has no complete backup", remedy);
+        };
+        let is_old = now().0.saturating_sub(at.0) > interval_ms.saturating_mul(2);
+        let level = if is_old { Level::Warning } else { Level::Ok };
+        self.add("backups", level, &format!("the newest backup is of {at}"), remedy);
+    }
+}
+
+/// Calls a route that reads.
+pub(crate) fn get(client: &mut dyn Client, path: &str) -> Result<Response, Failure> {
+    let call = GeneralCall { method: CallMethod::Get, path: path.to_owned(), body: None };
+    client.call(&Request::Call(call))
+}
+
+/// Returns the code of a failed request. Its text may quote the URL of a store.
+pub(crate) fn code_of(failure: &Failure) -> Option<Code> {
+    match failure {
+        Failure::Failed(text) => Code::from_text(text.get(..6)?),
+        Failure::Faults(faults) => faults.first().map(|fault| fault.code),
+    }
+}
+
+/// Checks the node that a client reaches.
+pub fn check_node(client: &mut dyn Client) -> Report {
+    let mut report = Report::default();
+    let status = client.call(&Request::Status {}).and_then(|response| response.read());
+    let status: NodeStatus = match status {
+        Ok(status) => status,
+        Err(failure) => {
+            let remedy = "Check the address and the key. On the node's machine, read its log and \
+                          run `verdict doctor --config FILE`.";
+            let found = match failure {
+                Failure::Failed(text) => text,
+                Failure::Faults(_) => "the node rejects the request".to_owned(),
+            };
+            report.add("node", Level::Failure, &found, remedy);
+            return report;
+        }
+    };
+    check_status(&status, &mut report);
+    let asked_at = now();
+    // An older program rejects the parameter.
+    let members = get(client, &format!("{}?machine=true", MEMBERS.path))
+        .or_else(|_| client.call(&Request::Members {}))
+        .and_then(|response| response.read::<MembersResponse>())
+        .ok();
+    if let Some(machine) = members.as_ref().and_then(|members| members.machine.as_ref()) {
+        // The node has read its clock at some time during the request.
+        let ahead_ms = machine.now.0.saturating_sub(machine.now.0.max(asked_at.0).min(now().0));
+        check_clock(ahead_ms, &mut report);
+        check_machine(machine, &mut report);
+    } else {
+        let found = "the node does not report its limits, disk, clock and certificates";
+        let remedy = "Run `verdict doctor --config FILE` on its machine.";
+        report.add("machine", Level::Skipped, found, remedy);
+    }
+    if let Some(members) = &members {
+        check_members(members, status.stale, &mut report);
+        check_backups(client, &members.cluster.cluster_id, &mut report);
+    } else {
+        let remedy = "Run `verdict admin members` for the cause.";
+        report.add("peers", Level::Failure, "the node does not list its members", remedy);
+    }
+    report
+}
+
+fn check_status(status: &NodeStatus, report: &mut Report) {
+    let runtime = &status.runtime;
+    let (ready, reasons) = (runtime.readiness.ready, runtime.readiness.reasons.len());
+    if ready {
+        let found = format!("version {} serves revision {}", status.version, status.revision);
+        report.pass("node", &found);
+    }
+    let faults = runtime.publisher.faults.len();
+    // The reason about the catalogue is the last one, and it may quote an object.
+    for reason in runtime.readiness.reasons.iter().take(reasons.saturating_sub(faults.min(1))) {
+        let remedy = "Remove the cause. After a failure of its disk, restart the node.";
+        report.add("node", Level::Failure, &format!("not ready: {reason}"), remedy);
+    }
+    if faults > 0 {
+        let found = format!("revision {} cannot be served", runtime.publisher.catalogue_revision);
+        let remedy = "Correct the faults that `verdict status` shows, or roll back.";
+        report.add("node", Level::Failure, &found, remedy);
+    }
+    for detail in &runtime.readiness.details {
+        report.add("node", Level::Warning, detail, "Find the cause in the node's log.");
+    }
+    for model in runtime.publisher.models_unavailable.keys() {
+        let remedy = "Read the cause in the log. `verdict admin blobs` shows who has the model.";
+        report.add("models", Level::Failure, &format!("the model {model} is not loaded"), remedy);
+    }
+    if status.frozen {
+        let remedy = "When the incident is over, run `verdict admin freeze --release`.";
+        report.add("node", Level::Warning, "automatic rollbacks and steps are frozen", remedy);
+    }
+    if let Some(days) = runtime.journal.days_held
+        && days < f64::from(runtime.journal.retention_days)
+    {
+        let found =
+            format!("the journal holds {days:.1} of {} days", runtime.journal.retention_days);
+        let remedy = "Raise journal.retention_bytes, or set archive.url.";
+        report.add("disk", Level::Warning, &found, remedy);
+    }
+    if let Some(doubt) = status.cluster.as_ref().and_then(|cluster| cluster.clock_doubt.as_ref()) {
+        let found = format!("it shows {}, and the log has {}", doubt.shown, doubt.newest);
+        let remedy = "Correct the clock. If it is right, run `verdict admin clock confirm`.";
+        report.add("clock", Level::Failure, &found, remedy);
+    }
+}
+
+fn check_clock(ahead_ms: i64, report: &mut Report) {
+    let level = match ahead_ms.saturating_abs() {
+        ..=CLOCK_DIFFERENCE_MS_MAX => return report.pass("clock", "it agrees with this machine's"),
+        difference if difference <= verdict_admin::CLOCK_SLACK_MS => Level::Warning,
+        _ => Level::Failure,
+    };
+    let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
+    let found = format!("it is {} s {side} this machine's", ahead_ms.unsigned_abs() / 1_000);
+    report.add("clock", level, &found, "Synchronise both machines by NTP.");
+}
+
+fn check_members(response: &MembersResponse, is_stale: bool, report: &mut Report) {
+    let (cluster, before) = (&response.cluster, report.findings.len());
+    if is_stale || cluster.leader.is_none() {
+        let remedy = "Start a majority of the voters, and open the peer port between them.";
+        report.add("peers", Level::Failure, "the node has no contact with a leader", remedy);
+    }
+    for peer in cluster.peers.iter().filter(|peer| peer.member.node_id != cluster.node_id) {
+        let (id, address) = (peer.member.node_id, &peer.member.attributes.peer_address);
+        let Some(summary) = response.members.iter().find(|it| it.node_id == id) else { continue };
+        if summary.homes.window_slots.is_none() {
+            let level = if peer.member.voter { Level::Failure } else { Level::Warning };
+            let remedy = format!(
+                "Start it, and open its peer port. If it is lost, run `verdict admin members \
+                 replace {id}`."
+            );
+            report.add(
+                "peers",
+                level,
+                &format!("node {id} at {address} does not respond"),
+                &remedy,
+            );
+        } else if let Some(lag) = summary.lag.filter(|lag| *lag > LAG_ENTRIES_MAX) {
+            let found = format!("node {id} lacks {lag} entries of the log");
+            report.add("peers", Level::Warning, &found, "Check its disk and its network.");
+        }
+    }
+    let voters = cluster.peers.iter().filter(|peer| peer.member.voter).count();
+    if voters == 2 {
+        let found = "the loss of one of the two voters stops all changes";
+        report.add("peers", Level::Warning, found, "Add a third voter.");
+    }
+    if report.findings.len() == before {
+        let found = format!("all members respond: {}, with {voters} voting", cluster.peers.len());
+        report.pass("peers", &found);
+    }
+}
+
+fn check_backups(client: &mut dyn Client, cluster_id: &str, report: &mut Report) {
+    let remedy = "Run `verdict backup --list` for the cause, and check the store of archive.url.";
+    let list: BackupList = match get(client, BACKUPS.path).and_then(|response| response.read()) {
+        Ok(list) => list,
+        Err(failure) => {
+            return match code_of(&failure) {
+                Some(Code::RouteNotFound) => report.add_no_store(),
+                Some(Code::Forbidden | Code::OutOfScope) => {
+                    let found = "this key may not list backups";
+                    report.add("backups", Level::Skipped, found, "Use the key of an operator.");
+                }
+                _ => report.add("backups", Level::Failure, "they cannot be listed", remedy),
+            };
+        }
+    };
+    if list
+        .job
+        .is_some_and(|job| job.error.is_some() || job.checks.iter().any(|it| it.fault.is_some()))
+    {
+        report.add("backups", Level::Failure, "the last backup or verification failed", remedy);
+    }
+    let Some(backups) = list.backups else {
+        return report.add("backups", Level::Skipped, "a job is running", "Ask again later.");
+    };
+    let newest = backups.iter().find(|backup| backup.cluster_id == cluster_id);
+    report.add_backup(newest.map(|backup| backup.at), BACKUP_INTERVAL_MS);
+}
