@@ -71,7 +71,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
         "actors admin alerts api blobs cluster compiler config consensus decisions \
          experiments inference journal monitoring rollouts supervision telemetry",
     ),
-    ("telemetry", "config"),
+    ("telemetry", "alerts config"),
     ("harness", "links"),
     ("simulation", "actors config consensus rules windows"),
     ("test-support", ""),

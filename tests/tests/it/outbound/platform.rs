@@ -1,4 +1,4 @@
-//! What a node reports to systemd and to Prometheus, and the budgets that follow its memory.
+//! Reports to systemd and to Prometheus, and the budgets that follow the memory.
 
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
