@@ -115,7 +115,7 @@ def check_values() -> None:
 def check_everything() -> None:
     install(EVERYTHING)
     await_pods("app.kubernetes.io/name=verdict", 5)
-    # The controller replaces no pod that is not ready, so the last pod shows that the new template is admitted.
+    # The added pods have the new template.
     require("HTTPS" in json.dumps(get("pod/verdict-4")["spec"]), "the probes use TLS")
     settings = tomllib.loads(get("configmap/verdict")["data"]["node.toml"])
     require(repr(settings["inference"]["models_bytes_max"]) == str(1 << 32), "an integer stays one")

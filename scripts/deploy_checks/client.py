@@ -21,7 +21,7 @@ def await_cluster(nodes: list[Host]) -> Json:
     def look() -> Json:
         for node in nodes:
             node.get("/readyz")
-        views = [node.get("/v1/admin/members")["cluster"] for node in nodes]
+        views = [node.get("/v1/admin/members") for node in nodes]
         require(len({(view["cluster_id"], view["leader"]) for view in views}) == 1, f"the nodes differ: {views}")
         wanted = {view["node_id"]: True for view in views}
         for view in views:
@@ -32,9 +32,14 @@ def await_cluster(nodes: list[Host]) -> Json:
     return wait(f"{len(nodes)} nodes are one cluster", look)
 
 
+def await_operator(node: Host) -> None:
+    command = ["verdict", "admin", "--key", "/var/lib/verdict/operator.key", "status"]
+    wait("the node's key file is that of an operator", lambda: node.execute(*command))
+
+
 def find_leader(nodes: list[Host]) -> Host:
     def look() -> Host | None:
-        return next((node for node in nodes if node.get("/v1/admin/members")["cluster"]["role"] == "leader"), None)
+        return next((node for node in nodes if node.get("/v1/admin/members")["role"] == "leader"), None)
 
     return wait("a node leads", look)
 
@@ -49,8 +54,7 @@ class Client:
         self.decisions = 0
         self.longest_s = 0.0
         self.put("flow", "order", FLOW)
-        for node in nodes:
-            wait("the node serves the flow", lambda node=node: self.is_served(node))  # type: ignore[misc]
+        wait("every node serves the flow", lambda: all(map(self.is_served, nodes)))
 
     def is_served(self, node: Host) -> bool:
         return node.request("/v1/decisions/order", {"input": {"card": "first"}})[0] == 200

@@ -18,6 +18,10 @@ class Failure(Exception):
     """A check that does not hold."""
 
 
+class Crash(Exception):
+    """A program that has ended by itself. No wait can help then."""
+
+
 def require(condition: object, what: str) -> None:
     if not condition:
         raise Failure(what)

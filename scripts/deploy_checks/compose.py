@@ -62,8 +62,8 @@ def check() -> str:
     wait("the health check passes", lambda: nodes[0].execute(*project["services"]["node-1"]["healthcheck"]["test"][1:]))
     query = "/api/v1/query?query=" + urllib.parse.quote('verdict_raft_leader_known{job="verdict"} == 1')
     wait("Prometheus scrapes three nodes", lambda: len(prometheus.get(query, 9090)["data"]["result"]) == 3)
-    require(prometheus.get("/api/v1/rules", 9090)["data"]["groups"], "Prometheus has the alert rules")
-    require(nodes[0].request("/metrics", key="")[0] == 401, "the metrics need a key")
+    wait("Prometheus has the alert rules", lambda: prometheus.get("/api/v1/rules", 9090)["data"]["groups"])
+    wait("the metrics need a key", lambda: nodes[0].request("/metrics", key="")[0] == 401)
     for host in (*nodes, prometheus):
         host.kill()
     return "three nodes formed a cluster and decided, and Prometheus scraped them"

@@ -8,7 +8,7 @@ import shutil
 import socket
 from pathlib import Path
 
-from .client import await_cluster
+from .client import await_cluster, await_operator
 from .common import DEPLOY, ROOT, TIMEOUT_S, attempt, find_deb, make_certificate, require, run
 from .hosts import IMAGE, USER, Host, make_volume
 
@@ -46,6 +46,9 @@ def check_unit() -> str:
         for name in names:
             state = {"/var/lib/verdict": make_volume(Path("debian", name))}
             node = Host(name, command, state, {"/etc/verdict": folder, "/run/systemd": notify.parent})
+            # Debian's installer gives a machine's own name this address.
+            node.read_only["/etc/hosts"] = Path("debian", f"{name}.hosts")
+            node.read_only["/etc/hosts"].write_text(f"127.0.0.1 localhost\n127.0.1.1 {name} {name[0]}\n")
             node.environment["NOTIFY_SOCKET"] = "/run/systemd/notify"
             node.key, node.certificate = (folder / "local-key").read_text().strip(), folder / "certificate.pem"
             node.start()
@@ -54,8 +57,7 @@ def check_unit() -> str:
         while ready < 3:
             ready += b"READY=1" in systemd.recv(4096)
     await_cluster(nodes)
-    operator = ["verdict", "admin", "--key", "/var/lib/verdict/operator.key"]
-    nodes[2].execute(*operator, "keys", "api", "shop", "--role", "decider", "--why", "the first application")
+    await_operator(nodes[2])
     for node in nodes:
         node.kill()
     return "the unit is valid; one settings file and one secret gave a cluster, and each node reported READY=1"

@@ -13,7 +13,7 @@ import threading
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from .common import TIMEOUT_S, Json, require, run, wait
+from .common import TIMEOUT_S, Crash, Json, require, run, wait
 
 BRIDGE = "10.77.0.1"
 USER = 65532
@@ -29,6 +29,7 @@ def start_network() -> None:
     steps = ["link set lo up", "link add hosts address 02:00:00:00:00:01 type bridge", "link set hosts up"]
     run("ip", "-batch", "-", text="\n".join([*steps, f"address add {BRIDGE}/16 dev hosts"]))
     Path("resolv.conf").write_text(f"nameserver {BRIDGE}\n")
+    Path("hosts").write_text("127.0.0.1 localhost\n")
     server = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     server.bind((BRIDGE, 53))
     threading.Thread(target=serve_names, args=[server], daemon=True).start()
@@ -85,7 +86,7 @@ class Host:
         for option, target in (("--proc", "/proc"), ("--dev", "/dev"), ("--tmpfs", "/tmp")):
             (IMAGE / target[1:]).mkdir(exist_ok=True)
             line += [option, target]
-        read_only = {"/etc/resolv.conf": Path("resolv.conf"), **self.read_only}
+        read_only = {"/etc/resolv.conf": Path("resolv.conf"), "/etc/hosts": Path("hosts"), **self.read_only}
         for target, source in (self.writable | read_only).items():
             point = IMAGE / target[1:]
             (point if source.is_dir() else point.parent).mkdir(parents=True, exist_ok=True)
@@ -113,28 +114,25 @@ class Host:
             print(f"== start at {self.address}", file=log, flush=True)
             self.process = subprocess.Popen(self.confine(self.command), stdout=log, stderr=log)
 
-    def send(self, number: signal.Signals) -> None:
-        """Sends a signal to the program, because bubblewrap passes none on."""
-        require(self.process and self.process.poll() is None, f"{self.name} has ended by itself")
-        assert self.process
-        for child in wait("the program starts", self.children):
-            os.kill(child, number)
+    def require_no_crash(self) -> None:
+        if (process := self.process) and process.poll() is not None and process is self.process:
+            raise Crash(f"{self.name} has ended by itself, with exit status {process.returncode}")
 
-    def children(self) -> list[int]:
-        assert self.process
-        return [int(child) for child in run("pgrep", "--parent", str(self.process.pid)).split()]
+    def end(self, number: signal.Signals) -> int:
+        """Sends a signal to the program, because bubblewrap passes none on. Returns the exit status."""
+        self.require_no_crash()
+        process, self.process = self.process, None
+        assert process
+        os.kill(int(wait("the program starts", lambda: run("pgrep", "--parent", str(process.pid)))), number)
+        return process.wait(TIMEOUT_S)
 
     def kill(self) -> None:
         """Cuts the link first, so that the other hosts get silence in place of closed connections."""
         self.disconnect()
-        self.send(signal.SIGKILL)
-        assert self.process
-        self.process.wait(TIMEOUT_S)
+        self.end(signal.SIGKILL)
 
     def stop(self) -> None:
-        self.send(signal.SIGTERM)
-        assert self.process
-        status = self.process.wait(TIMEOUT_S)
+        status = self.end(signal.SIGTERM)
         require(status == 0, f"{self.name} ended with exit status {status}")
         self.disconnect()
 
@@ -142,6 +140,7 @@ class Host:
         return run(*self.confine(list(command)))
 
     def request(self, path: str, body: Json = None, port: int = 7700, key: str | None = None) -> tuple[int, str]:
+        self.require_no_crash()
         connection = http.client.HTTPConnection(self.address, port, timeout=5)
         if self.certificate:
             context = ssl.create_default_context(cafile=self.certificate)

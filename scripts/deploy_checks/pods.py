@@ -8,11 +8,10 @@ import time
 from pathlib import Path
 
 from .chart import NAMESPACE, render
-from .client import Client, await_cluster, find_leader
+from .client import Client, await_cluster, await_operator, find_leader
 from .common import Json, make_certificate, require, wait
 from .hosts import Host, make_volume
 
-OPERATOR = ["verdict", "admin", "--key", "/var/lib/verdict/operator.key"]
 DATA = "/var/lib/verdict"
 
 
@@ -56,10 +55,10 @@ class Release:
         return host
 
     def start(self) -> list[Host]:
-        """Starts three pods in a random order, at once or up to two seconds apart."""
-        nodes = [self.pod(number) for number in range(3)]
+        """Starts the pods in a random order, at once or up to two seconds apart."""
+        nodes = [self.pod(number) for number in range(self.objects["StatefulSet/verdict"]["spec"]["replicas"])]
         longest_s = random.choice([0, 0.1, 2])
-        for node in random.sample(nodes, 3):
+        for node in random.sample(nodes, len(nodes)):
             node.start()
             time.sleep(random.uniform(0, longest_s))
         return nodes
@@ -85,7 +84,7 @@ def finish(client: Client, nodes: list[Host], first: Json) -> str:
     require(await_cluster(nodes)["cluster_id"] == first["cluster_id"], "the cluster is still the first one")
     client.require_changes(nodes)
     for node in nodes:
-        wait("the pod's key is that of an operator", lambda node=node: node.execute(*OPERATOR, "status"))  # type: ignore[misc]
+        await_operator(node)
     for node in nodes:
         node.kill()
     return (
@@ -109,8 +108,9 @@ def check_cluster() -> str:
         await_cluster(nodes)
         restart(find_leader(nodes))
         await_cluster(nodes)
-        nodes.append(release.pod(3))
-        nodes[3].start()
+        fourth = release.pod(3)
+        fourth.start()
+        nodes.append(fourth)
         await_cluster(nodes)
 
     client.run_during(faults)
@@ -136,6 +136,20 @@ def check_faults() -> str:
     return finish(client, nodes, first)
 
 
+def grow_single_node() -> None:
+    release = Release({"replicas": 1, "founders": 1})
+    nodes = release.start()
+    first, client = await_cluster(nodes), Client(nodes)
+    client.change()
+    Path("release/ConfigMap/verdict/node.toml").write_text(render({})["ConfigMap/verdict"]["data"]["node.toml"])
+    for number in (1, 2):
+        nodes.append(release.pod(number))
+        nodes[number].start()
+    await_cluster(nodes)
+    restart(nodes[0])
+    finish(client, nodes, first)
+
+
 def check_starts() -> str:
     durations = []
     for _ in range(int(os.environ.get("STARTS", "50"))):
@@ -145,10 +159,16 @@ def check_starts() -> str:
         durations.append(time.monotonic() - start)
         for node in nodes:
             node.kill()
+    # Pods that are not among the peers start at the same time.
+    nodes = Release({"replicas": 5}).start()
+    await_cluster(nodes)
+    for node in nodes:
+        node.kill()
+    grow_single_node()
     durations.sort()
     return (
         f"one cluster in each of {len(durations)} starts; three voters {durations[len(durations) // 2]:.1f} s"
-        f" after the last start in the median, {durations[-1]:.1f} s at most"
+        f" after the last start in the median, {durations[-1]:.1f} s at most; also five pods at once, and one that grew to three"
     )
 
 

@@ -22,7 +22,7 @@ x-node: &node
   configs:
     - { source: node, target: /etc/verdict/node.toml }
   healthcheck:
-    test: [CMD, verdict, status, --url, "http://127.0.0.1:7700", --key, /run/verdict/api-key]
+    test: [CMD, verdict, status, --node, "127.0.0.1:7702", --key, /var/lib/verdict/operator.key]
     interval: 10s
     start_period: 2m
 
