@@ -26,7 +26,8 @@ use verdict_blobs::BlobSource;
 use verdict_cluster::blobs::ClusterBlobs;
 use verdict_cluster::catch_up::catch_up;
 use verdict_cluster::keys::{CatalogueKeys, KeyEntry, KeyRing};
-use verdict_cluster::membership::enrolment;
+use verdict_cluster::membership::enrolment::{self, FirstOperator};
+use verdict_cluster::membership::forming::Obstacle;
 use verdict_cluster::outbox::fetch_erasures;
 use verdict_cluster::service::ClusterService;
 use verdict_cluster::start::{self, OpenedNode};
@@ -87,9 +88,10 @@ pub struct NodeStart {
 /// # Errors
 /// The reason that the node does not start.
 pub fn run(
-    start: NodeStart,
+    mut start: NodeStart,
     on_event: impl Fn(NodeEvent) + Send + Sync + 'static,
 ) -> Result<(), NodeError> {
+    let on_event = runtime::adapt_to_platform(&mut start.settings, on_event);
     checks::select_device(&start.settings).map_err(|fault| NodeError::Settings(vec![fault]))?;
     runtime::trim_journal(&start.settings)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -120,14 +122,14 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
     let certificate = HttpCertificate::open(&settings.http)?;
     let server = bind(&settings, certificate.clone()).await?;
     let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
-    watch_signals(&tasks, &stop, certificate.clone(), Arc::clone(&on_event))?;
+    watch_signals(&tasks, &stop, server.stop_notice(), certificate.clone(), Arc::clone(&on_event))?;
     let operators = admin::bind(&settings, server.address()).await?;
     let admin_address = operators.as_ref().and_then(|listener| listener.local_addr().ok());
     let addresses = (server.address(), admin_address);
     if !is_development {
         server.accept_during(start::require_no_other_cluster(&settings, server.address())).await?;
     }
-    let joining = join_cluster(&settings, addresses, &keys, &tasks, &stop);
+    let joining = join_cluster(&settings, addresses, &keys, &tasks, &stop, server.obstacle());
     let Some(member) = server.accept_during(joining).await? else { return Ok(()) };
     let Member { cluster, runtime, .. } = &member;
     if let Some(certificate) = certificate {
@@ -238,10 +240,11 @@ async fn join_cluster(
     keys: &KeyRing,
     tasks: &TaskTracker,
     stop: &CancellationToken,
+    obstacle: &Obstacle,
 ) -> Result<Option<Member>, NodeError> {
     let blobs = open_blobs(settings)?;
     // The next start continues an interrupted join.
-    let opening = start::open(settings, addresses.0, addresses.1, &blobs, keys);
+    let opening = start::open(settings, addresses.0, addresses.1, &blobs, keys, obstacle);
     let Some(opened) = stop.run_until_cancelled(opening).await else { return Ok(None) };
     let OpenedNode { cluster, listener, joined, compiled } = opened?;
     let log: Arc<dyn Log> = Arc::clone(cluster.log()) as Arc<dyn Log>;
@@ -260,6 +263,7 @@ async fn join_cluster(
     let agent = Agent::new(cluster.clone(), runtime.clone(), leave.clone());
     supervise(&runtime, agent.branch()).await?;
     catch_up(&cluster, &runtime, joined, stop).await;
+    stop.run_until_cancelled(cluster.wait_until_formed(obstacle)).await;
     if joined {
         // A node that has just joined has made no decisions, so it has nothing to erase.
         cluster.allow_reads();
@@ -278,13 +282,11 @@ async fn supervise(runtime: &Handle, child: ChildSpec) -> Result<(), NodeError> 
 
 /// Enrols the first operator, if the settings name a file for the key, and keeps the file current.
 async fn enrol_first_operator(settings: &Settings, member: &Member) -> Result<(), NodeError> {
-    if settings.admin.first_key_file.is_empty() {
-        return Ok(());
-    }
-    let (cluster, path) = (member.cluster.clone(), PathBuf::from(&settings.admin.first_key_file));
-    let is_due = enrolment::enrol_first(&cluster, &path).await;
+    let first = FirstOperator::open(&settings.admin).map_err(|it| NodeError::Settings(vec![it]))?;
+    let (cluster, Some(first)) = (member.cluster.clone(), first) else { return Ok(()) };
+    let is_due = enrolment::enrol_first(&cluster, &first).await;
     let following = ChildSpec::background("first_operator", move || {
-        enrolment::follow_first_operator(cluster.clone(), path.clone(), is_due)
+        enrolment::follow_first_operator(cluster.clone(), first.clone(), is_due)
     });
     supervise(&member.runtime, following).await
 }
@@ -344,6 +346,7 @@ async fn bind(
         connections_max: connections_max(http.connections_max),
         header_read: Duration::from_millis(http.header_read_timeout_ms),
         idle: Duration::from_millis(http.idle_timeout_ms),
+        drain_delay: Duration::from_millis(settings.node.drain_delay_ms),
         drain_grace: DRAIN_GRACE,
         drain_wait: Duration::from_millis(settings.node.drain_timeout_ms),
     };

@@ -24,7 +24,7 @@ use crate::audit_store::AuditStore;
 use crate::backups::shared::Backups;
 use crate::experiments::home::{Home, HomeSet};
 use crate::learning::job_board::JobBoard;
-use crate::membership::forming::Peers;
+use crate::membership::greeting::Peers;
 use crate::membership::provided_certificates::ProvidedCertificatePaths;
 use crate::proof::ForwardedRequestAuthoriser;
 

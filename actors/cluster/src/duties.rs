@@ -18,6 +18,7 @@ mod preferred_region;
 mod promotions;
 mod proofs;
 mod records;
+mod renewal;
 mod replacements;
 mod rollouts;
 mod rotation;
@@ -38,6 +39,7 @@ use crate::experiments::homes;
 pub(crate) const DUTIES: &[DutyRow] = &[
     always::<trusted_authorities::FollowAuthorities>(),
     always::<certificate_files::ReloadCertificates>(),
+    always::<renewal::RenewCertificate>(),
     always::<addresses::PublishAddresses>(),
     always::<outbox::DeliverOutbox>(),
     always::<crate::backups::notes::UploadErasures>(),

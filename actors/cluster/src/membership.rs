@@ -4,6 +4,7 @@ pub mod audit;
 pub mod certificate_authority;
 pub mod enrolment;
 pub mod forming;
+pub(crate) mod greeting;
 pub mod join;
 pub(crate) mod member_objects;
 pub mod members;

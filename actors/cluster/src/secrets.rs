@@ -5,7 +5,7 @@ use std::io::Read;
 use verdict_config::error_messages::plain_io_error;
 use verdict_config::{Code, Fault};
 
-/// The shortest secret. Whoever reaches a port can try to guess it.
+/// The shortest secret. Any caller of a port can try to guess it.
 const CHARS_MIN: usize = 32;
 const FILE_BYTES_MAX: u64 = 64 << 10;
 

@@ -40,8 +40,8 @@ pub struct ClusterSettings {
     pub peers: Vec<String>,
     /// Number of empty nodes that found the cluster together; 0 is the length of `peers`.
     pub expect: usize,
-    /// The secret that all of `peers` share, of at least 32 characters, or `file:PATH`. Whoever has
-    /// it can add a node.
+    /// The secret that all of `peers` share, of at least 32 characters, or `file:PATH`. Any node that
+    /// has it can join.
     pub secret: Option<SecretText>,
     /// One-time token to join a cluster at the first start, or `file:PATH`. Without it and without
     /// `peers`, a node without state creates its own cluster.

@@ -39,7 +39,7 @@ pub struct PeerServerOptions {
     pub connections_max: usize,
     /// The most other connections: handshakes, and requests to join.
     pub strangers_max: usize,
-    /// The timeout for TLS and the hello together, and for the request of a stranger.
+    /// The timeout for TLS and the hello together, and for a request to join.
     pub handshake_timeout: Duration,
     /// The time without a request after which a connection is closed.
     pub idle_timeout: Duration,

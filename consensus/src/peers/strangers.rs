@@ -4,13 +4,13 @@ use std::collections::VecDeque;
 
 use tokio_util::sync::CancellationToken;
 
-/// The strangers, oldest first. A new one takes the place of the oldest, so idle connections cannot
+/// The places, oldest first. A new one takes the place of the oldest, so idle connections cannot
 /// keep a member from its handshake.
 #[derive(Default)]
 pub(super) struct Strangers(VecDeque<CancellationToken>);
 
 impl Strangers {
-    /// Adds a stranger. The token is cancelled when it must leave, and it cancels the token to give
+    /// Adds a connection. The token is cancelled when it must leave, and it cancels the token to give
     /// up its place.
     pub(super) fn add(&mut self, places: usize) -> CancellationToken {
         self.0.retain(|place| !place.is_cancelled());

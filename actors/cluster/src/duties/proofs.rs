@@ -22,6 +22,10 @@ impl Duty for ReportMissingProofs {
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         let log = agent.cluster.log();
+        if log.command_version() == 0 {
+            // A node that has just joined does not know the version yet.
+            return Ok(Next::Period);
+        }
         let needed = log.needs_proof();
         match (self.needed.replace(needed), needed) {
             (None, false) => {

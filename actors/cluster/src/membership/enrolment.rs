@@ -254,7 +254,7 @@ impl Cluster {
             None => self.request_operator_certificate(name, public_key, proof).await?,
         };
         let parts = self.tls_identity();
-        let members = self.log().members().members.into_iter();
+        let members = self.reachable_members();
         let addresses =
             members.filter(|member| !member.attributes.admin_address.is_empty()).map(|member| {
                 AdminAddress { node_id: member.node_id, address: member.attributes.admin_address }

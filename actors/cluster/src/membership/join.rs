@@ -53,8 +53,7 @@ impl Cluster {
 
     /// Returns the voters with their peer addresses.
     fn voters(&self) -> Vec<(u64, String)> {
-        let members = self.log().members().members.into_iter();
-        let voters = members.filter(|member| member.voter);
+        let voters = self.reachable_members().filter(|member| member.voter);
         voters.map(|member| (member.node_id, member.attributes.peer_address)).collect()
     }
 

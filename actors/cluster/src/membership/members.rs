@@ -107,7 +107,7 @@ impl Cluster {
         let mut authorities =
             identity.authorities.iter().map(|der| JoinToken::encode_authority(der));
         let authority = authorities.next().unwrap_or_default();
-        let members = self.log().members().members.into_iter();
+        let members = self.reachable_members();
         let token = JoinToken {
             cluster_id: identity.cluster_id.clone(),
             members: members
@@ -149,6 +149,16 @@ impl Cluster {
     ) -> Result<IssuedToken, ClusterError> {
         let (valid, voter) = (REPLACEMENT_VALIDITY, self.member(node_id)?.voter);
         self.issue_token(TokenOptions { valid, voter, replaces: Some(node_id) }, origin).await
+    }
+
+    /// Returns the members, this node with its present addresses. After a restore the log has none.
+    pub(super) fn reachable_members(&self) -> impl Iterator<Item = Member> {
+        self.log().members().members.into_iter().map(|member| {
+            match member.node_id == self.node_id() {
+                true => Member { attributes: self.attributes().clone(), ..member },
+                false => member,
+            }
+        })
     }
 
     /// Returns a member.

@@ -14,7 +14,7 @@ use verdict_consensus::peers::StoredIdentity;
 use verdict_journal::{files, note_if_copied, note_lost_events};
 
 use super::{StartError, state_error};
-use crate::membership::forming::Peers;
+use crate::membership::greeting::Peers;
 use crate::membership::provided_certificates::ProvidedCertificatePaths;
 use crate::membership::token::JoinToken;
 use crate::secrets::{read_secret, read_text};

@@ -11,7 +11,8 @@ use verdict_supervision::clock::system_now;
 
 use super::{StartError, checks, cluster_error, log_error, settings_error};
 use crate::ClusterError;
-use crate::membership::forming::{EmptyNode, Entry, Obstacle, Peers, report};
+use crate::membership::forming::{EmptyNode, Entry, Obstacle, report};
+use crate::membership::greeting::Peers;
 use crate::membership::join::join;
 use crate::membership::provided_certificates::ProvidedCertificates;
 use crate::membership::renewal::validity;

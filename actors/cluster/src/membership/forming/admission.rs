@@ -5,8 +5,9 @@ use std::time::Duration;
 use verdict_consensus::permissions::node_author;
 use verdict_consensus::{Author, Log, Member};
 
-use super::{Ask, Card, FORMING_FILE, Obstacle, PAUSE, Reply, report};
+use super::{FORMING_FILE, Obstacle, PAUSE, report};
 use crate::membership::audit::ChangeOrigin;
+use crate::membership::greeting::{Ask, Card, Reply};
 use crate::membership::members::TokenOptions;
 use crate::membership::observation::tokens;
 use crate::membership::token::JoinToken;

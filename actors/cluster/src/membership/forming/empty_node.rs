@@ -12,7 +12,8 @@ use verdict_consensus::peers::{
 };
 use verdict_consensus::{NodeAttributes, PeerChannel, write_whole};
 
-use super::{Ask, Card, FORMING_FILE, Obstacle, PAUSE, Peers, Reply, report};
+use super::{FORMING_FILE, Obstacle, PAUSE, report};
+use crate::membership::greeting::{Ask, Card, Peers, Reply};
 
 /// The way into a cluster.
 pub(crate) enum Entry {

@@ -6,7 +6,8 @@ use futures::future::join_all;
 use verdict_config::settings::Settings;
 use verdict_consensus::NodeAttributes;
 
-use super::{Obstacle, PAUSE, report, resolve};
+use super::{Obstacle, PAUSE, report};
+use crate::membership::greeting::resolve;
 
 /// Gives the attributes a name, and a host that others can reach. It waits for names to resolve.
 pub(crate) async fn find_place(

@@ -1,0 +1,120 @@
+//! Greetings between the nodes that share `cluster.secret`.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use serde::{Deserialize, Serialize};
+use verdict_config::Fault;
+use verdict_config::settings::{ClusterSettings, PEERS_MAX};
+use verdict_consensus::PeerError;
+use verdict_consensus::peers::{
+    GREETING_CLUSTER, GREETING_NODE, PeerClients, PeerIdentity, identity_of_secret,
+};
+
+use crate::secrets::read_secret;
+
+/// The timeout of a name's lookup, and of a greeting.
+const GREETING_TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeout of a request for a token, which changes the log.
+const TOKEN_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// What a node tells about itself.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Card {
+    pub(super) name: String,
+    /// Its peer address.
+    pub(super) address: String,
+    /// An empty node's run in the upper half, and its attempts to found in the lower.
+    pub(super) attempt: u64,
+    /// The cluster and the id of a member.
+    pub(super) member: Option<(String, u64)>,
+    /// The peer address of a member's leader.
+    pub(super) leader: Option<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Ask {
+    /// Nothing but the card.
+    Card,
+    /// The promise of an empty node to let no other node found.
+    Pledge,
+    /// A join token, from the leader.
+    Token,
+}
+
+/// The response to a greeting, which is JSON of a card and an [`Ask`].
+#[derive(Serialize, Deserialize)]
+pub(super) struct Reply {
+    pub(super) card: Card,
+    /// What was asked for, or the reason against it.
+    pub(super) granted: Result<String, String>,
+}
+
+/// The peers of the settings, and the means to greet them.
+pub(crate) struct Peers {
+    entries: Vec<String>,
+    pub(super) expect: usize,
+    pub(crate) identity: Arc<PeerIdentity>,
+}
+
+impl Peers {
+    /// Reads the secret. Returns `None` without `cluster.peers`. It blocks.
+    pub(crate) fn open(settings: &ClusterSettings) -> Result<Option<Self>, Fault> {
+        let Some(secret) = &settings.secret else { return Ok(None) };
+        let identity = identity_of_secret(&read_secret("cluster.secret", secret.expose())?)
+            .map_err(|error| Fault::new(error.code(), "cluster.secret", error.to_string()))?;
+        let (entries, expect) = (settings.peers.clone(), settings.expected());
+        Ok(Some(Self { entries, expect, identity: Arc::new(identity) }))
+    }
+
+    pub(super) async fn greet(&self, address: &str, own: &Card, ask: Ask) -> Result<Reply, String> {
+        let timeout = if ask == Ask::Token { TOKEN_TIMEOUT } else { GREETING_TIMEOUT };
+        let (tls, request) = (self.identity.joining(), serde_json::to_vec(&(own, ask)));
+        let (cluster, request) = (GREETING_CLUSTER, request.unwrap_or_default());
+        match PeerClients::request_to_join(address, cluster, GREETING_NODE, &tls, request, timeout)
+            .await
+        {
+            Ok(bytes) => serde_json::from_slice(&bytes)
+                .map_err(|_| format!("{address} gives a response that this program cannot read")),
+            Err(PeerError::Distrusted(_)) => {
+                Err(format!("{address} has another cluster.secret, or none"))
+            }
+            Err(error) => Err(format!("{address}: {error}")),
+        }
+    }
+
+    /// Greets every address of the peers, and `further` ones. Returns the cards with the addresses
+    /// at which they were found, and what went wrong.
+    pub(super) async fn look(
+        &self,
+        own: &Card,
+        further: &[String],
+    ) -> (Vec<(String, Card)>, Vec<String>) {
+        let entries: Vec<&String> = self.entries.iter().chain(further).collect();
+        let (mut addresses, mut failures) = (BTreeSet::new(), Vec::new());
+        for found in join_all(entries.iter().map(|entry| resolve(entry))).await {
+            match found {
+                Ok(found) => addresses.extend(found.iter().map(ToString::to_string)),
+                Err(failure) => failures.push(failure),
+            }
+        }
+        let mut cards = Vec::new();
+        let replies = join_all(addresses.iter().map(|it| self.greet(it, own, Ask::Card))).await;
+        for (address, reply) in addresses.into_iter().zip(replies) {
+            match reply {
+                Ok(reply) => cards.push((address, reply.card)),
+                Err(failure) => failures.push(failure),
+            }
+        }
+        (cards, failures)
+    }
+}
+
+pub(super) async fn resolve(entry: &str) -> Result<Vec<std::net::SocketAddr>, String> {
+    match tokio::time::timeout(GREETING_TIMEOUT, tokio::net::lookup_host(entry)).await {
+        Ok(Ok(found)) => Ok(found.take(PEERS_MAX).collect()),
+        _ => Err(format!("{entry} has no address")),
+    }
+}
