@@ -168,7 +168,8 @@ def check_starts() -> str:
     durations.sort()
     return (
         f"one cluster in each of {len(durations)} starts; three voters {durations[len(durations) // 2]:.1f} s"
-        f" after the last start in the median, {durations[-1]:.1f} s at most; also five pods at once, and one that grew to three"
+        f" after the last start in the median, {durations[-1]:.1f} s at most;"
+        " also five pods at once, and one that grew to three"
     )
 
 
