@@ -11,6 +11,7 @@
 //! of a running node. Each episode has its own cluster. A long run consists of many episodes, each
 //! with its own seed.
 
+pub mod automation;
 pub mod catalogue;
 pub mod episode;
 pub mod fault_runner;

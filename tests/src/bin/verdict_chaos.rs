@@ -44,6 +44,9 @@ struct Arguments {
     /// Runs six nodes in regions that are 75 ms apart, and checks windows across them.
     #[arg(long, value_name = "NAME", value_parser = [regions::TOPOLOGY.name])]
     topology: Option<String>,
+    /// Also runs an experiment, learning jobs with their rollouts, and backtests.
+    #[arg(long, conflicts_with = "topology")]
+    automation: bool,
     /// Uses only these faults.
     #[arg(long, value_delimiter = ',', value_parser = fault)]
     faults: Vec<Fault>,
@@ -137,6 +140,7 @@ async fn run(arguments: &Arguments) -> Result<ExitCode> {
             only: arguments.faults.clone(),
             clocks: arguments.clocks,
             in_regions: arguments.topology.is_some(),
+            has_automation: arguments.automation,
         };
         print_line(
             arguments,
@@ -186,6 +190,7 @@ fn print_result(arguments: &Arguments, outcome: &EpisodeResult, seed: u64) -> Re
     } else {
         println!("  violations by invariant: {}", json!(outcome.checks.counts));
         let topology = arguments.topology.as_ref().map(|name| format!(" --topology {name}"));
+        let topology = topology.or(arguments.automation.then(|| " --automation".to_owned()));
         println!(
             "  again: verdict-chaos --verdict FILE --seed {seed}{}",
             topology.unwrap_or_default()

@@ -11,6 +11,7 @@ use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 use verdict_harness::setup::Setup;
 
+use super::automation::{self, Automation};
 use super::catalogue;
 use super::cluster::Cluster;
 use super::fault_runner::{FaultRunner, disk};
@@ -78,6 +79,8 @@ pub struct Episode {
     pub clocks: bool,
     /// Whether the cluster has the topology `three-regions`, and not three nodes at one site.
     pub in_regions: bool,
+    /// Whether an experiment, learning jobs, rollouts and backtests run too, at one site.
+    pub has_automation: bool,
 }
 
 /// Results of one kind of fault.
@@ -141,7 +144,8 @@ impl Episode {
             // An erasure spares what seems to be hours newer than its order.
             load.add_customers(&shared, self.seed, !faults.iter().any(|it| it.moves_clocks()));
         }
-        let stopped = self.run_faults(&faults, &shared, &mut runner, &mut report_progress).await;
+        let faulting = self.run_faults(&faults, &shared, &mut runner, &mut report_progress);
+        let (stopped, automated) = self.automate_during(&shared, faulting).await?;
         if let Some(payers) = payers {
             payers.stop().await;
         }
@@ -169,6 +173,10 @@ impl Episode {
         let history = self.folder.join("history.ndjson");
         super::history::write(&records, &history)?;
         let mut checks = oracle::check(&records);
+        match automated {
+            Ok(counts) => counts.into_iter().for_each(|(what, count)| checks.count(what, count)),
+            Err(error) => checks.add(automation::INVARIANT, format!("{error:#}")),
+        }
         if let Err(error) = stopped {
             checks.add(12, format!("{error:#}"));
         }
@@ -183,6 +191,26 @@ impl Episode {
         }
         let corrupted = shared.cluster.links.corrupted();
         Ok(EpisodeResult { faults: faults_of(&records), checks, corrupted, history })
+    }
+
+    /// Returns the result of the faults, and that of the automation beside them.
+    async fn automate_during(
+        &self,
+        shared: &ClientContext,
+        faulting: impl Future<Output = Result<()>>,
+    ) -> Result<(Result<()>, Result<Vec<(&'static str, usize)>>)> {
+        if !self.has_automation {
+            return Ok((faulting.await, Ok(Vec::new())));
+        }
+        let mut automation = Automation::prepare(shared, &self.folder).await?;
+        let stopped = tokio::select! {
+            stopped = faulting => stopped,
+            never = automation.run() => match never {},
+        };
+        Ok(match stopped {
+            Ok(()) => (Ok(()), automation.settle().await.map(Vec::from)),
+            Err(error) => (Err(error), Ok(Vec::new())),
+        })
     }
 
     /// Starts nodes that close a segment every few seconds, so that faults meet compactions.

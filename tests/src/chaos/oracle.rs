@@ -70,7 +70,7 @@ impl CheckResult {
         }
     }
 
-    fn count(&mut self, what: &str, by: usize) {
+    pub(crate) fn count(&mut self, what: &str, by: usize) {
         *self.checked.entry(what.to_owned()).or_default() += by as u64;
     }
 }

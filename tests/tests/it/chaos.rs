@@ -164,6 +164,7 @@ async fn check_episode(seed: u64, only: &[Fault]) {
         only: only.to_vec(),
         clocks: true,
         in_regions: false,
+        has_automation: false,
     };
     let outcome = episode.run(|_| {}).await.expect("it runs");
     assert_eq!(outcome.checks.violations, []);
@@ -201,6 +202,7 @@ async fn clock_faults_are_rejected_for_a_program_without_an_adjustable_clock() {
         only: vec![Fault::ClockLeader],
         clocks: false,
         in_regions: false,
+        has_automation: false,
     };
     let refused = episode.run(|_| {}).await.expect_err("it is refused");
     assert!(refused.to_string().contains("clock-leader"), "{refused:#}");
