@@ -163,6 +163,7 @@ pub async fn open(
 ) -> Result<OpenedNode, StartError> {
     let data_dir = PathBuf::from(&settings.node.data_dir);
     check_state_folder(&data_dir).map_err(|error| log_error(&error))?;
+    checks::check_secrets(settings).first().map_or(Ok(()), |it| Err(settings_error(it)))?;
     let folder = data_dir.join("identity");
     let listener = bind(settings, http);
     let bound = listener.as_ref().ok().and_then(|listener| listener.local_addr().ok());

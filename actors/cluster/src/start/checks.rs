@@ -8,7 +8,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 use verdict_alerts::Webhook;
-use verdict_config::settings::{SecretText, Settings};
+use verdict_config::settings::Settings;
 use verdict_config::{Code, Fault, Faults};
 use verdict_consensus::peers::StoredIdentity;
 use verdict_journal::{files, note_if_copied, note_lost_events};
@@ -44,16 +44,25 @@ pub fn check_settings(settings: &Settings) -> Faults {
         faults.push(Fault::new(error.code, "cluster.tls_certificate", error.detail));
     }
     faults.extend(Peers::open(&settings.cluster).err());
-    let first_key = settings.admin.first_key.as_ref();
-    faults.extend(first_key.and_then(|key| read_secret("admin.first_key", key.expose()).err()));
-    for (position, key) in settings.keys.iter().enumerate() {
-        let read = |key: &SecretText| read_secret(&format!("keys[{position}].key"), key.expose());
-        faults.extend(key.key.as_ref().and_then(|key| read(key).err()));
-    }
+    faults.extend(check_secrets(settings));
     if !settings.cluster.join.is_empty() && !has_identity(settings) {
         faults.extend(check_token(&settings.cluster.join).err());
     }
     faults
+}
+
+/// Returns the faults of the secrets that a node reads only after it has joined. It blocks.
+pub(super) fn check_secrets(settings: &Settings) -> Faults {
+    let keys = settings.keys.iter().enumerate();
+    let keys = keys.map(|(position, key)| (format!("keys[{position}].key"), &key.key));
+    let others = [
+        ("admin.first_key".to_owned(), &settings.admin.first_key),
+        ("http.metrics_key".to_owned(), &settings.http.metrics_key),
+    ];
+    let secrets = keys.chain(others);
+    secrets
+        .filter_map(|(path, secret)| read_secret(&path, secret.as_ref()?.expose()).err())
+        .collect()
 }
 
 fn check_token(join: &str) -> Result<(), Fault> {
