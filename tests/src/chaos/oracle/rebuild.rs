@@ -89,14 +89,16 @@ fn apply_revision(
             ChangeSet { restores: Some(restores(&call.request)?), ..set }
         }
         // A change by a node itself: tokens, joins, membership audit entries, and steps of a
-        // rotation or an experiment. All but the first two set an expected revision.
+        // rotation, an experiment, a job or a rollout. All but the first two set an expected revision.
         None => {
             let mut names = entries.iter().filter_map(|entry| entry["name"].as_str());
             let expects_revisions = names.any(|name| {
                 name.starts_with(MEMBERSHIP_AUDIT_PREFIX)
                     || [ROTATION_NAME, AUTHORITY_NAME].contains(&name)
             });
-            reported_set(entries, expects_revisions || head["kind"] == "experiment")?
+            let is_step = |kind: &&str| head["kind"] == *kind;
+            let is_step = ["experiment", "learning_job", "rollout_state"].iter().any(is_step);
+            reported_set(entries, expects_revisions || is_step)?
         }
     };
     let change_set = set.normalised().map_err(|faults| anyhow::anyhow!("{faults:?}"))?;
