@@ -406,16 +406,20 @@ mod tests {
             .map(|key| hex::encode(key.public_key))
     }
 
+    fn first_at(path: &Path) -> FirstOperator {
+        FirstOperator { path: path.to_owned(), derived: None }
+    }
+
     #[tokio::test(flavor = "multi_thread")]
     async fn a_key_that_cannot_be_written_is_not_enrolled() {
         let folder = tempfile::tempdir().unwrap();
         let (cluster, _runtime) = start_node(folder.path()).await;
         let path = folder.path().join("keys/operator.key");
-        assert!(!enrol_first(&cluster, &path).await, "a person must correct the path");
+        assert!(!enrol_first(&cluster, &first_at(&path)).await, "a person must correct the path");
         assert_eq!(enrolled_key(&cluster), None);
 
         std::fs::create_dir(folder.path().join("keys")).unwrap();
-        assert!(!enrol_first(&cluster, &path).await);
+        assert!(!enrol_first(&cluster, &first_at(&path)).await);
         assert_eq!(enrolled_key(&cluster), Some(KeyFile::load(&path).unwrap().public_key));
     }
 
@@ -452,7 +456,7 @@ mod tests {
     /// Continues as a node does whose first attempt found no leader.
     async fn follow_until_written(cluster: &Cluster, path: &Path) {
         tokio::select! {
-            () = follow_first_operator(cluster.clone(), path.to_owned(), true) => {}
+            () = follow_first_operator(cluster.clone(), first_at(path), true) => {}
             () = verdict_test_support::until("the key is written", || path.exists()) => {}
         }
     }
