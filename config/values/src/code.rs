@@ -122,7 +122,7 @@ codes! {
     StateGap = "VD0705", "acknowledged entries of the log are gone", "Move the folder away and join again under a new node id.";
     StateForeign = "VD0706", "the state folder belongs to another node or cluster", "Start with the folder that belongs to these settings.";
     StateObsolete = "VD0707", "the state folder has the log of a program before clusters existed", "Start with an empty state folder, and apply your catalogue files again. No release wrote such a folder.";
-    StateOutdated = "VD0708", "a member started from an old copy of its state folder", "Keep the other voters running until it has caught up. Next time, replace the member with an empty state folder.";
+    StateOutdated = "VD0708", "a member started from an old copy of its state folder", "Leave the other voters running until it has caught up. Next time, replace the member with an empty state folder.";
     Unauthenticated = "VD0801", "no valid API key", "Send Authorization: Bearer KEY, or X-API-Key.";
     Forbidden = "VD0802", "the API key's role may not do this", "Ask for a key with the role that is named.";
     BodyTooLarge = "VD0803", "the body is too large", "Send at most the number of bytes that is named.";

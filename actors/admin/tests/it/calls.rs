@@ -148,19 +148,17 @@ async fn a_large_clock_difference_is_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn restarted_actors_reject_requests_signed_before() {
+async fn clients_follow_a_restart_of_the_actors_whatever_the_clock_showed() {
     let (mut server, key) = start_with_operator(Role::Operator);
     let mut client = client(&key).await;
     client.call(&Request::Status {}).await.unwrap();
     server.send(&ServerCommand::RestartActors);
     client.call(&Request::Status {}).await.unwrap();
-    // The actors' start time is now twenty seconds ahead, so requests signed until then are
-    // rejected.
+    // The boot id tells the runs apart, so a start time in the future locks nobody out.
     server.send(&ServerCommand::SetClockAheadMs(20_000));
     server.send(&ServerCommand::RestartActors);
     server.send(&ServerCommand::SetClockAheadMs(0));
-    let refused = client.call(&Request::Status {}).await.unwrap_err();
-    assert_eq!(refused.code(), Code::EnvelopeExpired, "{refused}");
+    assert_eq!(client.call(&Request::Status {}).await.unwrap().answer["by"], "alice");
 }
 
 #[tokio::test(flavor = "multi_thread")]
