@@ -196,6 +196,18 @@ fn members_that_all_have_new_addresses_find_each_other() {
 }
 
 #[test]
+fn nodes_that_had_each_founded_a_cluster_before_they_got_peers_report_it() {
+    let root = tempfile::tempdir().unwrap();
+    let all: [Machine; 2] = machines(root.path());
+    all.iter().for_each(|machine| machine.configure(""));
+    drop(start_all(&all));
+    all.iter().for_each(|machine| machine.configure_peers(&all, SECRET));
+    let nodes = [all[0].start(), all[1].start()];
+    let logs = || nodes.iter().map(Node::log).collect::<String>();
+    eventually(logs, |logs| logs.contains("a peer is in another cluster"));
+}
+
+#[test]
 fn a_voter_and_a_learner_whose_certificates_have_expired_start_by_themselves() {
     let root = tempfile::tempdir().unwrap();
     let all: [Machine; 2] = machines(root.path());

@@ -11,14 +11,17 @@ use crate::duty::{Agent, Duty, DutyResult, Next};
 const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Publishes this node's attributes if the members have others.
-pub(super) struct PublishAddresses;
+pub(super) struct PublishAddresses {
+    /// Whether the peers were greeted in this run. That also shows a peer of another cluster.
+    has_greeted: bool,
+}
 
 impl Duty for PublishAddresses {
     const NAME: &'static str = "addresses";
     const PERIOD: Duration = Duration::from_millis(200);
 
     fn new(_: &Agent) -> Self {
-        Self
+        Self { has_greeted: false }
     }
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
@@ -34,7 +37,8 @@ impl Duty for PublishAddresses {
             tracing::error!(reason, "the node's setting has another region than the cluster knows");
             attributes.region.clone_from(published);
         }
-        if known.attributes.peer_address != attributes.peer_address {
+        if !self.has_greeted || known.attributes.peer_address != attributes.peer_address {
+            self.has_greeted = true;
             cluster.announce_address().await;
         }
         if known.attributes != attributes {

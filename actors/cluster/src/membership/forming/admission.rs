@@ -51,10 +51,15 @@ impl Cluster {
     }
 
     fn note_address(&self, card: &Card) {
-        if let Some((cluster_id, node_id)) = &card.member
-            && *cluster_id == self.cluster_id()
-            && let Ok(known) = self.member(*node_id)
-        {
+        let Some((cluster_id, node_id)) = &card.member else { return };
+        if *cluster_id != self.cluster_id() {
+            tracing::error!(
+                peer = card.address,
+                cluster_id,
+                "a peer is in another cluster, and serves other rules: stop the nodes of one cluster, \
+                 and start them with empty state folders"
+            );
+        } else if let Ok(known) = self.member(*node_id) {
             self.clients().note_move(*node_id, &known.attributes.peer_address, &card.address);
         }
     }
