@@ -41,6 +41,8 @@ pub(crate) struct CoreOptions {
     pub region: Option<String>,
     pub limits: RuleLimits,
     pub model_timeout: Duration,
+    /// Whether calls of an overloaded model fail at once.
+    pub refuse_overload: bool,
     pub breaker: BreakerOptions,
     pub revision_wait: Duration,
     pub stale_after: Duration,

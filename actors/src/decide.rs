@@ -225,8 +225,13 @@ impl<'a> Decision<'a> {
         match self.first_stage(session).await? {
             FirstStage::Decided(decided) => Ok(decided),
             FirstStage::Refused(refused) => Err(rules_error(refused)),
-            FirstStage::Models(session, calls) => {
+            FirstStage::Models(mut session, mut calls) => {
                 let started = Instant::now();
+                if self.core.options.refuse_overload && !self.timing.is_patient && !self.is_shadow()
+                {
+                    let policy = self.served.flow.definition().on_failure.model;
+                    self.core.shed_calls(&mut session, &mut calls, policy)?;
+                }
                 let session = self
                     .core
                     .ask_models(

@@ -143,7 +143,8 @@ impl Handle {
                 // requests from this thread.
                 tokio::task::yield_now().await;
                 // An item's time starts with its turn. The deadline applies to the whole batch.
-                let timing = Timing { received: std::time::Instant::now(), ..options.timing };
+                let received = std::time::Instant::now();
+                let timing = Timing { received, is_patient: true, ..options.timing };
                 catch_panic(decide(core, state, flow, request?, timing)).await
             }
         });

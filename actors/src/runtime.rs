@@ -62,6 +62,8 @@ pub struct RuntimeOptions {
     pub inference: InferenceOptions,
     /// Timeout of one model call.
     pub model_timeout: Duration,
+    /// Whether calls of an overloaded model fail at once.
+    pub refuse_overload: bool,
     /// Options of the journal.
     pub journal: JournalOptions,
     /// The store for closed segments and backups; none if absent.
@@ -157,6 +159,7 @@ impl RuntimeOptions {
                 },
             },
             model_timeout: Duration::from_millis(inference.timeout_ms),
+            refuse_overload: inference.refuse_overload,
             journal: JournalOptions {
                 segment_bytes: journal.segment_bytes,
                 segment_ms_max: Some(journal.segment_seconds.saturating_mul(1_000)),
@@ -260,6 +263,7 @@ impl Runtime {
                 region: options.region,
                 limits: options.rule_limits,
                 model_timeout: options.model_timeout,
+                refuse_overload: options.refuse_overload,
                 breaker: options.inference.breaker,
                 revision_wait: options.revision_wait,
                 stale_after: options.stale_after,

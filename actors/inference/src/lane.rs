@@ -101,7 +101,8 @@ impl LaneState {
                 metrics::counter!("verdict_shed_total", "stage" => "inference").increment(1);
                 return Err(InferenceError::Overloaded);
             }
-            self.waiting.fetch_add(u64::from(cost.units), Ordering::Relaxed);
+            queue.last_cost = u64::from(cost.units);
+            self.waiting.fetch_add(queue.last_cost, Ordering::Relaxed);
             if std::mem::replace(&mut queue.listed, true) {
                 return Ok(());
             }

@@ -35,6 +35,7 @@ mod json_row;
 mod lane;
 mod loader;
 mod model;
+mod overload;
 mod queue;
 mod state;
 

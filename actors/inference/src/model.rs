@@ -11,6 +11,7 @@ use verdict_config::model::ModelOutput;
 use verdict_engines::{Lane, Model, PreparedRow, RowCost};
 
 use super::categories::{CategoryPeriod, NumberCounts};
+use super::overload::Overload;
 use super::queue::RowQueue;
 use super::{BatchCost, Breaker, BreakerOptions, InferenceError, ResultKey};
 
@@ -50,6 +51,9 @@ pub(super) struct QueuedRow {
 pub(super) struct ModelQueue {
     pub rows: RowQueue<QueuedRow>,
     pub listed: bool,
+    /// Cost of the last row, as an estimate for a row that is refused before it is prepared.
+    pub last_cost: u64,
+    pub overload: Overload,
 }
 
 /// State of one model, by content hash.

@@ -96,6 +96,11 @@ impl<T> RowQueue<T> {
         batch
     }
 
+    /// Returns the number of rows, and their cost.
+    pub fn rows_and_cost(&self) -> (usize, u64) {
+        (self.buckets.iter().map(|bucket| bucket.rows.len()).sum(), self.cost)
+    }
+
     /// Returns whether no row waits.
     pub const fn is_empty(&self) -> bool {
         self.cost == 0

@@ -3,20 +3,50 @@
 use std::time::{Duration, Instant};
 
 use verdict_config::Code;
+use verdict_config::definition::ModelFailurePolicy;
 use verdict_config::model::ModelScores;
 use verdict_consensus::ROLLOUTS_SINCE;
-use verdict_decisions::{CompletedDecision, ModelCall, ModelFailure, Session};
+use verdict_decisions::{CompletedDecision, ModelCall, ModelFailure, ModelRole, Session};
 use verdict_engines::NeuralError;
 use verdict_inference::{InferenceError, ModelError, TimedOutput, scores};
 
 use crate::core::RuntimeCore;
+use crate::error::RuntimeError;
 use crate::observation::CallTimes;
 
 /// Maximum rounds of calls: selected models, then fallbacks. More are never needed.
 const ROUNDS_MAX: usize = 3;
 
 impl RuntimeCore {
-    /// Calls models until the session needs no more. A model that fails, times out or is overloaded
+    /// Fails the calls of overloaded models at once.
+    ///
+    /// # Errors
+    /// The flow has no other way than `review`, which would pass the excess on to people.
+    pub(crate) fn shed_calls(
+        &self,
+        session: &mut Session,
+        calls: &mut Vec<ModelCall>,
+        policy: ModelFailurePolicy,
+    ) -> Result<(), RuntimeError> {
+        let limit = self.options.model_timeout;
+        let is_shed = |call: &mut ModelCall| {
+            self.inference.is_overloaded(&call.content_hash, &call.row, limit)
+        };
+        let shed: Vec<ModelCall> = calls.extract_if(.., is_shed).collect();
+        for call in &shed {
+            if policy == ModelFailurePolicy::Review && call.role != ModelRole::Shadow {
+                return Err(RuntimeError::Overloaded("the queue of the flow's model"));
+            }
+            let failure = self.model_failure(&call.model, &InferenceError::Overloaded);
+            session.set_output(call.call, Err(failure));
+        }
+        if calls.is_empty() {
+            *calls = session.model_calls();
+        }
+        Ok(())
+    }
+
+    /// Calls models until the session needs no more. A model that fails, times out or has a full queue
     /// never fails the request; the flow's policy handles it.
     pub(crate) async fn ask_models(
         &self,

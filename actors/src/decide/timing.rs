@@ -13,6 +13,8 @@ pub struct Timing {
     pub received: Instant,
     /// Time by which the response must be ready.
     pub deadline: Instant,
+    /// Whether the request waits for an overloaded model. A batch does: it limits its own rows.
+    pub is_patient: bool,
 }
 
 impl Timing {
@@ -24,6 +26,7 @@ impl Timing {
             received_at: verdict_supervision::clock::now(),
             received,
             deadline: received + limit,
+            is_patient: false,
         }
     }
 

@@ -1,18 +1,20 @@
-//! Tests of an encoder that has lost its GPU and whose explanations do not end in time.
+//! Tests of an encoder that has lost its GPU, is overloaded, or explains too slowly.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use serde_json::json;
 use verdict_actors::DecideOptions;
-use verdict_config::ObjectKind;
 use verdict_config::model::{
     ColumnKind, Contribution, ModelColumn, ModelManifest, ModelObject, ModelOutput, ModelRow,
     ModelScores,
 };
+use verdict_config::{Code, ObjectKind};
 use verdict_decisions::ExplainOptions;
-use verdict_engines::{Engine, Lane, Model, NeuralError};
+use verdict_engines::{Engine, Lane, Model, NeuralError, RowCost};
 use verdict_inference::{ModelError, ModelLoader};
 
 use crate::models::model_object;
@@ -24,6 +26,8 @@ struct SlowEngine {
     released: Arc<OnceLock<()>>,
     explanations: Arc<AtomicUsize>,
     batches: Arc<AtomicUsize>,
+    /// Batches wait while this is set.
+    stalled: Arc<AtomicBool>,
 }
 
 impl Engine for SlowEngine {
@@ -37,8 +41,15 @@ impl Engine for SlowEngine {
         Ok(())
     }
 
+    fn cost(&self, (): &()) -> RowCost {
+        RowCost { units: 512, bucket: 512 }
+    }
+
     fn run(&self, _: &ModelManifest, inputs: &[&()]) -> Result<Vec<ModelOutput>, NeuralError> {
         self.batches.fetch_add(1, Ordering::SeqCst);
+        while self.stalled.load(Ordering::SeqCst) {
+            std::thread::sleep(Duration::from_millis(1));
+        }
         let scores = ModelScores {
             scores: vec![0.01, 0.99],
             ood_distance: None,
@@ -144,4 +155,21 @@ async fn a_version_with_the_opposite_positive_label_is_rejected() {
     let change = put(ObjectKind::Model, "slow", &json!(flipped));
     let error = propose(&node.handle, "flip", vec![change]).await.unwrap_err();
     assert!(error.faults()[0].message.contains("reverses the risk"), "{error:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_overloaded_model_refuses_its_excess_while_earlier_decisions_still_wait() {
+    let engine = SlowEngine::default();
+    let node = start(&engine).await;
+    engine.released.set(()).unwrap();
+    engine.stalled.store(true, Ordering::SeqCst);
+    let ask = |amount: u32| decide(&node.handle, "slow", request(json!({"amount": amount})));
+    let mut asked: FuturesUnordered<_> = (0..120).map(ask).collect();
+    let first = asked.next().await.unwrap();
+    engine.stalled.store(false, Ordering::SeqCst);
+    assert_eq!(first.unwrap_err().code(), Code::Overloaded);
+    let taken = asked.filter(|result| std::future::ready(result.is_ok())).count().await;
+    assert!((65..119).contains(&taken), "{taken}");
+    let later = json_of(&ask(120).await.unwrap());
+    assert!(later["models"][0]["failure"].is_null(), "{later}");
 }

@@ -74,6 +74,8 @@ pub struct InferenceSettings {
     pub models_bytes_max: u64,
     /// Timeout of a model call. A slower call counts as failed.
     pub timeout_ms: u64,
+    /// Whether an overloaded model refuses its excess at once. Otherwise decisions wait up to the timeout.
+    pub refuse_overload: bool,
     /// Number of consecutive failures that open a model's circuit breaker.
     pub breaker_failures: u32,
     /// Time that an open breaker waits before the next attempt.
@@ -96,6 +98,7 @@ impl Default for InferenceSettings {
             cache_entries_max: 16_384,
             models_bytes_max: 2 << 30,
             timeout_ms: 1_000,
+            refuse_overload: true,
             breaker_failures: 5,
             breaker_pause_ms: 5_000,
         }

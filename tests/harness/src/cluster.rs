@@ -19,6 +19,7 @@ use crate::ports::PortBlock;
 use crate::setup::{Setup, setup};
 use crate::topology::Place;
 
+mod addresses;
 mod members;
 mod regions;
 mod successors;

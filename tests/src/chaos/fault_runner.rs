@@ -170,6 +170,7 @@ impl FaultRunner {
             Fault::Learner => return self.learner(step, roles).await,
             Fault::Replace => return self.replace(step, roles).await,
             Fault::LoseVolume => return self.lose_volume(step).await,
+            Fault::LoseAddress => return self.lose_address(step).await,
             Fault::RollbackCutOff => return self.rollback_cut_off(step, roles).await,
             Fault::RollbackLeaderChange => return self.rollback_leader_change(step, roles).await,
             Fault::CutRegion | Fault::CutLeaderRegion => self.cut_region(step, roles)?,
@@ -327,6 +328,17 @@ impl FaultRunner {
         self.cluster().remove_node(node);
         std::fs::remove_dir_all(self.cluster().dir(node).join("data"))?;
         self.cluster().start_successor(node).await.map(drop)
+    }
+
+    async fn lose_address(&self, step: Step) -> Result<()> {
+        self.record_fault(step, &[]);
+        self.cluster().share_secret().await?;
+        let settings = self.cluster().bypass_links().await?;
+        let roles = self.roles(step.choice).await?;
+        let node = if step.choice.is_multiple_of(2) { roles.leader } else { roles.follower };
+        self.cluster().move_node(node).await?;
+        tokio::time::sleep(Duration::from_millis(step.hold_ms)).await;
+        self.cluster().restart_with(node, &settings).await
     }
 
     /// Destroys the follower that was stopped at a time, and lets another node join.

@@ -49,6 +49,8 @@ pub enum Fault {
     Replace,
     /// A node is lost with its folder, and an empty one with its name takes its place by itself.
     LoseVolume,
+    /// A node is killed, and comes back at another address.
+    LoseAddress,
     /// A rollback is sent to a disconnected follower first, and then to any node.
     RollbackCutOff,
     /// The leader is killed during a rollback.
@@ -102,7 +104,7 @@ impl Fault {
     ];
 
     /// The kinds of an episode at one site.
-    pub const ALL: [Self; 34] = [
+    pub const ALL: [Self; 35] = [
         Self::KillLeader,
         Self::IsolateLeader,
         Self::Corrupt,
@@ -137,6 +139,7 @@ impl Fault {
         Self::Swallow,
         Self::LongerRecord,
         Self::LoseVolume,
+        Self::LoseAddress,
     ];
 
     /// Returns the fault's name.
@@ -163,6 +166,7 @@ impl Fault {
             Self::Learner => "learner",
             Self::Replace => "replace",
             Self::LoseVolume => "lose-volume",
+            Self::LoseAddress => "lose-address",
             Self::RollbackCutOff => "rollback-cut-off",
             Self::RollbackLeaderChange => "rollback-leader-change",
             Self::Overload => "overload",

@@ -109,6 +109,8 @@ async fn serve(bare: Bare) -> Result<()> {
 #[derive(Default)]
 struct Tally {
     latencies_us: Vec<u64>,
+    /// Latencies of responses with status 429, which the others do not include.
+    shed_us: Vec<u64>,
     answers: u64,
     refused: u64,
     answer_bytes: u64,
@@ -136,6 +138,7 @@ async fn generate(run: Run) -> Result<serde_json::Value> {
     }
     let mut total = Tally::default();
     let mut histogram = Histogram::<u64>::new_with_bounds(1, 60_000_000, 3)?;
+    let mut shed = histogram.clone();
     while let Some(done) = tasks.join_next().await {
         let tally = done??;
         total.answers += tally.answers;
@@ -143,6 +146,9 @@ async fn generate(run: Run) -> Result<serde_json::Value> {
         total.answer_bytes += tally.answer_bytes;
         for latency in tally.latencies_us {
             histogram.saturating_record(latency.max(1));
+        }
+        for latency in tally.shed_us {
+            shed.saturating_record(latency.max(1));
         }
     }
     let quantile = |q: f64| histogram.value_at_quantile(q);
@@ -153,6 +159,8 @@ async fn generate(run: Run) -> Result<serde_json::Value> {
         "answer_bytes_mean": total.answer_bytes / total.answers.max(1),
         "latency_us": {"p50": quantile(0.50), "p90": quantile(0.90), "p99": quantile(0.99),
                        "p999": quantile(0.999), "max": histogram.max()},
+        "shed": {"answers": shed.len(), "p50_us": shed.value_at_quantile(0.50),
+                 "p99_us": shed.value_at_quantile(0.99)},
     });
     Ok(result)
 }
@@ -201,7 +209,9 @@ impl Worker {
             let body = (self.connection as u64 * 7_919 + turn) % self.bodies.len() as u64;
             let (status, bytes) = self.ask(&mut sender, body as usize).await?;
             if due >= self.measure_from {
-                tally.latencies_us.push(due.elapsed().as_micros() as u64);
+                let is_shed = status == hyper::StatusCode::TOO_MANY_REQUESTS;
+                let latencies = if is_shed { &mut tally.shed_us } else { &mut tally.latencies_us };
+                latencies.push(due.elapsed().as_micros() as u64);
                 tally.answers += 1;
                 tally.refused += u64::from(!status.is_success());
                 tally.answer_bytes += bytes as u64;
