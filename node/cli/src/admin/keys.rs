@@ -89,6 +89,9 @@ pub struct Rights {
     /// Limit the key to objects of this region; can be repeated.
     #[arg(long = "region", value_name = "REGION")]
     regions: Vec<String>,
+    /// Give the key the scope `backups`: it may make, list and verify backups in the store.
+    #[arg(long)]
+    backups: bool,
     /// Expiry time of the key.
     #[arg(long, value_name = "TIME")]
     expires: Option<String>,
@@ -141,6 +144,9 @@ pub struct ApiArgs {
     /// Give the key the scope `labels`: it may report outcomes that models learn from.
     #[arg(long)]
     labels: bool,
+    /// Requests a second that each node accepts with the key; 0 for no limit.
+    #[arg(long, value_name = "COUNT")]
+    requests_per_s: Option<u32>,
     #[command(flatten)]
     rights: Rights,
     #[command(flatten)]
@@ -185,6 +191,10 @@ struct Key {
     #[serde(skip_serializing_if = "Option::is_none")]
     labels: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    backups: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    requests_per_s: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     expires: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     comment: Option<String>,
@@ -203,10 +213,11 @@ const fn has_items(names: &Vec<String>) -> bool {
 
 impl Rights {
     fn key(&self) -> Key {
-        let Self { role, flows, regions, expires, comment } = self.clone();
+        let Self { role, flows, regions, backups, expires, comment } = self.clone();
         let (flows, regions) = (Some(flows), Some(regions));
         let (flows, regions) = (flows.filter(has_items), regions.filter(has_items));
-        Key { role: Some(role), flows, regions, expires, comment, ..Key::default() }
+        let backups = backups.then_some(true);
+        Key { role: Some(role), flows, regions, backups, expires, comment, ..Key::default() }
     }
 }
 
@@ -332,7 +343,7 @@ fn certify(name: &str, out: &Path, client: &mut dyn Client, output: &Output) -> 
 }
 
 fn api(arguments: &ApiArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
-    let ApiArgs { name, labels, rights, write } = arguments;
+    let ApiArgs { name, labels, requests_per_s, rights, write } = arguments;
     let knows_scope = version::cluster(client)?.version >= LEARNING_SINCE;
     if !knows_scope && !labels {
         output.warn(format!(
@@ -342,7 +353,8 @@ fn api(arguments: &ApiArgs, client: &mut dyn Client, output: &Output) -> Command
     }
     let labels = knows_scope.then_some(*labels);
     let key = format!("vk_{}", hex::encode(rand::random::<[u8; 24]>()));
-    let value = Key { hash: Some(hex::encode(digest(&key))), labels, ..rights.key() };
+    let hash = Some(hex::encode(digest(&key)));
+    let value = Key { hash, labels, requests_per_s: *requests_per_s, ..rights.key() };
     let change = changes::put(ObjectKind::Key, name, Some(0), changes::to_value(&value)?);
     let why = format!("key {name} for HTTP");
     if write.dry_run {
