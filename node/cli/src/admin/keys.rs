@@ -425,10 +425,23 @@ fn list(client: &mut dyn Client, output: &Output) -> CommandResult {
             labels.to_owned(),
             as_text(&key.expires),
             as_text(&key.comment),
+            if key.backups == Some(true) { "yes" } else { "no" }.to_owned(),
+            key.requests_per_s.map(|rate| rate.to_string()).unwrap_or_default(),
         ])
     });
     let rows = rows.collect::<Result<_, Failure>>()?;
-    let head = ["key", "for", "role", "flows", "regions", "labels", "expires", "comment"];
+    let head = [
+        "key",
+        "for",
+        "role",
+        "flows",
+        "regions",
+        "labels",
+        "expires",
+        "comment",
+        "backups",
+        "requests/s",
+    ];
     output.table(&head, rows);
     Ok(EXIT_OK)
 }

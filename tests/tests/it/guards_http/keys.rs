@@ -1,12 +1,14 @@
 //! Tests of what keys may do: metrics, backups, rates, and tokens of event streams.
 
+use std::process::Command;
+
 use serde_json::json;
 use verdict_config::model::sha256_hex;
 use verdict_config::time::DAY_MS;
 
 use super::{Socket, key_change, read_metric, start};
 use crate::admin::Operator;
-use crate::process::{VIEWER_KEY, eventually};
+use crate::process::{VERDICT, VIEWER_KEY, eventually};
 
 #[test]
 fn the_metrics_key_reads_only_metrics() {
@@ -106,4 +108,29 @@ fn the_scope_backups_holds_for_the_key_of_an_operator() {
     assert_eq!(operator.cluster.post(0, "/v1/changes", &change, 0).unwrap().status, 200);
     // The request reaches its handler, which finds no store in this cluster.
     assert!(list().contains("archive.url"), "{}", list());
+}
+
+#[test]
+fn options_of_the_command_give_a_key_its_rate_and_the_scope_backups() {
+    let operator = Operator::new(1);
+    let api = ["keys", "api", "--role", "decider"];
+    operator.run(&[&api[..], &["nightly", "--backups", "--requests-per-s", "7"]].concat());
+    operator.run(&[&api[..], &["shop"]].concat());
+    operator.enrol_operator("robot", &["--role", "decider", "--backups"]);
+
+    let table = Command::new(VERDICT)
+        .args(["admin", "--key"])
+        .arg(&operator.key)
+        .args(["keys", "list"])
+        .output()
+        .unwrap();
+    let table = String::from_utf8(table.stdout).unwrap();
+    let row = |name: &str| {
+        let line = table.lines().find(|line| line.trim_start().starts_with(name)).expect(&table);
+        line.split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    assert!(row("key").ends_with("backups requests/s"), "{table}");
+    assert_eq!(row("nightly"), "nightly http decider no - - yes 7");
+    assert_eq!(row("shop"), "shop http decider no - - no");
+    assert_eq!(row("robot"), "robot operator decider - - yes");
 }
