@@ -111,6 +111,8 @@ fn a_nominee_tries_before_all_others() {
     assert_eq!(elector.due(&nominee(10_250), || 0), ms(10_300));
     let overtaken = ElectionState { leader_contact: Some(ms(10_600)), ..nominee(10_600) };
     assert_eq!(elector.due(&overtaken, || 0), ms(11_300));
+    let voting = |at_ms| ElectionState { voted: Some(ms(at_ms)), ..nominee(10_600) };
+    assert!(voting(10_000).is_nominee() && !voting(10_500).is_nominee());
 }
 
 fn voter(node_id: u64, is_preferred: bool, round_trip_ms: u64) -> Successor {

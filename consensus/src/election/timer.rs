@@ -104,10 +104,11 @@ impl ElectionState {
         self.voted.is_some_and(|voted| self.now < voted + self.timeouts.delay_min)
     }
 
-    /// Returns the time of a nomination that is neither old nor overtaken by another leader.
+    /// Returns the time of a nomination that is neither old nor overtaken by another node.
     fn nomination(&self) -> Option<Duration> {
         self.nominated.filter(|at| {
             self.now < *at + self.timeouts.lease * 3
+                && self.voted.is_none_or(|voted| voted < *at)
                 && self.leader_contact.is_none_or(|heard| heard < *at + self.timeouts.delay_min)
         })
     }

@@ -30,6 +30,10 @@ pub async fn run(core: Arc<RaftCore>) {
     let random = || RandomState::new().hash_one(core.node_id);
     while !core.draining.load(Ordering::SeqCst) {
         let state = election_state(&core);
+        // A nomination outlasts a lost election: a lease can end between a pre-vote and a vote.
+        if matches!(state.role, Role::Leader { .. }) {
+            core.network.set_nominated(false);
+        }
         if !elector.attempts(&state, random) {
             let left = elector.due(&state, random).saturating_sub(state.now);
             tokio::time::sleep(left.clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX)).await;
@@ -40,7 +44,6 @@ pub async fn run(core: Arc<RaftCore>) {
             tracing::debug!("no election: a majority hears a leader, or cannot be reached");
             continue;
         }
-        core.network.set_nominated(false);
         tracing::info!("election started: no leader is heard");
         if core.raft.trigger().elect().await.is_err() {
             // Raft has ended. Other code reports it.

@@ -268,7 +268,8 @@ async fn the_nominee_of_five_voters_takes_over() {
     for nominee in [2, 3] {
         cluster.agree(propose(&cluster.nodes[&1], nominee).await.unwrap().revision).await;
         let log = &cluster.nodes[&nominee.unsigned_abs()];
-        let before = term(log);
+        // A follower may publish a change before it reports the leader's term.
+        let before = cluster.nodes.values().filter_map(RaftLog::leading_term).max().unwrap();
         log.elect().await.unwrap();
         let leads = |log: &&RaftLog| log.leading_term().is_some_and(|term| term > before);
         until("another node leads", || cluster.nodes.values().any(|log| leads(&log))).await;
