@@ -47,14 +47,14 @@ pub use learning::sets;
 pub use models::infer::{Inferred, RowError};
 pub use models::inventory::NodeBlobs;
 pub use models::staging::NodeReadiness;
-pub use outcomes::{IdMatch, IdQuery, NewOutcomeInput, OwnId, PreparedOutcome};
+pub use outcomes::{IdMatch, IdQuery, NOTE_CHARS_MAX, NewOutcomeInput, OwnId, PreparedOutcome};
 pub use parts::{
     Backtests, Changes, Experiments, Health, Journals, Learning, Models, Outcomes, Records,
     Regions, Rollouts, Windows,
 };
 pub use records::replay::{Explained, ModelContributions, ReplayReport, Snapshot};
-pub use records::search;
 pub use records::units::{UnitPage, UnitRecord};
+pub use records::{reviews, search};
 pub use regions::HomesOfDecisions;
 pub use rollouts::evidence::CopyProgress;
 pub use windows::exact::WindowParts;

@@ -44,7 +44,7 @@ pub use handle::{
     Proposal, Proposed, Readiness, Records, Regions, ReplayReport, Rollback, Rollouts, RowError,
     RuntimeStatus, Snapshot, WindowParts, Windows, backtests, search, sets,
 };
-pub use handle::{UnitPage, UnitRecord};
+pub use handle::{NOTE_CHARS_MAX, UnitPage, UnitRecord, reviews};
 pub use monitoring::descriptions::describe_metrics;
 pub use recording::DecisionResponse;
 pub use runtime::{Runtime, RuntimeOptions, StartReport};

@@ -422,7 +422,7 @@ fn referenced_models(catalogue: &Catalogue) -> BTreeSet<String> {
     let models = catalogue.history_entries().filter(|entry| entry.object.kind == ObjectKind::Model);
     let versions = models.flat_map(|entry| [&entry.before, &entry.after].into_iter().flatten());
     versions.filter_map(|version| version.body.as_ref()).for_each(|body| add(body));
-    for kind in [ObjectKind::Rollout, ObjectKind::RolloutUndo] {
+    for kind in [ObjectKind::Rollout, ObjectKind::RolloutUndo, ObjectKind::ChangeDraft] {
         let embedded = catalogue.of_kind(kind).flat_map(|it| embedded_models(kind, &it.body));
         referenced.extend(embedded.map(|model| model.content_hash));
     }

@@ -28,6 +28,7 @@ mod learning;
 mod memory;
 mod monitoring;
 mod rollouts;
+mod sign_on;
 mod telemetry;
 mod windows;
 
@@ -41,10 +42,12 @@ pub use experiments::ExperimentsSettings;
 pub use learning::*;
 pub use monitoring::*;
 pub use rollouts::*;
+pub use sign_on::*;
 pub use telemetry::*;
 pub use windows::WindowsSettings;
 
-/// Roles of API keys, from weakest to strongest. Each role includes the previous ones.
+/// Roles of API keys, from weakest to strongest. Each role includes the previous ones, except that only
+/// reviewers and operators work on cases, and that reviewers change nothing else.
 #[derive(
     Debug,
     Clone,
@@ -64,6 +67,8 @@ pub enum Role {
     Decider,
     /// Reads the catalogue, decisions and metrics. Sensitive fields are redacted.
     Viewer,
+    /// Works on cases and sees their sensitive fields. Changes nothing else.
+    Reviewer,
     /// Changes flags, lists, tables, rules and flows.
     Editor,
     /// Changes aliases and rollouts, and rolls back.
@@ -74,8 +79,8 @@ pub enum Role {
 
 impl Role {
     /// All roles, weakest first.
-    pub const ALL: [Role; 5] =
-        [Self::Decider, Self::Viewer, Self::Editor, Self::Releaser, Self::Operator];
+    pub const ALL: [Role; 6] =
+        [Self::Decider, Self::Viewer, Self::Reviewer, Self::Editor, Self::Releaser, Self::Operator];
 
     /// Returns the role as text.
     #[must_use]
@@ -83,6 +88,7 @@ impl Role {
         match self {
             Self::Decider => "decider",
             Self::Viewer => "viewer",
+            Self::Reviewer => "reviewer",
             Self::Editor => "editor",
             Self::Releaser => "releaser",
             Self::Operator => "operator",
@@ -106,6 +112,8 @@ pub struct Settings {
     pub http: HttpSettings,
     /// API keys.
     pub keys: Vec<KeySettings>,
+    /// The sign-on of people by OpenID Connect.
+    pub sign_on: SignOnSettings,
     /// Rule evaluation.
     pub rules: RulesSettings,
     /// Feature flags.
@@ -248,6 +256,7 @@ impl Settings {
         self.validate_cluster(&mut fault);
         self.telemetry.validate(&mut fault);
         self.alerts.validate(&mut fault);
+        self.sign_on.validate(&mut fault);
         self.audit.validate(&mut fault);
         self.archive.validate(&mut fault);
         self.backup.validate(&self.archive, &mut fault);

@@ -225,6 +225,13 @@ impl Catalogue {
         self.objects.get(id)
     }
 
+    /// Returns an object by a name that may be invalid.
+    #[must_use]
+    pub fn find(&self, kind: verdict_config::ObjectKind, name: &str) -> Option<&Object> {
+        let name = verdict_config::ObjectName::new(kind, name).ok()?;
+        self.get(&ObjectId { kind, name }).map(|object| &**object)
+    }
+
     /// Iterates over all objects by kind and name.
     pub fn objects(&self) -> impl Iterator<Item = &Arc<Object>> {
         self.objects.iter().map(|(_, object)| object)

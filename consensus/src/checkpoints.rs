@@ -3,6 +3,9 @@
 //! They hold what the cluster computes, not what people configure. So a checkpoint makes no
 //! revision, no history entry and no event for watchers, and the state hash leaves it out. Nodes
 //! that have applied the same log index have the same checkpoints.
+//!
+//! Those of cases are small and many. They have their own map and their own limit, so that they
+//! neither slow nor crowd out the others.
 
 use std::sync::Arc;
 
@@ -18,21 +21,37 @@ const NAME_BYTES_MAX: usize = 256;
 /// checkpoints.
 const OVERHEAD_BYTES: usize = 1 << 10;
 
+/// The beginning of the names of the checkpoints that hold cases.
+pub const CASE_PREFIX: &str = "case/";
+const CASE_OVERHEAD_BYTES: usize = 64;
+
+/// Names of checkpoints with their new values; `None` deletes one.
+pub type CheckpointWrites = Vec<(String, Option<Arc<[u8]>>)>;
+
 /// All checkpoints of a cluster. Cheap to clone.
 #[derive(Clone, PartialEq, Default)]
 pub struct Checkpoints {
     values: OrderedMap<String, Arc<[u8]>>,
     bytes: usize,
+    cases: OrderedMap<String, Arc<[u8]>>,
+    case_bytes: usize,
 }
 
 impl Checkpoints {
     /// Returns the value of a checkpoint.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&Arc<[u8]>> {
-        self.values.get(&name.to_owned())
+        let values = if name.starts_with(CASE_PREFIX) { &self.cases } else { &self.values };
+        values.get(&name.to_owned())
     }
 
-    /// Iterates over names and values, by name.
+    /// Returns the checkpoints of cases, and the bytes that they count.
+    #[must_use]
+    pub const fn cases(&self) -> (&OrderedMap<String, Arc<[u8]>>, usize) {
+        (&self.cases, self.case_bytes)
+    }
+
+    /// Iterates over names and values, by name and without those of cases.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &Arc<[u8]>)> {
         self.values.iter().map(|(name, value)| (name.as_str(), value))
     }
@@ -57,22 +76,34 @@ impl Checkpoints {
                 "the checkpoint {name} has {length} bytes, and the limit is {CHECKPOINT_BYTES_MAX}"
             ));
         }
-        let cost = |value: &Arc<[u8]>| value.len() + OVERHEAD_BYTES;
-        let bytes = self.bytes - self.get(name).map_or(0, cost) + value.as_ref().map_or(0, cost);
+        let (values, total, overhead) = match name.starts_with(CASE_PREFIX) {
+            true => (&mut self.cases, &mut self.case_bytes, name.len() + CASE_OVERHEAD_BYTES),
+            false => (&mut self.values, &mut self.bytes, OVERHEAD_BYTES),
+        };
+        let cost = |value: &Arc<[u8]>| value.len() + overhead;
+        let before = values.get(&name.to_owned()).map_or(0, cost);
+        let bytes = *total - before + value.as_ref().map_or(0, cost);
         if bytes > CHECKPOINTS_BYTES_MAX {
             return Err(format!(
                 "with {name} all checkpoints have {bytes} bytes, and the limit is \
                  {CHECKPOINTS_BYTES_MAX}"
             ));
         }
-        self.bytes = bytes;
+        *total = bytes;
         match value {
-            Some(value) => self.values.insert(name.to_owned(), value),
+            Some(value) => values.insert(name.to_owned(), value),
             None => {
-                self.values.remove(&name.to_owned());
+                values.remove(&name.to_owned());
             }
         }
         Ok(())
+    }
+
+    /// Returns a copy with all of some writes.
+    pub(crate) fn with(&self, writes: &CheckpointWrites) -> Result<Self, String> {
+        let mut next = self.clone();
+        writes.iter().try_for_each(|(name, value)| next.set(name, value.clone()))?;
+        Ok(next)
     }
 }
 

@@ -27,6 +27,7 @@ pub mod election;
 mod error;
 pub mod experiments;
 mod fault_paths;
+pub mod guards;
 mod json;
 pub mod learning;
 mod log;
@@ -53,7 +54,9 @@ pub use catalogue::{
     Catalogue, ChangeHead, ChangeSummary, HistoryEntry, HistoryError, HistoryPage, HistoryQuery,
     Limits, Object, REVISION_STEP, RevisionGap, Version, audit,
 };
-pub use checkpoints::{CHECKPOINT_BYTES_MAX, CHECKPOINTS_BYTES_MAX, Checkpoints};
+pub use checkpoints::{
+    CASE_PREFIX, CHECKPOINT_BYTES_MAX, CHECKPOINTS_BYTES_MAX, CheckpointWrites, Checkpoints,
+};
 pub use command::{
     AppliedChange, Author, BODY_BYTES_MAX, BlobRef, CHANGES_MAX, COMMAND_VERSION, Change,
     ChangeSet, Command, EVALUATION_V2_SINCE, EVALUATION_V3_SINCE, EXPERIMENTS_SINCE, EnvelopeError,

@@ -9,6 +9,7 @@ pub mod holds;
 mod learning_features;
 mod learning_steps;
 mod model_features;
+mod people;
 mod regions;
 mod rollout_steps;
 mod window_features;
@@ -110,6 +111,7 @@ impl Validator for DefinitionValidator {
         faults.extend(learning_features::check(next, touched));
         faults.extend(window_features::check(next, touched));
         faults.extend(duration_spellings::check(next, touched));
+        faults.extend(people::check(next, touched));
         faults.extend(detection_limits::check(next, touched));
         for (position, snooze) in snoozes_of(next, touched) {
             let path = format!("changes[{position}].body");

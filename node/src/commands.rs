@@ -12,8 +12,9 @@ use clap_complete::env::{CompleteEnv, Shells};
 use verdict_cli::connect::OverHttp;
 use verdict_cli::output::{Colour, Output};
 use verdict_cli::{
-    CommandResult, EXIT_FAILED, EXIT_FAULTS, EXIT_OK, Failure, admin, check, client, data, drift,
-    explanation, export_decisions, import, model, objects, recovery, stats, train,
+    CommandResult, EXIT_FAILED, EXIT_FAULTS, EXIT_OK, Failure, admin, cases, check, client, data,
+    drafts, drift, explanation, export_decisions, import, login, model, objects, recovery, stats,
+    train,
 };
 use verdict_config::Fault;
 
@@ -114,6 +115,21 @@ enum Command {
     /// Find and count the decisions of the cluster, show a unit, and place holds.
     #[command(after_help = verdict_cli::decisions::HELP, mut_args = share_target)]
     Decisions(Box<OverHttp<verdict_cli::decisions::DecisionsArgs>>),
+    /// Review cases: take the next one, resolve it, and see how a queue does.
+    #[command(after_help = "Example: verdict cases next payments", mut_args = share_target)]
+    Cases(Box<OverHttp<cases::CasesArgs>>),
+    /// Read resolutions, decisions or outcomes from a cursor, one line of JSON each.
+    #[command(after_help = "Example: verdict stream resolutions --cursor-file resolutions.cursor")]
+    Stream(OverHttp<cases::StreamArgs>),
+    /// Read, backtest, approve and publish drafts.
+    #[command(after_help = "Example: verdict drafts show stricter", mut_args = share_target)]
+    Drafts(Box<OverHttp<drafts::DraftsArgs>>),
+    /// Sign on with your identity provider. Later commands for that node use the session.
+    #[command(after_help = "Example: verdict login --url https://verdict.example.com")]
+    Login(OverHttp<login::LoginArgs>),
+    /// End the session of `verdict login`.
+    #[command(after_help = "Example: verdict logout")]
+    Logout(verdict_cli::connect::Target),
     /// Write decisions with their input and outcomes, one line of JSON each.
     #[command(after_help = export_decisions::HELP)]
     ExportDecisions(Box<OverHttp<export_decisions::ExportDecisionsArgs>>),
@@ -281,6 +297,15 @@ fn dispatch(command: Command, output: &Output) -> CommandResult {
         Command::Decisions(over) => {
             verdict_cli::decisions::run(&over.arguments, &mut over.target.connect()?, output)
         }
+        Command::Cases(over) => cases::run(&over.arguments, &mut over.target.connect()?, output),
+        Command::Stream(over) => {
+            cases::stream(&over.arguments, &mut over.target.connect()?, output)
+        }
+        Command::Drafts(over) => {
+            drafts::run_over_http(&over.arguments, || over.target.connect(), output)
+        }
+        Command::Login(over) => login::login(&over.arguments, &over.target, output),
+        Command::Logout(target) => login::logout(&target, output),
         Command::ExportDecisions(over) => {
             export_decisions::export(&over.arguments, &mut over.target.connect()?, output)
         }

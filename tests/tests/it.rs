@@ -90,6 +90,8 @@ mod operating;
 mod outbound;
 #[path = "it/pause.rs"]
 mod pause;
+#[path = "it/people.rs"]
+mod people;
 #[path = "it/process.rs"]
 mod process;
 #[path = "it/provided_certificates.rs"]

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use ring::rand::{SystemRandom, generate};
 use ureq::http::HeaderMap;
+use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
 use ureq::{Proxy, ProxyProtocol};
 use verdict_config::settings::SecretText;
 use verdict_config::{Code, Fault};
@@ -64,7 +65,11 @@ pub(crate) fn invalid(path: &str, message: impl Into<String>) -> Fault {
     Fault::new(Code::SettingsInvalid, path, message.into())
 }
 
-pub(crate) fn read_secret(path: &str, secret: &SecretText) -> Result<String, Fault> {
+/// Returns a secret, from its file if it begins with `file:`. It blocks.
+///
+/// # Errors
+/// The file cannot be read. The fault has the given path.
+pub fn read_secret(path: &str, secret: &SecretText) -> Result<String, Fault> {
     match secret.expose().strip_prefix("file:") {
         Some(file) => Ok(read_file(path, file)?.trim().to_owned()),
         None => Ok(secret.expose().to_owned()),
@@ -75,4 +80,21 @@ pub(crate) fn read_file(path: &str, file: &str) -> Result<String, Fault> {
     let opened = std::fs::File::open(file);
     let text = opened.and_then(|opened| std::io::read_to_string(opened.take(FILE_BYTES_MAX)));
     text.map_err(|error| invalid(path, format!("{file} cannot be read: {}", error.kind())))
+}
+
+/// Reads a PEM file with certificate authorities, which replace the public ones. It blocks.
+///
+/// # Errors
+/// The file cannot be read, or has no certificate.
+pub fn read_authority(path: &str, file: &str) -> Result<TlsConfig, Fault> {
+    let pem = read_file(path, file)?;
+    let certificates = parse_pem(pem.as_bytes()).filter_map(|item| match item {
+        Ok(PemItem::Certificate(certificate)) => Some(certificate),
+        _ => None,
+    });
+    let certificates: Vec<_> = certificates.collect();
+    if certificates.is_empty() {
+        return Err(invalid(path, format!("{file} is not a certificate in PEM")));
+    }
+    Ok(TlsConfig::builder().root_certs(RootCerts::from(certificates)).build())
 }

@@ -8,15 +8,15 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use parking_lot::Mutex;
 use ring::hmac;
+use serde_json::Value as Json;
 use ureq::http::{Response, Uri};
-use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
 use ureq::unversioned::transport::DefaultConnector;
 use verdict_config::settings::{AlertFormat, AlertTarget, AlertsSettings, SecretText};
 use verdict_config::{Fault, TimestampMs};
 
 use crate::address::{AddressRefused, CheckedResolver, Network};
 use crate::alert::{Notification, Sender};
-use crate::outbound::{invalid, read_file, read_proxy, read_retry_after, read_secret};
+use crate::outbound::{invalid, read_authority, read_proxy, read_retry_after, read_secret};
 use crate::template;
 
 /// The most signing keys of a target.
@@ -90,17 +90,7 @@ impl Webhook {
             .user_agent("verdict")
             .timeout_global(Some(Duration::from_millis(settings.timeout_ms)));
         if let Some(file) = &target.ca_file {
-            let pem = read_file("ca_file", file)?;
-            let certificates = parse_pem(pem.as_bytes()).filter_map(|item| match item {
-                Ok(PemItem::Certificate(certificate)) => Some(certificate),
-                _ => None,
-            });
-            let certificates: Vec<_> = certificates.collect();
-            if certificates.is_empty() {
-                return Err(invalid("ca_file", format!("{file} is not a certificate in PEM")));
-            }
-            let roots = RootCerts::from(certificates);
-            config = config.tls_config(TlsConfig::builder().root_certs(roots).build());
+            config = config.tls_config(read_authority("ca_file", file)?);
         }
         let routing_key = target.routing_key.as_ref().map(|key| read_secret("routing_key", key));
         let resolver = CheckedResolver { allowed: allowed.clone(), behind_proxy };
@@ -122,6 +112,12 @@ impl Webhook {
         &self.target.name
     }
 
+    /// Returns the queues whose resolutions the target gets in place of alerts.
+    #[must_use]
+    pub fn queues(&self) -> &[String] {
+        &self.target.queues
+    }
+
     /// Returns whether a notification is severe enough for the target.
     #[must_use]
     pub fn accepts(&self, notification: &Notification) -> bool {
@@ -141,14 +137,38 @@ impl Webhook {
         sender: Sender<'_>,
         now: TimestampMs,
     ) -> Result<(), DeliveryError> {
+        let body = |current: &Self| match current.target.format {
+            AlertFormat::Json => template::plain(notification, sender.cluster_id),
+            AlertFormat::Slack => template::slack(notification),
+            AlertFormat::PagerDuty => {
+                template::pagerduty(notification, sender, &current.routing_key)
+            }
+        };
+        self.attempt(&notification.id(sender.cluster_id), body, notification.sequence == 0, now)
+    }
+
+    /// Sends another event once, in the same way. It is sent also after status 410.
+    ///
+    /// # Errors
+    /// Those of [`Self::send`].
+    pub fn send_event(&self, id: &str, body: Json, now: TimestampMs) -> Result<(), DeliveryError> {
+        self.attempt(id, |_| body, true, now)
+    }
+
+    fn attempt(
+        &self,
+        id: &str,
+        body: impl FnOnce(&Self) -> Json,
+        tries_gone: bool,
+        now: TimestampMs,
+    ) -> Result<(), DeliveryError> {
         // A platform may have replaced the files. If they are invalid, those of the start apply.
         let reopened = Self::open(&self.target, &self.settings, self.allowed.clone());
         let current = reopened.as_ref().unwrap_or(self);
-        let is_test = notification.sequence == 0;
-        if !is_test && self.gone.lock().as_ref() == Some(&current.url) {
+        if !tries_gone && self.gone.lock().as_ref() == Some(&current.url) {
             return Err(refusal(GONE, None));
         }
-        let response = current.post(notification, sender, now).map_err(|error| DeliveryError {
+        let response = current.post(id, &body(current), now).map_err(|error| DeliveryError {
             detail: describe(&error),
             is_rejection: false,
             retry_after: None,
@@ -164,20 +184,14 @@ impl Webhook {
 
     fn post(
         &self,
-        notification: &Notification,
-        sender: Sender<'_>,
+        id: &str,
+        body: &Json,
         now: TimestampMs,
     ) -> Result<Response<ureq::Body>, ureq::Error> {
-        let cluster_id = sender.cluster_id;
-        let body = match self.target.format {
-            AlertFormat::Json => template::plain(notification, cluster_id),
-            AlertFormat::Slack => template::slack(notification),
-            AlertFormat::PagerDuty => template::pagerduty(notification, sender, &self.routing_key),
-        };
-        let (body, id, seconds) = (body.to_string(), notification.id(cluster_id), now.seconds());
+        let (body, seconds) = (body.to_string(), now.seconds());
         let mut request = (self.agent.post(&self.url))
             .content_type("application/json")
-            .header("webhook-id", &id)
+            .header("webhook-id", id)
             .header("webhook-timestamp", seconds);
         let signed = format!("{id}.{seconds}.{body}");
         let sign = |key| format!("v1,{}", STANDARD.encode(hmac::sign(key, signed.as_bytes())));

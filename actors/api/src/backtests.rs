@@ -25,6 +25,9 @@ pub struct BacktestRequest {
     /// The draft, as changes of the current catalogue. Send a new model to `POST /v1/models` first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<ObjectChange>,
+    /// In place of `changes`: the name of a saved draft.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub draft: Option<String>,
     /// The base, as changes of the current catalogue.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub base: Vec<ObjectChange>,

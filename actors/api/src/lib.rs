@@ -16,11 +16,13 @@
 //! and no HTTP library.
 
 mod alerts;
+mod approvals;
 mod audit;
 mod authority;
 mod backtests;
 mod backups;
 mod call;
+mod cases;
 mod changes;
 mod decisions;
 mod drafts;
@@ -39,18 +41,22 @@ mod rollouts;
 mod route;
 mod search;
 mod sessions;
+mod sign_on;
 mod status;
+mod streams;
 mod transfers;
 mod triggers;
 mod units;
 mod windows;
 
 pub use alerts::*;
+pub use approvals::*;
 pub use audit::*;
 pub use authority::*;
 pub use backtests::*;
 pub use backups::*;
 pub use call::*;
+pub use cases::*;
 pub use changes::*;
 pub use decisions::*;
 pub use drafts::*;
@@ -74,7 +80,9 @@ pub use rollouts::*;
 pub use route::*;
 pub use search::*;
 pub use sessions::*;
+pub use sign_on::*;
 pub use status::*;
+pub use streams::*;
 pub use transfers::*;
 pub use triggers::*;
 pub use units::*;

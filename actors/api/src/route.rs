@@ -48,6 +48,8 @@ impl Method {
 pub enum Area {
     /// Decisions, their records, and what became of them.
     Deciding,
+    /// Cases, and streams of what happened.
+    Reviewing,
     /// The catalogue.
     Changing,
     /// Flags, by the OpenFeature Remote Evaluation Protocol.
@@ -58,8 +60,9 @@ pub enum Area {
 
 impl Area {
     /// Every area with its description.
-    pub const ALL: [(Self, &'static str); 4] = [
+    pub const ALL: [(Self, &'static str); 5] = [
         (Self::Deciding, "Decisions, their records, and what became of them."),
+        (Self::Reviewing, "Cases for people, and streams of resolutions, decisions and outcomes."),
         (Self::Changing, "The catalogue: what is served, and by whose change."),
         (Self::Flags, "OpenFeature Remote Evaluation Protocol 0.3.0."),
         (Self::Operating, "Health, metrics and this description."),
@@ -70,6 +73,7 @@ impl Area {
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Deciding => "Deciding",
+            Self::Reviewing => "Reviewing",
             Self::Changing => "Changing",
             Self::Flags => "Flags",
             Self::Operating => "Operating",

@@ -33,6 +33,10 @@ pub struct Session {
     pub flows: Option<Vec<String>>,
     /// Whether it is limited to flows or to regions.
     pub is_limited: bool,
+    /// Whether the caller may work on cases.
+    pub reviews: bool,
+    /// Whether the caller may write drafts.
+    pub drafts: bool,
     /// The value of `X-CSRF-Token` for each request with the cookie but `GET`; `null` without a cookie.
     pub csrf_token: Option<String>,
     /// The percentage of its history that `verdict dev --live` has generated; `null` on other nodes.
@@ -55,7 +59,10 @@ pub const GET_SESSION: Route =
         .returns::<Session>("The caller.");
 
 /// The end of a session.
-pub const SIGN_OUT: Route =
-    Route::delete("/v1/session", "sign_out", "Removes the cookie of a session.")
-        .role(Role::Viewer)
-        .returns::<Session>("The session that has ended.");
+pub const SIGN_OUT: Route = Route::delete(
+    "/v1/session",
+    "sign_out",
+    "Removes the cookie, and ends the session of a sign-on.",
+)
+.role(Role::Viewer)
+.returns::<Session>("The session that has ended.");

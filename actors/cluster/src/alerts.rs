@@ -22,6 +22,8 @@ const CHECKPOINT: &str = "alerts";
 /// This node's webhooks, and its access to the state of alerts.
 pub struct Alerts {
     pub(crate) webhooks: Vec<Arc<Webhook>>,
+    /// The targets that get resolved cases in place of alerts.
+    pub(crate) of_resolutions: Vec<Arc<Webhook>>,
     /// Pause before the first retry.
     pub(crate) retry: Duration,
     /// Silence of a voter from which an alert fires.
@@ -37,8 +39,11 @@ pub struct Alerts {
 impl Alerts {
     /// Reads the secrets of the targets. It blocks.
     pub(crate) fn open(settings: &AlertsSettings) -> Result<Self, Fault> {
+        let targets = Webhook::open_all(settings)?.into_iter().map(Arc::new);
+        let (webhooks, of_resolutions) = targets.partition(|it| it.queues().is_empty());
         Ok(Self {
-            webhooks: Webhook::open_all(settings)?.into_iter().map(Arc::new).collect(),
+            webhooks,
+            of_resolutions,
             retry: Duration::from_millis(settings.retry_ms),
             voter_down: Duration::from_millis(settings.voter_down_ms),
             parsed: Mutex::default(),
@@ -144,15 +149,19 @@ impl Alerts {
             let detail = "the delivery panicked: report the log of the node".to_owned();
             Err(DeliveryError { detail, is_rejection: false, retry_after: None })
         });
-        let result = match &sent {
-            Ok(()) => "delivered",
-            Err(error) if error.is_rejection => "rejected",
-            Err(_) => "failed",
-        };
-        metrics::counter!("verdict_alert_deliveries_total", "target" => target, "result" => result)
-            .increment(1);
+        count_delivery(target, &sent);
         sent
     }
+}
+
+pub(crate) fn count_delivery(target: String, sent: &Result<(), DeliveryError>) {
+    let result = match sent {
+        Ok(()) => "delivered",
+        Err(error) if error.is_rejection => "rejected",
+        Err(_) => "failed",
+    };
+    metrics::counter!("verdict_alert_deliveries_total", "target" => target, "result" => result)
+        .increment(1);
 }
 
 /// Returns the silences with their names, also those that have ended.

@@ -23,6 +23,7 @@ use crate::alerts::Alerts;
 use crate::audit_store::AuditStore;
 use crate::backups::shared::Backups;
 use crate::experiments::home::{Home, HomeSet};
+use crate::identity_provider::Provider;
 use crate::learning::job_board::JobBoard;
 use crate::membership::greeting::Peers;
 use crate::membership::provided_certificates::ProvidedCertificatePaths;
@@ -76,6 +77,13 @@ pub(crate) struct Inner {
     pub(crate) home: HomeSet,
     /// Authorisation of forwarded requests.
     pub(crate) authoriser: Arc<ForwardedRequestAuthoriser>,
+    pub(crate) cases: crate::case_book::Cases,
+    /// Held while the leader writes a draft or a session, so that its writes do not conflict.
+    pub(crate) drafting: tokio::sync::Mutex<()>,
+    /// The setting `flags.strict`.
+    pub(crate) flags_strict: bool,
+    /// The identity provider, if the settings name one.
+    pub(crate) provider: Option<Arc<Provider>>,
     /// Whether this node has fetched its pending erasures.
     pub(crate) may_read: AtomicBool,
 }
@@ -123,6 +131,8 @@ pub(crate) struct ClusterParts {
     pub(crate) jobs: JobBoard,
     pub(crate) home: HomeSet,
     pub(crate) authoriser: Arc<ForwardedRequestAuthoriser>,
+    pub(crate) flags_strict: bool,
+    pub(crate) provider: Option<Arc<Provider>>,
 }
 
 impl Cluster {
@@ -150,6 +160,10 @@ impl Cluster {
             windows: crate::windows::links::Exchange::new(),
             home: parts.home,
             authoriser: parts.authoriser,
+            cases: crate::case_book::Cases::default(),
+            drafting: tokio::sync::Mutex::default(),
+            flags_strict: parts.flags_strict,
+            provider: parts.provider,
             may_read: AtomicBool::new(false),
         };
         Self { inner: Arc::new(inner), term: None, rows: None }

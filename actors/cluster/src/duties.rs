@@ -81,6 +81,9 @@ pub(crate) const DUTIES: &[DutyRow] = &[
     leading::<learning::ControlJobs>(),
     leading::<checkpoints::WriteCheckpoints>(),
     leading::<allocation::OpenSlices>(),
+    leading::<crate::cases::intake::KeepCases>(),
+    leading::<crate::cases::delivery::DeliverResolutions>(),
+    leading::<crate::drafts::publication::PublishDrafts>(),
 ];
 
 impl Agent {

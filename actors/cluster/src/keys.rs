@@ -19,6 +19,8 @@ use verdict_consensus::{Author, Catalogue, ChangeSet, Denied, Proof};
 mod catalogue;
 mod labels;
 mod operators;
+mod people;
+pub(crate) mod sessions;
 mod stream_token;
 
 pub use catalogue::CatalogueKeys;
@@ -68,6 +70,12 @@ pub(crate) struct KnownKey {
     sends_labels: bool,
     /// Whether the key has the scope `backups`.
     makes_backups: bool,
+    /// Whether the key has the scope `drafts`, and the scope `cases`.
+    drafts: bool,
+    reviews: bool,
+    /// Whether the key reads a case, and so sees sensitive fields whatever its role.
+    sees_sensitive: bool,
+    is_session: bool,
     /// The key's own rate.
     requests_per_s: Option<u32>,
     /// Expiry time.
@@ -83,6 +91,10 @@ impl KnownKey {
             regions: None,
             sends_labels: true,
             makes_backups: false,
+            drafts: false,
+            reviews: false,
+            sees_sensitive: false,
+            is_session: false,
             requests_per_s: None,
             expires: None,
         }
@@ -96,7 +108,7 @@ impl KnownKey {
 /// The sender of a request.
 #[derive(Debug, Clone)]
 pub struct Caller {
-    /// The key's name.
+    /// The key's person, or else its name.
     pub name: String,
     /// The key's role.
     pub role: Role,
@@ -224,7 +236,8 @@ impl Caller {
     #[must_use]
     pub fn grant(&self) -> verdict_actors::backtests::Grant {
         let (key, flows) = (self.name.clone(), self.known.flows.clone());
-        verdict_actors::backtests::Grant { key, flows, sees_sensitive: self.role >= Role::Operator }
+        let sees_sensitive = self.role >= Role::Operator || self.known.sees_sensitive;
+        verdict_actors::backtests::Grant { key, flows, sees_sensitive }
     }
 
     /// Returns whether the key is limited to some flows.
@@ -292,13 +305,17 @@ impl KeyRing {
     #[must_use]
     pub fn still_accepts(&self, caller: &Caller) -> bool {
         let known = &caller.known;
-        let found = self.select(|other| equal(&other.entry.digest, &known.entry.digest));
+        let found = match &caller.proof {
+            Some(Proof::ApiKey(key)) => self.find_key(key),
+            _ => self.select(|other| equal(&other.entry.digest, &known.entry.digest)),
+        };
         found.is_some_and(|key| key.entry.role == caller.role)
     }
 
     fn find_key(&self, key: &str) -> Option<Arc<KnownKey>> {
         let presented = digest(key);
-        self.select(|known| equal(&known.entry.digest, &presented))
+        let found = self.select(|known| equal(&known.entry.digest, &presented));
+        found.or_else(|| self.catalogue.as_ref()?.find_session(key))
     }
 
     /// Returns the first accepted key. All keys are compared, so that the duration reveals nothing.

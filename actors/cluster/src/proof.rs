@@ -113,7 +113,7 @@ impl ForwardedRequestAuthoriser {
                 let nonce = admitted.envelope.nonce;
                 let name = signed_request_name(&admitted.envelope.key, &nonce);
                 let signed = SignedRequest { request, nonce, name };
-                let caller = Caller::operator(admitted.key, None);
+                let caller = Caller::operator(admitted.key, None).with_stated_scopes(catalogue);
                 Ok(Person { caller, signed: Some(signed) })
             }
         }
@@ -133,7 +133,9 @@ impl ForwardedRequestAuthoriser {
                 signed.map_or(Ok(()), |_| Err(invalid("the signed request erases nothing")))
             }
             Order::ReadDecision { id, read, reader, .. } => {
-                let needs = role_for_reading(*read);
+                let is_of_case = matches!(read, DecisionRead::Explain { .. })
+                    && caller.require_reviews().is_ok();
+                let needs = if is_of_case { Role::Reviewer } else { role_for_reading(*read) };
                 require_role(&caller, needs, "reading a decision")?;
                 if *reader != sender.from {
                     return Err(invalid("the order is for another node than the one that asks"));
@@ -154,7 +156,10 @@ impl ForwardedRequestAuthoriser {
             }
             Order::ReadBacktests { grant, reader, .. } => {
                 require_role(&caller, Role::Viewer, "a backtest")?;
-                let is_own = *reader == sender.from && *grant == caller.grant();
+                let is_of_case = |flow: &String| *grant == caller.for_case(flow).grant();
+                let is_granted = *grant == caller.grant()
+                    || grant.flows.iter().flatten().take(1).any(is_of_case);
+                let is_own = *reader == sender.from && is_granted;
                 // No admin request starts a backtest, so a signed request cannot cover this order.
                 let is_valid = is_own && signed.is_none();
                 is_valid
@@ -171,6 +176,29 @@ impl ForwardedRequestAuthoriser {
                 check_signed_read(signed, &EXPORT_EXPERIMENT, key)
             }
         }
+    }
+
+    /// Returns the person behind a call of the leader, and the name of the request if it is signed.
+    ///
+    /// # Errors
+    /// The proof is invalid, or the call changes something else than the operator signed.
+    pub(crate) fn check_call(
+        &self,
+        sender: Sender<'_>,
+        route: &Route,
+        (key, body): (&str, &str),
+    ) -> Result<(Caller, Option<String>), Denied> {
+        let Person { caller, signed } =
+            self.identify(sender.from, sender.proof, sender.catalogue)?;
+        let Some(SignedRequest { request, name, .. }) = signed else { return Ok((caller, None)) };
+        let (signed, asked) = (request.route(), route.call(&serde_json::json!({ "key": key })));
+        let json = |bytes: &[u8]| serde_json::from_slice::<serde_json::Value>(bytes).ok();
+        let is_signed = (signed.method, &signed.path) == (asked.method, &asked.path)
+            && json(signed.body.as_deref().unwrap_or(b"{}")) == json(body.as_bytes());
+        if is_signed || route.method == verdict_api::Method::Get {
+            return Ok((caller, Some(name)));
+        }
+        Err(invalid("the call is not the one that was signed"))
     }
 
     /// Checks that a person may see the contents of nodes.

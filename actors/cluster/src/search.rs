@@ -47,6 +47,13 @@ impl Cluster {
         self.request_signature(with_local_times(runtime, order), caller.proof()).await
     }
 
+    /// Returns the region of a member, if it is not this node's.
+    pub(crate) fn foreign_region(&self, member: u64) -> Option<String> {
+        let placement = self.placement();
+        let region_of = |node| placement.region_of(node).unwrap_or_default().to_owned();
+        Some(region_of(member)).filter(|it| *it != region_of(self.node_id()))
+    }
+
     /// Returns what such an order lets a member read, once this node may show records.
     pub(crate) fn read_grant(&self, from: u64, sealed: &[u8]) -> Result<Grant, ClusterError> {
         let Order::ReadBacktests { grant, .. } = self.read_order(from, sealed)? else {
@@ -280,12 +287,8 @@ impl Topic for SearchRequest {
         let Incoming { from, cluster, runtime } = incoming;
         let grant = cluster.read_grant(from, &self.sealed)?;
         if let Some(flow) = &self.search.query.flow {
-            let regions = runtime.serving().regions_of_flow(flow).unwrap_or_default().to_vec();
-            runtime.regions().check_receiver(&format!("the flow {flow}"), &regions, from)?;
+            runtime.regions().check_flow_receiver(flow, from)?;
         }
-        let placement = cluster.placement();
-        let region_of = |node| placement.region_of(node).unwrap_or_default().to_owned();
-        let region = Some(region_of(from)).filter(|it| *it != region_of(cluster.node_id()));
-        self.question.answer(runtime, self.search, grant, region).await
+        self.question.answer(runtime, self.search, grant, cluster.foreign_region(from)).await
     }
 }

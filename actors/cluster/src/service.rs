@@ -68,6 +68,7 @@ const TOPICS: &[TopicRow] = &[
     row::<ImportRequest>(),
     row::<JobRequest>(),
     row::<JournalRequest>(),
+    row::<crate::leader_calls::LeaderRequest>(),
     row::<MemberRequest>(),
     row::<MonitoringRequest>(),
     row::<OrderRequest>(),
@@ -76,7 +77,9 @@ const TOPICS: &[TopicRow] = &[
     row::<RetryRequest>(),
     row::<RowRequest>(),
     row::<SearchRequest>(),
+    row::<crate::cases::intake::SelectRequest>(),
     row::<SetRequest>(),
+    row::<crate::streams::StreamRequest>(),
     row::<UnitRequest>(),
     row::<WindowRequest>(),
     #[cfg(test)]

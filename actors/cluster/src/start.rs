@@ -168,6 +168,8 @@ pub async fn open(
     let listener = bind(settings, http);
     let bound = listener.as_ref().ok().and_then(|listener| listener.local_addr().ok());
     let alerts = open_alerts(settings).await?;
+    let provider = crate::identity_provider::Provider::open(&settings.sign_on)
+        .map_err(|it| settings_error(&it))?;
     let mut attributes = attributes(settings, http, bound, admin);
     let files = ProvidedCertificatePaths::from_settings(&settings.cluster);
     let provided =
@@ -270,6 +272,8 @@ pub async fn open(
         jobs: crate::learning::job_board::JobBoard::new(settings),
         home,
         authoriser,
+        flags_strict: settings.flags.strict,
+        provider,
     });
     Ok(OpenedNode { cluster, listener, joined, compiled })
 }

@@ -48,8 +48,8 @@ impl ServingState {
         for served in self.flows.values().cloned().chain(overlays) {
             let reader = &served.flow;
             let labels = reader.counted_flows().iter().filter_map(|it| reader.counted_label(it));
-            let rules = labels.flat_map(|label| &label.outcomes);
-            names.extend(rules.map(|rule| (rule.outcome.clone(), Arc::clone(reader.name()))));
+            let read = labels.flat_map(|label| label.outcome_names());
+            names.extend(read.map(|name| (name.to_owned(), Arc::clone(reader.name()))));
         }
         names
     }

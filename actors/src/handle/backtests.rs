@@ -118,6 +118,8 @@ pub struct BacktestOrder {
     pub options: BacktestOptions,
     /// The rights of the person who asks.
     pub grant: Grant,
+    /// The `content` of the saved draft that the question is about.
+    pub draft: Option<String>,
 }
 
 /// The journals besides this node's own. Each has a key whose low 16 bits are the node that decided.
@@ -158,6 +160,7 @@ impl Backtests<'_> {
         let _admitted = self.handle.admit()?;
         self.handle.board.check_room()?;
         let (grant, revision) = (order.grant.clone(), self.core.log.catalogue().revision());
+        let draft = order.draft.clone();
         let (flow, needs, task) = self.prepare(order, &*peers).await?;
         for flow in &needs.flows {
             grant.require_flow(flow)?;
@@ -169,7 +172,8 @@ impl Backtests<'_> {
             rand::random(),
         );
         let stop = self.core.spawner.stop().child_token();
-        let job = Arc::new(Job::new(board::queued(id, flow, revision), grant, needs, stop));
+        let status = BacktestJob { draft, ..board::queued(id, flow, revision) };
+        let job = Arc::new(Job::new(status, grant, needs, stop));
         self.handle.board.add(Arc::clone(&job))?;
         let (handle, status) = (self.handle.clone(), job.status());
         self.handle.spawn_background("backtest", async move {
@@ -191,7 +195,7 @@ impl Backtests<'_> {
         order: BacktestOrder,
         peers: &dyn Peers,
     ) -> Result<(String, Needs, Task), RuntimeError> {
-        let BacktestOrder { question, period, options, grant } = order;
+        let BacktestOrder { question, period, options, grant, .. } = order;
         if period.since.zip(period.until).is_some_and(|(since, until)| since >= until) {
             return Err(RuntimeError::Invalid("`since` must be before `until`".to_owned()));
         }

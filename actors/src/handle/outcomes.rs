@@ -8,6 +8,7 @@ mod waiting;
 
 use std::collections::BTreeMap;
 
+use verdict_config::definition::NOTE_OUTCOME;
 use verdict_config::{Code, Fault, Faults, TimestampMs};
 use verdict_consensus::LEARNING_SINCE;
 use verdict_journal::{DecisionId, NewOutcome, OutcomeState, Sender};
@@ -25,6 +26,8 @@ pub const OUTCOMES_MAX: usize = 10_000;
 const ID_CHARS_MAX: usize = 128;
 const UNIT_CHARS_MAX: usize = 256;
 const TEXT_CHARS_MAX: usize = 256;
+/// Maximum length of a note on a case in characters.
+pub const NOTE_CHARS_MAX: usize = 2_000;
 const SOURCE_CHARS_MAX: usize = 64;
 
 impl Outcomes<'_> {
@@ -198,9 +201,10 @@ fn check_outcome(mut outcome: NewOutcomeInput) -> Result<NewOutcome, Faults> {
     if sender.source.as_ref().is_some_and(|source| source.contains(char::is_control)) {
         fault("source", "write a name without control characters");
     }
+    let chars_max = if outcome.metric == NOTE_OUTCOME { NOTE_CHARS_MAX } else { TEXT_CHARS_MAX };
     match &outcome.value {
         serde_json::Value::Number(_) | serde_json::Value::Bool(_) => {}
-        serde_json::Value::String(text) if text.chars().count() <= TEXT_CHARS_MAX => {}
+        serde_json::Value::String(text) if text.chars().count() <= chars_max => {}
         _ => {
             fault("value", "a value is a number, a truth value or a text of at most 256 characters")
         }

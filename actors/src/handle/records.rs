@@ -3,5 +3,6 @@
 pub(crate) mod export;
 pub(crate) mod recorded_flow;
 pub(crate) mod replay;
+pub mod reviews;
 pub mod search;
 pub(crate) mod units;

@@ -224,6 +224,15 @@ impl<'a> Regions<'a> {
         limit.map_or(Ok(()), |(owner, regions)| self.check_receiver(&owner, &regions, node_id))
     }
 
+    /// Checks that a node may get the data of a flow.
+    ///
+    /// # Errors
+    /// `WrongRegion`.
+    pub fn check_flow_receiver(self, flow: &str, node_id: u64) -> Result<(), RuntimeError> {
+        let regions = self.handle.serving().regions_of_flow(flow).unwrap_or_default().to_vec();
+        self.check_receiver(&format!("the flow {flow}"), &regions, node_id)
+    }
+
     /// Checks that a member may copy the outcomes of units with these names.
     ///
     /// # Errors

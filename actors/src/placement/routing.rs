@@ -57,8 +57,8 @@ impl RowRouting {
         }
         for flow in flows() {
             let label = flow.label.as_ref().and_then(|name| state.experiments.labels.get(name));
-            let rules = label.iter().flat_map(|label| &label.outcomes);
-            routing.add_reader(rules.map(|rule| TextHash::new(&rule.outcome)), &flow.regions);
+            let names = label.iter().flat_map(|label| label.outcome_names());
+            routing.add_reader(names.map(TextHash::new), &flow.regions);
         }
         routing
     }

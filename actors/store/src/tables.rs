@@ -227,7 +227,8 @@ fn outcome_row(outcome: &StoredOutcome, unit_hash: Option<u128>) -> Json {
         observed_at.0,
         body["metric"],
         value.as_f64().or(value.as_bool().map(f64::from)),
-        value.as_str(),
+        // A note on a case may quote sensitive fields.
+        value.as_str().filter(|_| body["metric"] != verdict_config::definition::NOTE_OUTCOME),
         outcome.sender.source,
     ])
 }

@@ -52,6 +52,7 @@ fn grant(sees_sensitive: bool) -> Grant {
 
 fn order(question: Question) -> BacktestOrder {
     BacktestOrder {
+        draft: None,
         question,
         period: Period::default(),
         options: BacktestOptions::default(),

@@ -9,17 +9,18 @@ use serde_json::Value as Json;
 
 use super::definition::{
     AUTHORITY_NAME, AUTOMATION_ACCOUNT_NAME, AUTOMATION_FREEZE_NAME, AliasDefinition,
-    AutomationAccount, AutomationFreeze, AutomationPolicy, ClusterAuthority, ClusterPolicy,
-    DRAFT_PREFIX, DraftValue, EXPERIMENT_POLICY_NAME, ExperimentDefinition, ExperimentPolicy,
-    FLAG_FILE_PREFIX, FlagFileValue, FlagValue, FlowDefinition, HoldDefinition, JOIN_TOKEN_PREFIX,
-    JoinTokenValue, KeyDefinition, LabelDefinition, LearningDefinition, LearningJob, Lineage,
-    ListDefinition, MEMBERSHIP_AUDIT_PREFIX, MemberLocation, MemberValue, MembershipAudit,
-    MetricDefinition, MonitorDefinition, NODE_PREFIX, POLICY_NAME, PendingRotation, ProfileValue,
-    Quarantine, ROTATION_NAME, RolloutDefinition, RolloutState, RolloutUndo, RuleSetDefinition,
-    SNOOZE_LIST_PREFIX, SNOOZE_PREFIX, SegmentValue, SettingValue, SilenceDefinition,
-    SnoozeDefinition, SourceValue, SuiteDefinition, TIME_RESET_NAME, TableDefinition,
-    TestResultValue, TimeReset, TriggerDefinition, VALIDATION_POLICY_NAME, VERSION_HOLD_NAME,
-    ValidationEntry, ValidationPolicy, VersionHold,
+    AutomationAccount, AutomationFreeze, AutomationPolicy, ChangeDraft, ClusterAuthority,
+    ClusterPolicy, DRAFT_PREFIX, DraftValue, EXPERIMENT_POLICY_NAME, ExperimentDefinition,
+    ExperimentPolicy, FLAG_FILE_PREFIX, FlagFileValue, FlagValue, FlowDefinition, GuardDefinition,
+    HoldDefinition, JOIN_TOKEN_PREFIX, JoinTokenValue, KeyDefinition, LabelDefinition,
+    LearningDefinition, LearningJob, Lineage, ListDefinition, MEMBERSHIP_AUDIT_PREFIX,
+    MemberLocation, MemberValue, MembershipAudit, MetricDefinition, MonitorDefinition, NODE_PREFIX,
+    POLICY_NAME, PendingRotation, ProfileValue, Quarantine, QueueDefinition, ROTATION_NAME,
+    RolloutDefinition, RolloutState, RolloutUndo, RuleSetDefinition, SNOOZE_LIST_PREFIX,
+    SNOOZE_PREFIX, SegmentValue, SettingValue, SilenceDefinition, SnoozeDefinition, SourceValue,
+    SuiteDefinition, TIME_RESET_NAME, TableDefinition, TestResultValue, TimeReset,
+    TriggerDefinition, VALIDATION_POLICY_NAME, VERSION_HOLD_NAME, ValidationEntry,
+    ValidationPolicy, VersionHold,
 };
 use super::{Kind, NamePattern, PartsOf, Properties, Reference, validate_text};
 use crate::model::ModelObject;
@@ -125,6 +126,12 @@ kinds! {
     Hold = "hold": HoldDefinition {},
     /// The YAML of another object, with its comments and layout.
     Source = "source": SourceValue {},
+    /// The rules by which people review decisions.
+    Queue = "queue": QueueDefinition {},
+    /// The objects that need the approval of a second person.
+    Guard = "guard": GuardDefinition {},
+    /// A named change set that is not published, or the record of its publication.
+    ChangeDraft = "draft": ChangeDraft {},
     /// A kind for tests, to show what a new one takes: this row and one file.
     #[cfg(test)]
     Dummy = "dummy": super::definition::DummyDefinition {},

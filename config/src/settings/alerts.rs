@@ -56,6 +56,9 @@ pub struct AlertTarget {
     /// The integration key for the format `pagerduty`.
     #[serde(default)]
     pub routing_key: Option<SecretText>,
+    /// The queues whose resolutions the target gets in place of alerts.
+    #[serde(default)]
+    pub queues: Vec<String>,
     /// The lowest severity that the target gets.
     #[serde(default)]
     pub severity_min: AlertSeverity,
@@ -157,6 +160,9 @@ impl AlertsSettings {
             }
             if target.format == AlertFormat::Json && target.secret.is_none() {
                 report("secret", "give a signing key: whsec_ and 32 random bytes in base64");
+            }
+            if !target.queues.is_empty() && target.format != AlertFormat::Json {
+                report("queues", "resolutions need the format json");
             }
             if (target.format == AlertFormat::PagerDuty) != target.routing_key.is_some() {
                 report("routing_key", "give it for the format pagerduty, and for no other");

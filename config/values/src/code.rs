@@ -83,6 +83,8 @@ codes! {
     BacktestNotFound = "VD0411", "no such backtest", "Start it again: a node keeps its newest backtests, and only until it restarts.";
     BacktestLimit = "VD0412", "a backtest has reached a limit", "Use a shorter period, with `since` and `until`.";
     UnitHeld = "VD0413", "the unit has a hold", "Wait for the end of the hold, or have an operator release it.";
+    CaseNotFound = "VD0414", "no such case", "Check the number. The case may be erased, or older than the resolved cases that are kept.";
+    CaseState = "VD0415", "the state of the case does not allow this", "Read the case again, or take the next one.";
     ModelNotFound = "VD0501", "no such model", "Push the model or correct its name.";
     ModelInvalid = "VD0502", "a model folder is not valid", "Train or export the model again.";
     ModelInput = "VD0503", "the input does not fit the model", "Send the columns that the model's schema names.";
@@ -109,6 +111,8 @@ codes! {
     NotAVoter = "VD0613", "the node that was asked does not vote", "Ask a voter: GET /v1/admin/members lists them.";
     CertificateInvalid = "VD0614", "the certificate that the node was given cannot be used", "Correct what the detail names in the files of cluster.tls_certificate, tls_key and tls_authorities.";
     RevisionForeign = "VD0615", "that revision was made in another cluster", "Read again what you need, and go on from the revision of that response: the cluster was restored or recovered from an older state.";
+    ApprovalMissing = "VD0616", "the change needs the approval of a second person", "Save it as a draft, with --as-draft or in the console, and have it approved.";
+    DraftState = "VD0617", "the state of the draft does not allow this", "Do what the detail names: `verdict drafts show` has the state.";
     NodeRemoved = "VD0620", "this node was removed from the cluster", "Stop it; to add the machine again, start it with an empty state folder and a new token.";
     ClockDoubtful = "VD0621", "the node's clock is in doubt", "Correct the clock; if it is right, confirm it with `verdict admin clock confirm`.";
     LeaderUnknown = "VD0622", "the node does not know its leader", "Start the voters that the node knows; where they are gone, stop the node and name a leader with `verdict recover --trust-leader NODE`.";
@@ -151,6 +155,8 @@ codes! {
     RateExceeded = "VD0826", "the API key has sent too many requests", "Try again after the time in Retry-After, or ask an operator to raise the key's requests_per_s.";
     AddressTooLong = "VD0827", "the request's address is too long", "Send a shorter path and query.";
     HeadersTooLarge = "VD0828", "the request's headers are too large", "Send fewer or shorter headers.";
+    SignOnRefused = "VD0829", "the sign-on is refused", "Start the sign-on again, or show the detail to an operator.";
+    ProviderUnreachable = "VD0830", "the identity provider cannot be used", "Try again later. API keys and open sessions go on working.";
     Internal = "VD0901", "a fault of our own", "Report the decision or request id with the node's log. The node goes on.";
 }
 

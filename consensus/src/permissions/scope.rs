@@ -197,6 +197,9 @@ mod tests {
             | ObjectKind::Lineage
             | ObjectKind::Validation
             | ObjectKind::Hold
+            | ObjectKind::Queue
+            | ObjectKind::Guard
+            | ObjectKind::ChangeDraft
             | ObjectKind::Member
             | ObjectKind::Setting => (false, false),
         }

@@ -5,14 +5,13 @@
 //! therefore accepts what the leader accepted, even if its program has other checks. A batch that
 //! lost a race with another leader's batch is rejected as a whole on every node.
 
-use std::sync::Arc;
-
 use serde::{Deserialize, Serialize};
 
 use super::types::EntryPayload;
 use super::wire::ENTRY_BYTES_MAX;
 use crate::catalogue::Bytes;
 use crate::catalogue::audit::AuditCommand;
+use crate::checkpoints::CheckpointWrites;
 use crate::command::{EnvelopeError, decode, open, seal};
 use crate::digest::ContentHash;
 use crate::unit_key::UnitKey;
@@ -44,9 +43,9 @@ pub enum EntryCommand {
     },
     /// Raises the cluster version, and sets the key for hashes of units unless there is one.
     RaiseVersionWithKey { version: u16, unit_key: UnitKey },
-    /// Sets or deletes a checkpoint, if the entry was appended in `term` and the current value has
-    /// the hash `before`.
-    Checkpoint { term: u64, name: String, before: Option<ContentHash>, value: Option<Arc<[u8]>> },
+    /// Sets or deletes checkpoints together, if the entry was appended in `term` and the current
+    /// value of the first one has the hash `before`.
+    Checkpoints { term: u64, before: Option<ContentHash>, writes: CheckpointWrites },
     /// Changes the audit.
     Audit(AuditCommand),
 }
@@ -59,14 +58,16 @@ enum CommandV1 {
     RaiseVersionWithKey { version: u16, unit_key: [u8; 16] },
     Checkpoint { term: u64, name: String, before: Option<[u8; 32]>, value: Option<Bytes> },
     Audit(AuditCommand),
+    Checkpoints { term: u64, before: Option<[u8; 32]>, writes: Vec<(String, Option<Bytes>)> },
 }
 
 impl EntryCommand {
     pub fn encode(self) -> Result<EntryPayload, EnvelopeError> {
-        let envelope = match self {
+        let envelope = match &self {
             Self::Changes { .. } | Self::AllocateNode { .. } | Self::RaiseVersion { .. } => 1,
-            Self::RaiseVersionWithKey { .. } | Self::Checkpoint { .. } => 2,
-            Self::Audit(_) => 3,
+            Self::RaiseVersionWithKey { .. } => 2,
+            Self::Checkpoints { writes, .. } if writes.len() == 1 => 2,
+            Self::Checkpoints { .. } | Self::Audit(_) => 3,
         };
         let wire = match self {
             Self::Changes { base_revision, commands } => {
@@ -78,12 +79,14 @@ impl EntryCommand {
             Self::RaiseVersionWithKey { version, unit_key } => {
                 CommandV1::RaiseVersionWithKey { version, unit_key: unit_key.0 }
             }
-            Self::Checkpoint { term, name, before, value } => CommandV1::Checkpoint {
-                term,
-                name,
-                before: before.map(|hash| hash.0),
-                value: value.map(Bytes),
-            },
+            Self::Checkpoints { term, before, writes } => {
+                let before = before.map(|hash| hash.0);
+                let writes = writes.into_iter().map(|(name, value)| (name, value.map(Bytes)));
+                match <[_; 1]>::try_from(writes.collect::<Vec<_>>()) {
+                    Ok([(name, value)]) => CommandV1::Checkpoint { term, name, before, value },
+                    Err(writes) => CommandV1::Checkpoints { term, before, writes },
+                }
+            }
             Self::Audit(command) => CommandV1::Audit(command),
         };
         seal(MAGIC, envelope, &wire).map(|bytes| EntryPayload(bytes.into()))
@@ -101,14 +104,19 @@ impl EntryCommand {
             CommandV1::RaiseVersionWithKey { version, unit_key } => {
                 Self::RaiseVersionWithKey { version, unit_key: UnitKey(unit_key) }
             }
-            CommandV1::Checkpoint { term, name, before, value } => Self::Checkpoint {
-                term,
-                name,
-                before: before.map(ContentHash),
-                value: value.map(|bytes| bytes.0),
-            },
+            CommandV1::Checkpoint { term, name, before, value } => {
+                Self::of_writes(term, before, vec![(name, value)])
+            }
+            CommandV1::Checkpoints { term, before, writes } => {
+                Self::of_writes(term, before, writes)
+            }
             CommandV1::Audit(command) => Self::Audit(command),
         })
+    }
+
+    fn of_writes(term: u64, before: Option<[u8; 32]>, wire: Vec<(String, Option<Bytes>)>) -> Self {
+        let writes = wire.into_iter().map(|(name, value)| (name, value.map(|bytes| bytes.0)));
+        Self::Checkpoints { term, before: before.map(ContentHash), writes: writes.collect() }
     }
 }
 
@@ -125,18 +133,15 @@ mod tests {
         let allocate = EntryCommand::AllocateNode { request_id: "r".to_owned() };
         let raise = EntryCommand::RaiseVersion { version: 2 };
         let keyed = EntryCommand::RaiseVersionWithKey { version: 7, unit_key: UnitKey([0xab; 16]) };
-        let checkpoint = EntryCommand::Checkpoint {
-            term: 3,
-            name: "a".to_owned(),
-            before: None,
-            value: Some([9].into()),
-        };
+        let write = |writes| EntryCommand::Checkpoints { term: 3, before: None, writes };
+        let (put, delete) = (("a".to_owned(), Some([9].into())), ("b".to_owned(), None));
         let golden = [
             (changes, "5644454301 0000 fb2c01 02 02 6162 01 63"),
             (allocate, "5644454301 00 01 01 72"),
             (raise, "5644454301 00 02 02"),
             (keyed, "5644454302 00 03 07 abababababababababababababababab"),
-            (checkpoint, "5644454302 00 04 03 01 61 00 01 01 09"),
+            (write(vec![put.clone()]), "5644454302 00 04 03 01 61 00 01 01 09"),
+            (write(vec![put, delete]), "5644454303 00 06 03 00 02 01 61 01 01 09 01 62 00"),
             (EntryCommand::Audit(AuditCommand::Stored(7)), "5644454303 00 05 02 07"),
         ];
         for (command, text) in golden {

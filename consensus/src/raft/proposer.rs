@@ -483,6 +483,8 @@ fn apply_next(
     let encoded = command.encode();
     let encoded =
         encoded.map_err(|error| invalid_change(Code::LimitExceeded, error.to_string()))?;
+    let Command::Propose(Propose { change_set, author, .. }) = command;
+    crate::guards::check(catalogue, change_set, &author.name)?;
     let applied = apply_in_place(catalogue, command, place, &*options.validator)?;
     let new = !applied.repeated;
     Ok((applied, new.then_some(encoded)))

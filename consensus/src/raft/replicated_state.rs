@@ -11,7 +11,7 @@ use super::entry::EntryCommand;
 use super::types::{Entry, EntryReply, LogId, NodeId, StoredMembership};
 use crate::apply::{LogPosition, apply_in_place};
 use crate::catalogue::Catalogue;
-use crate::checkpoints::Checkpoints;
+use crate::checkpoints::{CheckpointWrites, Checkpoints};
 use crate::command::{Command, EXPERIMENTS_SINCE};
 use crate::digest::ContentHash;
 use crate::permissions::can_still_join;
@@ -98,11 +98,11 @@ impl ReplicatedState {
                     self.raise_version(version);
                     EntryReply::Nothing
                 }
-                EntryCommand::Checkpoint { term, .. } if term != entry.log_id.leader_id.term => {
+                EntryCommand::Checkpoints { term, .. } if term != entry.log_id.leader_id.term => {
                     EntryReply::Stale { revision: self.catalogue.revision() }
                 }
-                EntryCommand::Checkpoint { name, before, value, .. } => {
-                    self.replace_checkpoint(&name, before, value)
+                EntryCommand::Checkpoints { before, writes, .. } => {
+                    self.replace_checkpoints(before, &writes)
                 }
                 EntryCommand::Audit(command) => {
                     Arc::make_mut(&mut self.catalogue).apply_audit(command, entry.log_id.index);
@@ -114,19 +114,22 @@ impl ReplicatedState {
         Ok(reply)
     }
 
-    fn replace_checkpoint(
+    fn replace_checkpoints(
         &mut self,
-        name: &str,
         before: Option<ContentHash>,
-        value: Option<Arc<[u8]>>,
+        writes: &CheckpointWrites,
     ) -> EntryReply {
         let checkpoints = &mut self.cluster.checkpoints;
+        let first = writes.first().and_then(|(name, _)| checkpoints.get(name));
         // A write that timed out may have been committed since the leader read the checkpoint.
-        if checkpoints.get(name).map(|found| ContentHash::of(found)) != before {
+        if first.map(|found| ContentHash::of(found)) != before {
             return EntryReply::Stale { revision: self.catalogue.revision() };
         }
-        match checkpoints.set(name, value) {
-            Ok(()) => EntryReply::Nothing,
+        match checkpoints.with(writes) {
+            Ok(next) => {
+                *checkpoints = next;
+                EntryReply::Nothing
+            }
             Err(detail) => EntryReply::Refused { detail },
         }
     }

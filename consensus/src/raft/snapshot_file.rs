@@ -26,7 +26,7 @@ use crate::unit_key::UnitKey;
 const MAGIC: [u8; 8] = *b"VERDICTX";
 const META_MAGIC: [u8; 4] = *b"VDRS";
 const META_VERSION: u16 = 2;
-const META_BYTES_MAX: usize = (16 << 20) + CHECKPOINTS_BYTES_MAX;
+const META_BYTES_MAX: usize = (16 << 20) + 2 * CHECKPOINTS_BYTES_MAX;
 /// The longest snapshot file in bytes.
 pub const FILE_BYTES_MAX: u64 = (SNAPSHOT_BYTES_MAX + META_BYTES_MAX + 64) as u64;
 
@@ -113,9 +113,8 @@ pub fn encode(state: &ReplicatedState) -> Result<Vec<u8>, EnvelopeError> {
         pending: cluster.pending.iter().map(|(id, request)| (*id, request.clone())).collect(),
     };
     let unit_key = cluster.unit_key.map(|key| key.0);
-    let checkpoints: Vec<_> = cluster
-        .checkpoints
-        .iter()
+    let cases = cluster.checkpoints.cases().0.iter().map(|(name, value)| (name.as_str(), value));
+    let checkpoints: Vec<_> = (cluster.checkpoints.iter().chain(cases))
         .map(|(name, value)| (name.to_owned(), Bytes(Arc::clone(value))))
         .collect();
     // A cluster without either may have members with older programs.

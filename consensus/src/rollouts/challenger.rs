@@ -113,7 +113,7 @@ pub(super) fn named_models(side: &Edits<'_>, rollout: &RolloutDefinition) -> BTr
     names
 }
 
-/// Returns the models inside the value of a `rollout` or a `rollout_undo`. Nodes keep their blobs.
+/// Returns the models inside the value of a `rollout`, `rollout_undo` or `draft`. Nodes keep their blobs.
 #[must_use]
 pub fn embedded_models(kind: ObjectKind, text: &[u8]) -> Vec<ModelObject> {
     #[derive(Deserialize)]
@@ -127,7 +127,7 @@ pub fn embedded_models(kind: ObjectKind, text: &[u8]) -> Vec<ModelObject> {
         #[serde(borrow, alias = "objects")]
         changes: Vec<Embedded<'a>>,
     }
-    if !matches!(kind, ObjectKind::Rollout | ObjectKind::RolloutUndo) {
+    if !matches!(kind, ObjectKind::Rollout | ObjectKind::RolloutUndo | ObjectKind::ChangeDraft) {
         return Vec::new();
     }
     let all = serde_json::from_slice::<Holder<'_>>(text).map(|it| it.changes).unwrap_or_default();

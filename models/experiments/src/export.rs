@@ -104,10 +104,11 @@ impl<'a> ExportSelection<'a> {
     pub fn new(design: &'a Design) -> Self {
         let sources = design.metrics.iter().flat_map(sources_of);
         let covariates = design.metrics.iter().flat_map(|metric| &metric.covariate);
-        let rules = design.labels.values().flat_map(|label| &label.outcomes);
+        let of_labels = design.labels.values().flat_map(|label| label.outcome_names());
         let outcomes = (sources.clone().flat_map(|source| &source.outcome))
             .chain(covariates.clone().flat_map(|covariate| &covariate.outcome))
-            .chain(rules.map(|rule| &rule.outcome));
+            .map(String::as_str)
+            .chain(of_labels);
         let fields = sources
             .filter(|source| source.decision == Some(DecisionValue::Amount))
             .map(|source| source.field.as_deref().unwrap_or("amount"))
@@ -115,7 +116,7 @@ impl<'a> ExportSelection<'a> {
         Self {
             design,
             run: design.experiment.run_id(),
-            outcomes: outcomes.map(|name| TextHash::new(name)).collect(),
+            outcomes: outcomes.map(TextHash::new).collect(),
             fields: fields.map(|name| (TextHash::new(name), name)).collect(),
         }
     }

@@ -4,7 +4,9 @@
 //! every user of labels gets the same label at the same time.
 
 use serde::Serialize;
-use verdict_config::definition::{LabelDefinition, LabelRule, LabelValue, Silence};
+use verdict_config::definition::{
+    LabelDefinition, LabelRule, LabelValue, RESOLUTION_OUTCOME, Silence,
+};
 
 use crate::event::{OutcomeValue, TextHash};
 
@@ -12,6 +14,9 @@ use crate::event::{OutcomeValue, TextHash};
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Label {
     rules: Vec<Rule>,
+    /// The rules of resolved cases, which rank last. Hashes of a label leave them out.
+    #[serde(skip)]
+    resolutions: [Rule; 2],
     mature_after_ms: i64,
     silence: Silence,
 }
@@ -44,11 +49,21 @@ impl Label {
             values: rule.values.iter().filter_map(OutcomeValue::from_json).collect(),
             means: rule.means,
         };
+        let resolution = |(value, means)| Rule {
+            name: TextHash::new(RESOLUTION_OUTCOME),
+            values: vec![OutcomeValue::Number(value)],
+            means,
+        };
         Self {
             rules: definition.outcomes.iter().map(compile).collect(),
+            resolutions: [(1.0, LabelValue::Positive), (0.0, LabelValue::Negative)].map(resolution),
             mature_after_ms: definition.mature_after.0,
             silence: definition.silence,
         }
+    }
+
+    fn all_rules(&self) -> impl Iterator<Item = &Rule> {
+        self.rules.iter().chain(&self.resolutions)
     }
 
     /// Returns the label at `now_ms` of a decision that was made at `decided_ms`.
@@ -78,13 +93,13 @@ impl Label {
     /// Returns whether a rule reads outcomes of this name.
     #[must_use]
     pub fn reads(&self, name: TextHash) -> bool {
-        self.rules.iter().any(|rule| rule.name == name)
+        self.all_rules().any(|rule| rule.name == name)
     }
 
     /// Returns the position of the first rule that an outcome matches.
     #[must_use]
     pub fn rank(&self, name: TextHash, value: OutcomeValue) -> Option<usize> {
-        self.rules.iter().position(|rule| {
+        self.all_rules().position(|rule| {
             let matches_any = rule.values.is_empty() && value != OutcomeValue::Number(0.0);
             rule.name == name && (matches_any || rule.values.contains(&value))
         })
@@ -110,6 +125,6 @@ impl Label {
     #[must_use]
     pub fn value_of(&self, rank: Option<usize>) -> Option<LabelValue> {
         let silence = (self.silence == Silence::Negative).then_some(LabelValue::Negative);
-        rank.and_then(|rank| self.rules.get(rank)).map(|rule| rule.means).or(silence)
+        rank.and_then(|rank| self.all_rules().nth(rank)).map(|rule| rule.means).or(silence)
     }
 }

@@ -53,6 +53,8 @@ pub struct BacktestJob {
     pub recall: Option<Recall>,
     /// The code and the cause of a failure.
     pub error: Option<String>,
+    /// The `content` of the saved draft that it tests.
+    pub draft: Option<String>,
 }
 
 /// The progress of a backtest.

@@ -9,9 +9,9 @@
 //! both have their own matchers.
 
 use std::borrow::Cow;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
-use verdict_config::definition::ListDefinition;
+use verdict_config::definition::{ListDefinition, ListEntry};
 use verdict_config::{Code, EvaluationVersion, Fault, Faults, TimestampMs};
 
 use crate::folding::{fold_code, has_single_spaces, single_spaces};
@@ -21,10 +21,15 @@ pub const ENTRIES_MAX: usize = 1_000_000;
 /// Maximum length of a code list's entry in bytes.
 pub const ENTRY_BYTES_MAX: usize = 1_024;
 
+/// Maximum number of keys among the hashed entries of a list. A look-up hashes once for each.
+const HASH_KEYS_MAX: usize = 4;
+
 /// A list compiled for exact look-ups.
 #[derive(Debug, Clone, Default)]
 pub struct CodeList {
     entries: HashMap<Box<str>, EntryInfo>,
+    /// The keys of the entries that are hashes of texts.
+    hash_keys: Vec<Box<str>>,
     evaluation: EvaluationVersion,
 }
 
@@ -75,7 +80,21 @@ impl CodeList {
                 })
                 .or_insert(info);
         }
-        if faults.is_empty() { Ok(Self { entries, evaluation }) } else { Err(faults) }
+        let keys = entries.keys().filter_map(|value: &Box<str>| ListEntry::hash_key(value));
+        let keys: BTreeSet<&str> = keys.filter(|_| evaluation >= EvaluationVersion::V3).collect();
+        if keys.len() > HASH_KEYS_MAX {
+            let message =
+                format!("hashed entries have at most {HASH_KEYS_MAX} keys: split the list");
+            faults.push(Fault::new(Code::LimitExceeded, "entries", message));
+        }
+        let hash_keys = keys.into_iter().map(Box::from).collect();
+        if faults.is_empty() { Ok(Self { entries, hash_keys, evaluation }) } else { Err(faults) }
+    }
+
+    /// Returns the value of a hashed entry that matches a text in every spelling.
+    #[must_use]
+    pub fn hashed_entry(key: &str, text: &str) -> String {
+        ListEntry::hashed_value(key, &fold(text, EvaluationVersion::V3))
     }
 
     /// Returns the first entry, in alphabetical order, that fails a check, and the number of such
@@ -103,8 +122,10 @@ impl CodeList {
         let info = match fold_short_ascii(text.trim(), &mut small) {
             Some(folded) => self.entries.get(folded),
             None => self.entries.get(fold(text, self.evaluation).as_ref()),
-        }?;
-        info.expires.is_none_or(|expires| as_of < expires).then_some(info.entry)
+        };
+        let hashed = self.hash_keys.iter().map(|key| Self::hashed_entry(key, text));
+        let mut found = info.into_iter().chain(hashed.filter_map(|it| self.entries.get(&*it)));
+        found.find(|info| info.expires.is_none_or(|expires| as_of < expires)).map(|info| info.entry)
     }
 
     /// Returns the number of different texts in the list, expired ones included.

@@ -6,7 +6,8 @@
 
 use clap::{Args, Subcommand};
 
-use super::client::{AdminClient, AdminTarget};
+use super::client::{AdminClient, AdminTarget, Client};
+use super::drafts::{self, Drafting};
 use super::explanation::{self, ExplainArgs};
 use super::{CommandResult, recovery};
 use crate::output::Output;
@@ -39,6 +40,9 @@ mod windows;
 pub struct AdminArgs {
     #[command(flatten)]
     target: AdminTarget,
+    /// Save the change as this draft, and publish nothing.
+    #[arg(long, global = true, value_name = "NAME")]
+    as_draft: Option<String>,
     #[command(subcommand)]
     command: AdminCommand,
 }
@@ -67,6 +71,12 @@ enum AdminCommand {
     /// List who answers for the objects of the catalogue, and which reviews are overdue.
     #[command(after_help = inventory::HELP)]
     Inventory(inventory::InventoryArgs),
+    /// Read, approve and publish drafts.
+    #[command(subcommand)]
+    Drafts(drafts::DraftCommand),
+    /// Export or verify the chain from a draft to its rollback: backtest, approval and rollout.
+    #[command(after_help = drafts::evidence::HELP)]
+    Evidence(drafts::evidence::EvidenceArgs),
     /// Manage feature flags.
     #[command(subcommand)]
     Flag(flags::FlagCommand),
@@ -185,6 +195,11 @@ pub fn status(target: &AdminTarget, output: &Output) -> CommandResult {
 /// Runs an admin command.
 pub fn run(arguments: &AdminArgs, output: &Output) -> CommandResult {
     use AdminCommand as C;
+    let is_direct = matches!(&arguments.command, C::Rollback(it) if it.verify()?.is_some())
+        || matches!(arguments.command, C::Restore(_));
+    if is_direct && arguments.as_draft.is_some() {
+        return Err(crate::Failure::new("this command makes no draft: leave out --as-draft"));
+    }
     if let C::Keys(keys::KeysCommand::New(new)) = &arguments.command {
         // Creating a key needs no node.
         return keys::new(new, output);
@@ -210,9 +225,21 @@ pub fn run(arguments: &AdminArgs, output: &Output) -> CommandResult {
     if let C::Restore(restore) = &arguments.command {
         return recovery::restore(restore, output);
     }
-    let mut client = AdminClient::open(&arguments.target)?;
-    let client = &mut client;
-    match &arguments.command {
+    if let C::Evidence(evidence) = &arguments.command {
+        return drafts::evidence::run(evidence, || AdminClient::open(&arguments.target), output);
+    }
+    let client = &mut AdminClient::open(&arguments.target)?;
+    match &arguments.as_draft {
+        Some(name) => send(&arguments.command, &mut Drafting::new(client, name, output), output),
+        None => send(&arguments.command, client, output),
+    }
+}
+
+fn send(command: &AdminCommand, client: &mut dyn Client, output: &Output) -> CommandResult {
+    use AdminCommand as C;
+    match command {
+        C::Drafts(command) => drafts::run(command, client, output),
+        C::Evidence(_) => Err(crate::Failure::new("this command opens its own connection")),
         C::Status => operations::status(client, output),
         C::Doctor => crate::doctor::check_node(client).show(output),
         C::Debug(arguments) => debug::run(arguments, client, output),

@@ -1,6 +1,6 @@
 //! The command `backtest`, which decides a history under a draft catalogue and compares it with a base.
 
-mod records;
+pub(crate) mod records;
 mod tables;
 
 use std::path::{Path, PathBuf};
@@ -9,6 +9,8 @@ use clap::Args;
 use serde_json::json;
 use verdict_history::backtest::{Backtest, BacktestCosts, BacktestOptions, BacktestReport};
 use verdict_history_files::FileBacktest;
+
+pub(crate) use tables::print as show_report;
 
 use crate::history::{FolderFlow, HistoryFileArgs, report_problems};
 use crate::output::Output;

@@ -17,7 +17,7 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
-use verdict_admin::Request;
+use verdict_admin::{CallMethod, GeneralCall, Request, RouteCall};
 use verdict_config::{Code, Fault};
 
 use super::{CommandResult, EXIT_OK, Failure};
@@ -58,6 +58,17 @@ pub trait Client {
     /// Waits until the key of this client is renewed for a new certificate authority. API keys need
     /// no renewal.
     fn follow_rotation(&mut self, _output: &Output) {}
+}
+
+/// Calls a route that has no request of its own.
+pub fn call_route(client: &mut dyn Client, call: RouteCall) -> Result<Response, Failure> {
+    let method = match call.method {
+        "GET" => CallMethod::Get,
+        "DELETE" => CallMethod::Delete,
+        _ => CallMethod::Post,
+    };
+    let body = call.body.and_then(|body| serde_json::from_slice(&body).ok());
+    client.call(&Request::Call(GeneralCall { method, path: call.path, body }))
 }
 
 /// A successful response of a node.

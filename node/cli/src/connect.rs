@@ -1,5 +1,5 @@
 //! The choice of the node that a command connects to: `--url` and `--key`, else the node of this
-//! folder.
+//! folder, else that of `verdict login`.
 
 use std::path::{Path, PathBuf};
 
@@ -23,7 +23,7 @@ pub struct OverHttp<Arguments: Args> {
 /// The node of a command, and its API key.
 #[derive(Debug, Clone, Args)]
 pub struct Target {
-    /// URL of the node; default: the node of ./verdict-dev or ./verdict-cluster.
+    /// URL of the node; default: the node of ./verdict-dev or ./verdict-cluster, or of your login.
     #[arg(long, alias = "node", env = "VERDICT_URL", value_name = "URL")]
     pub url: Option<String>,
     /// File with the API key.
@@ -49,7 +49,9 @@ impl Target {
     pub fn connect(&self) -> Result<HttpClient, Failure> {
         let found = find_node(Path::new("."))?;
         let url = self.url.clone().or_else(|| found.as_ref().map(|found| found.url.clone()));
-        let url = url.ok_or_else(|| {
+        let sessions = crate::login::sessions();
+        let url = url.or_else(|| sessions.keys().next_back().cloned());
+        let url = url.map(with_scheme).ok_or_else(|| {
             Failure::new(
                 "no node here: name one with --url, or work in a folder with verdict-dev or \
                  verdict-cluster",
@@ -58,10 +60,13 @@ impl Target {
         let key = match (&self.api_key, &self.key) {
             (Some(key), _) => Some(key.clone()),
             (None, Some(file)) => Some(read_key(file)?),
-            (None, None) => found.as_ref().map(|found| found.key.clone()),
+            (None, None) => {
+                let of_folder = found.as_ref().map(|found| &found.key);
+                sessions.get(url.trim_end_matches('/')).or(of_folder).cloned()
+            }
         };
         let ca = self.ca.clone().or_else(|| found.and_then(|found| found.ca));
-        HttpClient::new(with_scheme(url), key, ca.as_deref())
+        HttpClient::new(url, key, ca.as_deref())
     }
 }
 

@@ -3,16 +3,14 @@
 pub mod filters;
 
 use clap::Args;
-use serde::de::DeserializeOwned;
-use verdict_admin::{CallMethod, GeneralCall, Request};
 use verdict_api::{
     COUNT_DECISIONS, CountParameters, Counted, DecisionCounts, DecisionPage, FoundDecision,
-    RouteCall, SEARCH_DECISIONS, SearchParameters,
+    SEARCH_DECISIONS, SearchParameters,
 };
 use verdict_config::definition::Outcome;
 
 use self::filters::{FilterArgs, add_coverage, report_coverage};
-use crate::client::Client;
+use crate::client::{Client, call_route};
 use crate::output::{Output, as_text};
 use crate::units::{self, UnitCommand};
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure};
@@ -69,7 +67,8 @@ pub fn run(arguments: &DecisionsArgs, client: &mut dyn Client, output: &Output) 
     let coverage = if arguments.counts {
         let parameters =
             CountParameters { filter, interval: arguments.interval.clone(), by_rule: None };
-        let counts: DecisionCounts = get(client, COUNT_DECISIONS.call(&parameters))?;
+        let counts: DecisionCounts =
+            call_route(client, COUNT_DECISIONS.call(&parameters))?.read()?;
         if output.is_json() {
             output.json(&counts)
         } else {
@@ -90,11 +89,6 @@ pub fn run(arguments: &DecisionsArgs, client: &mut dyn Client, output: &Output) 
     Ok(if report_coverage(&coverage, output) { EXIT_OK } else { EXIT_FAULTS })
 }
 
-fn get<T: DeserializeOwned>(client: &mut dyn Client, call: RouteCall) -> Result<T, Failure> {
-    let call = GeneralCall { method: CallMethod::Get, path: call.path, body: None };
-    client.call(&Request::Call(call))?.read()
-}
-
 /// Follows the pages of a search until it has `limit` decisions.
 pub(crate) fn find(
     client: &mut dyn Client,
@@ -106,7 +100,7 @@ pub(crate) fn find(
     let bar = output.progress(limit, "searching");
     while (all.decisions.len() as u64) < limit {
         parameters.limit = Some(PAGE_MAX.min(limit - all.decisions.len() as u64));
-        let page: DecisionPage = get(client, SEARCH_DECISIONS.call(&parameters))?;
+        let page: DecisionPage = call_route(client, SEARCH_DECISIONS.call(&parameters))?.read()?;
         all.decisions.extend(page.decisions);
         add_coverage(&mut all.end.coverage, page.end.coverage);
         bar.set_position(all.decisions.len() as u64);

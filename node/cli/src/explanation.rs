@@ -204,6 +204,14 @@ pub fn explain(arguments: &ExplainArgs, client: &mut dyn Client, output: &Output
 }
 
 /// Shows a decision with its explanation.
+/// Shows a decision that another response has.
+pub(crate) fn show_decision(decision: &verdict_api::ExplainedDecision, output: &Output) {
+    match crate::client::read_part(&serde_json::json!(decision)) {
+        Ok(explained) => show(&explained, output),
+        Err(reason) => output.warn(format!("the decision cannot be shown: {reason}")),
+    }
+}
+
 fn show(explained: &Explained, output: &Output) {
     let Decision { decision_id, flow, revision, as_of, outcome, .. } = &explained.decision;
     output.print(format!(

@@ -5,6 +5,7 @@
 
 pub mod admin;
 pub mod backtest;
+pub mod cases;
 pub mod catalogue_dir;
 pub mod check;
 pub mod client;
@@ -14,6 +15,7 @@ pub mod data;
 pub mod decisions;
 pub mod device;
 pub mod doctor;
+pub mod drafts;
 pub mod drift;
 pub mod error_text;
 pub mod explanation;
@@ -23,6 +25,7 @@ pub mod history;
 pub mod import;
 pub mod init;
 pub mod local_cluster;
+pub mod login;
 mod meter;
 pub mod model;
 pub mod objects;

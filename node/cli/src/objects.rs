@@ -20,6 +20,7 @@ use super::client::{Client, HttpClient, Response};
 use super::connect::Target;
 use super::{CommandResult, EXIT_OK, Failure, data};
 use crate::catalogue_dir::{self, PresentObject};
+use crate::drafts::Drafting;
 use crate::output::{BAD, GOOD, Output, WARN};
 
 /// The text below the options of `apply`.
@@ -47,6 +48,9 @@ pub struct ApplyArgs {
     /// Only show the differences.
     #[arg(long)]
     dry_run: bool,
+    /// Save the changes as this draft, and publish nothing.
+    #[arg(long, value_name = "NAME", conflicts_with = "dry_run")]
+    as_draft: Option<String>,
     #[command(flatten)]
     target: Target,
 }
@@ -55,7 +59,15 @@ impl ApplyArgs {
     /// Creates the arguments that apply a complete folder without deleting anything.
     pub fn new(dir: PathBuf, why: &str, target: Target) -> Self {
         let source = promotion::SourceArgs::default();
-        Self { dir: Some(dir), source, why: why.to_owned(), prune: false, dry_run: false, target }
+        Self {
+            dir: Some(dir),
+            source,
+            why: why.to_owned(),
+            prune: false,
+            dry_run: false,
+            as_draft: None,
+            target,
+        }
     }
 }
 
@@ -154,7 +166,7 @@ pub fn apply(arguments: &ApplyArgs, output: &Output) -> CommandResult {
         staged.push(model.read::<models::ModelFolder>()?.content_hash);
     }
     models::wait_until_loaded(&mut client, &staged, output)?;
-    send(&mut client, plan, &arguments.why, arguments.dry_run, output)
+    send(&mut client, plan, &arguments.why, arguments, output)
 }
 
 /// Sends a plan whose models are staged, and prints the result.
@@ -162,10 +174,17 @@ fn send(
     client: &mut HttpClient,
     plan: Plan,
     why: &str,
-    dry_run: bool,
+    &ApplyArgs { dry_run, ref as_draft, .. }: &ApplyArgs,
     output: &Output,
 ) -> CommandResult {
     let Plan { changes, sources } = plan;
+    if let Some(name) = as_draft {
+        let all = [changes, sources].concat();
+        return changes::show_applied(
+            &propose(&mut Drafting::new(client, name, output), &all, why, false)?,
+            output,
+        );
+    }
     let of_texts = texts::describe(&sources, &changes);
     let parts = catalogue_dir::batches_with_sources(changes.clone(), sources);
     let (count_parts, mut responses) = (parts.len(), Vec::new());

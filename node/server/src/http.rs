@@ -53,8 +53,10 @@ pub mod status;
 mod access;
 mod admin;
 mod alerts;
+mod approvals;
 mod audit;
 mod backtests;
+mod cases;
 mod changes;
 mod consistency;
 mod decisions;
@@ -64,6 +66,7 @@ mod files;
 mod flag_events;
 mod forwarding;
 mod infer;
+mod leader;
 mod limits;
 mod majority;
 mod models;
@@ -81,6 +84,7 @@ mod rollouts;
 mod route_table;
 mod router;
 mod sessions;
+mod sign_on;
 pub(crate) mod streams;
 mod trials;
 mod triggers;
@@ -281,7 +285,7 @@ impl Gateway {
     pub async fn perform(&self, caller: Caller, request: Request<Body>) -> Response<Body> {
         let started = Instant::now();
         let found = self.routes.resolve(request.method(), request.uri().path());
-        let caller = caller.with_backup_scope(&self.catalogue());
+        let caller = caller.with_stated_scopes(&self.catalogue());
         let response = match self.run(found, Some(caller), request).await {
             Ok(response) => response,
             Err(problem) => problem.into_response(),

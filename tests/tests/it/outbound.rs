@@ -21,14 +21,14 @@ use crate::process::{Node, eventually};
 
 /// A request that a [`Remote`] got. The head includes that of a tunnel.
 #[derive(Debug, Clone)]
-struct Call {
-    head: String,
+pub struct Call {
+    pub head: String,
     body: Vec<u8>,
     at: Instant,
 }
 
 impl Call {
-    fn json(&self) -> Json {
+    pub fn json(&self) -> Json {
         serde_json::from_slice(&self.body).unwrap()
     }
 
@@ -38,14 +38,14 @@ impl Call {
 }
 
 /// A receiver, a collector or a proxy. As a proxy it responds itself, and connects to nothing.
-struct Remote {
-    address: String,
-    calls: Arc<Mutex<Vec<Call>>>,
+pub struct Remote {
+    pub address: String,
+    pub calls: Arc<Mutex<Vec<Call>>>,
 }
 
 impl Remote {
     /// Starts a server that responds with the planned statuses and headers, and then with 200.
-    fn start(planned: &'static [&'static str]) -> Self {
+    pub fn start(planned: &'static [&'static str]) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let remote =
             Self { address: listener.local_addr().unwrap().to_string(), calls: Arc::default() };

@@ -54,7 +54,11 @@ impl Cluster {
         runtime: &Handle,
         (unit, ordered): (&str, Option<TimestampMs>),
     ) -> Result<bool, RuntimeError> {
-        let erase = runtime.outcomes().erase_unit_before(unit, ordered);
+        let erase = async {
+            let found = runtime.outcomes().erase_unit_before(unit, ordered).await;
+            self.inner.cases.erasures.fetch_add(1, Ordering::Release);
+            found
+        };
         let backups = &self.inner.backups;
         if backups.places.is_none() {
             return erase.await;

@@ -9,8 +9,9 @@ use arc_swap::ArcSwap;
 use tokio::sync::watch;
 use verdict_config::definition::KeyDefinition;
 use verdict_config::{ObjectKind, TimestampMs};
-use verdict_consensus::{Catalogue, Object};
+use verdict_consensus::{Catalogue, Object, Proof};
 
+use super::sessions::{find_session, is_session};
 use super::{Caller, KeyEntry, KnownKey};
 
 /// The keys of one revision.
@@ -43,7 +44,9 @@ impl super::KeyRing {
                 found = Some(Arc::clone(known));
             }
         }
-        found.filter(|known| known.is_valid_at(at)).map(|known| Caller::from_key(&known))
+        let found = found.filter(|known| known.is_valid_at(at));
+        let known = found.or_else(|| find_session(catalogue, key, at))?;
+        Some(Caller { proof: Some(Proof::ApiKey(key.into())), ..Caller::from_key(&known) })
     }
 }
 
@@ -61,7 +64,11 @@ impl CatalogueKeys {
         Self { catalogues, read: ArcSwap::from_pointee(keys) }
     }
 
-    /// Returns the keys of the newest revision.
+    pub(super) fn find_session(&self, key: &str) -> Option<Arc<KnownKey>> {
+        find_session(&self.catalogues.borrow(), key, verdict_supervision::clock::now())
+    }
+
+    /// Returns the keys of the newest revision, without sessions.
     pub(super) fn current(&self) -> Arc<[Arc<KnownKey>]> {
         let read = self.read.load();
         if self.catalogues.borrow().revision() == read.revision {
@@ -78,15 +85,17 @@ impl CatalogueKeys {
 }
 
 fn keys_of(catalogue: &Catalogue) -> KeysAt {
-    let keys = catalogue.of_kind(ObjectKind::Key).filter_map(|object| read_key(object));
+    let keys = catalogue.of_kind(ObjectKind::Key).filter(|object| !is_session(object));
+    let keys = keys.filter_map(|object| read_key(object));
     KeysAt { revision: catalogue.revision(), keys: keys.collect() }
 }
 
 /// Parses a key object. An invalid one grants no access.
-fn read_key(object: &Object) -> Option<Arc<KnownKey>> {
+pub(super) fn read_key(object: &Object) -> Option<Arc<KnownKey>> {
     let key: KeyDefinition = object.parse().ok()?;
     let digest = hex::decode(key.hash.as_ref()?).ok()?.try_into().ok()?;
-    let entry = KeyEntry { name: object.id.name.as_str().to_owned(), role: key.role, digest };
+    let name = key.person.unwrap_or_else(|| object.id.name.as_str().to_owned());
+    let entry = KeyEntry { name, role: key.role, digest };
     let KeyDefinition { flows, regions, labels, backups, requests_per_s, expires, .. } = key;
     let makes_backups = backups.unwrap_or(false);
     // Keys from before the scope existed must keep working.
@@ -97,6 +106,10 @@ fn read_key(object: &Object) -> Option<Arc<KnownKey>> {
         regions,
         sends_labels,
         makes_backups,
+        drafts: key.drafts.unwrap_or(false),
+        reviews: key.cases.unwrap_or(false),
+        sees_sensitive: false,
+        is_session: is_session(object),
         requests_per_s,
         expires,
     }))

@@ -4,7 +4,9 @@
 //! before it records, forwards or queues any outcome of the request.
 
 use verdict_compiler::{ObjectFinding, ServingState};
-use verdict_config::definition::{KeyDefinition, LabelDefinition};
+use verdict_config::definition::{
+    KeyDefinition, LabelDefinition, NOTE_OUTCOME, RESOLUTION_OUTCOME,
+};
 use verdict_config::{Code, ObjectKind};
 use verdict_consensus::{Catalogue, Denied, LEARNING_SINCE, Object};
 
@@ -18,8 +20,13 @@ impl Caller {
     pub fn require_outcomes<'a>(
         &self,
         state: &ServingState,
-        mut names: impl Iterator<Item = &'a str>,
+        mut names: impl Iterator<Item = &'a str> + Clone,
     ) -> Result<(), Denied> {
+        if let Some(name) = names.clone().find(|it| [RESOLUTION_OUTCOME, NOTE_OUTCOME].contains(it))
+        {
+            let detail = format!("Only cases add the outcome {name:?}. Nothing was recorded.");
+            return Err(Denied::new(Code::OutcomeInvalid, detail));
+        }
         if self.known.sends_labels {
             return Ok(());
         }

@@ -3,28 +3,25 @@
 use std::sync::Arc;
 
 use verdict_admin::OperatorKey;
+use verdict_config::ObjectKind;
 use verdict_config::definition::KeyDefinition;
-use verdict_config::{ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::{Catalogue, Object};
 
 use super::Caller;
 
 impl Caller {
-    /// Adds the scope `backups` to an operator's caller, if the catalogue gives it to the key.
+    /// Adds the scopes that the catalogue gives to an operator's key.
     #[must_use]
-    pub fn with_backup_scope(mut self, catalogue: &Catalogue) -> Self {
-        let key = find_key(catalogue, &self.name).and_then(|object| object.parse().ok());
-        if let Some(KeyDefinition { public_key: Some(_), backups: Some(true), .. }) = key {
-            Arc::make_mut(&mut self.known).makes_backups = true;
+    pub fn with_stated_scopes(mut self, catalogue: &Catalogue) -> Self {
+        let key =
+            catalogue.find(ObjectKind::Key, &self.name).and_then(|object| object.parse().ok());
+        if let Some(KeyDefinition { public_key: Some(_), backups, drafts, cases, .. }) = key {
+            let known = Arc::make_mut(&mut self.known);
+            [known.makes_backups, known.drafts, known.reviews] =
+                [backups, drafts, cases].map(|it| it == Some(true));
         }
         self
     }
-}
-
-fn find_key<'a>(catalogue: &'a Catalogue, name: &str) -> Option<&'a Object> {
-    let kind = ObjectKind::Key;
-    let id = ObjectId { kind, name: ObjectName::new(kind, name).ok()? };
-    catalogue.get(&id).map(|object| &**object)
 }
 
 /// Returns the public key in an operator's key object, or `None` for an API key.
@@ -48,7 +45,7 @@ pub fn is_enrolled(catalogue: &Catalogue, public_key: &[u8]) -> bool {
 /// Returns the operator's key with the given name in a catalogue.
 #[must_use]
 pub fn operator_key(catalogue: &Catalogue, name: &str) -> Option<OperatorKey> {
-    let object = find_key(catalogue, name)?;
+    let object = catalogue.find(ObjectKind::Key, name)?;
     let public_key = public_key_of(object)?;
     let KeyDefinition { role, flows, regions, expires, .. } = object.parse().ok()?;
     Some(OperatorKey { name: name.to_owned(), public_key, role, flows, regions, expires })

@@ -307,8 +307,8 @@ async fn copy_outcomes(
     query: &SetQuery,
     nodes: &[u16],
 ) -> Result<Option<u16>, ClusterError> {
-    let rules = query.label.iter().flat_map(|label| &label.definition.outcomes);
-    let names = &rules.map(|rule| TextHash::new(&rule.outcome)).collect();
+    let names = query.label.iter().flat_map(|label| label.definition.outcome_names());
+    let names = &names.map(TextHash::new).collect();
     let progress = &runtime.rollouts().copy_progress().await?;
     let copy = |part: Part| async move {
         let known = progress.next.get(&part.key()).filter(|_| progress.names.is_superset(names));

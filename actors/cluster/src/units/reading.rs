@@ -10,6 +10,7 @@ use verdict_api::{
     FieldValue, LinkedUnit, ReportedOutcome, UnitDecision, UnitExposure, UnitWindow,
     UnreadableRecord,
 };
+use verdict_config::definition::NOTE_OUTCOME;
 use verdict_config::schema::read_value_as;
 use verdict_decisions::DecisionRecord;
 use verdict_decisions::decision::{ExposureKind, REDACTED, ShownValue};
@@ -125,6 +126,7 @@ impl<'a> Reader<'a> {
             entries.push((hit.rank, entry));
         }
         let mut outcomes = self.reported(page.outcomes);
+        outcomes.retain(|outcome| self.may_show(outcome));
         let count = outcomes.len();
         let is_local = journals.list().first().is_some_and(|own| own.owner == self.receiver);
         outcomes.retain(|outcome| {
@@ -185,6 +187,18 @@ impl<'a> Reader<'a> {
         }
         self.allowed.insert(owner, is_allowed);
         Ok(is_allowed)
+    }
+
+    /// Returns whether the reader gets an outcome of the unit. A note may quote sensitive fields.
+    fn may_show(&self, outcome: &ReportedOutcome) -> bool {
+        if outcome.metric != NOTE_OUTCOME {
+            return self.grant.flows.is_none();
+        }
+        // The id of a note is `FLOW/CASE/ID`.
+        let flow = outcome.id.split('/').next().unwrap_or_default();
+        self.grant.sees_sensitive
+            && self.grant.flows.as_ref().is_none_or(|flows| flows.iter().any(|it| it == flow))
+            && self.runtime.regions().check_flow_receiver(flow, self.receiver).is_ok()
     }
 
     fn reported(&mut self, stored: Vec<StoredOutcome>) -> Vec<ReportedOutcome> {

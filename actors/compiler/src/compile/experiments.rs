@@ -61,7 +61,7 @@ impl<'a> Compiler<'a> {
         }
         for (name, object) in objects_of_kind(&self.typed, Label) {
             let TypedValue::Label(label) = &object.value else { continue };
-            next.outcome_names.extend(label.outcomes.iter().map(|rule| rule.outcome.clone()));
+            next.outcome_names.extend(label.outcome_names().map(str::to_owned));
             next.labels.insert(name.to_owned(), Arc::clone(label));
         }
         for experiment in self.experiment_objects() {

@@ -134,6 +134,7 @@ pub(super) fn queued(id: DecisionId, flow: String, revision: u64) -> BacktestJob
         blame: None,
         recall: None,
         error: None,
+        draft: None,
     }
 }
 

@@ -4,6 +4,7 @@
 
 mod counts;
 pub(super) mod labels;
+mod stream;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -14,6 +15,7 @@ use verdict_config::{FieldType, TimestampMs};
 use verdict_journal::{Match, Page, Rank, SearchQuery};
 
 pub use counts::{BUCKETS_MAX, Bucket, Counts, LABELS, Tally};
+pub use stream::{Followed, StreamKind};
 
 use self::labels::Labels;
 use super::export::Writer;

@@ -35,7 +35,7 @@ pub enum UnitRecord {
 pub struct UnitPage {
     /// Each record with its outcomes, or the reason why it cannot be read.
     pub records: Vec<(Hit, Result<WithOutcomes, RuntimeError>)>,
-    /// The outcomes that name the unit, on the first page of a query for all flows.
+    /// The outcomes that name the unit, on the first page. They may be of any flow.
     pub outcomes: Vec<StoredOutcome>,
     /// Cursor of the next page; `None` if there is nothing older.
     pub next: Option<String>,
@@ -114,7 +114,7 @@ fn read_page(core: &RuntimeCore, query: &SearchQuery) -> Result<UnitPage, Runtim
             break;
         }
     }
-    if let (Some(unit), None, None) = (&query.unit, &query.cursor, &query.flows) {
+    if let (Some(unit), None) = (&query.unit, &query.cursor) {
         page.outcomes = journal.outcomes_of(OutcomeTarget::Unit(unit))?;
     }
     Ok(page)

@@ -93,7 +93,7 @@ impl Rollouts<'_> {
         let state = self.handle.serving();
         let flows = state.flows_in(self.core.region_in(&state).unwrap_or_default(), true);
         let labels = flows.filter_map(|flow| label_of(&state, flow));
-        labels.flat_map(|label| &label.outcomes).map(|rule| TextHash::new(&rule.outcome)).collect()
+        labels.flat_map(|label| label.outcome_names()).map(TextHash::new).collect()
     }
 
     /// Returns a warning for each flow whose records are dropped before they are mature.

@@ -98,7 +98,7 @@ impl Plan {
     /// Returns the names of the outcomes that decide a label which a window counts.
     pub(crate) fn label_outcomes(&self) -> impl Iterator<Item = &str> {
         let labels = self.counters.values().filter_map(|it| it.reader.counted_label(it.flow()));
-        labels.flat_map(|label| &label.outcomes).map(|rule| rule.outcome.as_str())
+        labels.flat_map(|label| label.outcome_names())
     }
 
     /// Adds the events that the record's own revision may not know. The journal counts each series

@@ -61,6 +61,9 @@ pub struct FlowDefinition {
     /// The label object that says what became of the flow's decisions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
+    /// The queue in which people review the decisions that need them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub queue: Option<String>,
     /// What training sets may take from the flow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub training: Option<FlowTraining>,
@@ -283,6 +286,7 @@ impl Kind for FlowDefinition {
             ObjectKind::Alias,
             ObjectKind::Flag,
             ObjectKind::Label,
+            ObjectKind::Queue,
             ObjectKind::Flow,
         ],
         part_name: "field",
@@ -368,6 +372,9 @@ impl Kind for FlowDefinition {
         }
         if let Some(label) = &self.label {
             references.push(Reference::new(&[ObjectKind::Label], label, "label"));
+        }
+        if let Some(queue) = &self.queue {
+            references.push(Reference::new(&[ObjectKind::Queue], queue, "queue"));
         }
         for (position, segment) in self.score.segments.iter().enumerate() {
             let path = format!("score.segments[{position}].when");

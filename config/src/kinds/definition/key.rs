@@ -13,6 +13,16 @@ pub const KEY_FLOWS_MAX: usize = 256;
 /// Maximum length of a key's comment in characters.
 pub const KEY_COMMENT_MAX: usize = 512;
 
+/// The beginning of the names of keys that a sign-on has made.
+pub const SESSION_PREFIX: &str = "session.";
+
+/// Returns whether a text can name a person. The cluster's own authors have a colon.
+#[must_use]
+pub fn is_person_name(name: &str) -> bool {
+    let is_refused = |it: char| it == ':' || it.is_control() || crate::is_invisible(it);
+    (1..=64).contains(&name.chars().count()) && name.trim() == name && !name.contains(is_refused)
+}
+
 /// An API key. Only its SHA-256 is stored, never the key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -42,6 +52,15 @@ pub struct KeyDefinition {
     /// Whether the key may make, list and verify backups in the store, whatever its role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backups: Option<bool>,
+    /// Whether a viewer's key may write drafts. Editors always may.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drafts: Option<bool>,
+    /// Whether an editor's or releaser's key may review cases. Reviewers and operators always may.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cases: Option<bool>,
+    /// The person under whose name an API key acts. All keys of a person count as one for approvals.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub person: Option<String>,
     /// Requests a second that each node accepts with this API key; `http.key_requests_per_s` if
     /// absent. 0 means no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -85,6 +104,10 @@ impl KeyDefinition {
         if self.public_key.is_some() && self.requests_per_s.is_some() {
             let message = "only an API key has a rate: remove it from this operator's key";
             faults.push(Fault::new(Code::InvalidValue, "requests_per_s", message));
+        }
+        if self.person.as_ref().is_some_and(|name| self.hash.is_none() || !is_person_name(name)) {
+            let message = "only an API key has a person, of 1 to 64 characters without a colon";
+            faults.push(Fault::new(Code::InvalidValue, "person", message));
         }
         let regions = self.regions.as_deref().unwrap_or_default();
         if regions.len() > KEY_FLOWS_MAX {

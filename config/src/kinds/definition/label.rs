@@ -8,6 +8,9 @@ use crate::kinds::{CompiledInto, FileFormat, FileSpelling, Kind, Properties};
 use crate::time::DurationMs;
 use crate::{Date, Faults};
 
+/// The `metric` of the outcome that a resolved case adds: true or false. Every label reads it after
+/// its own outcomes. No plain name has a colon.
+pub const RESOLUTION_OUTCOME: &str = "verdict:resolution";
 /// The most outcomes that decide one label.
 const RULES_MAX: usize = 32;
 
@@ -36,6 +39,13 @@ pub struct LabelDefinition {
     /// The label of a mature decision without any of the outcomes.
     #[serde(default)]
     pub silence: Silence,
+}
+
+impl LabelDefinition {
+    /// Returns the names of the outcomes that decide the label.
+    pub fn outcome_names(&self) -> impl Iterator<Item = &str> {
+        self.outcomes.iter().map(|rule| rule.outcome.as_str()).chain([RESOLUTION_OUTCOME])
+    }
 }
 
 impl Kind for LabelDefinition {

@@ -47,6 +47,25 @@ pub struct ListEntry {
     pub qualifiers: indexmap::IndexMap<String, String>,
 }
 
+/// The beginning of an entry that is the hash of a text: `hash:KEY:HASH`.
+const HASH_PREFIX: &str = "hash:";
+
+impl ListEntry {
+    /// Returns the value of an entry that matches a text without containing it.
+    #[must_use]
+    pub fn hashed_value(key: &str, text: &str) -> String {
+        format!("{HASH_PREFIX}{key}:{}", hex::encode(crate::flags::hash_unit(key, "list", text)))
+    }
+
+    /// Returns the key of a hashed value, or `None` for any other.
+    #[must_use]
+    pub fn hash_key(value: &str) -> Option<&str> {
+        let (key, hash) = value.strip_prefix(HASH_PREFIX)?.split_once(':')?;
+        let is_hex = |text: &str| text.bytes().all(|it| matches!(it, b'0'..=b'9' | b'a'..=b'f'));
+        ((key.len(), hash.len()) == (32, 64) && is_hex(key) && is_hex(hash)).then_some(key)
+    }
+}
+
 impl Kind for ListDefinition {
     const PROPERTIES: Properties = Properties {
         compiled_into: CompiledInto::Flows,

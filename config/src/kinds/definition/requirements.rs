@@ -67,4 +67,14 @@ impl Requirements {
     pub fn finish(self) -> Faults {
         self.0.finish()
     }
+
+    /// Returns the faults of an object that has nothing to do with experiments.
+    pub fn finish_plain(self) -> Faults {
+        let plain = |fault: Fault| match fault.code {
+            Code::ExperimentInvalid => Fault { code: Code::InvalidValue, ..fault },
+            Code::ExperimentLimit => Fault { code: Code::LimitExceeded, ..fault },
+            _ => fault,
+        };
+        self.finish().into_iter().map(plain).collect()
+    }
 }

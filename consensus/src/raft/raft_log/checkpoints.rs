@@ -8,10 +8,11 @@ use super::super::core::RaftCore;
 use super::super::entry::EntryCommand;
 use super::super::types::EntryReply;
 use super::RaftLog;
-use crate::checkpoints::Checkpoints;
+use crate::checkpoints::{CheckpointWrites, Checkpoints};
 use crate::command::EXPERIMENTS_SINCE;
 use crate::digest::ContentHash;
 use crate::error::{ChangeRejected, ProposeError};
+use crate::guards::PEOPLE_SINCE;
 use crate::log::LogFuture;
 
 impl RaftLog {
@@ -36,8 +37,21 @@ impl RaftLog {
         before: Option<&[u8]>,
         value: Option<Vec<u8>>,
     ) -> LogFuture<'_, Result<(), ProposeError>> {
-        let before = before.map(ContentHash::of);
-        let writing = write(Arc::clone(&self.core), term, name, before, value.map(Arc::from));
+        self.write_checkpoints(term, before, vec![(name, value.map(Arc::from))])
+    }
+
+    /// Writes checkpoints together, if the first one still has the value `before`. More than one
+    /// need [`PEOPLE_SINCE`].
+    ///
+    /// # Errors
+    /// Those of [`Self::write_checkpoint`].
+    pub fn write_checkpoints(
+        &self,
+        term: u64,
+        before: Option<&[u8]>,
+        writes: CheckpointWrites,
+    ) -> LogFuture<'_, Result<(), ProposeError>> {
+        let writing = write(Arc::clone(&self.core), term, before.map(ContentHash::of), writes);
         let work = self.on_own_threads(Box::pin(writing));
         Box::pin(async move { work.await.unwrap_or(Err(ProposeError::OutcomeUnknown)) })
     }
@@ -46,9 +60,8 @@ impl RaftLog {
 async fn write(
     core: Arc<RaftCore>,
     term: u64,
-    name: String,
     before: Option<ContentHash>,
-    value: Option<Arc<[u8]>>,
+    writes: CheckpointWrites,
 ) -> Result<(), ProposeError> {
     let refusal = |code, detail: String| {
         ProposeError::from(ChangeRejected::Invalid(vec![Fault::new(code, "", detail)]))
@@ -58,14 +71,15 @@ async fn write(
     if core.leading_term() != Some(term) {
         return Err(ProposeError::NoLeader);
     }
-    if core.shared.version() < EXPERIMENTS_SINCE {
-        let detail = format!("checkpoints need version {EXPERIMENTS_SINCE}: upgrade every node");
+    let since = if writes.len() == 1 { EXPERIMENTS_SINCE } else { PEOPLE_SINCE };
+    if core.shared.version() < since {
+        let detail = format!("checkpoints need version {since}: upgrade every node");
         return Err(refusal(Code::StateVersion, detail));
     }
     // An entry that every node would refuse stays out of the log.
-    let checked = core.shared.checkpoints().set(&name, value.clone());
+    let checked = core.shared.checkpoints().with(&writes);
     checked.map_err(|detail| refusal(Code::LimitExceeded, detail))?;
-    let payload = EntryCommand::Checkpoint { term, name, before, value }.encode();
+    let payload = EntryCommand::Checkpoints { term, before, writes }.encode();
     let payload = payload.map_err(|error| refusal(Code::Internal, error.to_string()))?;
     match tokio::time::timeout(core.options.timeout, core.raft.client_write(payload)).await {
         Ok(Ok(response)) => match response.data {

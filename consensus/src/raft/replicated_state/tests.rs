@@ -281,11 +281,10 @@ fn the_cluster_version_bounds_how_much_history_a_change_drops() {
 fn a_checkpoint_applies_in_its_own_term_and_leaves_the_catalogue_alone() {
     let mut state = ReplicatedState::empty(Catalogue::default());
     let catalogue = Arc::clone(&state.catalogue);
-    let write = |term, before: Option<&[u8]>, value: Option<&[u8]>| EntryCommand::Checkpoint {
+    let write = |term, before: Option<&[u8]>, value: Option<&[u8]>| EntryCommand::Checkpoints {
         term,
-        name: "a".to_owned(),
         before: before.map(ContentHash::of),
-        value: value.map(Arc::from),
+        writes: vec![("a".to_owned(), value.map(Arc::from))],
     };
     assert_eq!(apply(&mut state, write(1, None, Some(b"own"))), EntryReply::Nothing);
     for late in [write(0, Some(b"own"), None), write(1, None, Some(b"late"))] {

@@ -16,6 +16,7 @@ use verdict_admin::{ObjectName, Request, RollbackRequest};
 use verdict_api::{HistoryEntry, RevisionDifferences};
 use verdict_cluster::membership::enrolment::FIRST_START;
 use verdict_config::ObjectKind;
+use verdict_config::definition::SESSION_PREFIX;
 
 use super::changes::{self, WriteArgs};
 use crate::client::{Client, Sent};
@@ -354,7 +355,7 @@ fn choose_last_change(
     found: &[Sent<HistoryEntry>],
     only: &[ObjectName],
 ) -> Result<(u64, Vec<ObjectName>), Failure> {
-    let last = revision_of(found.iter().find(|entry| !is_by_node(entry)));
+    let last = revision_of(found.iter().find(|entry| !is_by_node(entry) && is_undoable(entry)));
     if last == 0 {
         return Err(Failure::new("nobody has changed anything lately: name a revision with --to"));
     }
@@ -366,7 +367,7 @@ fn choose_last_change(
         )));
     }
     let mut objects = Vec::new();
-    for entry in touched {
+    for entry in touched.filter(|entry| is_undoable(entry)) {
         let object = ObjectName { kind: entry.kind, name: entry.name.clone() };
         if only.is_empty() || only.contains(&object) {
             objects.push(object);
@@ -383,7 +384,13 @@ fn choose_last_change(
 
 fn is_by_node(entry: &HistoryEntry) -> bool {
     let author = entry.author.as_str();
-    author == FIRST_START || author.starts_with("node:") || author.starts_with("duty:")
+    author == FIRST_START || ["node:", "duty:", "service:"].iter().any(|it| author.starts_with(it))
+}
+
+/// A comment on a draft or a sign-out must not hide the change that a person wants to undo.
+fn is_undoable(entry: &HistoryEntry) -> bool {
+    let is_sign_out = entry.kind == ObjectKind::Key && entry.name.starts_with(SESSION_PREFIX);
+    entry.kind != ObjectKind::ChangeDraft && !is_sign_out
 }
 
 #[cfg(test)]

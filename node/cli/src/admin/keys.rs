@@ -12,6 +12,7 @@ use verdict_admin::{Enrolment, KeyFile, Request};
 use verdict_api::Object;
 use verdict_cluster::keys::digest;
 use verdict_config::ObjectKind;
+use verdict_config::definition::SESSION_PREFIX;
 use verdict_config::settings::Role;
 use verdict_consensus::LEARNING_SINCE;
 
@@ -47,6 +48,14 @@ pub enum KeysCommand {
     /// List the keys without secrets.
     #[command(after_help = "Example: verdict admin keys list")]
     List,
+    /// End every session of a person, on every node.
+    #[command(after_help = "Example: verdict admin keys sign-out ann@example.com")]
+    SignOut {
+        /// The person, as `keys list` shows them.
+        person: String,
+        #[command(flatten)]
+        write: WriteArgs,
+    },
     /// Revoke a key on every node.
     #[command(after_help = "Example: verdict admin keys revoke alice --why \"left\"")]
     Revoke {
@@ -92,6 +101,12 @@ pub struct Rights {
     /// Give the key the scope `backups`: it may make, list and verify backups in the store.
     #[arg(long)]
     backups: bool,
+    /// Give a viewer's key the scope `drafts`: it may draft and backtest, and not publish.
+    #[arg(long)]
+    drafts: bool,
+    /// Give an editor's or releaser's key the scope `cases`: it may review cases.
+    #[arg(long)]
+    cases: bool,
     /// Expiry time of the key.
     #[arg(long, value_name = "TIME")]
     expires: Option<String>,
@@ -147,6 +162,9 @@ pub struct ApiArgs {
     /// Requests a second that each node accepts with the key; 0 for no limit.
     #[arg(long, value_name = "COUNT")]
     requests_per_s: Option<u32>,
+    /// The person under whose name the key acts. All keys of a person count as one for approvals.
+    #[arg(long, value_name = "NAME")]
+    person: Option<String>,
     #[command(flatten)]
     rights: Rights,
     #[command(flatten)]
@@ -193,6 +211,12 @@ struct Key {
     #[serde(skip_serializing_if = "Option::is_none")]
     backups: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    drafts: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cases: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    person: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     requests_per_s: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     expires: Option<String>,
@@ -213,11 +237,21 @@ const fn has_items(names: &Vec<String>) -> bool {
 
 impl Rights {
     fn key(&self) -> Key {
-        let Self { role, flows, regions, backups, expires, comment } = self.clone();
+        let Self { role, flows, regions, backups, drafts, cases, expires, comment } = self.clone();
         let (flows, regions) = (Some(flows), Some(regions));
         let (flows, regions) = (flows.filter(has_items), regions.filter(has_items));
-        let backups = backups.then_some(true);
-        Key { role: Some(role), flows, regions, backups, expires, comment, ..Key::default() }
+        let [backups, drafts, cases] = [backups, drafts, cases].map(|it| it.then_some(true));
+        Key {
+            role: Some(role),
+            flows,
+            regions,
+            backups,
+            drafts,
+            cases,
+            expires,
+            comment,
+            ..Key::default()
+        }
     }
 }
 
@@ -312,6 +346,18 @@ pub fn run(command: &KeysCommand, client: &mut dyn Client, output: &Output) -> C
         KeysCommand::Api(arguments) => api(arguments, client, output),
         KeysCommand::Labels(arguments) => state_labels(arguments, client, output),
         KeysCommand::List => list(client, output),
+        KeysCommand::SignOut { person, write } => {
+            let mut sessions = changes::list(client, ObjectKind::Key)?;
+            sessions
+                .retain(|it| it.name.starts_with(SESSION_PREFIX) && it.body["person"] == *person);
+            if sessions.is_empty() {
+                return Err(Failure::new(format!(
+                    "{person} has no session: see `verdict admin keys list`"
+                )));
+            }
+            let ends = sessions.iter().map(|it| changes::delete(ObjectKind::Key, &it.name, None));
+            changes::propose(client, ends.collect(), write, &format!("sign {person} out"), output)
+        }
         KeysCommand::Revoke { name, write } => {
             let current = changes::read(client, ObjectKind::Key, name)?;
             let change = changes::delete(ObjectKind::Key, name, Some(current.revision));
@@ -343,7 +389,7 @@ fn certify(name: &str, out: &Path, client: &mut dyn Client, output: &Output) -> 
 }
 
 fn api(arguments: &ApiArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
-    let ApiArgs { name, labels, requests_per_s, rights, write } = arguments;
+    let ApiArgs { name, labels, requests_per_s, person, rights, write } = arguments;
     let knows_scope = version::cluster(client)?.version >= LEARNING_SINCE;
     if !knows_scope && !labels {
         output.warn(format!(
@@ -354,7 +400,13 @@ fn api(arguments: &ApiArgs, client: &mut dyn Client, output: &Output) -> Command
     let labels = knows_scope.then_some(*labels);
     let key = format!("vk_{}", hex::encode(rand::random::<[u8; 24]>()));
     let hash = Some(hex::encode(digest(&key)));
-    let value = Key { hash, labels, requests_per_s: *requests_per_s, ..rights.key() };
+    let value = Key {
+        hash,
+        labels,
+        requests_per_s: *requests_per_s,
+        person: person.clone(),
+        ..rights.key()
+    };
     let change = changes::put(ObjectKind::Key, name, Some(0), changes::to_value(&value)?);
     let why = format!("key {name} for HTTP");
     if write.dry_run {
@@ -427,6 +479,10 @@ fn list(client: &mut dyn Client, output: &Output) -> CommandResult {
             as_text(&key.comment),
             if key.backups == Some(true) { "yes" } else { "no" }.to_owned(),
             key.requests_per_s.map(|rate| rate.to_string()).unwrap_or_default(),
+            key.person.unwrap_or_default(),
+            [(key.drafts, "drafts"), (key.cases, "cases")]
+                .map(|(has, scope)| if has == Some(true) { scope } else { "" })
+                .join(" "),
         ])
     });
     let rows = rows.collect::<Result<_, Failure>>()?;
@@ -441,6 +497,8 @@ fn list(client: &mut dyn Client, output: &Output) -> CommandResult {
         "comment",
         "backups",
         "requests/s",
+        "person",
+        "scopes",
     ];
     output.table(&head, rows);
     Ok(EXIT_OK)

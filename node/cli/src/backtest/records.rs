@@ -114,7 +114,7 @@ fn call<T: DeserializeOwned>(client: &HttpClient, call: &RouteCall) -> Result<T,
 }
 
 /// Starts a job, and returns it when it is done.
-fn run_job(
+pub(crate) fn run_job(
     client: &HttpClient,
     request: &BacktestRequest,
     output: &Output,
@@ -141,7 +141,7 @@ fn run_job(
 }
 
 /// Passes each page of a job's rows to a function. There is at least one.
-fn read_rows(
+pub(crate) fn read_rows(
     client: &HttpClient,
     job: &BacktestJob,
     mut take: impl FnMut(BacktestRows) -> Result<(), Failure>,

@@ -109,6 +109,18 @@ impl HttpClient {
         Ok(Self { agent: config.build().new_agent(), url, key })
     }
 
+    /// Returns the URL of the node.
+    #[must_use]
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
+    /// Returns the client with another key.
+    #[must_use]
+    pub fn using_key(self, key: String) -> Self {
+        Self { key: Some(key), ..self }
+    }
+
     /// Returns the URL of a call.
     fn address(&self, call: &RouteCall) -> String {
         format!("{}{}", self.url, call.path)

@@ -79,6 +79,17 @@ fn parse_field(text: &str) -> Result<(String, String), &'static str> {
 }
 
 impl FilterArgs {
+    /// Returns whether there is no other filter than the flow and the times.
+    pub(crate) fn is_flow_and_period(&self) -> bool {
+        *self
+            == Self {
+                flow: self.flow.clone(),
+                since: self.since,
+                until: self.until,
+                ..Self::default()
+            }
+    }
+
     /// Returns the filters of a request.
     pub(crate) fn to_filter(&self, is_cluster: bool) -> Result<DecisionFilter, Failure> {
         let filter = DecisionFilter {

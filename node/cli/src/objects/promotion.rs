@@ -242,5 +242,5 @@ pub(super) fn promote(arguments: &ApplyArgs, url: &str, output: &Output) -> Comm
     }
     models::wait_until_loaded(&mut target, &staged, output)?;
     let why = format!("{} (from {origin})", arguments.why);
-    super::send(&mut target, plan, &why, arguments.dry_run, output)
+    super::send(&mut target, plan, &why, arguments, output)
 }

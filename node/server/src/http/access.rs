@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::http::Request;
-use verdict_api::{Access, BACKUPS, Route, START_BACKUP};
+use verdict_api::{
+    ANSWER_GATE, Access, BACKUPS, DECIDE, REPORT_OUTCOMES, Role, Route, START_BACKUP,
+};
 use verdict_config::Code;
 
 use super::keys::Caller;
@@ -46,6 +48,14 @@ pub(super) fn check_access(
         return Ok(());
     }
     caller.require(role)?;
+    let changes_data = [DECIDE.operation, REPORT_OUTCOMES.operation, ANSWER_GATE.operation];
+    if caller.role == Role::Reviewer
+        && changes_data.contains(&route.operation)
+        && !is_replay(request)
+    {
+        let detail = "A reviewer works on cases, and changes nothing else: use another key.";
+        return Err(Problem::new(Code::Forbidden, detail));
+    }
     if needs_whole_scope {
         caller.require_whole_scope()?;
     }
@@ -53,6 +63,11 @@ pub(super) fn check_access(
         return require_flow_scope(caller, request);
     }
     Ok(())
+}
+
+fn is_replay(request: &Request<Body>) -> bool {
+    last_segment(request.uri())
+        .is_ok_and(|target| matches!(target.split_once(':'), Some((_, "replay"))))
 }
 
 /// Rejects decisions of flows outside the scope of the caller's key.

@@ -7,7 +7,9 @@ use verdict_actors::backtests::{BacktestOrder, Period, Question};
 use verdict_api::{BacktestRequest, ObjectChange};
 use verdict_cluster::audit::Access;
 use verdict_cluster::backtests::{self, JobCall};
+use verdict_cluster::drafts;
 use verdict_config::Code;
+use verdict_consensus::guards::changes_of;
 
 use super::admin::audit_access;
 use super::changes::{into_change, parse_value, reject_rounded_numbers};
@@ -22,17 +24,26 @@ type Handled = HandlerResult<Response<Body>>;
 pub(super) async fn post_start(State(services): SharedServices, request: Request) -> Handled {
     let caller = caller(&request)?;
     let body: BacktestRequest = parse_value(&services, request).await?;
-    let BacktestRequest { flow, since, until, changes, base, options, rows, blame, recall } = body;
+    let BacktestRequest { flow, since, until, changes, base, options, rows, blame, recall, draft } =
+        body;
+    let catalogue = services.runtime.log().catalogue();
+    let saved =
+        draft.map(|name| drafts::get(&catalogue, &caller, &name)).transpose()?.map(|it| it.draft);
+    if saved.is_some() && !changes.is_empty() {
+        return Err(Problem::new(Code::RequestInvalid, "Send `draft` or `changes`, not both."));
+    }
     let convert = |changes: Vec<ObjectChange>| {
         reject_rounded_numbers(&changes)?;
         let changes = changes.into_iter().map(|change| into_change(change, services.flags_strict));
         HandlerResult::Ok(changes.collect())
     };
-    let has_draft = !changes.is_empty() || !base.is_empty();
+    // Only a comparison with the current catalogue is the backtest of a draft.
+    let draft = saved.as_ref().filter(|_| base.is_empty()).map(|it| it.content.clone());
+    let has_draft = saved.is_some() || !changes.is_empty() || !base.is_empty();
     let question = match (flow, blame, recall) {
         (Some(flow), None, None) => Question::Compare {
             flow,
-            draft: convert(changes)?,
+            draft: saved.as_ref().map_or_else(|| convert(changes), |it| Ok(changes_of(it)))?,
             base: convert(base)?,
             keeps_rows: rows,
         },
@@ -45,7 +56,7 @@ pub(super) async fn post_start(State(services): SharedServices, request: Request
         }
     };
     let (period, options) = (Period { since, until }, options.unwrap_or_default());
-    let order = BacktestOrder { question, period, options, grant: caller.grant() };
+    let order = BacktestOrder { question, period, options, grant: caller.grant(), draft };
     let job =
         backtests::start(services.cluster.as_ref(), &services.runtime, &caller, order).await?;
     let started: serde_json::Value = serde_json::from_slice(&job).unwrap_or_default();
@@ -103,7 +114,7 @@ async fn audit_read(services: &Services, caller: &Caller, id: &str) -> HandlerRe
     audit_access(services, caller, Access::SensitiveRead { subject }).await
 }
 
-fn respond(json: Vec<u8>) -> Response<Body> {
+pub(super) fn respond(json: Vec<u8>) -> Response<Body> {
     let mut response = Response::new(Body::from(json));
     response
         .headers_mut()

@@ -10,8 +10,9 @@ use super::rollouts::{self, reports};
 use super::route_table::RouteTable;
 use super::windows;
 use super::{
-    admin, alerts, backtests, changes, decisions, experiments, flag_events, infer, learning,
-    models, monitoring, objects, ofrep, operations, outcomes, records, watch,
+    admin, alerts, approvals, backtests, cases, changes, decisions, experiments, flag_events,
+    infer, leader, learning, models, monitoring, objects, ofrep, operations, outcomes, records,
+    sign_on, watch,
 };
 
 /// Returns the table of routes, in the order of the OpenAPI document.
@@ -38,6 +39,21 @@ pub(super) fn table() -> RouteTable {
         .add(&api::GET_BACKTEST, backtests::get)
         .add(&api::CANCEL_BACKTEST, backtests::post_cancel)
         .add(&api::BACKTEST_ROWS, backtests::rows)
+        .add(&api::LIST_QUEUES, leader::call)
+        .add(&api::GET_QUEUE, cases::get_queue)
+        .add(&api::LIST_CASES, cases::list)
+        .add(&api::OPEN_CASES, leader::post::<api::OpenCases>)
+        .add(&api::NEXT_CASE, leader::post::<api::TakeRequest>)
+        .add(&api::GET_CASE, leader::call)
+        .add(&api::CASE_CONTEXT, cases::context)
+        .add(&api::TAKE_CASE, leader::post::<api::TakeRequest>)
+        .add(&api::RELEASE_CASE, leader::post::<api::LeaveRequest>)
+        .add(&api::ESCALATE_CASE, leader::post::<api::LeaveRequest>)
+        .add(&api::RESOLVE_CASE, leader::post::<api::ResolveRequest>)
+        .add(&api::ADD_NOTE, cases::post_note)
+        .add(&api::STREAM_RESOLUTIONS, cases::stream)
+        .add(&api::STREAM_DECISIONS, cases::stream)
+        .add(&api::STREAM_OUTCOMES, cases::stream)
         .add(&api::EXPERIMENT_RESULTS, results::results)
         .add(&api::EXPERIMENT_CHART, results::chart)
         .add(&api::EXPERIMENT_REPORT, results::report)
@@ -63,6 +79,15 @@ pub(super) fn table() -> RouteTable {
         .add(&api::LIST_FILES, super::files::list)
         .add(&api::GET_FILE, super::files::get)
         .add(&api::CHECK_DRAFT, super::drafts::post_check)
+        .add(&api::LIST_DRAFTS, approvals::list)
+        .add(&api::GET_DRAFT, approvals::get)
+        .add(&api::SAVE_DRAFT, approvals::save)
+        .add(&api::DISCARD_DRAFT, approvals::delete)
+        .add(&api::COMMENT_DRAFT, approvals::post::<api::TextRequest>)
+        .add(&api::ATTACH_BACKTEST, approvals::attach_backtest)
+        .add(&api::APPROVE_DRAFT, approvals::post::<api::ApproveDraft>)
+        .add(&api::PUBLISH_DRAFT, approvals::post::<api::PublishDraft>)
+        .add(&api::UNSCHEDULE_DRAFT, approvals::delete)
         .add(&api::STAGE_MODEL, models::post_blob)
         .add(&api::GET_MODEL, models::get_model)
         .add(&api::MONITORING, monitoring::overview)
@@ -71,6 +96,9 @@ pub(super) fn table() -> RouteTable {
         .add(&api::LIVE_PROFILE, monitoring::live_profile)
         .add(&api::WATCH, watch::get)
         .add(&api::SIGN_IN, super::sessions::post_sign_in)
+        .add(&api::SIGN_ON_OFFER, sign_on::offer)
+        .add(&api::BEGIN_SIGN_ON, sign_on::begin)
+        .add(&api::FINISH_SIGN_ON, sign_on::finish)
         .add(&api::GET_SESSION, super::sessions::get)
         .add(&api::SIGN_OUT, super::sessions::delete)
         .add(&api::STATUS, operations::status)

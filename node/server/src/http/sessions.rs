@@ -9,13 +9,14 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue, Method, Response, header};
 use ring::rand::SystemRandom;
 use verdict_api as api;
+use verdict_cluster::leader_calls::LeaderCall;
 use verdict_config::settings::Role;
 use verdict_config::{Code, TimestampMs};
 
 use super::forwarding::Forwarded;
 use super::keys::{Caller, digest, unknown_key};
 use super::problem::{HandlerResult, Problem};
-use super::{Services, SharedServices, body, caller, json, now};
+use super::{Services, SharedServices, body, caller, json, leader, now};
 use cookie::{Contents, Seal};
 
 type Handled = HandlerResult<Response<Body>>;
@@ -63,6 +64,8 @@ fn describe(services: &Services, caller: &Caller, csrf_token: Option<String>) ->
         role: caller.role,
         flows: caller.scope().flows.map(<[String]>::to_vec),
         is_limited: !caller.scope().is_everything(),
+        reviews: caller.require_reviews().is_ok(),
+        drafts: caller.require_drafts().is_ok(),
         csrf_token,
         generated_percent: generated.map(|percent| percent.load(Ordering::Relaxed)),
     })
@@ -137,9 +140,15 @@ pub(super) async fn get(State(services): SharedServices, request: Request) -> Ha
     with_cookie(describe(&services, &caller(&request)?, token)?, None)
 }
 
-/// Removes the cookie of a session.
+/// Removes the cookie, and ends the session of a sign-on on every node.
 pub(super) async fn delete(State(services): SharedServices, request: Request) -> Handled {
     let session = seal_of(&services).zip(session_of(&services, request.headers()));
+    let caller = caller(&request)?;
+    if caller.session().is_some() {
+        let call = LeaderCall::new(&api::SIGN_OUT, "", &());
+        let revision = leader::ask(&services, Some(&caller), call).await?;
+        leader::catch_up(&services, revision.parse().unwrap_or_default()).await;
+    }
     let cookie = session.map(|(seal, it)| format!("{}=; Path={}; Max-Age=0", seal.name, it.path));
-    with_cookie(describe(&services, &caller(&request)?, None)?, cookie)
+    with_cookie(describe(&services, &caller, None)?, cookie)
 }

@@ -17,11 +17,13 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::EnvelopeInvalid
         | Code::EnvelopeForeign => StatusCode::BAD_REQUEST,
         Code::Unauthenticated
+        | Code::SignOnRefused
         | Code::OperatorUnknown
         | Code::EnvelopeExpired
         | Code::EnvelopeReplayed => StatusCode::UNAUTHORIZED,
         Code::Forbidden
         | Code::OutOfScope
+        | Code::ApprovalMissing
         | Code::ProofMissing
         | Code::KeyNotInCatalogue
         | Code::ProofInvalid
@@ -31,6 +33,7 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::FlowNotFound
         | Code::DecisionNotFound
         | Code::BacktestNotFound
+        | Code::CaseNotFound
         | Code::ModelNotFound
         | Code::ObjectNotFound
         | Code::RouteNotFound => StatusCode::NOT_FOUND,
@@ -43,6 +46,8 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::JobLimit
         | Code::BacktestLimit
         | Code::UnitHeld
+        | Code::CaseState
+        | Code::DraftState
         | Code::RebuildRefused
         | Code::RolloutState
         | Code::MembershipRefused
@@ -98,6 +103,7 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::ClusterForming
         | Code::OutcomeUnknown
         | Code::PeerUnreachable
+        | Code::ProviderUnreachable
         | Code::OutboxFull
         | Code::RowsFull
         | Code::NotReady

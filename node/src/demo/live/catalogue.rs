@@ -14,6 +14,13 @@ mature_after: 1m # 90d in real life
 silence: negative
 ";
 
+const QUEUE: &str = "\
+queue: payments
+description: Payments that the flow sends to review, the highest expected loss first.
+due: 1d
+second_review_percent: 0 # 10 lets you measure how often reviewers agree
+";
+
 /// Files that need traffic, and so come after the history.
 const TRIALS: [(&str, &str); 5] = [
     (
@@ -67,7 +74,7 @@ fn add(catalogue: &Path, file: &str, text: &str) -> Result<(), Failure> {
     if path.exists() { Ok(()) } else { data::write_bytes(&path, text.as_bytes()) }
 }
 
-/// Gives the flow `payment` a label, and indexes for searches.
+/// Gives the flow `payment` a label, a queue, and indexes for searches.
 pub(super) fn prepare(catalogue: &Path) -> Result<(), Failure> {
     let path = catalogue.join("flows/payment.yaml");
     let mut flow = std::fs::read_to_string(&path).map_err(|error| {
@@ -76,7 +83,7 @@ pub(super) fn prepare(catalogue: &Path) -> Result<(), Failure> {
     if flow.lines().any(|line| line.starts_with("label:")) {
         return Ok(());
     }
-    flow = flow.replacen("\nrules:", "\nlabel: fraud\nrules:", 1);
+    flow = flow.replacen("\nrules:", "\nlabel: fraud\nqueue: payments\nrules:", 1);
     for field in ["card_id", "device_id", "merchant_id"] {
         let start = flow.find(&format!("\n  {field}:"));
         let end = start.and_then(|start| Some(start + flow[start..].find(" }")?));
@@ -87,6 +94,7 @@ pub(super) fn prepare(catalogue: &Path) -> Result<(), Failure> {
         }
     }
     add(catalogue, "labels/fraud.yaml", LABEL)?;
+    add(catalogue, "queues/payments.yaml", QUEUE)?;
     data::write_bytes(&path, flow.as_bytes())
 }
 

@@ -1,0 +1,164 @@
+//! Drafts of change sets, their approvals and their publication.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use verdict_config::TimestampMs;
+use verdict_config::definition::ChangeDraft;
+
+use crate::{Area, Deadline, ObjectChange, ObjectReference, Role, Route, TextRequest};
+
+/// A draft with its standing against the current catalogue.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct DraftView {
+    /// Its name.
+    pub name: String,
+    /// The revision of its last change. For a published draft, that of its publication.
+    pub revision: u64,
+    /// Its state.
+    pub state: DraftState,
+    /// The weakest role whose approval it needs; `null` if no guard covers it.
+    pub needs: Option<Role>,
+    /// The objects that have changed since it was saved.
+    pub conflicts: Vec<ObjectReference>,
+    /// The draft. In a list, the values of its changes are empty.
+    pub draft: ChangeDraft,
+}
+
+/// The state of a draft.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum DraftState {
+    /// It needs an approval.
+    Waiting,
+    /// It can be published.
+    Ready,
+    /// It is published at its set time.
+    Scheduled,
+    /// One of its objects has changed. Its approvals have ended: save it again.
+    Outdated,
+    /// It is published.
+    Published,
+}
+
+/// The drafts in the scope of the key.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct DraftList {
+    /// The drafts, newest first.
+    pub drafts: Vec<DraftView>,
+}
+
+/// The name of a draft.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct DraftParameters {
+    /// The draft.
+    pub key: String,
+}
+
+/// The content of a draft.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SaveDraft {
+    /// The reason of the change.
+    #[schemars(length(min = 1, max = 512), regex(pattern = r"\S"))]
+    pub why: String,
+    /// The changes. One without `expected_revision` replaces the object as it is now.
+    pub changes: Vec<ObjectChange>,
+}
+
+/// An approval.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ApproveDraft {
+    /// The `content` of the draft that the approver has read.
+    pub content: String,
+}
+
+/// The order to publish.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PublishDraft {
+    /// The `content` of the draft that the publisher has read.
+    pub content: String,
+    /// The time of the publication; at once if absent.
+    #[serde(default)]
+    pub at: Option<TimestampMs>,
+    /// The reason to publish without an approval. It raises an alert.
+    #[serde(default)]
+    pub emergency: Option<String>,
+}
+
+/// A finished backtest of a draft.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AttachBacktest {
+    /// The id of a backtest that was started with `draft`.
+    pub id: String,
+}
+
+const fn of_draft(route: Route) -> Route {
+    route
+        .area(Area::Changing)
+        .role(Role::Viewer)
+        .counted_as("/v1/drafts")
+        .parameters::<DraftParameters>()
+        .returns::<DraftView>("The draft.")
+        .refuses(&[404, 409, 422])
+}
+
+/// The drafts.
+pub const LIST_DRAFTS: Route = Route::get("/v1/drafts", "list_drafts", "Lists the drafts.")
+    .area(Area::Changing)
+    .role(Role::Viewer)
+    .returns::<DraftList>("The drafts.");
+
+/// One draft.
+pub const GET_DRAFT: Route =
+    of_draft(Route::get("/v1/drafts/{key}", "get_draft", "Returns a draft."));
+
+/// The saving of a draft.
+pub const SAVE_DRAFT: Route =
+    of_draft(Route::post("/v1/drafts/{key}", "save_draft", "Checks a draft and saves it."))
+        .describe("It needs the role editor or the scope `drafts`. New content ends all approvals.")
+        .deadline(Deadline::Activation)
+        .body::<SaveDraft>();
+
+/// The end of a draft.
+pub const DISCARD_DRAFT: Route =
+    of_draft(Route::delete("/v1/drafts/{key}", "discard_draft", "Deletes an unpublished draft."));
+
+/// A comment.
+pub const COMMENT_DRAFT: Route =
+    of_draft(Route::post("/v1/drafts/{key}/comments", "comment_draft", "Adds a comment."))
+        .body::<TextRequest>();
+
+/// The backtest of a draft.
+pub const ATTACH_BACKTEST: Route = of_draft(Route::post(
+    "/v1/drafts/{key}/backtest",
+    "attach_backtest",
+    "Stores the totals of a backtest in its draft.",
+))
+.body::<AttachBacktest>();
+
+/// An approval.
+pub const APPROVE_DRAFT: Route =
+    of_draft(Route::post("/v1/drafts/{key}/approve", "approve_draft", "Approves a draft."))
+        .role(Role::Editor)
+        .body::<ApproveDraft>();
+
+/// A publication.
+pub const PUBLISH_DRAFT: Route = of_draft(Route::post(
+    "/v1/drafts/{key}/publish",
+    "publish_draft",
+    "Publishes a draft, now or at a set time.",
+))
+.role(Role::Editor)
+.deadline(Deadline::Activation)
+.body::<PublishDraft>();
+
+/// The end of an order to publish at a set time.
+pub const UNSCHEDULE_DRAFT: Route = of_draft(Route::delete(
+    "/v1/drafts/{key}/publish",
+    "unschedule_draft",
+    "Cancels the publication at a set time.",
+))
+.role(Role::Editor);

@@ -1,0 +1,396 @@
+//! Cases: decisions that wait for a person, and what the person made of them.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use verdict_config::TimestampMs;
+use verdict_config::definition::{QueueDefinition, ReviewLabel};
+use verdict_config::time::DurationMs;
+
+use crate::{Area, ExplainedDecision, Role, Route, UnitView};
+
+/// A case. It has only ids and hashes, so every node may hold it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Case {
+    /// Its number.
+    pub id: u64,
+    /// The queue.
+    pub queue: String,
+    /// The flow of its decisions.
+    pub flow: String,
+    /// The keyed hash of their unit; `null` if they have none.
+    pub unit_hash: Option<String>,
+    /// The ids of the decisions, in the order in which they joined.
+    pub decisions: Vec<String>,
+    /// The sum of amount times risk over the decisions, each rounded to two digits.
+    pub expected_loss: u64,
+    /// A hash of the first decision's reason codes.
+    pub pattern: String,
+    /// The time of its opening.
+    pub opened_at: TimestampMs,
+    /// The time from which it is overdue.
+    pub due_at: TimestampMs,
+    /// The person who opened it; `null` if its flow did.
+    pub opened_by: Option<String>,
+    /// Its state.
+    pub state: CaseState,
+    /// The reviewer who escalated it last.
+    pub escalated_by: Option<String>,
+    /// The newest lease, which may have ended.
+    pub lease: Option<Lease>,
+    /// The reviews. The last one of a resolved case is its resolution. The first one is hidden
+    /// while the second is due.
+    pub reviews: Vec<Review>,
+    /// The place of its resolution in the stream. It only grows.
+    pub sequence: Option<u64>,
+}
+
+/// The state of a case.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum CaseState {
+    /// It has no review.
+    #[default]
+    Open,
+    /// It waits for a second reviewer.
+    SecondReview,
+    /// Two reviewers disagree. The next review is final.
+    Disputed,
+    /// It has its resolution.
+    Resolved,
+}
+
+/// The right of one reviewer to a case.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Lease {
+    /// Its id.
+    pub id: String,
+    /// The reviewer.
+    pub reviewer: String,
+    /// Its start.
+    pub since: TimestampMs,
+    /// The time from which another reviewer can take the case.
+    pub until: TimestampMs,
+}
+
+/// One reviewer's judgement of a case.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Review {
+    /// The lease under which it was made, with the reviewer.
+    pub lease: Lease,
+    /// The reason, one of the queue's.
+    pub reason: String,
+    /// The label that the reason gives.
+    pub label: ReviewLabel,
+    /// The list to which it adds the unit.
+    pub list: Option<Listing>,
+    /// The time.
+    pub at: TimestampMs,
+}
+
+/// An entry for a case's unit in a list.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Listing {
+    /// The list, one of the queue's.
+    pub name: String,
+    /// The time for which the entry counts, such as `30d`.
+    #[serde(rename = "for")]
+    pub duration: DurationMs,
+}
+
+/// Cases in the order of their queue, or the newest resolved ones.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct CaseList {
+    /// The cases.
+    pub cases: Vec<Case>,
+}
+
+/// A case with all that a reviewer needs.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct CaseContext {
+    /// The case.
+    pub case: Case,
+    /// The rules of its queue.
+    pub queue: QueueDefinition,
+    /// Its newest decision that can be read, with the sensitive fields.
+    pub decision: Option<ExplainedDecision>,
+    /// The newest records of its unit in its flow.
+    pub history: Option<UnitView>,
+    /// The notes, oldest first.
+    pub notes: Vec<CaseNote>,
+    /// Resolved cases of the unit, then of units that share a value with it, then with its pattern.
+    pub similar: Vec<Case>,
+    /// What could not be read, each in a sentence.
+    pub missing: Vec<String>,
+}
+
+/// A note on a case.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct CaseNote {
+    /// The writer.
+    pub by: String,
+    /// The time.
+    pub at: TimestampMs,
+    /// The text.
+    pub text: String,
+}
+
+/// The queues.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct QueueList {
+    /// The queues, by name.
+    pub queues: Vec<Backlog>,
+}
+
+/// The unresolved cases of a queue, in the flows of the key.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Backlog {
+    /// The rules of the queue.
+    pub definition: QueueDefinition,
+    /// The number of cases.
+    pub open: u64,
+    /// Those that a reviewer holds.
+    pub leased: u64,
+    /// Those that are overdue.
+    pub overdue: u64,
+    /// The earliest due time.
+    pub first_due_at: Option<TimestampMs>,
+}
+
+/// The backlog of a queue, and its work in a period.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct QueueReport {
+    /// The backlog.
+    pub backlog: Backlog,
+    /// The resolutions that the other fields count: the newest 10,000 of the period.
+    pub resolved: u64,
+    /// Those after the due time.
+    pub late: u64,
+    /// The median and the 90th percentile of the time from opening to resolution.
+    pub waited_ms: Option<[i64; 2]>,
+    /// The median and the 90th percentile of the time from a lease to its review.
+    pub handled_ms: Option<[i64; 2]>,
+    /// The reviewers, by name.
+    pub reviewers: Vec<ReviewerReport>,
+    /// The members whose outcomes could not be read.
+    pub silent: Vec<u64>,
+}
+
+/// The work of one reviewer.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ReviewerReport {
+    /// The name.
+    pub reviewer: String,
+    /// The number of reviews.
+    pub reviews: u64,
+    /// Equal labels, and comparisons, where two people reviewed a case blind.
+    pub with_others: [u64; 2],
+    /// Equal labels, and comparisons, where a reported outcome labels the case's first decision.
+    /// At most 1,000 cases are compared, spread evenly over the period.
+    pub with_outcomes: [u64; 2],
+}
+
+/// The name of a queue, with what to read of it.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct QueueParameters {
+    /// The queue.
+    pub key: String,
+}
+
+/// The parameters of [`GET_QUEUE`].
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct ReportParameters {
+    /// The queue.
+    pub key: String,
+    /// The start of the period.
+    pub since: Option<TimestampMs>,
+    /// Its end.
+    pub until: Option<TimestampMs>,
+}
+
+/// The parameters of [`LIST_CASES`].
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct CaseListParameters {
+    /// The queue.
+    pub key: String,
+    /// Whether to list resolved cases in place of the others.
+    pub resolved: Option<bool>,
+    /// The most cases; 50 if absent.
+    #[schemars(range(min = 1, max = 1000))]
+    pub limit: Option<u64>,
+}
+
+/// The number of a case.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct CaseParameters {
+    /// The case.
+    #[schemars(range(min = 0, max = 9_007_199_254_740_991_u64))]
+    pub key: u64,
+}
+
+/// Decisions for which to open cases.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct OpenCases {
+    /// The ids of the decisions.
+    #[schemars(length(min = 1, max = 1000))]
+    pub decision_ids: Vec<String>,
+}
+
+/// What became of decisions for which cases were opened.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct OpenedCases {
+    /// The cases that are new, or that a decision has joined.
+    pub cases: Vec<u64>,
+    /// The decisions that were in a case already.
+    pub known: Vec<String>,
+    /// The decisions that are absent, erased, tests, or of a flow outside the key.
+    pub not_found: Vec<String>,
+}
+
+/// The request for a lease.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TakeRequest {
+    /// An id with which a retry gets the same case.
+    #[serde(default)]
+    #[schemars(length(max = 128))]
+    pub request_id: Option<String>,
+}
+
+/// The case that a reviewer has taken.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct NextCase {
+    /// The case; `null` if none waits for this reviewer.
+    pub case: Option<Case>,
+}
+
+/// The end of a lease without a review.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct LeaveRequest {
+    /// The id of the lease. Without it, any lease under the caller's name counts.
+    #[serde(default)]
+    pub lease: Option<String>,
+}
+
+/// A review.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ResolveRequest {
+    /// One of the queue's reasons.
+    pub reason: String,
+    /// The id of the lease. Without it, any lease under the caller's name counts.
+    #[serde(default)]
+    pub lease: Option<String>,
+    /// The number of decisions that the reviewer saw. The review fails if more have joined.
+    #[serde(default)]
+    pub decisions_seen: Option<u32>,
+    /// A list to which the resolution adds the unit.
+    #[serde(default)]
+    pub list: Option<Listing>,
+}
+
+/// A note or a comment.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TextRequest {
+    /// The text.
+    #[schemars(length(min = 1, max = 2000))]
+    pub text: String,
+}
+
+const fn of_cases(route: Route, role: Role) -> Route {
+    route.area(Area::Reviewing).role(role).counted_as("/v1/cases").refuses(&[404, 409, 421, 422])
+}
+
+const fn verb(path: &'static str, operation: &'static str, summary: &'static str) -> Route {
+    of_cases(Route::post(path, operation, summary), Role::Reviewer)
+        .parameters::<CaseParameters>()
+        .returns::<Case>("The case.")
+}
+
+/// The queues.
+pub const LIST_QUEUES: Route =
+    of_cases(Route::get("/v1/queues", "list_queues", "Lists the queues."), Role::Viewer)
+        .returns::<QueueList>("The queues with their backlogs.");
+
+/// The report of a queue.
+pub const GET_QUEUE: Route = of_cases(
+    Route::get("/v1/queues/{key}", "get_queue", "Returns a queue's backlog, times and reviewers."),
+    Role::Viewer,
+)
+.parameters::<ReportParameters>()
+.returns::<QueueReport>("The report.");
+
+/// The cases of a queue.
+pub const LIST_CASES: Route = of_cases(
+    Route::get("/v1/queues/{key}/cases", "list_cases", "Lists the cases of a queue."),
+    Role::Viewer,
+)
+.parameters::<CaseListParameters>()
+.returns::<CaseList>("The cases.");
+
+/// The opening of cases by a person.
+pub const OPEN_CASES: Route = of_cases(
+    Route::post("/v1/queues/{key}/cases", "open_cases", "Opens cases for recorded decisions."),
+    Role::Editor,
+)
+.parameters::<QueueParameters>()
+.body::<OpenCases>()
+.returns::<OpenedCases>("What became of the decisions.");
+
+/// The next case.
+pub const NEXT_CASE: Route = of_cases(
+    Route::post("/v1/queues/{key}/next", "next_case", "Takes the next case with a lease."),
+    Role::Reviewer,
+)
+.parameters::<QueueParameters>()
+.optional_body::<TakeRequest>()
+.returns::<NextCase>("The case.");
+
+/// One case.
+pub const GET_CASE: Route =
+    of_cases(Route::get("/v1/cases/{key}", "get_case", "Returns a case."), Role::Viewer)
+        .parameters::<CaseParameters>()
+        .returns::<Case>("The case.");
+
+/// What a reviewer sees.
+pub const CASE_CONTEXT: Route = of_cases(
+    Route::get(
+        "/v1/cases/{key}/context",
+        "case_context",
+        "Returns a case with its decision, history, notes and similar cases.",
+    ),
+    Role::Reviewer,
+)
+.parameters::<CaseParameters>()
+.returns::<CaseContext>("The case and its context.");
+
+/// A lease on one case.
+pub const TAKE_CASE: Route =
+    verb("/v1/cases/{key}/take", "take_case", "Takes a case, or extends the caller's lease.")
+        .optional_body::<TakeRequest>();
+
+/// The return of a case.
+pub const RELEASE_CASE: Route =
+    verb("/v1/cases/{key}/release", "release_case", "Returns a case to its queue.")
+        .optional_body::<LeaveRequest>();
+
+/// The escalation of a case.
+pub const ESCALATE_CASE: Route = verb(
+    "/v1/cases/{key}/escalate",
+    "escalate_case",
+    "Passes a case to another queue or reviewer.",
+)
+.optional_body::<LeaveRequest>();
+
+/// The review of a case.
+pub const RESOLVE_CASE: Route =
+    verb("/v1/cases/{key}/resolve", "resolve_case", "Reviews a case with a reason.")
+        .body::<ResolveRequest>();
+
+/// A new note.
+pub const ADD_NOTE: Route = verb("/v1/cases/{key}/notes", "add_note", "Adds a note to a case.")
+    .body::<TextRequest>()
+    .returns::<CaseNote>("The note.");

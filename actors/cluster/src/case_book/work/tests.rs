@@ -1,0 +1,107 @@
+use verdict_config::definition::ReviewLabel;
+use verdict_consensus::OrderedMap;
+
+use super::*;
+
+const MINUTE: i64 = 60_000;
+
+fn queue() -> QueueDefinition {
+    QueueDefinition { queue: "desk".to_owned(), ..QueueDefinition::default() }
+}
+
+fn decision(id: u128, unit: &str, expected_loss: u64) -> Reviewable {
+    let (flow, unit_hash) = ("payment".to_owned(), Some(unit.to_owned()));
+    Reviewable { id, flow, unit_hash, expected_loss, ..Reviewable::default() }
+}
+
+fn book_of(decisions: Vec<Reviewable>) -> Book {
+    let mut book = Book::default();
+    book.open(&queue(), decisions, (None, TimestampMs(0)));
+    book
+}
+
+fn at(name: &str, minute: i64) -> Reviewer<'_> {
+    Reviewer { name, now: TimestampMs(minute * MINUTE) }
+}
+
+fn next(book: &mut Book, reviewer: Reviewer<'_>, lease: &str) -> Option<u64> {
+    let taken = book.take_next((&queue(), &["desk/payment".to_owned()]), reviewer, lease);
+    taken.unwrap().map(|case| case.id)
+}
+
+fn review(
+    book: &mut Book,
+    queue: &QueueDefinition,
+    name: &str,
+    reason: &str,
+) -> Result<Case, String> {
+    let request = ResolveRequest { reason: reason.to_owned(), ..ResolveRequest::default() };
+    book.review((queue, book.case(1).unwrap()), at(name, 1), request, 50).map_err(|it| it.detail)
+}
+
+#[test]
+fn decisions_of_a_unit_join_its_case_once_and_raise_its_rank() {
+    let mut book = book_of(vec![decision(1, "a", 30), decision(2, "b", 50), decision(3, "a", 30)]);
+    let again = book.open(&queue(), vec![decision(3, "a", 30)], (None, TimestampMs(0)));
+    assert_eq!((again.cases.len(), again.known.len()), (0, 1));
+    assert_eq!(book.case(1).map(|it| (it.decisions.len(), it.expected_loss)), Some((2, 60)));
+    assert_eq!(next(&mut book, at("ann", 0), "1"), Some(1));
+    review(&mut book, &queue(), "ann", "fraud").unwrap();
+    assert_eq!(book.open(&queue(), vec![decision(4, "a", 1)], (None, TimestampMs(0))).cases, [3]);
+}
+
+#[test]
+fn a_lease_keeps_others_away_until_it_ends() {
+    let mut book = book_of(vec![decision(1, "a", 1)]);
+    assert_eq!(next(&mut book, at("ann", 0), "1"), Some(1));
+    assert_eq!(next(&mut book, at("ann", 0), "1"), Some(1), "a retry");
+    assert_eq!(next(&mut book, at("bo", 9), "2"), None);
+    assert_eq!(next(&mut book, at("bo", 10), "2"), Some(1));
+    assert!(review(&mut book, &queue(), "ann", "fraud").unwrap_err().contains("not yours"));
+    let resolved = review(&mut book, &queue(), "bo", "fraud").unwrap();
+    assert_eq!(review(&mut book, &queue(), "bo", "fraud"), Ok(resolved), "a retry");
+    assert!(review(&mut book, &queue(), "bo", "legitimate").unwrap_err().contains("is resolved"));
+    assert_eq!(book.resolved_after(0).count(), 1);
+}
+
+#[test]
+fn a_sample_needs_a_second_person_and_a_dispute_a_third() {
+    for (percent, state) in [(50, CaseState::Resolved), (51, CaseState::SecondReview)] {
+        let (mut book, queue) = (
+            book_of(vec![decision(1, "a", 1)]),
+            QueueDefinition { second_review_percent: percent, ..queue() },
+        );
+        next(&mut book, at("ann", 0), "1");
+        assert_eq!(review(&mut book, &queue, "ann", "fraud").unwrap().state, state);
+        assert_eq!(next(&mut book, at("ann", 0), "2"), None);
+        if state == CaseState::SecondReview {
+            next(&mut book, at("bo", 0), "3");
+            assert_eq!(
+                review(&mut book, &queue, "bo", "legitimate").unwrap().state,
+                CaseState::Disputed
+            );
+            next(&mut book, at("cy", 0), "4");
+            let last = review(&mut book, &queue, "cy", "legitimate").unwrap();
+            assert_eq!(
+                (last.state, last.reviews[2].label),
+                (CaseState::Resolved, ReviewLabel::Negative)
+            );
+        }
+    }
+}
+
+#[test]
+fn another_leader_derives_the_same_order_from_the_writes() {
+    let mut book = book_of(vec![decision(1, "a", 1), decision(2, "b", 3), decision(3, "c", 2)]);
+    next(&mut book, at("ann", 0), "1");
+    let mut stored = OrderedMap::default();
+    for (name, value) in book.into_writes().unwrap() {
+        stored.insert(name, value.unwrap());
+    }
+    let mut other = Book::default();
+    other.follow((&stored, 0));
+    assert_eq!(
+        ["2", "3", "4"].map(|it| next(&mut other, at("bo", 0), it)),
+        [Some(3), Some(1), None]
+    );
+}

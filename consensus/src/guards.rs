@@ -1,0 +1,214 @@
+//! The leader's check that no person changes a guarded object alone. Pure.
+//!
+//! The proposer calls it for every change set, so it covers every way in. A guarded change passes
+//! only beside the draft that it publishes, and only the leader writes drafts.
+
+use verdict_config::definition::{
+    ChangeDraft, DraftedChange, GuardDefinition, LEARNING_AUTHOR, LearningDefinition, LearningJob,
+    QueueDefinition, RolloutAction, RolloutDefinition,
+};
+use verdict_config::kinds::Kind;
+use verdict_config::settings::Role;
+use verdict_config::{Code, FromText, ObjectKind, ObjectType};
+
+use crate::catalogue::Catalogue;
+use crate::command::{Change, ChangeSet, Op};
+use crate::digest::ContentHash;
+use crate::proof::Denied;
+use crate::rollouts;
+
+/// The first cluster version with queues, guards, drafts and sessions.
+pub const PEOPLE_SINCE: u16 = 11;
+
+/// What the guards of some changes demand together.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Demand {
+    /// The first guarded object, as `KIND/NAME`.
+    pub object: String,
+    /// The weakest role that may approve.
+    pub role: Role,
+    /// The weakest role that may override; `None` if a guard itself changes.
+    pub override_role: Option<Role>,
+    /// The revision at which the newest of these guards changed.
+    revision: u64,
+}
+
+impl Demand {
+    /// Returns whether a draft has the approval of a second person with the role.
+    #[must_use]
+    pub fn is_met_by(&self, draft: &ChangeDraft) -> bool {
+        draft.approvals.iter().any(|approval| {
+            approval.role >= self.role
+                && approval.content == draft.content
+                && !draft.authors.contains(&approval.by)
+        })
+    }
+
+    /// Returns the error for a change without that approval.
+    #[must_use]
+    pub fn refusal(&self) -> Denied {
+        let Self { object, role, .. } = self;
+        let detail =
+            format!("{object} is guarded: a second person with the role {role} must approve");
+        Denied::new(Code::ApprovalMissing, detail)
+    }
+}
+
+/// Returns the changes of a draft as the log takes them.
+#[must_use]
+pub fn changes_of(draft: &ChangeDraft) -> Vec<Change> {
+    let convert = |DraftedChange { kind, name, expected_revision, body }: &DraftedChange| {
+        let change = match body.is_null() {
+            true => Change::delete(*kind, name),
+            false => Change::put(*kind, name, body.to_string()),
+        };
+        change.expecting(*expected_revision)
+    };
+    draft.changes.iter().map(convert).collect()
+}
+
+/// Returns the hash of a draft's reason and changes, which an approval names.
+#[must_use]
+pub fn content_of(draft: &ChangeDraft) -> String {
+    ContentHash::of(&serde_json::to_vec(&(&draft.why, &draft.changes)).unwrap_or_default()).to_hex()
+}
+
+/// Returns what the guards demand for changes, or `None` if one person may make them.
+#[must_use]
+pub fn demand(catalogue: &Catalogue, changes: &[Change]) -> Option<Demand> {
+    let guards = catalogue.of_kind(ObjectKind::Guard);
+    let guards: Vec<(u64, GuardDefinition)> =
+        guards.filter_map(|object| Some((object.revision, object.parse().ok()?))).collect();
+    let mut found: Option<Demand> = None;
+    for change in changes.iter().filter(|it| !guards.is_empty() && !is_urgent(catalogue, it)) {
+        for (kind, name) in published_by(catalogue, change) {
+            for (revision, guard) in guards.iter().filter(|(_, it)| it.covers(kind, &name)) {
+                let all = found.get_or_insert_with(|| Demand {
+                    object: format!("{kind}/{name}"),
+                    role: guard.role,
+                    override_role: Some(guard.override_role),
+                    revision: 0,
+                });
+                all.role = all.role.max(guard.role);
+                all.revision = all.revision.max(*revision);
+                let overriding = all.override_role.filter(|_| kind != ObjectKind::Guard);
+                all.override_role = overriding.map(|role| role.max(guard.override_role));
+            }
+        }
+    }
+    found
+}
+
+/// Returns the objects that a change publishes, at once or later by the cluster's own steps.
+fn published_by(catalogue: &Catalogue, change: &Change) -> Vec<(ObjectKind, String)> {
+    let mut objects = vec![(change.kind, change.name.clone())];
+    let body = change.body.as_deref().unwrap_or_default();
+    if change.kind == ObjectKind::Rollout
+        && let Ok(rollout) = RolloutDefinition::from_text(body)
+        && rollout.validate(&change.name).is_empty()
+    {
+        objects
+            .extend(rollouts::reach(catalogue, &rollout).into_iter().map(|it| (it.kind, it.name)));
+    }
+    if change.kind == ObjectKind::Learning
+        && let Ok(learning) = LearningDefinition::from_text(body)
+    {
+        objects.extend([(ObjectKind::Alias, learning.learning), (ObjectKind::Flow, learning.flow)]);
+    }
+    if change.kind == ObjectKind::Queue
+        && let Ok(queue) = QueueDefinition::from_text(body)
+    {
+        objects.extend(queue.lists.into_iter().map(|list| (ObjectKind::List, list)));
+    }
+    objects
+}
+
+/// Returns whether a change only stops something: a kill switch, a freeze, or the end of a key.
+fn is_urgent(catalogue: &Catalogue, change: &Change) -> bool {
+    match (change.object_type(), change.op) {
+        (ObjectType::Key, Op::Delete) | (ObjectType::AutomationFreeze, Op::Put) => true,
+        (ObjectType::Flag, Op::Put) => is_kill(catalogue, change).unwrap_or(false),
+        _ => false,
+    }
+}
+
+fn is_kill(catalogue: &Catalogue, change: &Change) -> Option<bool> {
+    type Fields = serde_json::Map<String, serde_json::Value>;
+    let mut before: Fields = catalogue.get(&change.object().ok()?)?.parse().ok()?;
+    let mut after = Fields::from_text(change.body.as_deref()?).ok()?;
+    before.shift_remove("off");
+    Some(after.shift_remove("off")?.is_string() && before == after)
+}
+
+fn parse_put<T: FromText>(set: &ChangeSet, kind: ObjectKind) -> Option<T> {
+    let mut puts = set.changes.iter().filter(|change| change.kind == kind);
+    puts.find_map(|change| T::from_text(change.body.as_deref()?).ok())
+}
+
+/// Checks a change set against the guards of the catalogue before it.
+///
+/// # Errors
+/// [`Code::ApprovalMissing`] with the first guarded object.
+pub fn check(catalogue: &Catalogue, set: &ChangeSet, author: &str) -> Result<(), Denied> {
+    if catalogue.of_kind(ObjectKind::Guard).next().is_none() || catalogue.is_repeat(set) {
+        return Ok(());
+    }
+    if let Some((key, state)) = rollouts::written_state(&set.changes) {
+        let is_start = state.last.action == RolloutAction::Start;
+        return if is_start { check_start(catalogue, key) } else { Ok(()) };
+    }
+    if author == LEARNING_AUTHOR {
+        return check_learning(catalogue, set);
+    }
+    // Only the names of the cluster's own authors have a colon.
+    let Some(demand) = demand(catalogue, &set.changes).filter(|_| !author.contains(':')) else {
+        return Ok(());
+    };
+    let draft = parse_put::<ChangeDraft>(set, ObjectKind::ChangeDraft).unwrap_or_default();
+    let is_allowed = draft.published.as_ref().is_some_and(|publication| {
+        let may_override = demand.override_role.is_some_and(|role| publication.role >= role);
+        demand.is_met_by(&draft) || (may_override && publication.emergency.is_some())
+    });
+    if is_allowed { Ok(()) } else { Err(demand.refusal()) }
+}
+
+/// Checks that a starting rollout has passed today's guards. Its later steps need no more.
+fn check_start(catalogue: &Catalogue, key: &str) -> Result<(), Denied> {
+    let mut rollouts = catalogue.of_kind(ObjectKind::Rollout);
+    let Some(rollout) = rollouts.find(|it| it.id.name.as_str() == key) else { return Ok(()) };
+    let put = Change::put(ObjectKind::Rollout, key, &*rollout.body);
+    let newer = demand(catalogue, &[put]).filter(|demand| demand.revision > rollout.revision);
+    newer.map_or(Ok(()), |Demand { object, .. }| {
+        let detail =
+            format!("the rollout is older than the guard of {object}: publish it as a draft");
+        Err(Denied::new(Code::ApprovalMissing, detail))
+    })
+}
+
+/// Checks that reviewers may add to a list, because their queue of a revision has passed its guards.
+///
+/// # Errors
+/// [`Code::ApprovalMissing`].
+pub fn check_listing(catalogue: &Catalogue, list: &str, queue_revision: u64) -> Result<(), Denied> {
+    let guarded = demand(catalogue, &[Change::delete(ObjectKind::List, list)]);
+    guarded.filter(|it| it.revision > queue_revision).map_or(Ok(()), |Demand { object, .. }| {
+        let detail =
+            format!("the queue is older than the guard of {object}: publish it as a draft");
+        Err(Denied::new(Code::ApprovalMissing, detail))
+    })
+}
+
+/// Checks that a person has approved the model which a learning job rolls out to a guarded place.
+fn check_learning(catalogue: &Catalogue, set: &ChangeSet) -> Result<(), Denied> {
+    let is_rollout = |it: &&Change| it.kind == ObjectKind::Rollout && it.op == Op::Put;
+    let rollouts: Vec<Change> = set.changes.iter().filter(is_rollout).cloned().collect();
+    let job = parse_put::<LearningJob>(set, ObjectKind::LearningJob);
+    let is_approved = job.is_some_and(|job| job.approved_by.is_some());
+    demand(catalogue, &rollouts).filter(|_| !is_approved).map_or(
+        Ok(()),
+        |Demand { object, .. }| {
+            let detail = format!("{object} is guarded: name `approvers` in the learning object");
+            Err(Denied::new(Code::ApprovalMissing, detail))
+        },
+    )
+}

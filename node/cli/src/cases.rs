@@ -1,0 +1,228 @@
+//! The commands `cases` and `stream`.
+
+mod opening;
+mod tables;
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand, ValueEnum};
+use serde_json::json;
+use verdict_api::{self as api, Case, Listing, NextCase, ResolveRequest, Route, StreamPage};
+use verdict_config::time::DurationMs;
+use verdict_config::{ObjectKind, TimestampMs};
+
+use crate::admin::changes::request_id;
+use crate::client::{HttpClient, call_route};
+use crate::output::Output;
+use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure, completion, data};
+
+/// Arguments of `cases`.
+#[derive(Debug, Args)]
+pub struct CasesArgs {
+    #[command(subcommand)]
+    command: CaseCommand,
+}
+
+#[derive(Debug, Args)]
+struct QueueName {
+    /// The queue.
+    #[arg(add = completion::object_names(ObjectKind::Queue))]
+    queue: String,
+}
+
+#[derive(Debug, Args)]
+struct CaseNumber {
+    /// Number of the case.
+    case: u64,
+}
+
+#[derive(Debug, Subcommand)]
+enum CaseCommand {
+    /// Show the queues with their backlogs.
+    #[command(after_help = "Example: verdict cases queues")]
+    Queues,
+    /// Show a queue's backlog and times, and how often each reviewer agrees with others and with outcomes.
+    #[command(after_help = "Example: verdict cases report payments --since 2026-12-01")]
+    Report {
+        #[command(flatten)]
+        name: QueueName,
+        /// Count resolutions from this time on.
+        #[arg(long, value_name = "TIME", value_parser = TimestampMs::parse)]
+        since: Option<TimestampMs>,
+        /// Count resolutions before this time.
+        #[arg(long, value_name = "TIME", value_parser = TimestampMs::parse)]
+        until: Option<TimestampMs>,
+    },
+    /// List the waiting cases of a queue in their order.
+    #[command(after_help = "Example: verdict cases list payments --resolved")]
+    List {
+        #[command(flatten)]
+        name: QueueName,
+        /// List the newest resolved cases.
+        #[arg(long)]
+        resolved: bool,
+        /// The most cases, up to 1000.
+        #[arg(long, value_name = "COUNT", default_value_t = 50)]
+        limit: u64,
+    },
+    /// Take the next case with a lease, and show it.
+    #[command(after_help = "Example: verdict cases next payments")]
+    Next(QueueName),
+    /// Show a case with its decision, the unit's history, notes and similar cases.
+    #[command(after_help = "Example: verdict cases show 17")]
+    Show(CaseNumber),
+    /// Take one case, or extend your lease.
+    #[command(after_help = "Example: verdict cases take 17")]
+    Take(CaseNumber),
+    /// Add a note to a case.
+    #[command(after_help = "Example: verdict cases note 17 \"the customer confirmed by phone\"")]
+    Note {
+        #[command(flatten)]
+        number: CaseNumber,
+        /// The note.
+        text: String,
+    },
+    /// Resolve a case that you have taken.
+    #[command(
+        after_help = "Example: verdict cases resolve 17 fraud --list blocked_accounts --for 30d"
+    )]
+    Resolve {
+        #[command(flatten)]
+        number: CaseNumber,
+        /// One of the queue's reasons.
+        reason: String,
+        /// Add the unit to this list.
+        #[arg(long, value_name = "LIST", requires = "duration")]
+        list: Option<String>,
+        /// The time for which the unit stays in the list.
+        #[arg(long = "for", value_name = "TIME", requires = "list", value_parser = duration)]
+        duration: Option<DurationMs>,
+    },
+    /// Pass a case that you have taken to the next queue, or to another reviewer.
+    #[command(after_help = "Example: verdict cases escalate 17")]
+    Escalate(CaseNumber),
+    /// Return a case that you have taken to its queue.
+    #[command(after_help = "Example: verdict cases release 17")]
+    Release(CaseNumber),
+    /// Open cases for the decisions of a search or of a recall.
+    #[command(after_help = opening::HELP)]
+    Open(Box<opening::OpenArgs>),
+}
+
+fn duration(text: &str) -> Result<DurationMs, String> {
+    serde_json::from_value(text.into()).map_err(|error| error.to_string())
+}
+
+/// Runs a command for cases.
+pub fn run(arguments: &CasesArgs, client: &mut HttpClient, output: &Output) -> CommandResult {
+    use CaseCommand as C;
+    let of = |route: &Route, number: &CaseNumber| route.call(&json!({ "key": number.case }));
+    let step = match &arguments.command {
+        C::Open(arguments) => return opening::run(arguments, client, output),
+        C::Queues => {
+            let response = call_route(client, api::LIST_QUEUES.call(&()))?;
+            return response
+                .show(output, |list: api::QueueList| tables::backlogs(&list.queues, output));
+        }
+        C::Report { name, since, until } => {
+            let call =
+                api::GET_QUEUE.call(&json!({ "key": name.queue, "since": since, "until": until }));
+            return call_route(client, call)?.show(output, |report| tables::report(report, output));
+        }
+        C::List { name, resolved, limit } => {
+            let call = api::LIST_CASES
+                .call(&json!({ "key": name.queue, "resolved": resolved, "limit": limit }));
+            return call_route(client, call)?
+                .show(output, |list: api::CaseList| tables::cases(&list.cases, output));
+        }
+        C::Next(name) => {
+            let call = api::NEXT_CASE.call(&json!({ "key": name.queue }));
+            let taken = call_route(client, call.body(&json!({ "request_id": request_id() })))?;
+            return match taken.read::<NextCase>()?.case {
+                Some(case) => show(client, case.id, output),
+                None => taken.show(output, |_: NextCase| output.print("No case waits for you.")),
+            };
+        }
+        C::Show(number) => return show(client, number.case, output),
+        C::Note { number, text } => {
+            let noted =
+                call_route(client, of(&api::ADD_NOTE, number).body(&json!({ "text": text })))?;
+            return noted.show(output, |note: api::CaseNote| {
+                output.print(format!("Noted as {}.", note.by))
+            });
+        }
+        C::Resolve { number, reason, list, duration } => {
+            let list =
+                list.clone().zip(*duration).map(|(name, duration)| Listing { name, duration });
+            let request =
+                ResolveRequest { reason: reason.clone(), list, ..ResolveRequest::default() };
+            of(&api::RESOLVE_CASE, number).body(&request)
+        }
+        C::Take(number) => of(&api::TAKE_CASE, number).body(&json!({})),
+        C::Escalate(number) => of(&api::ESCALATE_CASE, number).body(&json!({})),
+        C::Release(number) => of(&api::RELEASE_CASE, number).body(&json!({})),
+    };
+    call_route(client, step)?.show(output, |case: Case| tables::cases(&[case], output))
+}
+
+fn show(client: &mut HttpClient, case: u64, output: &Output) -> CommandResult {
+    let response = call_route(client, api::CASE_CONTEXT.call(&json!({ "key": case })))?;
+    response.show(output, |context| tables::context(&context, output))
+}
+
+/// Arguments of `stream`.
+#[derive(Debug, Args)]
+pub struct StreamArgs {
+    /// The items to read.
+    #[arg(value_enum)]
+    items: Items,
+    /// File with the cursor. The command begins there, and stores it after each page.
+    #[arg(long, value_name = "FILE")]
+    cursor_file: Option<PathBuf>,
+    /// Read only the items of this flow.
+    #[arg(long, value_name = "FLOW")]
+    flow: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Items {
+    Resolutions,
+    Decisions,
+    Outcomes,
+}
+
+/// Prints the items of a stream up to its present end, one line of JSON each.
+pub fn stream(arguments: &StreamArgs, client: &mut HttpClient, output: &Output) -> CommandResult {
+    let StreamArgs { items, cursor_file, flow } = arguments;
+    let route =
+        [&api::STREAM_RESOLUTIONS, &api::STREAM_DECISIONS, &api::STREAM_OUTCOMES][*items as usize];
+    let stored =
+        cursor_file.as_deref().filter(|file| file.exists()).map(data::read_bytes).transpose()?;
+    let mut cursor = stored.map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned());
+    let mut status = EXIT_OK;
+    loop {
+        let call =
+            route.call(&api::StreamParameters { cursor, flow: flow.clone(), limit: Some(1_000) });
+        let page: StreamPage = call_route(client, call)?.read()?;
+        let mut lines = crate::output::json_lines();
+        let written = page.items.iter().try_for_each(|item| writeln!(lines, "{item}"));
+        written
+            .and_then(|()| lines.flush())
+            .map_err(|error| Failure::new(crate::error_text::io(&error)))?;
+        cursor_file.iter().try_for_each(|file| data::write_bytes(file, page.cursor.as_bytes()))?;
+        if page.has_gap {
+            output.warn("items after the cursor have expired, and are missing");
+            status = EXIT_FAULTS;
+        }
+        if !page.more {
+            page.flows_left_out
+                .iter()
+                .for_each(|(flow, why)| output.warn(format!("{flow} is left out: {why}")));
+            page.silent
+                .iter()
+                .for_each(|node| output.warn(format!("the items of node {node} come later")));
+            return Ok(if page.silent.is_empty() { status } else { EXIT_FAULTS });
+        }
+        cursor = Some(page.cursor);
+    }
+}

@@ -1,0 +1,46 @@
+//! The routes of the sign-on by OpenID Connect. They need no key.
+
+use axum::extract::{Request, State};
+use axum::http::{HeaderValue, header};
+use verdict_api as api;
+use verdict_cluster::Cluster;
+use verdict_cluster::leader_calls::LeaderCall;
+use verdict_config::Code;
+
+use super::admin::cluster;
+use super::leader::{Handled, ask, catch_up};
+use super::problem::Problem;
+use super::{SharedServices, body, json};
+
+const BODY_BYTES_MAX: usize = 16 << 10;
+
+fn private(value: &impl serde::Serialize) -> Handled {
+    let mut response = json(value)?;
+    response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    Ok(response)
+}
+
+/// Returns whether people can sign on.
+pub(super) async fn offer(State(services): SharedServices, _: Request) -> Handled {
+    json(&api::SignOnOffer {
+        offered: services.cluster.as_ref().is_some_and(Cluster::offers_sign_on),
+    })
+}
+
+/// Returns the provider's address for a sign-on.
+pub(super) async fn begin(State(services): SharedServices, request: Request) -> Handled {
+    let api::BeginSignOn { redirect_uri } =
+        body::json(request, BODY_BYTES_MAX, &services.http).await?;
+    private(&cluster(&services)?.begin_sign_on(redirect_uri).await?)
+}
+
+/// Has the leader exchange the provider's code for a session.
+pub(super) async fn finish(State(services): SharedServices, request: Request) -> Handled {
+    let request: api::FinishSignOn = body::json(request, BODY_BYTES_MAX, &services.http).await?;
+    let response =
+        ask(&services, None, LeaderCall::new(&api::FINISH_SIGN_ON, "", &request)).await?;
+    let session: api::SignedOn =
+        serde_json::from_str(&response).map_err(|_| Problem::of(Code::Internal))?;
+    catch_up(&services, session.revision).await;
+    private(&session)
+}

@@ -1,0 +1,160 @@
+//! Tests of cases, drafts and approvals in real processes. `node/console/tests` has the sign-on.
+
+#[path = "people/cases.rs"]
+mod cases;
+#[path = "people/drafts.rs"]
+mod drafts;
+#[path = "people/faults.rs"]
+mod faults;
+#[path = "people/roles.rs"]
+mod roles;
+
+use serde_json::{Value as Json, json};
+
+use crate::admin::CommandOutput;
+use crate::cluster::harness::{Cluster, JsonResponse, read_response};
+use crate::experiments::support::{change, put};
+use crate::process::eventually;
+use crate::rollouts::controller::shop::Shop;
+
+/// The name of a key is also its secret.
+fn key(name: &str, mut rights: Json) -> Json {
+    rights["hash"] = verdict_config::model::sha256_hex(name.as_bytes()).into();
+    put("key", name, &rights)
+}
+
+/// Returns rules that send amounts above a limit to review.
+fn rules(limit: u64) -> Json {
+    let rule = |id, when: &str, outcome| json!({ "id": id, "when": when, "then": { "outcome": outcome, "reason": "RISK" } });
+    json!({ "rule_set": "limits", "flow": "pay", "rules": [
+        rule("large", &format!("amount > {limit}"), "review"),
+        rule("blocked", r#"listed("cards", card)"#, "block"),
+    ]})
+}
+
+/// A cluster whose flow `pay` has the queue `desk`, and keys for people.
+struct Team {
+    cluster: Cluster,
+}
+
+impl Team {
+    fn new(regions: &[&str], settings: &str, mut queue: Json) -> Self {
+        let cluster = Shop::open(regions, settings).cluster;
+        let fields = json!({ "card": { "type": "symbol", "sensitive": true }, "amount": { "type": "int" }, "country": { "type": "symbol" } });
+        let flow = json!({ "flow": "pay", "unit": "card", "rules": ["limits"], "score": { "base": 200 },
+            "label": "fraud", "queue": "desk", "fields": fields });
+        let label = json!({ "label": "fraud", "mature_after": "30d", "silence": "negative",
+            "outcomes": [{ "outcome": "chargeback", "means": "positive" }] });
+        (queue["queue"], queue["lists"]) = (json!("desk"), json!(["cards"]));
+        let mut objects = vec![
+            put("flow", "pay", &flow),
+            put("label", "fraud", &label),
+            put("queue", "desk", &queue),
+            put("list", "cards", &json!({ "entries": [] })),
+            put("rule_set", "limits", &rules(100)),
+            key("drafter", json!({ "role": "viewer", "drafts": true })),
+            key("ann", json!({ "role": "reviewer" })),
+            key("bo", json!({ "role": "reviewer" })),
+        ];
+        let roles = ["decider", "viewer", "reviewer", "editor", "releaser", "operator"];
+        objects.extend(roles.map(|role| key(role, json!({ "role": role }))));
+        let team = Self { cluster };
+        team.put(&objects);
+        team
+    }
+
+    /// Applies changes, and waits until every node serves them.
+    fn put(&self, objects: &[Json]) {
+        let revision = change(&self.cluster, objects);
+        for node in 0..self.cluster.nodes.len() {
+            eventually(
+                || self.cluster.get(node, "/v1/status", revision).map(|it| it.status),
+                |it| *it == Some(200),
+            );
+        }
+    }
+
+    /// Sends `METHOD PATH` to a node.
+    fn send(&self, node: usize, key: &str, line: &str, body: &Json) -> Option<JsonResponse> {
+        send(&self.cluster.agent, &self.cluster.nodes[node].http, key, line, body)
+    }
+
+    /// Sends a request that must succeed to the last node, which is not the first leader.
+    fn ok(&self, key: &str, line: &str, body: &Json) -> Json {
+        let response =
+            self.send(self.cluster.nodes.len() - 1, key, line, body).expect("a response");
+        assert_eq!(response.status, 200, "{line} by {key}: {}", response.body);
+        response.body
+    }
+
+    fn get(&self, key: &str, path: &str) -> Json {
+        self.ok(key, &format!("GET {path}"), &Json::Null)
+    }
+
+    /// Returns the code with which a request is refused.
+    fn refused(&self, key: &str, line: &str, body: &Json) -> String {
+        let response =
+            self.send(self.cluster.nodes.len() - 1, key, line, body).expect("a response");
+        response.body["code"]
+            .as_str()
+            .unwrap_or_else(|| panic!("{line} by {key}: {}", response.body))
+            .to_owned()
+    }
+
+    fn pay(&self, node: usize, card: &str, amount: u64) -> Json {
+        let input = json!({ "input": { "card": card, "amount": amount } });
+        self.send(node, "decider", "POST /v1/decisions/pay", &input).expect("a response").body
+    }
+
+    fn wait_for_open(&self, count: u64) {
+        eventually(|| self.get("viewer", "/v1/queues"), |list| list["queues"][0]["open"] == count);
+    }
+
+    /// Runs a command against the last node.
+    fn run(&self, key: &str, arguments: &[&str]) -> CommandOutput {
+        let url = &self.cluster.nodes.last().expect("a node").http;
+        let output = crate::commands::run(
+            self.cluster.folder.path(),
+            key,
+            &[arguments, &["--url", url]].concat(),
+        );
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        CommandOutput {
+            code: output.status.code(),
+            stdout: text(&output.stdout),
+            stderr: text(&output.stderr),
+        }
+    }
+
+    /// Runs a command that must succeed, and returns its output.
+    fn text(&self, key: &str, line: &str) -> String {
+        let output = self.run(key, &line.split(' ').collect::<Vec<_>>());
+        assert_eq!(output.code, Some(0), "{line}: {}{}", output.stdout, output.stderr);
+        output.stdout
+    }
+}
+
+fn send(
+    agent: &ureq::Agent,
+    node: &str,
+    key: &str,
+    line: &str,
+    body: &Json,
+) -> Option<JsonResponse> {
+    let (method, path) = line.split_once(' ').expect("a method");
+    let request = http::Request::builder()
+        .method(method)
+        .uri(format!("{node}{path}"))
+        .header("X-API-Key", key);
+    read_response(match method {
+        "POST" => agent.run(
+            request.header("Content-Type", "application/json").body(body.to_string()).unwrap(),
+        ),
+        _ => agent.run(request.body(()).unwrap()),
+    })
+}
+
+/// Returns a field of each item of a list.
+fn each(list: &Json, field: &str) -> Json {
+    list.as_array().unwrap_or_else(|| panic!("{list}")).iter().map(|it| it[field].clone()).collect()
+}

@@ -1,0 +1,308 @@
+//! Drafts, guards on every way in, and the evidence of a publication.
+
+use serde_json::{Value as Json, json};
+use verdict_config::TimestampMs;
+use verdict_supervision::clock::now;
+
+use super::{Team, each, key, rules};
+use crate::admin::Operator;
+use crate::experiments::support::put;
+use crate::process::eventually;
+use crate::rollouts::controller::shop;
+
+const MISSING: &str = "VD0616";
+const STATE: &str = "VD0617";
+
+fn set(changes: &[Json]) -> Json {
+    json!({ "request_id": rand::random::<u64>().to_string(), "why": "a test", "changes": changes })
+}
+
+impl Team {
+    fn guarded(regions: &[&str], objects: &[&str]) -> Self {
+        let team = Self::new(regions, "", json!({}));
+        team.put(&[
+            key("second-key", json!({ "role": "operator", "person": "editor" })),
+            put("guard", "main", &json!({ "guard": "main", "objects": objects })),
+        ]);
+        team
+    }
+
+    /// Saves a draft, and returns the body that names its content.
+    fn save(&self, author: &str, name: &str, changes: &[Json]) -> Json {
+        let saved = self.ok(
+            author,
+            &format!("POST /v1/drafts/{name}"),
+            &json!({ "why": "more fraud", "changes": changes }),
+        );
+        json!({ "content": saved["draft"]["content"] })
+    }
+
+    fn approve_and_publish(&self, name: &str, changes: &[Json]) -> u64 {
+        let content = self.save("releaser", name, changes);
+        self.ok("operator", &format!("POST /v1/drafts/{name}/approve"), &content);
+        self.ok("releaser", &format!("POST /v1/drafts/{name}/publish"), &content)["revision"]
+            .as_u64()
+            .unwrap()
+    }
+
+    fn state(&self, name: &str) -> Json {
+        self.get("viewer", &format!("/v1/drafts/{name}"))["state"].clone()
+    }
+
+    fn stages(&self, revision: u64) -> Json {
+        let report =
+            self.run("viewer", &["--json", "drafts", "evidence", &revision.to_string()]).json();
+        let mut stages = each(&report["steps"], "stage").as_array().unwrap().clone();
+        stages.dedup();
+        stages.into()
+    }
+}
+
+#[test]
+fn a_guarded_change_needs_a_second_person_for_its_exact_content() {
+    let team = Team::guarded(&["eu", "eu"], &["rule_set"]);
+    team.pay(0, "a", 70);
+    let limit = |limit| [put("rule_set", "limits", &rules(limit))];
+    let [approve, publish] = ["approve", "publish"].map(|verb| format!("POST /v1/drafts/d/{verb}"));
+    let broken = json!({ "why": "w", "changes": [put("rule_set", "limits", &json!({ "rule_set": "limits", "flow": "none", "rules": [] }))] });
+    assert_eq!(team.send(1, "editor", "POST /v1/drafts/d", &broken).unwrap().status, 422);
+
+    let first = team.save("editor", "d", &limit(60));
+    assert_eq!(team.refused("editor", &publish, &first), MISSING);
+    assert_eq!(team.refused("second-key", &approve, &first), "VD0802", "the author's other key");
+    assert_eq!(team.ok("releaser", &approve, &first)["state"], "ready");
+    let second = team.save("drafter", "d", &limit(50));
+    assert_eq!(
+        (team.state("d"), team.refused("releaser", &approve, &first)),
+        (json!("waiting"), STATE.into())
+    );
+    assert_eq!(team.ok("releaser", &approve, &second)["state"], "ready");
+
+    // Another change of the object ends the approval.
+    team.approve_and_publish("other", &limit(90));
+    assert_eq!(
+        (team.state("d"), team.refused("editor", &publish, &second)),
+        (json!("outdated"), STATE.into())
+    );
+    let content = team.save("drafter", "d", &limit(50))["content"].as_str().unwrap().to_owned();
+    assert_eq!(team.state("d"), "waiting");
+
+    team.text("drafter", "drafts backtest d --flow pay");
+    team.text("releaser", "drafts comment d <b>why?</b>");
+    let shown = team.text("viewer", "drafts show d");
+    assert!(
+        shown.contains("amount > 90") && shown.contains("1 of 1 decisions of pay change"),
+        "{shown}"
+    );
+    team.text("releaser", &format!("drafts approve d {}", &content[..12]));
+    assert!(team.run("drafter", &["drafts", "publish", "d"]).stderr.contains("VD0802"));
+    let revision = team.run("editor", &["--json", "drafts", "publish", "d"]).json()["revision"]
+        .as_u64()
+        .unwrap();
+    assert_eq!(team.pay(1, "b", 70)["outcome"], "review");
+    let undone = team.approve_and_publish("back", &limit(90));
+    assert_eq!(team.stages(revision), json!(["draft", "publication", "rollback"]), "{undone}");
+
+    let file = team.cluster.folder.path().join(format!("evidence-{revision}.json"));
+    let (text, page) = (
+        std::fs::read_to_string(&file).unwrap(),
+        std::fs::read_to_string(file.with_extension("html")).unwrap(),
+    );
+    assert!(page.contains("releaser as releaser") && page.contains("&lt;b&gt;why?"), "{page}");
+    let verify = |text: String| {
+        std::fs::write(&file, text).unwrap();
+        crate::commands::run(
+            team.cluster.folder.path(),
+            "",
+            &["admin", "evidence", "--verify", file.to_str().unwrap()],
+        )
+        .status
+        .code()
+    };
+    let mut shorter: Json = serde_json::from_str(&text).unwrap();
+    shorter["audit"].as_array_mut().unwrap().remove(2);
+    assert_eq!(verify(text.replace('\n', "\r\n")), Some(0));
+    for forged in [
+        text.replace("amount > 50", "amount > 51"),
+        text.replacen("comment on", "approved", 1),
+        shorter.to_string(),
+    ] {
+        assert_eq!(verify(forged), Some(3));
+    }
+}
+
+#[test]
+fn only_a_kill_switch_an_automatic_rollback_and_an_emergency_do_not_wait() {
+    let team = Team::guarded(&["eu", "eu"], &["rule_set", "flag", "list"]);
+    let stricter = put("rule_set", "limits", &rules(5));
+    let mut flag = team.get("viewer", "/v1/objects/flag/pay-on")["body"].take();
+    let rollout = json!({ "rollout": "r", "flow": "pay", "changes": [{ "kind": "rule_set", "name": "limits", "body": rules(5) }],
+        "steps": [{ "share": 50 }], "guardrails": [{ "measure": "review_rate" }] });
+    let forged = json!({ "approvals": [], "published": { "by": "operator", "role": "operator", "at": now(), "emergency": "no" } });
+    let before =
+        team.get("viewer", "/v1/objects/rule_set/limits")["revision"].as_u64().unwrap() - 1;
+    let rollback = json!({ "request_id": "back", "why": "w", "to_revision": before, "objects": [{ "kind": "rule_set", "name": "limits" }] });
+    for node in 0..2 {
+        let code = |line, body: &Json| {
+            team.send(node, "operator", line, body).unwrap().body["code"].clone()
+        };
+        let no_guard = json!({ "kind": "guard", "name": "main", "op": "delete" });
+        for change in [stricter.clone(), put("rollout", "r", &rollout), no_guard] {
+            assert_eq!(
+                code("POST /v1/changes", &set(std::slice::from_ref(&change))),
+                MISSING,
+                "{change}"
+            );
+        }
+        assert_eq!(code("POST /v1/rollback", &rollback), MISSING);
+        assert_eq!(
+            code("POST /v1/changes", &set(&[stricter.clone(), put("draft", "d", &forged)])),
+            "VD0602"
+        );
+    }
+    team.pay(0, "a", 500);
+    team.wait_for_open(1);
+    let case = team.ok("ann", "POST /v1/queues/desk/next", &json!({}))["case"]["id"].clone();
+    let listing = json!({ "reason": "fraud", "list": { "name": "cards", "for": "1d" } });
+    assert_eq!(team.refused("ann", &format!("POST /v1/cases/{case}/resolve"), &listing), MISSING);
+
+    flag["off"] = json!("off");
+    team.ok("editor", "POST /v1/changes", &set(&[put("flag", "pay-on", &flag)]));
+    flag.as_object_mut().unwrap().shift_remove("off");
+    assert_eq!(
+        team.refused("operator", "POST /v1/changes", &set(&[put("flag", "pay-on", &flag)])),
+        MISSING
+    );
+
+    let revision = team.approve_and_publish("careful", &[put("rollout", "r", &rollout)]);
+    let mut cards = 0..;
+    let drive = || {
+        let item = |card| json!({ "input": { "card": format!("c{card}"), "amount": 50 } });
+        team.ok(
+            "decider",
+            "POST /v1/decisions/pay:batch",
+            &json!({ "items": cards.by_ref().take(40).map(item).collect::<Json>() }),
+        );
+        team.get("viewer", "/v1/objects/rollout_state")["objects"][0]["body"]["phase"].clone()
+    };
+    let drive = std::cell::RefCell::new(drive);
+    eventually(|| drive.borrow_mut()(), |phase| phase == "rolled_back");
+    assert_eq!(team.stages(revision), json!(["draft", "publication", "rollout"]));
+
+    // The list is large enough to travel as a blob.
+    let mut urgent =
+        team.save("operator", "urgent", &[put("list", "blocked", &shop::list("FR")["body"])]);
+    urgent["emergency"] = json!(" ");
+    assert_eq!(team.refused("operator", "POST /v1/drafts/urgent/publish", &urgent), "VD0808");
+    urgent["emergency"] = json!("an attack at night");
+    assert_eq!(team.refused("releaser", "POST /v1/drafts/urgent/publish", &urgent), "VD0802");
+    assert_eq!(
+        team.ok("operator", "POST /v1/drafts/urgent/publish", &urgent)["state"],
+        "published"
+    );
+    eventually(
+        || team.get("viewer", "/v1/alerts").to_string(),
+        |it| it.contains("approval_overridden") && it.contains("at night"),
+    );
+    let mut lift = team.save(
+        "operator",
+        "lift",
+        &[json!({ "kind": "guard", "name": "main", "op": "delete" })],
+    );
+    lift["emergency"] = json!("no");
+    assert_eq!(team.refused("operator", "POST /v1/drafts/lift/publish", &lift), MISSING);
+}
+
+#[test]
+fn a_draft_is_published_at_its_time_unless_its_object_has_changed() {
+    let team = Team::new(&["eu"], "", json!({}));
+    let freeze = put("automation", "freeze", &json!({ "reason": "a test" }));
+    team.put(&[freeze]);
+    let list = |value| put("list", "cards", &json!({ "entries": [{ "value": value }] }));
+    for (name, change) in [
+        ("due", put("rule_set", "limits", &rules(5))),
+        ("late", list("a")),
+        ("called-off", list("b")),
+    ] {
+        let order = team.save("editor", name, &[change]);
+        let schedule = || {
+            let order = json!({ "content": order["content"], "at": TimestampMs(now().0 + 1_000) });
+            team.send(0, "editor", &format!("POST /v1/drafts/{name}/publish"), &order).unwrap().body
+        };
+        eventually(schedule, |found| found["state"] == "scheduled");
+    }
+    team.text("editor", "drafts unschedule called-off");
+    team.put(&[list("c"), json!({ "kind": "automation", "name": "freeze", "op": "delete" })]);
+    eventually(|| team.state("due"), |state| state == "published");
+    assert_eq!(team.get("viewer", "/v1/history?kind=rule_set")["entries"][0]["author"], "editor");
+    let alerts =
+        eventually(|| team.get("viewer", "/v1/alerts").to_string(), |it| it.contains("draft/late"));
+    assert!(!alerts.contains("called-off"), "{alerts}");
+    assert_eq!(team.get("viewer", "/v1/objects/list/cards")["body"]["entries"][0]["value"], "c");
+}
+
+#[test]
+fn the_admin_port_apply_and_the_watched_folder_stop_at_a_guard() {
+    let operator = Operator::new(2);
+    let (cluster, bo) = (&operator.cluster, operator.enrol_operator("bo", &["--role", "releaser"]));
+    let guard = put("guard", "lists", &json!({ "guard": "lists", "objects": ["list/gambling"] }));
+    crate::experiments::support::change(cluster, &[guard]);
+    let follower = operator.admin_address(1 - cluster.leader(0));
+    let admin = |key, line: &str| {
+        operator.run_with(
+            key,
+            &[&["--node", &follower], &line.split(' ').collect::<Vec<_>>()[..]].concat(),
+        )
+    };
+    let has = |word: &str| {
+        cluster
+            .get(0, "/v1/objects/list/gambling?consistency=linearizable", 0)
+            .unwrap()
+            .body
+            .to_string()
+            .contains(word)
+    };
+
+    assert!(admin(&operator.key, "list add gambling tombola").stderr.contains(MISSING));
+    admin(&operator.key, "list add gambling tombola --as-draft more").json();
+    let content =
+        admin(&bo, "drafts show more").json()["draft"]["content"].as_str().unwrap().to_owned();
+    assert!(
+        !has("tombola")
+            && admin(&operator.key, &format!("drafts approve more {content}"))
+                .stderr
+                .contains("is an author")
+    );
+    admin(&bo, &format!("drafts approve more {content}")).json();
+    let revision = admin(&bo, "drafts publish more").json()["revision"].as_u64().unwrap();
+    assert!(has("tombola"));
+    let back = format!("rollback --to {} --object list/gambling --why mistake", revision - 1);
+    assert!(admin(&bo, &back).stderr.contains(MISSING));
+    admin(&bo, &format!("{back} --as-draft back")).json();
+    admin(&operator.key, "drafts publish back --emergency now").json();
+    assert!(!has("tombola"));
+    let steps = admin(&bo, &format!("evidence {revision}")).json()["steps"].take();
+    assert_eq!(each(&steps, "stage"), json!(["draft", "draft", "publication", "rollback"]));
+
+    let run = |line: &str| {
+        crate::commands::run(
+            cluster.folder.path(),
+            &cluster.key,
+            &[&line.split(' ').collect::<Vec<_>>()[..], &["--url", &cluster.nodes[0].http]]
+                .concat(),
+        )
+    };
+    assert!(run("export copy").status.success());
+    std::fs::write(operator.path("copy/lists/gambling.csv"), "value\nraffle\n").unwrap();
+    assert!(String::from_utf8_lossy(&run("apply copy").stderr).contains(MISSING));
+    assert!(run("apply copy --as-draft folder").status.success());
+    assert_eq!(admin(&bo, "drafts show folder").json()["state"], "waiting");
+
+    let node = crate::process::Node::start(
+        &[crate::fixture::FILES, &[("guards/g.yaml", "guard: g\nobjects: [list]\n")]].concat(),
+    );
+    eventually(|| node.get("/v1/objects/guard/g").status, |status| *status == 200);
+    std::fs::write(node.folder.join("catalogue/lists/bad_words.csv"), "value\nraffle\n").unwrap();
+    eventually(|| node.log(), |log| log.contains(MISSING));
+    assert!(!node.get("/v1/objects/list/bad_words").text.contains("raffle"));
+}
