@@ -5,7 +5,7 @@
 
 use verdict_config::definition::{
     ChangeDraft, DraftedChange, GuardDefinition, LEARNING_AUTHOR, LearningDefinition, LearningJob,
-    QueueDefinition, RolloutAction, RolloutDefinition,
+    QueueDefinition, RolloutAction, RolloutDefinition, is_cluster_author,
 };
 use verdict_config::kinds::Kind;
 use verdict_config::settings::Role;
@@ -160,8 +160,8 @@ pub fn check(catalogue: &Catalogue, set: &ChangeSet, author: &str) -> Result<(),
     if author == LEARNING_AUTHOR {
         return check_learning(catalogue, set);
     }
-    // Only the names of the cluster's own authors have a colon.
-    let Some(demand) = demand(catalogue, &set.changes).filter(|_| !author.contains(':')) else {
+    let Some(demand) = demand(catalogue, &set.changes).filter(|_| !is_cluster_author(author))
+    else {
         return Ok(());
     };
     let draft = parse_put::<ChangeDraft>(set, ObjectKind::ChangeDraft).unwrap_or_default();

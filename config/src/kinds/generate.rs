@@ -45,9 +45,8 @@ macro_rules! kinds {
             Deserialize,
             schemars::JsonSchema,
         )]
-        #[serde(rename_all = "snake_case")]
         pub enum ObjectKind {
-            $( $(#[doc = $doc])+ $(#[cfg($condition)])? $kind, )+
+            $( $(#[doc = $doc])+ $(#[cfg($condition)])? #[serde(rename = $spelling)] $kind, )+
         }
 
         impl ObjectKind {

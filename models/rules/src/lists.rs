@@ -59,7 +59,8 @@ impl CodeList {
         evaluation: EvaluationVersion,
     ) -> Result<Self, Faults> {
         let mut faults = check_size(definition);
-        let mut entries = HashMap::with_capacity(definition.entries.len().min(ENTRIES_MAX));
+        let mut entries: HashMap<Box<str>, _> =
+            HashMap::with_capacity(definition.entries.len().min(ENTRIES_MAX));
         for (index, entry) in (0u32..).zip(&definition.entries).take(ENTRIES_MAX) {
             if let Err(fault) = check_value(&entry.value, index) {
                 faults.push(fault);
@@ -80,7 +81,7 @@ impl CodeList {
                 })
                 .or_insert(info);
         }
-        let keys = entries.keys().filter_map(|value: &Box<str>| ListEntry::hash_key(value));
+        let keys = entries.keys().filter_map(|value| ListEntry::hash_key(value));
         let keys: BTreeSet<&str> = keys.filter(|_| evaluation >= EvaluationVersion::V3).collect();
         if keys.len() > HASH_KEYS_MAX {
             let message =

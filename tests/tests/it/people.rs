@@ -6,6 +6,8 @@ mod cases;
 mod drafts;
 #[path = "people/faults.rs"]
 mod faults;
+#[path = "people/readers.rs"]
+mod readers;
 #[path = "people/roles.rs"]
 mod roles;
 

@@ -132,7 +132,11 @@ async fn deliver_batch(
         *done = cases.last().and_then(|case| case.sequence).unwrap_or(*done);
     }
     if *done > stored {
-        cluster.change_book(|book| Ok(*receiver.cursor(&mut book.head) = *done)).await?;
+        let advancing = cluster.change_book(|book| {
+            *receiver.cursor(&mut book.head) = *done;
+            Ok(())
+        });
+        advancing.await?;
     }
     sent.map(|()| cases.len() == BATCH_MAX)
 }

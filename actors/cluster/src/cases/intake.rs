@@ -91,7 +91,7 @@ pub(super) async fn look_up(
         let own = ids.iter().filter(|id| id.node() == source.journal.node());
         let (ids, list_key): (Vec<u128>, _) = (own.map(|id| id.0).collect(), list_key.clone());
         let (member, part) = (source.member, Part::Other(*source));
-        (!ids.is_empty()).then(|| async move {
+        (!ids.is_empty()).then_some(async move {
             let request = SelectRequest(Selection::Named { ids, list_key });
             cluster.ask_part(runtime, part, request).await.map_err(|_| member)
         })
@@ -169,7 +169,7 @@ impl LeaderDuty for KeepCases {
             check_room(&book).is_ok() && term.open_cases(cluster, &self.runtime, &flows).await?;
         term.erase(cluster, &self.runtime).await?;
         if book.bytes > KEPT_BYTES_MAX {
-            cluster.change_book(|book| Ok(drop_oldest(book))).await?;
+            cluster.change_book(drop_oldest).await?;
         }
         if term.alerted.is_none_or(|at| at.elapsed() >= ALERT_INTERVAL) {
             cluster.set_alerts("cases", find_alerts(&book)).await?;
@@ -231,7 +231,11 @@ impl Term {
             }
         }
         if is_due {
-            cluster.change_book(|book| Ok(book.set_intake(&self.intake))).await?;
+            let saving = cluster.change_book(|book| {
+                book.set_intake(&self.intake);
+                Ok(())
+            });
+            saving.await?;
         }
         Ok(has_more)
     }
@@ -263,7 +267,7 @@ impl Term {
 }
 
 /// Drops the oldest resolved cases that have reached their outcomes, lists and webhooks.
-fn drop_oldest(book: &mut Book) {
+fn drop_oldest(book: &mut Book) -> Result<(), ClusterError> {
     let cursors = book.head.delivered.values().chain([&book.head.recorded, &book.head.listed]);
     let done = cursors.min().copied().unwrap_or_default().cast_signed();
     let oldest = book.ascending((Index::Stream, ""), 0).take(REMOVED_MAX);
@@ -272,6 +276,7 @@ fn drop_oldest(book: &mut Book) {
         book.remove(id);
         book.head.dropped = sequence.cast_unsigned();
     }
+    Ok(())
 }
 
 fn find_alerts(book: &Book) -> Vec<Alert> {

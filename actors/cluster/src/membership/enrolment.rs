@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use verdict_admin::{AdminAddress, Enrolment, KeyFile};
+use verdict_config::definition::FIRST_START;
 use verdict_config::definition::{AUTHORITY_NAME, ClusterAuthority};
 use verdict_config::settings::{AdminSettings, SecretText};
 use verdict_config::{Code, Fault, ObjectKind};
@@ -23,8 +24,6 @@ use crate::{Cluster, ClusterError};
 
 /// The name of the first operator's key.
 const FIRST_OPERATOR: &str = "operator";
-/// The author of the first operator's enrolment.
-pub const FIRST_START: &str = "first start";
 /// The pause after an attempt at the first enrolment that the cluster could not serve.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 

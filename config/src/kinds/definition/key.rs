@@ -16,11 +16,21 @@ pub const KEY_COMMENT_MAX: usize = 512;
 /// The beginning of the names of keys that a sign-on has made.
 pub const SESSION_PREFIX: &str = "session.";
 
-/// Returns whether a text can name a person. The cluster's own authors have a colon.
+/// The author of the first operator's key.
+pub const FIRST_START: &str = "first start";
+
+/// Returns whether an author is the cluster itself, such as `duty:rollout`. No key has such a name.
+#[must_use]
+pub fn is_cluster_author(name: &str) -> bool {
+    name.contains(':') || name == FIRST_START
+}
+
+/// Returns whether a text can name a person.
 #[must_use]
 pub fn is_person_name(name: &str) -> bool {
-    let is_refused = |it: char| it == ':' || it.is_control() || crate::is_invisible(it);
-    (1..=64).contains(&name.chars().count()) && name.trim() == name && !name.contains(is_refused)
+    let is_hidden = name.contains(|it: char| it.is_control() || crate::is_invisible(it));
+    let is_plain = name.trim() == name && !is_hidden && !is_cluster_author(name);
+    is_plain && (1..=64).contains(&name.chars().count())
 }
 
 /// An API key. Only its SHA-256 is stored, never the key.

@@ -14,9 +14,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use verdict_admin::{ObjectName, Request, RollbackRequest};
 use verdict_api::{HistoryEntry, RevisionDifferences};
-use verdict_cluster::membership::enrolment::FIRST_START;
 use verdict_config::ObjectKind;
-use verdict_config::definition::SESSION_PREFIX;
+use verdict_config::definition::{SESSION_PREFIX, is_cluster_author};
 
 use super::changes::{self, WriteArgs};
 use crate::client::{Client, Sent};
@@ -355,7 +354,9 @@ fn choose_last_change(
     found: &[Sent<HistoryEntry>],
     only: &[ObjectName],
 ) -> Result<(u64, Vec<ObjectName>), Failure> {
-    let last = revision_of(found.iter().find(|entry| !is_by_node(entry) && is_undoable(entry)));
+    let last = revision_of(
+        found.iter().find(|entry| !is_cluster_author(&entry.author) && is_undoable(entry)),
+    );
     if last == 0 {
         return Err(Failure::new("nobody has changed anything lately: name a revision with --to"));
     }
@@ -380,11 +381,6 @@ fn choose_last_change(
     }
     let before = found.iter().map(|entry| revision_of(Some(entry))).find(|older| *older < last);
     Ok((before.unwrap_or(last - 1), objects))
-}
-
-fn is_by_node(entry: &HistoryEntry) -> bool {
-    let author = entry.author.as_str();
-    author == FIRST_START || ["node:", "duty:", "service:"].iter().any(|it| author.starts_with(it))
 }
 
 /// A comment on a draft or a sign-out must not hide the change that a person wants to undo.

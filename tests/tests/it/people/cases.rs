@@ -89,9 +89,10 @@ fn a_resolution_labels_lists_and_streams_and_an_erasure_ends_the_case() {
         lines.lines().map(|line| serde_json::from_str::<Json>(line).unwrap()).collect()
     };
     assert_eq!(each(&read("resolutions"), "id"), json!([id, second]));
+    let decision_ids = |records: &Json| each(&each(records, "decision"), "decision_id");
     let (decisions, outcomes) = (read("decisions"), read("outcomes"));
     assert!(
-        ids.iter().all(|id| each(&decisions, "decision_id").as_array().unwrap().contains(id)),
+        ids.iter().all(|id| decision_ids(&decisions).as_array().unwrap().contains(id)),
         "{decisions}"
     );
     let mut sources: Vec<String> =
@@ -99,7 +100,7 @@ fn a_resolution_labels_lists_and_streams_and_an_erasure_ends_the_case() {
     sources.sort();
     assert_eq!(sources.join(" "), r#""ann" "ann" "bo" null"#, "{outcomes}");
     let newer = team.pay(0, "newer", 1);
-    assert_eq!(each(&read("decisions"), "decision_id"), json!([newer["decision_id"]]));
+    assert_eq!(decision_ids(&read("decisions")), json!([newer["decision_id"]]));
     assert_eq!((read("resolutions"), read("outcomes")), (json!([]), json!([])));
 
     let log = team.cluster.nodes[0].dir.join("data/raft");

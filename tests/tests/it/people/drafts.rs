@@ -20,7 +20,11 @@ fn set(changes: &[Json]) -> Json {
 impl Team {
     fn guarded(regions: &[&str], objects: &[&str]) -> Self {
         let team = Self::new(regions, "", json!({}));
+        // A backtest of rules that read a sensitive field needs an operator.
+        let mut flow = team.get("viewer", "/v1/objects/flow/pay")["body"].take();
+        flow["fields"]["card"]["sensitive"] = json!(false);
         team.put(&[
+            put("flow", "pay", &flow),
             key("second-key", json!({ "role": "operator", "person": "editor" })),
             put("guard", "main", &json!({ "guard": "main", "objects": objects })),
         ]);

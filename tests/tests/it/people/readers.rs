@@ -1,0 +1,93 @@
+//! What reads a resolution without any set-up, and cases in a backup.
+
+use serde_json::json;
+
+use super::{Team, each, send};
+use crate::experiments::support::{draft, put, result_when, verb};
+use crate::process::eventually;
+
+#[test]
+fn windows_monitoring_and_experiments_count_a_resolution_and_a_queue_restarts_no_window() {
+    let team = Team::new(&["eu", "eu"], "", json!({}));
+    let mut flow = team.get("viewer", "/v1/objects/flow/pay")["body"].take();
+    let mut label = team.get("viewer", "/v1/objects/label/fraud")["body"].take();
+    let window =
+        json!({ "of": "count", "over": "1d", "key": "card", "where": "label == \"positive\"" });
+    (flow["windows"], flow["queue"], label["mature_after"]) =
+        (json!({ "frauds": window }), json!(null), json!("1s"));
+    let mut experiment = draft("e");
+    experiment["metrics"] = json!(["frauds"]);
+    let metric = json!({ "metric": "frauds", "type": "sum", "source": { "label": "fraud" } });
+    team.put(&[
+        put("flow", "pay", &flow),
+        put("label", "fraud", &label),
+        put("metric", "frauds", &metric),
+        put("experiment", "e", &experiment),
+    ]);
+    verb(&team.cluster, "e", "start");
+    let frauds = || {
+        let view = team.get("operator", "/v1/units/a");
+        view["windows"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|it| it["value"].clone())
+            .next()
+            .unwrap_or_default()
+    };
+    let id = team.pay(0, "a", 500)["decision_id"].clone();
+    let chargeback = json!({ "outcomes": [{ "id": "c", "decision_id": id, "metric": "chargeback", "value": true }] });
+    team.ok("decider", "POST /v1/outcomes", &chargeback);
+    eventually(frauds, |count| *count == 1);
+
+    flow["queue"] = json!("desk");
+    team.put(&[put("flow", "pay", &flow)]);
+    assert_eq!((frauds(), &team.pay(1, "a", 500)["degraded"]), (json!(1), &json!([])));
+    team.wait_for_open(1);
+    let case = team.ok("ann", "POST /v1/queues/desk/next", &json!({}))["case"].take();
+    assert_eq!(case["decisions"].as_array().map(Vec::len), Some(1), "only the one since the queue");
+    team.ok(
+        "ann",
+        &format!("POST /v1/cases/{}/resolve", case["id"]),
+        &json!({ "reason": "fraud" }),
+    );
+    eventually(frauds, |count| *count == 2);
+    result_when(&team.cluster, 0, "e", |result| {
+        (0..2).filter_map(|arm| result["metrics"][0]["arms"][arm]["sum"].as_f64()).sum::<f64>()
+            == 2.0
+    });
+    eventually(
+        || team.get("viewer", "/v1/flows/pay/monitoring"),
+        |report| report["labels"]["positives"] == 2,
+    );
+}
+
+#[test]
+fn a_backup_has_the_cases_with_their_reviews() {
+    let mut team = Team::new(&["eu"], "", json!({}));
+    for card in ["a", "b"] {
+        team.pay(0, card, 500);
+    }
+    team.wait_for_open(2);
+    let id = team.ok("ann", "POST /v1/queues/desk/next", &json!({}))["case"]["id"].clone();
+    let resolved =
+        team.ok("ann", &format!("POST /v1/cases/{id}/resolve"), &json!({ "reason": "fraud" }));
+    team.text("operator", "backup saved.tar");
+    team.cluster.signal(0, "-KILL");
+    std::fs::remove_dir_all(team.cluster.nodes[0].dir.join("data")).unwrap();
+    let restore = ["restore", "saved.tar", "--config", "node-1/node.toml"];
+    let output = crate::commands::run(team.cluster.folder.path(), "", &restore);
+    assert!(output.status.success(), "{output:?}");
+    team.cluster.restart(0);
+
+    let read = |line| {
+        send(&team.cluster.agent, &team.cluster.nodes[0].http, "ann", line, &json!({}))
+            .unwrap()
+            .body
+    };
+    assert_eq!(read("GET /v1/streams/resolutions")["items"], json!([resolved]));
+    team.pay(0, "c", 100_000);
+    team.wait_for_open(2);
+    // The old cluster may have used further numbers.
+    assert_eq!(each(&read("GET /v1/queues/desk/cases")["cases"], "id")[0], 1_000_001);
+}
