@@ -22,7 +22,7 @@ await withDemo(async ({ page, address, read }) => {
   }
   const views = [
     "overview", "decisions", decision, `units/${decisions[0].unit}`, "rules", "rules/rule_set/payment_fraud", "rules/table/payment_bands",
-    "models/payment-risk", "flags/risk-model", "experiments/earlier-decline", "rollouts/earlier-review", "history", "cluster", "api",
+    "models/payment-risk", "flags/risk-model", "experiments/earlier-decline", "rollouts/earlier-review", "cases/payments", "cases/payments/1", "history", "cluster", "api",
   ];
   for (const colorScheme of process.argv[2] ? ["light", "dark"] : []) {
     await page.emulateMedia({ colorScheme });

@@ -8,7 +8,7 @@ export type Fields = Record<string, unknown>;
 export type Query = Record<string, string | number | boolean | null | undefined>;
 
 export const ROOT = new URL("../", import.meta.url);
-const ROLES = ["decider", "viewer", "editor", "releaser", "operator"] as const;
+const ROLES = ["decider", "viewer", "reviewer", "editor", "releaser", "operator"] as const;
 const TIMEOUT_MS = 45_000;
 
 /** The signed-in key: `undefined` until the node has responded, and `null` without a session. */
@@ -21,6 +21,9 @@ let written = 0;
 export function may(role: (typeof ROLES)[number]): boolean {
   return ROLES.indexOf(session.value?.role ?? "decider") >= ROLES.indexOf(role);
 }
+
+/** Returns whether the person may edit objects in a draft. A viewer may have this right too. */
+export const mayDraft = (): boolean => !!session.value?.drafts;
 
 /** A refusal of the node, or its silence with the status 0. */
 export class Failure extends Error {
@@ -88,6 +91,7 @@ export async function call<T>(method: string, address: string, body?: unknown): 
 export const get = <T>(address: string, query: Query = {}): Promise<T> => call<T>("GET", withQuery(address, query));
 export const post = <T>(address: string, body: unknown): Promise<T> => call<T>("POST", address, body);
 export const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+export const newId = (): string => `console-${crypto.getRandomValues(new Uint32Array(4)).join("-")}`;
 
 export function noteWritten(applied: number): void {
   written = Math.max(written, applied);

@@ -8,9 +8,13 @@ import type { List, Table } from "./objects";
 /** The YAML of an object, or the value of one that has none. */
 export type Content = string | Fields;
 export interface Original { kind: Kind; name: string; revision: number; before: Content }
-export interface Edit extends Original { after: Content }
+export interface Edit extends Original {
+  after: Content;
+  /** The saved draft from which the edit came. */
+  origin?: { name: string; why: string };
+}
 
-const AS_VALUES: Kind[] = ["list", "table", "flag", "segment"];
+export const AS_VALUES: Kind[] = ["list", "table", "flag", "segment"];
 
 export const draft = signal<Edit[]>([]);
 /** Whether the browser has room for the draft. */
@@ -61,12 +65,12 @@ export function setEdit(original: Original, after: Content): void {
 }
 
 /** Reads an object from the node. One that does not exist has the revision 0. */
-export async function readOriginal(kind: Kind, name: string): Promise<Original> {
+export async function readOriginal(kind: Kind, name: string, at?: number): Promise<Original> {
   if (AS_VALUES.includes(kind)) {
-    const found = await object<Fields>(kind, name).catch(unlessMissing);
+    const found = await object<Fields>(kind, name, at).catch(unlessMissing);
     return { kind, name, revision: found?.revision ?? 0, before: found?.body ?? {} };
   }
-  const found = await file(kind, name).catch(unlessMissing);
+  const found = await file(kind, name, at).catch(unlessMissing);
   return { kind, name, revision: found?.revision ?? 0, before: found?.text ?? "" };
 }
 
@@ -92,6 +96,7 @@ export function useCheck(shown?: Original): Loaded<Api["DraftCheck"] | null> {
 /** Returns an object as lines, for a difference. */
 export function asText(kind: string, content: unknown): string {
   if (content == null || typeof content === "string") return content ?? "";
+  if (kind === "source") return (content as { text: string }).text;
   const { entries, columns, rows, ...rest } = content as Partial<List & Table>;
   const lines = kind === "list" ? entries : kind === "table" && columns ? [columns, ...(rows ?? [])] : undefined;
   const others = lines ? rest : content;

@@ -15,6 +15,13 @@ export const sum = (values: number[]): number => values.reduce((total, value) =>
 export const plural = (number: number, noun: string): string => `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
 export const pretty = (value: unknown): string => JSON.stringify(value, null, 2);
 
+export function duration(ms: Maybe): string {
+  if (ms == null) return NONE;
+  const units: [name: string, ms: number][] = [["d", 86_400_000], ["h", 3_600_000], ["min", 60_000]];
+  const [unit, size] = units.find(([, size]) => ms >= size) ?? ["s", 1_000];
+  return `${Number((ms / size).toFixed(1))} ${unit}`;
+}
+
 export function show(value: unknown): string {
   if (value == null) return "unknown";
   return typeof value === "string" ? value : JSON.stringify(value);

@@ -2,24 +2,29 @@
 import "./style.css";
 import { render, type VNode } from "preact";
 import { useEffect, useErrorBoundary, useState } from "preact/hooks";
-import { type Api, call, connection, type Failure, failureOf, get, may, post, ROOT, session, watch } from "./api";
+import { type Api, call, connection, type Failure, failureOf, get, mayDraft, ROOT, session, watch } from "./api";
 import { draft, isKept } from "./draft";
 import { useLoad } from "./load";
 import { ApiPage } from "./pages/api";
+import { CasePage } from "./pages/case";
 import { ChangePage } from "./pages/change";
 import { ClusterPage } from "./pages/cluster";
 import { DecisionPage } from "./pages/decision";
 import { DecisionsPage } from "./pages/decisions";
+import { DraftPage } from "./pages/draft";
+import { DraftsPage } from "./pages/drafts";
 import { ExperimentPage, ExperimentsPage } from "./pages/experiments";
 import { FlagPage, FlagsPage } from "./pages/flags";
 import { HistoryPage } from "./pages/history";
 import { ModelPage, ModelsPage } from "./pages/models";
 import { ObjectPage } from "./pages/object";
 import { OverviewPage } from "./pages/overview";
+import { QueuePage, QueuesPage } from "./pages/queues";
 import { RolloutPage, RolloutsPage } from "./pages/rollouts";
 import { RulesPage } from "./pages/rules";
 import { UnitPage, UnitsPage } from "./pages/unit";
 import { go, link, route } from "./router";
+import { beginSignOn, finishSignOn, isBackFromProvider, signIn } from "./sign-in";
 import { Form } from "./ui/action";
 import { Card, Empty, Failed, Heading, Input, Note } from "./ui/basics";
 import { Palette } from "./ui/palette";
@@ -28,9 +33,11 @@ type Page = [address: string, title: string, list: () => VNode, one?: (props: { 
 const PAGES: Page[] = [
   ["overview", "Overview", OverviewPage],
   ["decisions", "Decisions", DecisionsPage, DecisionPage],
+  ["cases", "Cases", QueuesPage, ({ name }) => (route.value.parts.length > 2 ? <CasePage id={name} /> : <QueuePage name={name} />)],
   ["units", "Units", UnitsPage, UnitPage],
   ["rules", "Rules", RulesPage, ObjectPage],
   ["change", "Change", ChangePage],
+  ["drafts", "Drafts", DraftsPage, DraftPage],
   ["models", "Models", ModelsPage, ModelPage],
   ["flags", "Flags", FlagsPage, FlagPage],
   ["experiments", "Experiments", ExperimentsPage, ExperimentPage],
@@ -39,10 +46,6 @@ const PAGES: Page[] = [
   ["cluster", "Cluster", ClusterPage],
   ["api", "API", ApiPage],
 ];
-
-async function signIn(proof: { key: string } | { token: string }): Promise<void> {
-  session.value = await post<Api["Session"]>("sign-in", { ...proof, path: ROOT.pathname });
-}
 
 function setTheme(theme: string): void {
   document.documentElement.dataset.theme = theme;
@@ -56,16 +59,21 @@ function switchTheme(): void {
 
 function SignIn({ failure }: { failure?: Failure }): VNode {
   const [key, setKey] = useState("");
+  const offer = useLoad(() => get<Api["SignOnOffer"]>("sign-on"), [], { isFixed: true });
+  const isOffered = offer.value?.offered;
   return (
     <main class="door">
       <Heading title="Sign in to Verdict" />
       <Failed failure={failure} />
-      <Card>
-        <Form verb="Sign in" onSubmit={() => signIn({ key: key.trim() })}>
-          <Input label="API key" type="password" value={key} onChange={setKey} required autofocus />
-          <small>An operator makes one with <code>verdict admin keys api NAME --role editor</code>. The key of <code>verdict dev</code> is in <code>verdict-dev/api-key</code>.</small>
-        </Form>
-      </Card>
+      {isOffered && <Card title="With your account"><Form verb="Sign on" autofocus onSubmit={beginSignOn}><p>Your organisation's identity provider asks who you are.</p></Form></Card>}
+      {(offer.value || offer.failure) && (
+        <Card title={isOffered ? "Or with a key" : undefined}>
+          <Form verb="Sign in" onSubmit={() => signIn({ key: key.trim() })}>
+            <Input label="API key" type="password" value={key} onChange={setKey} required autofocus={!isOffered} />
+            <small>An operator makes one with <code>verdict admin keys api NAME --role editor</code>. The key of <code>verdict dev</code> is in <code>verdict-dev/api-key</code>.</small>
+          </Form>
+        </Card>
+      )}
     </main>
   );
 }
@@ -106,8 +114,9 @@ function Frame(): VNode {
   const page = PAGES.find(([address]) => address === (parts[0] || "overview"));
   const view = parts.join("/");
   useEffect(() => scrollTo(0, 0), [view]);
-  const signOut = (): void => void call("DELETE", "v1/session").then(() => (session.value = null), () => undefined);
-  const pages = PAGES.filter(([address]) => address !== "change" || may("editor"));
+  const [failure, setFailure] = useState<Failure>();
+  const signOut = (): void => void call("DELETE", "v1/session").then(() => (session.value = null), (error: unknown) => setFailure(failureOf(error)));
+  const pages = PAGES.filter(([address]) => address !== "change" || mayDraft());
   return (
     <div class="frame">
       <header class="side">
@@ -123,6 +132,7 @@ function Frame(): VNode {
         </nav>
         <small>{session.value?.name} · {session.value?.role}</small>
         <div class="row"><button onClick={switchTheme}>Theme</button><button onClick={signOut}>Sign out</button></div>
+        {failure && <Note tone="bad">You are still signed in. {failure.message}</Note>}
       </header>
       <main tabIndex={-1}><Banners /><View key={view} page={page} /></main>
     </div>
@@ -135,10 +145,11 @@ function App(): VNode | null {
   useEffect(() => {
     if (token) history.replaceState(null, "", "#/");
     const resume = async (): Promise<unknown> => (session.value = await get<Api["Session"]>("v1/session"));
+    const proving = token ? signIn({ token }) : isBackFromProvider() ? finishSignOn() : undefined;
     // A link that was used before still opens in the browser that used it.
-    const entering = token ? signIn({ token }).catch((error: unknown) => resume().catch(() => Promise.reject(error))) : resume();
+    const entering = proving?.catch((error: unknown) => resume().catch(() => Promise.reject(error))) ?? resume();
     entering.then(() => token && go("#/"), (error: unknown) => {
-      if (token || failureOf(error).status !== 401) setFailure(failureOf(error));
+      if (proving || failureOf(error).status !== 401) setFailure(failureOf(error));
       session.value = null;
     });
   }, []);

@@ -1,20 +1,22 @@
 // The backtest of a draft on the cluster's records, with a slider for the threshold.
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
-import { type Api, type Failure, failureOf, may, type Stored } from "../api";
+import { useEffect, useState } from "preact/hooks";
+import { type Api, type Failure, failureOf, mayDraft, type Stored } from "../api";
 import { useBacktest } from "../backtests";
 import { editText } from "../draft";
 import { loadEditor } from "../editor/load";
 import { command, count, percent, periodOf, short, signed, since } from "../format";
 import type { Flow } from "../objects";
 import { go, here, link, route } from "../router";
+import { changeDraft } from "../saved-drafts";
 import { Badge, Card, Failed, Input, Note, Notes, PeriodSelect, Rows, Select, Stats, Time } from "../ui/basics";
 import { Lines } from "../ui/charts";
 import { LabelBadge } from "./decisions";
 
 type Report = Api["BacktestReport"];
+interface ResultProps { report: Report; flow: Stored<Flow>; mayEdit: boolean }
 
-function Threshold({ report, flow }: { report: Report; flow: Stored<Flow> }): VNode | null {
+function Threshold({ report, flow, mayEdit }: ResultProps): VNode | null {
   const curve = report.curve.toSorted((left, right) => left.threshold - right.threshold);
   const [level, setLevel] = useState("high");
   const [chosen, setChosen] = useState(Math.max(0, curve.findIndex((it) => it.threshold >= (flow.body.score?.levels?.high ?? 600))));
@@ -35,7 +37,7 @@ function Threshold({ report, flow }: { report: Report; flow: Stored<Flow> }): VN
       </label>
       <p>That stops {count(point.flagged)} decisions. It catches {count(point.caught)} frauds with {short(point.amount_caught)} in money, misses {count(point.missed)}, and raises {count(point.false_alarms)} false alarms. Outcomes that rules set by themselves are not in this curve.{report.best_threshold && ` The cost is lowest at ${report.best_threshold.threshold}.`}</p>
       <Lines name="Precision and recall by threshold" labels={curve.map((it) => String(it.threshold))} series={series} format={percent} mark={chosen} />
-      {may("editor") && (
+      {mayEdit && (
         <div class="row fields">
           <Select label="Level" value={level} onChange={setLevel} options={["medium", "high", "critical"]} />
           <button onClick={() => void use().catch((error: unknown) => setFailure(failureOf(error)))}>Put this threshold into the draft</button>
@@ -46,7 +48,7 @@ function Threshold({ report, flow }: { report: Report; flow: Stored<Flow> }): VN
   );
 }
 
-function Result({ report, flow }: { report: Report; flow: Stored<Flow> }): VNode {
+function Result({ report, flow, mayEdit }: ResultProps): VNode {
   const { base, draft } = report;
   const compared = (name: string, of: (side: Api["BacktestSide"]) => number): [string, string, string] => [name, signed(Math.round(of(draft) - of(base))), `${count(of(base))} → ${count(of(draft))}`];
   const move = ({ from, to }: { from: string; to: string }): VNode => <><Badge word={from} /> → <Badge word={to} /></>;
@@ -70,37 +72,45 @@ function Result({ report, flow }: { report: Report; flow: Stored<Flow> }): VNode
             ["Example", (it) => <a href={link(["decisions", it.id])}><Time at={it.as_of} /></a>], ["Outcome", move], ["Label", (it) => <LabelBadge label={it.label} />], ["Money", (it) => short(it.amount), "number"],
           ]} />}
         </div>
-        <Threshold report={report} flow={flow} />
+        <Threshold report={report} flow={flow} mayEdit={mayEdit} />
       </div>
     </>
   );
 }
 
-export function Backtest({ flow, flows, changes }: { flow: Stored<Flow>; flows: string[]; changes: Api["ObjectChange"][] }): VNode {
+/** The backtest of some changes, or of a saved draft, which then stores the totals. */
+export function Backtest({ flow, flows, changes = [], saved }: { flow: Stored<Flow>; flows: string[]; changes?: Api["ObjectChange"][]; saved?: Api["DraftView"] }): VNode {
   const period = periodOf(route.value.query.period);
   const { job, failure, isRunning, start, cancel } = useBacktest(route.value.query.backtest, (backtest) => location.replace(here({ backtest })));
   const [tested, setTested] = useState<string>();
   const [cost, setCost] = useState("");
   const options = cost ? { costs: { false_alarm: Number(cost) } } : undefined;
-  const order = { flow: flow.name, options, changes: changes.filter((change) => change.kind !== "source") };
-  const state = JSON.stringify([order, period]);
+  const order = { flow: flow.name, options, draft: saved?.name, changes: changes.filter((change) => change.kind !== "source") };
+  const state = JSON.stringify([order, period, saved?.draft.content]);
   const run = (): void => {
     setTested(state);
     start({ ...order, since: since(period) });
   };
+  const [unstored, setUnstored] = useState<Failure>();
+  useEffect(() => {
+    setUnstored(undefined);
+    if (!saved || !job?.report || !tested || !mayDraft()) return;
+    changeDraft("POST", saved.name, "/backtest", { id: job.id }).catch((error: unknown) => setUnstored(failureOf(error)));
+  }, [job?.report]);
+  const source = saved ? ["drafts", "backtest", saved.name] : ["backtest", "--catalogue", "DIR"];
   return (
     <Card title="Backtest">
       <div class="row fields">
         <Select label="Flow" value={flow.name} options={flows} onChange={(flow) => go(here({ flow }))} />
         <PeriodSelect period={period} />
         <Input label="Cost of a false alarm" type="number" value={cost} onChange={setCost} />
-        {isRunning ? <button onClick={cancel}>Cancel the backtest</button> : <button class="primary" disabled={!order.changes.length} onClick={run}>Run the backtest</button>}
+        {isRunning ? <button onClick={cancel}>Cancel the backtest</button> : <button class="primary" disabled={!saved && !order.changes.length} onClick={run}>Run the backtest</button>}
       </div>
       {isRunning && <label class="field"><span>Decided {count(job?.progress.done)} of {count(job?.progress.total)}. Beside live traffic a backtest takes its time.</span><progress value={job?.progress.total ? job.progress.done : undefined} max={job?.progress.total || 1} /></label>}
-      <Failed failure={failure} />
+      <Failed failure={failure ?? unstored} />
       {job?.report && tested !== state && <Note tone="warn">This result may be of another draft, flow or period. Run the backtest again before you rely on it.</Note>}
-      {job?.report && <Result report={job.report} flow={flow} />}
-      <pre>{command("verdict", "backtest", "--catalogue", "DIR", "--flow", flow.name, "--since", since(period).slice(0, 10))}</pre>
+      {job?.report && <Result report={job.report} flow={flow} mayEdit={!saved && mayDraft()} />}
+      <pre>{command("verdict", ...source, "--flow", flow.name, "--since", since(period).slice(0, 10))}</pre>
     </Card>
   );
 }

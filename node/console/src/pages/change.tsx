@@ -1,15 +1,16 @@
-// The draft: its difference, its check and its backtest, and the three ways to ship it.
+// The draft: its difference, its check and its backtest, and the ways to ship it.
 import { applyPatch, structuredPatch } from "diff";
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, type Failure, failureOf, get, may } from "../api";
+import { type Api, type Failure, failureOf, get, may, mayDraft } from "../api";
 import { asText, draft, type Edit, readDraft, readOriginal, setDraft, setEdit, useCheck } from "../draft";
 import { plural, words } from "../format";
 import { useLoad } from "../load";
 import { flows } from "../objects";
 import { go, link, objectLink, route } from "../router";
-import { Action } from "../ui/action";
-import { Card, Data, download, Empty, Failed, FilePicker, Heading, Note } from "../ui/basics";
+import { newName, saveDraft } from "../saved-drafts";
+import { Action, DraftName, Form, Opens } from "../ui/action";
+import { Card, Data, download, Empty, Failed, FilePicker, Heading, Input, Note } from "../ui/basics";
 import { Diff } from "../ui/diff";
 import { Backtest } from "./backtest";
 import { Remarks } from "./object";
@@ -36,7 +37,7 @@ function Conflict({ edit }: { edit: Edit }): VNode {
             <Note tone="warn">{authors.join(", ") || "Somebody"} changed this after you began. {merged ? "Both changes fit together." : "Your edit cannot be merged: start again from their version."}</Note>
             <h3>Their change</h3>
             <Diff before={asText(kind, edit.before)} after={asText(kind, theirs.before)} />
-            {merged && <div><button class="primary" onClick={() => setEdit(theirs, merged)}>Keep both changes</button></div>}
+            {merged && <div><button class="primary" onClick={() => setEdit({ ...edit, ...theirs }, merged)}>Keep both changes</button></div>}
             <h3>Your change</h3>
           </>
         );
@@ -57,6 +58,19 @@ function OpenDraft(): VNode {
   );
 }
 
+function SaveForm({ changes, close }: { changes: Api["ObjectChange"][]; close: () => void }): VNode {
+  const origin = draft.value.find((edit) => edit.origin)?.origin;
+  const [name, setName] = useState(() => origin?.name ?? newName(changes));
+  const [why, setWhy] = useState(origin?.why ?? "");
+  return (
+    <Form verb="Save as a draft" close={close} disabled={!changes.length} onSubmit={() => saveDraft(name, why, changes).then(() => setDraft([]))}>
+      <DraftName value={name} onChange={setName} />
+      <Input label="Reason" value={why} onChange={setWhy} required maxLength={512} placeholder="It goes into the history." />
+      <p>The draft moves from this browser to the cluster, where others can read and approve it. Nothing is published.</p>
+    </Form>
+  );
+}
+
 export function ChangePage(): VNode {
   const edits = draft.value;
   const checked = useCheck();
@@ -70,11 +84,14 @@ export function ChangePage(): VNode {
   };
   return (
     <>
-      <Heading title="Change" about={`${plural(edits.length, "object")} in your draft. It stays in this browser until you ship it.`}>
+      <Heading title="Change" about={`${plural(edits.length, "object")} in your draft. It stays in this browser until you save or ship it.`}>
+        {edits.length > 0 && <button onClick={() => download("draft.json", JSON.stringify(edits))}>Download</button>}
+        {edits.length > 0 && mayDraft() && (
+          <Opens title="Save as a draft" look={may("editor") ? undefined : "primary"} disabled={!changes.length}>{(close) => <SaveForm changes={changes} close={close} />}</Opens>
+        )}
         {edits.length > 0 && may("editor") && (
           <>
-            <button onClick={() => download("draft.json", JSON.stringify(edits))}>Download</button>
-            <Action title="Publish now" disabled={!changes.length} route="v1/changes" body={{ changes }} words={["apply", "DIR"]} isShown onDone={published}>
+            <Action title="Publish now" disabled={!changes.length} route="v1/changes" body={{ changes }} words={["apply", "DIR"]} isShown onDone={published} onDrafted={() => setDraft([])}>
               <Note tone="warn">Every node serves the change at once, to all traffic.</Note>
             </Action>
             {flow && <StartExperiment flow={flow} changes={changes} />}

@@ -1,12 +1,12 @@
 // One decision: its way through the flow, and what became of it.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, get, may, path } from "../api";
+import { type Api, get, mayDraft, path } from "../api";
 import { useBacktest } from "../backtests";
 import { command, latency, NONE, plural, show, signed, sum, words } from "../format";
 import { useLoad } from "../load";
 import { link, objectLink } from "../router";
-import { Badge, Card, Data, Empty, Facts, Failed, Heading, Note, Notes, Rows, Select, Steps, Time, toneOf } from "../ui/basics";
+import { Badge, Card, type Child, Data, Empty, Facts, Failed, Heading, Note, Notes, Rows, Select, Steps, Time, toneOf } from "../ui/basics";
 import { Span } from "../ui/charts";
 import { UnitLink } from "./decisions";
 import { NewRule } from "./new-rule";
@@ -94,7 +94,8 @@ function Blame({ id }: { id: string }): VNode {
   );
 }
 
-function Explanation({ found }: { found: Explained }): VNode {
+/** A decision in two columns. A page may add its own cards near the top of each. */
+export function Explanation({ found, left, right }: { found: Explained; left?: Child; right?: Child }): VNode {
   const decision = found.decision as Partial<Api["Decision"]>;
   const features = found.derived.filter(({ name }) => name.startsWith("features."));
   const results = found.derived.filter((it) => !features.includes(it) && it.value != null);
@@ -113,12 +114,14 @@ function Explanation({ found }: { found: Explained }): VNode {
       <div class="columns">
         <div class="stack">
           {why.length > 0 && <Card title="Why"><ul class="bare">{why.map((it) => <li key={it.code}>{it.text ?? it.source} <small>{it.code}</small></li>)}</ul></Card>}
+          {left}
           <Card title="Score"><Waterfall {...found} /></Card>
           <RulesCard found={found} />
           {found.models.map((model) => <Contributions key={model.stage} model={model} />)}
         </div>
         <div class="stack">
-          <Card title="Later outcomes"><Reported outcomes={found.observed} /></Card>
+          {right}
+          {(!right || found.observed.length > 0) && <Card title="Later outcomes"><Reported outcomes={found.observed} /></Card>}
           <Card title="Input"><Facts items={[["unit", <UnitLink unit={found.unit} />], ...Object.entries(found.input).map(([name, value]): [string, string] => [name, show(value)])]} /></Card>
           <Card title="Windows and features"><Facts items={values([...found.windows, ...features])} /></Card>
           <Card title="Record">
@@ -144,7 +147,7 @@ export function DecisionPage({ name }: { name: string }): VNode {
     <>
       <Heading title="Decision" about={found && <><Badge word={found.outcome} /> {found.flow} · <Time at={found.received_at} /> · <UnitLink unit={found.unit} /></>}>
         {found && <WhatIf found={found} />}
-        {found && may("editor") && <><AddTest found={found} /><NewRule flow={found.flow} /></>}
+        {found && mayDraft() && <><AddTest found={found} /><NewRule flow={found.flow} /></>}
       </Heading>
       <Data of={loaded}>{(found) => <Explanation found={found} />}</Data>
     </>

@@ -1,14 +1,16 @@
 // The search for decisions, with a time series and the most frequent values.
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { type Api, get, type Query } from "../api";
+import { type Api, get, may, type Query } from "../api";
 import { refreshMs, useCounts } from "../counts";
 import { command, count, NONE, periodOf, plural, short, show, since } from "../format";
 import { useLoad } from "../load";
 import { flows, moneyField } from "../objects";
 import { go, here, link, route } from "../router";
+import { Opens } from "../ui/action";
 import { Badge, Card, Data, Empty, Gaps, Heading, Input, PeriodSelect, Rows, Select, Time } from "../ui/basics";
 import { OutcomeBars, OUTCOMES, Span } from "../ui/charts";
+import { type Chosen, IDS_MAX, OpenCases } from "./open-cases";
 
 type Found = Api["FoundDecision"];
 const FILTERS = ["flow", "outcome", "label", "unit", "request_id", "rule", "reason", "model", "score_min", "score_max", "revision"];
@@ -21,6 +23,19 @@ export const UnitLink = ({ unit }: { unit?: string | null }): VNode => (unit && 
 
 function search(query: Query): Promise<Api["DecisionPage"]> {
   return get("v1/decisions", { ...query, scope: "cluster", input: true });
+}
+
+/** Reads the pages of a search, until it ends or has too many decisions for cases. */
+async function findAll(query: Query): Promise<Chosen> {
+  const chosen: Chosen = { ids: [] };
+  let cursor: string | null | undefined;
+  do {
+    const page = await get<Api["DecisionPage"]>("v1/decisions", { ...query, scope: "cluster", limit: IDS_MAX, cursor });
+    chosen.ids.push(...page.decisions.map((it) => it.decision_id));
+    if (!chosen.coverage?.missing?.length) chosen.coverage = page;
+    cursor = page.next;
+  } while (cursor && chosen.ids.length <= IDS_MAX);
+  return chosen;
 }
 
 function TopValues({ found, indexed }: { found: Found[]; indexed: string[] }): VNode {
@@ -86,6 +101,11 @@ export function DecisionsPage(): VNode {
       <Heading title="Decisions" about={counts.value ? `${plural(counts.value.total.count, "decision")}${counts.value.total.amount ? `, ${short(counts.value.total.amount)} in money` : ""}` : "Of all nodes"}>
         <a class="button" href={here({ outcome: "approve", label: "positive", cursor: null })}>Missed fraud</a>
         <a class="button" href={here({ outcome: "review", label: "negative", cursor: null })}>Needless reviews</a>
+        {may("editor") && (
+          <Opens title="Open as cases">
+            {(close) => <OpenCases find={() => findAll({ ...filters, since: since(period) })} usual={searched[0]?.body.queue} close={close} />}
+          </Opens>
+        )}
       </Heading>
       <div class="row fields">
         {choose("flow", "Flow", all?.map((flow) => flow.name) ?? [])}

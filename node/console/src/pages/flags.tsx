@@ -1,7 +1,7 @@
 // Feature flags: their shares and targeting, the kill switch, and a trial with any context.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, type Fields, may, objects, parse, post } from "../api";
+import { type Api, type Fields, may, mayDraft, objects, parse, post } from "../api";
 import { findEdit, type Original, readOriginal, setEdit, useCheck } from "../draft";
 import { NONE, pretty, show } from "../format";
 import { useLoad } from "../load";
@@ -19,7 +19,7 @@ export function FlagsPage(): VNode {
   const all = useLoad(() => objects<Flag>("flag"), []);
   return (
     <>
-      <Heading title="Flags">{may("editor") && <NewObject kind="flag" address={(name) => link(["flags", name])} />}</Heading>
+      <Heading title="Flags">{mayDraft() && <NewObject kind="flag" address={(name) => link(["flags", name])} />}</Heading>
       <Card>
         <Data of={all}>
           {(rows) => <Rows name="Flags" rows={rows} empty="No flag yet." columns={[
@@ -97,7 +97,7 @@ function Editing({ original }: { original: Original }): VNode {
   const trial = useLoad(() => post<Evaluated>("v1/trials/flag", { flag: name, context, changes }), [context, edit], { delayMs: 200, keeps: true });
   return (
     <div class="aside">
-      <Settings flag={flag} onEdit={may("editor") ? (after) => setEdit(edit ?? original, { ...after }) : undefined} />
+      <Settings flag={flag} onEdit={mayDraft() ? (after) => setEdit(edit ?? original, { ...after }) : undefined} />
       <div class="stack">
         <Card title={edit ? "Try your draft" : "Try a context"}>
           <JsonArea label="Context" value={context} onChange={setContext} />

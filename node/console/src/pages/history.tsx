@@ -9,10 +9,13 @@ import { go, here, link, objectLink, route } from "../router";
 import { Action } from "../ui/action";
 import { Card, Data, Empty, Heading, Note, Select, Time } from "../ui/basics";
 import { Diff } from "../ui/diff";
+import { Recall } from "./recall";
 
 type Entry = Api["HistoryEntry"];
-const KINDS = ["rule_set", "flow", "list", "table", "flag", "model", "alias", "experiment", "rollout", "rollout_state", "key", "member"];
-const AS_TEXT = ["rule_set", "flow", "label", "metric", "alias"];
+const KINDS = ["rule_set", "flow", "list", "table", "flag", "model", "alias", "experiment", "rollout", "rollout_state", "queue", "guard", "draft", "key", "member"];
+const AS_TEXT = ["rule_set", "flow", "label", "metric", "alias", "queue", "guard"];
+/** The kinds whose changes can alter the outcome of a decision. */
+const DECIDING = ["rule_set", "flow", "list", "table", "flag", "model", "alias", "segment"];
 
 export function byRevision(entries: Entry[]): { head: Entry; entries: Entry[] }[] {
   const heads = entries.filter((entry, at) => entries[at - 1]?.revision !== entry.revision);
@@ -23,8 +26,7 @@ async function textsOf({ kind, name, revision, before, after }: Entry): Promise<
   const read = async (exists: unknown, at: number): Promise<string> => {
     if (!exists) return "";
     if (AS_TEXT.includes(kind)) return (await file(kind, name, at)).text;
-    const { body } = await object<{ text?: string }>(kind, name, at);
-    return asText(kind, kind === "source" ? body.text : body);
+    return asText(kind, (await object(kind, name, at)).body);
   };
   return Promise.all([read(before, revision - 1), read(after, revision)]);
 }
@@ -46,18 +48,20 @@ function Changed({ entry, isOpen }: { entry: Entry; isOpen: boolean }): VNode {
 
 function Revision({ head, entries, isChosen }: { head: Entry; entries: Entry[]; isChosen: boolean }): VNode {
   const [scope, setScope] = useState("these");
-  const objects = scope === "these" ? entries.filter(({ kind }) => !/^(rollout|automation|member|key|learning_job|hold)/.test(kind)).map(({ kind, name }) => ({ kind, name })) : [];
+  const objects = scope === "these" ? entries.filter(({ kind }) => !/^(rollout|automation|member|key|learning_job|hold|draft)/.test(kind)).map(({ kind, name }) => ({ kind, name })) : [];
   const named = objects.flatMap(({ kind, name }) => ["--object", `${kind}/${name}`]);
   const canUndo = may("releaser") && (scope === "all" || objects.length > 0) && head.revision > 1;
+  const canRecall = may("editor") && entries.some(({ kind }) => DECIDING.includes(kind));
+  const undo = canUndo && (
+    <Action title="Roll back" route="v1/rollback" body={{ to_revision: head.revision - 1, objects }} words={["admin", "rollback", "--to", head.revision - 1, ...named]} onDone={(revision) => go(link(["history"], { revision }))}>
+      <Select label={`Restore, as before revision ${head.revision}`} value={scope} onChange={setScope} options={[["these", "the objects shown, also if they have changed since"], ["all", "everything"]]} />
+    </Action>
+  );
   return (
-    <Card title={head.why} side={canUndo && (
-      <Action title="Roll back" route="v1/rollback" body={{ to_revision: head.revision - 1, objects }} words={["admin", "rollback", "--to", head.revision - 1, ...named]} onDone={(revision) => go(link(["history"], { revision }))}>
-        <Select label={`Restore, as before revision ${head.revision}`} value={scope} onChange={setScope} options={[["these", "the objects shown, also if they have changed since"], ["all", "everything"]]} />
-      </Action>
-    )}>
+    <Card title={head.why} side={<>{canRecall && <Recall revision={head.revision} />}{undo}</>}>
       <small>Revision {head.revision} · {head.author}{head.address && ` from ${head.address}`} · <Time at={head.at} />{head.restores != null && ` · restores revision ${head.restores}`}</small>
       <div>
-        {entries.slice(0, 12).map((entry) => <Changed key={`${entry.kind}/${entry.name}`} entry={entry} isOpen={isChosen && entries.length < 4} />)}
+        {entries.slice(0, 12).map((entry) => <Changed key={`${entry.kind}/${entry.name}`} entry={entry} isOpen={isChosen && entries.length < 4 && entry.kind !== "draft"} />)}
         {entries.length > 12 && <small>and {plural(entries.length - 12, "more object")}</small>}
       </div>
     </Card>

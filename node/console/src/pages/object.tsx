@@ -1,7 +1,7 @@
 // The editor of one object: YAML as text, and tables and lists as a grid. Edits go into the draft.
 import type { VNode } from "preact";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
-import { type Api, type Failure, failureOf, type Kind, may } from "../api";
+import { type Api, type Failure, failureOf, type Kind, mayDraft } from "../api";
 import { check, type Content, draft, findEdit, type Original, readOriginal, setEdit, useCheck } from "../draft";
 import type { Editor, Remark, Word } from "../editor/editor";
 import { loadEditor, vocabulary } from "../editor/load";
@@ -23,6 +23,8 @@ function template({ kind, name }: Original): Content {
     flow: `flow: ${name}\nfields:\n  amount: { type: decimal, need: required }\nscore:\n  levels: { medium: 300, high: 600, critical: 850 }\n`,
     label: `label: ${name}\noutcomes:\n  - { outcome: chargeback, means: positive }\nmature_after: 90d\nsilence: negative\n`,
     metric: `metric: ${name}\ntype: binary\nsource: { decision: outcome, outcomes: [approve] }\n`,
+    queue: `queue: ${name}\noutcomes: [review]\ndue: 1d\nreasons: { fraud: positive, legitimate: negative, unclear: unknown }\n`,
+    guard: `guard: ${name}\nobjects: [rule_set]\nrole: releaser\n`,
     list: { entries: [] },
     table: { columns: ["amount", "then.points"], rows: [["> 1000", "100"]] },
   };
@@ -178,7 +180,7 @@ function Editing({ original }: { original: Original }): VNode {
   const edit = findEdit(original.kind, original.name);
   const content = contentOf(original);
   const checked = useCheck(original);
-  const props = { original, checked, onEdit: may("editor") ? (after: Content): void => setEdit(edit ?? original, after) : undefined };
+  const props = { original, checked, onEdit: mayDraft() ? (after: Content): void => setEdit(edit ?? original, after) : undefined };
   if (typeof content === "string") return <TextEditor {...props} content={content} />;
   return ["list", "table"].includes(original.kind) ? <GridEditor {...props} content={content} /> : <Area label="Value" value={JSON.stringify(content, null, 2)} rows={16} readOnly onChange={() => undefined} />;
 }

@@ -1,7 +1,7 @@
 // The rules of a flow with their record, and the objects that rules read.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Kind, may, objects, type Stored } from "../api";
+import { type Kind, mayDraft, objects, type Stored } from "../api";
 import { fraudShare, useCounts } from "../counts";
 import { findEdit } from "../draft";
 import { count, percent, periodOf, short, sum, words } from "../format";
@@ -12,7 +12,7 @@ import { Form, Opens } from "../ui/action";
 import { Badge, Card, Data, Empty, Failed, Gaps, Heading, Input, Notes, PeriodSelect, Rows, Select, Tabs } from "../ui/basics";
 import { NewRule } from "./new-rule";
 
-const TABS: [Kind, string][] = [["rule_set", "Rule sets"], ["flow", "Flows and features"], ["table", "Tables"], ["list", "Lists"], ["label", "Labels"], ["metric", "Metrics"]];
+const TABS: [Kind, string][] = [["rule_set", "Rule sets"], ["flow", "Flows and features"], ["table", "Tables"], ["list", "Lists"], ["label", "Labels"], ["metric", "Metrics"], ["queue", "Queues"], ["guard", "Guards"]];
 
 function RuleTable({ flow }: { flow: Stored<Flow> }): VNode {
   const period = periodOf(route.value.query.period);
@@ -87,7 +87,7 @@ export function RulesPage(): VNode {
       <Heading title="Rules" about={!kind && flow?.body.description}>
         {!kind && <Select label="Flow" value={flow?.name ?? ""} options={all.value?.map((it) => it.name) ?? []} onChange={(flow) => go(here({ flow }))} />}
         {!kind && <PeriodSelect period={periodOf(query.period)} />}
-        {may("editor") && (kind ? <NewObject kind={kind} address={(name) => objectLink(kind, name, { flow: flow?.name })} /> : flow && <NewRule flow={flow.name} />)}
+        {mayDraft() && (kind ? <NewObject kind={kind} address={(name) => objectLink(kind, name, { flow: flow?.name })} /> : flow && <NewRule flow={flow.name} />)}
       </Heading>
       <Tabs tabs={[["", "Rules"], ...TABS]} current={kind ?? ""} />
       {kind ? <Objects kind={kind} /> : <Data of={all}>{() => (flow ? <RuleTable flow={flow} /> : <Empty>There is no such flow. Create one under “Flows and features”.</Empty>)}</Data>}

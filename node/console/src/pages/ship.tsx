@@ -6,6 +6,7 @@ import { check, draft, setDraft } from "../draft";
 import { useLoad } from "../load";
 import type { Flow } from "../objects";
 import { go, link } from "../router";
+import { newName } from "../saved-drafts";
 import { ChangeForm, Opens } from "../ui/action";
 import { Data, Empty, Input, Note, Select } from "../ui/basics";
 
@@ -18,7 +19,6 @@ const PACES: Record<string, [title: string, settings: Fields]> = {
   rehearsal: ["Rehearsal: seconds for each step, and only errors stop it", { guardrails: [{ measure: "error_rate" }], steps: [{ share: 100, shadow: true, samples_min: 20, duration_min: "2s" }, { share: 50, samples_min: 20, duration_min: "2s" }], watch_for: "5s" }],
 };
 
-const newName = (changes: Props["changes"]): string => `${changes[0]?.name.slice(0, 40).toLowerCase() ?? "change"}-${new Date().toISOString().slice(5, 19).replace(/\D/g, "")}`;
 const create = (kind: Api["ObjectKind"], name: string, body: Fields): Api["ObjectChange"] => ({ kind, name, op: "put", expected_revision: 0, body });
 const withoutTexts = (changes: Props["changes"]): Props["changes"] => changes.filter((change) => change.kind !== "source");
 
@@ -42,7 +42,7 @@ function RolloutForm({ flow, changes, close }: FormProps): VNode {
   // The texts are stored now, and apply when the promotion gives their objects this meaning.
   const body = { changes: [create("rollout", name, rollout), ...changes.filter((change) => change.kind === "source")] };
   return (
-    <ChangeForm verb="Start the rollout" route="v1/changes" body={body} words={["admin", "rollout", "create", `${name}.yaml`]} isShown guard={requireCurrent} close={close} onDone={() => shipped("rollouts", name)}>
+    <ChangeForm verb="Start the rollout" route="v1/changes" body={body} words={["admin", "rollout", "create", `${name}.yaml`]} isShown guard={requireCurrent} close={close} onDone={() => shipped("rollouts", name)} onDrafted={() => setDraft([])}>
       <Input label="Name" value={name} onChange={setName} required />
       <Select label="Pace" value={pace} onChange={setPace} options={Object.entries(PACES).map(([key, [title]]) => [key, title])} />
       {challenger.some(({ kind }) => !["rule_set", "flow"].includes(kind)) && <Input label="Other flows that the change may reach" value={others} onChange={setOthers} />}
@@ -82,7 +82,7 @@ function ExperimentForm({ metrics, ...props }: FormProps & { metrics: string[] }
   const arms = [{ name: "control", weight: 50 }, { name: "draft", weight: 50, ...found.arm }];
   const changes = [...found.sets, create("experiment", name, { experiment: name, flow: props.flow.name, arms, metrics: [metric] })];
   return (
-    <ChangeForm verb="Create the experiment" route="v1/changes" body={{ changes }} words={["apply", "DIR"]} isShown guard={requireCurrent} close={props.close} onDone={() => shipped("experiments", name)}>
+    <ChangeForm verb="Create the experiment" route="v1/changes" body={{ changes }} words={["apply", "DIR"]} isShown guard={requireCurrent} close={props.close} onDone={() => shipped("experiments", name)} onDrafted={() => setDraft([])}>
       <Input label="Name" value={name} onChange={setName} required />
       <Select label="Primary metric" value={metric} onChange={setMetric} options={metrics} />
       <p>Half of the units get the draft. A releaser starts the experiment on its page.</p>

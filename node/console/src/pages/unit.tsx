@@ -1,7 +1,7 @@
 // One card or customer: its decisions, windows and outcomes, and the units that share a value with it.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, get, may, path } from "../api";
+import { type Api, get, mayDraft, path } from "../api";
 import { command, NONE, show } from "../format";
 import { useLoad } from "../load";
 import { flows, moneyField } from "../objects";
@@ -22,6 +22,17 @@ export function UnitsPage(): VNode {
   );
 }
 
+export function SharedValues({ unit }: { unit: Api["UnitView"] }): VNode {
+  return (
+    <Card title="Units that share a value">
+      <Rows name="Shared values" rows={unit.linked.filter((it) => it.units.length)} empty="No other unit has one of its indexed values." columns={[
+        ["Value", (it) => <><small>{it.field}</small><br />{show(it.value ?? it.hash)}</>],
+        ["Units", (it) => <div class="row">{it.units.slice(0, 6).map((other) => (other.unit ? <UnitLink key={other.unit_hash} unit={other.unit} /> : <a key={other.unit_hash} href={link(["decisions", other.decision_id])}>{other.unit_hash.slice(0, 8)}</a>))}{(it.more || it.units.length > 6) && "and more"}</div>],
+      ]} />
+    </Card>
+  );
+}
+
 export function UnitPage({ name }: { name: string }): VNode {
   const { cursor } = route.value.query;
   const options = { everyMs: 15_000, isFixed: true };
@@ -33,7 +44,7 @@ export function UnitPage({ name }: { name: string }): VNode {
   const shown = [moneyField(flow?.body), ...indexed.slice(0, 3)];
   return (
     <>
-      <Heading title={name} about="Unit">{flow && may("editor") && <NewRule flow={flow.name} />}</Heading>
+      <Heading title={name} about="Unit">{flow && mayDraft() && <NewRule flow={flow.name} />}</Heading>
       <Data of={view}>
         {(unit) => (
           <>
@@ -52,12 +63,7 @@ export function UnitPage({ name }: { name: string }): VNode {
             </Card>
             <div class="columns">
               <div class="stack">
-                <Card title="Units that share a value">
-                  <Rows name="Shared values" rows={unit.linked.filter((it) => it.units.length)} empty="No other unit has one of its indexed values." columns={[
-                    ["Value", (it) => <><small>{it.field}</small><br />{show(it.value ?? it.hash)}</>],
-                    ["Units", (it) => <div class="row">{it.units.slice(0, 6).map((other) => (other.unit ? <UnitLink key={other.unit_hash} unit={other.unit} /> : <a key={other.unit_hash} href={link(["decisions", other.decision_id])}>{other.unit_hash.slice(0, 8)}</a>))}{(it.more || it.units.length > 6) && "and more"}</div>],
-                  ]} />
-                </Card>
+                <SharedValues unit={unit} />
                 <Card title="Later outcomes"><Reported outcomes={unit.outcomes} /></Card>
               </div>
               <Card title="Windows now">

@@ -15,9 +15,9 @@ import { REDACTED } from "./decisions";
 
 type Props = { found: Api["ExplainedDecision"] };
 
-export function Reported({ outcomes }: { outcomes: Api["ReportedOutcome"][] }): VNode {
+export function Reported({ name = "Later outcomes", outcomes }: { name?: string; outcomes: Api["ReportedOutcome"][] }): VNode {
   return (
-    <Rows name="Later outcomes" rows={outcomes} empty="Nothing has been reported." columns={[
+    <Rows name={name} rows={outcomes} empty="Nothing has been reported." columns={[
       ["Time", (it) => (it.at ? <Time at={it.at} /> : NONE)], ["Outcome", (it) => it.metric], ["Source", (it) => it.source ?? NONE], ["Value", (it) => show(it.value), "number"],
     ]} />
   );

@@ -1,12 +1,14 @@
 // Dialogs. Every change passes one that shows its effect and its command, and asks for a reason.
 import type { VNode } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { type Api, type Failure, failureOf, type Fields, noteWritten, post } from "../api";
+import { type Api, type Failure, failureOf, type Fields, get, newId, noteWritten, post } from "../api";
 import { asText } from "../draft";
 import { command } from "../format";
 import { useLoad } from "../load";
-import { type Child, Data, Failed, Input, Notes } from "./basics";
+import { changesOf, NAME_PATTERN, newName, saveDraft } from "../saved-drafts";
+import { type Child, Data, Failed, Input, Note, Notes } from "./basics";
 import { Diff } from "./diff";
+import { Shortcut } from "./shortcut";
 
 export function Dialog({ title, onClose, children }: { title: string; onClose: () => void; children: Child }): VNode {
   const dialog = useRef<HTMLDialogElement>(null);
@@ -19,18 +21,30 @@ export function Dialog({ title, onClose, children }: { title: string; onClose: (
 }
 
 /** A button that opens a dialog. */
-export function Opens({ title, look, disabled, children }: { title: string; look?: string; disabled?: boolean; children: (close: () => void) => Child }): VNode {
+export function Opens({ title, look, disabled, shortcut, children }: { title: string; look?: string; disabled?: boolean; shortcut?: string; children: (close: () => void) => Child }): VNode {
   const [isOpen, setOpen] = useState(false);
   const close = (): void => setOpen(false);
   return (
     <>
-      <button type="button" class={look} disabled={disabled} onClick={() => setOpen(true)}>{title}</button>
+      <button type="button" class={look} disabled={disabled} aria-keyshortcuts={shortcut} onClick={() => setOpen(true)}>{title}{shortcut && <Shortcut name={shortcut} />}</button>
       {isOpen && <Dialog title={title} onClose={close}>{children(close)}</Dialog>}
     </>
   );
 }
 
-export function Form({ verb, onSubmit, close, disabled, children }: { verb: string; onSubmit: () => unknown; close?: () => void; disabled?: boolean; children: Child }): VNode {
+interface FormProps {
+  verb: string;
+  onSubmit: () => unknown;
+  close?: () => void;
+  disabled?: boolean;
+  /** Whether the button has the focus at first, so that Enter confirms. */
+  autofocus?: boolean;
+  /** Whether `onSubmit` closes the dialog itself. */
+  staysOpen?: boolean;
+  children: Child;
+}
+
+export function Form({ verb, onSubmit, close, disabled, autofocus, staysOpen, children }: FormProps): VNode {
   const [state, setState] = useState<{ isBusy?: boolean; failure?: Failure }>({});
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault();
@@ -38,7 +52,7 @@ export function Form({ verb, onSubmit, close, disabled, children }: { verb: stri
     try {
       await onSubmit();
       setState({});
-      close?.();
+      if (!staysOpen) close?.();
     } catch (error) {
       setState({ failure: failureOf(error) });
     }
@@ -48,14 +62,29 @@ export function Form({ verb, onSubmit, close, disabled, children }: { verb: stri
       {children}
       <Failed failure={state.failure} />
       <div class="row">
-        <button class="primary" disabled={state.isBusy || disabled}>{state.isBusy ? "Working…" : verb}</button>
+        <button class="primary" autofocus={autofocus} disabled={state.isBusy || disabled}>{state.isBusy ? "Working…" : verb}</button>
         {close && <button type="button" onClick={close}>Cancel</button>}
       </div>
     </form>
   );
 }
 
-const newId = (): string => `console-${crypto.getRandomValues(new Uint32Array(4)).join("-")}`;
+const APPROVAL_MISSING = "VD0616";
+/** The routes whose changes a draft can hold. */
+const DRAFTED = /^v1\/(changes|rollback|experiments)/;
+
+/** The input for the name of a saved draft. It warns before a person replaces another draft. */
+export function DraftName({ value, onChange }: { value: string; onChange: (value: string) => void }): VNode {
+  const field = useRef<HTMLDivElement>(null);
+  useLayoutEffect(() => field.current?.querySelector("input")?.focus(), []);
+  const known = useLoad(() => get<Api["DraftList"]>("v1/drafts"), []).value?.drafts.find((it) => it.name === value && it.state !== "published");
+  return (
+    <div class="stack" ref={field}>
+      <Input label="Name of the draft" value={value} onChange={onChange} required pattern={NAME_PATTERN} />
+      {known && <Note tone="warn">This replaces the draft of {known.draft.authors?.join(", ")}, and ends its approvals.</Note>}
+    </div>
+  );
+}
 
 export interface Change {
   route: string;
@@ -67,10 +96,14 @@ export interface Change {
   /** A last check, which refuses the change by throwing. */
   guard?: () => Promise<void>;
   onDone?: (revision: number) => void;
+  /** Runs in place of `onDone` if a guard has refused the change, and the person has saved it as a draft. */
+  onDrafted?: () => void;
 }
 
-export function ChangeForm({ route, body, words, isShown, guard, onDone, verb, close, children }: Change & { verb: string; close: () => void; children?: Child }): VNode {
+export function ChangeForm({ route, body, words, isShown, guard, onDone, onDrafted, verb, close, children }: Change & { verb: string; close: () => void; children?: Child }): VNode {
   const [why, setWhy] = useState("");
+  const [refusal, setRefusal] = useState<Failure>();
+  const [name, setName] = useState("");
   const sent = JSON.stringify(body ?? {});
   // One id for all tries, so that a change whose response got lost is not applied twice.
   const id = useMemo(newId, [sent, why]);
@@ -78,12 +111,34 @@ export function ChangeForm({ route, body, words, isShown, guard, onDone, verb, c
   const effect = useLoad(tryOut, [route, sent], { delayMs: 150, isFixed: true, keeps: true });
   const apply = async (): Promise<void> => {
     await guard?.();
-    const { revision } = await post<Api["Applied"]>(route, { ...body, request_id: id, why });
-    onDone?.(revision);
-    noteWritten(revision);
+    try {
+      const { revision } = await post<Api["Applied"]>(route, { ...body, request_id: id, why });
+      onDone?.(revision);
+      noteWritten(revision);
+    } catch (error) {
+      if (failureOf(error).problem.code !== APPROVAL_MISSING || !DRAFTED.test(route)) throw error;
+      setName(newName(changes()));
+      return setRefusal(failureOf(error));
+    }
+    close();
   };
+  const changes = (): Api["ObjectChange"][] => (body?.changes as Api["ObjectChange"][] | undefined) ?? changesOf(effect.value?.differences ?? []);
+  const save = async (): Promise<void> => {
+    await guard?.();
+    await saveDraft(name, why, changes());
+    onDrafted?.();
+  };
+  if (refusal) {
+    return (
+      <Form key="draft" verb="Save as a draft" onSubmit={save} close={close}>
+        <Note tone="warn"><code>{APPROVAL_MISSING} </code>{refusal.message}</Note>
+        <p>Nothing has changed. Save the change as a draft, which the second person can approve.</p>
+        <DraftName value={name} onChange={setName} />
+      </Form>
+    );
+  }
   return (
-    <Form verb={verb} onSubmit={apply} close={close} disabled={!effect.value || !effect.isCurrent}>
+    <Form verb={verb} onSubmit={apply} close={close} staysOpen disabled={!effect.value || !effect.isCurrent}>
       <Input label="Reason" value={why} onChange={setWhy} required autofocus maxLength={512} placeholder="It goes into the history." />
       {children}
       <Data of={effect}>

@@ -10,10 +10,10 @@ export type Child = ComponentChildren;
 export type Tone = "good" | "warn" | "bad" | "info" | "plain";
 
 const TONES: Record<Tone, string> = {
-  good: "approve negative passed completed champion shipped ship promoted ENABLED leader ready better non_inferior none",
-  warn: "review paused frozen warning rolling_back held awaiting_approval high inconclusive",
-  bad: "decline block positive failed rolled_back critical drift killed blocked worse rejected away",
-  info: "challenge running canary shadow draft medium continue",
+  good: "approve negative passed completed champion shipped ship promoted ENABLED leader ready better non_inferior none published resolved",
+  warn: "review paused frozen warning rolling_back held awaiting_approval high inconclusive waiting disputed",
+  bad: "decline block positive failed rolled_back critical drift killed blocked worse rejected away outdated overdue",
+  info: "challenge running canary shadow draft medium continue scheduled second_review",
   plain: "",
 };
 export const toneOf = (word: string): Tone => (Object.keys(TONES) as Tone[]).find((tone) => TONES[tone].split(" ").includes(word)) ?? "plain";
@@ -113,7 +113,7 @@ export function Rows<T>({ name, rows, columns, empty = "None." }: { name: string
 
 interface Control { label: string; value: string; onChange: (value: string) => void }
 
-export function Input({ label, value, onChange, type = "text", ...rest }: Control & { type?: "text" | "number" | "password" | "search"; required?: boolean; placeholder?: string; pattern?: string; maxLength?: number; autofocus?: boolean }): VNode {
+export function Input({ label, value, onChange, type = "text", ...rest }: Control & { type?: "text" | "number" | "password" | "search" | "datetime-local"; required?: boolean; placeholder?: string; pattern?: string; maxLength?: number; autofocus?: boolean }): VNode {
   const step = type === "number" ? "any" : undefined;
   return (
     <label class="field">

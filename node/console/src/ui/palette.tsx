@@ -8,14 +8,14 @@ import { go, link, objectLink } from "../router";
 import { Dialog } from "./action";
 
 type Option = [title: string, address: string, kind?: string];
-const KINDS: Kind[] = ["flow", "rule_set", "model", "flag", "experiment", "rollout", "table", "list"];
+const KINDS: Kind[] = ["flow", "rule_set", "model", "flag", "experiment", "rollout", "table", "list", "queue", "draft"];
 
 function Finder({ pages, close }: { pages: Option[]; close: () => void }): VNode {
   const [text, setText] = useState("");
   const [chosen, setChosen] = useState(0);
   const known = useLoad(async () => (await Promise.all(KINDS.map((kind) => objects(kind, false)))).flat(), []).value ?? [];
   const typed = text.trim();
-  const all = [...pages, ...known.map(({ kind, name }): Option => [name, objectLink(kind, name), words(kind)])];
+  const all = [...pages, ...known.map(({ kind, name }): Option => [name, kind === "queue" ? link(["cases", name]) : objectLink(kind, name), words(kind)])];
   const found = all.filter(([title]) => title.toLowerCase().includes(typed.toLowerCase())).slice(0, 12);
   if (/^[0-9A-Z]{26}$/.test(typed)) found.unshift([typed, link(["decisions", typed]), "decision"]);
   if (typed) found.push([typed, link(["units", typed]), "unit"], [typed, link(["decisions"], { request_id: typed, period: "90d" }), "request id"]);

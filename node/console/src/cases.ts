@@ -1,0 +1,78 @@
+// A reviewer's way through a queue: taking the next case, and keeping its lease.
+import { signal } from "@preact/signals";
+import { useLayoutEffect, useRef } from "preact/hooks";
+import { type Api, type Failure, failureOf, newId, path, post, session } from "./api";
+import { go, link } from "./router";
+
+export type Case = Api["Case"];
+const UNITS_MS: Record<string, number> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const ACTIVITY = ["keydown", "pointerdown", "pointermove", "wheel"];
+
+/** The result of the last step, for the page to which that step led. */
+export const notice = signal<{ address: string; text: string } | null>(null);
+addEventListener("hashchange", () => notice.peek()?.address === location.hash || (notice.value = null));
+
+export function goWithNotice(address: string, text: string): void {
+  notice.value = text ? { address, text } : null;
+  go(address);
+}
+
+export const caseLink = ({ queue, id }: Case): string => link(["cases", queue, id]);
+export const isMine = ({ lease }: Case): boolean => !!lease && lease.reviewer === session.value?.name;
+/** Returns whether a refusal means that the case is no longer as the page shows it. */
+export const hasMoved = (failure: Failure): boolean => failure.problem.code === "VD0415";
+
+// It stays until the node has responded, so that a second try gets the case of a lost response.
+let requestId = newId();
+
+/** Takes the next case and shows it. Without one, it shows the queue. */
+export async function takeNext(queue: string, before = ""): Promise<void> {
+  try {
+    const next = await post<Api["NextCase"]>(path`v1/queues/${queue}/next`, { request_id: requestId });
+    requestId = newId();
+    if (next.case) goWithNotice(caseLink(next.case), before);
+    else goWithNotice(link(["cases", queue]), `${before} No case waits for you.`);
+  } catch (error) {
+    if (!failureOf(error).isPassing) requestId = newId();
+    goWithNotice(link(["cases", queue]), `${before} You did not get the next case. ${failureOf(error).message}`);
+  }
+}
+
+/** Reads a duration as the node writes it, with one unit. */
+const toMs = (duration: string): number => parseInt(duration) * (UNITS_MS[duration.replace(/^\d+/, "")] ?? 0);
+
+/** Ends the lease by a verb of the case. */
+export type Finish = (verb: "resolve" | "escalate" | "release", body?: object) => Promise<Case>;
+
+/** Extends the person's lease while they use the page. A person who walks away loses it. */
+export function useLease({ case: found, queue }: Api["CaseContext"], onLost: (failure: Failure) => void): Finish {
+  const held = useRef({ id: found.lease?.id, extending: Promise.resolve(), isEnding: false }).current;
+  useLayoutEffect(() => {
+    if (!found.lease || !isMine(found)) return;
+    held.id = found.lease.id;
+    const thirdMs = toMs(queue.lease ?? "10m") / 3;
+    // The browser's clock may be behind that of the leader.
+    let dueAt = Math.min(Date.parse(found.lease.until) - 2 * thirdMs, Date.now() + thirdMs);
+    const extend = (): void => {
+      if (held.isEnding || Date.now() < dueAt) return;
+      dueAt = Date.now() + thirdMs;
+      held.extending = post<Case>(path`v1/cases/${found.id}/take`, {}).then(
+        (taken) => void (held.id = taken.lease?.id),
+        (error: unknown) => void (failureOf(error).isPassing || onLost(failureOf(error))),
+      );
+    };
+    for (const name of ACTIVITY) addEventListener(name, extend, { passive: true });
+    return () => ACTIVITY.forEach((name) => removeEventListener(name, extend));
+  }, [found]);
+  return async (verb, body) => {
+    // An extension that arrives after the verb would take the case again.
+    held.isEnding = true;
+    await held.extending;
+    try {
+      return await post<Case>(path`v1/cases/${found.id}/${verb}`, { ...body, lease: held.id });
+    } catch (error) {
+      held.isEnding = false;
+      throw error;
+    }
+  };
+}

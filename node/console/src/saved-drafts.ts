@@ -1,0 +1,58 @@
+// Saved drafts: named change sets in the cluster, which other people can read and approve.
+import { type Api, call, type Fields, type Kind, noteWritten, path } from "./api";
+import { AS_VALUES, asText, type Content, type Edit, readOriginal, setDraft } from "./draft";
+import { go, link } from "./router";
+
+type Change = Api["ObjectChange"];
+/** The schema marks every field as optional, but the node sends them all. */
+export type Saved = Api["DraftView"] & { draft: Required<Api["ChangeDraft"]> };
+
+export const NAME_PATTERN = "[a-z0-9][a-z0-9._\\-]{0,63}";
+
+export function newName(changes: Change[]): string {
+  const start = changes[0]?.name.replace(/-\d{10}$/, "").toLowerCase().match(/[a-z0-9][\w.-]{0,39}/g)?.at(-1) ?? "change";
+  return `${start}-${new Date().toISOString().slice(5, 19).replace(/\D/g, "")}`;
+}
+
+export const toChange = (kind: Kind, name: string, expected_revision: number, body: unknown): Change =>
+  (body == null ? { kind, name, expected_revision, op: "delete" } : { kind, name, expected_revision, op: "put", body: body as Fields });
+
+/** Returns the changes that have the effect of a dry run. */
+export const changesOf = (differences: Api["ObjectDifference"][]): Change[] =>
+  differences.map(({ kind, name, before, after }) => toChange(kind, name, before?.revision ?? 0, after?.body));
+
+export async function changeDraft(method: string, name: string, part: string, body?: Fields): Promise<Saved> {
+  const saved = await call<Saved>(method, path`v1/drafts/${name}` + part, body);
+  noteWritten(saved.revision);
+  return saved;
+}
+
+/** Saves a draft, and shows its page. */
+export async function saveDraft(name: string, why: string, changes: Change[]): Promise<void> {
+  await changeDraft("POST", name, "", { why, changes });
+  go(link(["drafts", name]));
+}
+
+/** Returns the objects of a draft as the editors take them, or `null` if one has no such form. */
+export function editable({ draft: { changes } }: Saved): { kind: Kind; name: string; base: number; after: Content }[] | null {
+  const hasText = (id: string): boolean => changes.some(({ kind, name }) => kind === "source" && name === id);
+  if (!changes.every(({ kind, name, body }) => body != null && (kind === "source" || AS_VALUES.includes(kind) || hasText(`${kind}/${name}`)))) return null;
+  return changes.filter(({ kind, name }) => !hasText(`${kind}/${name}`)).map(({ kind, name, expected_revision, body }) => {
+    if (kind !== "source") return { kind, name, base: expected_revision, after: body as Fields };
+    const [ownKind, ownName] = name.split("/") as [Kind, string];
+    const value = changes.find((it) => it.kind === ownKind && it.name === ownName);
+    return { kind: ownKind, name: ownName, base: Math.max(expected_revision, value?.expected_revision ?? 0), after: asText(kind, body) };
+  });
+}
+
+/** Copies a draft into this browser, with the objects as they were when it was saved. */
+export async function editInBrowser(saved: Saved): Promise<void> {
+  const origin = { name: saved.name, why: saved.draft.why };
+  const edits = (editable(saved) ?? []).map(async ({ kind, name, base, after }): Promise<Edit> => {
+    const absent = { kind, name, revision: 0, before: typeof after === "string" ? "" : {} };
+    const original = saved.conflicts.length && !base ? absent : await readOriginal(kind, name, saved.conflicts.length ? base : undefined);
+    return { ...original, after, origin };
+  });
+  setDraft(await Promise.all(edits));
+  go(link(["change"]));
+}

@@ -1,0 +1,380 @@
+// People under their own names: sign-on at a real provider, cases, and approvals. All calls go to a follower.
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { createInterface } from "node:readline";
+import { after, afterEach, before, test } from "node:test";
+import { promisify } from "node:util";
+import { startProvider, visit } from "./provider.js";
+import { audit, eventually, launch, openTab, program, settle } from "./support.js";
+
+const MARKUP = `<img src=x onerror="window.broken=1"><b>bold</b>`;
+const PEOPLE = { ann: ["desk"], bo: ["risk"], cy: ["risk"], dee: ["analysts"], eve: ["canteen"], flo: ["desk"] };
+const GROUPS = '[{ group = "desk", role = "reviewer" }, { group = "risk", role = "releaser" }, { group = "analysts", role = "viewer", drafts = true }]';
+const RULES = `rule_set: limits
+flow: pay
+rules:
+  - { id: large, category: fraud, severity: low, when: amount > 100, then: { outcome: review } } # since May
+  - { id: known, category: fraud, severity: low, when: 'listed("cards", card)', then: { outcome: block } }
+`;
+const FILES = {
+  "flows/pay.yaml": `flow: pay
+unit: card
+label: fraud
+queue: desk
+fields:
+  card: { type: symbol }
+  holder: { type: string, sensitive: true }
+  amount: { type: int }
+  note: { type: string }
+rules: [limits]
+score: { base: 200 }
+`,
+  "rules/limits.yaml": RULES,
+  "labels/fraud.yaml": "label: fraud\noutcomes: [{ outcome: chargeback, means: positive }]\nmature_after: 30d\nsilence: negative\n",
+  "lists/cards.csv": "value\nstolen\n",
+  "queues/desk.yaml": "queue: desk\nlists: [cards]\n",
+  "guards/rules.yaml": "guard: rules\nobjects: [rule_set]\noverride_role: releaser\n",
+};
+
+const folder = mkdtempSync(join(tmpdir(), "verdict-people-"));
+const basePort = 9_100 + (process.pid % 8) * 100;
+const callback = `http://127.0.0.1:${basePort}/callback`;
+const tabs = new Map();
+let provider, settings, cluster, node, browser;
+
+const run = (cwd, env, words) => promisify(execFile)(program, words, { cwd, env: { ...process.env, XDG_CONFIG_HOME: join(folder, "home"), ...env } });
+const verdict = (...words) => run(folder, {}, words);
+/** Runs a command in a folder that has no cluster, and so no key. */
+const elsewhere = (...words) => run(join(folder, "team"), {}, words);
+
+async function send(key, path, body) {
+  const headers = { "Content-Type": "application/json", ...(key && { "X-API-Key": key }) };
+  const response = await fetch(node + path, { method: body ? "POST" : "GET", headers, body: JSON.stringify(body) });
+  return { status: response.status, body: await response.json() };
+}
+
+async function api(path, sent) {
+  const { status, body } = await send(cluster.api_key, path, sent);
+  assert.equal(status, 200, JSON.stringify(body));
+  return body;
+}
+const pay = (card, amount, rest) => api("/v1/decisions/pay", { input: { card, holder: `holder of ${card}`, amount, note: MARKUP }, ...rest });
+const rules = async () => (await api("/v1/files/rule_set/limits?consistency=linearizable")).text;
+const waitForOpen = (count) => eventually(async () => (await api("/v1/queues")).queues[0].open === count, `${count} open cases`, 30_000);
+const waitForEnd = (key) => eventually(async () => (await send(key, "/v1/session")).status === 401, "the end of the session");
+const sessions = async () => (await api("/v1/objects/key?consistency=linearizable")).objects.map((it) => it.name);
+
+async function startCluster(more) {
+  await run(folder, { ...settings, ...more }, ["cluster", "up", "2", "--empty", "--base-port", String(basePort)]);
+  cluster = JSON.parse(readFileSync(join(folder, "verdict-cluster/cluster.json"), "utf8"));
+  node = cluster.nodes[0].http;
+  const leader = await eventually(async () => (await api("/v1/status")).cluster.leader, "a leader");
+  node = cluster.nodes[leader === 1 ? 1 : 0].http;
+}
+
+/** Signs on without a browser, and returns the last response. */
+async function signOn(account) {
+  const { url, verifier } = (await send(null, "/sign-on", { redirect_uri: callback })).body;
+  const code = (await visit(url, account)).searchParams.get("code");
+  return send(null, "/sign-on/finish", { redirect_uri: callback, verifier, code });
+}
+
+const button = (within, name) => within.getByRole("button", { name, exact: true });
+const heading = (page, name) => page.getByRole("heading", { name, exact: true }).waitFor();
+const status = (page, text) => page.getByRole("status").getByText(text).waitFor();
+
+async function goToProvider(name, fragment) {
+  tabs.set(name, await openTab(browser));
+  const { page } = tabs.get(name);
+  await page.goto(`${node}/ui#${fragment}`);
+  await button(page, "Sign on").press("Enter");
+  await page.getByLabel("Account").waitFor();
+  return page;
+}
+
+/** Returns the tab of a person at an address. The first call signs them on. */
+async function as(account, fragment) {
+  let page = tabs.get(account)?.page;
+  if (page) {
+    await page.goto(`${node}/ui/#${fragment}`);
+  } else {
+    page = await goToProvider(account, fragment);
+    await page.getByLabel("Account").fill(account);
+    await page.keyboard.press("Enter");
+    await page.getByText(`${account}@example.com ·`).waitFor();
+  }
+  await settle(page);
+  return page;
+}
+
+async function confirm(page, title, fields = {}, verb = title) {
+  await button(page, title).first().click();
+  const dialog = page.getByRole("dialog");
+  for (const [label, value] of Object.entries(fields)) await dialog.getByLabel(label).fill(value);
+  await button(dialog, verb).click();
+}
+
+/** Checks that a page passes axe-core, fits a phone, and keeps markup as text. */
+async function check(page) {
+  for (const [colorScheme, width] of [["dark", 380], ["light", 1360]]) {
+    await page.emulateMedia({ colorScheme });
+    await page.setViewportSize({ width, height: 900 });
+    await page.locator(".loading").first().waitFor({ state: "detached" });
+    assert.deepEqual([...(await audit(page)), ...(await page.locator("main img, main b").all())], [], `${page.url()} in ${colorScheme}`);
+  }
+}
+
+async function editLimit(account, from, to) {
+  const page = await as(account, "/rules/rule_set/limits");
+  await page.locator(".cm-content").press("Control+a");
+  await page.keyboard.press("Delete");
+  await page.keyboard.insertText((await rules()).replace(`> ${from}`, `> ${to}`));
+  await page.getByRole("link", { name: "Review the change" }).click();
+  return page;
+}
+
+before(async () => {
+  const secret = randomUUID();
+  provider = await startProvider({ people: PEOPLE, secret, redirects: [callback, ...[10, 20].map((offset) => `http://127.0.0.1:${basePort + offset}/ui/`)] });
+  settings = { VERDICT_SIGN_ON_ISSUER: provider.issuer, VERDICT_SIGN_ON_CLIENT_ID: "verdict", VERDICT_SIGN_ON_CLIENT_SECRET: secret, VERDICT_SIGN_ON_GROUPS: GROUPS };
+  for (const [name, text] of Object.entries(FILES)) {
+    mkdirSync(dirname(join(folder, "team", name)), { recursive: true });
+    writeFileSync(join(folder, "team", name), text);
+  }
+  browser = await launch();
+  await startCluster();
+  await verdict("apply", "team", "--why", "the start");
+  await eventually(() => pay("small", 70), "the flow");
+});
+
+afterEach(async (context) => {
+  for (const [name, { page, troubles }] of tabs) {
+    if (context.passed === false) console.log(name, page.url(), await page.locator("main").innerText().catch(String));
+    assert.deepEqual(troubles.splice(0), [], name);
+  }
+});
+
+after(async () => {
+  await browser?.close();
+  provider?.stop();
+  await verdict("cluster", "down");
+  rmSync(folder, { recursive: true });
+});
+
+test("a reviewer signs on, resolves five cases by keyboard, and the rule's precision moves", async () => {
+  for (let number = 1; number <= 6; number++) await pay(`card-${number}`, 1_000 - 100 * number);
+  const page = await as("ann", "/rules");
+  await waitForOpen(6);
+  assert.equal(page.url(), `${node}/ui/#/rules`);
+  const precision = (text) => page.getByRole("row", { name: /^large/ }).getByRole("cell").nth(3).getByText(text).waitFor();
+  await page.getByRole("row", { name: /^large/ }).getByRole("link", { name: "6" }).waitFor();
+  await precision("–");
+  await as("ann", "/cases");
+  await check(page);
+  const press = async (...keys) => {
+    for (const key of keys) await page.keyboard.press(key);
+  };
+  const shows = (card) => page.getByRole("definition").getByText(`holder of ${card}`).waitFor();
+  await press("n");
+  await shows("card-1");
+  await press("r");
+  await status(page, "Case 1 is back in the queue");
+  await press("n");
+  await shows("card-1");
+
+  await press("w");
+  await page.keyboard.type(`1 e r ${MARKUP}`);
+  await press("Enter");
+  await page.getByRole("listitem").getByText(`1 e r ${MARKUP}`).waitFor();
+  await check(page);
+
+  // A decision that joins unseen stops the resolution.
+  await pay("card-1", 200);
+  await eventually(async () => (await api("/v1/cases/1")).decisions.length === 2, "the second decision");
+  await press("1", "Enter");
+  await page.getByText("has got another decision").waitFor();
+  await page.getByText("this case").nth(1).waitFor();
+  await press("1", "Shift+Tab", "ArrowDown");
+  await page.getByLabel("Time, such as").waitFor();
+  await check(page);
+  await press("Tab", "Enter");
+  for (const [card, key] of [[2, "1"], [3, "2"], [4, "e"], [5, "1"], [6, "2"]]) {
+    await shows(`card-${card}`);
+    await press(key, "Enter");
+  }
+  await status(page, "Case 6 is resolved as legitimate. No case waits for you.");
+  await page.getByRole("row", { name: /^Case 4 open escalated/ }).waitFor();
+  await check(page);
+  await as("ann", "/cases/desk?tab=reviewers");
+  await page.getByRole("row", { name: "ann@example.com 5" }).waitFor();
+  await as("ann", "/rules");
+  await precision("66.7%");
+  assert.equal((await pay("card-1", 1, { test: true })).outcome, "block");
+});
+
+test("a lease grows while its reviewer works, and another reviewer sees who holds the case", async () => {
+  const page = await as("flo", "/cases/desk/4");
+  await page.keyboard.press("t");
+  await page.getByText("held by you").waitFor();
+  const { lease } = await api("/v1/cases/4");
+  await page.clock.setFixedTime(Date.now() + 240_000);
+  await page.keyboard.press("ArrowDown");
+  const longer = await eventually(async () => [(await api("/v1/cases/4")).lease].find((it) => it.until > lease.until), "a longer lease");
+  assert.equal(longer.id, lease.id);
+  const other = await as("ann", "/cases/desk/4");
+  await other.keyboard.press("t");
+  await other.getByRole("alert").getByText("belongs to flo@example.com").waitFor();
+
+  await verdict("admin", "keys", "sign-out", "flo@example.com");
+  await button(page, "Sign on").waitFor();
+  await page.close();
+  tabs.delete("flo");
+});
+
+test("a guarded change needs a second person, and the history has the names", async () => {
+  const bo = await editLimit("bo", 100, 60);
+  await confirm(bo, "Publish now", { Reason: MARKUP });
+  await bo.getByText("VD0616").waitFor();
+  await bo.getByLabel("Name of the draft").fill("stricter");
+  await button(bo.getByRole("dialog"), "Save as a draft").click();
+  await heading(bo, "stricter");
+  await button(bo, "Run the backtest").click();
+  await bo.getByText("1 of 8 decisions of pay change").waitFor();
+  await confirm(bo, "Approve");
+  await bo.getByText("bo@example.com is an author of the draft").waitFor();
+  await bo.keyboard.press("Escape");
+
+  const cy = await as("cy", "/drafts/stricter");
+  await cy.getByLabel("New comment").fill(MARKUP);
+  await cy.keyboard.press("Enter");
+  await bo.getByRole("listitem").getByText(MARKUP).waitFor();
+  await check(cy);
+  await confirm(cy, "Approve");
+  await confirm(bo, "Publish at a time", { "Time in": "2099-01-01T06:00" });
+  await status(cy, "scheduled");
+  await confirm(cy, "Cancel the time");
+  await status(bo, "ready");
+  assert.equal(await rules(), RULES);
+  await confirm(bo, "Publish now");
+  await bo.getByRole("link", { name: /^revision/ }).click();
+  await bo.getByText(/^Revision \d+ · bo@example.com/).waitFor();
+  assert.equal(await rules(), RULES.replace("100", "60"));
+  await as("cy", "/history?kind=draft");
+  await cy.locator(".card", { hasText: "approve the draft stricter" }).getByText("cy@example.com").waitFor();
+});
+
+test("a viewer drafts, a rollback overrides in an emergency, and the outdated draft is saved again", async () => {
+  const dee = await editLimit("dee", 60, 50);
+  await confirm(dee, "Save as a draft", { "Name of the draft": "lower", Reason: "more fraud" });
+  await status(dee, "waiting");
+  assert.deepEqual(await dee.locator("main > .head button").allTextContents(), ["Discard", "Edit"]);
+  const cy = await as("cy", "/drafts/lower");
+  await status(cy, "waiting");
+  await confirm(dee, "Edit");
+  await heading(dee, "Change");
+  await editLimit("dee", 60, 40);
+  await confirm(dee, "Save as a draft");
+  await cy.getByText("dee@example.com has saved other content").waitFor();
+  assert.ok(await button(cy, "Approve").isDisabled());
+  await button(cy, "I have read it again").click();
+  await button(cy, "Approve").click({ trial: true });
+
+  await pay("recalled", 80);
+  const bo = await as("bo", `/history?revision=${(await api("/v1/drafts/stricter")).revision}`);
+  await confirm(bo, "Roll back", { Reason: "too many reviews" });
+  await button(bo, "Save as a draft").click();
+  await confirm(bo, "Override", { "The emergency": "the desk is flooded" });
+  await status(bo, "published");
+  assert.equal(await rules(), RULES);
+
+  await status(dee, "outdated");
+  await check(dee);
+  await confirm(dee, "Save again");
+  await status(dee, "waiting");
+  await check(await as("cy", "/drafts"));
+  await confirm(dee, "Discard");
+  await dee.getByText("No draft is open").waitFor();
+});
+
+test("the decisions of a recall and of a search become cases", async () => {
+  await waitForOpen(2);
+  const bo = await as("bo", `/history?revision=${(await api("/v1/drafts/stricter")).revision}`);
+  await confirm(bo, "Recall", {}, "Find the decisions");
+  await button(bo, "Open cases for 1 decision").click();
+  await status(bo, "Opened or extended 0 cases. Decisions left out: 1 with a case already.");
+  await as("bo", "/decisions?outcome=approve");
+  await confirm(bo, "Open as cases", {}, "Open cases for 1 decision");
+  await status(bo, "Opened or extended 1 case.");
+  await bo.getByRole("link", { name: "Case 8" }).click();
+  await bo.getByText("by bo@example.com").waitFor();
+  assert.deepEqual(await bo.locator("main button").all(), []);
+});
+
+test("the console shows a provider's refusal, and takes no code of another tab", async () => {
+  const page = await goToProvider("nobody", "/cases");
+  await page.getByRole("link", { name: "Refuse" }).click();
+  await page.getByText("The provider refuses the sign-on: <b>not today</b>").waitFor();
+  await check(page);
+  await button(page, "Sign on").click();
+  await page.getByLabel("Account").waitFor();
+  const { url } = (await send(null, "/sign-on", { redirect_uri: `${node}/ui/` })).body;
+  await page.goto((await visit(url, "bo")).href);
+  await page.getByText("This sign-on did not begin in this tab").waitFor();
+  assert.equal(page.url(), `${node}/ui/`);
+});
+
+test("verdict login gives later commands a session, and logout ends it", async () => {
+  const login = elsewhere("login", "--url", node, "--port", String(basePort));
+  for await (const line of createInterface(login.child.stderr)) {
+    if (line.startsWith(provider.issuer)) await fetch(await visit(line, "ann"));
+  }
+  assert.match((await login).stdout, /Signed on as ann@example.com, with the role reviewer/);
+  const key = JSON.parse(readFileSync(join(folder, "home/verdict/sessions.json"), "utf8"))[node];
+  const taken = JSON.parse((await elsewhere("--json", "cases", "next", "desk")).stdout);
+  assert.equal(taken.case.lease.reviewer, "ann@example.com");
+  await elsewhere("logout");
+  assert.equal((await send(key, "/v1/session")).status, 401);
+  await assert.rejects(elsewhere("cases", "queues"), /no node here/);
+});
+
+test("a person in no group and a faulty ID token get no session", async () => {
+  provider.alter = (claims) => provider.token(claims, "old");
+  assert.equal((await signOn("bo")).status, 200, "a token of a key that is still listed");
+  provider.retired = "old";
+  const known = await sessions();
+  const attempts = [
+    ["bo", provider.alter, /does not list/],
+    ["bo", (claims) => provider.token({ ...claims, iat: claims.iat - 7_200, exp: claims.iat - 3_600 }, "new"), /has expired/],
+    ["bo", (claims) => provider.token({ ...claims, aud: "another" }, "new"), /another audience/],
+    ["bo", (claims) => provider.token(claims), /unsigned/],
+    ["eve", null, /no group/],
+  ];
+  for (const [account, alter, fault] of attempts) {
+    provider.alter = alter;
+    const { status, body } = await signOn(account);
+    assert.deepEqual([status, body.code], [401, "VD0829"], String(fault));
+    assert.match(body.detail, fault);
+  }
+  assert.deepEqual(await sessions(), known);
+});
+
+test("a session expires, and without the provider keys and open sessions go on working", async () => {
+  const { key } = (await signOn("bo")).body;
+  await browser.close();
+  tabs.clear();
+  await verdict("cluster", "down");
+  await startCluster({ VERDICT_SIGN_ON_SESSION_SECONDS: "1" });
+  const brief = (await signOn("cy")).body;
+  await waitForEnd(brief.key);
+  assert.ok(Date.now() >= Date.parse(brief.expires), "the session lasts until its end");
+
+  provider.stop();
+  assert.equal((await send(null, "/sign-on", { redirect_uri: callback })).body.code, "VD0830");
+  assert.equal((await pay("later", 1)).outcome, "approve");
+  const saved = await send(key, "/v1/drafts/later", { why: "a test", changes: [{ kind: "list", name: "more", op: "put", body: { entries: [] } }] });
+  assert.deepEqual(saved.body.draft?.authors, ["bo@example.com"]);
+});
