@@ -13,10 +13,11 @@ pub(crate) mod publication;
 mod requests;
 
 use verdict_api::{DraftList, DraftState, DraftView, ObjectReference};
-use verdict_config::definition::{ChangeDraft, DraftedChange};
-use verdict_config::{Code, ObjectKind};
+use verdict_config::definition::{ChangeDraft, DraftedChange, RolloutDefinition};
+use verdict_config::{Code, FromText, ObjectKind};
 use verdict_consensus::guards::{changes_of, demand};
-use verdict_consensus::{Catalogue, ChangeSet, Object};
+use verdict_consensus::rollouts::challenger;
+use verdict_consensus::{Catalogue, Change, ChangeSet, Object};
 
 use crate::ClusterError;
 use crate::keys::Caller;
@@ -74,6 +75,40 @@ pub fn get(catalogue: &Catalogue, caller: &Caller, name: &str) -> Result<DraftVi
     };
     check_scope(catalogue, caller, &stored.1)?;
     Ok(view(catalogue, name, stored))
+}
+
+/// Returns the changes that a backtest of a draft compares. A rollout counts as its challenger.
+///
+/// # Errors
+/// The draft has an effect that a backtest would miss in silence.
+pub fn tested_changes(
+    catalogue: &Catalogue,
+    draft: &ChangeDraft,
+) -> Result<Vec<Change>, ClusterError> {
+    let mut tested = Vec::new();
+    for (drafted, change) in draft.changes.iter().zip(changes_of(draft)) {
+        let untested =
+            |what| refusal(format!("A backtest cannot run {what}: draft the change itself."));
+        match (change.kind, change.body.as_deref()) {
+            (ObjectKind::Rollout, Some(text)) => {
+                let rollout = RolloutDefinition::from_text(text).ok();
+                let changes =
+                    rollout.and_then(|it| challenger(catalogue.objects_by_id(), &it).ok());
+                let is_drafted = |it: &Change| {
+                    draft.changes.iter().any(|own| (own.kind, &own.name) == (it.kind, &it.name))
+                };
+                let changes = changes.filter(|all| !all.is_empty() && !all.iter().any(is_drafted));
+                tested.extend(changes.ok_or_else(|| {
+                    untested("a ramp, or a rollout of objects that the draft changes")
+                })?);
+            }
+            (ObjectKind::Experiment, _) if drafted.body["state"] == "running" => {
+                return Err(untested("the arms of an experiment"));
+            }
+            _ => tested.push(change),
+        }
+    }
+    Ok(tested)
 }
 
 fn newest_first(catalogue: &Catalogue) -> Vec<&Object> {

@@ -184,12 +184,12 @@ mod tests {
     }
 
     /// First words of all advice texts. Each is an action for the reader.
-    const ACTIONS: [&str; 41] = [
+    const ACTIONS: [&str; 42] = [
         "Add", "Ask", "Begin", "Bring", "Change", "Check", "Choose", "Close", "Compare", "Confirm",
         "Connect", "Correct", "Create", "Do", "Free", "Give", "Have", "Leave", "Lower", "Make",
         "Move", "Name", "Push", "Put", "Raise", "Read", "Remove", "Rename", "Report", "Restore",
-        "Review", "Send", "Sign", "Start", "Stop", "Train", "Try", "Upgrade", "Use", "Wait",
-        "Write",
+        "Review", "Save", "Send", "Sign", "Start", "Stop", "Train", "Try", "Upgrade", "Use",
+        "Wait", "Write",
     ];
 
     #[test]

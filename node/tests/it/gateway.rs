@@ -98,6 +98,7 @@ impl World {
             keys: KeyRing::new(vec![
                 key("decider", Role::Decider),
                 key("viewer", Role::Viewer),
+                key("reviewer", Role::Reviewer),
                 key("editor", Role::Editor),
                 key("releaser", Role::Releaser),
                 key("operator", Role::Operator),

@@ -51,6 +51,11 @@ fn the_example_names_every_setting_with_its_default() {
     assert!(expected.remove("archive.access_key") && expected.remove("archive.secret_key"));
     assert!(expected.remove("telemetry.proxy") && expected.remove("http.metrics_key"));
     assert!(expected.remove("cluster.secret") && expected.remove("admin.first_key"));
+    assert!(
+        ["client_secret", "ca_file", "proxy"]
+            .iter()
+            .all(|it| expected.remove(&format!("sign_on.{it}")))
+    );
     assert_eq!(leaves(&written), expected);
     let loaded = load(Sources { file: Some(Path::new(EXAMPLE)), ..Sources::default() }).unwrap();
     assert_eq!(loaded, Settings::default());

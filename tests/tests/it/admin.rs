@@ -305,7 +305,9 @@ fn every_role_is_tried_against_every_command() {
             })
         };
         for request in every_request() {
-            let allowed = role >= request.required_role();
+            let is_reviewers_answer =
+                role == Role::Reviewer && matches!(request, Request::Answer(_));
+            let allowed = role >= request.required_role() && !is_reviewers_answer;
             if allowed && request == (Request::Drain { dry_run: false }) {
                 // A drain would stop the node. Another test covers it.
                 continue;

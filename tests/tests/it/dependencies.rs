@@ -55,7 +55,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     (
         "cli",
         "actors admin api cluster compiler config consensus decisions disk drift engines \
-         experiments history history-files monitoring rollouts rules stats suites supervision \
+         experiments history history-files html monitoring rollouts rules stats suites supervision \
          tables training",
     ),
     ("history-files", "config decisions experiments history tables"),
@@ -69,7 +69,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     (
         "server",
         "actors admin alerts api blobs cluster compiler config consensus decisions \
-         experiments inference journal monitoring rollouts supervision telemetry",
+         experiments history inference journal monitoring rollouts supervision telemetry",
     ),
     ("telemetry", "alerts config"),
     ("harness", "links"),

@@ -334,6 +334,8 @@ const ELSEWHERE: &[(Code, &str)] = &[
     (Code::RowsFull, "needs a full node: see experiments/homes.rs"),
     (Code::BacktestLimit, "needs very many rows: see backtests/board.rs of actors"),
     (Code::UnitHeld, "needs a hold: see units.rs"),
+    (Code::CaseNotFound, "needs a queue: see people/cases.rs"),
+    (Code::CaseState, "needs a case: see people/cases.rs"),
     (Code::ModelInput, "needs a trained model"),
     (Code::LearningInvalid, "needs a model that learns: see learning/control.rs"),
     (Code::JobState, "needs a job: see learning/control.rs"),
@@ -343,6 +345,8 @@ const ELSEWHERE: &[(Code, &str)] = &[
     (Code::PeerUnreachable, "needs a node that is away: see cluster.rs"),
     (Code::NotAVoter, "needs a learner: see admin_members.rs"),
     (Code::CertificateInvalid, "needs certificates: see provided_certificates.rs"),
+    (Code::ApprovalMissing, "needs a guard: see people/drafts.rs"),
+    (Code::DraftState, "needs a draft: see people/drafts.rs"),
     (Code::NodeRemoved, "needs a removed node: see attacks.rs"),
     (Code::LeaderUnknown, "needs voters that are gone: see attacks.rs"),
     (Code::PeerTopicUnknown, "only other nodes receive it: see attacks_topics.rs"),
@@ -363,6 +367,8 @@ const ELSEWHERE: &[(Code, &str)] = &[
     (Code::RateExceeded, "needs a key with a rate: see guards_http/keys.rs"),
     (Code::AddressTooLong, "needs a raw socket: see guards_http/connections.rs"),
     (Code::HeadersTooLarge, "needs a raw socket: see guards_http/connections.rs"),
+    (Code::SignOnRefused, "needs a provider: see people.test.js of the console"),
+    (Code::ProviderUnreachable, "needs a provider: see people.test.js of the console"),
     (Code::Internal, "needs a fault of the program"),
 ];
 

@@ -10,13 +10,19 @@ fn table() -> String {
     for role in Role::ALL {
         text.push_str(&format!(" {role} |"));
     }
-    text.push_str("\n|---|---|---|---|---|---|---|\n");
+    text.push_str("\n|---|---|---|---|---|---|---|---|\n");
     for request in every_request() {
         let route = request.route();
         let path = route.path.split('?').next().unwrap_or_default();
         text.push_str(&format!("| {} | `{} {path}` |", request.name(), route.method));
         for role in Role::ALL {
-            text.push_str(if role >= request.required_role() { " yes |" } else { " |" });
+            // A reviewer changes nothing but cases.
+            let is_excepted = role == Role::Reviewer && request.name() == "answer";
+            text.push_str(if role >= request.required_role() && !is_excepted {
+                " yes |"
+            } else {
+                " |"
+            });
         }
         text.push('\n');
     }

@@ -157,3 +157,18 @@ async fn a_later_window_is_computed_as_an_early_one_was_read() {
         assert_eq!((column(&set, 1), set.manifest.backfilled), (json!([1, 0, 3, 11]), backfilled));
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_resolution_labels_a_row_unless_an_outcome_of_the_label_does() {
+    let node = shop(1).await;
+    for (amount, reported) in [(1, None), (2, Some("fine"))] {
+        let id = pay(&node.handle, json!({"card": format!("c{amount}"), "amount": amount})).await;
+        let mut resolution = review(&id, "");
+        resolution.metric = verdict_config::definition::RESOLUTION_OUTCOME.to_owned();
+        resolution.value = json!(true);
+        for outcome in reported.map(|value| review(&id, value)).into_iter().chain([resolution]) {
+            report(&node.handle, outcome).await;
+        }
+    }
+    assert_eq!(labels(&build(&node.handle, json!({})).await), ["bad", "good"]);
+}

@@ -411,7 +411,7 @@ mod tests {
             entry(8, "node:2", "member", "node-2"),
             entry(7, "alice", "flag", "a"),
             entry(7, "alice", "flag", "b"),
-            entry(6, FIRST_START, "key", "operator"),
+            entry(6, verdict_config::definition::FIRST_START, "key", "operator"),
         ];
         let name = |text: &str| object_name(text).unwrap();
         let (to, objects) = choose_last_change(&found, &[]).ok().unwrap();

@@ -9,7 +9,6 @@ use verdict_cluster::audit::Access;
 use verdict_cluster::backtests::{self, JobCall};
 use verdict_cluster::drafts;
 use verdict_config::Code;
-use verdict_consensus::guards::changes_of;
 
 use super::admin::audit_access;
 use super::changes::{into_change, parse_value, reject_rounded_numbers};
@@ -43,7 +42,10 @@ pub(super) async fn post_start(State(services): SharedServices, request: Request
     let question = match (flow, blame, recall) {
         (Some(flow), None, None) => Question::Compare {
             flow,
-            draft: saved.as_ref().map_or_else(|| convert(changes), |it| Ok(changes_of(it)))?,
+            draft: saved.as_ref().map_or_else(
+                || convert(changes),
+                |it| Ok(drafts::tested_changes(&catalogue, it)?),
+            )?,
             base: convert(base)?,
             keeps_rows: rows,
         },

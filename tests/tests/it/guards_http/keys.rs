@@ -129,7 +129,7 @@ fn options_of_the_command_give_a_key_its_rate_and_the_scope_backups() {
         let line = table.lines().find(|line| line.trim_start().starts_with(name)).expect(&table);
         line.split_whitespace().collect::<Vec<_>>().join(" ")
     };
-    assert!(row("key").ends_with("backups requests/s"), "{table}");
+    assert!(row("key").ends_with("backups requests/s person scopes"), "{table}");
     assert_eq!(row("nightly"), "nightly http decider no - - yes 7");
     assert_eq!(row("shop"), "shop http decider no - - no");
     assert_eq!(row("robot"), "robot operator decider - - yes");

@@ -178,6 +178,11 @@ fn only_a_kill_switch_an_automatic_rollback_and_an_emergency_do_not_wait() {
         MISSING
     );
 
+    // The backtest of a rollout is that of its challenger.
+    team.pay(0, "b", 50);
+    team.save("releaser", "careful", &[put("rollout", "r", &rollout)]);
+    team.text("editor", "drafts backtest careful --flow pay");
+    assert_eq!(team.get("viewer", "/v1/drafts/careful")["draft"]["backtest"]["changed"], 1);
     let revision = team.approve_and_publish("careful", &[put("rollout", "r", &rollout)]);
     let mut cards = 0..;
     let drive = || {
@@ -297,7 +302,9 @@ fn the_admin_port_apply_and_the_watched_folder_stop_at_a_guard() {
         )
     };
     assert!(run("export copy").status.success());
-    std::fs::write(operator.path("copy/lists/gambling.csv"), "value\nraffle\n").unwrap();
+    let file = operator.path("copy/lists/gambling.csv");
+    let text = std::fs::read_to_string(&file).unwrap();
+    std::fs::write(file, text.replacen("\ncasinos", "\nraffle", 1)).unwrap();
     assert!(String::from_utf8_lossy(&run("apply copy").stderr).contains(MISSING));
     assert!(run("apply copy --as-draft folder").status.success());
     assert_eq!(admin(&bo, "drafts show folder").json()["state"], "waiting");
@@ -306,7 +313,8 @@ fn the_admin_port_apply_and_the_watched_folder_stop_at_a_guard() {
         &[crate::fixture::FILES, &[("guards/g.yaml", "guard: g\nobjects: [list]\n")]].concat(),
     );
     eventually(|| node.get("/v1/objects/guard/g").status, |status| *status == 200);
-    std::fs::write(node.folder.join("catalogue/lists/bad_words.csv"), "value\nraffle\n").unwrap();
+    std::fs::write(node.folder.join("catalogue/lists/bad_words.csv"), "value\ncasino\nraffle\n")
+        .unwrap();
     eventually(|| node.log(), |log| log.contains(MISSING));
     assert!(!node.get("/v1/objects/list/bad_words").text.contains("raffle"));
 }

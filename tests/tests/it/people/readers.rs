@@ -58,7 +58,7 @@ fn windows_monitoring_and_experiments_count_a_resolution_and_a_queue_restarts_no
     });
     eventually(
         || team.get("viewer", "/v1/flows/pay/monitoring"),
-        |report| report["labels"]["positives"] == 2,
+        |report| report["labels"]["counts"]["positive"] == 2,
     );
 }
 
