@@ -1,4 +1,4 @@
-//! What a reviewer sees of a case, and notes. The node of the request joins the book with the
+//! The context of a case, and its notes. The node of the request joins the book with the
 //! records, so that no personal data goes to a leader in another region.
 //!
 //! A note is an outcome of the case's unit. So it is encrypted, copied, backed up and erased with it.

@@ -1,4 +1,4 @@
-//! What the leader learns of decisions to keep cases: hashes and rounded numbers, and no input.
+//! Decisions as the leader gets them to keep cases: hashes and rounded numbers, and no input.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;

@@ -1,4 +1,4 @@
-//! What reads a resolution without any set-up, and cases in a backup.
+//! The readers of a resolution, which need no set-up, and cases in a backup.
 
 use serde_json::json;
 
