@@ -14,7 +14,7 @@ use verdict_config::{ObjectKind, TimestampMs};
 
 pub use saving::Drafting;
 
-use crate::admin::changes::show_difference;
+use crate::admin::changes::show_lines;
 use crate::backtest::records::run_job;
 use crate::client::{Client, HttpClient, call_route};
 use crate::output::{HEAD, Output, WARN, as_text};
@@ -245,11 +245,12 @@ fn show(client: &mut dyn Client, found: &DraftView, output: &Output) {
             ));
         }
         if *kind != ObjectKind::Source {
-            show_difference(
-                *kind,
-                name,
-                before.and_then(Result::ok).map(|it| it.body).as_ref(),
-                Some(body),
+            // An approver must see every line.
+            let before = before.and_then(Result::ok).map(|it| it.body);
+            show_lines(
+                &format!("{kind} {name}"),
+                [before.as_ref(), Some(body)],
+                usize::MAX,
                 output,
             );
         }

@@ -1,9 +1,12 @@
 //! Changes of a single object: read, edit, show the difference, send.
 
+use std::time::{Duration, Instant};
+
 use clap::Args;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
+use similar::{Algorithm, DiffTag, capture_diff_slices_deadline};
 use verdict_admin::{ChangeRequest, ObjectChange, Request};
 use verdict_api::{ChangeResponse, Object, ObjectDifference, ObjectFinding, Operation};
 use verdict_config::ObjectKind;
@@ -15,6 +18,7 @@ use crate::{CommandResult, EXIT_OK, Failure};
 
 /// Maximum number of lines shown in an object's difference.
 const LINES_SHOWN: usize = 200;
+const DIFFERENCE_TIME: Duration = Duration::from_secs(2);
 
 /// Arguments of every command that writes.
 #[derive(Debug, Clone, Args)]
@@ -205,7 +209,12 @@ pub fn show_difference(
     after: Option<&Json>,
     output: &Output,
 ) {
-    output.print(output.styled(WARN, &format!("{kind} {name}")));
+    show_lines(&format!("{kind} {name}"), [before, after], LINES_SHOWN, output);
+}
+
+/// Shows up to `limit` lines of the difference between two values.
+pub fn show_lines(title: &str, [before, after]: [Option<&Json>; 2], limit: usize, output: &Output) {
+    output.print(output.styled(WARN, title));
     let lines = |value: Option<&Json>| -> Vec<String> {
         let value = value.filter(|value| !value.is_null());
         let text = value.and_then(|value| serde_json::to_string_pretty(value).ok());
@@ -213,8 +222,8 @@ pub fn show_difference(
     };
     let (before, after) = (lines(before), lines(after));
     let differing = differing_lines(&before, &after);
-    let hidden = differing.len().saturating_sub(LINES_SHOWN);
-    for line in differing.into_iter().take(LINES_SHOWN) {
+    let hidden = differing.len().saturating_sub(limit);
+    for line in differing.into_iter().take(limit) {
         output.print(match line {
             Line::Removed(text) => output.styled(BAD, &format!("  - {text}")),
             Line::Added(text) => output.styled(GOOD, &format!("  + {text}")),
@@ -236,20 +245,17 @@ enum Line<'a> {
     Skipped(usize),
 }
 
-/// Returns the lines between the first and the last difference.
+/// Returns the lines that differ. After the time limit the result is still right, but longer.
 fn differing_lines<'a>(before: &'a [String], after: &'a [String]) -> Vec<Line<'a>> {
-    let same = |(left, right): &(&String, &String)| left == right;
-    let head = before.iter().zip(after).take_while(same).count();
-    let rest = before.len().min(after.len()) - head;
-    let tail = before.iter().rev().zip(after.iter().rev()).take(rest).take_while(same).count();
-    let mut lines = Vec::new();
-    if head > 0 {
-        lines.push(Line::Skipped(head));
-    }
-    lines.extend(before[head..before.len() - tail].iter().map(|line| Line::Removed(line)));
-    lines.extend(after[head..after.len() - tail].iter().map(|line| Line::Added(line)));
-    if tail > 0 {
-        lines.push(Line::Skipped(tail));
+    let (deadline, mut lines) = (Instant::now() + DIFFERENCE_TIME, Vec::new());
+    for step in capture_diff_slices_deadline(Algorithm::Myers, before, after, Some(deadline)) {
+        match step.as_tag_tuple() {
+            (DiffTag::Equal, same, _) => lines.push(Line::Skipped(same.len())),
+            (_, removed, added) => {
+                lines.extend(before[removed].iter().map(|line| Line::Removed(line)));
+                lines.extend(after[added].iter().map(|line| Line::Added(line)));
+            }
+        }
     }
     lines
 }
@@ -317,6 +323,8 @@ mod tests {
         let (before, after) = (lines("a b c d"), lines("a x c d"));
         let expected = [Line::Skipped(1), Line::Removed("b"), Line::Added("x"), Line::Skipped(2)];
         assert_eq!(differing_lines(&before, &after), expected);
+        let apart = [Line::Removed("a"), Line::Skipped(2), Line::Removed("d")];
+        assert_eq!(differing_lines(&before, &lines("b c")), apart);
         assert_eq!(differing_lines(&[], &lines("a")), [Line::Added("a")]);
         assert_eq!(differing_lines(&before, &before), [Line::Skipped(4)]);
         let expected = [Line::Skipped(2), Line::Added("b")];

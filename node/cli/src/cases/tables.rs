@@ -24,7 +24,7 @@ pub(super) fn backlogs(queues: &[Backlog], output: &Output) {
 pub(super) fn report(report: QueueReport, output: &Output) {
     let QueueReport { backlog, resolved, late, waited_ms, handled_ms, reviewers, silent } = report;
     backlogs(&[backlog], output);
-    output.print(format!("\n{resolved} cases are resolved, {late} of them late."));
+    output.print(format!("\nResolved: {resolved}. Of these, late: {late}."));
     for (what, times) in
         [("From opening to resolution", waited_ms), ("From lease to review", handled_ms)]
     {
