@@ -15,6 +15,8 @@ pub struct Case {
     pub id: u64,
     /// The queue.
     pub queue: String,
+    /// The queue in which it opened.
+    pub opened_in: String,
     /// The flow of its decisions.
     pub flow: String,
     /// The keyed hash of their unit; `null` if they have none.
@@ -70,6 +72,8 @@ pub struct Lease {
     pub since: TimestampMs,
     /// The time from which another reviewer can take the case.
     pub until: TimestampMs,
+    /// The number of decisions in the case when the reviewer last took it.
+    pub decisions: u32,
 }
 
 /// One reviewer's judgement of a case.
@@ -283,7 +287,8 @@ pub struct ResolveRequest {
     /// The id of the lease. Without it, any lease under the caller's name counts.
     #[serde(default)]
     pub lease: Option<String>,
-    /// The number of decisions that the reviewer saw. The review fails if more have joined.
+    /// The number of decisions that the reviewer saw; by default that of the lease. The review fails if
+    /// more have joined.
     #[serde(default)]
     pub decisions_seen: Option<u32>,
     /// A list to which the resolution adds the unit.

@@ -27,13 +27,21 @@ pub(crate) fn invalid_cursor() -> ClusterError {
     ClusterError::new(Code::RequestInvalid, detail, false)
 }
 
-/// Reads `JOURNAL.PLACE-JOURNAL.PLACE`.
-fn read_cursor(text: &str) -> Option<BTreeMap<u64, Place>> {
+/// Returns the start of a stream's cursors. With the cursor of the other stream, it would skip items.
+const fn prefix_of(kind: StreamKind) -> &'static str {
+    match kind {
+        StreamKind::Decisions => "d_",
+        StreamKind::Outcomes => "o_",
+    }
+}
+
+/// Reads the prefix, then `JOURNAL.PLACE-JOURNAL.PLACE`.
+fn read_cursor(kind: StreamKind, text: &str) -> Option<BTreeMap<u64, Place>> {
     let number = |text| u64::from_str_radix(text, 16).ok();
     let read = |pair| {
         str::split_once(pair, '.').and_then(|it| Some((number(it.0)?, Place(number(it.1)?))))
     };
-    text.split('-').map(read).collect()
+    text.strip_prefix(prefix_of(kind))?.split('-').map(read).collect()
 }
 
 /// A page of one journal, with the order that permits it.
@@ -89,8 +97,9 @@ impl Cluster {
     ) -> Result<StreamPage, ClusterError> {
         flow.iter().try_for_each(|flow| caller.require_flow(flow))?;
         let is_now = cursor.as_deref() == Some("now");
-        let places =
-            cursor.filter(|_| !is_now).map(|text| read_cursor(&text).ok_or_else(invalid_cursor));
+        let places = cursor
+            .filter(|_| !is_now)
+            .map(|text| read_cursor(kind, &text).ok_or_else(invalid_cursor));
         let mut places = places.transpose()?.unwrap_or_default();
         let Sources { found, uncovered, .. } = sources(Some(self), runtime).await;
         let sealed = match found.iter().any(|it| it.member != self.node_id()) {
@@ -130,6 +139,7 @@ impl Cluster {
             return Err(ClusterError::new(Code::PeerUnreachable, detail, true));
         }
         let pairs = places.iter().map(|(journal, place)| format!("{journal:x}.{:x}", place.0));
-        Ok(StreamPage { cursor: pairs.collect::<Vec<_>>().join("-"), ..page })
+        let cursor = prefix_of(kind).to_owned() + &pairs.collect::<Vec<_>>().join("-");
+        Ok(StreamPage { cursor, ..page })
     }
 }

@@ -3,6 +3,7 @@
 mod batches;
 mod experiments;
 mod kills;
+mod listed;
 mod rollouts;
 mod sources;
 mod write;
@@ -21,6 +22,7 @@ pub use batches::batches;
 pub use experiments::is_applied;
 pub(crate) use kills::describe_held_kills;
 pub use kills::{hold_kill, killed_variant};
+pub use listed::hold_listed;
 pub(crate) use rollouts::exported_value;
 pub use sources::{accompanies, batches_with_sources, source_change, source_deletes};
 pub use write::write;
@@ -174,8 +176,8 @@ pub struct PresentObject {
 }
 
 /// Returns the changes that make a catalogue match a folder: puts of all differing objects and,
-/// with `prune`, deletes of objects that the folder lacks. Expired snoozes are not added, and killed
-/// flags stay killed.
+/// with `prune`, deletes of objects that the folder lacks. Expired snoozes are not added, killed
+/// flags stay killed, and units that resolutions have listed stay listed.
 ///
 /// # Errors
 /// A value that does not serialize. Values that were parsed always do.
@@ -187,7 +189,10 @@ pub fn changes(
     let mut changes = Vec::new();
     for (id, object) in &desired.objects {
         let found = present.get(id);
-        let held = found.and_then(|found| hold_kill(id, &object.body, &found.body));
+        let held = found.and_then(|found| {
+            hold_kill(id, &object.body, &found.body)
+                .or_else(|| hold_listed(id, &object.body, &found.body))
+        });
         let wanted = held.as_ref().unwrap_or(&object.body);
         let needs_no_change = found.map_or_else(
             || is_expired_snooze(id, &object.body),

@@ -131,6 +131,18 @@ fn plan(
     for held in catalogue_dir::describe_held_kills(text, present, prune) {
         output.warn(held);
     }
+    for (id, file) in &text.objects {
+        if present
+            .get(id)
+            .and_then(|it| catalogue_dir::hold_listed(id, &file.body, &it.body))
+            .is_some()
+        {
+            output.warn(format!(
+                "the list {} keeps the entries that resolutions have added",
+                id.name
+            ));
+        }
+    }
     let sources = texts::changes(client, text, &changes, output)?;
     Ok(Plan { changes, sources })
 }

@@ -16,6 +16,7 @@ use serde_json::{Value as Json, json};
 use crate::admin::CommandOutput;
 use crate::cluster::harness::{Cluster, JsonResponse, read_response};
 use crate::experiments::support::{change, put};
+use crate::outbound::Remote;
 use crate::process::eventually;
 use crate::rollouts::controller::shop::Shop;
 
@@ -34,17 +35,28 @@ fn rules(limit: u64) -> Json {
     ]})
 }
 
+/// Returns the settings that send the resolutions of `desk` to a receiver.
+fn target_of_desk(receiver: &Remote) -> String {
+    format!(
+        "[alerts]\nallow_hosts = ['127.0.0.1']\nallow_networks = ['127.0.0.1/32']\nretry_ms = 10\n\
+         [[alerts.targets]]\nname = 'shop'\nurl = 'http://{}/'\nqueues = ['desk']\n\
+         secret = 'whsec_AAECAwQFBgcICQoLDA0ODxAREhMUFRYX'\n",
+        receiver.address
+    )
+}
+
 /// A cluster whose flow `pay` has the queue `desk`, and keys for people.
 struct Team {
     cluster: Cluster,
 }
 
 impl Team {
+    /// With `null` for the keys of the queue, the flow does not name it yet.
     fn new(regions: &[&str], settings: &str, mut queue: Json) -> Self {
         let cluster = Shop::open(regions, settings).cluster;
         let fields = json!({ "card": { "type": "symbol", "sensitive": true }, "amount": { "type": "int" }, "country": { "type": "symbol" } });
         let flow = json!({ "flow": "pay", "unit": "card", "rules": ["limits"], "score": { "base": 200 },
-            "label": "fraud", "queue": "desk", "fields": fields });
+            "label": "fraud", "queue": queue.is_object().then_some("desk"), "fields": fields });
         let label = json!({ "label": "fraud", "mature_after": "30d", "silence": "negative",
             "outcomes": [{ "outcome": "chargeback", "means": "positive" }] });
         (queue["queue"], queue["lists"]) = (json!("desk"), json!(["cards"]));

@@ -62,6 +62,7 @@ impl Book {
                     Case {
                         id: self.head.last_id,
                         queue: queue.queue.clone(),
+                        opened_in: queue.queue.clone(),
                         flow,
                         unit_hash,
                         pattern,
@@ -126,7 +127,8 @@ impl Book {
             None => (lease_id.to_owned(), now),
         };
         let until = after(now, queue.lease.0);
-        case.lease = Some(Lease { id, reviewer: name.to_owned(), since, until });
+        let decisions = case.decisions.len() as u32;
+        case.lease = Some(Lease { id, reviewer: name.to_owned(), since, until, decisions });
         self.put(&case);
         Ok(case)
     }
@@ -178,6 +180,9 @@ impl Book {
             };
         };
         check_request(queue, &case, &request)?;
+        if (request.decisions_seen.unwrap_or(lease.decisions) as usize) < case.decisions.len() {
+            return Err(refusal(&case, "has got another decision: take it again, and read it"));
+        }
         let ResolveRequest { reason, list, .. } = request;
         let label = queue.reasons[&reason];
         case.state = match case.state {
@@ -222,9 +227,6 @@ fn check_request(
     if !queue.reasons.contains_key(&request.reason) {
         let known: Vec<&str> = queue.reasons.keys().map(String::as_str).collect();
         return Err(invalid(format!("The reasons of {} are {}.", queue.queue, known.join(", "))));
-    }
-    if request.decisions_seen.is_some_and(|seen| (seen as usize) < case.decisions.len()) {
-        return Err(refusal(case, "has got another decision since you read it"));
     }
     match &request.list {
         Some(list) if !queue.lists.contains(&list.name) => {

@@ -142,7 +142,8 @@ async fn deliver_batch(
 }
 
 async fn send(webhook: &Arc<Webhook>, cases: &[Case], done: &mut u64) -> Result<(), Failed> {
-    for case in cases.iter().filter(|case| webhook.queues().contains(&case.queue)) {
+    let is_named = |queue| webhook.queues().contains(queue);
+    for case in cases.iter().filter(|case| is_named(&case.queue) || is_named(&case.opened_in)) {
         let (sequence, at) =
             (case.sequence.unwrap_or_default(), case.reviews.last().map(|it| it.at));
         let body = json!({ "type": "case.resolved", "timestamp": at, "data": case });

@@ -176,7 +176,9 @@ fn expected_loss(core: &RuntimeCore, record: &DecisionRecord) -> u64 {
     let scoring = models.filter(|model| model["stage"] != "classify");
     let probability = scoring.filter_map(|model| model["score"].as_f64()).reduce(f64::max);
     let risk = probability.or_else(|| Some(response["risk"]["score"].as_f64()? / 1_000.0));
-    let loss = (amount.unwrap_or(AMOUNT_DEFAULT).abs() * risk.unwrap_or(1.0)).min(1e12);
+    // A flow without a model or points has the score 0. Its rule found a risk, and did not size it.
+    let risk = risk.filter(|risk| probability.is_some() || *risk > 0.0).unwrap_or(1.0);
+    let loss = (amount.unwrap_or(AMOUNT_DEFAULT).abs() * risk).min(1e12);
     // An exact amount could identify the payment.
     let step = 10_f64.powf((loss.log10().floor() - 1.0).max(0.0));
     ((loss / step).round() * step) as u64

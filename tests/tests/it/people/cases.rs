@@ -6,6 +6,7 @@ use serde_json::{Value as Json, json};
 
 use super::{Team, each, key, rules};
 use crate::experiments::support::put;
+use crate::outbound::Remote;
 use crate::process::eventually;
 
 const CARD: &str = "card-of-a-person";
@@ -103,6 +104,9 @@ fn a_resolution_labels_lists_and_streams_and_an_erasure_ends_the_case() {
     assert_eq!(decision_ids(&read("decisions")), json!([newer["decision_id"]]));
     assert_eq!((read("resolutions"), read("outcomes")), (json!([]), json!([])));
 
+    let mixed = team.run("viewer", &["stream", "outcomes", "--cursor-file", "decisions"]);
+    assert!(mixed.stderr.contains("none of this stream"), "{}", mixed.stderr);
+
     let log = team.cluster.nodes[0].dir.join("data/raft");
     assert!(
         contains(&log, ids[1].as_str().unwrap()) && !contains(&log, CARD) && !contains(&log, NOTE)
@@ -115,7 +119,8 @@ fn a_resolution_labels_lists_and_streams_and_an_erasure_ends_the_case() {
 
 #[test]
 fn a_second_reviewer_is_blind_and_a_dispute_goes_to_the_next_queue() {
-    let team = Team::new(&["eu"], "", json!({}));
+    let receiver = Remote::start(&["200 OK"]);
+    let team = Team::new(&["eu"], &super::target_of_desk(&receiver), json!({}));
     let desk = json!({ "queue": "desk", "second_review_percent": 100, "escalate_to": "senior", "due": "1s" });
     team.put(&[put("queue", "senior", &json!({ "queue": "senior" })), put("queue", "desk", &desk)]);
     team.pay(0, "a", 500);
@@ -139,6 +144,9 @@ fn a_second_reviewer_is_blind_and_a_dispute_goes_to_the_next_queue() {
         (json!(["fraud", "legitimate"]), json!("resolved"))
     );
     assert!(team.text("viewer", "cases report senior").contains("0 of 1"));
+    let delivered =
+        || receiver.calls.lock().first().map(|call| call.json()["data"]["queue"].take());
+    eventually(delivered, |queue| *queue == Some(json!("senior")));
 
     team.pay(0, "a", 700);
     team.wait_for_open(1);
@@ -204,4 +212,43 @@ fn a_case_is_worked_on_in_the_regions_of_its_flow_only() {
             team.send(0, "operator", &format!("GET {path}"), &Json::Null).unwrap().body.to_string();
         assert!(!seen.contains(NOTE) && !seen.contains("\"amount\""), "{seen}");
     }
+}
+
+#[test]
+fn the_amount_ranks_cases_without_a_score_and_no_decision_is_resolved_unseen() {
+    let team = Team::new(&["eu"], "", json!({}));
+    let mut flow = team.get("viewer", "/v1/objects/flow/pay")["body"].take();
+    flow["score"] = json!({ "base": 0 });
+    team.put(&[put("flow", "pay", &flow)]);
+    team.pay(0, "small", 250);
+    team.pay(0, CARD, 9_000);
+    let losses = || each(&team.get("viewer", "/v1/queues/desk/cases")["cases"], "expected_loss");
+    eventually(losses, |found| *found == json!([9_000, 250]));
+
+    let id = team.ok("ann", "POST /v1/queues/desk/next", &json!({}))["case"]["id"].clone();
+    team.pay(0, CARD, 1_000);
+    eventually(losses, |found| *found == json!([10_000, 250]));
+    let (resolve, fine) =
+        (format!("POST /v1/cases/{id}/resolve"), json!({ "reason": "legitimate" }));
+    assert_eq!(team.refused("ann", &resolve, &fine), "VD0415");
+    team.text("ann", &format!("cases take {id}"));
+    assert_eq!(team.ok("ann", &resolve, &fine)["state"], "resolved");
+}
+
+#[test]
+fn a_listed_unit_stays_listed_when_the_folder_is_applied() {
+    let team = Team::new(&["eu"], "", json!({}));
+    team.text("operator", "export folder");
+    team.pay(0, CARD, 500);
+    team.wait_for_open(1);
+    let id = team.ok("ann", "POST /v1/queues/desk/next", &json!({}))["case"]["id"].clone();
+    team.text("ann", &format!("cases resolve {id} fraud --list cards --for 1h"));
+    eventually(|| team.pay(0, CARD, 1), |it| it["outcome"] == "block");
+
+    let file = team.cluster.folder.path().join("folder/lists/cards.csv");
+    std::fs::write(file, "value\nstolen\n").unwrap();
+    let applied = team.run("operator", &["apply", "folder"]);
+    assert!(applied.stderr.contains("cards keeps the entries"), "{}", applied.stderr);
+    eventually(|| team.pay(0, "stolen", 1), |it| it["outcome"] == "block");
+    assert_eq!(team.pay(0, CARD, 1)["outcome"], "block");
 }

@@ -34,13 +34,7 @@ impl Drop for Stop<'_> {
 fn no_case_is_lost_or_resolved_twice_and_the_receiver_gets_each() {
     let total: usize = std::env::var("TEST_CASES").map_or(600, |text| text.parse().unwrap());
     let receiver = Remote::start(&["503 Busy", "200 OK", "400 Bad"]);
-    let settings = format!(
-        "[alerts]\nallow_hosts = ['127.0.0.1']\nallow_networks = ['127.0.0.1/32']\nretry_ms = 10\n\
-         [[alerts.targets]]\nname = 'shop'\nurl = 'http://{}/'\nqueues = ['desk']\n\
-         secret = 'whsec_AAECAwQFBgcICQoLDA0ODxAREhMUFRYX'\n",
-        receiver.address
-    );
-    let mut team = Team::new(&["eu"; 3], &settings, json!({}));
+    let mut team = Team::new(&["eu"; 3], &super::target_of_desk(&receiver), json!({}));
     team.put(&Vec::from_iter(
         (0..REVIEWERS).map(|it| key(&format!("r{it}"), json!({ "role": "reviewer" }))),
     ));

@@ -8,13 +8,12 @@ use crate::process::eventually;
 
 #[test]
 fn windows_monitoring_and_experiments_count_a_resolution_and_a_queue_restarts_no_window() {
-    let team = Team::new(&["eu", "eu"], "", json!({}));
+    let team = Team::new(&["eu", "eu"], "", json!(null));
     let mut flow = team.get("viewer", "/v1/objects/flow/pay")["body"].take();
     let mut label = team.get("viewer", "/v1/objects/label/fraud")["body"].take();
     let window =
         json!({ "of": "count", "over": "1d", "key": "card", "where": "label == \"positive\"" });
-    (flow["windows"], flow["queue"], label["mature_after"]) =
-        (json!({ "frauds": window }), json!(null), json!("1s"));
+    (flow["windows"], label["mature_after"]) = (json!({ "frauds": window }), json!("1s"));
     let mut experiment = draft("e");
     experiment["metrics"] = json!(["frauds"]);
     let metric = json!({ "metric": "frauds", "type": "sum", "source": { "label": "fraud" } });
