@@ -130,8 +130,12 @@ impl AuditStore {
         fs::read(self.folder.join(file_name(start)))
     }
 
+    /// Writes a fetched file, unless another task was quicker: that file may have been changed since.
     pub(crate) fn write(&self, start: u64, bytes: &[u8]) -> io::Result<()> {
         let _writing = self.writing.lock();
+        if self.folder.join(file_name(start)).try_exists()? {
+            return Ok(());
+        }
         write_file(&self.folder, &file_name(start), bytes)
     }
 

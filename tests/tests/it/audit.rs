@@ -11,7 +11,9 @@ fn flags_in_history(cluster: &Cluster, revision: u64) -> Vec<Json> {
     let (mut names, mut cursor) = (Vec::new(), String::new());
     loop {
         let path = format!("/v1/history?kind=flag&limit=700{cursor}");
-        let page = cluster.get(1, &path, revision).unwrap().body;
+        // A node waits only a second for a revision.
+        let read = || cluster.get(1, &path, revision).map_or(Json::Null, |it| it.body);
+        let page = eventually(read, |page| page["entries"].is_array());
         names.extend(page["entries"].as_array().unwrap().iter().map(|it| it["name"].clone()));
         let Some(next) = page["next"].as_str() else { return names };
         cursor = format!("&cursor={next}");
@@ -43,11 +45,16 @@ fn the_audit_outlasts_the_history_and_shows_a_flipped_bit() {
     for first in [0, 550] {
         let changes: Vec<Json> = (first..first + 550).map(put).collect();
         let set = json!({ "request_id": format!("r{first}"), "why": "a test", "changes": changes });
-        let applied = operator.cluster.post(0, "/v1/changes", &set, 0).unwrap().body;
-        revision = applied["revision"].as_u64().unwrap_or_else(|| panic!("{applied}"));
+        let send = || operator.cluster.post(0, "/v1/changes", &set, 0).map(|it| it.body);
+        let applied = eventually(|| send().unwrap_or_default(), |it| it["revision"].is_u64());
+        revision = applied["revision"].as_u64().unwrap();
     }
     let all: Vec<Json> = (0..1_100).rev().map(|at| json!(format!("f{at}"))).collect();
     assert_eq!(flags_in_history(&operator.cluster, revision), all);
+    eventually(
+        || operator.cluster.get(0, "/readyz", revision).map(|it| it.status),
+        |it| *it == Some(200),
+    );
     let old = operator.cluster.get(0, &format!("/v1/objects/flag?revision={}", revision - 1), 0);
     assert_eq!(old.unwrap().status, 410, "a rollback reaches ten entries");
 
@@ -72,7 +79,8 @@ fn the_audit_outlasts_the_history_and_shows_a_flipped_bit() {
     let file = operator.path("joined-3/audit/000000000000.jsonl");
     let intact = std::fs::read(&file).unwrap();
     flip_bit(&file);
-    let (code, report) = verify(&operator, &[]);
+    let is_checked = |(_, report): &(_, Json)| report["members"][2]["head"].is_string();
+    let (code, report) = eventually(|| verify(&operator, &[]), is_checked);
     let fault = &report["members"][2]["faults"][0];
     assert_eq!((code, &fault["file"]), (Some(3), &json!("audit/000000000000.jsonl")), "{report}");
     std::fs::remove_file(&file).unwrap();

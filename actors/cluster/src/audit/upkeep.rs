@@ -231,6 +231,8 @@ mod tests {
         assert!(entries_before(&cluster, &kept, 600).await.is_err());
         restore_file(folder.path(), name, &mut &bytes[..]).unwrap();
         assert_eq!(entries_before(&cluster, &kept, 600).await.unwrap()[87].position, 599);
+        cluster.inner.audit.write(512, b"a late fetch").unwrap();
+        assert!(std::fs::read(path).unwrap() == bytes, "a file is never replaced");
         assert!(restore_file(folder.path(), "../0.jsonl", &mut &bytes[..]).is_err());
 
         // A waiting access outlasts the process.
