@@ -158,7 +158,7 @@ impl<'a> Decision<'a> {
         let turn = async {
             match self.core.recording.reserve_request(name, request_id, &body_sha256).await? {
                 RequestTurn::Reserved(guard) => {
-                    self.find_elsewhere(guard, request_id, body_sha256).await
+                    Box::pin(self.find_elsewhere(guard, request_id, body_sha256)).await
                 }
                 turn => Ok(turn),
             }

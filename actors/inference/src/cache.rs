@@ -117,6 +117,29 @@ mod tests {
     }
 
     #[test]
+    fn the_default_size_answers_most_of_a_million_texts_drawn_by_zipfs_law() {
+        let cache = ResultCache::new(crate::InferenceOptions::default().cache_results_max);
+        let output = ModelOutput::Embedding(Embedding { values: vec![], kernel: String::new() });
+        let add = |sum: &mut f64, rank: u32| {
+            *sum += 1.0 / f64::from(rank);
+            Some(*sum)
+        };
+        let shares: Vec<f64> = (1..=100_000).scan(0.0, add).collect();
+        let (model, mut hits) = (Arc::from("model"), 0);
+        for request in 0..1_000_000 {
+            let random = u128::from_le_bytes(row_hash(&vec![ModelValue::Number(request.into())]));
+            let drawn = random as f64 / u128::MAX as f64 * shares[shares.len() - 1];
+            let rank = shares.partition_point(|share| *share < drawn);
+            let key = ResultCache::key(&model, &vec![text(&rank.to_string())]);
+            match cache.get(&key) {
+                Some(_) => hits += 1,
+                None => cache.insert(key, &output),
+            }
+        }
+        assert!(hits >= 850_000, "{hits}");
+    }
+
+    #[test]
     fn a_result_is_found_for_its_model_only_and_the_size_is_bounded() {
         let cache = ResultCache::new(50);
         let output = ModelOutput::Embedding(Embedding { values: vec![0.5], kernel: "flex".into() });

@@ -192,10 +192,10 @@ impl Inference {
         let state = self.shared.model_state(content_hash);
         if let Some(model) = state.loaded.load_full() {
             self.shared.categories.add(name, &state, &model, &row);
-            return self.infer(content_hash, row, deadline).await;
+            return self.infer_with(&state, row, deadline).await;
         }
         // Only the loaded model can compare the categories, and this call loads it.
-        let output = self.infer(content_hash, row.clone(), deadline).await;
+        let output = self.infer_with(&state, row.clone(), deadline).await;
         if let Some(model) = state.loaded.load_full() {
             self.shared.categories.add(name, &state, &model, &row);
         }

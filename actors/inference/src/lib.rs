@@ -9,7 +9,8 @@
 //!   responses <── row by row after a panic <── compute thread (supervised)
 //! ```
 //!
-//! The caller prepares its row, which also yields the row's cost. Queues and batches are bounded by
+//! Trees and scorecards that take microseconds run in the caller's task. For other models the caller
+//! prepares its row, which also yields the row's cost. Queues and batches are bounded by
 //! cost: an encoder takes as long for a text of 500 tokens as for 30 short ones.
 //!
 //! There is no batching timer. A free thread takes what is queued, up to a maximum cost. It skips
@@ -31,6 +32,7 @@ mod categories;
 mod compute;
 mod cost;
 mod explanation;
+mod instant;
 mod json_row;
 mod lane;
 mod loader;
@@ -94,7 +96,7 @@ impl Default for InferenceOptions {
             small: lane(512, 32),
             encoder: lane(65_536, 4_096),
             gpu: lane(262_144, 32_768),
-            cache_results_max: 16_384,
+            cache_results_max: 32_768,
             resident_bytes_max: 2 << 30,
             breaker: BreakerOptions::default(),
         }
@@ -226,16 +228,41 @@ impl Inference {
         row: ModelRow,
         deadline: Instant,
     ) -> Result<TimedOutput, InferenceError> {
-        let key = ResultCache::key(content_hash, &row);
+        self.infer_with(&self.shared.model_state(content_hash), row, deadline).await
+    }
+
+    async fn infer_with(
+        &self,
+        state: &Arc<ModelState>,
+        row: ModelRow,
+        deadline: Instant,
+    ) -> Result<TimedOutput, InferenceError> {
+        match state.loaded.load_full().filter(|model| model.is_instant()) {
+            Some(model) => self.infer_here(state, &model, row, deadline).await,
+            // The box keeps the future of a decision small.
+            None => Box::pin(self.infer_queued(state, row, deadline)).await,
+        }
+    }
+
+    async fn infer_queued(
+        &self,
+        state: &Arc<ModelState>,
+        row: ModelRow,
+        deadline: Instant,
+    ) -> Result<TimedOutput, InferenceError> {
+        let key = ResultCache::key(&state.hash, &row);
         if let Some(output) = self.shared.cache.get(&key) {
             return Ok(TimedOutput { output, queued: Duration::ZERO, computed: Duration::ZERO });
         }
-        let (state, model) = self.admit(content_hash, deadline).await?;
-        let row = prepare(&state, &model, row).await?;
+        if !state.breaker.lock().admits(Instant::now()) {
+            return Err(InferenceError::CircuitOpen);
+        }
+        let model = self.loaded(state, deadline).await?;
+        let row = prepare(state, &model, row).await?;
         let (reply, result) = oneshot::channel();
         let cost = row.cost();
         let row = QueuedRow { model, cost, queued_at: Instant::now(), deadline, row, key, reply };
-        self.shared.lane(row.model.lane()).push(&state, row)?;
+        self.shared.lane(row.model.lane()).push(state, row)?;
         wait_for_result(deadline, result).await
     }
 
@@ -271,20 +298,6 @@ impl Inference {
     ) -> Result<&'static str, InferenceError> {
         let state = self.shared.model_state(content_hash);
         Ok(self.loaded(&state, deadline).await?.engine())
-    }
-
-    /// Returns a model that may run now, and loads it if necessary.
-    async fn admit(
-        &self,
-        content_hash: &Arc<str>,
-        deadline: Instant,
-    ) -> Result<(Arc<ModelState>, Arc<Model>), InferenceError> {
-        let state = self.shared.model_state(content_hash);
-        if !state.breaker.lock().admits(Instant::now()) {
-            return Err(InferenceError::CircuitOpen);
-        }
-        let model = self.loaded(&state, deadline).await?;
-        Ok((state, model))
     }
 
     /// Returns a model from memory, and loads it if necessary.

@@ -56,6 +56,9 @@ impl Inference {
     pub fn is_overloaded(&self, content_hash: &Arc<str>, row: &ModelRow, limit: Duration) -> bool {
         let state = self.shared.model_state(content_hash);
         let Some(lane) = state.lane.get() else { return false };
+        if state.loaded.load().as_ref().is_some_and(|model| model.is_instant()) {
+            return false;
+        }
         let options = self.shared.options.lane(*lane);
         let per_second = state.cost.lock().cost_within(Duration::from_secs(1));
         let per_second = per_second.saturating_mul(options.threads.max(1) as u64);

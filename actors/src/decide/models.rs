@@ -64,7 +64,7 @@ impl RuntimeCore {
                 let started = Instant::now();
                 let until = step_deadline(started, deadline, self.options.model_timeout);
                 let output = if in_shadow {
-                    self.inference.infer_aside(&call.content_hash, call.row, until).await
+                    Box::pin(self.inference.infer_aside(&call.content_hash, call.row, until)).await
                 } else {
                     self.inference
                         .infer_counted(&call.model, &call.content_hash, call.row, until)

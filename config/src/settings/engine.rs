@@ -95,7 +95,7 @@ impl Default for InferenceSettings {
             gpu_threads: 1,
             gpu_queue_tokens_max: 262_144,
             gpu_batch_tokens_max: 32_768,
-            cache_entries_max: 16_384,
+            cache_entries_max: 32_768,
             models_bytes_max: 2 << 30,
             timeout_ms: 1_000,
             refuse_overload: true,

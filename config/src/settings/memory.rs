@@ -8,6 +8,8 @@ const RESERVED_BYTES: u64 = 96 << 20;
 const FULL_BYTES: u64 = 10 << 30;
 /// The least value of `node.memory_bytes`. A lower limit counts as this one.
 pub(super) const MEMORY_BYTES_MIN: u64 = 128 << 20;
+/// The memory from which the cache of results has its whole default size.
+const WHOLE_CACHE_BYTES: u64 = 1 << 30;
 /// Fewer concurrent requests would shed the ordinary load of a few clients.
 const REQUESTS_MIN: usize = 64;
 
@@ -24,6 +26,10 @@ impl Settings {
             if *bytes == default {
                 *bytes = scale(default);
             }
+        }
+        let cached = &mut self.inference.cache_entries_max;
+        if *cached == defaults.inference.cache_entries_max && memory_bytes < WHOLE_CACHE_BYTES {
+            *cached /= 2;
         }
         for (count, default, least) in [
             (&mut self.journal.window_keys_max, defaults.journal.window_keys_max, 0),

@@ -201,8 +201,8 @@ impl Schema {
             }
         }
         for ((name, field), value) in self.fields.iter().zip(&slots) {
-            let absent = input.get(name).is_none_or(Json::is_null);
-            if field.need == Presence::Required && value.is_none() && absent {
+            let is_absent = || input.get(name).is_none_or(Json::is_null);
+            if field.need == Presence::Required && value.is_none() && is_absent() {
                 let message = format!("{name} is required: send a {}", field.field_type.as_str());
                 faults.push(Fault::new(Code::MissingKey, format!("input.{name}"), message));
             }

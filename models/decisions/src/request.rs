@@ -211,34 +211,30 @@ fn not_json(error: serde_json::Error) -> RequestRejected {
 /// Checks the nesting of brackets outside strings before the body is parsed. Returns whether a
 /// number is so long that a float may not represent it.
 fn scan(bytes: &[u8]) -> Result<bool, RequestRejected> {
-    let (mut depth, mut in_text, mut escaped) = (0usize, false, false);
-    let (mut number_bytes, mut has_long_numbers) = (0usize, false);
-    for byte in bytes {
-        if in_text {
-            match byte {
-                _ if escaped => escaped = false,
-                b'\\' => escaped = true,
-                b'"' => in_text = false,
-                _ => {}
-            }
+    let (mut depth, mut number_bytes, mut has_long_numbers) = (0usize, 0usize, false);
+    let mut bytes = bytes.iter();
+    while let Some(byte) = bytes.next() {
+        if byte.is_ascii_digit() || matches!(byte, b'.' | b'-' | b'+') {
+            number_bytes += 1;
             continue;
         }
+        // With an exponent, a number with few digits can exceed a float's range.
+        has_long_numbers |= number_bytes > exact_numbers::FLOAT_DIGITS
+            || (number_bytes > 0 && matches!(byte, b'e' | b'E'));
+        number_bytes = 0;
         match byte {
-            b'0'..=b'9' | b'.' | b'-' | b'+' => number_bytes += 1,
-            // With an exponent, a number with few digits can exceed a float's range.
-            b'e' | b'E' if number_bytes > 0 => number_bytes += exact_numbers::FLOAT_DIGITS,
-            _ => number_bytes = 0,
-        }
-        has_long_numbers |= number_bytes > exact_numbers::FLOAT_DIGITS;
-        match byte {
-            b'"' => in_text = true,
+            b'"' => {
+                while bytes.find(|byte| matches!(byte, b'"' | b'\\')) == Some(&b'\\') {
+                    bytes.next();
+                }
+            }
+            b'[' | b'{' if depth == JSON_DEPTH_MAX => {
+                let message = format!("brackets may nest at most {JSON_DEPTH_MAX} deep");
+                return Err(RequestRejected::not_json(message));
+            }
             b'[' | b'{' => depth += 1,
             b']' | b'}' => depth = depth.saturating_sub(1),
             _ => {}
-        }
-        if depth > JSON_DEPTH_MAX {
-            let message = format!("brackets may nest at most {JSON_DEPTH_MAX} deep");
-            return Err(RequestRejected::not_json(message));
         }
     }
     Ok(has_long_numbers)

@@ -184,6 +184,11 @@ pub trait Engine: Debug + Send + Sync + 'static {
         Lane::Small
     }
 
+    /// Returns whether any row takes only microseconds, so that a request may compute it itself.
+    fn is_instant(&self) -> bool {
+        false
+    }
+
     /// Returns the files of the model's folder beside `model.json`. Engines whose models are not
     /// trained here have none to write.
     fn files(&self) -> ModelFiles {
@@ -237,6 +242,7 @@ impl Debug for PreparedRow {
 pub trait AnyEngine: Debug + Send + Sync {
     fn name(&self) -> &'static str;
     fn lane(&self) -> Lane;
+    fn is_instant(&self) -> bool;
     fn bytes(&self) -> usize;
     fn files(&self) -> ModelFiles;
     fn as_any(&self) -> &dyn Any;
@@ -275,6 +281,10 @@ impl<E: Engine> AnyEngine for E {
 
     fn lane(&self) -> Lane {
         Engine::lane(self)
+    }
+
+    fn is_instant(&self) -> bool {
+        Engine::is_instant(self)
     }
 
     fn bytes(&self) -> usize {

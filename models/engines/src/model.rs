@@ -131,6 +131,12 @@ impl Model {
         self.engine.lane()
     }
 
+    /// Returns whether any row takes only microseconds.
+    #[must_use]
+    pub fn is_instant(&self) -> bool {
+        self.engine.is_instant()
+    }
+
     /// Prepares a row for a batch.
     ///
     /// # Errors

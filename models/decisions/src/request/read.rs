@@ -4,6 +4,7 @@
 use std::fmt;
 
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
+use serde_json::map::Entry;
 use serde_json::{Map, Value as Json};
 use verdict_config::{Code, Fault, Faults};
 
@@ -33,12 +34,12 @@ impl<'de> DeserializeSeed<'de> for BodySeed {
 
 /// Receiver of the members of an object, one by one.
 pub(super) trait Sink: Sized {
-    fn member<'de, A: MapAccess<'de>>(&mut self, key: &str, map: &mut A) -> Result<(), A::Error>;
+    fn member<'de, A: MapAccess<'de>>(&mut self, key: String, map: &mut A) -> Result<(), A::Error>;
 }
 
 impl Sink for Body {
-    fn member<'de, A: MapAccess<'de>>(&mut self, key: &str, map: &mut A) -> Result<(), A::Error> {
-        let twice = match key {
+    fn member<'de, A: MapAccess<'de>>(&mut self, key: String, map: &mut A) -> Result<(), A::Error> {
+        let twice = match key.as_str() {
             "input" => {
                 let twice = self.input.is_some();
                 match map.next_value_seed(InputSeed)? {
@@ -60,7 +61,7 @@ impl Sink for Body {
                 let _: serde::de::IgnoredAny = map.next_value()?;
                 let message = "the keys of a request are input, request_id, unit, as_of, test";
                 if self.faults.len() < FAULTS_MAX {
-                    self.faults.push(Fault::new(Code::UnknownKey, shown(key), message));
+                    self.faults.push(Fault::new(Code::UnknownKey, shown(&key), message));
                 }
                 false
             }
@@ -73,18 +74,21 @@ impl Sink for Body {
 }
 
 /// The members of `input`.
-#[derive(Default)]
 pub(super) struct Input {
     pub(super) members: Map<String, Json>,
     pub(super) faults: Faults,
 }
 
 impl Sink for Input {
-    fn member<'de, A: MapAccess<'de>>(&mut self, key: &str, map: &mut A) -> Result<(), A::Error> {
+    fn member<'de, A: MapAccess<'de>>(&mut self, key: String, map: &mut A) -> Result<(), A::Error> {
         let value: Json = map.next_value()?;
-        if self.members.insert(key.to_owned(), value).is_some() && self.faults.len() < FAULTS_MAX {
-            let path = format!("input.{}", shown(key));
-            self.faults.push(Fault::new(Code::InvalidValue, path, "the key stands twice"));
+        match self.members.entry(key) {
+            Entry::Vacant(entry) => drop(entry.insert(value)),
+            Entry::Occupied(entry) if self.faults.len() < FAULTS_MAX => {
+                let path = format!("input.{}", shown(entry.key()));
+                self.faults.push(Fault::new(Code::InvalidValue, path, "the key stands twice"));
+            }
+            Entry::Occupied(_) => {}
         }
         Ok(())
     }
@@ -96,7 +100,9 @@ impl<'de> DeserializeSeed<'de> for InputSeed {
     type Value = Either<Input>;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
-        deserializer.deserialize_any(ObjectVisitor { sink: Input::default() })
+        // Room for the fields of a usual flow: a map that grows hashes its keys again.
+        let sink = Input { members: Map::with_capacity(28), faults: Faults::new() };
+        deserializer.deserialize_any(ObjectVisitor { sink })
     }
 }
 
@@ -138,7 +144,7 @@ pub(super) struct BatchSink {
 }
 
 impl Sink for BatchSink {
-    fn member<'de, A: MapAccess<'de>>(&mut self, key: &str, map: &mut A) -> Result<(), A::Error> {
+    fn member<'de, A: MapAccess<'de>>(&mut self, key: String, map: &mut A) -> Result<(), A::Error> {
         if key == "items" {
             let Items { bodies, over_limit, fault } =
                 map.next_value_seed(ItemsSeed { items_max: self.items_max })?;
@@ -151,7 +157,8 @@ impl Sink for BatchSink {
         } else {
             let _: serde::de::IgnoredAny = map.next_value()?;
             if self.batch.faults.len() < FAULTS_MAX {
-                let fault = Fault::new(Code::UnknownKey, shown(key), "the key of a batch is items");
+                let fault =
+                    Fault::new(Code::UnknownKey, shown(&key), "the key of a batch is items");
                 self.batch.faults.push(fault);
             }
         }
@@ -271,8 +278,8 @@ impl<'de, S: Sink> Visitor<'de> for ObjectVisitor<S> {
     }
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self::Value, A::Error> {
-        while let Some(key) = map.next_key::<std::borrow::Cow<'de, str>>()? {
-            self.sink.member(&key, &mut map)?;
+        while let Some(key) = map.next_key()? {
+            self.sink.member(key, &mut map)?;
         }
         Ok(Either::Object(self.sink))
     }

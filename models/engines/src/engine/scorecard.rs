@@ -141,6 +141,10 @@ impl Engine for ScorecardModel {
         self.columns.get(column)?.lists(category)
     }
 
+    fn is_instant(&self) -> bool {
+        true
+    }
+
     fn prepare(&self, manifest: &ModelManifest, row: &ModelRow) -> Result<i64, NeuralError> {
         check_row(manifest, row)?;
         let points = self.columns.iter().zip(row).map(|(column, cell)| points_of(column, cell));

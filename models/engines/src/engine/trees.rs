@@ -62,6 +62,10 @@ impl Engine for TreeModel {
         Ok(features)
     }
 
+    fn is_instant(&self) -> bool {
+        self.text.is_none() && self.forest.steps() < 2 * STEPS_PER_UNIT
+    }
+
     fn cost(&self, _: &Vec<f64>) -> RowCost {
         RowCost { units: 1 + (self.forest.steps() / STEPS_PER_UNIT) as u32, ..RowCost::ROW }
     }

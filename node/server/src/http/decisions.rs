@@ -28,8 +28,9 @@ pub(super) async fn post(
     let key = last_segment(request.uri())?;
     match key.split_once(':') {
         None => decide_one(&services, request, &key).await,
-        Some((flow, "batch")) => decide_batch(&services, request, flow).await,
-        Some((id, "replay")) => super::records::replay(&services, request, id).await,
+        // The boxes keep the future of one decision small.
+        Some((flow, "batch")) => Box::pin(decide_batch(&services, request, flow)).await,
+        Some((id, "replay")) => Box::pin(super::records::replay(&services, request, id)).await,
         Some((_, verb)) => {
             let detail = format!("{verb:?} is no verb here; there are :batch and :replay.");
             Err(Problem::new(Code::RouteNotFound, detail))
