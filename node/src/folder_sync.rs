@@ -20,8 +20,10 @@ mod write_back;
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use tokio::runtime::RuntimeFlavor;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use verdict_actors::{Handle, Proposal, RuntimeError};
@@ -103,6 +105,8 @@ pub struct FolderSync {
     key: FolderKey,
     /// Hash of a rejected folder, so that the same faults are reported once.
     rejected: Option<String>,
+    /// Hash of the folder and of the catalogue that it matched. A long list makes each comparison slow.
+    settled: Option<String>,
     /// Whether saved files wait for a cause outside the folder.
     is_waiting: bool,
     /// Whether the folder refused the last write.
@@ -128,6 +132,7 @@ impl FolderSync {
             agreed,
             key,
             rejected: None,
+            settled: None,
             is_waiting: false,
             is_read_only: false,
             flags_strict: true,
@@ -171,11 +176,17 @@ impl FolderSync {
     pub async fn synchronise(&mut self) -> Result<Synced, FolderError> {
         let files = self.read().await?;
         // Files that were rejected under one revision may be valid under the next.
-        let fingerprint =
-            format!("{} {}", self.runtime.log().catalogue().revision(), files.fingerprint());
-        if self.rejected.as_ref() == Some(&fingerprint) {
+        let (of_files, log) = (files.fingerprint(), Arc::clone(self.runtime.log()));
+        let of_both = || {
+            let catalogue = log.catalogue();
+            format!("{} {} {of_files}", catalogue.revision(), catalogue.version())
+        };
+        let fingerprint = of_both();
+        if [&self.rejected, &self.settled].iter().any(|known| known.as_ref() == Some(&fingerprint))
+        {
             return Ok(Synced::Unchanged);
         }
+        self.settled = None;
         let text = match blocking(move || files.parse()).await? {
             Ok(text) => text,
             Err(faults) => return Ok(self.reject(fingerprint, faults)),
@@ -189,7 +200,10 @@ impl FolderSync {
             Err(ApplyError { faults, .. }) => return Ok(self.reject(fingerprint, faults)),
         };
         let was_refused = self.rejected.take().is_some();
+        let compared = of_both();
         let written = self.write_changes(&text).await?;
+        aside(|| drop(text));
+        self.settled = Some(compared).filter(|_| written.is_empty() && !self.is_read_only);
         Ok(match applied {
             Some((revision, changes)) => Synced::Applied { revision, changes },
             None if !written.is_empty() => Synced::Written { files: written },
@@ -242,7 +256,7 @@ impl FolderSync {
         text: &CatalogueText,
     ) -> Result<Option<(u64, Vec<String>)>, ApplyError> {
         let catalogue = self.runtime.log().catalogue();
-        let changes = self.saved_changes(text, &catalogue);
+        let changes = aside(|| self.saved_changes(text, &catalogue));
         let mut sources = self.saved_texts(text, &catalogue, &changes);
         // Comments alone are no reason to refuse a folder whose key may not store them.
         sources.retain(|source| {
@@ -405,7 +419,7 @@ impl FolderSync {
             }
             // A platform may deliver the files before the key that they need.
             if std::mem::replace(&mut key, self.key.current()) != key {
-                self.rejected = None;
+                (self.rejected, self.settled) = (None, None);
             }
             match self.synchronise().await {
                 Ok(Synced::Waiting(faults)) => {
@@ -435,4 +449,12 @@ async fn blocking<T: Send + 'static>(
         path: PathBuf::new(),
         source: std::io::Error::other(error.to_string()),
     })
+}
+
+/// Runs work on borrowed data, and passes this thread's requests to another: a long list takes seconds.
+fn aside<T>(work: impl FnOnce() -> T) -> T {
+    match tokio::runtime::Handle::current().runtime_flavor() {
+        RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
+        _ => work(),
+    }
 }

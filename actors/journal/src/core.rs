@@ -309,7 +309,9 @@ impl JournalCore {
         };
         self.sync.record_segment();
         self.segments.write().push(Arc::clone(&next));
-        self.windows.begin_checkpoint(&self.keys, (number, FILE_HEAD_BYTES as u64));
+        if !self.windows.is_resting() {
+            self.windows.begin_checkpoint(&self.keys, (number, FILE_HEAD_BYTES as u64));
+        }
         let full = std::mem::replace(&mut writer.segment, next);
         (writer.offset, writer.sequence) = (FILE_HEAD_BYTES as u64, 0);
         self.maintenance.seal(full);

@@ -81,6 +81,10 @@ impl JournalCore {
                     break;
                 }
                 self.count_undelivered(&segment);
+                // A disk that is too full for the checkpoint needs the space all the more.
+                if self.windows.rests_until.lock().is_some() {
+                    drop(self.require_checkpoint(&segment));
+                }
                 self.replace_segment(&segment, None)?;
             }
             self.flows.collect(self.oldest())?;
@@ -102,8 +106,11 @@ impl JournalCore {
 
     /// Makes sure that the windows need no event of a segment after a restart.
     fn require_checkpoint(&self, segment: &Segment) -> Result<(), JournalError> {
-        let is_covered = segment.number < self.windows.checkpointed.load(Ordering::Acquire);
-        if is_covered { Ok(()) } else { self.checkpoint_windows() }
+        if self.is_checkpointed(segment) { Ok(()) } else { self.checkpoint_windows() }
+    }
+
+    fn is_checkpointed(&self, segment: &Segment) -> bool {
+        segment.number < self.windows.checkpointed.load(Ordering::Acquire)
     }
 
     /// Puts a compacted segment in the place of another one, or drops that one.
@@ -159,7 +166,10 @@ impl JournalCore {
         let may_compact = policy.may_compact && can_fill;
         // After a start, compacted segments may have an erased unit before the policy allows work.
         let mut is_scrubbed = may_compact || closed.iter().all(|it| it.with_pack(|_| ()).is_none());
-        for segment in closed.iter().rev().filter(|_| may_compact) {
+        let may_wait = self.windows.is_resting() && retention.unscrubbed.is_empty();
+        let is_ready =
+            |segment: &&Arc<Segment>| may_compact && (!may_wait || self.is_checkpointed(segment));
+        for segment in closed.iter().rev().filter(is_ready) {
             let has_erased = |pack: &Pack| {
                 retention.unscrubbed.iter().any(|(unit, until_ms)| {
                     // Later records of the unit keep their terms.

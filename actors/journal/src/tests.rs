@@ -100,3 +100,42 @@ async fn imported_events_are_found_by_their_id_in_every_index() {
     let (journal, recovery) = open();
     assert_eq!((find(&journal, "a"), recovery.indexes_rebuilt), (twice.to_vec(), 1));
 }
+
+#[tokio::test]
+async fn new_segments_cause_no_checkpoint_while_the_last_one_rests() {
+    use std::time::{Duration, Instant};
+
+    let folder = tempfile::tempdir().unwrap();
+    let clock: Clock = Arc::new(|| TimestampMs(1_800_000_000_000));
+    let options = JournalOptions { segment_bytes: 64 << 10, ..JournalOptions::default() };
+    let journal = Journal::open(folder.path(), options, 7, Arc::clone(&clock)).unwrap().0;
+    let core = journal.core();
+    let fill_segment = || {
+        let first = core.newest();
+        while core.newest() == first {
+            let record = NewRecord {
+                id: journal.next_id(),
+                at: clock(),
+                flow: "payment",
+                outcome: verdict_config::definition::Outcome::Approve,
+                reasons: &[],
+                test: false,
+                request: None,
+                unit: None,
+                open: &[0; 8 << 10],
+                sensitive: None,
+                window_events: &[],
+            };
+            journal.append(record).unwrap();
+        }
+        core.finish_checkpoint().unwrap();
+        core.windows.checkpointed.load(std::sync::atomic::Ordering::Acquire)
+    };
+    let covered = fill_segment();
+    assert_eq!(covered, core.newest());
+    *core.windows.rests_until.lock() = Some(Instant::now() + Duration::from_secs(3_600));
+    assert_eq!([fill_segment(), fill_segment()], [covered; 2]);
+    *core.windows.rests_until.lock() = Some(Instant::now());
+    assert_eq!(fill_segment(), core.newest());
+    assert!(core.windows.rests_until.lock().is_none(), "a small checkpoint has no rest");
+}

@@ -48,6 +48,8 @@ pub struct Windows {
     pub epochs: Epochs,
     /// The segment of the last checkpoint's position. No start reads the events of earlier ones.
     pub checkpointed: std::sync::atomic::AtomicU64,
+    /// The time until which new segments cause no checkpoint, if the last one was large.
+    pub rests_until: Mutex<Option<Instant>>,
     /// Frames before this segment count as not counted, because their checkpoint was lost.
     pub counted_from: u64,
     /// The checkpoint that has begun.

@@ -3,19 +3,16 @@
 //! A read-only folder gets no files. A change by the API then lasts until the folder changes the
 //! same object.
 
-use std::collections::BTreeMap;
 use std::io::ErrorKind;
 
-use serde_json::Value as Json;
 use verdict_cli::catalogue_dir::{self, FolderError, write};
-use verdict_config::ObjectId;
 use verdict_config::catalogue::{CatalogueText, FilePlan, SourceObject, plan_files};
 use verdict_config::model::sha256_hex;
 use verdict_consensus::Catalogue;
 
 use super::contents::agreed_source;
 use super::disk::remove;
-use super::{AgreedHashes, FolderSync, blocking};
+use super::{AgreedHashes, FolderSync, aside, blocking};
 
 impl FolderSync {
     /// Writes files for objects that changed in the catalogue, and stores the new agreed state.
@@ -24,12 +21,11 @@ impl FolderSync {
         text: &CatalogueText,
     ) -> Result<Vec<String>, FolderError> {
         let catalogue = self.runtime.log().catalogue();
-        let objects: BTreeMap<ObjectId, Json> = catalogue
+        let objects = catalogue
             .objects()
             .filter(|object| catalogue_dir::has_files(object.id.kind))
-            .filter_map(|object| Some((object.id.clone(), object.json().ok()?)))
-            .collect();
-        let mut plan = match plan_files(text, &objects) {
+            .filter_map(|object| Some((object.id.clone(), object.json().ok()?)));
+        let mut plan = match aside(|| plan_files(text, &objects.collect())) {
             Ok(plan) => plan,
             Err(faults) => {
                 tracing::warn!(
@@ -134,10 +130,14 @@ impl FolderSync {
             let sources = text.objects.values();
             agreed.extend(sources.map(|it| (it.id.to_string(), hashes(it, String::new()))));
         }
-        for object in catalogue.objects() {
-            let Some(source) = agreed_source(&object.id, text, after, written) else { continue };
-            agreed.insert(object.id.to_string(), hashes(source, object.hash.to_hex()));
-        }
+        aside(|| {
+            for object in catalogue.objects() {
+                let Some(source) = agreed_source(&object.id, text, after, written) else {
+                    continue;
+                };
+                agreed.insert(object.id.to_string(), hashes(source, object.hash.to_hex()));
+            }
+        });
         if agreed != self.agreed {
             self.agreed = agreed;
             let bytes = serde_json::to_vec(&self.agreed).unwrap_or_default();

@@ -26,6 +26,10 @@ const VERSION: u32 = 2;
 /// cannot send again what a crash of this node loses.
 const RECEIVED_INTERVAL: Duration = Duration::from_secs(120);
 
+/// The size from which a checkpoint is followed by a rest, and the bytes that cause a second of it.
+const LARGE_BYTES: usize = 4 << 20;
+const BYTES_PER_REST_S: usize = 1 << 20;
+
 /// The state of the journal when a checkpoint began.
 #[derive(Debug, Clone, Copy)]
 pub struct Header {
@@ -96,9 +100,23 @@ impl Windows {
         store.set_shared(key.is_some_and(|key| key.is_shared));
         let (pending, written) = (Mutex::new(None), Mutex::new((Instant::now(), 0)));
         let (checkpointed, frame_turn) = (from.0.into(), Mutex::new(()));
-        let windows =
-            Self { store, epochs, checkpointed, counted_from: 0, pending, written, frame_turn };
+        let windows = Self {
+            store,
+            epochs,
+            checkpointed,
+            rests_until: Mutex::default(),
+            counted_from: 0,
+            pending,
+            written,
+            frame_turn,
+        };
         Ok(Loaded { windows, from, damage })
+    }
+
+    /// Returns whether a checkpoint should wait. Its cost grows with the keys, so one for each segment
+    /// would make every decision pay for all keys.
+    pub fn is_resting(&self) -> bool {
+        self.rests_until.lock().is_some_and(|until| Instant::now() < until)
     }
 
     /// Begins a checkpoint of everything before a position. The caller holds the writer lock. An
@@ -157,6 +175,9 @@ impl JournalCore {
         }
         files::replace_file(&self.folder, FILE_NAME, &bytes)?;
         *written = (Instant::now(), header.received);
+        let rest =
+            Duration::from_secs((bytes.len() / BYTES_PER_REST_S) as u64).min(RECEIVED_INTERVAL);
+        *self.windows.rests_until.lock() = (bytes.len() >= LARGE_BYTES).then(|| written.0 + rest);
         self.windows.checkpointed.store(header.position.0, std::sync::atomic::Ordering::Release);
         Ok(())
     }
