@@ -215,13 +215,23 @@ pub struct ReportParameters {
 /// The parameters of [`LIST_CASES`].
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct CaseListParameters {
-    /// The queue.
-    pub key: String,
-    /// Whether to list resolved cases in place of the others.
-    pub resolved: Option<bool>,
+    /// The queue; all, by name, if absent.
+    pub queue: Option<String>,
+    /// The cases to list; `open` if absent.
+    pub state: Option<ListedState>,
     /// The most cases; 50 if absent.
     #[schemars(range(min = 1, max = 1000))]
     pub limit: Option<u64>,
+}
+
+/// The cases of a list.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ListedState {
+    /// Those without a resolution, also if they wait for a further review.
+    Open,
+    /// The newest resolved ones.
+    Resolved,
 }
 
 /// The number of a case.
@@ -256,6 +266,19 @@ pub struct OpenedCases {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TakeRequest {
+    /// An id with which a retry gets the same case.
+    #[serde(default)]
+    #[schemars(length(max = 128))]
+    pub request_id: Option<String>,
+}
+
+/// The request for the next case.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NextRequest {
+    /// The queue. It may be absent if there is only one.
+    #[serde(default)]
+    pub queue: Option<String>,
     /// An id with which a retry gets the same case.
     #[serde(default)]
     #[schemars(length(max = 128))]
@@ -330,7 +353,7 @@ pub const GET_QUEUE: Route = of_cases(
 
 /// The cases of a queue.
 pub const LIST_CASES: Route = of_cases(
-    Route::get("/v1/queues/{key}/cases", "list_cases", "Lists the cases of a queue."),
+    Route::get("/v1/cases", "list_cases", "Lists cases in the order of their queue."),
     Role::Viewer,
 )
 .parameters::<CaseListParameters>()
@@ -347,11 +370,10 @@ pub const OPEN_CASES: Route = of_cases(
 
 /// The next case.
 pub const NEXT_CASE: Route = of_cases(
-    Route::post("/v1/queues/{key}/next", "next_case", "Takes the next case with a lease."),
+    Route::post("/v1/cases:next", "next_case", "Takes the next case with a lease."),
     Role::Reviewer,
 )
-.parameters::<QueueParameters>()
-.optional_body::<TakeRequest>()
+.optional_body::<NextRequest>()
 .returns::<NextCase>("The case.");
 
 /// One case.
@@ -374,17 +396,17 @@ pub const CASE_CONTEXT: Route = of_cases(
 
 /// A lease on one case.
 pub const TAKE_CASE: Route =
-    verb("/v1/cases/{key}/take", "take_case", "Takes a case, or extends the caller's lease.")
+    verb("/v1/cases/{key}:take", "take_case", "Takes a case, or extends the caller's lease.")
         .optional_body::<TakeRequest>();
 
 /// The return of a case.
 pub const RELEASE_CASE: Route =
-    verb("/v1/cases/{key}/release", "release_case", "Returns a case to its queue.")
+    verb("/v1/cases/{key}:release", "release_case", "Returns a case to its queue.")
         .optional_body::<LeaveRequest>();
 
 /// The escalation of a case.
 pub const ESCALATE_CASE: Route = verb(
-    "/v1/cases/{key}/escalate",
+    "/v1/cases/{key}:escalate",
     "escalate_case",
     "Passes a case to another queue or reviewer.",
 )
@@ -392,7 +414,7 @@ pub const ESCALATE_CASE: Route = verb(
 
 /// The review of a case.
 pub const RESOLVE_CASE: Route =
-    verb("/v1/cases/{key}/resolve", "resolve_case", "Reviews a case with a reason.")
+    verb("/v1/cases/{key}:resolve", "resolve_case", "Reviews a case with a reason.")
         .body::<ResolveRequest>();
 
 /// A new note.

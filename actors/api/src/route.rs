@@ -54,17 +54,20 @@ pub enum Area {
     Changing,
     /// Flags, by the OpenFeature Remote Evaluation Protocol.
     Flags,
+    /// Models, by the protocols of other servers.
+    Protocols,
     /// The node and its cluster.
     Operating,
 }
 
 impl Area {
     /// Every area with its description.
-    pub const ALL: [(Self, &'static str); 5] = [
+    pub const ALL: [(Self, &'static str); 6] = [
         (Self::Deciding, "Decisions, their records, and what became of them."),
         (Self::Reviewing, "Cases for people, and streams of resolutions, decisions and outcomes."),
         (Self::Changing, "The catalogue: what is served, and by whose change."),
         (Self::Flags, "OpenFeature Remote Evaluation Protocol 0.3.0."),
+        (Self::Protocols, "Models by the Open Inference Protocol v2, and OpenAI's embeddings."),
         (Self::Operating, "Health, metrics and this description."),
     ];
 
@@ -76,6 +79,7 @@ impl Area {
             Self::Reviewing => "Reviewing",
             Self::Changing => "Changing",
             Self::Flags => "Flags",
+            Self::Protocols => "Protocols",
             Self::Operating => "Operating",
         }
     }
@@ -112,6 +116,10 @@ pub enum ErrorFormat {
     Problem,
     /// [`EvaluationFailure`](crate::EvaluationFailure), which clients of OFREP expect.
     EvaluationFailure,
+    /// [`TensorError`](crate::TensorError).
+    Tensor,
+    /// [`OpenAiError`](crate::OpenAiError).
+    OpenAi,
 }
 
 /// Time that a handler may take.

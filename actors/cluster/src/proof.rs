@@ -191,6 +191,7 @@ impl ForwardedRequestAuthoriser {
         let Person { caller, signed } =
             self.identify(sender.from, sender.proof, sender.catalogue)?;
         let Some(SignedRequest { request, name, .. }) = signed else { return Ok((caller, None)) };
+        let key = Some(key).filter(|_| route.path.contains("{key}"));
         let (signed, asked) = (request.route(), route.call(&serde_json::json!({ "key": key })));
         let json = |bytes: &[u8]| serde_json::from_slice::<serde_json::Value>(bytes).ok();
         let is_signed = (signed.method, &signed.path) == (asked.method, &asked.path)

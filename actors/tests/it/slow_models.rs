@@ -138,8 +138,12 @@ async fn infer_names_the_fallback_and_other_changes_do_not_run_the_model() {
     let engine = SlowEngine::default();
     let node = start(&engine).await;
     let options = DecideOptions::within(Duration::from_secs(20));
-    let inferred =
-        node.handle.models().infer("slow", vec![json!({"amount": 1})], options).await.unwrap();
+    let inferred = node
+        .handle
+        .models()
+        .infer(&node.handle.serving().models["slow"], vec![json!({"amount": 1})], options)
+        .await
+        .unwrap();
     assert_eq!(inferred.engine, "cpu+fallback");
     let batches = engine.batches.load(Ordering::SeqCst);
     let list = put(ObjectKind::List, "other", &json!({"entries": []}));

@@ -20,7 +20,7 @@ pub(super) fn check(next: &Catalogue, touched: &[ObjectId]) -> Faults {
 fn find_newer(object: &Object) -> Option<&'static str> {
     match object.id.kind {
         ObjectKind::Queue | ObjectKind::Guard | ObjectKind::ChangeDraft => Some("this kind"),
-        ObjectKind::Flow => object.parse::<FlowDefinition>().ok()?.queue.map(|_| "a queue"),
+        ObjectKind::Flow => object.parse::<FlowDefinition>().ok()?.review.map(|_| "a queue"),
         ObjectKind::Key => {
             let key: KeyDefinition = object.parse().ok()?;
             let has_scope = key.drafts.or(key.cases).is_some() || key.person.is_some();

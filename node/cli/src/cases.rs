@@ -130,14 +130,15 @@ pub fn run(arguments: &CasesArgs, client: &mut HttpClient, output: &Output) -> C
             return call_route(client, call)?.show(output, |report| tables::report(report, output));
         }
         C::List { name, resolved, limit } => {
+            let state = resolved.then_some(api::ListedState::Resolved);
             let call = api::LIST_CASES
-                .call(&json!({ "key": name.queue, "resolved": resolved, "limit": limit }));
+                .call(&json!({ "queue": name.queue, "state": state, "limit": limit }));
             return call_route(client, call)?
                 .show(output, |list: api::CaseList| tables::cases(&list.cases, output));
         }
         C::Next(name) => {
-            let call = api::NEXT_CASE.call(&json!({ "key": name.queue }));
-            let taken = call_route(client, call.body(&json!({ "request_id": request_id() })))?;
+            let request = json!({ "queue": name.queue, "request_id": request_id() });
+            let taken = call_route(client, api::NEXT_CASE.call(&()).body(&request))?;
             return match taken.read::<NextCase>()?.case {
                 Some(case) => show(client, case.id, output),
                 None => taken.show(output, |_: NextCase| output.print("No case waits for you.")),

@@ -28,7 +28,7 @@ let requestId = newId();
 /** Takes the next case and shows it. Without one, it shows the queue. */
 export async function takeNext(queue: string, before = ""): Promise<void> {
   try {
-    const next = await post<Api["NextCase"]>(path`v1/queues/${queue}/next`, { request_id: requestId });
+    const next = await post<Api["NextCase"]>("v1/cases:next", { queue, request_id: requestId });
     requestId = newId();
     if (next.case) goWithNotice(caseLink(next.case), before);
     else goWithNotice(link(["cases", queue]), `${before} No case waits for you.`);
@@ -56,7 +56,7 @@ export function useLease({ case: found, queue }: Api["CaseContext"], onLost: (fa
     const extend = (): void => {
       if (held.isEnding || Date.now() < dueAt) return;
       dueAt = Date.now() + thirdMs;
-      held.extending = post<Case>(path`v1/cases/${found.id}/take`, {}).then(
+      held.extending = post<Case>(path`v1/cases/${found.id}:take`, {}).then(
         (taken) => void (held.id = taken.lease?.id),
         (error: unknown) => void (failureOf(error).isPassing || onLost(failureOf(error))),
       );
@@ -69,7 +69,7 @@ export function useLease({ case: found, queue }: Api["CaseContext"], onLost: (fa
     held.isEnding = true;
     await held.extending;
     try {
-      return await post<Case>(path`v1/cases/${found.id}/${verb}`, { ...body, lease: held.id });
+      return await post<Case>(path`v1/cases/${found.id}:${verb}`, { ...body, lease: held.id });
     } catch (error) {
       held.isEnding = false;
       throw error;

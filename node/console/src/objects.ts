@@ -6,7 +6,7 @@ export interface Flow {
   description?: string;
   unit?: string;
   label?: string;
-  queue?: string;
+  review?: { queue: string };
   fields: Record<string, { type: string; description?: string; indexed?: boolean }>;
   windows?: Fields;
   features?: Fields;

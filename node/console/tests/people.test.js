@@ -24,7 +24,7 @@ const FILES = {
   "flows/pay.yaml": `flow: pay
 unit: card
 label: fraud
-queue: desk
+review: { queue: desk }
 fields:
   card: { type: symbol }
   holder: { type: string, sensitive: true }

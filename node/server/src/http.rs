@@ -27,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::Instrument;
 use verdict_actors::Handle;
-use verdict_api::{Deadline, Route};
+use verdict_api::{Deadline, ErrorFormat, Route};
 use verdict_cluster::Cluster;
 use verdict_cluster::keys::StreamSecret;
 use verdict_config::Code;
@@ -74,6 +74,8 @@ mod monitoring;
 mod node_status;
 mod objects;
 mod ofrep;
+mod open_inference;
+mod openai;
 pub mod openapi;
 mod operations;
 mod origin;
@@ -305,7 +307,8 @@ impl Gateway {
         let id = request_id(request.headers());
         let route = found.route().map_or("other", |route| route.metric);
         let span = tracing::debug_span!("request", id = ?id, method = %request.method(), route);
-        let evaluated = found.fails_as_evaluation().then(|| request.uri().clone());
+        let errors = found.error_format(request.uri().path());
+        let evaluated = (errors == ErrorFormat::EvaluationFailure).then(|| request.uri().clone());
 
         let answered = async {
             let wait = Duration::from_millis(self.services.http.request_timeout_ms);
@@ -315,7 +318,11 @@ impl Gateway {
         let mut response = match (answered.instrument(span).await, evaluated) {
             (Ok(response), _) => response,
             (Err(problem), Some(uri)) => ofrep::failure(&uri, &problem),
-            (Err(problem), None) => problem.into_response(),
+            (Err(problem), None) => match errors {
+                ErrorFormat::Tensor => problem.respond_with(open_inference::error_body(&problem)),
+                ErrorFormat::OpenAi => problem.respond_with(openai::error_body(&problem)),
+                ErrorFormat::Problem | ErrorFormat::EvaluationFailure => problem.into_response(),
+            },
         };
 
         if is_head {

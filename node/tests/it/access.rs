@@ -103,6 +103,13 @@ const MATRIX: &[(&str, &str, Access)] = &[
     ("post", "/ofrep/v1/evaluate/flags", role(Decider)),
     ("post", "/ofrep/v1/evaluate/flags/{key}", role(Decider)),
     ("get", "/ofrep/v1/events", role(Decider)),
+    ("get", "/v2", role(Decider)),
+    ("get", "/v2/models", role(Decider)),
+    ("post", "/v2/repository/index", role(Decider)),
+    ("get", "/openai/v1/models", role(Decider)),
+    ("post", "/openai/v1/embeddings", role(Decider)),
+    ("get", "/v2/health/live", Open),
+    ("get", "/v2/health/ready", Open),
     ("post", "/sign-in", Open),
     ("get", "/sign-on", Open),
     ("post", "/sign-on", Open),
@@ -244,7 +251,9 @@ async fn every_route_checks_role_and_scope() {
             let refused = matches!(status, 401 | 403);
             // `people/roles.rs` of the tests with real processes has the rights of reviewers and drafters.
             let has_own_right = ["scope `drafts`", "scope `cases`", "A reviewer works on cases"];
-            if has_own_right.iter().any(|words| text.contains(words)) {
+            // `models.rs` has the models that a limited key may ask.
+            let is_other_model = text.contains("no flow that calls the model");
+            if is_other_model || has_own_right.iter().any(|words| text.contains(words)) {
                 continue;
             }
             assert_eq!(

@@ -56,7 +56,7 @@ impl Team {
         let cluster = Shop::open(regions, settings).cluster;
         let fields = json!({ "card": { "type": "symbol", "sensitive": true }, "amount": { "type": "int" }, "country": { "type": "symbol" } });
         let flow = json!({ "flow": "pay", "unit": "card", "rules": ["limits"], "score": { "base": 200 },
-            "label": "fraud", "queue": queue.is_object().then_some("desk"), "fields": fields });
+            "label": "fraud", "review": queue.is_object().then(|| json!({ "queue": "desk" })), "fields": fields });
         let label = json!({ "label": "fraud", "mature_after": "30d", "silence": "negative",
             "outcomes": [{ "outcome": "chargeback", "means": "positive" }] });
         (queue["queue"], queue["lists"]) = (json!("desk"), json!(["cards"]));

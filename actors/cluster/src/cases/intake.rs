@@ -121,7 +121,7 @@ pub(super) fn check_room(book: &Book) -> Result<(), ClusterError> {
 fn queued_flows(catalogue: &Catalogue) -> BTreeMap<String, (u64, QueueDefinition)> {
     let read = |id: &ObjectId| {
         let object = catalogue.get(id).filter(|_| id.kind == ObjectKind::Flow)?;
-        let queue = queue_of(catalogue, &object.parse::<FlowDefinition>().ok()?.queue?);
+        let queue = queue_of(catalogue, &object.parse::<FlowDefinition>().ok()?.review?.queue);
         Some((id.name.to_string(), (object.revision, queue)))
     };
     let queues = catalogue.of_kind(ObjectKind::Queue);

@@ -47,9 +47,29 @@ impl Asked<'_> {
         })
     }
 
-    /// Returns the queue of the path. A deleted one exists while it has cases.
+    /// Returns the queue of the path.
     pub(super) fn queue(&self, book: &Book) -> Result<QueueDefinition, ClusterError> {
-        let (catalogue, name) = (self.cluster.log().catalogue(), &self.call.key);
+        self.named_queue(book, &self.call.key)
+    }
+
+    /// Returns the queue with a name, or else all queues.
+    fn queues(
+        &self,
+        book: &Book,
+        name: Option<String>,
+    ) -> Result<Vec<QueueDefinition>, ClusterError> {
+        let all = || {
+            let catalogue = self.cluster.log().catalogue();
+            let defined = catalogue.of_kind(ObjectKind::Queue).map(|it| it.id.name.to_string());
+            defined.chain(book.lanes(Index::Due).iter().map(|lane| lane.0.to_owned())).collect()
+        };
+        let names: BTreeSet<String> = name.map_or_else(all, |name| [name].into());
+        names.iter().map(|name| self.named_queue(book, name)).collect()
+    }
+
+    /// Returns a queue. A deleted one exists while it has cases.
+    fn named_queue(&self, book: &Book, name: &str) -> Result<QueueDefinition, ClusterError> {
+        let catalogue = self.cluster.log().catalogue();
         let has_cases = || book.lanes(Index::Due).iter().any(|lane| lane.0 == name);
         if catalogue.find(ObjectKind::Queue, name).is_some() || has_cases() {
             return Ok(queue_of(&catalogue, name));
@@ -69,17 +89,20 @@ impl Asked<'_> {
         Ok(self.runtime.regions().check_flow_receiver(flow, self.from)?)
     }
 
-    fn lease_id(&self) -> Result<String, ClusterError> {
-        let request: api::TakeRequest = self.body()?;
-        let id = request.request_id.as_ref().unwrap_or(&self.call.nonce);
-        Ok(hex::encode(&ContentHash::of(format!("{} {id}", self.caller.name).as_bytes()).0[..8]))
+    fn lease_id(&self, request_id: Option<&String>) -> String {
+        let id = request_id.unwrap_or(&self.call.nonce);
+        hex::encode(&ContentHash::of(format!("{} {id}", self.caller.name).as_bytes()).0[..8])
     }
 
     pub(crate) async fn next_case(&self) -> Answer {
         self.caller.require_reviews()?;
-        let lease_id = self.lease_id()?;
+        let api::NextRequest { queue, request_id } = self.body()?;
+        let lease_id = self.lease_id(request_id.as_ref());
         let taking = self.cluster.change_book(|book| {
-            let queue = self.queue(book)?;
+            let Ok([queue]) = <[_; 1]>::try_from(self.queues(book, queue)?) else {
+                let detail = "Name the queue in `queue`: GET /v1/queues lists them.";
+                return Err(ClusterError::new(Code::RequestInvalid, detail, false));
+            };
             let mut lanes = self.lanes(book, Index::Due, &queue.queue);
             let is_near = |flow: &str| self.check_region(flow).is_ok();
             lanes.retain(|lane| lane.split_once('/').is_some_and(|(_, flow)| is_near(flow)));
@@ -105,7 +128,8 @@ impl Asked<'_> {
     }
 
     pub(crate) async fn take_case(&self) -> Answer {
-        let lease_id = self.lease_id()?;
+        let api::TakeRequest { request_id } = self.body()?;
+        let lease_id = self.lease_id(request_id.as_ref());
         self.step(|book, queue, case, reviewer| book.take(queue, case, reviewer, &lease_id)).await
     }
 
@@ -179,22 +203,24 @@ impl Asked<'_> {
     }
 
     pub(crate) async fn list_cases(&self) -> Answer {
-        let api::CaseListParameters { resolved, limit, .. } = self.body()?;
+        let api::CaseListParameters { queue, state, limit } = self.body()?;
         let (book, limit) = (self.cluster.book().await?, limit.unwrap_or(50).min(1_000) as usize);
-        let queue = self.queue(&book)?;
-        let index = if resolved == Some(true) { Index::Resolved } else { order_of(&queue) };
+        let is_resolved = state == Some(api::ListedState::Resolved);
         let mut ranked = Vec::new();
-        for lane in &self.lanes(&book, index, &queue.queue) {
-            if index == Index::Resolved {
-                let newest = book.descending((index, lane), i64::MAX).take(limit);
-                ranked.extend(newest.map(|(sequence, id)| (-sequence, id)));
-            } else {
-                let first = book.ascending((index, lane), i64::MIN).take(limit);
-                ranked.extend(first.map(|(rank, id, _)| (rank, id)));
+        for (place, queue) in self.queues(&book, queue)?.iter().enumerate() {
+            let index = if is_resolved { Index::Resolved } else { order_of(queue) };
+            for lane in &self.lanes(&book, index, &queue.queue) {
+                if is_resolved {
+                    let newest = book.descending((index, lane), i64::MAX).take(limit);
+                    ranked.extend(newest.map(|(sequence, id)| (0, -sequence, id)));
+                } else {
+                    let first = book.ascending((index, lane), i64::MIN).take(limit);
+                    ranked.extend(first.map(|(rank, id, _)| (place, rank, id)));
+                }
             }
         }
         ranked.sort_unstable();
-        let cases = ranked.into_iter().take(limit).filter_map(|(_, id)| book.case(id));
+        let cases = ranked.into_iter().take(limit).filter_map(|(.., id)| book.case(id));
         reply(&CaseList { cases: cases.map(shown).collect() })
     }
 

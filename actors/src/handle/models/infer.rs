@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use serde_json::Value as Json;
-use verdict_config::model::{FALLBACK_KERNEL_SUFFIX, ModelOutput};
+use verdict_config::model::{FALLBACK_KERNEL_SUFFIX, ModelOutput, ModelValue};
 use verdict_config::{Code, Faults};
 use verdict_decisions::ModelInterface;
 use verdict_engines::model::CategoryTally;
@@ -62,21 +62,15 @@ impl Models<'_> {
     /// that fails does not affect the others.
     ///
     /// # Errors
-    /// Errors of the request as a whole: draining, an unknown model, a model that cannot be loaded,
-    /// a revision not reached, or a node too busy for every row.
+    /// Errors of the request as a whole: draining, a model that cannot be loaded, or a node too busy
+    /// for every row.
     pub async fn infer(
         self,
-        model: &str,
+        model: &Arc<ModelInterface>,
         rows: Vec<Json>,
         options: DecideOptions,
     ) -> Result<Inferred, RuntimeError> {
         let _admitted = self.handle.admit()?;
-        let state = self.handle.state_for(options).await?;
-        let Some(model) = state.models.get(model) else {
-            let name: String = model.chars().take(80).collect();
-            let detail = format!("there is no model {name:?}");
-            return Err(RuntimeError::Model { code: Code::ModelNotFound, detail });
-        };
         let (inference, deadline) = (&self.core.inference, options.timing.deadline);
         let engine = inference.engine(&model.content_hash, deadline).await;
         let engine = engine.map_err(whole_error)?;
@@ -112,6 +106,26 @@ impl Models<'_> {
             computed: timed().map(|timed| timed.computed).sum(),
             outputs: outputs.into_iter().map(|output| output.map(|timed| timed.output)).collect(),
         })
+    }
+
+    /// Returns the number of tokens that a model with one column reads of some texts.
+    ///
+    /// # Errors
+    /// The model cannot be loaded.
+    pub async fn count_tokens(
+        self,
+        model: &ModelInterface,
+        texts: Vec<String>,
+    ) -> Result<usize, RuntimeError> {
+        let (inference, hash) = (self.core.inference.clone(), Arc::clone(&model.content_hash));
+        let count = move || {
+            let model = inference.load_now(&hash)?;
+            let rows =
+                texts.into_iter().flat_map(|text| model.prepare(&vec![ModelValue::Text(text)]));
+            Ok(rows.map(|row| model.tokens(&row).iter().map(|it| it.len()).sum::<usize>()).sum())
+        };
+        let counted = verdict_supervision::spawn::blocking("count tokens", count).await;
+        counted.unwrap_or(Err(InferenceError::Stopped)).map_err(whole_error)
     }
 
     /// Begins to tally unknown categories with examples, for a process that decides one file.

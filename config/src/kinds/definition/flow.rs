@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use super::{
-    CodeLevel, FlowTest, FlowTraining, ModelChoice, ModelSelection, Outcome,
+    CodeLevel, FlowReview, FlowTest, FlowTraining, ModelChoice, ModelSelection, Outcome,
     PrincipalReasonsDefinition, RiskModelDefinition, ScoreDefinition, validate_own_name,
 };
 use crate::fault::BoundedFaults;
@@ -61,9 +61,9 @@ pub struct FlowDefinition {
     /// The label object that says what became of the flow's decisions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// The queue in which people review the decisions that need them.
+    /// Where people review the decisions that need them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub queue: Option<String>,
+    pub review: Option<FlowReview>,
     /// What training sets may take from the flow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub training: Option<FlowTraining>,
@@ -373,8 +373,8 @@ impl Kind for FlowDefinition {
         if let Some(label) = &self.label {
             references.push(Reference::new(&[ObjectKind::Label], label, "label"));
         }
-        if let Some(queue) = &self.queue {
-            references.push(Reference::new(&[ObjectKind::Queue], queue, "queue"));
+        if let Some(FlowReview { queue }) = &self.review {
+            references.push(Reference::new(&[ObjectKind::Queue], queue, "review.queue"));
         }
         for (position, segment) in self.score.segments.iter().enumerate() {
             let path = format!("score.segments[{position}].when");

@@ -14,6 +14,14 @@ pub const NOTE_OUTCOME: &str = "verdict:note";
 const REASONS_MAX: usize = 32;
 const LISTS_MAX: usize = 16;
 
+/// The key `review` of a flow.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FlowReview {
+    /// The queue of the flow's cases.
+    pub queue: String,
+}
+
 /// A queue of cases; the file is `queues/NAME.yaml`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]

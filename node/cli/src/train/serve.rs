@@ -386,7 +386,7 @@ fn empty_flow() -> FlowDefinition {
         unit: None,
         regions: Vec::new(),
         label: None,
-        queue: None,
+        review: None,
         fields: indexmap::IndexMap::new(),
         windows: indexmap::IndexMap::new(),
         features: indexmap::IndexMap::new(),

@@ -43,7 +43,7 @@ export function CaseVerbs({ context, reload }: { context: Context; reload: (fail
   const resolve = (reason: string, list?: Api["Listing"]): Promise<void> =>
     goOn(finish("resolve", { reason, list, decisions_seen: found.decisions.length }), ({ state }) => RESULTS[state] + (state === "resolved" ? ` as ${words(reason)}` : ""));
   const release = (): void => void finish("release").then(() => goWithNotice(link(["cases", found.queue]), `Case ${found.id} is back in the queue.`), fail);
-  const take = (): void => void post(path`v1/cases/${found.id}/take`, { request_id: newId() }).then(() => reload(), fail);
+  const take = (): void => void post(path`v1/cases/${found.id}:take`, { request_id: newId() }).then(() => reload(), fail);
   if (!isMine(found)) {
     return (
       <div class="row verbs">

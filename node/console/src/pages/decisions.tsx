@@ -103,7 +103,7 @@ export function DecisionsPage(): VNode {
         <a class="button" href={here({ outcome: "review", label: "negative", cursor: null })}>Needless reviews</a>
         {may("editor") && (
           <Opens title="Open as cases">
-            {(close) => <OpenCases find={() => findAll({ ...filters, since: since(period) })} usual={searched[0]?.body.queue} close={close} />}
+            {(close) => <OpenCases find={() => findAll({ ...filters, since: since(period) })} usual={searched[0]?.body.review?.queue} close={close} />}
           </Opens>
         )}
       </Heading>

@@ -50,7 +50,7 @@ export function CaseRows({ name, cases, isResolved, empty }: { name: string; cas
 
 export function QueuesPage(): VNode {
   const all = useLoad(() => get<Api["QueueList"]>("v1/queues"), [], REFRESH);
-  const none = <>No queue yet. <a href="#/rules?tab=queue">Create one</a>, and name it under "queue" in a flow.</>;
+  const none = <>No queue yet. <a href="#/rules?tab=queue">Create one</a>, and name it under "review" in a flow.</>;
   return (
     <>
       <Heading title="Cases" about="A case holds the decisions of one unit that wait for a person.">
@@ -72,7 +72,7 @@ export function QueuesPage(): VNode {
 }
 
 function Cases({ queue, isResolved }: { queue: string; isResolved: boolean }): VNode {
-  const listed = useLoad(() => get<Api["CaseList"]>(path`v1/queues/${queue}/cases`, { resolved: isResolved, limit: LISTED }), [queue, isResolved], REFRESH);
+  const listed = useLoad(() => get<Api["CaseList"]>("v1/cases", { queue, state: isResolved ? "resolved" : "open", limit: LISTED }), [queue, isResolved], REFRESH);
   return (
     <Data of={listed}>
       {({ cases }) => (

@@ -38,7 +38,7 @@ function Search({ revision, close }: { revision: number; close: () => void }): V
         <>
           <p>It altered {count(job.recall.changed)} of {plural(job.recall.decisions, "decision")} of {job.flow}{job.recall.amount ? `, with ${short(job.recall.amount)} in money` : ""}.</p>
           <Notes notes={job.recall.notes} />
-          {job.recall.changed > 0 && <OpenCases key={job.id} find={() => readAltered(job.id)} usual={all.find((it) => it.name === job.flow)?.body.queue} close={close} />}
+          {job.recall.changed > 0 && <OpenCases key={job.id} find={() => readAltered(job.id)} usual={all.find((it) => it.name === job.flow)?.body.review?.queue} close={close} />}
         </>
       )}
     </>

@@ -20,12 +20,20 @@ pub(super) async fn get_queue(State(services): SharedServices, request: Request)
     Ok(respond(target.ask(&services, &parameters).await?.into()))
 }
 
-/// Lists the cases of a queue.
+/// Lists cases.
 pub(super) async fn list(State(services): SharedServices, request: Request) -> Handled {
     let (target, mut query) = (Target::read(&request)?, Query::read(&request));
-    let (resolved, limit) = (query.flag("resolved"), query.number("limit", 1, 1_000));
+    let (queue, limit) = (query.text("queue"), query.number("limit", 1, 1_000));
+    let state = match query.text("state").as_deref() {
+        None | Some("open") => None,
+        Some("resolved") => Some(api::ListedState::Resolved),
+        Some(other) => {
+            query.fault("state", format!("expected open or resolved, got {other:?}"));
+            None
+        }
+    };
     query.finish()?;
-    let parameters = api::CaseListParameters { key: target.key.clone(), resolved, limit };
+    let parameters = api::CaseListParameters { queue, state, limit };
     Ok(respond(target.ask(&services, &parameters).await?.into()))
 }
 

@@ -1,5 +1,6 @@
 //! The route `POST /v1/models/{name}:infer`: a model's outputs without a flow.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -16,10 +17,10 @@ use super::decisions::problem_of;
 use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
 use super::query::Query;
-use super::{SharedServices, body, caller, json, last_segment};
+use super::{Services, SharedServices, body, caller, json, last_segment};
 
 /// Maximum number of rows in a request.
-const ROWS_MAX: usize = 1_000;
+pub(super) const ROWS_MAX: usize = 1_000;
 /// Name of an anomaly model's only score.
 const ANOMALY: &str = "anomaly";
 
@@ -28,8 +29,7 @@ pub(super) async fn post_model(
     State(services): SharedServices,
     request: Request,
 ) -> HandlerResult<Response<Body>> {
-    let limit = Duration::from_millis(services.http.request_timeout_ms) * 9 / 10;
-    let options = DecideOptions::within(limit);
+    let options = options(&services);
     let caller = caller(&request)?;
     let target = last_segment(request.uri())?;
     let Some(name) = target.strip_suffix(":infer") else {
@@ -37,7 +37,7 @@ pub(super) async fn post_model(
         return Err(Problem::new(Code::RouteNotFound, detail));
     };
     Query::read(&request).finish()?;
-    require_model(&services.runtime.serving(), &caller, name)?;
+    let model = require_model(&services.runtime.serving(), &caller, name)?;
     let (parts, content) = request.into_parts();
     body::require_json(&parts.headers)?;
     let bytes = body::read(&parts.headers, content, services.http.body_bytes_max).await?;
@@ -49,13 +49,34 @@ pub(super) async fn post_model(
         let detail = format!("{} rows; send at most {ROWS_MAX}", request.rows.len());
         return Err(Problem::parameter("rows", detail));
     }
-    let inferred = services.runtime.models().infer(name, request.rows, options).await;
+    let inferred = services.runtime.models().infer(&model, request.rows, options).await;
     json(&response(inferred.map_err(|error| problem_of(&error))?))
 }
 
-/// Checks that the model exists. A key that is limited to flows may ask only the models that one of
+/// Returns the deadline of a request that begins now.
+pub(super) fn options(services: &Services) -> DecideOptions {
+    DecideOptions::within(Duration::from_millis(services.http.request_timeout_ms) * 9 / 10)
+}
+
+/// Returns the models and aliases that the sender of a request may ask.
+pub(super) fn list_models(
+    services: &Services,
+    request: &Request,
+) -> HandlerResult<Vec<(String, Arc<ModelInterface>)>> {
+    Query::read(request).finish()?;
+    let (state, caller) = (services.runtime.serving(), caller(request)?);
+    let permitted =
+        |name: &String| Some((name.clone(), require_model(&state, &caller, name).ok()?));
+    Ok(state.models.keys().filter_map(permitted).collect())
+}
+
+/// Returns the model with a name. A key that is limited to flows may ask only the models that one of
 /// its flows can call, because their decisions show the outputs, too.
-fn require_model(state: &ServingState, caller: &Caller, name: &str) -> HandlerResult<()> {
+pub(super) fn require_model(
+    state: &ServingState,
+    caller: &Caller,
+    name: &str,
+) -> HandlerResult<Arc<ModelInterface>> {
     let model = state.models.get(name);
     let name: String = name.chars().take(80).collect();
     let calls_model = |flow: &String| {
@@ -69,10 +90,34 @@ fn require_model(state: &ServingState, caller: &Caller, name: &str) -> HandlerRe
             format!("The key {} is for no flow that calls the model {name:?}.", caller.name);
         return Err(Problem::new(Code::Forbidden, detail));
     }
-    if model.is_none() {
-        return Err(Problem::new(Code::ModelNotFound, format!("There is no model {name:?}.")));
+    let unknown = || Problem::new(Code::ModelNotFound, format!("There is no model {name:?}."));
+    model.cloned().ok_or_else(unknown)
+}
+
+/// Returns the output of every row, or the error of the first one without.
+pub(super) fn all_outputs(inferred: Inferred) -> HandlerResult<Vec<ModelOutput>> {
+    let located = |(row, output): (usize, Result<ModelOutput, RowError>)| {
+        output.map_err(|error| Problem::new(error.code(), format!("Row {row}: {error}")))
+    };
+    inferred.outputs.into_iter().enumerate().map(located).collect()
+}
+
+/// Returns the scores or the vector of an output.
+pub(super) fn values_of(output: &ModelOutput) -> &[f32] {
+    match output {
+        ModelOutput::Scores(scores) => &scores.scores,
+        ModelOutput::Embedding(embedding) => &embedding.values,
     }
-    Ok(())
+}
+
+/// Returns the positions of the rows with a text that the model did not read to its end.
+pub(super) fn cut_rows<'a>(outputs: impl Iterator<Item = Option<&'a ModelOutput>>) -> Vec<usize> {
+    let is_cut = |output: &ModelOutput| output.kernel().starts_with(CUT_KERNEL_PREFIX);
+    outputs
+        .enumerate()
+        .filter(|(_, output)| output.is_some_and(is_cut))
+        .map(|(row, _)| row)
+        .collect()
 }
 
 fn response(inferred: Inferred) -> api::InferenceResponse {
@@ -85,11 +130,8 @@ fn response(inferred: Inferred) -> api::InferenceResponse {
         }
         Err(error) => api::RowOutput::Error { error: row_problem(&error) },
     };
-    let is_cut = |output: &ModelOutput| output.kernel().starts_with(CUT_KERNEL_PREFIX);
     api::InferenceResponse {
-        cut_rows: (0..outputs.len())
-            .filter(|row| outputs[*row].as_ref().is_ok_and(is_cut))
-            .collect(),
+        cut_rows: cut_rows(outputs.iter().map(|output| output.as_ref().ok())),
         outputs: outputs.into_iter().map(output).collect(),
         model: model.name.clone(),
         version: model.version.clone(),

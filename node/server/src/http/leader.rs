@@ -31,7 +31,10 @@ impl Target {
     pub fn read(request: &Request) -> HandlerResult<Self> {
         let context = request.extensions().get::<RequestContext>();
         let route = context.ok_or_else(|| Problem::of(Code::Internal))?.endpoint.route;
-        let key = decode_segment(request.uri().path().split('/').nth(3).unwrap_or_default());
+        let segment = request.uri().path().split('/').nth(3).unwrap_or_default();
+        let action = route.path.split_once("}:").map(|(_, action)| format!(":{action}"));
+        let key =
+            decode_segment(action.and_then(|it| segment.strip_suffix(&it)).unwrap_or(segment));
         let key =
             key.ok_or_else(|| Problem::parameter("path", "it is not percent-encoded UTF-8"))?;
         Ok(Self { caller: caller(request)?, route, key })

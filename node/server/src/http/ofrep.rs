@@ -14,7 +14,6 @@ use verdict_config::flags::{ErrorCode, EvaluationContext, ResolutionError, ofrep
 use super::decisions::problem_of;
 use super::problem::{HandlerResult, Problem};
 use super::query::{Query, decode_segment};
-use super::status::status;
 use super::{REVISION_HEADER, Services, SharedServices, body, caller, flag_events, now};
 
 /// Evaluates one flag.
@@ -162,10 +161,5 @@ pub(super) fn failure(uri: &Uri, problem: &Problem) -> Response<Body> {
     };
     let detail = format!("{} {}", problem.code(), problem.detail());
     let body = ofrep::error_body(&key, &ResolutionError::new(code, detail));
-    let mut response = Response::new(Body::from(body));
-    *response.status_mut() = status(problem.code());
-    let headers = response.headers_mut();
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    problem.add_headers(headers);
-    response
+    problem.respond_with(body)
 }

@@ -176,6 +176,12 @@ impl Schemas {
             ErrorFormat::EvaluationFailure => {
                 ("application/json", self.responses.subschema_for::<api::EvaluationFailure>())
             }
+            ErrorFormat::Tensor => {
+                ("application/json", self.responses.subschema_for::<api::TensorError>())
+            }
+            ErrorFormat::OpenAi => {
+                ("application/json", self.responses.subschema_for::<api::OpenAiError>())
+            }
         };
         let mut headers = json!({});
         if matches!(status, 429 | 503) {

@@ -122,6 +122,16 @@ impl Problem {
         }
     }
 
+    /// Returns the response with a body in the format of another protocol.
+    pub(super) fn respond_with(&self, body: impl Into<Body>) -> Response<Body> {
+        let mut response = Response::new(body.into());
+        *response.status_mut() = status(self.code);
+        let headers = response.headers_mut();
+        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        self.add_headers(headers);
+        response
+    }
+
     /// Returns the response body.
     #[must_use]
     pub fn body(&self) -> api::Problem {

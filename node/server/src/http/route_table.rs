@@ -8,6 +8,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::{HeaderValue, Method, Response};
 use axum::response::IntoResponse;
+use futures::TryFutureExt;
 use verdict_api::{ErrorFormat, Route};
 use verdict_config::Code;
 
@@ -46,6 +47,8 @@ struct PathRoutes {
 #[derive(Default)]
 pub(super) struct RouteTable {
     paths: matchit::Router<usize>,
+    /// The paths that end with `{key}:action`, by [`action_path`].
+    actions: matchit::Router<usize>,
     routes: Vec<PathRoutes>,
     labels: Vec<&'static str>,
 }
@@ -56,11 +59,11 @@ impl RouteTable {
     where
         H: Fn(SharedServices, Request) -> F + Send + Sync + Copy + 'static,
         F: Future<Output = HandlerResult<R>> + Send + 'static,
-        R: IntoResponse,
+        R: IntoResponse + 'static,
     {
         let handler: Handler = Box::new(move |services, request| {
-            let handling = handler(State(services), request);
-            Box::pin(async move { handling.await.map(IntoResponse::into_response) })
+            // An async block would hold the handler's future twice.
+            Box::pin(handler(State(services), request).map_ok(IntoResponse::into_response))
         });
         let endpoint = Arc::new(Endpoint { route, query_names: parameter_names(route), handler });
         for path in [Some(route.path), route.alias].into_iter().flatten() {
@@ -76,7 +79,10 @@ impl RouteTable {
             let label = RouteLabel::find_or_add(&mut self.labels, metric);
             self.routes.push(PathRoutes { path, label, endpoints: Vec::new() });
             let position = self.routes.len() - 1;
-            let inserted = self.paths.insert(path, position);
+            let inserted = match action_path(path).filter(|_| path.contains("}:")) {
+                Some(split) => self.actions.insert(split, position),
+                None => self.paths.insert(path, position),
+            };
             debug_assert!(inserted.is_ok(), "{path}: {inserted:?}");
             position
         });
@@ -101,10 +107,12 @@ impl RouteTable {
 
     /// Finds the route of a request.
     pub(super) fn resolve(&self, method: &Method, path: &str) -> Resolution<'_> {
-        let Ok(found) = self.paths.at(path) else {
+        let of_action =
+            action_path(path).and_then(|path| Some(*self.actions.at(&path).ok()?.value));
+        let Some(position) = of_action.or_else(|| Some(*self.paths.at(path).ok()?.value)) else {
             return Resolution { routes: None, endpoint: None, is_guarded: is_guarded(path) };
         };
-        let routes = &self.routes[*found.value];
+        let routes = &self.routes[position];
         // `HEAD` is answered like `GET`, without the body.
         let method = if method == Method::HEAD { Method::GET.as_str() } else { method.as_str() };
         let mut endpoints = routes.endpoints.iter();
@@ -114,9 +122,14 @@ impl RouteTable {
     }
 }
 
+/// Makes the action at the end of a path a segment, because the router matches only whole ones.
+fn action_path(path: &str) -> Option<String> {
+    path.rsplit_once(':').map(|(target, action)| format!("{target}/{action}"))
+}
+
 /// Returns whether an unknown path needs a key, so that clients without one cannot explore these parts.
 fn is_guarded(path: &str) -> bool {
-    path.starts_with("/v1/") || path.starts_with("/ofrep/")
+    ["/v1/", "/ofrep/", "/v2/", "/openai/"].iter().any(|part| path.starts_with(part))
 }
 
 impl PathRoutes {
@@ -166,9 +179,14 @@ impl<'table> Resolution<'table> {
         self.routes.is_some_and(|routes| routes.any(|route| route.is_public))
     }
 
-    /// Returns whether errors have the format of OFREP.
-    pub(super) fn fails_as_evaluation(&self) -> bool {
-        self.route().is_some_and(|route| route.errors == ErrorFormat::EvaluationFailure)
+    /// Returns the format of errors. The client of another protocol also reads that of a wrong path.
+    pub(super) fn error_format(&self, path: &str) -> ErrorFormat {
+        match self.route() {
+            Some(route) => route.errors,
+            None if path.starts_with("/v2") => ErrorFormat::Tensor,
+            None if path.starts_with("/openai/") => ErrorFormat::OpenAi,
+            None => ErrorFormat::Problem,
+        }
     }
 
     /// Returns the route with its handler.
@@ -292,12 +310,8 @@ mod tests {
             methods.sort_unstable();
             methods.dedup();
             assert_eq!(methods.len(), routes.endpoints.len(), "{}", routes.path);
-            assert_eq!(table.paths.at(routes.path).unwrap().value, &position(&table, routes.path));
+            assert_eq!(table.resolve(&Method::GET, routes.path).routes.unwrap().path, routes.path);
         }
-    }
-
-    fn position(table: &RouteTable, path: &str) -> usize {
-        table.routes.iter().position(|routes| routes.path == path).unwrap()
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! The routes of the node: each declaration with its handler.
 //!
 //! The router matches whole path segments. So `/v1/decisions/{key}` also matches a flow or an id
-//! with an action after it, such as `ID:replay`, and the handler splits the segment.
+//! with an action after it, such as `ID:replay`, and the handler splits the segment. A route that
+//! declares its action, such as `/v1/cases/{key}:take`, comes first.
 
 use verdict_api as api;
 
@@ -11,8 +12,8 @@ use super::route_table::RouteTable;
 use super::windows;
 use super::{
     admin, alerts, approvals, backtests, cases, changes, decisions, experiments, flag_events,
-    infer, leader, learning, models, monitoring, objects, ofrep, operations, outcomes, records,
-    sign_on, watch,
+    infer, leader, learning, models, monitoring, objects, ofrep, open_inference, openai,
+    operations, outcomes, records, sign_on, watch,
 };
 
 /// Returns the table of routes, in the order of the OpenAPI document.
@@ -43,7 +44,7 @@ pub(super) fn table() -> RouteTable {
         .add(&api::GET_QUEUE, cases::get_queue)
         .add(&api::LIST_CASES, cases::list)
         .add(&api::OPEN_CASES, leader::post::<api::OpenCases>)
-        .add(&api::NEXT_CASE, leader::post::<api::TakeRequest>)
+        .add(&api::NEXT_CASE, leader::post::<api::NextRequest>)
         .add(&api::GET_CASE, leader::call)
         .add(&api::CASE_CONTEXT, cases::context)
         .add(&api::TAKE_CASE, leader::post::<api::TakeRequest>)
@@ -134,6 +135,17 @@ pub(super) fn table() -> RouteTable {
         .add(&api::EVALUATE_FLAG, ofrep::post_flag)
         .add(&api::FLAG_EVENTS, flag_events::get)
         .add(&api::TRY_FLAG, super::trials::post_flag)
+        .add(&api::TENSOR_SERVER, open_inference::server)
+        .add(&api::TENSOR_LIVE, open_inference::live)
+        .add(&api::TENSOR_READY, open_inference::ready)
+        .add(&api::TENSOR_MODELS, open_inference::names)
+        .add(&api::TENSOR_INDEX, open_inference::index)
+        .add(&api::TENSOR_MODEL, open_inference::model)
+        .add(&api::TENSOR_CONFIG, open_inference::config)
+        .add(&api::TENSOR_MODEL_READY, open_inference::model_ready)
+        .add(&api::TENSOR_INFER, open_inference::infer)
+        .add(&api::OPENAI_MODELS, openai::models)
+        .add(&api::OPENAI_EMBEDDINGS, openai::embeddings)
         .add(&api::HEALTH, operations::healthz)
         .add(&api::READINESS, operations::readyz)
         .add(&api::METRICS, operations::metrics)

@@ -83,7 +83,7 @@ pub(super) fn prepare(catalogue: &Path) -> Result<(), Failure> {
     if flow.lines().any(|line| line.starts_with("label:")) {
         return Ok(());
     }
-    flow = flow.replacen("\nrules:", "\nlabel: fraud\nqueue: payments\nrules:", 1);
+    flow = flow.replacen("\nrules:", "\nlabel: fraud\nreview: { queue: payments }\nrules:", 1);
     for field in ["card_id", "device_id", "merchant_id"] {
         let start = flow.find(&format!("\n  {field}:"));
         let end = start.and_then(|start| Some(start + flow[start..].find(" }")?));

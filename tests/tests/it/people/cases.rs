@@ -23,12 +23,12 @@ fn a_resolution_labels_lists_and_streams_and_an_erasure_ends_the_case() {
     let team = Team::new(&["eu", "eu"], "", json!({}));
     let ids = [(0, "other", 500), (0, CARD, 400), (1, CARD, 400), (1, "small", 5)]
         .map(|(node, card, amount)| team.pay(node, card, amount)["decision_id"].clone());
-    let list = || team.get("viewer", "/v1/queues/desk/cases")["cases"].clone();
+    let list = || team.get("viewer", "/v1/cases?queue=desk")["cases"].clone();
     let waiting = eventually(list, |cases| each(cases, "expected_loss") == json!([160, 100]));
     let (id, empty) = (&waiting[0]["id"], json!({}));
-    let case = |verb: &str| format!("POST /v1/cases/{id}/{verb}");
+    let case = |verb: &str| format!("POST /v1/cases/{id}:{verb}");
 
-    assert_eq!(team.ok("ann", "POST /v1/queues/desk/next", &empty)["case"]["id"], *id);
+    assert_eq!(team.ok("ann", "POST /v1/cases:next", &empty)["case"]["id"], *id);
     assert_eq!(team.refused("bo", &case("take"), &empty), "VD0415");
     assert_eq!(team.refused("bo", &case("resolve"), &json!({ "reason": "fraud" })), "VD0415");
     team.ok("ann", &case("notes"), &json!({ "text": NOTE }));
@@ -69,8 +69,8 @@ fn a_resolution_labels_lists_and_streams_and_an_erasure_ends_the_case() {
     );
 
     // A later chargeback wins over the reviewer.
-    let second = team.ok("bo", "POST /v1/queues/desk/next", &empty)["case"]["id"].clone();
-    team.ok("bo", &format!("POST /v1/cases/{second}/resolve"), &json!({ "reason": "legitimate" }));
+    let second = team.ok("bo", "POST /v1/cases:next", &empty)["case"]["id"].clone();
+    team.ok("bo", &format!("POST /v1/cases/{second}:resolve"), &json!({ "reason": "legitimate" }));
     eventually(
         || each(&labelled("negative")["decisions"], "decision_id"),
         |found| *found == json!([ids[0]]),
@@ -114,7 +114,10 @@ fn a_resolution_labels_lists_and_streams_and_an_erasure_ends_the_case() {
     team.ok("operator", &format!("DELETE /v1/units/{CARD}"), &empty);
     let found = || team.send(1, "viewer", &format!("GET /v1/cases/{id}"), &empty).unwrap().status;
     eventually(found, |status| *status == 404);
-    assert_eq!(team.get("viewer", &format!("/v1/cases/{second}"))["state"], "resolved");
+    assert_eq!(
+        each(&team.get("viewer", "/v1/cases?state=resolved")["cases"], "id"),
+        json!([second])
+    );
 }
 
 #[test]
@@ -126,12 +129,12 @@ fn a_second_reviewer_is_blind_and_a_dispute_goes_to_the_next_queue() {
     team.pay(0, "a", 500);
     team.wait_for_open(1);
     eventually(|| team.get("viewer", "/v1/alerts").to_string(), |it| it.contains("cases_overdue"));
+    assert_eq!(team.refused("ann", "POST /v1/cases:next", &json!({})), "VD0808", "two queues");
     let review = |name: &str, queue: &str, reason: &str| {
-        let taken =
-            team.ok(name, &format!("POST /v1/queues/{queue}/next"), &json!({}))["case"].take();
+        let taken = team.ok(name, "POST /v1/cases:next", &json!({ "queue": queue }))["case"].take();
         let reviewed = team.ok(
             name,
-            &format!("POST /v1/cases/{}/resolve", taken["id"]),
+            &format!("POST /v1/cases/{}:resolve", taken["id"]),
             &json!({ "reason": reason }),
         );
         (each(&taken["reviews"], "reason"), reviewed["state"].clone())
@@ -177,13 +180,13 @@ fn the_decisions_of_a_search_and_of_a_recall_become_cases() {
     assert_eq!(count(open(&["--recall", &revision.to_string()]).json()), [1, 0]);
     assert_eq!(count(open(&[]).json()), [1, 1]);
     assert_eq!(
-        each(&team.get("viewer", "/v1/queues/desk/cases")["cases"], "opened_by"),
+        each(&team.get("viewer", "/v1/cases?queue=desk")["cases"], "opened_by"),
         json!(["editor", "editor"])
     );
 
     team.put(&[key("stranger", json!({ "role": "reviewer", "flows": ["other"] }))]);
-    assert_eq!(team.ok("stranger", "POST /v1/queues/desk/next", &json!({}))["case"], Json::Null);
-    let id = &team.get("viewer", "/v1/queues/desk/cases")["cases"][0]["id"];
+    assert_eq!(team.ok("stranger", "POST /v1/cases:next", &json!({}))["case"], Json::Null);
+    let id = &team.get("viewer", "/v1/cases?queue=desk")["cases"][0]["id"];
     assert_eq!(
         team.refused("stranger", &format!("GET /v1/cases/{id}/context"), &Json::Null),
         "VD0414"
@@ -199,8 +202,8 @@ fn a_case_is_worked_on_in_the_regions_of_its_flow_only() {
     team.pay(1, CARD, 500);
     team.wait_for_open(1);
     let abroad = |line: &str| team.send(0, "ann", line, &json!({})).unwrap();
-    assert_eq!(abroad("POST /v1/queues/desk/next").body["case"], Json::Null);
-    let id = team.ok("ann", "POST /v1/queues/desk/next", &json!({}))["case"]["id"].clone();
+    assert_eq!(abroad("POST /v1/cases:next").body["case"], Json::Null);
+    let id = team.ok("ann", "POST /v1/cases:next", &json!({}))["case"]["id"].clone();
     team.ok("ann", &format!("POST /v1/cases/{id}/notes"), &json!({ "text": NOTE }));
     assert_eq!(abroad(&format!("GET /v1/cases/{id}/context")).status, 421);
     assert_eq!(
@@ -222,14 +225,14 @@ fn the_amount_ranks_cases_without_a_score_and_no_decision_is_resolved_unseen() {
     team.put(&[put("flow", "pay", &flow)]);
     team.pay(0, "small", 250);
     team.pay(0, CARD, 9_000);
-    let losses = || each(&team.get("viewer", "/v1/queues/desk/cases")["cases"], "expected_loss");
+    let losses = || each(&team.get("viewer", "/v1/cases?queue=desk")["cases"], "expected_loss");
     eventually(losses, |found| *found == json!([9_000, 250]));
 
-    let id = team.ok("ann", "POST /v1/queues/desk/next", &json!({}))["case"]["id"].clone();
+    let id = team.ok("ann", "POST /v1/cases:next", &json!({}))["case"]["id"].clone();
     team.pay(0, CARD, 1_000);
     eventually(losses, |found| *found == json!([10_000, 250]));
     let (resolve, fine) =
-        (format!("POST /v1/cases/{id}/resolve"), json!({ "reason": "legitimate" }));
+        (format!("POST /v1/cases/{id}:resolve"), json!({ "reason": "legitimate" }));
     assert_eq!(team.refused("ann", &resolve, &fine), "VD0415");
     team.text("ann", &format!("cases take {id}"));
     assert_eq!(team.ok("ann", &resolve, &fine)["state"], "resolved");
@@ -241,7 +244,7 @@ fn a_listed_unit_stays_listed_when_the_folder_is_applied() {
     team.text("operator", "export folder");
     team.pay(0, CARD, 500);
     team.wait_for_open(1);
-    let id = team.ok("ann", "POST /v1/queues/desk/next", &json!({}))["case"]["id"].clone();
+    let id = team.ok("ann", "POST /v1/cases:next", &json!({}))["case"]["id"].clone();
     team.text("ann", &format!("cases resolve {id} fraud --list cards --for 1h"));
     eventually(|| team.pay(0, CARD, 1), |it| it["outcome"] == "block");
 

@@ -166,9 +166,9 @@ fn only_a_kill_switch_an_automatic_rollback_and_an_emergency_do_not_wait() {
     }
     team.pay(0, "a", 500);
     team.wait_for_open(1);
-    let case = team.ok("ann", "POST /v1/queues/desk/next", &json!({}))["case"]["id"].clone();
+    let case = team.ok("ann", "POST /v1/cases:next", &json!({}))["case"]["id"].clone();
     let listing = json!({ "reason": "fraud", "list": { "name": "cards", "for": "1d" } });
-    assert_eq!(team.refused("ann", &format!("POST /v1/cases/{case}/resolve"), &listing), MISSING);
+    assert_eq!(team.refused("ann", &format!("POST /v1/cases/{case}:resolve"), &listing), MISSING);
 
     flag["off"] = json!("off");
     team.ok("editor", "POST /v1/changes", &set(&[put("flag", "pay-on", &flag)]));

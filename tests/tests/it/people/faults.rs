@@ -68,11 +68,10 @@ fn no_case_is_lost_or_resolved_twice_and_the_receiver_gets_each() {
             }
         };
         for turn in 0.. {
-            let taken =
-                ask("POST /v1/queues/desk/next", json!({ "request_id": turn.to_string() }))?;
+            let taken = ask("POST /v1/cases:next", json!({ "request_id": turn.to_string() }))?;
             let (id, lease) = (taken["case"]["id"].as_u64()?, &taken["case"]["lease"]["id"]);
             ask(
-                &format!("POST /v1/cases/{id}/resolve"),
+                &format!("POST /v1/cases/{id}:resolve"),
                 json!({ "reason": "fraud", "lease": lease }),
             )?;
             assert_eq!(resolved.lock().insert(id, name.clone()), None, "case {id}");

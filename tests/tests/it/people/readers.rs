@@ -39,15 +39,15 @@ fn windows_monitoring_and_experiments_count_a_resolution_and_a_queue_restarts_no
     team.ok("decider", "POST /v1/outcomes", &chargeback);
     eventually(frauds, |count| *count == 1);
 
-    flow["queue"] = json!("desk");
+    flow["review"] = json!({ "queue": "desk" });
     team.put(&[put("flow", "pay", &flow)]);
     assert_eq!((frauds(), &team.pay(1, "a", 500)["degraded"]), (json!(1), &json!([])));
     team.wait_for_open(1);
-    let case = team.ok("ann", "POST /v1/queues/desk/next", &json!({}))["case"].take();
+    let case = team.ok("ann", "POST /v1/cases:next", &json!({}))["case"].take();
     assert_eq!(case["decisions"].as_array().map(Vec::len), Some(1), "only the one since the queue");
     team.ok(
         "ann",
-        &format!("POST /v1/cases/{}/resolve", case["id"]),
+        &format!("POST /v1/cases/{}:resolve", case["id"]),
         &json!({ "reason": "fraud" }),
     );
     eventually(frauds, |count| *count == 2);
@@ -68,9 +68,9 @@ fn a_backup_has_the_cases_with_their_reviews() {
         team.pay(0, card, 500);
     }
     team.wait_for_open(2);
-    let id = team.ok("ann", "POST /v1/queues/desk/next", &json!({}))["case"]["id"].clone();
+    let id = team.ok("ann", "POST /v1/cases:next", &json!({}))["case"]["id"].clone();
     let resolved =
-        team.ok("ann", &format!("POST /v1/cases/{id}/resolve"), &json!({ "reason": "fraud" }));
+        team.ok("ann", &format!("POST /v1/cases/{id}:resolve"), &json!({ "reason": "fraud" }));
     team.text("operator", "backup saved.tar");
     team.cluster.signal(0, "-KILL");
     std::fs::remove_dir_all(team.cluster.nodes[0].dir.join("data")).unwrap();
@@ -88,5 +88,5 @@ fn a_backup_has_the_cases_with_their_reviews() {
     team.pay(0, "c", 100_000);
     team.wait_for_open(2);
     // The old cluster may have used further numbers.
-    assert_eq!(each(&read("GET /v1/queues/desk/cases")["cases"], "id")[0], 1_000_001);
+    assert_eq!(each(&read("GET /v1/cases?queue=desk")["cases"], "id")[0], 1_000_001);
 }

@@ -98,7 +98,7 @@ impl Compiler<'_> {
             self.finding(format!("{path}.value"), message);
         }
         if let Some(label) = counter.label()
-            && self.definition.queue.is_none()
+            && self.definition.review.is_none()
             && label.outcomes.iter().all(|rule| rule.means == LabelValue::Positive)
             && window.condition.as_ref().is_some_and(|text| text.contains("negative"))
         {

@@ -1,0 +1,181 @@
+//! The routes of the Open Inference Protocol v2, with Triton's binary tensors.
+//!
+//! They convert tensors to the rows of `POST /v1/models/{name}:infer`, and so share its permissions,
+//! limits, cache and metrics.
+
+mod inputs;
+mod outputs;
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::{HeaderValue, Response, StatusCode, header};
+use serde_json::{Value as Json, json};
+use verdict_api as api;
+use verdict_config::Code;
+use verdict_decisions::ModelInterface;
+
+use super::decisions::problem_of;
+use super::infer::{self, ROWS_MAX};
+use super::leader::Handled;
+use super::problem::{HandlerResult, Problem};
+use super::query::{Query, decode_segment};
+use super::{Services, SharedServices, body, caller, json, json_with_status, operations};
+
+/// The header with the length of the JSON, if binary tensors follow it.
+const JSON_LENGTH_HEADER: &str = "inference-header-content-length";
+
+/// Names the server.
+pub(super) async fn server(_: SharedServices, request: Request) -> Handled {
+    Query::read(&request).finish()?;
+    let extensions = ["binary_tensor_data", "classification", "model_configuration"];
+    json(
+        &json!({ "name": "verdict", "version": env!("CARGO_PKG_VERSION"), "extensions": extensions }),
+    )
+}
+
+/// Returns whether the node is alive.
+pub(super) async fn live(services: SharedServices, request: Request) -> Handled {
+    health("live", &operations::healthz(services, request).await?)
+}
+
+/// Returns whether the node accepts requests.
+pub(super) async fn ready(services: SharedServices, request: Request) -> Handled {
+    health("ready", &operations::readyz(services, request).await?)
+}
+
+fn health(field: &str, checked: &Response<Body>) -> Handled {
+    if checked.status().is_success() {
+        return json(&json!({ field: true }));
+    }
+    let error = format!("The node is not {field}: /readyz has the reason.");
+    json_with_status(StatusCode::BAD_REQUEST, &api::TensorError { error })
+}
+
+/// Names the models.
+pub(super) async fn names(State(services): SharedServices, request: Request) -> Handled {
+    let models = infer::list_models(&services, &request)?;
+    json(&json!({ "models": Vec::from_iter(models.into_iter().map(|(name, _)| name)) }))
+}
+
+/// Lists the models with their states.
+pub(super) async fn index(State(services): SharedServices, request: Request) -> Handled {
+    let status = services.runtime.health().publisher();
+    let describe = |(name, model): (String, Arc<ModelInterface>)| {
+        let reason = status.models_unavailable.get(&model.name);
+        api::IndexedModel {
+            name,
+            version: model.version.clone(),
+            state: if reason.is_some() { "UNAVAILABLE" } else { "READY" }.to_owned(),
+            reason: reason.cloned().unwrap_or_default(),
+        }
+    };
+    json(&Vec::from_iter(infer::list_models(&services, &request)?.into_iter().map(describe)))
+}
+
+/// Returns the name in `/v2/models/{name}[/versions/{version}]`, and its model.
+fn find_model(
+    services: &Services,
+    request: &Request,
+) -> HandlerResult<(String, Arc<ModelInterface>)> {
+    Query::read(request).finish()?;
+    let segments: Option<Vec<String>> =
+        request.uri().path().split('/').map(decode_segment).collect();
+    let (name, version) = match segments.as_deref() {
+        Some([_, _, _, name, _, version, ..]) => (name, Some(version)),
+        Some([_, _, _, name, ..]) => (name, None),
+        _ => return Err(Problem::parameter("path", "it is not percent-encoded UTF-8")),
+    };
+    let model = infer::require_model(&services.runtime.serving(), &caller(request)?, name)?;
+    if version.is_some_and(|version| *version != model.version) {
+        let detail = format!("The model {name:?} has only the version {:?}.", model.version);
+        return Err(Problem::new(Code::ModelNotFound, detail));
+    }
+    Ok((name.clone(), model))
+}
+
+/// Loads the model of a request, and describes it.
+async fn describe(services: &Services, request: Request) -> HandlerResult<api::TensorModel> {
+    let (name, model) = find_model(services, &request)?;
+    let loading = services.runtime.models().infer(&model, Vec::new(), infer::options(services));
+    Ok(api::TensorModel {
+        name,
+        versions: vec![model.version.clone()],
+        platform: loading.await.map_err(|error| problem_of(&error))?.engine,
+        inputs: model.columns.iter().map(inputs::describe).collect(),
+        outputs: outputs::describe(&model),
+        labels: model.labels.iter().map(ToString::to_string).collect(),
+    })
+}
+
+/// Describes a model.
+pub(super) async fn model(State(services): SharedServices, request: Request) -> Handled {
+    json(&describe(&services, request).await?)
+}
+
+/// Succeeds if a model can be loaded.
+pub(super) async fn model_ready(State(services): SharedServices, request: Request) -> Handled {
+    json(&json!({ "name": describe(&services, request).await?.name, "ready": true }))
+}
+
+/// Describes a model in Triton's form, whose dimensions leave out the rows.
+pub(super) async fn config(State(services): SharedServices, request: Request) -> Handled {
+    let model = describe(&services, request).await?;
+    let convert = |tensor: &api::Tensor| {
+        let data_type = match tensor.datatype {
+            api::Datatype::Bytes => "TYPE_STRING".to_owned(),
+            other => format!("TYPE_{other:?}").to_uppercase(),
+        };
+        json!({ "name": tensor.name, "data_type": data_type, "dims": tensor.shape[1..] })
+    };
+    json(&json!({
+        "name": model.name,
+        "platform": model.platform,
+        "max_batch_size": ROWS_MAX,
+        "input": Json::from_iter(model.inputs.iter().map(convert)),
+        "output": Json::from_iter(model.outputs.iter().map(convert)),
+    }))
+}
+
+/// Computes a model's outputs.
+pub(super) async fn infer(State(services): SharedServices, request: Request) -> Handled {
+    let options = infer::options(&services);
+    let (_, model) = find_model(&services, &request)?;
+    let (parts, content) = request.into_parts();
+    let bytes = body::read(&parts.headers, content, services.http.body_bytes_max).await?;
+    let (text, binary) = split_body(&bytes, parts.headers.get(JSON_LENGTH_HEADER))?;
+    let mut asked: api::TensorRequest = body::parse(text, services.http.json_depth_max)?;
+    let wanted = outputs::Wanted::read(&model, &asked)?;
+    let rows = inputs::read_rows(&model.columns, std::mem::take(&mut asked.inputs), binary)?;
+    let inferred = services.runtime.models().infer(&model, rows, options).await;
+    let computed = infer::all_outputs(inferred.map_err(|error| problem_of(&error))?)?;
+    let (answer, binary) = wanted.write(&model, asked.id, &computed);
+    let Some(binary) = binary else { return json(&answer) };
+    let mut bytes = serde_json::to_vec(&answer).map_err(|_| Problem::of(Code::Internal))?;
+    let length = HeaderValue::from(bytes.len());
+    bytes.extend(binary);
+    let mut response = Response::new(Body::from(bytes));
+    let headers = response.headers_mut();
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
+    headers.insert(JSON_LENGTH_HEADER, length);
+    Ok(response)
+}
+
+/// Returns the JSON of a body, and the binary tensors after it.
+fn split_body<'a>(
+    bytes: &'a [u8],
+    length: Option<&HeaderValue>,
+) -> HandlerResult<(&'a [u8], &'a [u8])> {
+    let Some(length) = length else { return Ok((bytes, &[])) };
+    let length = length.to_str().ok().and_then(|text| text.parse().ok());
+    length.and_then(|length| bytes.split_at_checked(length)).ok_or_else(|| {
+        Problem::parameter(JSON_LENGTH_HEADER, format!("expected a number up to {}", bytes.len()))
+    })
+}
+
+/// Returns the body of an error.
+pub(super) fn error_body(problem: &Problem) -> String {
+    json!(api::TensorError { error: format!("{} {}", problem.code(), problem.detail()) })
+        .to_string()
+}
