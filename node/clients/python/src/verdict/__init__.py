@@ -1,0 +1,19 @@
+"""The client of Verdict, the decision server."""
+
+from verdict import errors, history, models, types
+from verdict._calls import Fallback
+from verdict._clients import AsyncClient, Client
+from verdict._webhooks import verify_webhook
+from verdict.errors import VerdictError
+
+__all__ = [
+    "AsyncClient",
+    "Client",
+    "Fallback",
+    "VerdictError",
+    "errors",
+    "history",
+    "models",
+    "types",
+    "verify_webhook",
+]

@@ -1,0 +1,5 @@
+// The client of Verdict, the decision server.
+export * from "./client.js";
+export * from "./errors.js";
+export type { Api } from "./json.js";
+export { verifyWebhook } from "./webhooks.js";
