@@ -154,7 +154,8 @@ def wait_for_port() -> None:
 def send(folder: Path, key: str, seconds: int, rate: float = 0, url: str = URL, connections: int = CONNECTIONS) -> Load:
     """Sends the lines of `bodies` from the second core: about `rate` a second, or as many as possible."""
     (folder / "send.lua").write_text(SENDER)
-    pause_ms = 1000 * connections / rate if rate else 0
+    # The response and wrk's timer take about .8 ms of each turn.
+    pause_ms = max(1000 * connections / rate - 0.8, 0.1) if rate else 0
     command = f"env PAUSE_MS={pause_ms} taskset -c 1 wrk -t1 -c{connections} -d{seconds} --timeout 30 -s send.lua"
     headers = ["-H", f"X-API-Key: {key}", "-H", "Content-Type: application/json"]
     report = subprocess.check_output([*command.split(), *headers, url], cwd=folder, text=True)

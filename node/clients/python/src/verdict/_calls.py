@@ -126,7 +126,7 @@ class Calls:
         """Returns a decision. If no node gives one within `deadline` seconds, it returns the fallback or raises."""
         _check_fallback(fallback)
         request_id = _new_id() if request_id is None else request_id
-        body = _present(input=input, request_id=request_id, unit=unit, as_of=as_of, test=test or None)
+        body = _present(input=dict(input), request_id=request_id, unit=unit, as_of=as_of, test=test or None)
         path, until = _path("/v1/decisions/{}", flow), time.monotonic() + deadline
         try:
             return cast(types.Decision, (yield from self._nodes.send("POST", path, body, until)))
