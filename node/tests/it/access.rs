@@ -137,6 +137,7 @@ fn path_of(route: &str) -> String {
         "{name}" => "n".to_owned(),
         "{step}" => "use".to_owned(),
         "{id}" => "0".to_owned(),
+        segment if segment.starts_with("{key}:") => segment.replace("{key}", "3"),
         segment if segment.starts_with('{') => "3".to_owned(),
         segment => segment.to_owned(),
     };

@@ -286,7 +286,9 @@ mod tests {
                 assert!(!id.is_empty(), "{method} {path} has no operationId");
                 assert!(!ids.contains(&id.to_owned()), "{id} occurs twice");
                 ids.push(id.to_owned());
-                let guarded = path.starts_with("/v1/") || path.starts_with("/ofrep/");
+                let parts = ["/v1/", "/ofrep/", "/v2", "/openai/"];
+                let guarded = parts.iter().any(|part| path.starts_with(part))
+                    && !path.starts_with("/v2/health/");
                 assert_eq!(operation["security"].is_array(), guarded, "{id}");
                 let parameters = operation["parameters"].as_array().into_iter().flatten();
                 let in_path = parameters.filter(|parameter| parameter["in"] == "path").count();

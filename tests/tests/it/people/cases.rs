@@ -31,7 +31,7 @@ fn a_resolution_labels_lists_and_streams_and_an_erasure_ends_the_case() {
     assert_eq!(team.ok("ann", "POST /v1/cases:next", &empty)["case"]["id"], *id);
     assert_eq!(team.refused("bo", &case("take"), &empty), "VD0415");
     assert_eq!(team.refused("bo", &case("resolve"), &json!({ "reason": "fraud" })), "VD0415");
-    team.ok("ann", &case("notes"), &json!({ "text": NOTE }));
+    team.ok("ann", &format!("POST /v1/cases/{id}/notes"), &json!({ "text": NOTE }));
     let at_other = team.send(0, "bo", &format!("GET /v1/cases/{id}/context"), &empty).unwrap().body;
     assert_eq!(
         (each(&at_other["notes"], "text"), &at_other["missing"]),
