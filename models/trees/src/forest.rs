@@ -1,11 +1,13 @@
 //! Checked sum of decision trees, the common form of trained and imported models.
 
 mod file;
+mod masks;
 mod packed;
 mod shap;
 mod tree;
 
 use crate::error::{TreeError, ensure};
+use masks::Masks;
 use packed::Packed;
 use tree::VALUE_MAX;
 pub use tree::{Node, Test, Tree};
@@ -94,8 +96,15 @@ pub struct ForestParts {
 #[derive(Debug, Clone)]
 pub struct Forest {
     parts: ForestParts,
-    packed: Packed,
+    layout: Layout,
     depth: usize,
+}
+
+/// Form of the trees for scoring. Both give the same bits.
+#[derive(Debug, Clone)]
+enum Layout {
+    Masks(Masks),
+    Walk(Packed),
 }
 
 impl Forest {
@@ -126,8 +135,11 @@ impl Forest {
             let depth = tree.normalise(parts.features, outputs);
             depths.push(depth.map_err(|error| error.at(format!("tree {index}")))?);
         }
-        let packed = Packed::new(&parts.trees, &depths);
-        Ok(Self { parts, packed, depth: depths.into_iter().max().unwrap_or(0) })
+        let layout = match Masks::new(&parts, &depths) {
+            Some(masks) => Layout::Masks(masks),
+            None => Layout::Walk(Packed::new(&parts.trees, &depths)),
+        };
+        Ok(Self { parts, layout, depth: depths.into_iter().max().unwrap_or(0) })
     }
 
     /// Checks sizes, so that a reader can refuse a file before it takes memory.
@@ -173,7 +185,11 @@ impl Forest {
     pub fn bytes(&self) -> usize {
         let nodes = self.parts.trees.iter().flat_map(|tree| &tree.nodes);
         let nodes: usize = nodes.map(|node| size_of::<Node>() + node.heap_bytes()).sum();
-        nodes + size_of_val(self.parts.trees.as_slice()) + self.packed.bytes()
+        let layout = match &self.layout {
+            Layout::Masks(masks) => masks.bytes(),
+            Layout::Walk(packed) => packed.bytes(),
+        };
+        nodes + size_of_val(self.parts.trees.as_slice()) + layout
     }
 
     /// Returns the margins of rows, `[rows, outputs]`. Leaves are added in the order of the trees,
@@ -183,7 +199,10 @@ impl Forest {
     /// [`TreeError::Invalid`] if a row has not one value per feature.
     pub fn margins(&self, rows: &[&[f64]]) -> Result<Vec<f64>, TreeError> {
         rows.iter().try_for_each(|row| self.check_row(row))?;
-        Ok(self.packed.margins(&self.parts, rows))
+        Ok(match &self.layout {
+            Layout::Masks(masks) => masks.margins(&self.parts, rows),
+            Layout::Walk(packed) => packed.margins(&self.parts, rows),
+        })
     }
 
     /// Returns the probability of each label for one row.
