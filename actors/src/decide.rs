@@ -55,10 +55,11 @@ pub(crate) use shadow::shadow_child;
 pub use timing::Timing;
 
 /// Runs a request and turns a panic in it into an internal error of that request.
-pub(crate) async fn catch_panic<T>(
+pub(crate) fn catch_panic<T>(
     work: impl Future<Output = Result<T, RuntimeError>>,
-) -> Result<T, RuntimeError> {
-    match AssertUnwindSafe(work).catch_unwind().await {
+) -> impl Future<Output = Result<T, RuntimeError>> {
+    // An async function would hold `work` twice, and every request copies it.
+    AssertUnwindSafe(work).catch_unwind().map(|ended| match ended {
         Ok(result) => result,
         Err(panic) => {
             let text = panic_text(&*panic);
@@ -69,7 +70,7 @@ pub(crate) async fn catch_panic<T>(
             );
             Err(RuntimeError::Internal("a fault of the program ended the request".to_owned()))
         }
-    }
+    })
 }
 
 /// Decides one request on one state.

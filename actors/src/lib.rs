@@ -22,7 +22,6 @@ pub mod monitoring;
 pub mod observation;
 pub mod outbox;
 mod outcome_input;
-mod pace;
 pub mod placement;
 pub mod publisher;
 pub mod readiness;

@@ -6,7 +6,7 @@ use verdict_config::TimestampMs;
 use verdict_config::definition::Outcome;
 use verdict_experiments::event::UnitId;
 
-use super::policy::Policy;
+use super::policy::{Marks, Policy};
 use super::query::{Hit, IMPORT_PREFIX, Rank};
 use super::{DecisionId, head::RecordHead};
 
@@ -160,28 +160,29 @@ impl Columns {
         });
     }
 
-    /// Returns the policy's mark for each name, as if it were a flow.
-    fn marks(&self, policy: &Policy) -> impl FnMut(u16) -> u32 {
-        let mut known: HashMap<u16, u32> = HashMap::new();
-        move |flow| *known.entry(flow).or_insert_with(|| policy.mark(&self.name(flow)))
-    }
-
     /// Returns the offsets of the rows that lack the facts of a policy.
     pub fn stale_offsets(&self, policy: &Policy) -> Vec<u32> {
-        let (mut mark_of, mut stale) = (self.marks(policy), Vec::new());
+        let (mut marks, mut stale) = (Marks::new(policy), Vec::new());
         for run in self.rows.chunk_by(|left, right| left.flow == right.flow) {
-            let mark = mark_of(run[0].flow);
+            let mark = marks.of(run[0].flow, &self.names);
             stale.extend(run.iter().filter(|row| row.mark != mark).map(|row| row.offset));
         }
         stale
     }
 
     /// Sets the facts of the rows at some offsets.
-    pub fn set_facts(&mut self, numbers: &mut Numbers, facts: Vec<(u32, Facts)>, policy: &Policy) {
+    pub fn set_facts(
+        &mut self,
+        numbers: &mut Numbers,
+        facts: impl IntoIterator<Item = (u32, Facts)>,
+        marks: &mut Marks<'_>,
+    ) {
         for (offset, Facts { tags, terms, score, amount, .. }) in facts {
-            let Ok(at) = self.rows.binary_search_by_key(&offset, |row| row.offset) else {
-                continue;
+            let found = match self.rows.last() {
+                Some(last) if last.offset == offset => Ok(self.rows.len() - 1),
+                _ => self.rows.binary_search_by_key(&offset, |row| row.offset),
             };
+            let Ok(at) = found else { continue };
             let mut row = Row { score, amount, ..self.rows[at] };
             // Only an erasure adds a tag, so a row gets them twice at most.
             if usize::from(row.tags) < tags.len().min(TAGS_MAX) {
@@ -195,7 +196,7 @@ impl Columns {
                     row.tags += 1;
                 }
             }
-            row.mark = policy.mark(&self.name(row.flow));
+            row.mark = marks.of(row.flow, &self.names);
             self.rows[at] = row;
             self.terms.extend(terms.into_iter().map(|term| (term, offset)));
         }

@@ -6,22 +6,30 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 use verdict_config::time::DAY_MS;
 use verdict_consensus::ContentHash;
 use verdict_decisions::OpenRecord;
 use verdict_experiments::event::UnitId;
+use verdict_supervision::pace::Pace;
 
 use super::core::JournalCore;
 use super::event_part::Parts;
-use super::frame::{FILE_HEAD_BYTES, Frames, KIND_ENCRYPTED_OUTCOME, KIND_OUTCOME, Step};
+use super::frame::{
+    FILE_HEAD_BYTES, Frames, KIND_ENCRYPTED_OUTCOME, KIND_OUTCOME, KIND_RECORD, Step,
+};
 use super::head::{RecordHead, push_head, push_part, read_head, split_part};
 use super::index::{COPY_BODY, Index};
-use super::pack::blocks::{self, Frame, Writer};
+use super::pack::blocks::{self, Effort, Frame, Writer};
 use super::pack::{FlowSummary, Pack, PackName, Shelf, Summary};
-use super::policy::Policy;
+use super::policy::{Marks, Policy};
 use super::segment::{Segment, SegmentIndex};
 use super::{DecisionId, IMPORT_PREFIX, JournalError, content_hash, events, files, tail};
+
+/// The pauses of a compaction beside decisions, in multiples of its work.
+const PAUSE_FACTOR: u32 = 3;
 
 /// The frames that a compaction drops, unless a hold keeps them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +57,7 @@ pub struct Packer {
     index: Index,
     flows: BTreeMap<String, FlowSummary>,
     end: u32,
+    effort: Effort,
 }
 
 /// The flow of a frame, which is empty unless it is a record, and its time.
@@ -61,17 +70,23 @@ struct Origin {
 
 impl Origin {
     fn of(frame: &Frame) -> Result<Self, String> {
+        let parts = Parts::split(frame.kind, &frame.payload)?;
+        if parts.kind == KIND_RECORD {
+            let (head, _) = read_head::<RecordHead>(parts.plain)?;
+            let at_ms = head.at_ms.max(parts.recorded_ms.unwrap_or(i64::MIN));
+            return Ok(Self { flow: head.flow.into_owned(), at_ms, outcome: None });
+        }
         let mut index = Index::default();
-        let head = index.push_frame(frame.kind, &frame.payload, frame.offsets.clone())?;
-        let flow = head.map(|head| head.flow.into_owned()).unwrap_or_default();
+        index.push_frame(frame.kind, &frame.payload, frame.offsets.clone())?;
         let outcome = index.outcomes.first().map(|row| (row.body, row.target));
-        Ok(Self { flow, at_ms: index.span.at_max, outcome })
+        Ok(Self { flow: String::new(), at_ms: index.span.at_max, outcome })
     }
 }
 
 impl Packer {
-    fn new() -> Self {
-        Self { writer: Writer::new(), index: Index::default(), flows: BTreeMap::new(), end: 0 }
+    fn new(effort: Effort) -> Self {
+        let writer = Writer::new(effort);
+        Self { writer, index: Index::default(), flows: BTreeMap::new(), end: 0, effort }
     }
 
     /// Adds a frame that the index has already.
@@ -111,12 +126,13 @@ impl Packer {
         flows.iter_mut().for_each(|it| it.mark = policy.map_or(0, |policy| policy.mark(&it.name)));
         let holds = policy.map_or(0, Policy::holds_mark);
         let summary = Summary { bytes: file.len() as u64, flows, holds };
-        Pack::write(shelf, (name, length.max(self.end.into())), &self.index, (&summary, &table))
+        let length = length.max(self.end.into());
+        Pack::write(shelf, (name, length), &self.index, (&summary, &table), self.effort)
     }
 
     /// Builds a lost index again. Returns it with the number of corrupted blocks, which it drops.
     pub fn rebuild(shelf: &Arc<Shelf>, name: PackName) -> Result<(Pack, u64), JournalError> {
-        let (mut packer, mut corrupted) = (Self::new(), 0);
+        let (mut packer, mut corrupted) = (Self::new(Effort::THOROUGH), 0);
         for frames in blocks::read_file(&shelf.read_blocks(name)?) {
             corrupted += u64::from(frames.is_none());
             for frame in frames.iter().flatten() {
@@ -136,25 +152,35 @@ impl JournalCore {
         index: &mut Index,
         (kind, payload): (u8, &[u8]),
         offsets: Range<u32>,
-        policy: &Policy,
+        marks: &mut Marks<'_>,
     ) -> Result<(), JournalError> {
         let offset = offsets.start;
         let damaged = |detail: &str| JournalError::corrupted(&self.folder, offset.into(), detail);
         if index.push_frame(kind, payload, offsets).map_err(|detail| damaged(&detail))?.is_some() {
             let facts = match self.read_record(kind, payload, &damaged) {
                 Err(JournalError::Corrupted { .. }) => Default::default(),
-                stored => self.facts_of(&stored?, policy),
+                stored => self.facts_of(&stored?, marks.policy),
             };
-            index.columns.set_facts(&mut index.numbers, vec![(offset, facts)], policy);
+            index.columns.set_facts(&mut index.numbers, [(offset, facts)], marks);
         }
         Ok(())
     }
 
     /// Replaces a closed segment by a compacted one, or drops it if no frame stays.
     pub fn compact(&self, segment: &Arc<Segment>, cut: Cut) -> Result<(), JournalError> {
-        let (retention, mut packer) = (self.retention(), Packer::new());
+        let span = segment.span();
+        let effort = Effort::of_segment(segment.length(), span.at_max.abs_diff(span.at_min));
+        let (retention, mut packer) = (self.retention(), Packer::new(effort));
         let (policy, mut dropped) = (&retention.policy, BTreeMap::new());
+        let mut marks = Marks::new(policy);
+        let records = || self.counts.records.load(Ordering::Relaxed);
+        let mut pace = Pace::new(Instant::now(), records()).with_pause_factor(PAUSE_FACTOR);
+        // A rewrite erases or frees space, and keeps its segment's index locked.
+        let may_rest = cut != Cut::All && segment.with_pack(|_| ()).is_none();
         self.each_frame(segment, &mut |mut frame| {
+            if may_rest && self.maintenance.has_time() {
+                pace.rest(records());
+            }
             let at = frame.offsets.start.into();
             let origin = Origin::of(&frame);
             let origin =
@@ -170,7 +196,7 @@ impl JournalCore {
                 frame.payload = payload;
             }
             let content = (frame.kind, frame.payload.as_slice());
-            self.index_frame(&mut packer.index, content, frame.offsets.clone(), policy)?;
+            self.index_frame(&mut packer.index, content, frame.offsets.clone(), &mut marks)?;
             packer.push(&frame, origin, is_due)
         })?;
         self.note_expired(segment.number, dropped)?;
@@ -231,7 +257,9 @@ impl JournalCore {
         let template = OpenRecord::stored_flow(open).map(|it| self.flows.template(ContentHash(it)));
         let full = template.and_then(|template| OpenRecord::expand(open, &template.ok()?).ok());
         // A record has no sender, so its plain part is the end of the payload.
-        let mut payload = frame.payload[..frame.payload.len() - plain.len()].to_vec();
+        let mut payload =
+            Vec::with_capacity(frame.payload.len() + full.as_ref().map_or(0, Vec::len));
+        payload.extend_from_slice(&frame.payload[..frame.payload.len() - plain.len()]);
         push_head(&mut payload, &head).ok()?;
         push_part(&mut payload, full.as_deref().unwrap_or(open));
         payload.extend_from_slice(sealed);

@@ -3,9 +3,11 @@
 //! They are read from the stored record when a search or the compaction first needs them. So a
 //! decision pays nothing for them, and records of every release and of every policy have them.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
+use memchr::memmem::Finder;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Map, Value as Json};
 use verdict_consensus::ContentHash;
 use verdict_decisions::{DecisionRecord, OpenRecord};
@@ -13,18 +15,21 @@ use verdict_experiments::event::UnitId;
 
 use super::columns::{Columns, ERASED_TAG, Facts, Numbers, Tag, TermKind, term};
 use super::core::JournalCore;
-use super::policy::Policy;
+use super::policy::{Marks, Policy};
 use super::segment::{Segment, SegmentIndex};
 use super::{JournalError, Sensitive, StoredRecord};
 
 /// The parts of an amount's unit that the index counts in, so that sums are exact.
 pub const AMOUNT_SCALE: f64 = 10_000.0;
 
-/// The parts of a response that the record has nowhere else.
-#[derive(Default, Deserialize)]
-struct Response {
-    risk: Option<Risk>,
-    rules: Option<Rules>,
+// The starts of the parts of a response that the record has nowhere else. No text has a bare quote, and
+// no field that a user names has an object as its value. So a search can replace parsing the rest.
+static RISK: LazyLock<Finder> = LazyLock::new(|| Finder::new(r#""risk":{"#));
+static RULES: LazyLock<Finder> = LazyLock::new(|| Finder::new(r#""rules":{"#));
+
+fn read_part<T: DeserializeOwned>(response: &[u8], start: &Finder) -> Option<T> {
+    let object = &response[start.find(response)? + start.needle().len() - 1..];
+    T::deserialize(&mut serde_json::Deserializer::from_slice(object)).ok()
 }
 
 #[derive(Deserialize)]
@@ -74,16 +79,19 @@ impl JournalCore {
         let mut facts = Facts { unit: unit.filter(|_| !is_erased), ..Facts::default() };
         facts.terms.extend(facts.unit.map(|unit| self.unit_term(unit)));
         let Some(DecisionRecord { open, sensitive }) = record else { return facts };
-        let response: Response = serde_json::from_slice(&open.answer).unwrap_or_default();
-        facts.score = response.risk.and_then(|risk| risk.score);
+        facts.score = read_part(&open.answer, &RISK).and_then(|risk: Risk| risk.score);
         if is_erased || stored.sensitive == Sensitive::Erased {
             facts.tags.push(ERASED_TAG.to_owned());
         }
-        let hits = response.rules.iter().flat_map(|rules| &rules.hits);
+        let rules: Option<Rules> = read_part(&open.answer, &RULES);
+        let hits = rules.iter().flat_map(|rules| &rules.hits);
         facts.tags.extend(hits.map(|rule| Tag::Rule.name(rule)));
         facts.tags.extend(open.calls.iter().map(|call| Tag::Model.name(&call.model)));
         facts.tags.push(Tag::Revision.name(&open.revision.to_string()));
         let Some(flow) = policy.flows.get(&stored.flow) else { return facts };
+        if flow.amount.is_none() && flow.indexed.is_empty() {
+            return facts;
+        }
         let parse = |input| serde_json::from_slice::<Map<String, Json>>(input).unwrap_or_default();
         let input = parse(&open.input);
         let amount = flow.amount.as_ref().and_then(|field| input.get(field));
@@ -138,7 +146,7 @@ impl JournalCore {
         for offsets in stale.chunks(256) {
             let facts = self.read_facts(segment, offsets.to_vec(), policy)?;
             if let SegmentIndex::Live(index) = &mut *segment.index.write() {
-                index.columns.set_facts(&mut index.numbers, facts, policy);
+                index.columns.set_facts(&mut index.numbers, facts, &mut Marks::new(policy));
             }
         }
         Ok(Some(stale.len()))
@@ -161,7 +169,26 @@ impl JournalCore {
         }
         let facts = self.read_facts(segment, columns.stale_offsets(policy), policy)?;
         let mut numbers = Numbers::of(&columns);
-        columns.set_facts(&mut numbers, facts, policy);
+        columns.set_facts(&mut numbers, facts, &mut Marks::new(policy));
         Ok(self.described.insert(segment.number, columns))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_and_texts_of_users_are_not_taken_for_parts_of_a_response() {
+        let text = r#""risk":{"score":1},"rules":{"hits":["forged"]}"#;
+        let response = serde_json::json!({
+            "risk": null,
+            "reasons": [{"evidence": {"values": {"risk": 5, "rules": ["a"], "note": text}}}],
+            "flags": {"rules": "{", text: "on"},
+            "rules": {"set": null, "hits": ["real"]},
+        });
+        let response = response.to_string().into_bytes();
+        assert!(read_part::<Risk>(&response, &RISK).is_none());
+        assert_eq!(read_part::<Rules>(&response, &RULES).unwrap().hits, ["real"]);
     }
 }

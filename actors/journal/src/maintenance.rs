@@ -45,6 +45,12 @@ impl MaintenanceQueue {
         self.wake.notify_one();
     }
 
+    /// Returns whether neither a full segment nor the journal's end waits for the thread.
+    pub fn has_time(&self) -> bool {
+        let work = self.work.lock();
+        work.full.is_empty() && !work.closing
+    }
+
     /// Lets the thread end once its queue is empty.
     pub fn close(&self) {
         self.work.lock().closing = true;

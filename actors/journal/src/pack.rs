@@ -22,7 +22,7 @@ use parking_lot::RwLock;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use self::blocks::{Block, Frame, Part};
+use self::blocks::{Block, Effort, Frame, Part};
 use super::bloom::Bloom;
 use super::columns::{Columns, TermKind, import_key, is_same_term, term};
 use super::head::{push_head, read_head};
@@ -179,10 +179,10 @@ impl Drop for Pack {
     }
 }
 
-fn compress(value: &impl Serialize) -> Result<Vec<u8>, JournalError> {
+fn compress(value: &impl Serialize, effort: Effort) -> Result<Vec<u8>, JournalError> {
     let mut bytes = Vec::new();
     push_head(&mut bytes, value).map_err(JournalError::Failed)?;
-    blocks::compress(&bytes)
+    blocks::compress(&bytes, effort)
 }
 
 impl Pack {
@@ -192,6 +192,7 @@ impl Pack {
         (name, length): (PackName, u64),
         index: &Index,
         (summary, table): (&Summary, &[Block]),
+        effort: Effort,
     ) -> Result<Self, JournalError> {
         let mut terms = index.columns.terms.clone();
         terms.sort_unstable();
@@ -209,10 +210,10 @@ impl Pack {
         let sections = [
             summary_bytes,
             Bloom::from_keys(requests.into_iter()).to_bytes(),
-            compress(&table)?,
+            compress(&table, effort)?,
             terms.iter().flat_map(encode).collect(),
-            compress(&rows::Rows::of(&index.columns))?,
-            compress(&index.columns.names)?,
+            compress(&rows::Rows::of(&index.columns), effort)?,
+            compress(&index.columns.names, effort)?,
         ];
         let bytes = sidecar::encode(INDEX_VERSION, length, index, sections);
         files::replace_file(&shelf.folder, &name.index(), &bytes)?;

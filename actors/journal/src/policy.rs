@@ -78,6 +78,24 @@ impl Policy {
     }
 }
 
+/// The marks of the flows in one segment. Each costs a hash, so it is computed once.
+pub struct Marks<'a> {
+    pub policy: &'a Policy,
+    by_flow: BTreeMap<u16, u32>,
+}
+
+impl<'a> Marks<'a> {
+    pub const fn new(policy: &'a Policy) -> Self {
+        Self { policy, by_flow: BTreeMap::new() }
+    }
+
+    /// Returns the mark of a flow, by its number among the segment's names.
+    pub fn of(&mut self, flow: u16, names: &[String]) -> u32 {
+        let name = names.get(usize::from(flow)).map_or("", String::as_str);
+        *self.by_flow.entry(flow).or_insert_with(|| self.policy.mark(name))
+    }
+}
+
 /// The policy, and what retention and erasures have done under it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retention {

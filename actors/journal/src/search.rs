@@ -9,6 +9,7 @@ use super::columns::{Columns, Row, Tag, TermKind, is_same_term, outcome_number, 
 use super::core::JournalCore;
 use super::counts::Match;
 use super::index::Index;
+use super::policy::Marks;
 use super::policy::Retention;
 use super::query::{FLAG_PREFIX, IMPORT_PREFIX, Page, Rank, SearchQuery};
 use super::segment::{Segment, SegmentIndex};
@@ -142,9 +143,10 @@ impl<'a> Filter<'a> {
             Some(few) if few.offsets.is_empty() => Ok(0),
             Some(few) if few.offsets.len() <= SINGLE_READS_MAX && pack.is_local() => {
                 let mut index = Index::default();
+                let mut marks = Marks::new(policy);
                 for &offset in &few.offsets {
                     let (kind, payload) = pack.frame(offset)?;
-                    core.index_frame(&mut index, (kind, &payload), offset..offset, policy)?;
+                    core.index_frame(&mut index, (kind, &payload), offset..offset, &mut marks)?;
                 }
                 self.scan_rows(&index.columns, candidates.as_ref(), visit);
                 Ok(few.offsets.len() * RECORD_COST)

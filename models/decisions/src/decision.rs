@@ -7,6 +7,7 @@
 //! knows at compile time is shared, so a response needs few allocations.
 
 mod evidence;
+mod json;
 mod members;
 mod optional_name;
 
@@ -21,6 +22,7 @@ use verdict_config::definition::{Category, Level, Outcome};
 use crate::stage::{ModelFailure, ModelRole};
 
 pub use evidence::{Evidence, REDACTED, SHOWN_CHARS_MAX, ShownValue};
+pub(crate) use json::WriteJson;
 pub use members::Members;
 
 /// The start of the entry in `degraded` with which a node marks that the champion decided for a unit

@@ -12,6 +12,7 @@
 //! unknown versions, envelopes that are too long, and bytes after the payload.
 
 mod compact;
+mod lz4;
 mod stored;
 
 use std::sync::Arc;

@@ -40,7 +40,7 @@ use verdict_config::model::{ModelRow, ModelScores};
 use verdict_config::{Code, EvaluationVersion, TimestampMs, Value};
 use verdict_rules::WindowRead;
 
-use crate::decision::Decision;
+use crate::decision::{Decision, WriteJson};
 pub use crate::flow::WindowEvent;
 use crate::flow::{ColumnSource, CompiledFlow, FlowColumn};
 use crate::record::{DecisionRecord, RecordError};
@@ -249,8 +249,9 @@ impl CompletedDecision {
         }
         self.decision.took_us = took_us;
         self.decision.stale = stale;
-        let mut answer = Vec::with_capacity(4_096);
-        serde_json::to_writer(&mut answer, &self.decision)
+        let mut answer = Vec::with_capacity(2_048);
+        self.decision
+            .write_json(&mut answer)
             .map_err(|error| RecordError::CorruptedPayload(error.to_string()))?;
         self.record.open.answer.clone_from(&answer);
         Ok(SerializedDecision {

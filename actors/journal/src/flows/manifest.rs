@@ -81,7 +81,7 @@ impl Manifest {
     }
 
     pub fn record_template(&self, hash: ContentHash) -> RecordTemplate {
-        RecordTemplate { flow: hash.0, bytes: self.template.as_slice().into() }
+        RecordTemplate::new(hash.0, self.template.clone())
     }
 }
 

@@ -91,7 +91,7 @@ fn corruption_is_survived_or_reported_and_a_served_flow_is_repaired() {
     corrupt(&flows, ".chunk", |_| 0);
     let (flows, corrupted) = open(folder.path(), 1);
     assert_eq!(corrupted, []);
-    assert_eq!(&*flows.template(hash).unwrap().bytes, b"common");
+    assert_eq!(flows.template(hash).unwrap(), RecordTemplate::new(hash.0, b"common".to_vec()));
     assert_eq!(flows.objects(hash).unwrap_err().code(), Code::StateDamaged);
 
     corrupt(&flows, ".flow", |length| length - 5);

@@ -13,6 +13,7 @@
 //! The first two are `[length u32][plain length u32][Zstandard frame with a checksum]`.
 
 use std::ops::Range;
+use std::sync::LazyLock;
 
 use memchr::memmem;
 use serde::{Deserialize, Serialize};
@@ -24,14 +25,33 @@ use crate::head::{push_part, split_part};
 use crate::{DecisionId, JournalError};
 
 const FILE_HEAD: [u8; 12] = *b"VERDICTP\x01\0\0\0";
-/// Plain bytes at which a block is full. Larger blocks save little, and make a single read slower.
-const BLOCK_BYTES: usize = 512 << 10;
 const PLAIN_BYTES_MAX: usize = 1 << 30;
-/// Level 3 needs a quarter of the time, and a tenth more space.
-const LEVEL: i32 = 7;
 /// It is as long as the text of an id, and no start of it is also its end.
 const ID_MARK: &[u8; 26] = b"<the id of this decision.>";
 const NONCE_BYTES: usize = 24;
+
+static ID_MARK_FINDER: LazyLock<memmem::Finder> = LazyLock::new(|| memmem::Finder::new(ID_MARK));
+
+/// A choice between space and time. A reader needs no knowledge of it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Effort {
+    level: i32,
+    /// Plain bytes at which a block is full.
+    block_bytes: usize,
+}
+
+impl Effort {
+    /// Larger blocks save little, and make a single read slower.
+    pub const THOROUGH: Self = Self { level: 7, block_bytes: 512 << 10 };
+    /// A decision on the same processor may wait for a block, so these are small.
+    const QUICK: Self = Self { level: 1, block_bytes: 128 << 10 };
+
+    /// Returns the effort for a segment. A node that writes 2 MB a second for long needs its processors.
+    pub const fn of_segment(bytes: u64, filled_in_ms: u64) -> Self {
+        let is_busy = bytes >= 8 << 20 && bytes / 2_000 >= filled_in_ms;
+        if is_busy { Self::QUICK } else { Self::THOROUGH }
+    }
+}
 
 /// A frame of a compacted segment.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,8 +96,8 @@ impl Block {
     }
 }
 
-pub fn compress(plain: &[u8]) -> Result<Vec<u8>, JournalError> {
-    let packed = zstd::bulk::Compressor::new(LEVEL).and_then(|mut compressor| {
+pub fn compress(plain: &[u8], effort: Effort) -> Result<Vec<u8>, JournalError> {
+    let packed = zstd::bulk::Compressor::new(effort.level).and_then(|mut compressor| {
         compressor.set_parameter(CParameter::ChecksumFlag(true))?;
         compressor.compress(plain)
     });
@@ -99,8 +119,9 @@ fn id_of(kind: u8, payload: &[u8]) -> Option<u128> {
 }
 
 /// Replaces all occurrences of some bytes by as many others.
-fn replace(mut bytes: &mut [u8], from: &[u8], to: &[u8]) {
-    while let Some(at) = memmem::find(bytes, from) {
+fn replace(mut bytes: &mut [u8], finder: &memmem::Finder, to: &[u8]) {
+    let from = finder.needle();
+    while let Some(at) = finder.find(bytes) {
         let (found, rest) = std::mem::take(&mut bytes)[at..].split_at_mut(from.len());
         found.iter_mut().zip(to).for_each(|(byte, new)| *byte = *new);
         bytes = rest;
@@ -130,7 +151,7 @@ pub fn decode(part: &[u8]) -> Option<Vec<Frame>> {
         let id = id_of(kind, &payload);
         if let Some(id) = id.filter(|_| entry[9] != 0) {
             let body = &mut payload[first.len()..first.len() + body.len()];
-            replace(body, ID_MARK, DecisionId(id).to_string().as_bytes());
+            replace(body, &ID_MARK_FINDER, DecisionId(id).to_string().as_bytes());
         }
         frames.push(Frame { offsets: start..end, kind, payload, id });
     }
@@ -153,7 +174,7 @@ impl Streams {
         let split = || split_part(split_part(Parts::split(*kind, payload).ok()?.plain)?.1);
         let (body, sealed) = id.and_then(|_| split()).unwrap_or_default();
         let (nonce, ciphertext) = sealed.split_at(sealed.len().min(NONCE_BYTES));
-        let id = id.filter(|_| memmem::find(body, ID_MARK).is_none());
+        let id = id.filter(|_| ID_MARK_FINDER.find(body).is_none());
         let gap = offsets.start.saturating_sub(std::mem::replace(&mut self.end, offsets.end));
         self.heads.extend([gap, offsets.len() as u32].map(u32::to_le_bytes).as_flattened());
         self.heads.extend([*kind, id.is_some().into()]);
@@ -163,7 +184,8 @@ impl Streams {
         push_part(&mut self.bodies, body);
         if let Some(id) = id {
             let start = self.bodies.len() - body.len();
-            replace(&mut self.bodies[start..], DecisionId(id).to_string().as_bytes(), ID_MARK);
+            let text = DecisionId(id).to_string();
+            replace(&mut self.bodies[start..], &memmem::Finder::new(&text), ID_MARK);
         }
         self.rest.extend_from_slice(ciphertext);
     }
@@ -172,14 +194,17 @@ impl Streams {
         self.heads.len() + self.bodies.len() + self.rest.len()
     }
 
-    fn encode(&self) -> Result<Vec<u8>, JournalError> {
+    /// Returns the part, and keeps the memory for the next one.
+    fn take(&mut self, effort: Effort) -> Result<Vec<u8>, JournalError> {
         let mut part = Vec::new();
         if !self.heads.is_empty() {
-            push_part(&mut part, &compress(&self.heads)?);
-            push_part(&mut part, &compress(&self.bodies)?);
+            push_part(&mut part, &compress(&self.heads, effort)?);
+            push_part(&mut part, &compress(&self.bodies, effort)?);
             part.extend(&self.rest);
             part.extend(crc32fast::hash(&self.rest).to_le_bytes());
         }
+        [&mut self.heads, &mut self.bodies, &mut self.rest].into_iter().for_each(Vec::clear);
+        self.end = 0;
         Ok(part)
     }
 }
@@ -208,12 +233,13 @@ pub struct Writer {
     table: Vec<Block>,
     block: Block,
     parts: [Streams; 2],
+    effort: Effort,
 }
 
 impl Writer {
-    pub fn new() -> Self {
+    pub fn new(effort: Effort) -> Self {
         let (file, parts) = (FILE_HEAD.to_vec(), Default::default());
-        Self { file, table: Vec::new(), block: Block::EMPTY, parts }
+        Self { file, table: Vec::new(), block: Block::EMPTY, parts, effort }
     }
 
     /// Adds the next frame. An imported event's id does not widen the times of its block.
@@ -224,15 +250,15 @@ impl Writer {
             self.block.id_min = self.block.id_min.min(at);
             self.block.id_max = self.block.id_max.max(at);
         }
-        let is_full = self.parts[0].bytes() + self.parts[1].bytes() >= BLOCK_BYTES;
+        let is_full = self.parts[0].bytes() + self.parts[1].bytes() >= self.effort.block_bytes;
         if is_full { self.close_block() } else { Ok(()) }
     }
 
     fn close_block(&mut self) -> Result<(), JournalError> {
         let mut block = std::mem::replace(&mut self.block, Block::EMPTY);
         block.position = self.file.len() as u64;
-        for (streams, length) in std::mem::take(&mut self.parts).iter().zip(&mut block.lengths) {
-            let part = streams.encode()?;
+        for (streams, length) in self.parts.iter_mut().zip(&mut block.lengths) {
+            let part = streams.take(self.effort)?;
             *length = part.len() as u32;
             push_part(&mut self.file, &part);
         }
@@ -265,7 +291,7 @@ mod tests {
         let id = DecisionId(0x0123_4567_89ab_cdef << 64 | 99);
         let text = id.to_string();
         let bodies = [format!("{text} and {text}"), format!("{text}<the id of this decision.>")];
-        let (mut writer, mut frames) = (Writer::new(), Vec::new());
+        let mut frames = Vec::new();
         for (body, sealed) in bodies.iter().flat_map(|body| [0, 9, 70].map(|it| (body, it))) {
             let mut payload = Vec::new();
             crate::head::push_head(&mut payload, &id.0).unwrap();
@@ -274,8 +300,19 @@ mod tests {
             frames.push(Frame::new(1_000 * frames.len() as u32, KIND_RECORD, &payload));
         }
         frames.push(Frame::new(9_000, crate::frame::KIND_OUTCOME, text.as_bytes()));
-        frames.iter().for_each(|frame| writer.push(frame, false).unwrap());
-        let read: Vec<Frame> = read_file(&writer.finish().unwrap().0).flatten().flatten().collect();
-        assert_eq!(read, frames);
+        for effort in [Effort::THOROUGH, Effort { block_bytes: 300, ..Effort::QUICK }] {
+            let mut writer = Writer::new(effort);
+            frames.iter().for_each(|frame| writer.push(frame, false).unwrap());
+            let read: Vec<Frame> =
+                read_file(&writer.finish().unwrap().0).flatten().flatten().collect();
+            assert_eq!(read, frames);
+        }
+    }
+
+    #[test]
+    fn only_a_lasting_high_rate_lowers_the_effort() {
+        assert_eq!(Effort::of_segment(32 << 20, 10_000), Effort::QUICK);
+        assert_eq!(Effort::of_segment(32 << 20, 20_000), Effort::THOROUGH);
+        assert_eq!(Effort::of_segment(1 << 20, 0), Effort::THOROUGH, "one batch");
     }
 }

@@ -16,13 +16,13 @@ use verdict_experiments::label::Label;
 use verdict_history::PastDecision;
 use verdict_journal::{DecisionId, Place, Sensitive, StoredRecord};
 use verdict_supervision::clock;
+use verdict_supervision::pace::Pace;
 
 use super::Period;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::records::recorded_flow::flow_of;
 use crate::labels::{OutcomeReader, Subject, is_mature};
-use crate::pace::Pace;
 use crate::recording::record_error;
 use crate::windows::filling::imported::{ImportedRow, import_flow};
 use crate::windows::filling::is_decided_again;

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use verdict_history::{BacktestProgress, BacktestState};
+use verdict_supervision::pace::Pace;
 
 use super::Peers;
 use super::board::Job;
 use crate::error::RuntimeError;
 use crate::handle::Handle;
-use crate::pace::Pace;
 
 pub(super) struct Work<'a> {
     pub handle: &'a Handle,

@@ -16,12 +16,12 @@ use verdict_journal::{
 };
 use verdict_rules::window::WindowMeasure;
 use verdict_supervision::clock;
+use verdict_supervision::pace::Pace;
 
 use super::imported::{ImportedRow, counted_flow, import_flow, imported_label_events};
 use super::ledger::{Cause, Loss, oldest_needed_ms};
 use super::plan::Counter;
 use crate::error::RuntimeError;
-use crate::pace::Pace;
 use crate::recording::{Recording, record_error};
 use crate::windows::labels::{LabelEvents, label_events};
 

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::lz4::{self, Dictionary};
 use super::{
     Envelope, HEADER_BYTES, OPEN_MAGIC, OpenRecord, RECORD_BYTES_MAX, RECORD_VERSION, RecordError,
     decode, encode, payload_of, within_limit,
@@ -24,10 +25,26 @@ pub(super) const COMPACT_VERSION: u16 = 3;
 /// The bytes that the records of one flow have in common.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordTemplate {
-    /// Content hash of the stored flow, which includes `bytes`.
+    /// Content hash of the stored flow, which includes these bytes.
     pub flow: [u8; 32],
-    /// The result of [`crate::CompiledFlow::record_template`] when the flow was stored.
-    pub bytes: Arc<[u8]>,
+    dictionary: Arc<Dictionary>,
+}
+
+impl RecordTemplate {
+    /// Takes the result of [`crate::CompiledFlow::record_template`] when the flow was stored.
+    #[must_use]
+    pub fn new(flow: [u8; 32], bytes: Vec<u8>) -> Self {
+        Self { flow, dictionary: Arc::new(Dictionary::new(bytes)) }
+    }
+
+    /// Returns the start of a compact record, with room for the block of its payload.
+    fn begin_record(&self, header: &[u8], payload: &[u8]) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(payload.len() + 64);
+        bytes.extend_from_slice(header);
+        bytes.extend_from_slice(&self.flow);
+        bytes.extend_from_slice(&(payload.len() as u32).to_le_bytes());
+        bytes
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -53,14 +70,10 @@ impl OpenRecord {
             exposures: if is_in_response { Arc::default() } else { Arc::clone(&self.exposures) },
         };
         let envelope = Envelope { magic: OPEN_MAGIC, version: COMPACT_VERSION };
-        let mut bytes = encode(envelope, &payload, self.bytes_expected())?;
-        let block = lz4_flex::block::compress_prepend_size_with_dict(
-            &bytes[HEADER_BYTES..],
-            &template.bytes,
-        );
-        bytes.truncate(HEADER_BYTES);
-        bytes.extend_from_slice(&template.flow);
-        bytes.extend_from_slice(&block);
+        let plain = encode(envelope, &payload, self.bytes_expected())?;
+        let (header, payload) = plain.split_at(HEADER_BYTES);
+        let mut bytes = template.begin_record(header, payload);
+        template.dictionary.compress(payload, &mut bytes);
         within_limit(bytes)
     }
 
@@ -95,14 +108,8 @@ impl OpenRecord {
     /// The errors of [`Self::decode_compact`].
     pub fn expand(bytes: &[u8], template: &RecordTemplate) -> Result<Vec<u8>, RecordError> {
         let payload = decompress(bytes, template)?;
-        let mut full = bytes[..HEADER_BYTES + template.flow.len()].to_vec();
-        full.extend((payload.len() as u32).to_le_bytes());
-        // In LZ4, a length of 15 in the token goes on in bytes, up to the first one below 255.
-        full.push((payload.len().min(15) as u8) << 4);
-        if let Some(rest) = payload.len().checked_sub(15) {
-            full.extend(std::iter::repeat_n(255, rest / 255).chain([(rest % 255) as u8]));
-        }
-        full.extend(payload);
+        let mut full = template.begin_record(&bytes[..HEADER_BYTES], &payload);
+        lz4::push_literals(&mut full, &payload, 0);
         within_limit(full)
     }
 }
@@ -119,6 +126,6 @@ fn decompress(bytes: &[u8], template: &RecordTemplate) -> Result<Vec<u8>, Record
     if length > RECORD_BYTES_MAX {
         return Err(RecordError::TooLarge { bytes: length });
     }
-    lz4_flex::block::decompress_with_dict(block, length, &template.bytes)
+    lz4_flex::block::decompress_with_dict(block, length, &template.dictionary.bytes)
         .map_err(|error| RecordError::CorruptedPayload(error.to_string()))
 }

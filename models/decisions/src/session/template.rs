@@ -12,7 +12,7 @@ use super::{DecisionInputs, FlagValue, ResolvedFlag, Session, Stages};
 use crate::decision::{Detail, Exposure, ExposureKind};
 use crate::flow::CompiledFlow;
 
-/// Maximum size of a template in bytes. The encoder reads the whole template for each record.
+/// Maximum size of a template in bytes. The encoder copies the whole template for each record.
 const TEMPLATE_BYTES_MAX: usize = 4 << 10;
 /// Maximum number of exposures in a template, so that the rest of the response still fits.
 const EXPOSURES_MAX: usize = 8;

@@ -35,7 +35,7 @@ fn from_hex(text: &str) -> Vec<u8> {
 
 /// Returns a template that never changes.
 fn template() -> RecordTemplate {
-    RecordTemplate { flow: [9; 32], bytes: from_hex(include_str!("golden/open.hex")).into() }
+    RecordTemplate::new([9; 32], from_hex(include_str!("golden/open.hex")))
 }
 
 #[test]
@@ -137,7 +137,7 @@ fn a_golden_compact_record_is_read_with_its_template_only() {
     let bytes = from_hex(include_str!("golden/open_v3.hex"));
     assert_eq!(OpenRecord::stored_flow(&bytes), Some([9; 32]));
     assert_eq!(OpenRecord::decode_compact(&bytes, &template()), Ok(sealed().open));
-    let other = RecordTemplate { flow: [8; 32], ..template() };
+    let other = RecordTemplate::new([8; 32], Vec::new());
     assert_eq!(OpenRecord::decode_compact(&bytes, &other), Err(RecordError::TemplateNeeded));
     assert_eq!(OpenRecord::decode(&bytes), Err(RecordError::TemplateNeeded));
     assert_eq!(OpenRecord::stored_flow(&sealed().encode_open().unwrap()), None);

@@ -235,8 +235,7 @@ impl World {
         let sealed = self.decide(input).seal(38, false).unwrap();
         self.assert_replays(&sealed.record);
         // The decisions of all tests also show that a compact record loses nothing.
-        let template =
-            RecordTemplate { flow: [1; 32], bytes: self.compile().record_template().into() };
+        let template = RecordTemplate::new([1; 32], self.compile().record_template());
         let compact = sealed.record.open.encode_compact(&template).unwrap();
         assert_eq!(OpenRecord::decode_compact(&compact, &template).unwrap(), sealed.record.open);
         serde_json::from_slice(&sealed.answer).unwrap()
@@ -252,7 +251,12 @@ impl World {
     pub fn decide_request(&self, request: DecideRequest) -> CompletedDecision {
         let mut session = self.begin(&self.compile(), request);
         self.drive(&mut session);
-        session.conclude(&mut Scratch::default())
+        let decided = session.conclude(&mut Scratch::default());
+        // The decisions of all tests also show that a response has the bytes of `Serialize`.
+        let sealed = decided.clone().seal(38, false).unwrap();
+        let expected = serde_json::to_string(&sealed.decision).unwrap();
+        assert_eq!(String::from_utf8(sealed.answer).unwrap(), expected);
+        decided
     }
 
     pub fn begin(&self, flow: &Arc<CompiledFlow>, request: DecideRequest) -> Session {

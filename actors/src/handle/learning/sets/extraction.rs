@@ -15,6 +15,7 @@ use verdict_experiments::event::UnitId;
 use verdict_experiments::label::Label;
 use verdict_journal::{DecisionId, Place, PlacedOutcome, Sensitive, StoredRecord};
 use verdict_learning::set::SetRow;
+use verdict_supervision::pace::Pace;
 
 use super::cells::{Source, Version};
 use super::columns::Columns;
@@ -24,7 +25,6 @@ use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::records::recorded_flow::flow_of;
 use crate::labels::{OutcomeReader, Outcomes, Subject, Truth};
-use crate::pace::Pace;
 use crate::recording::record_error;
 use crate::windows::filling::imported::{ImportedRow, import_flow};
 

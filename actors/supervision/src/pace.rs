@@ -8,37 +8,44 @@ use std::time::{Duration, Instant};
 
 /// The work between two pauses. A decision waits this long for the reader, and one record more.
 const SLICE: Duration = Duration::from_micros(200);
-/// The length of a pause, in multiples of the work before it.
+/// The usual length of a pause, in multiples of the work before it.
 const PAUSE_FACTOR: u32 = 15;
 /// The longest pause. A slice may seem long only because the reader waited for a processor.
 const PAUSE_MAX: Duration = Duration::from_millis(10);
 
 /// The current slice of a reader.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Pace {
+pub struct Pace {
     began: Instant,
     /// The journal's number of records at the end of the slice before.
     records: u64,
+    pause_factor: u32,
 }
 
 impl Pace {
     /// Begins the first slice.
-    pub(crate) const fn new(now: Instant, records: u64) -> Self {
-        Self { began: now, records }
+    pub const fn new(now: Instant, records: u64) -> Self {
+        Self { began: now, records, pause_factor: PAUSE_FACTOR }
+    }
+
+    /// Sets the length of a pause, in multiples of the work before it.
+    #[must_use]
+    pub const fn with_pause_factor(self, pause_factor: u32) -> Self {
+        Self { pause_factor, ..self }
     }
 
     /// Returns the pause that is due. The caller must call [`Self::resume`] after it.
-    pub(crate) fn pause_due(&mut self, now: Instant, records: u64) -> Option<Duration> {
+    pub fn pause_due(&mut self, now: Instant, records: u64) -> Option<Duration> {
         let worked = now.saturating_duration_since(self.began);
         if worked < SLICE {
             return None;
         }
-        let before = std::mem::replace(self, Self::new(now, records));
-        (records != before.records).then(|| worked.saturating_mul(PAUSE_FACTOR).min(PAUSE_MAX))
+        let before = std::mem::replace(self, Self { began: now, records, ..*self });
+        (records != before.records).then(|| worked.saturating_mul(self.pause_factor).min(PAUSE_MAX))
     }
 
     /// Sleeps for the pause that is due. Only this method reads the clock.
-    pub(crate) fn rest(&mut self, records: u64) {
+    pub fn rest(&mut self, records: u64) {
         if let Some(pause) = self.pause_due(Instant::now(), records) {
             std::thread::sleep(pause);
             self.resume(Instant::now());
@@ -46,7 +53,7 @@ impl Pace {
     }
 
     /// Begins the slice after a pause. The decisions of the pause count for this slice.
-    pub(crate) const fn resume(&mut self, now: Instant) {
+    pub const fn resume(&mut self, now: Instant) {
         self.began = now;
     }
 }

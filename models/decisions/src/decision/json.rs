@@ -1,0 +1,104 @@
+//! The JSON of a response, from prepared pieces.
+//!
+//! Names of fields are most of a response, and serde_json looks at each of their bytes for an escape.
+//! The result here is that of `Serialize`, which still writes numbers and the rarer parts.
+
+use serde::Serialize;
+use serde_json::Result;
+
+use super::{Decision, Evidence, ModelReport, Reason, Risk, RulesReport, WindowsReport};
+
+/// A part of a response.
+pub trait WriteJson {
+    /// Appends the JSON.
+    fn write_json(&self, out: &mut Vec<u8>) -> Result<()>;
+}
+
+fn plain(value: &impl Serialize, out: &mut Vec<u8>) -> Result<()> {
+    serde_json::to_writer(out, value)
+}
+
+fn nested(value: &impl WriteJson, out: &mut Vec<u8>) -> Result<()> {
+    value.write_json(out)
+}
+
+/// Implements [`WriteJson`] for a struct. A field that the list lacks is an error of the compiler.
+macro_rules! object {
+    ($name:ident { $first:ident: plain $(, $field:ident: $write:ident)* $(; $optional:ident)? }) => {
+        impl WriteJson for $name {
+            fn write_json(&self, out: &mut Vec<u8>) -> Result<()> {
+                let Self { $first, $($field,)* $($optional)? } = self;
+                out.extend_from_slice(concat!("{\"", stringify!($first), "\":").as_bytes());
+                plain($first, out)?;
+                $(
+                    out.extend_from_slice(concat!(",\"", stringify!($field), "\":").as_bytes());
+                    $write($field, out)?;
+                )*
+                $(if $optional.is_some() {
+                    out.extend_from_slice(concat!(",\"", stringify!($optional), "\":").as_bytes());
+                    plain($optional, out)?;
+                })?
+                out.push(b'}');
+                Ok(())
+            }
+        }
+    };
+}
+
+object!(Decision {
+    decision_id: plain, flow: plain, outcome: plain, classification: plain, risk: nested,
+    reasons: nested, principal_reasons: plain, abstained: plain, experiment: plain,
+    exposures: plain, flags: plain, rules: nested, models: nested, shadow: plain, missing: plain,
+    as_of: plain, test: plain, request_id: plain, revision: plain, stale: plain, degraded: plain,
+    cost_units: plain, took_us: plain, windows: nested; control_group
+});
+object! { Risk { score: plain, level: plain, categories: plain, source: plain } }
+object! { Reason {
+    code: plain, source: plain, points: plain, outcome: plain, unknown: plain, evidence: nested
+} }
+object! { RulesReport {
+    set: plain, sets: plain, hits: plain, unknown: plain, unknown_others: plain, snoozed: plain,
+    suppressed: plain, truncated: plain
+} }
+object! { ModelReport {
+    stage: plain, model: plain, role: plain, score: plain, label: plain, points: plain,
+    failure: plain, detail: plain
+} }
+object! { WindowsReport { lag_ms: plain, partial: plain } }
+
+impl WriteJson for Evidence {
+    fn write_json(&self, out: &mut Vec<u8>) -> Result<()> {
+        match self {
+            Self::Values { values, also } if also.is_empty() => {
+                out.extend_from_slice(br#"{"kind":"values","values":"#);
+                plain(values, out)?;
+                out.extend_from_slice(br#","also":[]}"#);
+                Ok(())
+            }
+            other => plain(other, out),
+        }
+    }
+}
+
+impl<T: WriteJson> WriteJson for Option<T> {
+    fn write_json(&self, out: &mut Vec<u8>) -> Result<()> {
+        match self {
+            Some(value) => value.write_json(out),
+            None => plain(&(), out),
+        }
+    }
+}
+
+impl<T: WriteJson> WriteJson for Vec<T> {
+    fn write_json(&self, out: &mut Vec<u8>) -> Result<()> {
+        out.push(b'[');
+        for (position, item) in self.iter().enumerate() {
+            if position > 0 {
+                out.push(b',');
+            }
+            item.write_json(out)?;
+        }
+        out.push(b']');
+        Ok(())
+    }
+}
