@@ -36,7 +36,13 @@ pub async fn run(core: Arc<RaftCore>) {
         }
         if !elector.attempts(&state, random) {
             let left = elector.due(&state, random).saturating_sub(state.now);
-            tokio::time::sleep(left.clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX)).await;
+            let pause = left.clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX);
+            tokio::select! {
+                () = tokio::time::sleep(pause) => {}
+                // A term can be shorter than the pause. Its leader would stay a nominee, and compete
+                // with its successor.
+                true = becomes_leader(&core), if state.role == Role::Voter && state.is_nominee() => {}
+            }
             continue;
         }
         core.network.forget_longer_log();
@@ -50,6 +56,13 @@ pub async fn run(core: Arc<RaftCore>) {
             return;
         }
     }
+}
+
+/// Waits until this node leads. Returns `false` if Raft ends first.
+async fn becomes_leader(core: &RaftCore) -> bool {
+    let mut metrics = core.raft.metrics();
+    let own = Some(core.node_id);
+    metrics.wait_for(|it| it.state.is_leader() && it.current_leader == own).await.is_ok()
 }
 
 /// Returns whether this node would vote for a candidate whose log ends with `last`.
