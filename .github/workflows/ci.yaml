@@ -4,34 +4,46 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 3 * * 1"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ci-${{ github.ref }}
+  group: ci-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
   run:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
     # The checks install Debian's packages, and make namespaces.
     container:
       image: rust:1.95-bookworm
       options: --privileged --init
+    env:
+      # Both scripts share one build.
+      CARGO_TARGET_DIR: /tmp/verdict-ci-target
+      CARGO_INCREMENTAL: "0"
     steps:
       - uses: actions/checkout@v4
-        with: { persist-credentials: false }
+        # Some checks take programs and client libraries from the commits of earlier releases.
+        with: { persist-credentials: false, fetch-depth: 0 }
       - uses: actions/setup-node@v4
         with: { node-version: 20 }
       - uses: mamba-org/setup-micromamba@v2
         with: { init-shell: none }
       - name: Prepare the container
         run: |
-          apt-get update
-          apt-get install --yes --no-install-recommends python3-pip python3-venv prometheus
           git config --global --add safe.directory "$PWD"
           rustup component add --toolchain "$RUST_VERSION" rustfmt clippy
           echo "RUSTUP_TOOLCHAIN=$RUST_VERSION" >>"$GITHUB_ENV"
       - run: .ci/run
+        env:
+          # The repository does not have the outside data.
+          VERDICT_ALLOW_MISSING_DATA: "1"
+      # It builds the last release too, so it runs only once a week and on request.
+      - run: scripts/verify-upgrade
+        if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
