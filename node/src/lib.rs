@@ -9,6 +9,7 @@ pub mod commands;
 mod console_files;
 pub mod demo;
 pub mod demo_files;
+mod features;
 pub mod folder_sync;
 mod node_error;
 pub mod process;

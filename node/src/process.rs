@@ -28,7 +28,6 @@ use verdict_cluster::catch_up::catch_up;
 use verdict_cluster::keys::{CatalogueKeys, KeyEntry, KeyRing};
 use verdict_cluster::membership::enrolment::{self, FirstOperator};
 use verdict_cluster::membership::forming::Obstacle;
-use verdict_cluster::outbox::fetch_erasures;
 use verdict_cluster::service::ClusterService;
 use verdict_cluster::start::{self, OpenedNode};
 use verdict_cluster::windows::exact;
@@ -36,7 +35,10 @@ use verdict_cluster::windows::exchange::wait_for_windows;
 use verdict_cluster::{Agent, Cluster};
 use verdict_config::settings::Settings;
 use verdict_consensus::Log;
+use verdict_people::Provider;
+use verdict_records::outbox::fetch_erasures;
 use verdict_server::admin::{self, AdminParts};
+use verdict_server::features::Features;
 use verdict_server::http::console::Console;
 use verdict_server::http::{Gateway, GatewayOptions, REVISION_WAIT_MAX};
 use verdict_server::listener::tls::HttpCertificate;
@@ -48,6 +50,7 @@ use verdict_supervision::spawn;
 use verdict_supervision::supervisor::ChildSpec;
 
 use crate::demo::live::LiveDemo;
+use crate::features;
 use crate::folder_sync::FolderKey;
 
 pub use crate::node_error::NodeError;
@@ -107,6 +110,7 @@ pub fn run(
 /// A node that is a member of its cluster and can decide.
 struct Member {
     cluster: Cluster,
+    features: Features,
     runtime: Handle,
     /// Cancelled when the node leaves the cluster. Peers are served until then, because the drain
     /// itself may need them.
@@ -148,6 +152,7 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
         prometheus: prometheus.clone(),
         telemetry: telemetry.clone(),
         cluster: Some(cluster.clone()),
+        features: Some(member.features.clone()),
         data_dir: PathBuf::from(&settings.node.data_dir),
         rejections: Arc::clone(&rejections),
         stop: stop.clone(),
@@ -208,11 +213,11 @@ async fn shut_down(
     tasks: &TaskTracker,
     telemetry: Option<Arc<Telemetry>>,
 ) -> Result<(), NodeError> {
-    let Member { cluster, runtime, leave } = member;
+    let Member { cluster, features, runtime, leave } = member;
     exact::leave_homes(runtime).await;
-    cluster.deliver_last_events(runtime).await;
+    features.experiments.deliver_last_events(runtime).await;
     cluster.step_down().await;
-    cluster.wait_for_copies(runtime).await;
+    features.records.wait_for_copies(runtime).await;
     leave.cancel();
     tasks.close();
     let wait = Duration::from_millis(settings.node.drain_timeout_ms);
@@ -243,10 +248,13 @@ async fn join_cluster(
     obstacle: &Obstacle,
 ) -> Result<Option<Member>, NodeError> {
     let blobs = open_blobs(settings)?;
+    // Wrong settings must not use up a token.
+    let provider = Provider::open(&settings.sign_on).map_err(|it| start::settings_error(&it))?;
     // The next start continues an interrupted join.
     let opening = start::open(settings, addresses.0, addresses.1, &blobs, keys, obstacle);
     let Some(opened) = stop.run_until_cancelled(opening).await else { return Ok(None) };
     let OpenedNode { cluster, listener, joined, compiled } = opened?;
+    let features = features::open(&cluster, provider, settings).await?;
     let log: Arc<dyn Log> = Arc::clone(cluster.log()) as Arc<dyn Log>;
     let cluster_blobs =
         Arc::new(ClusterBlobs::new(cluster.clone(), tokio::runtime::Handle::current()));
@@ -255,23 +263,25 @@ async fn join_cluster(
     let parts = RuntimeParts { log, blobs, peers, compiled };
     let runtime = start_runtime(settings, parts, cluster.node_id()).await?;
     let leave = CancellationToken::new();
+    let registry = features::registry(&cluster, &features);
+    let duties = registry.branch(&Agent::new(cluster.clone(), runtime.clone(), leave.clone()));
     if let Some(listener) = listener {
-        let service = ClusterService::new(cluster.clone(), runtime.clone(), tasks.clone());
+        let service =
+            ClusterService::new(cluster.clone(), registry, runtime.clone(), tasks.clone());
         let (service, threads) = (Arc::new(service), cluster.log().threads());
         supervise(&runtime, listener.child(service, threads, leave.clone())).await?;
     }
-    let agent = Agent::new(cluster.clone(), runtime.clone(), leave.clone());
-    supervise(&runtime, agent.branch()).await?;
+    supervise(&runtime, duties).await?;
     catch_up(&cluster, &runtime, joined, stop).await;
     stop.run_until_cancelled(cluster.wait_until_formed(obstacle)).await;
     if joined {
         // A node that has just joined has made no decisions, so it has nothing to erase.
         cluster.allow_reads();
     } else {
-        fetch_erasures(&cluster, &runtime).await;
+        fetch_erasures(&features.records, &runtime).await;
     }
     wait_for_windows(&cluster, &runtime, stop).await;
-    Ok(Some(Member { cluster, runtime, leave }))
+    Ok(Some(Member { cluster, features, runtime, leave }))
 }
 
 /// Adds a child to the root of the supervision tree.

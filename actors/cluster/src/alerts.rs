@@ -23,11 +23,11 @@ const CHECKPOINT: &str = "alerts";
 pub struct Alerts {
     pub(crate) webhooks: Vec<Arc<Webhook>>,
     /// The targets that get resolved cases in place of alerts.
-    pub(crate) of_resolutions: Vec<Arc<Webhook>>,
+    pub of_resolutions: Vec<Arc<Webhook>>,
     /// Pause before the first retry.
-    pub(crate) retry: Duration,
+    pub retry: Duration,
     /// Silence of a voter from which an alert fires.
-    pub(crate) voter_down: Duration,
+    pub voter_down: Duration,
     /// The checkpoint that was parsed last.
     parsed: Mutex<(Arc<[u8]>, Arc<AlertState>)>,
     /// Held during a write, so that the leader's duties do not conflict with each other.
@@ -131,7 +131,7 @@ impl Alerts {
     }
 
     /// Makes one attempt on a blocking thread, and counts it.
-    pub(crate) async fn send(
+    pub async fn send(
         &self,
         webhook: &Arc<Webhook>,
         notification: Notification,
@@ -154,7 +154,8 @@ impl Alerts {
     }
 }
 
-pub(crate) fn count_delivery(target: String, sent: &Result<(), DeliveryError>) {
+/// Counts an attempt to deliver to a target.
+pub fn count_delivery(target: String, sent: &Result<(), DeliveryError>) {
     let result = match sent {
         Ok(()) => "delivered",
         Err(error) if error.is_rejection => "rejected",

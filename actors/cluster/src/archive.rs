@@ -6,7 +6,7 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 
 /// Maximum bytes between the contents of two files. The library reads a long name into memory.
-pub(crate) const HEADERS_BYTES_MAX: u64 = 64 << 10;
+pub const HEADERS_BYTES_MAX: u64 = 64 << 10;
 
 /// Appends bytes under a path. The header contains only the path, the size and the mode.
 ///

@@ -201,6 +201,7 @@ pub(crate) enum AuditResponse {
 impl OlderForm for AuditRequest {}
 
 impl Topic for AuditRequest {
+    type Feature = Cluster;
     const NAME: &'static str = "audit";
     const VERSION: u16 = 1;
     const SINCE: u16 = AUDIT_SINCE;

@@ -185,6 +185,7 @@ pub enum BlobResponse {
 }
 
 impl Topic for BlobRequest {
+    type Feature = Cluster;
     const NAME: &'static str = "blobs";
     const VERSION: u16 = 1;
     const SINCE: u16 = TOPICS_VERSION;

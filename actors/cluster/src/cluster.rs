@@ -1,6 +1,5 @@
 //! Handle of this node's membership in its cluster.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,10 +20,6 @@ use verdict_consensus::{
 use crate::ClusterError;
 use crate::alerts::Alerts;
 use crate::audit_store::AuditStore;
-use crate::backups::shared::Backups;
-use crate::experiments::home::{Home, HomeSet};
-use crate::identity_provider::Provider;
-use crate::learning::job_board::JobBoard;
 use crate::membership::greeting::Peers;
 use crate::membership::provided_certificates::ProvidedCertificatePaths;
 use crate::proof::ForwardedRequestAuthoriser;
@@ -38,8 +33,6 @@ pub struct Cluster {
     pub(crate) inner: Arc<Inner>,
     /// The only term in which changes through this handle apply, or `None` for any.
     pub(crate) term: Option<u64>,
-    /// The rows that this handle works on, or `None` for the shared ones.
-    pub(crate) rows: Option<Arc<Home>>,
 }
 
 /// State shared by the clones of a [`Cluster`].
@@ -58,32 +51,14 @@ pub(crate) struct Inner {
     /// The peers of the settings, if the cluster forms by itself.
     pub(crate) peers: Option<Arc<Peers>>,
     pub(crate) folder: PathBuf,
-    /// Interval between regular checkpoints of experiments.
-    pub(crate) checkpoint_interval: Duration,
     pub(crate) attributes: NodeAttributes,
     pub(crate) outbox: Arc<Outbox>,
-    pub(crate) backups: Backups,
     pub(crate) alerts: Alerts,
     pub(crate) audit: Arc<AuditStore>,
-    /// Interval between two polls of a member for the evidence of a rollout.
-    pub(crate) rollout_interval: Duration,
-    /// The number of notices of open circuit breakers, by their sender.
-    pub(crate) trip_notices: watch::Sender<BTreeMap<u64, u64>>,
-    /// This node's share in learning.
-    pub(crate) jobs: JobBoard,
     /// The exchange of windows.
     pub(crate) windows: crate::windows::links::Exchange,
-    /// The rows of units.
-    pub(crate) home: HomeSet,
     /// Authorisation of forwarded requests.
     pub(crate) authoriser: Arc<ForwardedRequestAuthoriser>,
-    pub(crate) cases: crate::case_book::Cases,
-    /// Held while the leader writes a draft or a session, so that its writes do not conflict.
-    pub(crate) drafting: tokio::sync::Mutex<()>,
-    /// The setting `flags.strict`.
-    pub(crate) flags_strict: bool,
-    /// The identity provider, if the settings name one.
-    pub(crate) provider: Option<Arc<Provider>>,
     /// Whether this node has fetched its pending erasures.
     pub(crate) may_read: AtomicBool,
 }
@@ -121,18 +96,11 @@ pub(crate) struct ClusterParts {
     /// Folder of the identity.
     pub(crate) folder: PathBuf,
     pub(crate) identity: StoredIdentity,
-    pub(crate) checkpoint_interval: Duration,
     pub(crate) attributes: NodeAttributes,
     pub(crate) outbox: Outbox,
-    pub(crate) backups: Backups,
     pub(crate) audit: AuditStore,
-    pub(crate) rollout_interval: Duration,
     pub(crate) alerts: Alerts,
-    pub(crate) jobs: JobBoard,
-    pub(crate) home: HomeSet,
     pub(crate) authoriser: Arc<ForwardedRequestAuthoriser>,
-    pub(crate) flags_strict: bool,
-    pub(crate) provider: Option<Arc<Provider>>,
 }
 
 impl Cluster {
@@ -148,38 +116,37 @@ impl Cluster {
             certificate_days: parts.certificate_days,
             peers: parts.peers,
             folder,
-            checkpoint_interval: parts.checkpoint_interval,
             attributes: parts.attributes,
             outbox: Arc::new(parts.outbox),
-            backups: parts.backups,
             alerts: parts.alerts,
             audit: Arc::new(parts.audit),
-            rollout_interval: parts.rollout_interval,
-            trip_notices: watch::Sender::default(),
-            jobs: parts.jobs,
             windows: crate::windows::links::Exchange::new(),
-            home: parts.home,
             authoriser: parts.authoriser,
-            cases: crate::case_book::Cases::default(),
-            drafting: tokio::sync::Mutex::default(),
-            flags_strict: parts.flags_strict,
-            provider: parts.provider,
             may_read: AtomicBool::new(false),
         };
-        Self { inner: Arc::new(inner), term: None, rows: None }
+        Self { inner: Arc::new(inner), term: None }
     }
 
-    /// Returns a handle whose changes apply only while this node leads in a term.
-    pub(crate) fn in_term(&self, term: u64) -> Self {
-        Self { term: Some(term), ..self.clone() }
+    /// Returns the only term in which changes through this handle apply, or `None` for any.
+    #[must_use]
+    pub const fn term(&self) -> Option<u64> {
+        self.term
+    }
+
+    /// Returns the ids of the members, ascending.
+    #[must_use]
+    pub fn member_ids(&self) -> Vec<u64> {
+        self.log().members().members.iter().map(|member| member.node_id).collect()
+    }
+
+    /// Returns the outbox with the entries for other nodes.
+    #[must_use]
+    pub fn outbox(&self) -> &Arc<Outbox> {
+        &self.inner.outbox
     }
 
     /// Proposes a change set.
-    pub(crate) async fn propose(
-        &self,
-        set: ChangeSet,
-        author: Author,
-    ) -> Result<Applied, ProposeError> {
+    pub async fn propose(&self, set: ChangeSet, author: Author) -> Result<Applied, ProposeError> {
         match self.term {
             Some(term) => self.log().propose_in_term(term, set, author).await,
             None => self.log().propose(set, author).await,
@@ -223,7 +190,7 @@ impl Cluster {
     }
 
     /// Returns the authorisation of forwarded requests.
-    pub(crate) fn authoriser(&self) -> &ForwardedRequestAuthoriser {
+    pub fn authoriser(&self) -> &ForwardedRequestAuthoriser {
         &self.inner.authoriser
     }
 
@@ -239,7 +206,7 @@ impl Cluster {
     }
 
     /// Returns whether this node may return its decisions.
-    pub(crate) fn may_read(&self) -> bool {
+    pub fn may_read(&self) -> bool {
         self.inner.may_read.load(Ordering::Acquire)
     }
 
@@ -298,7 +265,7 @@ impl Cluster {
     }
 
     /// Returns the placement of data and work on the members.
-    pub(crate) fn placement(&self) -> Placement {
+    pub fn placement(&self) -> Placement {
         Placement::new(&self.inner.log.members().members, &self.inner.log.catalogue())
     }
 

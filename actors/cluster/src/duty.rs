@@ -20,11 +20,11 @@ use verdict_actors::Handle;
 use verdict_consensus::{Catalogue, ClusterStatus, Log};
 use verdict_supervision::supervisor::{ChildSpec, LoopResult, RestartPolicy, TreeEntry};
 
-use crate::{Cluster, ClusterError};
+use crate::{Cluster, ClusterError, Feature};
 
 /// Time until a duty runs again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Next {
+pub enum Next {
     /// The duty's period.
     Period,
     /// This time.
@@ -32,96 +32,112 @@ pub(crate) enum Next {
 }
 
 /// Result of one run of a duty.
-pub(crate) type DutyResult = Result<Next, ClusterError>;
+pub type DutyResult = Result<Next, ClusterError>;
 
 /// Work that every member does.
-pub(crate) trait Duty: Send + Sized + 'static {
+pub trait Duty: Send + Sized + 'static {
+    /// The feature that the duty belongs to.
+    type Feature: Feature;
     /// Name in the supervision tree and in metrics.
     const NAME: &'static str;
     /// Time between two runs.
     const PERIOD: Duration;
 
     /// Creates the duty, at the start and after a panic.
-    fn new(agent: &Agent) -> Self;
+    fn new(agent: &Agent<Self::Feature>) -> Self;
 
     /// Does what is due now.
-    fn run(&mut self, agent: &Agent) -> impl Future<Output = DutyResult> + Send;
+    fn run(&mut self, agent: &Agent<Self::Feature>) -> impl Future<Output = DutyResult> + Send;
 
     /// Waits for an event that makes the duty due before its time.
-    fn woken(&mut self, _: &Agent) -> impl Future<Output = ()> + Send {
+    fn woken(&mut self, _: &Agent<Self::Feature>) -> impl Future<Output = ()> + Send {
         std::future::pending()
     }
 }
 
 /// Work that only the leader does.
-pub(crate) trait LeaderDuty: Send + Sized + 'static {
+pub trait LeaderDuty: Send + Sized + 'static {
+    /// The feature that the duty belongs to.
+    type Feature: Feature;
     /// Name in the supervision tree and in metrics.
     const NAME: &'static str;
     /// Time between two runs.
     const PERIOD: Duration;
 
     /// Creates the duty, at the start and after a panic. It outlives the terms of this node.
-    fn new(agent: &Agent) -> Self;
+    fn new(agent: &Agent<Self::Feature>) -> Self;
 
     /// Does what is due now. The run is cancelled when the term ends.
-    fn run(&mut self, leader: &Leader) -> impl Future<Output = DutyResult> + Send;
+    fn run(&mut self, leader: &Leader<Self::Feature>) -> impl Future<Output = DutyResult> + Send;
 }
 
 /// This node while it leads.
-pub(crate) struct Leader {
-    /// The cluster. Its changes apply in this term only.
-    pub(crate) cluster: Cluster,
+pub struct Leader<F = Cluster> {
+    /// The handle of the duty's feature. Its changes apply in this term only.
+    pub cluster: F,
     /// The term.
-    pub(crate) term: u64,
+    pub term: u64,
     /// Time since this node began to lead.
-    pub(crate) since: Duration,
+    pub since: Duration,
     /// The catalogue, with every change of earlier leaders.
-    pub(crate) catalogue: Arc<Catalogue>,
+    pub catalogue: Arc<Catalogue>,
     /// The members and their logs.
-    pub(crate) status: ClusterStatus,
+    pub status: ClusterStatus,
 }
 
 /// What duties work with.
 #[derive(Clone)]
-pub struct Agent {
-    pub(crate) cluster: Cluster,
-    pub(crate) runtime: Handle,
+pub struct Agent<F = Cluster> {
+    /// The handle of the duty's feature.
+    pub cluster: F,
+    /// The runtime.
+    pub runtime: Handle,
     /// Cancelled when the node leaves the cluster.
-    pub(crate) leave: CancellationToken,
+    pub leave: CancellationToken,
     /// Called before each run with the duty's name. Tests make duties fail here.
-    pub(crate) before_run: Arc<dyn Fn(&'static str) + Send + Sync>,
+    pub before_run: Arc<dyn Fn(&'static str) + Send + Sync>,
 }
 
-impl std::fmt::Debug for Agent {
+impl<F: Feature> std::fmt::Debug for Agent<F> {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(formatter, "Agent({:?})", self.cluster)
+        write!(formatter, "Agent({:?})", self.cluster.cluster())
     }
 }
 
-impl Agent {
+impl<F> Agent<F> {
     /// Creates an agent. Its duties end when `leave` is cancelled.
     #[must_use]
-    pub fn new(cluster: Cluster, runtime: Handle, leave: CancellationToken) -> Self {
+    pub fn new(cluster: F, runtime: Handle, leave: CancellationToken) -> Self {
         Self { cluster, runtime, leave, before_run: Arc::new(|_| {}) }
+    }
+
+    /// Returns the same agent with another handle.
+    #[must_use]
+    pub fn with<G>(&self, cluster: G) -> Agent<G> {
+        Agent {
+            cluster,
+            runtime: self.runtime.clone(),
+            leave: self.leave.clone(),
+            before_run: Arc::clone(&self.before_run),
+        }
     }
 }
 
-/// A row of the table of duties.
-#[derive(Clone, Copy)]
-pub(crate) struct DutyRow {
+/// A row of a table of duties.
+pub struct DutyRow<F> {
     pub(crate) name: &'static str,
-    child: fn(&Agent, Arc<TreeEntry>) -> ChildSpec,
+    child: fn(&Agent<F>, Arc<TreeEntry>) -> ChildSpec,
 }
 
-impl DutyRow {
+impl<F> DutyRow<F> {
     /// Returns the duty as a child of the supervision tree.
-    pub(crate) fn child(&self, agent: &Agent) -> ChildSpec {
+    pub(crate) fn child(&self, agent: &Agent<F>) -> ChildSpec {
         (self.child)(agent, TreeEntry::new(self.name, "duty"))
     }
 }
 
 /// Returns the row of a duty of every member.
-pub(crate) const fn always<D: Duty>() -> DutyRow {
+pub const fn always<D: Duty>() -> DutyRow<D::Feature> {
     DutyRow {
         name: D::NAME,
         child: |agent, entry| supervise(agent, entry, |agent| repeat_always::<D>(agent)),
@@ -129,14 +145,18 @@ pub(crate) const fn always<D: Duty>() -> DutyRow {
 }
 
 /// Returns the row of a duty of the leader.
-pub(crate) const fn leading<D: LeaderDuty>() -> DutyRow {
+pub const fn leading<D: LeaderDuty>() -> DutyRow<D::Feature> {
     DutyRow {
         name: D::NAME,
         child: |agent, entry| supervise(agent, entry, |agent| repeat_while_leading::<D>(agent)),
     }
 }
 
-fn supervise<T>(agent: &Agent, entry: Arc<TreeEntry>, repeat: fn(Agent) -> T) -> ChildSpec
+fn supervise<F: Feature, T>(
+    agent: &Agent<F>,
+    entry: Arc<TreeEntry>,
+    repeat: fn(Agent<F>) -> T,
+) -> ChildSpec
 where
     T: Future<Output = ()> + Send + 'static,
 {
@@ -154,7 +174,7 @@ where
     })
 }
 
-async fn repeat_always<D: Duty>(agent: Agent) {
+async fn repeat_always<D: Duty>(agent: Agent<D::Feature>) {
     let mut duty = D::new(&agent);
     loop {
         (agent.before_run)(D::NAME);
@@ -166,11 +186,11 @@ async fn repeat_always<D: Duty>(agent: Agent) {
     }
 }
 
-async fn repeat_while_leading<D: LeaderDuty>(agent: Agent) {
+async fn repeat_while_leading<D: LeaderDuty>(agent: Agent<D::Feature>) {
     let mut duty = D::new(&agent);
     let mut leading: Option<(u64, Instant)> = None;
     loop {
-        let log = agent.cluster.log();
+        let log = agent.cluster.cluster().log();
         let term = log.leading_term();
         leading = term.map(|term| match leading {
             Some((known, since)) if known == term => (term, since),

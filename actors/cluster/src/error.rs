@@ -32,7 +32,7 @@ impl ClusterError {
     }
 
     /// Creates the error for a response that does not fit the request.
-    pub(crate) fn unexpected_response() -> Self {
+    pub fn unexpected_response() -> Self {
         Self::new(Code::PeerMessageInvalid, "the response does not fit the request", false)
     }
 }

@@ -42,6 +42,7 @@ impl Listing {
 impl OlderForm for JournalRequest {}
 
 impl Topic for JournalRequest {
+    type Feature = Cluster;
     const NAME: &'static str = "journals";
     const VERSION: u16 = 1;
     const SINCE: u16 = JOURNALS_SINCE;
@@ -151,7 +152,7 @@ impl Cluster {
 
     /// Sends a request to another member, which handles it with one of its journals in place of its own.
     /// The topic must have [`Topic::FOR_ANY_JOURNAL`].
-    pub(crate) async fn request_at<T: Topic>(
+    pub async fn request_at<T: Topic>(
         &self,
         source: Source,
         request: &T,

@@ -20,7 +20,7 @@ mod catalogue;
 mod labels;
 mod operators;
 mod people;
-pub(crate) mod sessions;
+pub mod sessions;
 mod stream_token;
 
 pub use catalogue::CatalogueKeys;

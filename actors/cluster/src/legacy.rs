@@ -6,7 +6,7 @@
 //! ```
 //!
 //! This module only translates. The topics check the sender and do the work, so both forms have the
-//! same rules. No other module knows these messages, and they get no new variants.
+//! same rules. `verdict-records` translates the requests about records. The messages get no new variants.
 
 mod messages;
 mod problem;
@@ -15,5 +15,8 @@ mod send;
 #[cfg(test)]
 mod tests;
 
-pub use messages::{NodeRequest, NodeResponse};
+pub use messages::{LimitedOutcomes, NodeRequest, NodeResponse};
+pub use problem::to_problem;
+pub use receive::is_about_proof;
 pub(crate) use receive::serve;
+pub use send::read_response;

@@ -8,7 +8,7 @@ pub(crate) mod greeting;
 pub mod join;
 pub(crate) mod member_objects;
 pub mod members;
-pub(crate) mod observation;
+pub mod observation;
 pub mod provided_certificates;
 pub(crate) mod renewal;
 pub mod rotation;

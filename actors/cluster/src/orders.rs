@@ -11,9 +11,9 @@
 //! the first signer or its certificate authority is gone.
 
 use serde::{Deserialize, Serialize};
-use verdict_actors::{Handle, RuntimeError};
+use verdict_actors::Handle;
 use verdict_admin::{NodeSigner, Trust};
-use verdict_config::{Code, TimestampMs};
+use verdict_config::Code;
 use verdict_consensus::{Denied, Log, Proof, ProofV1};
 
 use crate::order_format::Order;
@@ -28,7 +28,8 @@ const READ_ORDER_VALIDITY_MS: i64 = 7_200_000;
 /// Validity of an order to export, in milliseconds. It is short, because it covers new records too.
 const EXPORT_ORDER_VALIDITY_MS: i64 = 300_000;
 
-pub(crate) fn invalid_proof(error: impl std::fmt::Display) -> ClusterError {
+/// Returns the error for an order or a proof that does not hold.
+pub fn invalid_proof(error: impl std::fmt::Display) -> ClusterError {
     ClusterError {
         code: Code::ProofInvalid,
         detail: error.to_string(),
@@ -39,7 +40,7 @@ pub(crate) fn invalid_proof(error: impl std::fmt::Display) -> ClusterError {
 
 /// Sets the times of an order from this node's clock, so that the requesting node cannot date it in
 /// the future.
-pub(crate) fn with_local_times(runtime: &Handle, mut order: Order) -> Order {
+pub fn with_local_times(runtime: &Handle, mut order: Order) -> Order {
     match &mut order {
         Order::EraseUnit { unit, issued_ms } => {
             *issued_ms = runtime.outcomes().next_erasure_time(unit).0
@@ -56,33 +57,12 @@ pub(crate) fn with_local_times(runtime: &Handle, mut order: Order) -> Order {
     order
 }
 
-/// An erasure for this node to perform.
-pub(super) struct Erasure {
-    pub(super) unit: String,
-    /// Time of the order, or `None` for orders from before they had a time.
-    pub(super) issued_ms: Option<i64>,
-}
-
-impl Erasure {
-    /// Destroys the key of the unit, unless the key is newer than the order.
-    ///
-    /// # Errors
-    /// An error of the journal.
-    pub(crate) async fn perform(
-        &self,
-        cluster: &Cluster,
-        runtime: &Handle,
-    ) -> Result<bool, RuntimeError> {
-        cluster.erase_with_notes(runtime, (&self.unit, self.issued_ms.map(TimestampMs))).await
-    }
-}
-
 impl Cluster {
     /// Has an order signed for a person, by this node or by a voter.
     ///
     /// # Errors
     /// The person lacks the permission, or no voter responds.
-    pub(crate) async fn request_signature(
+    pub async fn request_signature(
         &self,
         order: Order,
         proof: Option<&Proof>,
@@ -147,7 +127,7 @@ impl Cluster {
     ///
     /// # Errors
     /// This node's key cannot be used.
-    pub(crate) fn sign_order(&self, order: &Order) -> Result<Vec<u8>, ClusterError> {
+    pub fn sign_order(&self, order: &Order) -> Result<Vec<u8>, ClusterError> {
         let parts = self.tls_identity();
         let chain = [parts.previous_chain, parts.chain].concat();
         let signer = NodeSigner::new(&parts.key_pkcs8, chain).map_err(invalid_proof)?;
@@ -156,7 +136,7 @@ impl Cluster {
     }
 
     /// Returns the time of an erasure that a voter signed for this node.
-    pub(crate) fn erasure_time_ms(&self, sealed: &[u8]) -> i64 {
+    pub fn erasure_time_ms(&self, sealed: &[u8]) -> i64 {
         match self.read_order(self.node_id(), sealed) {
             Ok(Order::EraseUnit { issued_ms, .. }) => issued_ms,
             Ok(
@@ -209,7 +189,7 @@ impl Cluster {
     ///
     /// # Errors
     /// The signer is not a voter, the order has expired, or it is for a node other than `from`.
-    pub(crate) fn read_order(&self, from: u64, sealed: &[u8]) -> Result<Order, Denied> {
+    pub fn read_order(&self, from: u64, sealed: &[u8]) -> Result<Order, Denied> {
         let parts = self.tls_identity();
         let now = verdict_supervision::clock::now();
         let trust = Trust { cluster_id: &parts.cluster_id, authorities: &parts.authorities, now };
@@ -248,6 +228,7 @@ pub enum OrderRequest {
 }
 
 impl Topic for OrderRequest {
+    type Feature = Cluster;
     const NAME: &'static str = "orders";
     const VERSION: u16 = 1;
     const SINCE: u16 = TOPICS_VERSION;

@@ -37,7 +37,7 @@ use expected_changes::CheckedCluster;
 use used_nonces::UsedNonces;
 
 /// Authorisation of forwarded requests on one node.
-pub(crate) struct ForwardedRequestAuthoriser {
+pub struct ForwardedRequestAuthoriser {
     /// API keys in this node's settings.
     keys: KeyRing,
     own: CheckedCluster,
@@ -63,11 +63,11 @@ struct SignedRequest {
 #[derive(Clone, Copy)]
 pub struct Sender<'a> {
     /// The node that forwards the request.
-    pub(crate) from: u64,
+    pub from: u64,
     /// The person's proof.
-    pub(crate) proof: &'a Proof,
+    pub proof: &'a Proof,
     /// This node's catalogue.
-    pub(crate) catalogue: &'a Catalogue,
+    pub catalogue: &'a Catalogue,
 }
 
 fn invalid(detail: impl Into<String>) -> Denied {
@@ -182,7 +182,7 @@ impl ForwardedRequestAuthoriser {
     ///
     /// # Errors
     /// The proof is invalid, or the call changes something else than the operator signed.
-    pub(crate) fn check_call(
+    pub fn check_call(
         &self,
         sender: Sender<'_>,
         route: &Route,

@@ -11,11 +11,11 @@ use verdict_journal::{JournalId, JournalRole};
 
 use crate::journals::{Source, Sources, listings};
 use crate::topic::{Incoming, OlderForm};
-use crate::{Cluster, ClusterError};
+use crate::{Cluster, ClusterError, Feature};
 
 /// A part of the cluster's records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Part {
+pub enum Part {
     /// The journal into which a member decides.
     Member(u64),
     /// A copy or an inherited journal.
@@ -24,7 +24,7 @@ pub(crate) enum Part {
 
 impl Part {
     /// Returns a number that no other part has. Its low 16 bits are the node of its decisions.
-    pub(crate) const fn key(self) -> u64 {
+    pub const fn key(self) -> u64 {
         match self {
             Self::Member(node_id) => node_id,
             Self::Other(source) => source.journal.0,
@@ -32,7 +32,7 @@ impl Part {
     }
 
     /// Returns the member that serves it.
-    pub(crate) const fn member(self) -> u64 {
+    pub const fn member(self) -> u64 {
         match self {
             Self::Member(node_id) => node_id,
             Self::Other(source) => source.member,
@@ -40,7 +40,7 @@ impl Part {
     }
 
     /// Returns the member that writes it.
-    pub(crate) const fn owner(self) -> u64 {
+    pub const fn owner(self) -> u64 {
         match self {
             Self::Member(node_id) => node_id,
             Self::Other(source) => source.owner,
@@ -49,7 +49,7 @@ impl Part {
 }
 
 /// Opens a journal of this node, with the outcomes that wait for it in the outbox.
-pub(crate) async fn open_journal(
+pub async fn open_journal(
     cluster: Option<&Cluster>,
     runtime: &Handle,
     id: JournalId,
@@ -62,33 +62,33 @@ pub(crate) async fn open_journal(
 }
 
 /// Returns the copies and inherited journals that may have the decisions of a node.
-pub(crate) fn candidates(sources: &Sources, node: u16) -> impl Iterator<Item = Source> {
+pub fn candidates(sources: &Sources, node: u16) -> impl Iterator<Item = Source> {
     let fits = move |it: &Source| it.role != JournalRole::Own && it.journal.node() == node;
     sources.found.iter().copied().filter(fits)
 }
 
 /// Returns whether a complete journal or copy has the decisions of a node that is no member.
-pub(crate) fn has_records_of(parts: &[Part], node_id: u64) -> bool {
+pub fn has_records_of(parts: &[Part], node_id: u64) -> bool {
     let fits = |source: &Source| source.is_complete && u64::from(source.journal.node()) == node_id;
     parts.iter().any(|part| matches!(part, Part::Other(source) if fits(source)))
 }
 
 impl Cluster {
     /// Returns whether all members serve copies and inherited journals.
-    pub(crate) fn serves_any_journal(&self) -> bool {
+    pub fn serves_any_journal(&self) -> bool {
         self.log().command_version() >= JOURNALS_SINCE
     }
 
     /// Returns whether a request to a member would only wait for its timeout. For a member that
     /// responds, it sends nothing.
-    pub(crate) async fn is_known_away(&self, node_id: u64) -> bool {
+    pub async fn is_known_away(&self, node_id: u64) -> bool {
         self.serves_any_journal()
             && self.seems_away(node_id)
             && self.listing_of(node_id).await.is_none()
     }
 
     /// Finds the place of each journal, without waiting for the member `away`.
-    pub(crate) async fn sources_without(&self, runtime: &Handle, away: Option<u64>) -> Sources {
+    pub async fn sources_without(&self, runtime: &Handle, away: Option<u64>) -> Sources {
         let mut all = listings(None, runtime).await;
         let others = self.member_ids().into_iter().filter(|node_id| *node_id != self.node_id());
         let list = |node_id: u64| async move {
@@ -99,7 +99,7 @@ impl Cluster {
     }
 
     /// Returns a silent member that may have decisions of a node which no source has.
-    pub(crate) fn silent_keeper(&self, sources: &Sources, node: u16) -> Option<u64> {
+    pub fn silent_keeper(&self, sources: &Sources, node: u16) -> Option<u64> {
         let (mut silent, node_id) = (sources.silent.iter().copied(), u64::from(node));
         let is_unlocated =
             self.log().is_removed(node_id) && candidates(sources, node).next().is_none();
@@ -111,7 +111,7 @@ impl Cluster {
 
     /// Returns the parts that have each record of some regions once. A silent member without
     /// complete copies stays a part, so that the reader fails on it.
-    pub(crate) async fn record_parts(&self, runtime: &Handle, regions: &[String]) -> Vec<Part> {
+    pub async fn record_parts(&self, runtime: &Handle, regions: &[String]) -> Vec<Part> {
         let members = self.placement().serving(regions);
         if !self.serves_any_journal() {
             return members.into_iter().map(Part::Member).collect();
@@ -131,25 +131,31 @@ impl Cluster {
         });
         own.map(Part::Member).chain(others.map(Part::Other)).collect()
     }
+}
 
+/// The reading of a part of the records, for the topics of any feature.
+pub trait AskPart: Feature {
     /// Has a request handled with a part of the records, on this node or on another.
-    pub(crate) fn ask_part<'a, T: OlderForm>(
+    fn ask_part<'a, T: OlderForm<Feature = Self>>(
         &'a self,
         runtime: &'a Handle,
         part: Part,
         request: T,
     ) -> BoxFuture<'a, Result<T::Response, ClusterError>> {
         Box::pin(async move {
-            let from = self.node_id();
+            let cluster = self.cluster();
+            let from = cluster.node_id();
             let runtime = &match part {
                 Part::Member(node_id) if node_id == from => runtime.clone(),
-                Part::Member(node_id) => return self.request(node_id, &request).await,
+                Part::Member(node_id) => return cluster.request(node_id, &request).await,
                 Part::Other(source) if source.member == from => {
-                    open_journal(Some(self), runtime, source.journal).await?
+                    open_journal(Some(cluster), runtime, source.journal).await?
                 }
-                Part::Other(source) => return self.request_at(source, &request).await,
+                Part::Other(source) => return cluster.request_at(source, &request).await,
             };
             request.handle(Incoming { from, cluster: self, runtime }).await
         })
     }
 }
+
+impl<F: Feature> AskPart for F {}

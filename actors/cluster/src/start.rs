@@ -33,9 +33,7 @@ use verdict_rules::RuleLimits;
 
 use crate::alerts::Alerts;
 use crate::audit_store::AuditStore;
-use crate::backups::shared::Backups;
 use crate::cluster::ClusterParts;
-use crate::experiments::home::HomeSet;
 use crate::keys::KeyRing;
 use crate::membership::forming::{Obstacle, find_place};
 use crate::membership::greeting::Peers;
@@ -168,8 +166,6 @@ pub async fn open(
     let listener = bind(settings, http);
     let bound = listener.as_ref().ok().and_then(|listener| listener.local_addr().ok());
     let alerts = open_alerts(settings).await?;
-    let provider = crate::identity_provider::Provider::open(&settings.sign_on)
-        .map_err(|it| settings_error(&it))?;
     let mut attributes = attributes(settings, http, bound, admin);
     let files = ProvidedCertificatePaths::from_settings(&settings.cluster);
     let provided =
@@ -252,7 +248,6 @@ pub async fn open(
         Err(error) => return Err(error),
     };
     let outbox = open_outbox(data_dir.join("outbox")).await?;
-    let home = open_home(settings, stored_identity.node_id).await?;
     let cluster = Cluster::new(ClusterParts {
         log,
         clients,
@@ -262,18 +257,11 @@ pub async fn open(
         peers,
         folder,
         identity: stored_identity,
-        checkpoint_interval: Duration::from_millis(settings.experiments.checkpoint_interval_ms),
         attributes,
         outbox,
-        backups: Backups::open(settings).map_err(|fault| settings_error(&fault))?,
         alerts,
         audit: AuditStore::open(&data_dir, settings.audit.clone()),
-        rollout_interval: Duration::from_millis(settings.rollouts.interval_ms),
-        jobs: crate::learning::job_board::JobBoard::new(settings),
-        home,
         authoriser,
-        flags_strict: settings.flags.strict,
-        provider,
     });
     Ok(OpenedNode { cluster, listener, joined, compiled })
 }
@@ -287,17 +275,10 @@ async fn open_alerts(settings: &Settings) -> Result<Alerts, StartError> {
         .map_err(|it| settings_error(&it))
 }
 
-fn settings_error(fault: &verdict_config::Fault) -> StartError {
+/// Returns the error for a fault of the settings.
+#[must_use]
+pub fn settings_error(fault: &verdict_config::Fault) -> StartError {
     StartError::State { code: fault.code, message: format!("{}: {}", fault.path, fault.message) }
-}
-
-/// Opens the rows of units.
-async fn open_home(settings: &Settings, node_id: u64) -> Result<HomeSet, StartError> {
-    let (data_dir, limits) = (PathBuf::from(&settings.node.data_dir), settings.experiments.clone());
-    let opened = spawn::blocking("start", move || HomeSet::open(&data_dir, node_id, &limits)).await;
-    opened
-        .map_err(|error| StartError::Process(error.to_string()))?
-        .map_err(|error| cluster_error(&error))
 }
 
 /// Opens the outbox with the entries for nodes that are away.
@@ -444,7 +425,9 @@ fn state_error(code: Code, error: &dyn std::fmt::Display) -> StartError {
     StartError::State { code, message: format!("{error}. {}", code.advice()) }
 }
 
-fn cluster_error(error: &ClusterError) -> StartError {
+/// Returns the error for a failure of the cluster.
+#[must_use]
+pub fn cluster_error(error: &ClusterError) -> StartError {
     state_error(error.code, error)
 }
 

@@ -4,6 +4,7 @@
 //! declares who may send each request. Every request passes [`Incoming::serve`], whatever its
 //! encoding, so no encoding can avoid a check.
 
+use futures::future::BoxFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use verdict_actors::Handle;
@@ -11,7 +12,8 @@ use verdict_config::Code;
 use verdict_consensus::{Log, PeerChannel, PeerError, PeerTransport};
 
 use crate::cluster::REQUEST_TIMEOUT;
-use crate::{Cluster, ClusterError, wire};
+use crate::wire::{self, RawRequest};
+use crate::{Cluster, ClusterError, Feature};
 
 /// The first cluster version in which nodes send messages by topic.
 pub const TOPICS_VERSION: u16 = 5;
@@ -20,6 +22,8 @@ const ATTEMPTS_MAX: u32 = 3;
 
 /// The requests of a topic. They must be safe to repeat, and new variants go at the end.
 pub trait Topic: Serialize + DeserializeOwned + Send + Sync + 'static {
+    /// The feature that handles the requests.
+    type Feature: Feature;
     /// Name in messages and in metrics.
     const NAME: &'static str;
     /// Version of the requests and responses. Another version is another type with the same name.
@@ -39,7 +43,7 @@ pub trait Topic: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// Handles a request whose sender is permitted.
     fn handle(
         self,
-        incoming: Incoming<'_>,
+        incoming: Incoming<'_, Self::Feature>,
     ) -> impl Future<Output = Result<Self::Response, ClusterError>> + Send;
 }
 
@@ -79,27 +83,44 @@ pub enum Senders {
 }
 
 /// The sender of a request, and the parts of this node that handle it.
-#[derive(Clone, Copy)]
-pub struct Incoming<'a> {
+pub struct Incoming<'a, F = Cluster> {
     /// The sending node, which its certificate proves.
-    pub(crate) from: u64,
-    pub(crate) cluster: &'a Cluster,
-    pub(crate) runtime: &'a Handle,
+    pub from: u64,
+    /// The handle of the topic's feature.
+    pub cluster: &'a F,
+    /// The runtime, with the journal that the request names.
+    pub runtime: &'a Handle,
 }
 
-impl Incoming<'_> {
+impl<F> Clone for Incoming<'_, F> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<F> Copy for Incoming<'_, F> {}
+
+impl<'a, F: Feature> Incoming<'a, F> {
+    /// Returns the same request for the handle of another feature.
+    pub(crate) const fn with<G>(self, cluster: &'a G) -> Incoming<'a, G> {
+        Incoming { from: self.from, cluster, runtime: self.runtime }
+    }
+
     /// Checks the sender of a request, and handles it.
     ///
     /// # Errors
     /// The sender is not permitted, or the request fails.
-    pub async fn serve<T: Topic>(self, request: T) -> Result<T::Response, ClusterError> {
+    pub async fn serve<T: Topic<Feature = F>>(
+        self,
+        request: T,
+    ) -> Result<T::Response, ClusterError> {
         self.check_sender(request.senders())?;
         request.handle(self).await
     }
 
     /// Checks that the sender is one of `senders`.
     pub(crate) fn check_sender(self, senders: Senders) -> Result<(), ClusterError> {
-        let (from, log) = (self.from, self.cluster.log());
+        let (from, log) = (self.from, self.cluster.cluster().log());
         let Some(voter) = log.members().get(from).map(|member| member.voter) else {
             return Err(ClusterError::refused(format!("node {from} is no member")));
         };
@@ -120,9 +141,59 @@ impl Incoming<'_> {
     }
 }
 
+pub(crate) type ResponseFuture<'a> = BoxFuture<'a, Result<Vec<u8>, ClusterError>>;
+
+/// What a node knows about a topic, apart from its handler.
+#[derive(Clone, Copy)]
+pub struct TopicInfo {
+    /// [`Topic::NAME`].
+    pub name: &'static str,
+    /// [`Topic::VERSION`].
+    pub version: u16,
+    pub(crate) for_any_journal: bool,
+    /// Decodes a request or a response, and encodes it again. Tests give it the messages of releases.
+    pub encode_again: fn(&[u8]) -> Result<Vec<u8>, ClusterError>,
+}
+
+/// A row of a table of topics.
+pub struct TopicRow<F> {
+    pub(crate) info: TopicInfo,
+    pub(crate) serve: for<'a> fn(Incoming<'a, F>, &'a [u8]) -> ResponseFuture<'a>,
+}
+
+/// Returns the row of a topic.
+#[must_use]
+pub const fn row<T: Topic>() -> TopicRow<T::Feature> {
+    let info = TopicInfo {
+        name: T::NAME,
+        version: T::VERSION,
+        for_any_journal: T::FOR_ANY_JOURNAL,
+        encode_again: encode_again::<T>,
+    };
+    TopicRow { info, serve: serve_payload::<T> }
+}
+
+fn serve_payload<'a, T: Topic>(
+    incoming: Incoming<'a, T::Feature>,
+    payload: &'a [u8],
+) -> ResponseFuture<'a> {
+    Box::pin(async move {
+        let request: T = wire::decode_payload(payload)?;
+        wire::encode_response(&incoming.serve(request).await?)
+    })
+}
+
+fn encode_again<T: Topic>(bytes: &[u8]) -> Result<Vec<u8>, ClusterError> {
+    if bytes.starts_with(&wire::REQUEST_MAGIC) {
+        let request: T = wire::decode_payload(RawRequest::read(bytes)?.payload)?;
+        return wire::encode_request(T::NAME, T::VERSION, &request);
+    }
+    wire::encode_response(&wire::decode_response::<T::Response>(bytes)?)
+}
+
 impl Cluster {
     /// Sends a request to another member, in the form that the cluster's version allows.
-    pub(crate) async fn request<T: OlderForm>(
+    pub async fn request<T: OlderForm>(
         &self,
         node_id: u64,
         request: &T,

@@ -27,7 +27,7 @@ const ENVELOPE_VERSION: u16 = 1;
 const DECODED_BYTES_MAX: usize = 4 * PEER_FRAME_BYTES_MAX;
 
 /// Encodes a message in an envelope.
-pub(crate) fn encode(magic: [u8; 4], message: &impl Serialize) -> Result<Vec<u8>, ClusterError> {
+pub fn encode(magic: [u8; 4], message: &impl Serialize) -> Result<Vec<u8>, ClusterError> {
     let bytes = seal(magic, ENVELOPE_VERSION, message)?;
     if bytes.len() > PEER_FRAME_BYTES_MAX {
         return Err(
@@ -38,13 +38,13 @@ pub(crate) fn encode(magic: [u8; 4], message: &impl Serialize) -> Result<Vec<u8>
 }
 
 /// Decodes the message in an envelope.
-pub(crate) fn decode<T: DeserializeOwned>(magic: [u8; 4], bytes: &[u8]) -> Result<T, ClusterError> {
+pub fn decode<T: DeserializeOwned>(magic: [u8; 4], bytes: &[u8]) -> Result<T, ClusterError> {
     let (_, payload) = open(magic, ENVELOPE_VERSION, PEER_FRAME_BYTES_MAX, bytes)?;
     decode_payload(payload)
 }
 
 /// Decodes a payload, which must use every byte.
-pub(crate) fn decode_payload<T: DeserializeOwned>(payload: &[u8]) -> Result<T, ClusterError> {
+pub fn decode_payload<T: DeserializeOwned>(payload: &[u8]) -> Result<T, ClusterError> {
     Ok(decode_within::<T, DECODED_BYTES_MAX>(payload)?)
 }
 
@@ -61,15 +61,16 @@ pub fn encode_request(
 }
 
 /// A request whose payload is not decoded yet.
-pub(crate) struct RawRequest<'a> {
+pub struct RawRequest<'a> {
     pub(crate) topic: &'a str,
     pub(crate) version: u16,
-    pub(crate) payload: &'a [u8],
+    /// The encoded request.
+    pub payload: &'a [u8],
 }
 
 impl<'a> RawRequest<'a> {
     /// Reads the head of a request.
-    pub(crate) fn read(bytes: &'a [u8]) -> Result<Self, ClusterError> {
+    pub fn read(bytes: &'a [u8]) -> Result<Self, ClusterError> {
         let (_, rest) = open(REQUEST_MAGIC, ENVELOPE_VERSION, PEER_FRAME_BYTES_MAX, bytes)?;
         let no_head = || EnvelopeError::Payload("it has no topic and version".to_owned()).into();
         Self::split_head(rest).ok_or_else(no_head)
@@ -120,12 +121,12 @@ impl CodedFault {
 }
 
 /// Encodes the response to a request that succeeded.
-pub(crate) fn encode_response(response: &impl Serialize) -> Result<Vec<u8>, ClusterError> {
+pub fn encode_response(response: &impl Serialize) -> Result<Vec<u8>, ClusterError> {
     encode(RESPONSE_MAGIC, &Ok::<_, CodedError>(response))
 }
 
 /// Encodes the response to a request that failed.
-pub(crate) fn encode_error(error: ClusterError) -> Vec<u8> {
+pub fn encode_error(error: ClusterError) -> Vec<u8> {
     let ClusterError { code, detail, retryable, faults } = error;
     let faults = faults.iter().map(CodedFault::new).collect();
     let error = CodedError { code: code.as_str().to_owned(), detail, retryable, faults };
@@ -151,17 +152,19 @@ pub fn decode_response<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ClusterEr
 }
 
 /// A field as JSON text inside a message, because bincode cannot read free-form values.
-pub(crate) mod as_json {
+pub mod as_json {
     use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
-    pub(crate) fn serialize<S: Serializer>(
+    /// Writes a value as JSON text.
+    pub fn serialize<S: Serializer>(
         value: &impl Serialize,
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(&serde_json::to_string(value).map_err(ser::Error::custom)?)
     }
 
-    pub(crate) fn deserialize<'de, T: de::DeserializeOwned, D: Deserializer<'de>>(
+    /// Reads a value from JSON text.
+    pub fn deserialize<'de, T: de::DeserializeOwned, D: Deserializer<'de>>(
         deserializer: D,
     ) -> Result<T, D::Error> {
         serde_json::from_str(&String::deserialize(deserializer)?).map_err(de::Error::custom)

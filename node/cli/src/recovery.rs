@@ -13,7 +13,7 @@ use verdict_disk::{Access, PendingFile};
 use super::client::{Client, WrittenFile};
 use super::{CommandResult, EXIT_OK, Failure};
 use crate::output::{GOOD, Output, WARN};
-use verdict_cluster::recovery::{self, BackupSource, RowsReport};
+use verdict_records::recovery::{self, BackupSource, RowsReport};
 
 /// The text below the options of `recover`.
 pub const RECOVER_HELP: &str =

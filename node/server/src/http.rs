@@ -34,6 +34,7 @@ use verdict_config::Code;
 use verdict_config::settings::HttpSettings;
 use verdict_consensus::Catalogue;
 
+use crate::features::Features;
 use crate::metrics::HttpMetrics;
 use crate::rejections::RecentRejections;
 use crate::telemetry::Telemetry;
@@ -141,6 +142,8 @@ pub struct GatewayOptions {
     pub telemetry: Option<Arc<Telemetry>>,
     /// The node's cluster.
     pub cluster: Option<Cluster>,
+    /// The features of the node's cluster.
+    pub features: Option<Features>,
     /// The state folder.
     pub data_dir: std::path::PathBuf,
     /// Rejected admin requests.
@@ -165,6 +168,7 @@ pub(crate) struct Services {
     pub(crate) telemetry: Option<Arc<Telemetry>>,
     pub(crate) metrics: HttpMetrics,
     pub(crate) cluster: Option<Cluster>,
+    pub(crate) features: Option<Features>,
     pub(crate) data_dir: std::path::PathBuf,
     pub(crate) activation_wait: Duration,
     revision_wait: Duration,
@@ -227,6 +231,7 @@ impl Gateway {
             telemetry: options.telemetry,
             metrics: HttpMetrics::register(routes.labels()),
             cluster,
+            features: options.features,
             data_dir,
             activation_wait,
             revision_wait: options.revision_wait,

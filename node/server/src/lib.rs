@@ -8,6 +8,7 @@
 //! This crate makes no decisions: handlers translate between HTTP and [`verdict_actors::Handle`].
 
 pub mod admin;
+pub mod features;
 pub mod http;
 mod listen_error;
 pub mod listener;

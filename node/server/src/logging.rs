@@ -81,7 +81,7 @@ const LIBRARIES: [&str; 2] = ["openraft", "ractor"];
 
 /// Names of modules in released programs, with the modules that have their code now. Filters in the
 /// settings of users still name them.
-const MOVED: [(&str, &[&str]); 4] = [
+const MOVED: &[(&str, &[&str])] = &[
     (
         "verdict_actors",
         &[
@@ -94,7 +94,17 @@ const MOVED: [(&str, &[&str]); 4] = [
     ),
     ("verdict_node", &["verdict_cli", "verdict_server"]),
     ("verdict_neural", &["verdict_engines", "verdict_training"]),
-    ("verdict_cluster", &["verdict_cluster::experiments", "verdict_cluster::membership"]),
+    ("verdict_cluster::experiments", &["verdict_experiment_runs"]),
+    (
+        "verdict_cluster",
+        &[
+            "verdict_automation",
+            "verdict_cluster::membership",
+            "verdict_experiment_runs",
+            "verdict_people",
+            "verdict_records",
+        ],
+    ),
 ];
 
 /// Returns the directives that give moved code the level of its earlier name.
@@ -261,6 +271,8 @@ mod tests {
             ("warn,verdict_actors=debug", "verdict_journal=debug"),
             ("verdict_actors::journal::sync=trace", "verdict_journal::sync=trace"),
             ("verdict_node::http=debug", "verdict_server::http=debug"),
+            ("verdict_cluster::experiments::homes=info", "verdict_experiment_runs::homes=info"),
+            ("verdict_cluster::outbox=debug", "verdict_records::outbox=debug"),
             ("verdict_cluster::join", "verdict_cluster::membership::join"),
             ("verdict_actors=debug,verdict_blobs=warn", "verdict_blobs=warn"),
         ] {

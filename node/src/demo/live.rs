@@ -13,11 +13,11 @@ use std::time::Duration;
 use serde_json::{Map, Value as Json, json};
 use verdict_actors::{DecideOptions, DecisionResponse, Handle, NewOutcomeInput};
 use verdict_cli::{Failure, data};
-use verdict_cluster::outcomes::record_here;
 use verdict_config::TimestampMs;
 use verdict_config::definition::Outcome;
 use verdict_config::time::DAY_MS;
 use verdict_decisions::DecideRequest;
+use verdict_records::outcomes::record_here;
 use verdict_supervision::clock::now;
 use verdict_supervision::supervisor::ChildSpec;
 

@@ -39,5 +39,7 @@ pub fn check_settings(settings: &Settings) -> Faults {
         Telemetry::check(&settings.telemetry),
         select_device(settings).err(),
     ];
-    faults.into_iter().flatten().chain(verdict_cluster::start::check_settings(settings)).collect()
+    let of_cluster = verdict_cluster::start::check_settings(settings);
+    let of_provider = verdict_people::Provider::open(&settings.sign_on).err();
+    faults.into_iter().flatten().chain(of_cluster).chain(of_provider).collect()
 }

@@ -105,6 +105,7 @@ impl World {
             ]),
             prometheus: metrics::install().unwrap(),
             cluster: None,
+            features: None,
             data_dir: settings.node.data_dir.clone().into(),
             activation_wait: std::time::Duration::from_secs(5),
             revision_wait: std::time::Duration::from_millis(100),

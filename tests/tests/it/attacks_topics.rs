@@ -3,9 +3,6 @@
 use verdict_actors::EventQuery;
 use verdict_admin::{CallMethod, GeneralCall, NodeSigner, Request};
 use verdict_cluster::blobs::BlobRequest;
-use verdict_cluster::decisions::DecisionRequest;
-use verdict_cluster::erasures::ErasureRequest;
-use verdict_cluster::experiments::exports::ExportRequest;
 use verdict_cluster::membership::certificate_authority::CertificateRequest;
 use verdict_cluster::membership::enrolment::OperatorRequest;
 use verdict_cluster::membership::members::MemberRequest;
@@ -16,6 +13,9 @@ use verdict_cluster::wire;
 use verdict_config::Code;
 use verdict_consensus::peers::{NodeKey, Secret, StoredIdentity};
 use verdict_consensus::{PeerChannel, Proof, ProofV1};
+use verdict_experiment_runs::exports::ExportRequest;
+use verdict_records::decisions::DecisionRequest;
+use verdict_records::erasures::ErasureRequest;
 
 use crate::attacks_proof::{Hostile, LOCAL_KEY, signed};
 

@@ -12,8 +12,7 @@ use crate::dependencies::packages;
 use crate::source_paths::{paths_of, rust_files};
 
 /// Crates that are one unit, whose files may use each other: parts of one store, commands that call others.
-const UNITS: &[&str] =
-    &["verdict-blobs", "verdict-cli", "verdict-compiler", "verdict-inference", "verdict-journal"];
+const UNITS: &[&str] = &["verdict-blobs", "verdict-cli", "verdict-compiler", "verdict-inference"];
 
 type Uses = BTreeMap<String, BTreeSet<String>>;
 

@@ -24,6 +24,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(86_400);
 pub(crate) struct ReportAccesses;
 
 impl Duty for ReportAccesses {
+    type Feature = Cluster;
     const NAME: &'static str = "accesses";
     const PERIOD: Duration = Duration::from_secs(1);
 
@@ -61,6 +62,7 @@ pub(crate) struct KeepAudit {
 }
 
 impl Duty for KeepAudit {
+    type Feature = Cluster;
     const NAME: &'static str = "audit";
     const PERIOD: Duration = Duration::from_secs(1);
 
@@ -197,7 +199,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn old_files_expire_and_the_rest_is_verified_and_restored() {
         let folder = tempfile::tempdir().unwrap();
-        let (cluster, runtime) = start_node(folder.path()).await;
+        let (cluster, runtime) = start_node(folder.path()).await.unwrap();
         let access = |number: u64| ReportedAccess {
             id: number.to_string(),
             // The second file has one entry that is younger than seven years.

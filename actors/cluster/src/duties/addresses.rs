@@ -17,6 +17,7 @@ pub(super) struct PublishAddresses {
 }
 
 impl Duty for PublishAddresses {
+    type Feature = crate::Cluster;
     const NAME: &'static str = "addresses";
     const PERIOD: Duration = Duration::from_millis(200);
 

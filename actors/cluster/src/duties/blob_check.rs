@@ -14,6 +14,7 @@ pub(super) struct CheckBlobs {
 }
 
 impl Duty for CheckBlobs {
+    type Feature = crate::Cluster;
     const NAME: &'static str = "blob_check";
     const PERIOD: Duration = Duration::from_secs(3_600);
 

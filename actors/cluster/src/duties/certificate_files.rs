@@ -16,6 +16,7 @@ pub(super) struct ReloadCertificates {
 }
 
 impl Duty for ReloadCertificates {
+    type Feature = Cluster;
     const NAME: &'static str = "certificate_files";
     const PERIOD: Duration = Duration::from_secs(1);
 

@@ -10,6 +10,7 @@ use crate::duty::{Agent, Duty, DutyResult, Next};
 pub(super) struct CloseConnections;
 
 impl Duty for CloseConnections {
+    type Feature = crate::Cluster;
     const NAME: &'static str = "connections";
     const PERIOD: Duration = Duration::from_secs(1);
 

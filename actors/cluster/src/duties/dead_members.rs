@@ -17,6 +17,7 @@ const VOTERS_MIN: usize = 3;
 pub(super) struct RemoveDeadMembers;
 
 impl LeaderDuty for RemoveDeadMembers {
+    type Feature = crate::Cluster;
     const NAME: &'static str = "dead_members";
     const PERIOD: Duration = Duration::from_secs(1);
 

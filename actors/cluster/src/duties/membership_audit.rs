@@ -13,6 +13,7 @@ pub(super) struct CorrectAudit {
 }
 
 impl LeaderDuty for CorrectAudit {
+    type Feature = crate::Cluster;
     const NAME: &'static str = "membership_audit";
     const PERIOD: Duration = Duration::from_secs(1);
 

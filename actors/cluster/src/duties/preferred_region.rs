@@ -23,6 +23,7 @@ pub(super) struct PreferRegion {
 }
 
 impl LeaderDuty for PreferRegion {
+    type Feature = crate::Cluster;
     const NAME: &'static str = "preferred_region";
     const PERIOD: Duration = Duration::from_secs(1);
 

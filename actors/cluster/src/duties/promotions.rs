@@ -14,6 +14,7 @@ use crate::membership::token::StoredToken;
 pub(super) struct PromoteLearners;
 
 impl LeaderDuty for PromoteLearners {
+    type Feature = crate::Cluster;
     const NAME: &'static str = "promotions";
     const PERIOD: Duration = Duration::from_secs(1);
 

@@ -13,6 +13,7 @@ pub(super) struct ReportMissingProofs {
 }
 
 impl Duty for ReportMissingProofs {
+    type Feature = crate::Cluster;
     const NAME: &'static str = "proofs";
     const PERIOD: Duration = Duration::from_secs(1);
 

@@ -11,6 +11,7 @@ const PAUSE: Duration = Duration::from_secs(3_600);
 pub(super) struct RenewCertificate;
 
 impl Duty for RenewCertificate {
+    type Feature = crate::Cluster;
     const NAME: &'static str = "renewal";
     const PERIOD: Duration = Duration::from_secs(2);
 

@@ -12,6 +12,7 @@ pub(super) struct AdvanceRotation {
 }
 
 impl LeaderDuty for AdvanceRotation {
+    type Feature = crate::Cluster;
     const NAME: &'static str = "rotation";
     const PERIOD: Duration = Duration::from_secs(1);
 

@@ -9,6 +9,7 @@ use crate::metrics;
 pub(super) struct RecordMetrics;
 
 impl Duty for RecordMetrics {
+    type Feature = crate::Cluster;
     const NAME: &'static str = "status_metrics";
     const PERIOD: Duration = Duration::from_secs(1);
 

@@ -16,6 +16,7 @@ pub(super) struct FollowAuthorities {
 }
 
 impl Duty for FollowAuthorities {
+    type Feature = crate::Cluster;
     const NAME: &'static str = "trusted_authorities";
     const PERIOD: Duration = Duration::from_secs(1);
 

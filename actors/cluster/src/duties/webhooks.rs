@@ -19,6 +19,7 @@ const BATCH_MAX: usize = 16;
 pub(super) struct DeliverAlerts;
 
 impl LeaderDuty for DeliverAlerts {
+    type Feature = Cluster;
     const NAME: &'static str = "webhooks";
     const PERIOD: Duration = Duration::from_millis(250);
 

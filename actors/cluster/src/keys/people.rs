@@ -35,7 +35,7 @@ impl Caller {
     }
 
     /// Returns the caller as the reader of a case: limited to its flow, and with its sensitive fields.
-    pub(crate) fn for_case(&self, flow: &str) -> Self {
+    pub fn for_case(&self, flow: &str) -> Self {
         let mut reader = self.clone();
         if self.require_reviews().is_ok() && self.require_flow(flow).is_ok() {
             let known = Arc::make_mut(&mut reader.known);

@@ -14,17 +14,19 @@ use super::{Caller, KnownKey, digest, equal};
 
 const ID_CHARS: usize = 24;
 
-pub(crate) fn new_secret() -> String {
+/// Returns the secret of a new session.
+pub fn new_secret() -> String {
     let (id, secret): ([u8; ID_CHARS / 2], [u8; 24]) = rand::random();
     format!("vs_{}_{}", hex::encode(id), hex::encode(secret))
 }
 
 /// Returns the name of the object for a secret that has the form of a session's.
-pub(crate) fn session_name(secret: &str) -> Option<String> {
+pub fn session_name(secret: &str) -> Option<String> {
     Some(format!("{SESSION_PREFIX}{}", secret.strip_prefix("vs_")?.get(..ID_CHARS)?))
 }
 
-pub(crate) fn is_session(object: &Object) -> bool {
+/// Returns whether a stored key is a session.
+pub fn is_session(object: &Object) -> bool {
     const PERSON: &[u8] = b"\"person\":";
     object.id.name.as_str().strip_prefix(SESSION_PREFIX).is_some_and(|id| id.len() == ID_CHARS)
         && object.body.windows(PERSON.len()).any(|part| part == PERSON)

@@ -295,7 +295,9 @@ impl NodeResponse {
 /// Outcomes for another node, from a key that is limited to some flows. Other outcomes are sent as
 /// a plain list.
 #[derive(Serialize, Deserialize)]
-pub(super) struct LimitedOutcomes {
-    pub(super) flows: Vec<String>,
-    pub(super) outcomes: Vec<NewOutcomeInput>,
+pub struct LimitedOutcomes {
+    /// The flows of the key.
+    pub flows: Vec<String>,
+    /// The outcomes.
+    pub outcomes: Vec<NewOutcomeInput>,
 }

@@ -26,7 +26,7 @@ struct ProblemJson {
 }
 
 /// Returns the status and the body of an error.
-pub(super) fn to_problem(error: &ClusterError) -> (u16, Vec<u8>) {
+pub fn to_problem(error: &ClusterError) -> (u16, Vec<u8>) {
     let status = status_of(error.code);
     let problem = ProblemJson {
         kind: format!("urn:verdict:error:{}", error.code),

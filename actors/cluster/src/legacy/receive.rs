@@ -4,22 +4,25 @@ use verdict_config::Code;
 use verdict_consensus::COMMAND_VERSION;
 use verdict_consensus::peers::Secret;
 
-use super::messages::{LimitedOutcomes, NodeRequest, NodeResponse};
-use super::problem::to_problem;
+use super::messages::{NodeRequest, NodeResponse};
 use crate::ClusterError;
 use crate::blobs::{BlobRequest, BlobResponse};
-use crate::decisions::DecisionRequest;
-use crate::erasures::{ErasureRequest, ErasureResponse};
 use crate::membership::certificate_authority::{CertificateRequest, CertificateResponse};
 use crate::membership::enrolment::OperatorRequest;
 use crate::membership::members::MemberRequest;
-use crate::order_format::Order;
 use crate::orders::OrderRequest;
-use crate::outcomes::OutcomeRequest;
 use crate::topic::{Incoming, Senders};
 
-/// Handles a request in the older form, and returns the response in that form.
-pub(crate) async fn serve(incoming: Incoming<'_>, request: &[u8]) -> Vec<u8> {
+/// Handles a request in the older form, and returns the response in that form. `by_feature`
+/// handles those about records.
+pub(crate) async fn serve<R>(
+    incoming: Incoming<'_>,
+    request: &[u8],
+    by_feature: impl FnOnce(NodeRequest) -> R,
+) -> Vec<u8>
+where
+    R: Future<Output = Result<NodeResponse, ClusterError>>,
+{
     let request =
         incoming.check_sender(Senders::Members).and_then(|()| NodeRequest::decode(request));
     let has_proof = matches!(
@@ -28,7 +31,7 @@ pub(crate) async fn serve(incoming: Incoming<'_>, request: &[u8]) -> Vec<u8> {
             | NodeRequest::CertifyProved { .. }
             | NodeRequest::PrepareProved { .. })
     );
-    let served = async { serve_as_topic(incoming, request?).await }.await;
+    let served = async { serve_as_topic(incoming, request?, by_feature).await }.await;
     let response = served.unwrap_or_else(|ClusterError { code, detail, .. }| {
         // Only programs that know proofs can read `Denied`.
         if has_proof || is_about_proof(code) {
@@ -40,14 +43,20 @@ pub(crate) async fn serve(incoming: Incoming<'_>, request: &[u8]) -> Vec<u8> {
     response.encode().unwrap_or_default()
 }
 
-const fn is_about_proof(code: Code) -> bool {
+/// Returns whether an error concerns the proof of a person.
+#[must_use]
+pub const fn is_about_proof(code: Code) -> bool {
     matches!(code, Code::ProofMissing | Code::ProofInvalid)
 }
 
-async fn serve_as_topic(
+async fn serve_as_topic<R>(
     incoming: Incoming<'_>,
     request: NodeRequest,
-) -> Result<NodeResponse, ClusterError> {
+    by_feature: impl FnOnce(NodeRequest) -> R,
+) -> Result<NodeResponse, ClusterError>
+where
+    R: Future<Output = Result<NodeResponse, ClusterError>>,
+{
     Ok(match request {
         NodeRequest::DescribeFolder { hash } => {
             incoming.serve(BlobRequest::DescribeFolder { hash }).await?.into()
@@ -82,28 +91,6 @@ async fn serve_as_topic(
         NodeRequest::CaRotationState => {
             incoming.serve(CertificateRequest::CaRotationState).await?.into()
         }
-        NodeRequest::StoreSignedErasure { sealed, nodes } => {
-            incoming.serve(ErasureRequest::Store { sealed, nodes }).await?.into()
-        }
-        NodeRequest::PendingOrders { after } => {
-            incoming.serve(ErasureRequest::Pending { after }).await?.into()
-        }
-        NodeRequest::EraseUnit { unit } => {
-            incoming.serve(ErasureRequest::EraseUnsigned { unit }).await?.into()
-        }
-        NodeRequest::StoreErasure { unit, nodes } => {
-            incoming.serve(ErasureRequest::StoreUnsigned { unit, nodes }).await?.into()
-        }
-        NodeRequest::PendingErasures { after } => {
-            incoming.serve(ErasureRequest::PendingUnsigned { after }).await?.into()
-        }
-        NodeRequest::ExecuteOrder { sealed } => execute_order(incoming, sealed).await?,
-        NodeRequest::Decision { id, read } => {
-            http_response(incoming.serve(DecisionRequest::ReadUnsigned { id, read }).await)?
-        }
-        NodeRequest::RecordLabels { json } => {
-            http_response(record_outcomes(incoming, &json).await)?
-        }
         NodeRequest::CertifyProved { name, public_key, proof } => NodeResponse::Certificate {
             der: incoming.serve(OperatorRequest::Certify { name, public_key, proof }).await?,
         },
@@ -118,47 +105,8 @@ async fn serve_as_topic(
             NodeResponse::Done
         }
         NodeRequest::CommandVersion => NodeResponse::CommandVersion(COMMAND_VERSION),
+        about_records => by_feature(about_records).await?,
     })
-}
-
-/// Passes a signed order to the topic that its content belongs to.
-async fn execute_order(
-    incoming: Incoming<'_>,
-    sealed: Vec<u8>,
-) -> Result<NodeResponse, ClusterError> {
-    match incoming.cluster.read_order(incoming.from, &sealed)? {
-        Order::EraseUnit { .. } => {
-            Ok(incoming.serve(ErasureRequest::Erase { sealed }).await?.into())
-        }
-        Order::ReadDecision { .. }
-        | Order::ExportExperiment { .. }
-        | Order::ReadBacktests { .. } => {
-            http_response(incoming.serve(DecisionRequest::Read { sealed }).await)
-        }
-    }
-}
-
-async fn record_outcomes(incoming: Incoming<'_>, json: &[u8]) -> Result<Vec<u8>, ClusterError> {
-    let parsed = if json.starts_with(b"{") {
-        serde_json::from_slice(json)
-            .map(|LimitedOutcomes { flows, outcomes }| (Some(flows), outcomes))
-    } else {
-        serde_json::from_slice(json).map(|outcomes| (None, outcomes))
-    };
-    let (flows, outcomes) = parsed
-        .map_err(|error| ClusterError::new(Code::OutcomeInvalid, error.to_string(), false))?;
-    let receipts = incoming.serve(OutcomeRequest::Record { flows, outcomes }).await?;
-    // A receipt has only texts, so it always serializes.
-    Ok(serde_json::to_vec(&receipts).unwrap_or_default())
-}
-
-fn http_response(result: Result<Vec<u8>, ClusterError>) -> Result<NodeResponse, ClusterError> {
-    let (status, body) = match result {
-        Ok(body) => (200, body),
-        Err(error) if is_about_proof(error.code) => return Err(error),
-        Err(error) => to_problem(&error),
-    };
-    Ok(NodeResponse::Http { status, body })
 }
 
 impl From<BlobResponse> for NodeResponse {
@@ -181,17 +129,6 @@ impl From<CertificateResponse> for NodeResponse {
             CertificateResponse::CaKey(key) => Self::CaKey(key),
             CertificateResponse::Certificate { der } => Self::Certificate { der },
             CertificateResponse::CaRotationState(state) => Self::CaRotationState(state),
-        }
-    }
-}
-
-impl From<ErasureResponse> for NodeResponse {
-    fn from(response: ErasureResponse) -> Self {
-        match response {
-            ErasureResponse::Done => Self::Done,
-            ErasureResponse::Erased { found } => Self::Erased { found },
-            ErasureResponse::Orders(orders) => Self::Orders(orders),
-            ErasureResponse::Erasures(units) => Self::Erasures(units),
         }
     }
 }

@@ -3,21 +3,18 @@
 use verdict_config::Code;
 use verdict_consensus::peers::Secret;
 
-use super::messages::{LimitedOutcomes, NodeRequest, NodeResponse};
+use super::messages::{NodeRequest, NodeResponse};
 use super::problem::from_problem;
 use crate::ClusterError;
 use crate::blobs::{BlobRequest, BlobResponse};
-use crate::decisions::DecisionRequest;
-use crate::erasures::{ErasureRequest, ErasureResponse};
 use crate::membership::certificate_authority::{CertificateRequest, CertificateResponse};
 use crate::membership::enrolment::OperatorRequest;
 use crate::membership::members::MemberRequest;
 use crate::orders::OrderRequest;
-use crate::outcomes::OutcomeRequest;
 use crate::topic::OlderForm;
 
 /// Decodes a response. Each of its three forms of failure becomes a coded error.
-fn read_response(bytes: &[u8]) -> Result<NodeResponse, ClusterError> {
+pub fn read_response(bytes: &[u8]) -> Result<NodeResponse, ClusterError> {
     match NodeResponse::decode(bytes)? {
         NodeResponse::Refused { detail } => Err(ClusterError::refused(detail)),
         NodeResponse::Denied { code, detail } => {
@@ -26,10 +23,6 @@ fn read_response(bytes: &[u8]) -> Result<NodeResponse, ClusterError> {
         NodeResponse::Http { status, body } if status != 200 => Err(from_problem(status, &body)),
         response => Ok(response),
     }
-}
-
-fn invalid_json(error: serde_json::Error) -> ClusterError {
-    ClusterError::new(Code::PeerMessageInvalid, error.to_string(), false)
 }
 
 impl OlderForm for BlobRequest {
@@ -87,47 +80,6 @@ impl OlderForm for CertificateRequest {
     }
 }
 
-impl OlderForm for ErasureRequest {
-    fn encode_older(&self) -> Result<Vec<u8>, ClusterError> {
-        let request = match self.clone() {
-            Self::Erase { sealed } => NodeRequest::ExecuteOrder { sealed },
-            Self::Store { sealed, nodes } => NodeRequest::StoreSignedErasure { sealed, nodes },
-            Self::Pending { after } => NodeRequest::PendingOrders { after },
-            Self::EraseUnsigned { unit } => NodeRequest::EraseUnit { unit },
-            Self::StoreUnsigned { unit, nodes } => NodeRequest::StoreErasure { unit, nodes },
-            Self::PendingUnsigned { after } => NodeRequest::PendingErasures { after },
-        };
-        request.encode()
-    }
-
-    fn decode_older(response: &[u8]) -> Result<Self::Response, ClusterError> {
-        match read_response(response)? {
-            NodeResponse::Done => Ok(ErasureResponse::Done),
-            NodeResponse::Erased { found } => Ok(ErasureResponse::Erased { found }),
-            NodeResponse::Orders(orders) => Ok(ErasureResponse::Orders(orders)),
-            NodeResponse::Erasures(units) => Ok(ErasureResponse::Erasures(units)),
-            _ => Err(ClusterError::unexpected_response()),
-        }
-    }
-}
-
-impl OlderForm for DecisionRequest {
-    fn encode_older(&self) -> Result<Vec<u8>, ClusterError> {
-        let request = match self.clone() {
-            Self::Read { sealed } => NodeRequest::ExecuteOrder { sealed },
-            Self::ReadUnsigned { id, read } => NodeRequest::Decision { id, read },
-        };
-        request.encode()
-    }
-
-    fn decode_older(response: &[u8]) -> Result<Self::Response, ClusterError> {
-        match read_response(response)? {
-            NodeResponse::Http { body, .. } => Ok(body),
-            _ => Err(ClusterError::unexpected_response()),
-        }
-    }
-}
-
 impl OlderForm for OperatorRequest {
     fn encode_older(&self) -> Result<Vec<u8>, ClusterError> {
         let request = match self.clone() {
@@ -176,26 +128,6 @@ impl OlderForm for MemberRequest {
     fn decode_older(response: &[u8]) -> Result<Self::Response, ClusterError> {
         match read_response(response)? {
             NodeResponse::Done => Ok(()),
-            _ => Err(ClusterError::unexpected_response()),
-        }
-    }
-}
-
-impl OlderForm for OutcomeRequest {
-    fn encode_older(&self) -> Result<Vec<u8>, ClusterError> {
-        let Self::Record { flows, outcomes } = self.clone() else {
-            return Err(ClusterError::unexpected_response());
-        };
-        let json = match flows {
-            Some(flows) => serde_json::to_vec(&LimitedOutcomes { flows, outcomes }),
-            None => serde_json::to_vec(&outcomes),
-        };
-        NodeRequest::RecordLabels { json: json.map_err(invalid_json)? }.encode()
-    }
-
-    fn decode_older(response: &[u8]) -> Result<Self::Response, ClusterError> {
-        match read_response(response)? {
-            NodeResponse::Http { body, .. } => serde_json::from_slice(&body).map_err(invalid_json),
             _ => Err(ClusterError::unexpected_response()),
         }
     }

@@ -272,6 +272,7 @@ pub enum CertificateResponse {
 }
 
 impl Topic for CertificateRequest {
+    type Feature = Cluster;
     const NAME: &'static str = "certificates";
     const VERSION: u16 = 1;
     const SINCE: u16 = TOPICS_VERSION;

@@ -369,6 +369,7 @@ pub enum OperatorRequest {
 }
 
 impl Topic for OperatorRequest {
+    type Feature = Cluster;
     const NAME: &'static str = "operators";
     const VERSION: u16 = 1;
     const SINCE: u16 = TOPICS_VERSION;
@@ -412,7 +413,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn a_key_that_cannot_be_written_is_not_enrolled() {
         let folder = tempfile::tempdir().unwrap();
-        let (cluster, _runtime) = start_node(folder.path()).await;
+        let (cluster, _runtime) = start_node(folder.path()).await.unwrap();
         let path = folder.path().join("keys/operator.key");
         assert!(!enrol_first(&cluster, &first_at(&path)).await, "a person must correct the path");
         assert_eq!(enrolled_key(&cluster), None);
@@ -426,7 +427,7 @@ mod tests {
     async fn an_interrupted_enrolment_continues_with_its_key() {
         for was_committed in [false, true] {
             let folder = tempfile::tempdir().unwrap();
-            let (cluster, _runtime) = start_node(folder.path()).await;
+            let (cluster, _runtime) = start_node(folder.path()).await.unwrap();
             let pending = folder.path().join("operator.key.pending");
             let public_key = generate_key(&pending).unwrap().public_key;
             if was_committed {

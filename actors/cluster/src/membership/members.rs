@@ -234,7 +234,7 @@ impl Cluster {
     }
 
     /// Replaces a voter with a learner.
-    pub(crate) async fn replace_voter(
+    pub async fn replace_voter(
         &self,
         node_id: u64,
         by: u64,
@@ -349,6 +349,7 @@ pub enum MemberRequest {
 }
 
 impl Topic for MemberRequest {
+    type Feature = Cluster;
     const NAME: &'static str = "members";
     const VERSION: u16 = 1;
     const SINCE: u16 = TOPICS_VERSION;

@@ -20,7 +20,7 @@ pub(crate) fn policy_of(catalogue: &Catalogue) -> ClusterPolicy {
 }
 
 /// Returns the tokens in the catalogue, including used ones.
-pub(crate) fn tokens(catalogue: &Catalogue) -> impl Iterator<Item = StoredToken> {
+pub fn tokens(catalogue: &Catalogue) -> impl Iterator<Item = StoredToken> {
     let objects = catalogue.of_kind(ObjectKind::Member);
     let tokens = objects.filter(|object| object.id.object_type() == ObjectType::JoinToken);
     tokens.filter_map(|object| serde_json::from_slice(&object.body).ok())

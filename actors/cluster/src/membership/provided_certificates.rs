@@ -24,14 +24,14 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Paths of the provided certificates in the settings.
 #[derive(Debug, Clone)]
-pub(crate) struct ProvidedCertificatePaths {
+pub struct ProvidedCertificatePaths {
     certificate: PathBuf,
     key: PathBuf,
     authorities: PathBuf,
 }
 
 /// Validated contents of the files.
-pub(crate) struct ProvidedCertificates {
+pub struct ProvidedCertificates {
     /// The cluster's id in the certificate.
     pub(crate) cluster_id: String,
     /// The node's id in the certificate.
@@ -54,7 +54,7 @@ fn invalid_file(path: &Path, what: impl std::fmt::Display) -> ClusterError {
 
 impl ProvidedCertificatePaths {
     /// Returns the paths, if the settings contain them.
-    pub(crate) fn from_settings(settings: &ClusterSettings) -> Option<Self> {
+    pub fn from_settings(settings: &ClusterSettings) -> Option<Self> {
         (!settings.tls_certificate.is_empty()).then(|| Self {
             certificate: PathBuf::from(&settings.tls_certificate),
             key: PathBuf::from(&settings.tls_key),
@@ -66,7 +66,7 @@ impl ProvidedCertificatePaths {
     ///
     /// # Errors
     /// [`Code::CertificateInvalid`] with the file and the reason.
-    pub(crate) fn load(&self, now: TimestampMs) -> Result<ProvidedCertificates, ClusterError> {
+    pub fn load(&self, now: TimestampMs) -> Result<ProvidedCertificates, ClusterError> {
         let chain = certificates(&self.certificate)?;
         let authorities = certificates(&self.authorities)?;
         let leaf = chain.first().ok_or_else(|| invalid_file(&self.certificate, "it is empty"))?;
@@ -113,7 +113,7 @@ impl ProvidedCertificates {
     ///
     /// # Errors
     /// [`Code::CertificateInvalid`]: the certificate belongs to another node.
-    pub(crate) fn cluster_id_for(&self, node_id: u64) -> Result<String, ClusterError> {
+    pub fn cluster_id_for(&self, node_id: u64) -> Result<String, ClusterError> {
         if self.node_id == node_id {
             return Ok(self.cluster_id.clone());
         }

@@ -39,7 +39,6 @@ fn has_identity(settings: &Settings) -> bool {
 #[must_use]
 pub fn check_settings(settings: &Settings) -> Faults {
     let mut faults = Faults::from_iter(Webhook::open_all(&settings.alerts).err());
-    faults.extend(crate::identity_provider::Provider::open(&settings.sign_on).err());
     let provided = ProvidedCertificatePaths::from_settings(&settings.cluster);
     if let Some(Err(error)) = provided.map(|files| files.load(verdict_supervision::clock::now())) {
         faults.push(Fault::new(error.code, "cluster.tls_certificate", error.detail));

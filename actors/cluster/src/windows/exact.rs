@@ -63,6 +63,7 @@ pub(crate) struct HomeStatus {
 }
 
 impl Topic for ExactRequest {
+    type Feature = Cluster;
     const NAME: &'static str = "exact";
     const VERSION: u16 = 1;
     const SINCE: u16 = REGIONS_SINCE;
@@ -111,7 +112,7 @@ struct ClusterHomes(Weak<Inner>);
 
 impl ClusterHomes {
     fn send(&self, home: u64, request: ExactRequest) -> BoxFuture<'static, Option<ExactResponse>> {
-        let cluster = self.0.upgrade().map(|inner| Cluster { inner, term: None, rows: None });
+        let cluster = self.0.upgrade().map(|inner| Cluster { inner, term: None });
         Box::pin(async move { cluster?.request(home, &request).await.ok() })
     }
 }
@@ -145,6 +146,7 @@ pub(crate) struct ChooseHomes {
 }
 
 impl Duty for ChooseHomes {
+    type Feature = Cluster;
     const NAME: &'static str = "window_homes";
     const PERIOD: Duration = Duration::from_millis(200);
 

@@ -60,6 +60,7 @@ pub(crate) enum WindowResponse {
 }
 
 impl Topic for WindowRequest {
+    type Feature = Cluster;
     const NAME: &'static str = "windows";
     const VERSION: u16 = 1;
     const SINCE: u16 = REGIONS_SINCE;

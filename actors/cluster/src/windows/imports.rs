@@ -20,6 +20,7 @@ pub(crate) enum ImportRequest {
 impl OlderForm for ImportRequest {}
 
 impl Topic for ImportRequest {
+    type Feature = Cluster;
     const NAME: &'static str = "imports";
     const VERSION: u16 = 1;
     const SINCE: u16 = REGIONS_SINCE;

@@ -6,9 +6,9 @@ use std::time::Duration;
 use serde_json::json;
 use verdict_admin::{CallMethod, GeneralCall, Request};
 use verdict_api::{BACKUPS, BackupCheck, BackupJob, BackupList, BackupRequest, StoredBackup};
-use verdict_cluster::backups::restore::{self, RestoreOptions, Restored, is_backup_id};
-use verdict_cluster::recovery;
 use verdict_config::Code;
+use verdict_records::backups::restore::{self, RestoreOptions, Restored, is_backup_id};
+use verdict_records::recovery;
 
 use super::{BackupArgs, RestoreArgs};
 use crate::client::Client;

@@ -8,12 +8,14 @@ use axum::http::{HeaderValue, Response, header};
 use verdict_cluster::audit::{Access, record_access};
 use verdict_cluster::{Cluster, ClusterError};
 use verdict_config::Code;
+use verdict_records::Records;
 use verdict_supervision::spawn;
 
 use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
 use super::query::Query;
 use super::{Services, SharedServices, caller, streams};
+use crate::features::Features;
 
 mod authority;
 mod backups;
@@ -36,8 +38,20 @@ pub(super) use transfers::*;
 /// Maximum size of a request body on these routes.
 pub(super) const BODY_BYTES_MAX: usize = 256 << 10;
 pub(super) fn cluster(services: &Services) -> HandlerResult<&Cluster> {
-    let absent = || Problem::new(Code::RouteNotFound, "This node has no cluster.");
-    services.cluster.as_ref().ok_or_else(absent)
+    services.cluster.as_ref().ok_or_else(no_cluster)
+}
+
+pub(super) fn features(services: &Services) -> HandlerResult<&Features> {
+    services.features.as_ref().ok_or_else(no_cluster)
+}
+
+/// Returns the records of the cluster, or `None` if the node has no cluster.
+pub(super) fn records(services: &Services) -> Option<&Records> {
+    services.features.as_ref().map(|features| &features.records)
+}
+
+fn no_cluster() -> Problem {
+    Problem::new(Code::RouteNotFound, "This node has no cluster.")
 }
 
 pub(super) fn problem(error: ClusterError) -> Problem {
@@ -74,12 +88,12 @@ pub(super) async fn backup(
 ) -> HandlerResult<Response<Body>> {
     let caller = caller(&request)?;
     Query::read(&request).finish()?;
-    let cluster = cluster(&services)?;
+    let records = &features(&services)?.records;
     audit_download(&services, &caller).await?;
     // Only one backup runs at a time until it is sent, because each stores its state on disk.
     let turn = Arc::clone(&services.backups).acquire_owned().await;
     let turn = turn.map_err(|_| Problem::of(Code::Draining))?;
-    let made = cluster.prepare_backup(&services.data_dir, services.runtime.models().blobs()).await;
+    let made = records.prepare_backup(&services.data_dir, services.runtime.models().blobs()).await;
     let backup = made.map_err(|detail| Problem::new(Code::StorageFailed, detail))?;
     tracing::info!(by = caller.name, revision = backup.info.revision, "a backup is sent");
     let (mut writer, content) = streams::writer();

@@ -4,14 +4,14 @@ use axum::extract::{Request, State};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use verdict_api::{self as api, DraftView};
-use verdict_cluster::backtests::{self, JobCall};
-use verdict_cluster::drafts;
 use verdict_config::Code;
 use verdict_config::definition::DraftBacktest;
 use verdict_history::BacktestJob;
+use verdict_people::drafts;
+use verdict_records::backtests::{self, JobCall};
 use verdict_supervision::spawn;
 
-use super::admin::BODY_BYTES_MAX;
+use super::admin::{BODY_BYTES_MAX, records};
 use super::changes::reject_rounded_numbers;
 use super::leader::{Handled, Target, catch_up, read_body};
 use super::problem::Problem;
@@ -76,7 +76,7 @@ pub(super) async fn attach_backtest(State(services): SharedServices, request: Re
     let target = Target::without_query(&request)?;
     target.caller.require_drafts()?;
     let (api::AttachBacktest { id }, _) = read_body(&services, request, BODY_BYTES_MAX).await?;
-    let (cluster, runtime) = (services.cluster.as_ref(), &services.runtime);
+    let (cluster, runtime) = (records(&services), &services.runtime);
     let job = backtests::call(cluster, runtime, &target.caller, &id, JobCall::Status).await?;
     let Ok(BacktestJob { draft: Some(content), report: Some(report), .. }) =
         serde_json::from_slice(&job)

@@ -6,11 +6,11 @@ use axum::http::{HeaderValue, Response, header};
 use verdict_actors::backtests::{BacktestOrder, Period, Question};
 use verdict_api::{BacktestRequest, ObjectChange};
 use verdict_cluster::audit::Access;
-use verdict_cluster::backtests::{self, JobCall};
-use verdict_cluster::drafts;
 use verdict_config::Code;
+use verdict_people::drafts;
+use verdict_records::backtests::{self, JobCall};
 
-use super::admin::audit_access;
+use super::admin::{audit_access, records};
 use super::changes::{into_change, parse_value, reject_rounded_numbers};
 use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
@@ -59,8 +59,7 @@ pub(super) async fn post_start(State(services): SharedServices, request: Request
     };
     let (period, options) = (Period { since, until }, options.unwrap_or_default());
     let order = BacktestOrder { question, period, options, grant: caller.grant(), draft };
-    let job =
-        backtests::start(services.cluster.as_ref(), &services.runtime, &caller, order).await?;
+    let job = backtests::start(records(&services), &services.runtime, &caller, order).await?;
     let started: serde_json::Value = serde_json::from_slice(&job).unwrap_or_default();
     audit_read(&services, &caller, started["id"].as_str().unwrap_or_default()).await?;
     Ok(respond(job))
@@ -97,8 +96,7 @@ pub(super) async fn rows(State(services): SharedServices, request: Request) -> H
 
 async fn call(services: &Services, caller: &Caller, id: &str, call: JobCall) -> Handled {
     let is_export = matches!(call, JobCall::Rows(_));
-    let body =
-        backtests::call(services.cluster.as_ref(), &services.runtime, caller, id, call).await?;
+    let body = backtests::call(records(services), &services.runtime, caller, id, call).await?;
     audit_read(services, caller, id).await?;
     if is_export {
         let subject = format!("the rows of the backtest {id}");

@@ -5,7 +5,7 @@ use verdict_actors::search::StreamKind;
 use verdict_api as api;
 use verdict_cluster::audit::Access;
 
-use super::admin::{BODY_BYTES_MAX, audit_access, cluster};
+use super::admin::{BODY_BYTES_MAX, audit_access, features};
 use super::backtests::respond;
 use super::leader::{Handled, Target};
 use super::query::Query;
@@ -40,14 +40,14 @@ pub(super) async fn list(State(services): SharedServices, request: Request) -> H
 /// Returns a case with its decision, history, notes and similar cases.
 pub(super) async fn context(State(services): SharedServices, request: Request) -> Handled {
     let Target { caller, key, .. } = Target::without_query(&request)?;
-    json(&cluster(&services)?.case_context(&services.runtime, &caller, &key).await?)
+    json(&features(&services)?.people.case_context(&services.runtime, &caller, &key).await?)
 }
 
 /// Adds a note to a case.
 pub(super) async fn post_note(State(services): SharedServices, request: Request) -> Handled {
     let Target { caller, key, .. } = Target::without_query(&request)?;
     let api::TextRequest { text } = body::json(request, BODY_BYTES_MAX, &services.http).await?;
-    json(&cluster(&services)?.add_note(&services.runtime, &caller, &key, text).await?)
+    json(&features(&services)?.people.add_note(&services.runtime, &caller, &key, text).await?)
 }
 
 /// Returns a page of resolutions, decisions or outcomes.
@@ -63,7 +63,10 @@ pub(super) async fn stream(State(services): SharedServices, request: Request) ->
         "outcomes" => StreamKind::Outcomes,
         _ => return Ok(respond(target.ask(&services, &parameters).await?.into())),
     };
-    let page = cluster(&services)?.read_stream(&services.runtime, caller, kind, parameters).await?;
+    let page = features(&services)?
+        .records
+        .read_stream(&services.runtime, caller, kind, parameters)
+        .await?;
     if !page.items.is_empty() {
         audit_access(&services, caller, Access::Export { subject: format!("the stream of {key}") })
             .await?;

@@ -6,11 +6,11 @@ use axum::http::Response;
 use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
 use verdict_api::Route;
-use verdict_cluster::leader_calls::LeaderCall;
 use verdict_config::Code;
+use verdict_people::leader_calls::LeaderCall;
 
 use super::access::RequestContext;
-use super::admin::{BODY_BYTES_MAX, cluster};
+use super::admin::{BODY_BYTES_MAX, features};
 use super::backtests::respond;
 use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
@@ -60,7 +60,7 @@ pub(super) async fn ask(
     caller: Option<&Caller>,
     call: LeaderCall,
 ) -> HandlerResult<String> {
-    let asking = Box::pin(cluster(services)?.ask_leader(&services.runtime, caller, call));
+    let asking = Box::pin(features(services)?.people.ask_leader(&services.runtime, caller, call));
     Ok(majority::require(services, Code::OutcomeUnknown, asking).await??)
 }
 

@@ -7,11 +7,11 @@ use axum::extract::{Request, State};
 use axum::http::Response;
 use verdict_admin::LearningRequest;
 use verdict_api::JobVerb;
-use verdict_cluster::learning::{jobs, lineage};
+use verdict_automation::learning::{jobs, lineage};
 use verdict_config::Code;
 use verdict_consensus::Log;
 
-use super::admin::cluster;
+use super::admin::{cluster, features};
 use super::changes::{parse_value, plan_and_propose, require_reason};
 use super::experiments::describe_for_verb;
 use super::keys::Caller;
@@ -34,7 +34,7 @@ pub(super) async fn list(State(services): SharedServices, request: Request) -> H
 /// Returns one job, with the progress from its node.
 pub(super) async fn get(State(services): SharedServices, request: Request) -> Handled {
     Query::read(&request).finish()?;
-    let (id, cluster) = (last_segment(request.uri())?, cluster(&services)?);
+    let (id, cluster) = (last_segment(request.uri())?, &features(&services)?.automation);
     let catalogue = cluster.log().catalogue();
     json_with_revision(&cluster.describe_job(&catalogue, &id).await?, catalogue.revision())
 }

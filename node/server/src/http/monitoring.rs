@@ -9,7 +9,7 @@ use verdict_config::Code;
 use verdict_config::time::DurationMs;
 use verdict_monitoring::ReportScope;
 
-use super::admin::cluster;
+use super::admin::{features};
 use super::problem::{HandlerResult, Problem};
 use super::query::{Query, decode_segment};
 use super::{Services, SharedServices, caller, json};
@@ -21,7 +21,7 @@ pub(super) async fn model(State(services): SharedServices, request: Request) -> 
     let (name, scope) =
         (name_in(&request)?, read_scope(&services, &request, Query::read(&request))?);
     let _permits = admit(&services).await?;
-    json(&cluster(&services)?.monitor_model(&services.runtime, &name, &scope).await?)
+    json(&features(&services)?.automation.monitor_model(&services.runtime, &name, &scope).await?)
 }
 
 /// Returns the live window of a model as a profile.
@@ -29,7 +29,8 @@ pub(super) async fn live_profile(State(services): SharedServices, request: Reque
     let (name, scope) =
         (name_in(&request)?, read_scope(&services, &request, Query::read(&request))?);
     let _permits = admit(&services).await?;
-    let (name, body) = cluster(&services)?.live_profile(&services.runtime, &name, &scope).await?;
+    let (name, body) =
+        features(&services)?.automation.live_profile(&services.runtime, &name, &scope).await?;
     json(&LiveProfile { name, body })
 }
 
@@ -39,7 +40,7 @@ pub(super) async fn flow(State(services): SharedServices, request: Request) -> H
         (name_in(&request)?, read_scope(&services, &request, Query::read(&request))?);
     caller(&request)?.require_flow(&name)?;
     let _permits = admit(&services).await?;
-    json(&cluster(&services)?.monitor_flow(&services.runtime, &name, &scope).await?)
+    json(&features(&services)?.automation.monitor_flow(&services.runtime, &name, &scope).await?)
 }
 
 /// Returns the overview.
@@ -48,7 +49,12 @@ pub(super) async fn overview(State(services): SharedServices, request: Request) 
     let unused_after_ms = read_duration(&mut query, "unused_after").map(i64::unsigned_abs);
     let scope = read_scope(&services, &request, query)?;
     let _permits = admit(&services).await?;
-    json(&cluster(&services)?.monitor_all(&services.runtime, &scope, unused_after_ms).await?)
+    json(
+        &features(&services)?
+            .automation
+            .monitor_all(&services.runtime, &scope, unused_after_ms)
+            .await?,
+    )
 }
 
 /// Waits for a turn. Reports share the limits of experiment results, because both ask every member.

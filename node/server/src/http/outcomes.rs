@@ -5,10 +5,11 @@ use axum::extract::{Request, State};
 use axum::http::{Response, StatusCode};
 use verdict_actors::{NewOutcomeInput, OwnId};
 use verdict_api::{self as api, OutcomeResult, ReportedOutcome};
-use verdict_cluster::ErasureResult;
-use verdict_cluster::outcomes::{OutcomeReceipt, ReceiptState, resolve_ids};
 use verdict_config::Code;
+use verdict_records::ErasureResult;
+use verdict_records::outcomes::{OutcomeReceipt, ReceiptState, resolve_ids};
 
+use super::admin::{records};
 use super::decisions::problem_of;
 use super::problem::HandlerResult;
 use super::query::Query;
@@ -50,15 +51,15 @@ pub(super) async fn post_outcomes(
     let (runtime, flows) = (&services.runtime, caller.scope().flows);
     let names = outcomes.iter().map(|(outcome, _)| &outcome.metric);
     caller.require_outcomes(&runtime.serving(), names.map(String::as_str))?;
-    let outcomes = resolve_ids(services.cluster.as_ref(), runtime, flows, outcomes).await?;
+    let outcomes = resolve_ids(records(&services), runtime, flows, outcomes).await?;
     let (reasons, mut unread): (Vec<_>, Vec<_>) = (outcomes.iter())
         .filter_map(|one| Some((runtime.outcomes().uncounted_reason(one)?, one.metric.clone())))
         .unzip();
-    let receipts = match &services.cluster {
+    let receipts = match records(&services) {
         Some(cluster) => cluster.record_outcomes(runtime, flows, outcomes).await?,
         None => {
             runtime.outcomes().check_outcomes(&outcomes).map_err(|error| problem_of(&error))?;
-            verdict_cluster::outcomes::record_here(runtime, flows, outcomes).await?
+            verdict_records::outcomes::record_here(runtime, flows, outcomes).await?
         }
     };
     let outcomes = receipts.into_iter().map(outcome_result).collect();
@@ -81,7 +82,7 @@ pub(super) async fn delete_unit(
     Query::read(&request).finish()?;
     let unit = last_segment(request.uri())?;
     super::units::check_unit("key", &unit)?;
-    let erased = match &services.cluster {
+    let erased = match records(&services) {
         Some(cluster) => cluster.erase_unit(&services.runtime, &caller, &unit).await?,
         None => {
             verdict_cluster::holds::check_erasure(&services.runtime, &unit).await?;

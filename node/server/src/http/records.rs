@@ -12,6 +12,7 @@ use verdict_config::settings::Role;
 use verdict_decisions::decision::Detail;
 use verdict_decisions::explain::list_all_unknown;
 
+use super::admin::{records};
 use super::decisions::read_detail;
 use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
@@ -63,9 +64,9 @@ pub(super) async fn read_decision(
     detail: Detail,
 ) -> HandlerResult<Response<Body>> {
     let runtime = &services.runtime;
-    let mut body = match &services.cluster {
+    let mut body = match records(services) {
         Some(cluster) => cluster.read_decision(runtime, caller.proof(), id, read).await?,
-        None => verdict_cluster::decisions::read_here(runtime, id, read).await?,
+        None => verdict_records::decisions::read_here(runtime, id, read).await?,
     };
     check_decision_flow(caller, &body)?;
     super::audit::record_read(services, caller, id, read).await?;

@@ -9,9 +9,9 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue, Method, Response, header};
 use ring::rand::SystemRandom;
 use verdict_api as api;
-use verdict_cluster::leader_calls::LeaderCall;
 use verdict_config::settings::Role;
 use verdict_config::{Code, TimestampMs};
+use verdict_people::leader_calls::LeaderCall;
 
 use super::forwarding::Forwarded;
 use super::keys::{Caller, digest, unknown_key};

@@ -3,11 +3,10 @@
 use axum::extract::{Request, State};
 use axum::http::{HeaderValue, header};
 use verdict_api as api;
-use verdict_cluster::Cluster;
-use verdict_cluster::leader_calls::LeaderCall;
 use verdict_config::Code;
+use verdict_people::leader_calls::LeaderCall;
 
-use super::admin::cluster;
+use super::admin::{features};
 use super::leader::{Handled, ask, catch_up};
 use super::problem::Problem;
 use super::{SharedServices, body, json};
@@ -23,7 +22,7 @@ fn private(value: &impl serde::Serialize) -> Handled {
 /// Returns whether people can sign on.
 pub(super) async fn offer(State(services): SharedServices, _: Request) -> Handled {
     json(&api::SignOnOffer {
-        offered: services.cluster.as_ref().is_some_and(Cluster::offers_sign_on),
+        offered: services.features.as_ref().is_some_and(|it| it.people.offers_sign_on()),
     })
 }
 
@@ -31,7 +30,7 @@ pub(super) async fn offer(State(services): SharedServices, _: Request) -> Handle
 pub(super) async fn begin(State(services): SharedServices, request: Request) -> Handled {
     let api::BeginSignOn { redirect_uri } =
         body::json(request, BODY_BYTES_MAX, &services.http).await?;
-    private(&cluster(&services)?.begin_sign_on(redirect_uri).await?)
+    private(&features(&services)?.people.begin_sign_on(redirect_uri).await?)
 }
 
 /// Has the leader exchange the provider's code for a session.

@@ -4,7 +4,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::Response;
 use verdict_api::TriggerList;
-use verdict_cluster::learning::triggers;
+use verdict_automation::learning::triggers;
 use verdict_config::ObjectKind;
 use verdict_consensus::Log;
 

@@ -5,8 +5,10 @@ use axum::extract::{Request, State};
 use axum::http::Response;
 use verdict_api as api;
 use verdict_cluster::audit::{Access, record_access};
-use verdict_cluster::{holds, units};
+use verdict_cluster::holds;
+use verdict_records::units;
 
+use super::admin::{records};
 use super::changes::{propose_or_dry_run, require_reason};
 use super::problem::{HandlerResult, Problem};
 use super::query::Query;
@@ -34,11 +36,17 @@ pub(super) async fn get(
     let limit = query.number("limit", 1, api::UNIT_RECORDS_MAX).unwrap_or(RECORDS_DEFAULT);
     let page = (query.text("cursor"), limit as usize);
     query.finish()?;
-    let (cluster, runtime) = (services.cluster.as_ref(), &services.runtime);
+    let (cluster, runtime) = (records(&services), &services.runtime);
     let view = units::view(cluster, runtime, &caller, &unit, page).await?;
     if caller.grant().sees_sensitive && !view.decisions.is_empty() {
         let subject = format!("unit/{}", view.unit_hash);
-        record_access(cluster, runtime, &caller, Access::SensitiveRead { subject }).await?;
+        record_access(
+            services.cluster.as_ref(),
+            runtime,
+            &caller,
+            Access::SensitiveRead { subject },
+        )
+        .await?;
     }
     json(&view)
 }

@@ -104,6 +104,7 @@ pub(crate) struct KeepWindowKey {
 }
 
 impl Duty for KeepWindowKey {
+    type Feature = Cluster;
     const NAME: &'static str = "window_key";
     const PERIOD: Duration = Duration::from_millis(250);
 

@@ -36,6 +36,7 @@ pub(crate) struct ExchangeWindows {
 }
 
 impl Duty for ExchangeWindows {
+    type Feature = crate::Cluster;
     const NAME: &'static str = "windows";
     const PERIOD: Duration = Duration::from_millis(500);
 

@@ -72,6 +72,7 @@ pub(super) async fn respond(
 pub(crate) struct FetchRemovedWindows;
 
 impl Duty for FetchRemovedWindows {
+    type Feature = Cluster;
     const NAME: &'static str = "removed_windows";
     const PERIOD: Duration = Duration::from_secs(5);
 

@@ -31,6 +31,7 @@ pub(crate) enum RetryResponse {
 }
 
 impl Topic for RetryRequest {
+    type Feature = Cluster;
     const NAME: &'static str = "retries";
     const VERSION: u16 = 1;
     const SINCE: u16 = REGIONS_SINCE;

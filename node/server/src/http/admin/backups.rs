@@ -5,12 +5,12 @@ use axum::extract::{Request, State};
 use axum::http::Response;
 use verdict_api::BackupRequest;
 use verdict_cluster::audit::Access;
-use verdict_cluster::backups::restore::is_backup_id;
+use verdict_records::backups::restore::is_backup_id;
 
 use super::super::problem::{HandlerResult, Problem};
 use super::super::query::Query;
 use super::super::{SharedServices, body, caller, json};
-use super::{BODY_BYTES_MAX, audit_access, cluster, problem};
+use super::{BODY_BYTES_MAX, audit_access, problem, features};
 
 /// Lists the backups, and the leader's last job.
 pub(in crate::http) async fn backups(
@@ -18,7 +18,7 @@ pub(in crate::http) async fn backups(
     request: Request,
 ) -> HandlerResult<Response<Body>> {
     Query::read(&request).finish()?;
-    json(&cluster(&services)?.list_backups().await.map_err(problem)?)
+    json(&features(&services)?.records.list_backups().await.map_err(problem)?)
 }
 
 /// Lets the leader make or verify a backup.
@@ -32,7 +32,7 @@ pub(in crate::http) async fn post_backup(
     if wanted.backup.as_deref().is_some_and(|id| !wanted.verify || !is_backup_id(id)) {
         return Err(Problem::parameter("backup", "expected the id of a backup, with verify"));
     }
-    let job = cluster(&services)?.start_backup(wanted).await.map_err(problem)?;
+    let job = features(&services)?.records.start_backup(wanted).await.map_err(problem)?;
     let action = if job.verify { "a verification of backup" } else { "backup" };
     let subject = format!("{action} {}", job.backup.as_deref().unwrap_or("(the newest)"));
     audit_access(&services, &caller, Access::Backup { subject }).await?;

@@ -15,6 +15,7 @@ use verdict_cluster::{Cluster, ClusterError};
 use verdict_config::Code;
 use verdict_config::definition::MembershipState;
 use verdict_consensus::{Log, Member, MemberCommand, MemberPlan, PlannedMember};
+use verdict_experiment_runs::Experiments;
 use verdict_supervision::spawn;
 
 use super::super::changes::require_reason;
@@ -22,7 +23,7 @@ use super::super::keys::Caller;
 use super::super::problem::{HandlerResult, Problem};
 use super::super::query::Query;
 use super::super::{Services, SharedServices, body, caller, json, last_segment, node_status};
-use super::{BODY_BYTES_MAX, asks_dry_run, cluster, problem};
+use super::{BODY_BYTES_MAX, asks_dry_run, problem, cluster, features};
 use crate::machine::{self, NodeFacts};
 use crate::metrics::process::find_number;
 
@@ -140,7 +141,7 @@ pub(in crate::http) async fn post_member(
     let wanted: api::MemberRequest =
         body::json_or_default(request, BODY_BYTES_MAX, &services.http).await?;
     wanted.why.as_deref().map_or(Ok(()), require_reason)?;
-    let cluster = cluster(&services)?.clone();
+    let cluster = features(&services)?.experiments.clone();
     if wanted.dry_run || asks_dry_run {
         return json(&plan_change(&cluster, node_id, action).await.map_err(problem)?);
     }
@@ -184,7 +185,7 @@ fn change_origin(caller: &Caller, wanted: api::MemberRequest, default_why: &str)
 
 /// Makes the change. Returns the token for a replacement.
 async fn change_member(
-    cluster: &Cluster,
+    cluster: &Experiments,
     runtime: &Handle,
     node_id: u64,
     action: MemberAction,

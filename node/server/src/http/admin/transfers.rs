@@ -18,7 +18,7 @@ use super::super::keys::Caller;
 use super::super::problem::{HandlerResult, Problem};
 use super::super::query::Query;
 use super::super::{Services, SharedServices, body, caller, json, last_segment, models};
-use super::{BODY_BYTES_MAX, cluster};
+use super::{BODY_BYTES_MAX, cluster, features};
 use crate::transfers::{Purpose, Stage, Transfer, TransferError};
 
 /// Maximum size of a piece in bytes. With base64 and its envelope, a piece fits into one admin
@@ -197,9 +197,9 @@ fn stage_of(result: HandlerResult<TransferResult>) -> Stage {
 async fn make_backup(services: Arc<Services>, id: String, transfer: Transfer) {
     let made = async {
         let _turn = services.backups.acquire().await.map_err(|_| Problem::of(Code::Draining))?;
-        let cluster = cluster(&services)?;
+        let records = &features(&services)?.records;
         let prepared =
-            cluster.prepare_backup(&services.data_dir, services.runtime.models().blobs()).await;
+            records.prepare_backup(&services.data_dir, services.runtime.models().blobs()).await;
         let backup = prepared.map_err(|detail| Problem::new(Code::StorageFailed, detail))?;
         let info = backup.info.clone();
         let packing = move || {

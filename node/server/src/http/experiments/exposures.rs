@@ -5,9 +5,9 @@ use axum::extract::{Request, State};
 use axum::http::Response;
 use verdict_api as api;
 use verdict_cluster::audit::Access;
-use verdict_cluster::experiments::exports::export_page;
 use verdict_cluster::order_format::DecisionRead;
 use verdict_decisions::decision::Detail;
+use verdict_experiment_runs::exports::export_page;
 use verdict_journal::SearchQuery;
 
 use crate::http::admin::audit_access;
@@ -83,7 +83,7 @@ pub async fn export(
         limit: query.number("limit", 1, api::EXPORT_LINES_MAX),
     };
     query.finish()?;
-    let cluster = services.cluster.as_ref();
+    let cluster = services.features.as_ref().map(|features| &features.experiments);
     let page = export_page(cluster, &services.runtime, &caller, &parameters).await?;
     let subject = format!("the experiment {}", parameters.key);
     audit_access(&services, &caller, Access::Export { subject }).await?;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::{HeaderValue, Response, header};
-use verdict_cluster::experiments::results::GatheredRun;
 use verdict_config::Code;
+use verdict_experiment_runs::results::GatheredRun;
 use verdict_experiments::report;
 use verdict_experiments::result::ExperimentResult;
 
@@ -67,7 +67,7 @@ async fn respond(
         None if caller.is_limited() => caller.require_whole_scope()?,
         None => {}
     }
-    let cluster = crate::http::admin::cluster(services)?;
+    let cluster = &crate::http::admin::features(services)?.experiments;
     let busy = || Problem::new(Code::Overloaded, "Too many results are requested: try again.");
     let _place = services.result_requests.try_acquire().map_err(|_| busy())?;
     let permit = Arc::clone(&services.analyses).acquire_owned().await.map_err(|_| busy())?;

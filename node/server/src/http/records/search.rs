@@ -8,12 +8,13 @@ use axum::http::{HeaderValue, Response, header};
 use verdict_actors::search::{Bucket, LABELS, LeftOut, Line, Search, Tally, View};
 use verdict_api::{self as api, FoundLabel, SearchScope};
 use verdict_cluster::audit::{Access, record_access};
-use verdict_cluster::search::{Gaps, Searcher};
 use verdict_config::definition::Outcome;
 use verdict_config::time::{DAY_MS, DurationMs, SECOND_MS};
 use verdict_config::{Code, TimestampMs};
 use verdict_journal::{AMOUNT_SCALE, SearchQuery};
+use verdict_records::search::{Gaps, Searcher};
 
+use crate::http::admin::{records};
 use crate::http::access::RequestContext;
 use crate::http::decisions::problem_of;
 use crate::http::keys::Caller;
@@ -176,7 +177,7 @@ impl Asked {
         services: &'a Services,
         view: View,
     ) -> HandlerResult<Searcher<'a>> {
-        let (cluster, runtime) = (services.cluster.as_ref(), &services.runtime);
+        let (cluster, runtime) = (records(services), &services.runtime);
         let (query, grant) = (&mut self.search.query, self.caller.grant());
         query.flows = grant.flows;
         let is_sensitive = runtime.records().prepare_search(query).map_err(|it| problem_of(&it))?;
@@ -187,10 +188,21 @@ impl Asked {
         let (flow, scope) = (flow.unwrap_or("*"), self.scope.as_str());
         let subject = format!("decisions/{flow} scope={scope} filters={}", filters.join(","));
         if view == View::Record {
-            record_access(cluster, runtime, &self.caller, Access::Export { subject }).await?;
+            record_access(
+                services.cluster.as_ref(),
+                runtime,
+                &self.caller,
+                Access::Export { subject },
+            )
+            .await?;
         } else if is_sensitive || (view == View::Input && grant.sees_sensitive) {
-            record_access(cluster, runtime, &self.caller, Access::SensitiveRead { subject })
-                .await?;
+            record_access(
+                services.cluster.as_ref(),
+                runtime,
+                &self.caller,
+                Access::SensitiveRead { subject },
+            )
+            .await?;
         }
         Ok(Searcher::new(cluster, runtime, &self.caller, self.scope).await)
     }

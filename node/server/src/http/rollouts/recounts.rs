@@ -22,7 +22,8 @@ pub async fn post(
         body::json(request, 4 * PROOF_BYTES_MAX, &services.http).await?;
     let proof = serde_json::from_value(evidence)
         .map_err(|_| Problem::parameter("evidence", "send last.evidence of a rollout_state"))?;
-    let (cluster, from) = (crate::http::admin::cluster(&services)?, Place(cursor.unwrap_or(0)));
+    let (cluster, from) =
+        (&crate::http::admin::features(&services)?.automation, Place(cursor.unwrap_or(0)));
     let unavailable = |reason| RecountPage { unavailable: Some(reason), ..RecountPage::default() };
     json(&match cluster.recount(&services.runtime, node_id, proof, from).await {
         Ok(Some(Recount { sums: [canary, control], samples, samples_expected, next })) => {

@@ -4,11 +4,11 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::Response;
 use tokio::sync::SemaphorePermit;
-use verdict_cluster::rollouts::report;
+use verdict_automation::rollouts::report;
 use verdict_config::Code;
 use verdict_consensus::Log;
 
-use crate::http::admin::cluster;
+use crate::http::admin::{cluster, features};
 use crate::http::problem::{HandlerResult, Problem};
 use crate::http::query::Query;
 use crate::http::{Services, SharedServices, caller, json_with_revision, last_segment};
@@ -38,7 +38,7 @@ pub async fn history(State(services): SharedServices, request: Request) -> Handl
 pub async fn get(State(services): SharedServices, request: Request) -> Handled {
     Query::read(&request).finish()?;
     let (key, caller) = (last_segment(request.uri())?, caller(&request)?);
-    let (cluster, _permits) = (cluster(&services)?, admit(&services).await?);
+    let (cluster, _permits) = (&features(&services)?.automation, admit(&services).await?);
     let catalogue = cluster.log().catalogue();
     let revision = catalogue.revision();
     let report =

@@ -1,0 +1,9 @@
+//! The duties of rollouts, learning and monitoring.
+
+pub(crate) mod jobs;
+pub(crate) mod labels;
+pub(crate) mod learning;
+pub(crate) mod model_health;
+pub(crate) mod rollouts;
+pub(crate) mod suites;
+pub(crate) mod tallies;

@@ -1,0 +1,224 @@
+//! Duty of the leader: to turn monitoring into alerts and records of retraining triggers.
+//!
+//! The duty writes only checkpoints. It cannot change the catalogue, so drift never rolls back.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use verdict_actors::Handle;
+use verdict_alerts::{Alert, AlertSeverity};
+use verdict_cluster::ClusterError;
+use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
+use verdict_config::ObjectKind;
+use verdict_config::definition::TriggerDefinition;
+use verdict_consensus::{Log, ROLLOUTS_SINCE, rollouts};
+use verdict_experiment_runs::results::GatheredRun;
+use verdict_experiments::result::RecommendedAction;
+use verdict_monitoring::ReportScope;
+use verdict_monitoring::report::{LossMeasure, ModelMonitoring, Retraining};
+use verdict_monitoring::triggers::{Situation, TriggerState};
+
+use crate::handle::{Agent, Leader};
+use crate::learning::triggers::{self, PREFIX};
+
+/// The longest time between two rounds. Each asks every member about every model.
+const INTERVAL_MAX: Duration = Duration::from_secs(300);
+const REVISION_TIMEOUT: Duration = Duration::from_secs(5);
+/// The most columns that an alert names.
+const NAMED_MAX: usize = 8;
+/// The first cluster version in which every node can read a stored loss of average precision.
+const AVERAGE_PRECISION_SINCE: u16 = 11;
+
+/// Judges each model that an object refers to, or that has a `trigger` object.
+pub(crate) struct JudgeModels {
+    runtime: Handle,
+    /// The end and the occasion of the last round.
+    last: Option<(Instant, Occasion)>,
+}
+
+/// The term, the freeze and the triggers. A change of these begins a round at once.
+type Occasion = (u64, bool, BTreeMap<String, TriggerDefinition>);
+
+impl LeaderDuty for JudgeModels {
+    type Feature = crate::Automation;
+    const NAME: &'static str = "model_health";
+    const PERIOD: Duration = Duration::from_secs(1);
+
+    fn new(agent: &Agent) -> Self {
+        Self { runtime: agent.runtime.clone(), last: None }
+    }
+
+    async fn run(&mut self, leader: &Leader) -> DutyResult {
+        let (log, catalogue) = (leader.cluster.log(), &leader.catalogue);
+        if log.command_version() < ROLLOUTS_SINCE || !log.trusts_clock() {
+            return Ok(Next::Period);
+        }
+        let window = Duration::from_millis(self.runtime.monitor().settings().window_ms);
+        let interval = (window / 4).min(INTERVAL_MAX);
+        let occasion =
+            (leader.term, rollouts::is_frozen(catalogue), triggers::definitions(catalogue).0);
+        if self.last.as_ref().is_none_or(|(at, last)| at.elapsed() >= interval || *last != occasion)
+        {
+            self.judge_all(leader, &occasion.2).await?;
+            self.last = Some((Instant::now(), occasion));
+        }
+        Ok(Next::Period)
+    }
+}
+
+impl JudgeModels {
+    async fn judge_all(
+        &self,
+        leader: &Leader,
+        definitions: &BTreeMap<String, TriggerDefinition>,
+    ) -> Result<(), ClusterError> {
+        let (log, catalogue) = (leader.cluster.log(), &leader.catalogue);
+        self.runtime.wait_for_revision(catalogue.revision(), REVISION_TIMEOUT).await?;
+        let (before, mut firing) = (leader.cluster.firing_alerts(Self::NAME), Vec::new());
+        let models: Vec<_> = catalogue.of_kind(ObjectKind::Model).map(|it| it.id.clone()).collect();
+        for id in &models {
+            let (name, subject) = (id.name.as_str(), id.to_string());
+            if catalogue.referrers_of(id).next().is_none() && !definitions.contains_key(name) {
+                continue;
+            }
+            let known: Vec<Alert> =
+                before.iter().filter(|it| it.subject == subject).cloned().collect();
+            // One model must not keep the others from their alerts.
+            firing.extend(
+                self.judge(leader, name, definitions.get(name), &known).await.unwrap_or_else(
+                    |error| {
+                        tracing::warn!(model = name, %error, "the health of a model is not known");
+                        known
+                    },
+                ),
+            );
+        }
+        if !(before.is_empty() && firing.is_empty()) {
+            leader.cluster.set_alerts(Self::NAME, firing).await?;
+        }
+        let names: BTreeSet<&str> = models.iter().map(|id| id.name.as_str()).collect();
+        let checkpoints = log.checkpoints();
+        for (name, stored) in checkpoints.iter() {
+            if name.strip_prefix(PREFIX).is_some_and(|model| !names.contains(model)) {
+                log.write_checkpoint(leader.term, name.to_owned(), Some(stored), None).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Evaluates the triggers of a model, stores their state, and returns the model's alerts.
+    async fn judge(
+        &self,
+        leader: &Leader,
+        model: &str,
+        own: Option<&TriggerDefinition>,
+        known: &[Alert],
+    ) -> Result<Vec<Alert>, ClusterError> {
+        let (log, name) = (leader.cluster.log(), format!("{PREFIX}{model}"));
+        let mut report =
+            leader.cluster.monitor_model(&self.runtime, model, &ReportScope::default()).await?;
+        if log.command_version() < AVERAGE_PRECISION_SINCE {
+            report.health.losses.retain(|loss| loss.measure != LossMeasure::AveragePrecision);
+        }
+        let report = &report;
+        let stored = log.checkpoints().get(&name).cloned();
+        // The name can also be that of an alias for another model.
+        if report.model != model
+            || (report.first_seen.is_none() && own.is_none() && stored.is_none())
+        {
+            return Ok(Vec::new());
+        }
+        let definition = &own.cloned().unwrap_or_default();
+        let significant = &self.significant_runs(leader, definition).await?;
+        let before: TriggerState =
+            stored.as_deref().map(triggers::parse).transpose()?.unwrap_or_default();
+        let (mut state, is_frozen) = (before.clone(), rollouts::is_frozen(&log.catalogue()));
+        let record = state.update(&Situation { definition, report, significant, is_frozen });
+        if state != before {
+            let value = serde_json::to_vec(&state).unwrap_or_default();
+            log.write_checkpoint(leader.term, name, stored.as_deref(), Some(value)).await?;
+        }
+        for reason in record.iter().flat_map(|record| &record.reasons) {
+            let trigger = reason.trigger.as_str();
+            tracing::info!(model, trigger, reason = reason.message, "a retraining trigger fires");
+            metrics::counter!("verdict_retraining_triggers_total", "trigger" => trigger)
+                .increment(1);
+        }
+        Ok(alerts(report, definition, &state.retraining, known))
+    }
+
+    async fn significant_runs(
+        &self,
+        leader: &Leader,
+        definition: &TriggerDefinition,
+    ) -> Result<Vec<String>, ClusterError> {
+        let (state, mut runs) = (self.runtime.serving(), Vec::new());
+        for key in &definition.experiments {
+            let Some(design) = state.experiments.designs.get(key.as_str()) else { continue };
+            let evaluate = |run: GatheredRun| run.result();
+            let result = leader
+                .cluster
+                .experiments
+                .evaluate_run(&self.runtime, Arc::clone(design), evaluate)
+                .await?;
+            if result.recommendation.action == RecommendedAction::Ship {
+                runs.extend(result.started_at.map(|start| format!("{key} of {start}")));
+            }
+        }
+        Ok(runs)
+    }
+}
+
+/// Returns the alerts of a model. They name columns but no values, because they leave the cluster.
+fn alerts(
+    report: &ModelMonitoring,
+    definition: &TriggerDefinition,
+    retraining: &Retraining,
+    known: &[Alert],
+) -> Vec<Alert> {
+    use AlertSeverity::{Critical, Info, Warning};
+    let health = &report.health;
+    let find = |name: &str| known.iter().find(|alert| alert.name == name).cloned();
+    let loss = |name, is_realised| {
+        let mut losses = health.losses.iter().filter(|loss| loss.is_realised() == is_realised);
+        losses
+            .find(|loss| loss.exceeds(definition.loss, find(name).is_some()))
+            .map(ToString::to_string)
+    };
+    let list = |text: &str, names: Vec<&str>| {
+        let more = if names.len() > NAMED_MAX { " and more" } else { "" };
+        (!names.is_empty())
+            .then(|| format!("{text}: {}{more}", names[..names.len().min(NAMED_MAX)].join(", ")))
+    };
+    let columns = health
+        .quality
+        .iter()
+        .map(|it| if it.column.is_empty() { "whole rows" } else { &it.column });
+    let unreliable = health.pessimistic_accuracy.map(|accuracy| {
+        format!("many rows are outside the reference: if the model guesses on them, the accuracy is {accuracy:.3}")
+    });
+    let record = retraining.records.last().filter(|_| retraining.recommended);
+    let conditions = [
+        (
+            "drift",
+            Warning,
+            list("inputs drift", health.drifted.iter().map(String::as_str).collect()),
+        ),
+        ("data_quality", Warning, list("the quality of inputs has changed", columns.collect())),
+        ("performance_loss", Critical, loss("performance_loss", true)),
+        ("estimated_loss", Warning, loss("estimated_loss", false)),
+        ("estimate_unreliable", Warning, unreliable),
+        ("retrain_recommended", Info, record.map(ToString::to_string)),
+    ];
+    let alerts = conditions.into_iter().filter_map(|(name, severity, summary)| match summary {
+        // The first text stays, because each new figure would be a write to the log.
+        Some(summary) => find(name).or_else(|| {
+            Some(Alert::new(name, format!("model/{}", report.model), severity, summary))
+        }),
+        // A silent node resolves nothing.
+        None => find(name).filter(|_| !report.coverage.missing_nodes.is_empty()),
+    });
+    alerts.collect()
+}

@@ -1,0 +1,35 @@
+//! What a cluster does by itself to its models and rules: rollouts, learning jobs and monitoring.
+
+mod duties;
+mod handle;
+pub mod learning;
+mod monitoring;
+pub mod rollouts;
+
+use verdict_cluster::duty::{always, leading};
+use verdict_cluster::registry::Tables;
+use verdict_cluster::topic::row;
+
+pub use handle::Automation;
+
+/// The duties and topics of this feature.
+pub const TABLES: Tables<Automation> = Tables {
+    duties: &[
+        always::<rollouts::trips::ReportTrips>(),
+        always::<duties::tallies::CountSamples>(),
+        always::<duties::labels::CopyOutcomes>(),
+        always::<duties::jobs::RunJobs>(),
+        leading::<duties::rollouts::ControlRollouts>(),
+        leading::<duties::suites::RunSuites>(),
+        leading::<duties::model_health::JudgeModels>(),
+        leading::<duties::learning::ControlJobs>(),
+    ],
+    topics: &[
+        row::<learning::jobs::JobRequest>(),
+        row::<learning::sets::SetRequest>(),
+        row::<monitoring::MonitoringRequest>(),
+        row::<rollouts::evidence::EvidenceRequest>(),
+        row::<rollouts::trips::ControllerRequest>(),
+    ],
+    older: None,
+};

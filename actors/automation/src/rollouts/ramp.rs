@@ -1,0 +1,48 @@
+//! The result of an experiment as the evidence of its ramp.
+
+use verdict_actors::Handle;
+use verdict_experiments::result::{ExperimentResult, HealthCheckStatus, MetricRole, TestFinding};
+use verdict_rollouts::evidence::{ExperimentEvidence, ExperimentHarm};
+
+use crate::Automation;
+
+impl Automation {
+    /// Gathers an experiment. A failure makes the evidence incomplete, which holds the ramp.
+    pub(crate) async fn gather_ramp(&self, runtime: &Handle, key: &str) -> ExperimentEvidence {
+        let incomplete = |why| ExperimentEvidence { incomplete: Some(why), ..Default::default() };
+        let Some(design) = runtime.serving().experiments.designs.get(key).cloned() else {
+            return incomplete(format!("this node does not serve the experiment {key}"));
+        };
+        let evaluated =
+            self.experiments.evaluate_run(runtime, design, |run| summarise(&run.result())).await;
+        evaluated.unwrap_or_else(|error| incomplete(error.detail))
+    }
+}
+
+fn summarise(result: &ExperimentResult) -> ExperimentEvidence {
+    let guardrails = || result.metrics.iter().filter(|metric| metric.role == MetricRole::Guardrail);
+    let mature = guardrails().flat_map(|metric| &metric.arms).map(|arm| arm.sums.n);
+    let units = mature.chain(result.arms.iter().map(|arm| arm.units)).min().unwrap_or(0);
+    let failed = result.health.iter().find(|check| check.status == HealthCheckStatus::Failed);
+    let incomplete = failed.map(|check| check.detail.clone()).or_else(|| {
+        (!result.coverage.is_complete()).then(|| "rows of the experiment are missing".to_owned())
+    });
+    let harm = guardrails().find_map(|metric| {
+        metric.comparisons.iter().find_map(|comparison| {
+            let test =
+                comparison.test.as_ref().filter(|test| test.finding == TestFinding::Worse)?;
+            Some(ExperimentHarm {
+                metric: metric.metric.clone(),
+                arm: comparison.arm.clone(),
+                estimate: test.estimate?,
+                interval: comparison.anytime.as_ref().map(|anytime| anytime.ci).or(test.ci)?,
+            })
+        })
+    });
+    // A missing outcome counts as 0, so a broken feed would look like equal arms.
+    let empty =
+        guardrails().find(|metric| metric.arms.iter().all(|arm| arm.sums.sum_squares == 0.0));
+    let blind =
+        empty.map(|metric| format!("the guardrail {} is still 0 in all arms", metric.metric));
+    ExperimentEvidence { units, incomplete, blind, harm }
+}

@@ -1,0 +1,29 @@
+//! The table of the cluster's own topics. Each feature has such a table.
+
+use crate::Cluster;
+use crate::audit::AuditRequest;
+use crate::blobs::BlobRequest;
+use crate::journals::JournalRequest;
+use crate::membership::certificate_authority::CertificateRequest;
+use crate::membership::enrolment::OperatorRequest;
+use crate::membership::members::MemberRequest;
+use crate::orders::OrderRequest;
+use crate::topic::{TopicRow, row};
+use crate::windows::exact::ExactRequest;
+use crate::windows::exchange::{RetryRequest, WindowRequest};
+use crate::windows::imports::ImportRequest;
+
+/// Every topic of this crate, in each version that this program reads.
+pub(crate) const TOPICS: &[TopicRow<Cluster>] = &[
+    row::<AuditRequest>(),
+    row::<BlobRequest>(),
+    row::<CertificateRequest>(),
+    row::<OperatorRequest>(),
+    row::<ExactRequest>(),
+    row::<ImportRequest>(),
+    row::<JournalRequest>(),
+    row::<MemberRequest>(),
+    row::<OrderRequest>(),
+    row::<RetryRequest>(),
+    row::<WindowRequest>(),
+];

@@ -1,0 +1,263 @@
+//! The book of cases: their checkpoints, and the indexes that the leader derives from them. Pure.
+
+pub(crate) mod work;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use verdict_api::{Case, CaseState};
+use verdict_config::TimestampMs;
+use verdict_consensus::{CASE_PREFIX, CheckpointWrites, OrderedMap};
+use verdict_journal::{DecisionId, Place};
+
+const HEAD: &str = "case/head";
+const INTAKE: &str = "case/intake";
+
+/// This node's access to the book.
+#[derive(Default)]
+pub(crate) struct Cases {
+    pub book: Arc<Mutex<Book>>,
+    /// Held during a change, so that changes do not conflict with each other.
+    pub writing: tokio::sync::Mutex<()>,
+}
+
+/// The counters and cursors of all cases. Every write replaces it, and so fences the others.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Head {
+    /// The number of writes.
+    pub writes: u64,
+    /// The cluster that made the last write.
+    pub cluster_id: String,
+    pub last_id: u64,
+    /// The sequence of the newest resolution.
+    pub sequence: u64,
+    /// The sequence up to which resolutions have become outcomes, and entries of lists.
+    pub recorded: u64,
+    pub listed: u64,
+    /// The sequence up to which each webhook has them.
+    pub delivered: BTreeMap<String, u64>,
+    /// The sequence up to which they are dropped.
+    pub dropped: u64,
+}
+
+/// How far the decisions of a flow have been read for its queue.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Intake {
+    pub revision: u64,
+    pub since_ms: i64,
+    /// The next place in each journal.
+    pub places: BTreeMap<u64, Place>,
+}
+
+/// The indexes, each with its group and its rank.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Index {
+    /// Unresolved cases by `QUEUE/FLOW` and due time.
+    Due,
+    /// The same by falling expected loss.
+    Loss,
+    /// Cases that decisions can join, by `FLOW/UNIT`.
+    Joinable,
+    /// Cases by the id of their lease.
+    Lease,
+    /// Cases by their unit, and the time of their first decision.
+    Unit,
+    /// The decisions in any case. Rank and id are the halves of the decision's id.
+    Decision,
+    /// Resolved cases by sequence: all in one group, by `QUEUE/FLOW`, and by `FLOW/PATTERN`.
+    Stream,
+    Resolved,
+    Pattern,
+}
+
+pub(crate) type Key = (Index, Arc<str>, i64, u64);
+
+/// What keeps a waiting case from a reviewer.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Claim {
+    pub until: TimestampMs,
+    /// Those who have reviewed or escalated it.
+    pub reviewers: Vec<String>,
+}
+
+/// All cases. Cheap to clone, so a change works on a copy until its writes are committed.
+#[derive(Clone, Default)]
+pub(crate) struct Book {
+    stored: OrderedMap<String, Arc<[u8]>>,
+    index: OrderedMap<Key, Option<Arc<Claim>>>,
+    writes: BTreeMap<String, Option<Arc<[u8]>>>,
+    pub head: Head,
+    /// The bytes of all checkpoints when the book last followed them.
+    pub bytes: usize,
+}
+
+fn name_of(id: u64) -> String {
+    format!("{CASE_PREFIX}{id}")
+}
+
+fn parse<T: DeserializeOwned>(value: Option<&Arc<[u8]>>) -> Option<T> {
+    serde_json::from_slice(value?).ok()
+}
+
+pub(crate) fn decision_key(id: DecisionId) -> Key {
+    (Index::Decision, Arc::default(), (id.0 >> 64) as i64, id.0 as u64)
+}
+
+fn keys_of(case: &Case) -> Vec<Key> {
+    let key = |index, group: &str, rank: i64| (index, Arc::from(group), rank, case.id);
+    let decisions: Vec<DecisionId> = case.decisions.iter().flat_map(|id| id.parse()).collect();
+    let mut keys: Vec<Key> = decisions.iter().copied().map(decision_key).collect();
+    let (flow, lane) = (&case.flow, format!("{}/{}", case.queue, case.flow));
+    if let Some(unit) = &case.unit_hash {
+        let first_ms = decisions.iter().map(|id| id.at().0).min().unwrap_or_default();
+        keys.push(key(Index::Unit, unit, first_ms));
+        let is_joinable = case.state == CaseState::Open;
+        keys.extend(is_joinable.then(|| key(Index::Joinable, &format!("{flow}/{unit}"), 0)));
+    }
+    keys.extend(case.lease.iter().map(|lease| key(Index::Lease, &lease.id, 0)));
+    match case.sequence.map(u64::cast_signed) {
+        Some(sequence) => keys.extend([
+            key(Index::Stream, "", sequence),
+            key(Index::Resolved, &lane, sequence),
+            key(Index::Pattern, &format!("{flow}/{}", case.pattern), sequence),
+        ]),
+        None => keys.extend([
+            key(Index::Due, &lane, case.due_at.0),
+            key(Index::Loss, &lane, case.expected_loss.cast_signed().saturating_neg()),
+        ]),
+    }
+    keys
+}
+
+fn claim_of(case: &Case) -> Option<Arc<Claim>> {
+    let reviewers = case.reviews.iter().map(|review| &review.lease.reviewer);
+    let claim = Claim {
+        until: case.lease.as_ref().map(|lease| lease.until).unwrap_or_default(),
+        reviewers: reviewers.chain(&case.escalated_by).cloned().collect(),
+    };
+    (case.sequence.is_none() && claim != Claim::default()).then(|| Arc::new(claim))
+}
+
+impl Book {
+    /// Brings the indexes up to the committed checkpoints. It reads only those that differ.
+    pub fn follow(&mut self, (stored, bytes): (&OrderedMap<String, Arc<[u8]>>, usize)) {
+        let before = std::mem::replace(&mut self.stored, stored.clone());
+        for changed in stored.changed_since(&before, |old, new| old == new) {
+            self.reindex(parse(changed.before).as_ref(), parse(changed.after).as_ref());
+        }
+        (self.head, self.bytes) = (parse(self.stored_head()).unwrap_or_default(), bytes);
+    }
+
+    fn reindex(&mut self, before: Option<&Case>, after: Option<&Case>) {
+        for key in before.into_iter().flat_map(keys_of) {
+            self.index.remove(&key);
+        }
+        let claim = after.and_then(claim_of);
+        for key in after.into_iter().flat_map(keys_of) {
+            self.index.insert(key, claim.clone());
+        }
+    }
+
+    pub fn stored_head(&self) -> Option<&Arc<[u8]>> {
+        self.stored.get(&HEAD.to_owned())
+    }
+
+    pub fn case(&self, id: u64) -> Option<Case> {
+        parse(self.stored.get(&name_of(id)))
+    }
+
+    fn write(&mut self, name: String, value: &impl Serialize) {
+        let value: Arc<[u8]> = serde_json::to_vec(value).unwrap_or_default().into();
+        if self.stored.get(&name) != Some(&value) {
+            self.stored.insert(name.clone(), Arc::clone(&value));
+            self.writes.insert(name, Some(value));
+        }
+    }
+
+    pub fn put(&mut self, case: &Case) {
+        self.reindex(self.case(case.id).as_ref(), Some(case));
+        self.write(name_of(case.id), case);
+    }
+
+    pub fn remove(&mut self, id: u64) {
+        self.reindex(self.case(id).as_ref(), None);
+        self.stored.remove(&name_of(id));
+        self.writes.insert(name_of(id), None);
+    }
+
+    /// Returns the intake of each flow.
+    pub fn intake(&self) -> BTreeMap<String, Intake> {
+        parse(self.stored.get(&INTAKE.to_owned())).unwrap_or_default()
+    }
+
+    pub fn set_intake(&mut self, intake: &BTreeMap<String, Intake>) {
+        self.write(INTAKE.to_owned(), intake);
+    }
+
+    /// Returns the writes of all changes with the head first, or `None` if nothing has changed.
+    pub fn into_writes(mut self) -> Option<CheckpointWrites> {
+        let is_head_same =
+            parse::<serde_json::Value>(self.stored_head()) == serde_json::to_value(&self.head).ok();
+        if self.writes.is_empty() && (is_head_same || self.stored_head().is_none()) {
+            return None;
+        }
+        self.head.writes += 1;
+        let head = (HEAD.to_owned(), Some(serde_json::to_vec(&self.head).ok()?.into()));
+        Some(std::iter::once(head).chain(self.writes).collect())
+    }
+
+    pub fn contains(&self, key: &Key) -> bool {
+        self.index.contains(key)
+    }
+
+    /// Iterates over a whole index.
+    pub fn all(&self, index: Index) -> impl Iterator<Item = &Key> {
+        let keys = self.index.range_by(move |key| key.0 < index).map(|(key, _)| key);
+        keys.take_while(move |key| key.0 == index)
+    }
+
+    /// Iterates over a group from a rank on: rank, case and claim.
+    pub fn ascending<'a>(
+        &'a self,
+        (index, group): (Index, &'a str),
+        from: i64,
+    ) -> impl Iterator<Item = (i64, u64, Option<&'a Claim>)> {
+        let entries =
+            self.index.range_by(move |key| (key.0, &*key.1, key.2) < (index, group, from));
+        let entries = entries.take_while(move |(key, _)| key.0 == index && &*key.1 == group);
+        entries.map(|(key, claim)| (key.2, key.3, claim.as_deref()))
+    }
+
+    /// Iterates backwards over a group below a rank: rank and case.
+    pub fn descending<'a>(
+        &'a self,
+        (index, group): (Index, &'a str),
+        below: i64,
+    ) -> impl Iterator<Item = (i64, u64)> + 'a {
+        let keys = self.index.range_before(&(index, group.into(), below, 0)).map(|(key, _)| key);
+        keys.take_while(move |key| key.0 == index && &*key.1 == group).map(|key| (key.2, key.3))
+    }
+
+    /// Returns the groups of an index by `QUEUE/FLOW`, as queue, flow and group.
+    pub fn lanes(&self, index: Index) -> Vec<(&str, &str, &str)> {
+        let (mut lanes, mut after) = (Vec::new(), "");
+        while let Some((key, _)) =
+            self.index.range_by(move |key| (key.0, &*key.1) <= (index, after)).next()
+            && key.0 == index
+        {
+            lanes.extend(key.1.split_once('/').map(|(queue, flow)| (queue, flow, &*key.1)));
+            after = &key.1;
+        }
+        lanes
+    }
+
+    /// Iterates over the resolved cases after a sequence, oldest first.
+    pub fn resolved_after(&self, sequence: u64) -> impl Iterator<Item = Case> {
+        let from = sequence.cast_signed().saturating_add(1);
+        self.ascending((Index::Stream, ""), from).filter_map(|(_, id, _)| self.case(id))
+    }
+}

@@ -1,0 +1,242 @@
+//! The life of a case: opening, leases, reviews and erasure. Pure.
+//!
+//! A step changes nothing if it was taken before, so every request can be repeated.
+
+use verdict_actors::reviews::Reviewable;
+use verdict_api::{Case, CaseState, Lease, OpenedCases, ResolveRequest, Review};
+use verdict_cluster::ClusterError;
+use verdict_config::definition::{QueueDefinition, QueueOrder};
+use verdict_config::{Code, TimestampMs};
+use verdict_journal::DecisionId;
+
+use super::{Book, Index, decision_key};
+
+/// The most decisions of a case. Further ones of the unit open another.
+const DECISIONS_MAX: usize = 100;
+
+/// A reviewer at one moment.
+#[derive(Clone, Copy)]
+pub(crate) struct Reviewer<'a> {
+    pub name: &'a str,
+    pub now: TimestampMs,
+}
+
+fn refusal(case: &Case, what: &str) -> ClusterError {
+    ClusterError::new(Code::CaseState, format!("Case {} {what}.", case.id), false)
+}
+
+fn invalid(detail: String) -> ClusterError {
+    ClusterError::new(Code::InvalidValue, detail, false)
+}
+
+fn after(now: TimestampMs, milliseconds: i64) -> TimestampMs {
+    TimestampMs(now.0.saturating_add(milliseconds))
+}
+
+/// Removes the caller's lease from a case. One that has ended counts until another reviewer comes.
+fn end_lease(case: &mut Case, name: &str, id: Option<&String>) -> Option<Lease> {
+    case.lease.take_if(|lease| lease.reviewer == name && id.is_none_or(|id| *id == lease.id))
+}
+
+impl Book {
+    /// Adds each decision to the open case of its unit, or to a new one.
+    pub fn open(
+        &mut self,
+        queue: &QueueDefinition,
+        decisions: Vec<Reviewable>,
+        (by, now): (Option<&str>, TimestampMs),
+    ) -> OpenedCases {
+        let mut result = OpenedCases::default();
+        for Reviewable { id, flow, unit_hash, expected_loss, pattern, .. } in decisions {
+            let id = DecisionId(id);
+            if self.contains(&decision_key(id)) {
+                result.known.push(id.to_string());
+                continue;
+            }
+            let group = unit_hash.as_ref().map(|unit| format!("{flow}/{unit}"));
+            let open = group.and_then(|it| self.descending((Index::Joinable, &it), 1).next());
+            let open = open.and_then(|(_, id)| self.case(id));
+            let mut case =
+                open.filter(|it| it.decisions.len() < DECISIONS_MAX).unwrap_or_else(|| {
+                    self.head.last_id += 1;
+                    Case {
+                        id: self.head.last_id,
+                        queue: queue.queue.clone(),
+                        opened_in: queue.queue.clone(),
+                        flow,
+                        unit_hash,
+                        pattern,
+                        opened_at: now,
+                        due_at: after(now, queue.due.0),
+                        opened_by: by.map(str::to_owned),
+                        ..Case::default()
+                    }
+                });
+            case.decisions.push(id.to_string());
+            case.expected_loss = case.expected_loss.saturating_add(expected_loss);
+            self.put(&case);
+            result.cases.push(case.id);
+        }
+        result.cases.sort_unstable();
+        result.cases.dedup();
+        result
+    }
+
+    /// Leases the first case of some lanes that is free and new to the reviewer.
+    pub fn take_next(
+        &mut self,
+        (queue, lanes): (&QueueDefinition, &[String]),
+        reviewer: Reviewer<'_>,
+        lease_id: &str,
+    ) -> Result<Option<Case>, ClusterError> {
+        let first_free = |lane: &String| {
+            let mut waiting = self.ascending((order_of(queue), lane), i64::MIN);
+            let free = waiting.find(|(_, _, claim)| {
+                claim.is_none_or(|it| {
+                    it.until <= reviewer.now && it.reviewers.iter().all(|it| it != reviewer.name)
+                })
+            });
+            free.map(|(rank, id, _)| (rank, id))
+        };
+        let repeated = self.descending((Index::Lease, lease_id), 1).next();
+        let found = repeated.or_else(|| lanes.iter().filter_map(first_free).min());
+        let case = found.and_then(|(_, id)| self.case(id));
+        case.map(|case| self.take(queue, case, reviewer, lease_id)).transpose()
+    }
+
+    /// Leases a case, or extends the reviewer's lease.
+    pub fn take(
+        &mut self,
+        queue: &QueueDefinition,
+        mut case: Case,
+        Reviewer { name, now }: Reviewer<'_>,
+        lease_id: &str,
+    ) -> Result<Case, ClusterError> {
+        if case.state == CaseState::Resolved {
+            return Err(refusal(&case, "is resolved"));
+        }
+        let is_first = case.reviews.iter().any(|review| review.lease.reviewer == name);
+        if is_first && case.state == CaseState::SecondReview {
+            return Err(refusal(&case, "has your review, and needs that of another person"));
+        }
+        let (id, since) = match case.lease.take().filter(|lease| now < lease.until) {
+            Some(lease) if lease.reviewer == name => (lease.id, lease.since),
+            Some(Lease { reviewer, until, .. }) => {
+                return Err(refusal(&case, &format!("belongs to {reviewer} until {until}")));
+            }
+            None => (lease_id.to_owned(), now),
+        };
+        let until = after(now, queue.lease.0);
+        let decisions = case.decisions.len() as u32;
+        case.lease = Some(Lease { id, reviewer: name.to_owned(), since, until, decisions });
+        self.put(&case);
+        Ok(case)
+    }
+
+    /// Returns a case to its queue.
+    pub fn release(&mut self, mut case: Case, name: &str, lease: Option<&String>) -> Case {
+        end_lease(&mut case, name, lease);
+        self.put(&case);
+        case
+    }
+
+    /// Passes a case to the next queue, or else to another reviewer.
+    pub fn escalate(
+        &mut self,
+        queue: &QueueDefinition,
+        mut case: Case,
+        (name, lease): (&str, Option<&String>),
+    ) -> Result<Case, ClusterError> {
+        if end_lease(&mut case, name, lease).is_some() {
+            case.escalated_by = Some(name.to_owned());
+            case.queue = queue.escalate_to.clone().unwrap_or(case.queue);
+            self.put(&case);
+        }
+        match case.escalated_by.as_deref() == Some(name) {
+            true => Ok(case),
+            false => Err(refusal(&case, "is not yours: take it first")),
+        }
+    }
+
+    /// Adds a review. `draw` is a random number below 100, for the sample of second reviews.
+    pub fn review(
+        &mut self,
+        (queue, mut case): (&QueueDefinition, Case),
+        Reviewer { name, now }: Reviewer<'_>,
+        request: ResolveRequest,
+        draw: u8,
+    ) -> Result<Case, ClusterError> {
+        let Some(lease) = end_lease(&mut case, name, request.lease.as_ref()) else {
+            let is_repeat = case.reviews.iter().any(|it| {
+                (it.lease.reviewer == name
+                    && it.reason == request.reason
+                    && it.list == request.list)
+                    && request.lease.as_ref().is_none_or(|id| *id == it.lease.id)
+            });
+            return match case.state {
+                _ if is_repeat => Ok(case),
+                CaseState::Resolved => Err(refusal(&case, "is resolved")),
+                _ => Err(refusal(&case, "is not yours: take it first")),
+            };
+        };
+        check_request(queue, &case, &request)?;
+        if (request.decisions_seen.unwrap_or(lease.decisions) as usize) < case.decisions.len() {
+            return Err(refusal(&case, "has got another decision: take it again, and read it"));
+        }
+        let ResolveRequest { reason, list, .. } = request;
+        let label = queue.reasons[&reason];
+        case.state = match case.state {
+            CaseState::Open if draw < queue.second_review_percent => CaseState::SecondReview,
+            CaseState::SecondReview if case.reviews.iter().any(|it| it.label != label) => {
+                case.queue = queue.escalate_to.clone().unwrap_or(case.queue);
+                CaseState::Disputed
+            }
+            _ => CaseState::Resolved,
+        };
+        case.reviews.push(Review { lease, reason, label, list, at: now });
+        if case.state == CaseState::Resolved {
+            // It follows the clock, so that cursors stay valid after a restore from an older backup.
+            self.head.sequence = (self.head.sequence + 1).max(now.0.cast_unsigned());
+            case.sequence = Some(self.head.sequence);
+        }
+        self.put(&case);
+        Ok(case)
+    }
+
+    /// Removes the erased decisions of a case, and the case with its last one.
+    pub fn erase(&mut self, id: u64, is_erased: impl Fn(TimestampMs) -> bool) {
+        let Some(mut case) = self.case(id) else { return };
+        case.decisions.retain(|id| id.parse().is_ok_and(|id: DecisionId| !is_erased(id.at())));
+        if case.decisions.is_empty() { self.remove(id) } else { self.put(&case) }
+    }
+}
+
+/// Returns the index that has the order of a queue.
+pub(crate) const fn order_of(queue: &QueueDefinition) -> Index {
+    match queue.order {
+        QueueOrder::ExpectedLoss => Index::Loss,
+        QueueOrder::Age => Index::Due,
+    }
+}
+
+fn check_request(
+    queue: &QueueDefinition,
+    case: &Case,
+    request: &ResolveRequest,
+) -> Result<(), ClusterError> {
+    if !queue.reasons.contains_key(&request.reason) {
+        let known: Vec<&str> = queue.reasons.keys().map(String::as_str).collect();
+        return Err(invalid(format!("The reasons of {} are {}.", queue.queue, known.join(", "))));
+    }
+    match &request.list {
+        Some(list) if !queue.lists.contains(&list.name) => {
+            Err(invalid(format!("The queue {} does not name this list in `lists`.", queue.queue)))
+        }
+        Some(list) if list.duration.0 <= 0 => Err(invalid("`for` must be above 0.".to_owned())),
+        Some(_) if case.unit_hash.is_none() => Err(refusal(case, "has no unit for a list")),
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,82 @@
+//! Cases, which the leader keeps in checkpoints.
+//!
+//! ```text
+//!  journals ──intake──> book <──leases, reviews── people at any node
+//!                        └──> outcomes, entries of lists, webhooks, the stream
+//! ```
+//!
+//! The book has ids and hashes only. A node in the flow's regions joins it with the records.
+
+mod context;
+pub(crate) mod delivery;
+pub(crate) mod intake;
+mod reports;
+pub(crate) mod requests;
+
+use std::sync::Arc;
+
+use verdict_cluster::ClusterError;
+use verdict_config::definition::QueueDefinition;
+use verdict_config::{Code, ObjectKind};
+use verdict_consensus::{Catalogue, ProposeError};
+use verdict_supervision::spawn;
+
+use crate::People;
+use crate::case_book::Book;
+
+/// A restored cluster goes on at a multiple of this, because the old one may have used more numbers.
+const ID_STEP: u64 = 1_000_000;
+
+/// Returns the rules of a queue. The cases of a deleted one have the default rules.
+pub(crate) fn queue_of(catalogue: &Catalogue, name: &str) -> QueueDefinition {
+    let stored = catalogue.find(ObjectKind::Queue, name).and_then(|object| object.parse().ok());
+    stored.unwrap_or_else(|| QueueDefinition { queue: name.to_owned(), ..Default::default() })
+}
+
+/// Runs work that may take long beside the async threads.
+pub(crate) async fn compute<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, ClusterError> {
+    let result = spawn::blocking("people", work).await;
+    result.map_err(|error| ClusterError::new(Code::Internal, error.to_string(), false))
+}
+
+impl People {
+    /// Returns the book as this node has applied it.
+    pub(crate) async fn book(&self) -> Result<Book, ClusterError> {
+        let (book, log) = (Arc::clone(&self.cases.book), Arc::clone(self.log()));
+        compute(move || {
+            let mut book = book.lock();
+            book.follow(log.checkpoints().cases());
+            book.clone()
+        })
+        .await
+    }
+
+    /// Changes the book as the leader of this handle's term, whole or not at all.
+    pub(crate) async fn change_book<T>(
+        &self,
+        change: impl FnOnce(&mut Book) -> Result<T, ClusterError>,
+    ) -> Result<T, ClusterError> {
+        let term = self.term().ok_or(ProposeError::NoLeader)?;
+        let _writing = self.cases.writing.lock().await;
+        let mut book = self.book().await?;
+        let before = book.stored_head().cloned();
+        if book.head.cluster_id != self.log().cluster_id() {
+            book.head.cluster_id = self.log().cluster_id().to_owned();
+            book.head.last_id = book.head.last_id.next_multiple_of(ID_STEP);
+        }
+        let result = change(&mut book)?;
+        let Some(writes) = book.into_writes() else { return Ok(result) };
+        match self.log().write_checkpoints(term, before.as_deref(), writes).await {
+            // A write that timed out has been committed meanwhile.
+            Err(error) if is_stale(&error) => Err(ProposeError::NoLeader.into()),
+            written => Ok(written.map(|()| result)?),
+        }
+    }
+}
+
+fn is_stale(error: &ProposeError) -> bool {
+    use verdict_consensus::ChangeRejected::Invalid;
+    matches!(error, ProposeError::Refused(Invalid(faults)) if faults.iter().any(|it| it.code == Code::ChangeConflict))
+}

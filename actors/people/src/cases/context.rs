@@ -1,0 +1,142 @@
+//! The context of a case, and its notes. The node of the request joins the book with the
+//! records, so that no personal data goes to a leader in another region.
+//!
+//! A note is an outcome of the case's unit. So it is encrypted, copied, backed up and erased with it.
+
+use verdict_actors::{Handle, NOTE_CHARS_MAX, NewOutcomeInput};
+use verdict_api::{CASE_CONTEXT, Case, CaseContext, CaseNote, ExplainedDecision, GET_CASE};
+use verdict_cluster::ClusterError;
+use verdict_cluster::audit::{Access, record_access};
+use verdict_cluster::keys::Caller;
+use verdict_cluster::order_format::DecisionRead;
+use verdict_config::Code;
+use verdict_config::definition::NOTE_OUTCOME;
+use verdict_consensus::Log;
+use verdict_records::units;
+use verdict_supervision::clock;
+
+use super::queue_of;
+use super::requests::SimilarCases;
+use crate::People;
+use crate::leader_calls::{LeaderCall, parse};
+
+const HISTORY_MAX: usize = 20;
+/// The most decisions of a case that are tried until one can be read.
+const TRIED_MAX: usize = 3;
+
+/// Returns the unit under which the notes of a case are stored.
+fn unit_of_notes(case: &Case, decision: &ExplainedDecision) -> String {
+    decision.explanation.unit.as_deref().map_or_else(|| format!("case/{}", case.id), str::to_owned)
+}
+
+impl People {
+    async fn read_case(
+        &self,
+        runtime: &Handle,
+        caller: &Caller,
+        key: &str,
+    ) -> Result<Case, ClusterError> {
+        caller.require_reviews()?;
+        let call = LeaderCall::new(&GET_CASE, key, &());
+        let case: Case = parse(&self.ask_leader(runtime, Some(caller), call).await?)?;
+        runtime.regions().check_flow_receiver(&case.flow, self.node_id())?;
+        Ok(case)
+    }
+
+    async fn explain_case(
+        &self,
+        runtime: &Handle,
+        caller: &Caller,
+        case: &Case,
+    ) -> Result<ExplainedDecision, ClusterError> {
+        let (read, mut result) = (
+            DecisionRead::Explain { sees_sensitive: true },
+            Err(ClusterError::unexpected_response()),
+        );
+        for id in case.decisions.iter().rev().take(TRIED_MAX) {
+            result = self.records.read_decision(runtime, caller.proof(), id, read).await;
+            if result.is_ok() {
+                break;
+            }
+        }
+        parse(&String::from_utf8_lossy(&result?))
+    }
+
+    /// Returns a case with its decision, history, notes and similar cases.
+    ///
+    /// # Errors
+    /// The caller is no reviewer, the case is unknown, or this node is outside its regions.
+    pub async fn case_context(
+        &self,
+        runtime: &Handle,
+        caller: &Caller,
+        key: &str,
+    ) -> Result<CaseContext, ClusterError> {
+        let case = self.read_case(runtime, caller, key).await?;
+        let subject = format!("case/{}", case.id);
+        record_access(Some(self), runtime, caller, Access::SensitiveRead { subject }).await?;
+        let (mut missing, mut notes, mut history) = (Vec::new(), Vec::new(), None);
+        let decision = self.explain_case(runtime, caller, &case).await;
+        let decision = decision
+            .map_err(|error| missing.push(format!("The decision and the notes: {error}")))
+            .ok();
+        if let Some(decision) = &decision {
+            let (reader, unit) = (caller.for_case(&case.flow), unit_of_notes(&case, decision));
+            let mut view =
+                units::view(Some(&self.records), runtime, &reader, &unit, (None, HISTORY_MAX))
+                    .await?;
+            let own = format!("{}/{}/", case.flow, case.id);
+            let written = view.outcomes.extract_if(.., |outcome| outcome.metric == NOTE_OUTCOME);
+            notes.extend(written.filter(|note| note.id.starts_with(&own)).filter_map(|note| {
+                Some(CaseNote {
+                    by: note.source?,
+                    at: note.at?,
+                    text: note.value.as_str()?.to_owned(),
+                })
+            }));
+            notes.sort_by_key(|note: &CaseNote| note.at);
+            missing.extend(
+                view.missing.iter().map(|node| format!("The records and notes of node {node}.")),
+            );
+            history = Some(view).filter(|_| case.unit_hash.is_some());
+        }
+        let linked = history.iter().flat_map(|view| &view.linked).flat_map(|value| &value.units);
+        let linked: Vec<&String> = linked.map(|unit| &unit.unit_hash).collect();
+        let call = LeaderCall::new(&CASE_CONTEXT, key, &linked);
+        let SimilarCases { case, similar } =
+            parse(&self.ask_leader(runtime, Some(caller), call).await?)?;
+        let queue = queue_of(&self.log().catalogue(), &case.queue);
+        Ok(CaseContext { case, queue, decision, history, notes, similar, missing })
+    }
+
+    /// Adds a note to a case.
+    ///
+    /// # Errors
+    /// Those of [`Self::case_context`], or the text is empty or too long.
+    pub async fn add_note(
+        &self,
+        runtime: &Handle,
+        caller: &Caller,
+        key: &str,
+        text: String,
+    ) -> Result<CaseNote, ClusterError> {
+        if text.trim().is_empty() || text.chars().count() > NOTE_CHARS_MAX {
+            let detail = format!("A note has 1 to {NOTE_CHARS_MAX} characters.");
+            return Err(ClusterError::new(Code::RequestInvalid, detail, false));
+        }
+        let case = self.read_case(runtime, caller, key).await?;
+        let unit = unit_of_notes(&case, &self.explain_case(runtime, caller, &case).await?);
+        let note = CaseNote { by: caller.name.clone(), at: clock::now(), text };
+        let outcome = NewOutcomeInput {
+            id: format!("{}/{}/{}", case.flow, case.id, ulid::Ulid::generate()),
+            decision_id: None,
+            unit: Some(unit),
+            metric: NOTE_OUTCOME.to_owned(),
+            value: note.text.as_str().into(),
+            at: Some(note.at),
+            source: Some(note.by.clone()),
+            key: Some(note.by.clone()),
+        };
+        self.records.record_outcomes(runtime, None, vec![outcome]).await.map(|_| note)
+    }
+}

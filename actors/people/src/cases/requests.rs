@@ -1,0 +1,258 @@
+//! The leader's handlers of the routes for cases.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use verdict_api::{self as api, Case, CaseList, CaseState, StreamPage};
+use verdict_cluster::ClusterError;
+use verdict_config::definition::QueueDefinition;
+use verdict_config::{Code, ObjectKind};
+use verdict_consensus::guards::check_listing;
+use verdict_consensus::{ContentHash, Log};
+use verdict_journal::DecisionId;
+use verdict_supervision::clock;
+
+use super::{compute, intake, queue_of};
+use crate::case_book::work::{Reviewer, order_of};
+use crate::case_book::{Book, Index};
+use crate::leader_calls::{Answer, Asked, reply};
+
+const IDS_MAX: usize = 1_000;
+const SIMILAR_MAX: usize = 10;
+/// The most resolutions that one page of the stream looks at.
+const SCANNED_MAX: usize = 2_000;
+
+/// A case with resolved ones like it.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct SimilarCases {
+    pub case: Case,
+    pub similar: Vec<Case>,
+}
+
+/// Returns a case as people see it: the second reviewer must not know the first review.
+fn shown(mut case: Case) -> Case {
+    case.reviews.retain(|_| case.state != CaseState::SecondReview);
+    case
+}
+
+impl Asked<'_> {
+    fn may_read(&self, flow: &str) -> bool {
+        self.caller.require_flow(flow).is_ok()
+    }
+
+    fn case(&self, book: &Book) -> Result<Case, ClusterError> {
+        let case = self.call.key.parse().ok().and_then(|id| book.case(id));
+        case.filter(|case| self.may_read(&case.flow)).ok_or_else(|| {
+            ClusterError::new(Code::CaseNotFound, "There is no case with this number.", false)
+        })
+    }
+
+    /// Returns the queue of the path.
+    pub(super) fn queue(&self, book: &Book) -> Result<QueueDefinition, ClusterError> {
+        self.named_queue(book, &self.call.key)
+    }
+
+    /// Returns the queue with a name, or else all queues.
+    fn queues(
+        &self,
+        book: &Book,
+        name: Option<String>,
+    ) -> Result<Vec<QueueDefinition>, ClusterError> {
+        let all = || {
+            let catalogue = self.cluster.log().catalogue();
+            let defined = catalogue.of_kind(ObjectKind::Queue).map(|it| it.id.name.to_string());
+            defined.chain(book.lanes(Index::Due).iter().map(|lane| lane.0.to_owned())).collect()
+        };
+        let names: BTreeSet<String> = name.map_or_else(all, |name| [name].into());
+        names.iter().map(|name| self.named_queue(book, name)).collect()
+    }
+
+    /// Returns a queue. A deleted one exists while it has cases.
+    fn named_queue(&self, book: &Book, name: &str) -> Result<QueueDefinition, ClusterError> {
+        let catalogue = self.cluster.log().catalogue();
+        let has_cases = || book.lanes(Index::Due).iter().any(|lane| lane.0 == name);
+        if catalogue.find(ObjectKind::Queue, name).is_some() || has_cases() {
+            return Ok(queue_of(&catalogue, name));
+        }
+        let detail = "There is no such queue: GET /v1/queues lists them.";
+        Err(ClusterError::new(Code::ObjectNotFound, detail, false))
+    }
+
+    /// Returns the groups of a queue in an index, for the flows of the key.
+    pub(super) fn lanes(&self, book: &Book, index: Index, queue: &str) -> Vec<String> {
+        let lanes = book.lanes(index).into_iter();
+        lanes.filter(|it| it.0 == queue && self.may_read(it.1)).map(|it| it.2.to_owned()).collect()
+    }
+
+    /// Checks that the node of the request may show the records of a flow.
+    fn check_region(&self, flow: &str) -> Result<(), ClusterError> {
+        Ok(self.runtime.regions().check_flow_receiver(flow, self.from)?)
+    }
+
+    fn lease_id(&self, request_id: Option<&String>) -> String {
+        let id = request_id.unwrap_or(&self.call.nonce);
+        hex::encode(&ContentHash::of(format!("{} {id}", self.caller.name).as_bytes()).0[..8])
+    }
+
+    pub(crate) async fn next_case(&self) -> Answer {
+        self.caller.require_reviews()?;
+        let api::NextRequest { queue, request_id } = self.body()?;
+        let lease_id = self.lease_id(request_id.as_ref());
+        let taking = self.cluster.change_book(|book| {
+            let Ok([queue]) = <[_; 1]>::try_from(self.queues(book, queue)?) else {
+                let detail = "Name the queue in `queue`: GET /v1/queues lists them.";
+                return Err(ClusterError::new(Code::RequestInvalid, detail, false));
+            };
+            let mut lanes = self.lanes(book, Index::Due, &queue.queue);
+            let is_near = |flow: &str| self.check_region(flow).is_ok();
+            lanes.retain(|lane| lane.split_once('/').is_some_and(|(_, flow)| is_near(flow)));
+            let reviewer = Reviewer { name: &self.caller.name, now: clock::now() };
+            book.take_next((&queue, &lanes), reviewer, &lease_id)
+        });
+        reply(&api::NextCase { case: taking.await?.map(shown) })
+    }
+
+    /// Takes a step with the case of the path.
+    async fn step(
+        &self,
+        step: impl FnOnce(&mut Book, &QueueDefinition, Case, Reviewer<'_>) -> Result<Case, ClusterError>,
+    ) -> Answer {
+        self.caller.require_reviews()?;
+        let changing = self.cluster.change_book(|book| {
+            let case = self.case(book)?;
+            self.check_region(&case.flow)?;
+            let queue = queue_of(&self.cluster.log().catalogue(), &case.queue);
+            step(book, &queue, case, Reviewer { name: &self.caller.name, now: clock::now() })
+        });
+        reply(&shown(changing.await?))
+    }
+
+    pub(crate) async fn take_case(&self) -> Answer {
+        let api::TakeRequest { request_id } = self.body()?;
+        let lease_id = self.lease_id(request_id.as_ref());
+        self.step(|book, queue, case, reviewer| book.take(queue, case, reviewer, &lease_id)).await
+    }
+
+    pub(crate) async fn release_case(&self) -> Answer {
+        let api::LeaveRequest { lease } = self.body()?;
+        self.step(|book, _, case, it| Ok(book.release(case, it.name, lease.as_ref()))).await
+    }
+
+    pub(crate) async fn escalate_case(&self) -> Answer {
+        let api::LeaveRequest { lease } = self.body()?;
+        self.step(|book, queue, case, it| book.escalate(queue, case, (it.name, lease.as_ref())))
+            .await
+    }
+
+    pub(crate) async fn resolve_case(&self) -> Answer {
+        let (request, catalogue): (api::ResolveRequest, _) =
+            (self.body()?, self.cluster.log().catalogue());
+        self.step(|book, queue, case, reviewer| {
+            let revision =
+                catalogue.find(ObjectKind::Queue, &queue.queue).map_or(0, |it| it.revision);
+            request
+                .list
+                .iter()
+                .try_for_each(|list| check_listing(&catalogue, &list.name, revision))?;
+            book.review((queue, case), reviewer, request, rand::random_range(0..100))
+        })
+        .await
+    }
+
+    pub(crate) async fn open_cases(&self) -> Answer {
+        let api::OpenCases { decision_ids } = self.body()?;
+        if !(1..=IDS_MAX).contains(&decision_ids.len()) {
+            let detail = format!("Send 1 to {IDS_MAX} decisions at once.");
+            return Err(ClusterError::new(Code::LimitExceeded, detail, false));
+        }
+        let queue = self.queue(&self.cluster.book().await?)?;
+        let ids = decision_ids.iter().flat_map(|id| id.parse()).collect();
+        let mut found = intake::look_up(self.cluster, self.runtime, ids, None).await.complete()?;
+        found.retain(|decision| self.may_read(&decision.flow));
+        let known: BTreeSet<String> =
+            found.iter().map(|it| DecisionId(it.id).to_string()).collect();
+        let opening = self.cluster.change_book(|book| {
+            intake::check_room(book)?;
+            Ok(book.open(&queue, found, (Some(&self.caller.name), clock::now())))
+        });
+        let not_found = decision_ids.into_iter().filter(|id| !known.contains(id)).collect();
+        reply(&api::OpenedCases { not_found, ..opening.await? })
+    }
+
+    pub(crate) async fn get_case(&self) -> Answer {
+        reply(&shown(self.case(&self.cluster.book().await?)?))
+    }
+
+    /// Returns a case with similar ones. The body has the units that share a value with its own.
+    pub(crate) async fn similar_cases(&self) -> Answer {
+        let (book, linked): (_, Vec<String>) = (self.cluster.book().await?, self.body()?);
+        let case = self.case(&book)?;
+        let pattern = format!("{}/{}", case.flow, case.pattern);
+        let units = case.unit_hash.iter().chain(&linked).take(IDS_MAX);
+        let groups = units.map(|unit| (Index::Unit, unit.as_str()));
+        let (mut similar, mut seen) = (Vec::new(), BTreeSet::from([case.id]));
+        for group in groups.chain([(Index::Pattern, pattern.as_str())]) {
+            let newest = book.descending(group, i64::MAX).take(SIMILAR_MAX);
+            let cases =
+                newest.filter(|(_, id)| seen.insert(*id)).filter_map(|(_, id)| book.case(id));
+            let cases = cases.filter(|it| it.sequence.is_some() && self.may_read(&it.flow));
+            let room = SIMILAR_MAX - similar.len();
+            similar.extend(cases.take(room));
+        }
+        reply(&SimilarCases { case: shown(case), similar })
+    }
+
+    pub(crate) async fn list_cases(&self) -> Answer {
+        let api::CaseListParameters { queue, state, limit } = self.body()?;
+        let (book, limit) = (self.cluster.book().await?, limit.unwrap_or(50).min(1_000) as usize);
+        let is_resolved = state == Some(api::ListedState::Resolved);
+        let mut ranked = Vec::new();
+        for (place, queue) in self.queues(&book, queue)?.iter().enumerate() {
+            let index = if is_resolved { Index::Resolved } else { order_of(queue) };
+            for lane in &self.lanes(&book, index, &queue.queue) {
+                if is_resolved {
+                    let newest = book.descending((index, lane), i64::MAX).take(limit);
+                    ranked.extend(newest.map(|(sequence, id)| (0, -sequence, id)));
+                } else {
+                    let first = book.ascending((index, lane), i64::MIN).take(limit);
+                    ranked.extend(first.map(|(rank, id, _)| (place, rank, id)));
+                }
+            }
+        }
+        ranked.sort_unstable();
+        let cases = ranked.into_iter().take(limit).filter_map(|(.., id)| book.case(id));
+        reply(&CaseList { cases: cases.map(shown).collect() })
+    }
+
+    pub(crate) async fn stream_resolutions(&self) -> Answer {
+        let api::StreamParameters { cursor, flow, limit } = self.body()?;
+        let (book, caller) = (self.cluster.book().await?, self.caller.clone());
+        let mut after = match cursor.as_deref() {
+            None => 0,
+            Some("now") => book.head.sequence,
+            Some(text) => text
+                .parse::<i64>()
+                .ok()
+                .and_then(|it| it.try_into().ok())
+                .ok_or_else(verdict_records::streams::invalid_cursor)?,
+        };
+        let has_gap = (1..book.head.dropped).contains(&after);
+        let reading = compute(move || {
+            let mut page = StreamPage { has_gap, ..StreamPage::default() };
+            for (scanned, case) in book.resolved_after(after).enumerate() {
+                page.more =
+                    scanned == SCANNED_MAX || page.items.len() as u64 >= limit.unwrap_or(100);
+                if page.more {
+                    break;
+                }
+                after = case.sequence.unwrap_or(after);
+                if caller.may_read_flow(Some(&case.flow)) && flow.iter().all(|it| *it == case.flow)
+                {
+                    page.items.extend(serde_json::value::to_raw_value(&case));
+                }
+            }
+            StreamPage { cursor: after.to_string(), ..page }
+        });
+        reply(&reading.await?)
+    }
+}

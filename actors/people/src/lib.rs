@@ -1,0 +1,27 @@
+//! The work of people in a cluster: cases, drafts and sign-on.
+
+mod case_book;
+mod cases;
+pub mod drafts;
+mod handle;
+mod identity_provider;
+pub mod leader_calls;
+mod sign_on;
+
+use verdict_cluster::duty::leading;
+use verdict_cluster::registry::Tables;
+use verdict_cluster::topic::row;
+
+pub use handle::People;
+pub use identity_provider::Provider;
+
+/// The duties and topics of this feature.
+pub const TABLES: Tables<People> = Tables {
+    duties: &[
+        leading::<cases::intake::KeepCases>(),
+        leading::<cases::delivery::DeliverResolutions>(),
+        leading::<drafts::publication::PublishDrafts>(),
+    ],
+    topics: &[row::<cases::intake::SelectRequest>(), row::<leader_calls::LeaderRequest>()],
+    older: None,
+};

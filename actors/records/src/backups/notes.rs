@@ -1,0 +1,177 @@
+//! Erasures on their way to the store, as notes that have no unit in clear text.
+//!
+//! A note is for one journal. Each member writes those of its own journals, so a running backup is
+//! covered. The node that got the request adds those of all other journals in the backups of keys.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use verdict_actors::{Handle, RuntimeError};
+use verdict_config::TimestampMs;
+
+use verdict_cluster::duty::{Duty, DutyResult, Next};
+use verdict_experiments::event::UnitId;
+use verdict_journal::{ErasureNote, JournalId, files};
+use verdict_supervision::clock::now;
+
+use super::places::{Step, path_in};
+use super::shared::blocking;
+use crate::Records;
+use crate::handle::Agent;
+
+/// The folder of the notes in the store, and that of the queue in the state folder.
+pub(crate) const FOLDER: &str = "erasures";
+/// Time for which the response to an erasure waits for the store.
+const UPLOAD_WAIT: Duration = Duration::from_millis(1_500);
+const CONTEXT: &[u8] = b"waiting erasure";
+
+/// The object `erasures/JOURNAL/ID`.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct StoredNote {
+    pub unit: Option<UnitId>,
+    pub ordered: TimestampMs,
+    pub note: ErasureNote,
+}
+
+/// An erasure in the queue.
+#[derive(Serialize, Deserialize)]
+struct Waiting {
+    id: String,
+    unit: Option<UnitId>,
+    ordered: TimestampMs,
+    notes: Vec<(JournalId, ErasureNote)>,
+    /// The encrypted unit, if this node writes the notes of other journals too.
+    sealed: Option<Vec<u8>>,
+}
+
+impl Records {
+    /// Runs `erase`, and brings the erasure to the store, now or later. `ordered` is `None` on the node
+    /// that got the request.
+    pub(crate) async fn erase_with_notes(
+        &self,
+        runtime: &Handle,
+        (unit, ordered): (&str, Option<TimestampMs>),
+    ) -> Result<bool, RuntimeError> {
+        let erase = async {
+            let found = runtime.outcomes().erase_unit_before(unit, ordered).await;
+            self.erasures.fetch_add(1, Ordering::Release);
+            found
+        };
+        let backups = &self.backups;
+        if backups.places.is_none() {
+            return erase.await;
+        }
+        // A note names the keys that exist, so it comes first.
+        let (cluster, handle, unit) = (self.clone(), runtime.clone(), unit.to_owned());
+        let queued = blocking(move || enqueue(&cluster, &handle, &unit, ordered)).await;
+        let found = erase.await?;
+        let path = queued.map_err(|error| {
+            RuntimeError::Internal(format!(
+                "backups still have the unit, so erase it again: {error}"
+            ))
+        })?;
+        if !backups.notes_wait.load(Ordering::SeqCst) {
+            let (cluster, handle) = (self.clone(), runtime.clone());
+            let uploading = blocking(move || upload(&cluster, &handle, path));
+            if !matches!(tokio::time::timeout(UPLOAD_WAIT, uploading).await, Ok(Ok(()))) {
+                backups.notes_wait.store(true, Ordering::SeqCst);
+            }
+        }
+        Ok(found)
+    }
+}
+
+fn enqueue(
+    cluster: &Records,
+    runtime: &Handle,
+    name: &str,
+    ordered: Option<TimestampMs>,
+) -> Step<PathBuf> {
+    let (unit, mut notes) = (runtime.experiments().unit_id(name), Vec::new());
+    for journal in runtime.journals().owned() {
+        notes.push((journal.id(), ErasureNote::new(journal.folder(), name, unit, ordered)?));
+    }
+    let own = runtime.journals().current();
+    let sealed = ordered.is_none().then(|| own.seal(None, name.as_bytes(), CONTEXT)).transpose()?;
+    let id = ulid::Ulid::from_parts(now().0.unsigned_abs(), rand::random()).to_string();
+    let waiting = Waiting { id, unit, ordered: ordered.unwrap_or_else(now), notes, sealed };
+    let data_dir = cluster.backups.data_dir();
+    let path = path_in(&data_dir.join(FOLDER), &waiting.id)?;
+    files::sync_folder(&data_dir)?;
+    files::replace_file(&data_dir.join(FOLDER), &waiting.id, &serde_json::to_vec(&waiting)?)?;
+    Ok(path)
+}
+
+/// Moves an erasure from the queue to the store. A repetition changes nothing.
+fn upload(cluster: &Records, runtime: &Handle, path: PathBuf) -> Step<()> {
+    let (backups, places) = (&cluster.backups, cluster.backups.places()?);
+    let bytes = match std::fs::read(&path) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
+        bytes => bytes?,
+    };
+    let Waiting { id, unit, ordered, notes, sealed } = serde_json::from_slice(&bytes)?;
+    let put = |journal: JournalId, note: ErasureNote| -> Step<()> {
+        let note = serde_json::to_vec(&StoredNote { unit, ordered, note })?;
+        Ok(places.data.put(&format!("{FOLDER}/{journal}/{id}"), &note)?)
+    };
+    notes.iter().try_for_each(|(journal, note)| put(*journal, note.clone()))?;
+    if let Some(sealed) = sealed {
+        let name = runtime.journals().current().unseal(&sealed, CONTEXT);
+        let name = String::from_utf8(name.ok_or("a waiting erasure does not decrypt")?)?;
+        // The newest backup of each journal's keys comes last, and stays.
+        let mut others: BTreeMap<_, _> = places.backups_of_keys()?.into_iter().collect();
+        others.retain(|journal, _| notes.iter().all(|(own, _)| own != journal));
+        for (journal, units) in others {
+            let scratch = backups.scratch()?;
+            let master = format!("{}master", units.trim_end_matches("units"));
+            places.keys.get_to_file(&master, &path_in(&scratch.0, "keys/master")?)?;
+            // The note names the keys, because their member may be away and never return.
+            places.keys.get_to_file(&units, &scratch.0.join("keys/units"))?;
+            put(journal, ErasureNote::new(&scratch.0, &name, unit, Some(ordered))?)?;
+        }
+    }
+    backups.must_erase.store(true, Ordering::SeqCst);
+    let _ = std::fs::remove_file(path);
+    Ok(())
+}
+
+/// Duty of every member: to upload the erasures that the store did not take at once.
+pub(crate) struct UploadErasures;
+
+impl Duty for UploadErasures {
+    type Feature = Records;
+    const NAME: &'static str = "erasure_notes";
+    const PERIOD: Duration = Duration::from_secs(1);
+
+    fn new(_: &Agent) -> Self {
+        Self
+    }
+
+    async fn run(&mut self, agent: &Agent) -> DutyResult {
+        let (backups, Agent { cluster, runtime, .. }) = (&agent.cluster.backups, agent.clone());
+        if backups.places.is_none() {
+            return Ok(Next::Period);
+        }
+        let folder = backups.data_dir().join(FOLDER);
+        let uploading = blocking(move || {
+            let names = if folder.exists() { files::names(&folder)? } else { Vec::new() };
+            let mut result = Ok(());
+            for name in names.iter().filter(|name| !name.ends_with(".tmp")) {
+                match upload(&cluster, &runtime, folder.join(name)) {
+                    Err(error) if error.is::<verdict_store::StoreError>() => return Err(error),
+                    // One corrupted entry must not hold up the others.
+                    uploaded => result = result.and(uploaded),
+                }
+            }
+            result
+        });
+        let failure = uploading.await.err();
+        backups.notes_wait.store(failure.is_some(), Ordering::SeqCst);
+        let text = failure.map(|error| format!("erasures have not reached the backups: {error}"));
+        agent.runtime.journals().set_trouble("erasures_waiting", text);
+        Ok(Next::Period)
+    }
+}

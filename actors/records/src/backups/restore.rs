@@ -1,0 +1,366 @@
+//! A state folder from a backup in the store. A verification builds the same in a scratch folder.
+//!
+//! The old journals become inherited ones. A new own journal gets all window counts, so no node id of
+//! the old cluster has a meaning in the new one. Every function blocks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::BufReader;
+use std::path::Path;
+use std::sync::Arc;
+
+use verdict_actors::journals::INHERITED_FOLDER;
+use verdict_actors::outbox::{Outbox, OutboxEntry, OutboxLimits};
+use verdict_api::{BackupCheck, StoredBackup};
+use verdict_blobs::BlobStore;
+use verdict_config::definition::allows_region;
+use verdict_config::settings::Settings;
+use verdict_consensus::{BackupInfo, check_backup};
+use verdict_experiment_runs::homes::import_rows;
+use verdict_experiments::event::{Event, EventKind};
+use verdict_journal::{
+    Journal, JournalHost, JournalOptions, JournalRecovery, JournalRole, erase_in_folder, files,
+};
+use verdict_rows::RowStore;
+use verdict_store::StoreError;
+use verdict_supervision::clock::now;
+use verdict_windows::RestoredParts;
+
+use super::notes::{FOLDER, StoredNote};
+use super::places::{Item, JournalPart, Manifest, NO_STORE, Places, Scratch, Step};
+use super::places::{model_object, path_in, time_of};
+use crate::recovery::{self, RowsReport};
+
+/// What a restore is asked to do.
+pub struct RestoreOptions<'a> {
+    /// The id of the backup; the newest if absent.
+    pub backup: Option<&'a str>,
+    /// Whether it keeps nothing.
+    pub dry_run: bool,
+    /// Whether the node may get records of flows that are limited to other regions.
+    pub outside_regions: bool,
+    /// Gets the name of each step.
+    pub progress: &'a dyn Fn(&str),
+}
+
+/// What a restore has brought back.
+pub struct Restored {
+    /// The backup.
+    pub backup: StoredBackup,
+    /// Its state.
+    pub info: BackupInfo,
+    /// Its rows.
+    pub rows: RowsReport,
+    /// Its parts.
+    pub checks: Vec<BackupCheck>,
+}
+
+fn open_backup(settings: &Settings, id: Option<&str>) -> Step<(Places, Manifest)> {
+    let places =
+        Places::open(settings, None).map_err(|it| format!("{}: {}", it.path, it.message))?;
+    let (places, url) = (places.ok_or(NO_STORE)?, &settings.archive.url);
+    let ids = places.complete_ids()?;
+    let newest = ids.first().ok_or_else(|| format!("{url} has no complete backup"))?;
+    if let Some(id) = id.filter(|id| !ids.iter().any(|known| known == id)) {
+        return Err(format!("{url} has no complete backup {id:?}: the newest is {newest}").into());
+    }
+    if id.is_none() {
+        let all = places.manifests()?;
+        if let Some(other) = all.iter().find(|it| it.lineage != all[0].lineage) {
+            let text = format!("{url} has backups of several clusters");
+            return Err(format!("{text}: name one, such as {} or {}", all[0].id, other.id).into());
+        }
+    }
+    let manifest = places.manifest(id.unwrap_or(newest))??;
+    Ok((places, manifest))
+}
+
+fn temporary_folder() -> Step<Scratch> {
+    Scratch::new(std::env::temp_dir().join(format!("verdict-restore-{}", ulid::Ulid::generate())))
+}
+
+/// Returns whether a text is the id of a backup.
+#[must_use]
+pub fn is_backup_id(text: &str) -> bool {
+    time_of(text).is_some()
+}
+
+/// Restores a backup into a temporary folder, and reads all of it. Returns its id and the findings.
+///
+/// # Errors
+/// The store fails, or has no such backup.
+pub fn verify(
+    settings: &Settings,
+    id: Option<&str>,
+    progress: &dyn Fn(&str),
+) -> Step<(String, Vec<BackupCheck>)> {
+    verify_in(&temporary_folder()?.0, settings, id, progress)
+}
+
+pub(crate) fn verify_in(
+    folder: &Path,
+    settings: &Settings,
+    id: Option<&str>,
+    progress: &dyn Fn(&str),
+) -> Step<(String, Vec<BackupCheck>)> {
+    let (places, manifest) = &open_backup(settings, id)?;
+    let unpacking = Unpacking { places, manifest, settings, folder, is_trial: true };
+    Ok((manifest.id.clone(), unpacking.run(progress)))
+}
+
+/// Creates the state folder for the first node of a new cluster.
+///
+/// # Errors
+/// The folder has state, a part or a key of the backup is missing or corrupted, or the node is outside
+/// the regions of a flow.
+pub fn restore(settings: &Settings, options: &RestoreOptions<'_>) -> Step<Restored> {
+    let (data_dir, region) = (Path::new(&settings.node.data_dir), &settings.node.region);
+    recovery::require_no_state(data_dir)?;
+    let (places, manifest) = &open_backup(settings, options.backup)?;
+    let limited = manifest.journals().flat_map(|journal| &journal.limited);
+    let outside = limited.filter(|(_, regions)| !allows_region(regions, region));
+    let outside: BTreeSet<_> =
+        outside.map(|(flow, regions)| format!("{flow} {regions:?}")).collect();
+    if !outside.is_empty() && !options.outside_regions {
+        let flows = Vec::from_iter(outside).join(", ");
+        let advice = "change node.region, or accept it with --outside-regions";
+        return Err(
+            format!("a node in {region} may not have the records of {flows}: {advice}").into()
+        );
+    }
+    let is_trial = options.dry_run;
+    let scratch =
+        if is_trial { temporary_folder() } else { Scratch::new(data_dir.join("restoring")) };
+    let (scratch, state) = (scratch?, "state");
+    let folder = &scratch.0;
+    let checks = Unpacking { places, manifest, settings, folder, is_trial }.run(options.progress);
+    let faults =
+        checks.iter().filter_map(|it| Some(format!("{}: {}", it.part, it.fault.as_ref()?)));
+    let faults: Vec<String> = faults.collect();
+    if !faults.is_empty() {
+        let faults = faults.join("\n  ");
+        return Err(format!("backup {} cannot be restored\n  {faults}", manifest.id).into());
+    }
+    let info = check_backup(&folder.join(state))?;
+    let rows = recovery::check_state(&folder.join(state), &info, settings, true)?;
+    if !is_trial {
+        let mut names = files::names(folder)?;
+        names.retain(|name| name != state);
+        if let Some(name) = names.iter().find(|name| data_dir.join(name).exists()) {
+            return Err(
+                format!("{} has {name}: restore into a new folder", data_dir.display()).into()
+            );
+        }
+        for name in names {
+            std::fs::rename(folder.join(&name), data_dir.join(&name))?;
+        }
+        files::sync_folder(data_dir)?;
+        recovery::begin_cluster(&folder.join(state), &info, settings, true)?;
+    }
+    Ok(Restored { backup: manifest.describe(), info, rows, checks })
+}
+
+/// The work of putting a backup into a folder.
+struct Unpacking<'a> {
+    places: &'a Places,
+    manifest: &'a Manifest,
+    settings: &'a Settings,
+    folder: &'a Path,
+    /// Whether it reads every frame, and then deletes each journal to save space.
+    is_trial: bool,
+}
+
+/// What the journals leave for the later steps.
+#[derive(Default)]
+struct Carried {
+    window_key: Option<[u8; 32]>,
+    windows: RestoredParts,
+    erasures: Vec<Event>,
+}
+
+impl Unpacking<'_> {
+    /// Returns what it found in each part.
+    fn run(&self, progress: &dyn Fn(&str)) -> Vec<BackupCheck> {
+        let (mut checks, mut carried) = (Vec::new(), Carried::default());
+        let mut check = |part: &str, step: &mut dyn FnMut() -> Step<String>| {
+            progress(&format!("reading the {part} of backup {}", self.manifest.id));
+            let found = step().map_err(|error| error.to_string());
+            let (is_good, fault) = (found.is_ok(), found.as_ref().err().cloned());
+            checks.push(BackupCheck { part: part.to_owned(), found: found.ok(), fault });
+            is_good
+        };
+        if check("keys", &mut || self.find_keys()) {
+            check("state", &mut || self.state());
+            check("models", &mut || self.models());
+            for part in self.manifest.journals() {
+                check(&format!("journal {}", part.id), &mut || self.journal(part, &mut carried));
+            }
+            check("rows", &mut || self.rows(&carried.erasures));
+            check("windows", &mut || self.windows(std::mem::take(&mut carried)));
+            check("outbox", &mut || self.outbox());
+        }
+        checks
+    }
+
+    fn find_keys(&self) -> Step<String> {
+        let Manifest { id, state, audit, members, .. } = self.manifest;
+        let outboxes = members.iter().filter_map(|member| member.outbox.as_ref());
+        let sealed = [state].into_iter().chain(audit).chain(outboxes);
+        let mut needed: Vec<(&Item, String)> = sealed
+            .filter_map(|it| Some((it.key.as_deref()?, format!("the {}", it.name))))
+            .collect();
+        for part in self.manifest.journals() {
+            let lost = format!("{} records of node {}", part.contents.records, part.id.node());
+            needed.extend(part.keys.iter().map(|key| (key, lost.clone())));
+        }
+        let (stored, url) =
+            (self.places.keys.list(&format!("keys/{id}/"))?, &self.places.keys.settings().url);
+        let missing =
+            needed.iter().filter(|(key, _)| !stored.iter().any(|it| it.name == key.object));
+        let describe = |(key, lost): &(&Item, String)| {
+            let fingerprint = key.sha256.as_ref().and_then(|hash| hash.get(..16));
+            let fingerprint = fingerprint.map(|it| format!(" ({it})")).unwrap_or_default();
+            format!("\n    {}{fingerprint}, for {lost}", key.object)
+        };
+        match missing.map(describe).collect::<String>() {
+            missing if missing.is_empty() => Ok(format!("{} files in {url}", needed.len())),
+            missing => Err(format!("{url} lacks these keys; set backup.keys.url:{missing}").into()),
+        }
+    }
+
+    fn state(&self) -> Step<String> {
+        let Manifest { state, audit, .. } = self.manifest;
+        let info = check_backup(&self.places.get_into(state, self.folder)?)?;
+        for file in audit {
+            let name = file.name.trim_start_matches("audit/");
+            verdict_cluster::audit::restore_file(
+                self.folder,
+                name,
+                &mut &self.places.get(file)?[..],
+            )?;
+        }
+        Ok(format!("revision {}, {} files of the audit", info.revision, audit.len()))
+    }
+
+    fn models(&self) -> Step<String> {
+        let (blobs, path) =
+            (BlobStore::open(self.folder.join("blobs"))?, self.folder.join("model"));
+        for hash in &self.manifest.models {
+            self.places.data.get_to_file(&model_object(hash), &path)?;
+            let (file, mut writer) = (BufReader::new(std::fs::File::open(&path)?), blobs.writer()?);
+            verdict_cluster::archive::each_file(file, |name, content| -> Step<()> {
+                Ok(writer.add(name, content)?)
+            })?;
+            std::fs::remove_file(&path)?;
+            if writer.finish()?.hash != *hash {
+                return Err(format!("model folder {hash} is not whole").into());
+            }
+        }
+        Ok(format!("{} folders", self.manifest.models.len()))
+    }
+
+    /// Opens a journal in which nothing expires, and which its size does not cut.
+    fn open(
+        &self,
+        folder: &Path,
+        node: u16,
+        role: JournalRole,
+    ) -> Step<(Journal, JournalRecovery)> {
+        let window_series_max = self.settings.journal.window_keys_max;
+        let options = JournalOptions { bytes_max: 0, window_series_max, ..Default::default() };
+        let (clock, may_expire) = (Arc::new(now), Arc::new(|| false));
+        let archive = Some(Arc::new(self.places.data.clone()) as _);
+        Ok(Journal::open_for(
+            folder,
+            options,
+            JournalHost { node, role, clock, may_expire, archive },
+        )?)
+    }
+
+    fn journal(&self, part: &JournalPart, carried: &mut Carried) -> Step<String> {
+        let (data, id) = (&self.places.data, part.id);
+        let folder = &self.folder.join(INHERITED_FOLDER).join(id.to_string());
+        let _removal = self.is_trial.then(|| Scratch(folder.clone()));
+        for item in part.keys.iter().chain(&part.files) {
+            self.places.get_into(item, folder)?;
+        }
+        for item in &part.evicted {
+            if data.get(&item.object, Some(item.bytes.saturating_sub(1)..item.bytes))?.is_empty() {
+                return Err(StoreError::Absent(item.object.clone()).into());
+            }
+        }
+        let mut notes = Vec::new();
+        for object in data.list(&format!("{FOLDER}/{id}/"))? {
+            let StoredNote { unit, ordered, note } = self.places.get_json(&object.name)?;
+            let erasure = |unit| Event { unit, at_ms: ordered.0, kind: EventKind::Erasure };
+            carried.erasures.extend(unit.map(erasure));
+            notes.push(note);
+        }
+        erase_in_folder(folder, &notes)?;
+        // Only its writer's role counts the frames after the checkpoint.
+        let role = if part.has_windows { JournalRole::Own } else { JournalRole::Inherited };
+        let (journal, report) = self.open(folder, id.node(), role)?;
+        if let Some(damage) = report.damage.first().filter(|_| self.is_trial) {
+            return Err(format!("{}: {}", damage.file, damage.detail).into());
+        }
+        let (found, listed) = (journal.inspect(part.end, self.is_trial)?, part.contents);
+        if journal.id() != id || found.records < listed.records || found.others < listed.others {
+            return Err(format!("it has {found:?}, and the manifest lists {listed:?}").into());
+        }
+        if let Some(key) = journal.window_key().filter(|_| part.has_windows)
+            && *carried.window_key.get_or_insert(key) == key
+        {
+            carried.windows.add(id.node().into(), journal.windows());
+        }
+        drop(journal);
+        for name in files::names(folder)?.iter().filter(|name| name.starts_with("windows.")) {
+            std::fs::remove_file(folder.join(name))?;
+        }
+        let read = format!(" ({} erased), {} outcomes", found.erased, found.outcomes);
+        let read = if self.is_trial { &read } else { "" };
+        Ok(format!("node {}: {} records{read}", id.node(), found.records))
+    }
+
+    fn windows(&self, carried: Carried) -> Step<String> {
+        let Some(key) = carried.window_key else { return Ok("none".to_owned()) };
+        let folder = self.folder.join("journal");
+        let (journal, _) = self.open(&folder, self.settings.node.id, JournalRole::Own)?;
+        journal.install_window_key(key)?;
+        carried.windows.merge_into(journal.windows(), now());
+        journal.checkpoint_windows()?;
+        Ok(format!("{} series", journal.windows().series_count()))
+    }
+
+    fn rows(&self, erasures: &[Event]) -> Step<String> {
+        let mut homes: BTreeMap<&str, Vec<&Item>> = BTreeMap::new();
+        for item in self.manifest.members.iter().flat_map(|member| &member.rows) {
+            homes.entry(&item.name).or_default().push(item);
+        }
+        let (scratch, mut rows) = (Scratch::new(self.folder.join("pieces"))?, 0);
+        for (name, items) in homes {
+            let store = RowStore::open(&path_in(self.folder, name)?, &self.settings.experiments)?;
+            // First, so that no erased row reaches a file.
+            store.apply(erasures)?;
+            for item in items {
+                let file = std::fs::File::open(self.places.get_into(item, &scratch.0)?)?;
+                import_rows(&mut BufReader::new(file), &store)?;
+            }
+            rows += store.usage().rows;
+        }
+        Ok(format!("{rows} units"))
+    }
+
+    fn outbox(&self) -> Step<String> {
+        let limits = OutboxLimits { entries_max: usize::MAX, bytes_max: u64::MAX };
+        let (outbox, _) = Outbox::open(&self.folder.join("outbox"), limits)?;
+        for item in self.manifest.members.iter().filter_map(|member| member.outbox.as_ref()) {
+            let waiting: BTreeMap<u64, Vec<OutboxEntry>> =
+                serde_json::from_slice(&self.places.get(item)?)?;
+            for (node_id, entries) in waiting {
+                // The new node is not the one that they waited for, and no member has the id 0.
+                let is_reused = node_id == u64::from(self.settings.node.id);
+                outbox.put(if is_reused { 0 } else { node_id }, &entries, now())?;
+            }
+        }
+        Ok(format!("{} waiting outcomes", outbox.status().entries))
+    }
+}

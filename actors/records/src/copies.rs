@@ -1,0 +1,190 @@
+//! The second copy of each journal: the topic `copies`, and the choice of its holder.
+//!
+//! The owner pushes, so it alone decides where its records go. A holder takes the pushes for a journal
+//! from one member, until that member is gone.
+
+mod pushing;
+mod upkeep;
+
+use serde::{Deserialize, Serialize};
+use verdict_actors::Handle;
+use verdict_actors::journals::{CopyOwner, JOURNALS_SINCE};
+use verdict_cluster::ClusterError;
+use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_config::Code;
+use verdict_consensus::Log;
+use verdict_journal::{CopyFolder, Holdings, Journal, JournalId, Piece, Place, Push};
+use verdict_supervision::spawn;
+
+use crate::Records;
+use crate::handle::Incoming;
+pub(crate) use pushing::PushCopies;
+pub(crate) use upkeep::KeepCopies;
+
+/// A request about the copy of a journal.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct CopyRequest {
+    journal: JournalId,
+    action: Action,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Action {
+    /// The owner begins a link, with the file of its master key.
+    Begin {
+        master: Vec<u8>,
+        set_aside: bool,
+    },
+    Push(Push),
+    /// The owner, whose journal has this end, needs the copy no longer.
+    Delete {
+        end: Place,
+    },
+    /// The heir asks for the files of an orphan.
+    List,
+    /// The heir asks for a piece of one.
+    Read {
+        name: String,
+        offset: u64,
+    },
+}
+
+/// The responses of the topic `copies`.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum CopyResponse {
+    Done,
+    Holdings(Holdings),
+    Piece(Piece),
+}
+
+impl OlderForm for CopyRequest {}
+
+impl Topic for CopyRequest {
+    type Feature = Records;
+    const NAME: &'static str = "copies";
+    const VERSION: u16 = 1;
+    const SINCE: u16 = JOURNALS_SINCE;
+    type Response = CopyResponse;
+
+    fn senders(&self) -> Senders {
+        Senders::Members
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<CopyResponse, ClusterError> {
+        let (Self { journal, action }, Incoming { from, cluster, runtime }) = (self, incoming);
+        let is_read = matches!(action, Action::List | Action::Read { .. });
+        if is_read && !permitted_holders(cluster, runtime).contains(&from) {
+            return Err(ClusterError::refused(format!("records may not go to node {from}")));
+        }
+        if runtime.journals().owned().iter().any(|owned| owned.id() == journal) {
+            return Err(ClusterError::refused(format!("this node writes the journal {journal}")));
+        }
+        let (copies, cluster) = (runtime.journals().copies(), cluster.clone());
+        let sender = CopyOwner { node: from, cluster: cluster.cluster_id() };
+        blocking(move || match action {
+            Action::Begin { master, set_aside } => {
+                let known = copies.list().into_iter().find(|copy| copy.id == journal);
+                if let Some(copy) = known.filter(|copy| is_gone(&cluster, &copy.owner)) {
+                    copies.pass_on(&copy, Some(sender.clone()))?;
+                }
+                copies.begin(journal, &sender, &master, set_aside).map(CopyResponse::Holdings)
+            }
+            Action::Push(push) => copies.push(journal, &sender, push).map(|()| CopyResponse::Done),
+            Action::Delete { end } => {
+                copies.delete(journal, &sender, end).map(|()| CopyResponse::Done)
+            }
+            Action::List => {
+                copies.read_orphan(journal, CopyFolder::holdings).map(CopyResponse::Holdings)
+            }
+            Action::Read { name, offset } => copies
+                .read_orphan(journal, |folder| folder.read(&name, offset))
+                .map(CopyResponse::Piece),
+        })
+        .await
+    }
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, verdict_actors::RuntimeError> + Send + 'static,
+) -> Result<T, ClusterError> {
+    let ended = spawn::blocking("copies", work).await;
+    Ok(ended.map_err(|error| ClusterError::new(Code::Internal, error.to_string(), true))??)
+}
+
+/// Returns whether an owner will never return. A member that this node's log lacks so far is not gone.
+fn is_gone(cluster: &Records, owner: &CopyOwner) -> bool {
+    owner.cluster != cluster.cluster_id() || cluster.log().is_removed(owner.node)
+}
+
+/// A member with its place.
+#[derive(Debug, Clone, Copy)]
+struct Site<'a> {
+    node: u64,
+    region: &'a str,
+    zone: &'a str,
+}
+
+/// Returns the members that may hold a node's copies, the best first: in another zone, then in its
+/// region, then the next ones on the ring of ids.
+fn rank_holders(
+    own: Site<'_>,
+    mut sites: Vec<Site<'_>>,
+    allows: &dyn Fn(&str) -> bool,
+) -> Vec<u64> {
+    sites
+        .retain(|site| site.node != own.node && (site.region == own.region || allows(site.region)));
+    sites.sort_by_key(|site| {
+        let is_near = site.region == own.region;
+        let shares_zone = is_near && site.zone == own.zone && !own.zone.is_empty();
+        (shares_zone, !is_near, site.node < own.node, site.node)
+    });
+    sites.iter().map(|site| site.node).collect()
+}
+
+/// Returns the members to which this node's records may go now, the best holder first.
+fn permitted_holders(cluster: &Records, runtime: &Handle) -> Vec<u64> {
+    let (members, placement) = (cluster.log().members().members, cluster.placement());
+    let sites = members.iter().filter_map(|member| {
+        let (node, zone) = (member.node_id, member.attributes.zone.as_str());
+        Some(Site { node, region: placement.region_of(node)?, zone })
+    });
+    let sites: Vec<Site<'_>> = sites.collect();
+    let own = sites.iter().find(|site| site.node == cluster.node_id()).copied();
+    let allows = |region: &str| runtime.journals().may_go_to(region);
+    own.map(|own| rank_holders(own, sites, &allows)).unwrap_or_default()
+}
+
+impl Records {
+    /// Waits until all that is written to a journal of this node is also synced at its copy. Returns at
+    /// once if no other member can hold one, and after a bounded time if none can be reached.
+    pub async fn wait_for_copy(&self, runtime: &Handle, journal: &Journal) {
+        runtime.journals().copying().wait(journal).await;
+    }
+
+    /// Waits for the copies of all journals that this node writes, before it stops.
+    pub async fn wait_for_copies(&self, runtime: &Handle) {
+        let owned = runtime.journals().owned();
+        futures::future::join_all(owned.iter().map(|it| self.wait_for_copy(runtime, it))).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_holder_is_in_another_zone_and_in_a_permitted_region() {
+        let rank = |own: usize, places: &[(&'static str, &'static str)], allowed: &str| {
+            let sites =
+                (1..).zip(places).map(|(node, &(region, zone))| Site { node, region, zone });
+            let sites: Vec<Site<'_>> = sites.collect();
+            rank_holders(sites[own - 1], sites, &|region| region == allowed)
+        };
+        assert_eq!(rank(2, &[("", ""); 4], ""), [3, 4, 1]);
+        assert_eq!(rank(1, &[("eu", ""), ("us", ""), ("eu", "")], "us"), [3, 2]);
+        let places = [("eu", "a"), ("eu", "a"), ("us", "a"), ("eu", "b")];
+        assert_eq!(rank(1, &places, "us"), [4, 3, 2]);
+        assert_eq!(rank(1, &places, "eu"), [4, 2]);
+        assert!(rank(3, &places, "us").is_empty());
+    }
+}

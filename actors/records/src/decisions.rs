@@ -1,0 +1,264 @@
+//! Reading of decisions. The id of a decision names the node that made it. If that node is away or
+//! lacks the record, a copy or an inherited journal may have it.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value as Json};
+use verdict_actors::placement::Placement;
+use verdict_actors::{Explained, Handle, ReplayReport};
+use verdict_api::{self as api, ExplainedDecision, ReplayedDecision};
+use verdict_cluster::ClusterError;
+use verdict_cluster::order_format::{DecisionRead, Order};
+use verdict_cluster::orders::{invalid_proof, with_local_times};
+use verdict_cluster::reading::{AskPart, Part, candidates, open_journal};
+use verdict_cluster::topic::{Senders, TOPICS_VERSION, Topic};
+use verdict_config::Code;
+use verdict_consensus::{EXPERIMENTS_SINCE, Log, Proof};
+use verdict_decisions::ExplainOptions;
+use verdict_journal::DecisionId;
+
+use crate::Records;
+use crate::handle::Incoming;
+
+/// Reads a decision from the journals that this node writes, as JSON.
+///
+/// # Errors
+/// The decision is unknown, its unit was erased, or it cannot be replayed.
+pub async fn read_here(
+    runtime: &Handle,
+    id: &str,
+    read: DecisionRead,
+) -> Result<Vec<u8>, ClusterError> {
+    let mut body = read_record(runtime, id, read).await;
+    for journal in runtime.journals().owned().into_iter().skip(1) {
+        if body.as_ref().is_err_and(|error| error.code == Code::DecisionNotFound) {
+            body = read_record(&runtime.journals().open(journal.id()).await?, id, read).await;
+        }
+    }
+    body
+}
+
+async fn read_record(
+    runtime: &Handle,
+    id: &str,
+    read: DecisionRead,
+) -> Result<Vec<u8>, ClusterError> {
+    let body = match read {
+        DecisionRead::Explain { sees_sensitive } => {
+            let options = ExplainOptions { may_see_sensitive: sees_sensitive };
+            serde_json::to_vec(&explained_decision(runtime.records().explain(id, options).await?))
+        }
+        DecisionRead::Replay { recompute } => {
+            let ReplayReport { revision, replayed } =
+                runtime.records().replay(id, recompute).await?;
+            serde_json::to_vec(&ReplayedDecision { revision, replayed })
+        }
+        DecisionRead::Exposure { sees_sensitive } => {
+            serde_json::to_vec(&runtime.experiments().exposure(id, sees_sensitive).await?)
+        }
+    };
+    body.map_err(|_| ClusterError::new(Code::Internal, Code::Internal.advice(), false))
+}
+
+/// Returns an explained decision as clients receive it.
+fn explained_decision(explained: Explained) -> ExplainedDecision {
+    let Explained { decision, explanation, models, observed } = explained;
+    let models = models.into_iter().map(|model| api::ModelContributions {
+        model: model.model.to_string(),
+        stage: model.stage.to_string(),
+        engine: Some(model.engine.to_string()),
+        label: model.label.map(|label| label.to_string()),
+        contributions: model.contributions,
+        unavailable: model.unavailable,
+    });
+    ExplainedDecision {
+        decision: match decision {
+            Json::Object(decision) => decision,
+            _ => Map::new(),
+        },
+        explanation,
+        models: models.collect(),
+        observed: observed.into_iter().filter_map(|one| serde_json::from_value(one).ok()).collect(),
+    }
+}
+
+impl Records {
+    /// Returns the member that made a decision, or `None` if it is this node or no member.
+    pub(crate) fn deciding_member(&self, placement: &Placement, id: &str) -> Option<u64> {
+        let owner = placement.owner_of_decision(id.parse().ok()?);
+        owner.filter(|node_id| *node_id != self.node_id())
+    }
+
+    /// Reads a decision as JSON, at the member that made it or else from another journal of its node.
+    ///
+    /// # Errors
+    /// Those of [`read_here`]; the member cannot be reached, or the person may not read it.
+    pub async fn read_decision(
+        &self,
+        runtime: &Handle,
+        proof: Option<&Proof>,
+        id: &str,
+        read: DecisionRead,
+    ) -> Result<Vec<u8>, ClusterError> {
+        // Older programs have no exposure records, and cannot decode a request for one.
+        let may_forward = !matches!(read, DecisionRead::Exposure { .. })
+            || self.log().command_version() >= EXPERIMENTS_SINCE;
+        let named = self.deciding_member(&self.placement(), id).filter(|_| may_forward);
+        let named = named.unwrap_or_else(|| self.node_id());
+        let first = if self.is_known_away(named).await {
+            Err(away_error(named))
+        } else {
+            self.read_part(runtime, proof, Part::Member(named), id, read).await
+        };
+        let node = id.parse().ok().map(DecisionId::node).filter(|_| self.serves_any_journal());
+        let (mut failure, node) = match (first, node) {
+            (Err(error), Some(node)) if is_away(&error) || is_absent(&error) => (error, node),
+            (response, _) => return response,
+        };
+        let away = Some(named).filter(|_| is_away(&failure));
+        let sources = self.sources_without(runtime, away).await;
+        for source in candidates(&sources, node).collect::<Vec<_>>() {
+            match self.read_part(runtime, proof, Part::Other(source), id, read).await {
+                Err(error) if is_absent(&error) => {}
+                // Another journal may still have the record.
+                Err(error) if error.retryable || error.code == Code::RequestInvalid => {
+                    failure = ClusterError::new(Code::PeerUnreachable, error.detail, true);
+                }
+                response => return response,
+            }
+        }
+        let silent = self.silent_keeper(&sources, node).filter(|_| is_absent(&failure));
+        Err(silent.map_or(failure, away_error))
+    }
+
+    async fn read_part(
+        &self,
+        runtime: &Handle,
+        proof: Option<&Proof>,
+        part: Part,
+        id: &str,
+        read: DecisionRead,
+    ) -> Result<Vec<u8>, ClusterError> {
+        if part.member() != self.node_id() {
+            let request = self.request_to_read(runtime, proof, id, read).await?;
+            let response = self.ask_part(runtime, part, request).await;
+            return response.map_err(|error| from_deciding_node(part.member(), error));
+        }
+        let Part::Other(source) = part else { return read_record(runtime, id, read).await };
+        read_record(&open_journal(Some(self), runtime, source.journal).await?, id, read).await
+    }
+
+    /// Builds the request to the node that made a decision. Once reading needs proof, a voter signs
+    /// it.
+    async fn request_to_read(
+        &self,
+        runtime: &Handle,
+        proof: Option<&Proof>,
+        id: &str,
+        read: DecisionRead,
+    ) -> Result<DecisionRequest, ClusterError> {
+        let id = id.to_owned();
+        if !self.log().needs_proof() {
+            return Ok(DecisionRequest::ReadUnsigned { id, read });
+        }
+        let order = Order::ReadDecision { id, read, reader: self.node_id(), expires_ms: 0 };
+        let sealed = self.request_signature(with_local_times(runtime, order), proof).await?;
+        Ok(DecisionRequest::Read { sealed })
+    }
+
+    /// Reads a decision for another node. Until this node has fetched its pending erasures, it
+    /// returns nothing.
+    async fn read_for_peer(
+        &self,
+        runtime: &Handle,
+        id: &str,
+        read: DecisionRead,
+    ) -> Result<Vec<u8>, ClusterError> {
+        if !self.may_read() {
+            let detail = "The node is starting. Try again.";
+            return Err(ClusterError::new(Code::PeerUnreachable, detail, true));
+        }
+        read_record(runtime, id, read).await
+    }
+}
+
+const fn is_away(error: &ClusterError) -> bool {
+    matches!(error.code, Code::PeerUnreachable | Code::Draining)
+}
+
+const fn is_absent(error: &ClusterError) -> bool {
+    matches!(error.code, Code::DecisionNotFound)
+}
+
+fn away_error(node_id: u64) -> ClusterError {
+    let detail = format!("Node {node_id} is away, and no other member has the record. Try again.");
+    ClusterError::new(Code::PeerUnreachable, detail, true)
+}
+
+/// Adds the deciding node to an error about that node. An error about the decision stays as it is,
+/// so that all nodes give the same response.
+fn from_deciding_node(node_id: u64, error: ClusterError) -> ClusterError {
+    match error.code {
+        Code::PeerUnreachable
+        | Code::PeerTopicUnknown
+        | Code::PeerMessageInvalid
+        | Code::MembershipRefused
+        | Code::ProofMissing
+        | Code::ProofInvalid => {
+            let detail =
+                format!("Node {node_id} has the record: {}.", error.detail.trim_end_matches('.'));
+            ClusterError { detail, ..error }
+        }
+        _ => error,
+    }
+}
+
+/// The requests for a decision of the called node. The response is the explanation or the replay,
+/// as JSON.
+#[derive(Clone, Serialize, Deserialize)]
+pub enum DecisionRequest {
+    /// Reads a decision by an order that a voter signed.
+    Read {
+        /// The signed order.
+        sealed: Vec<u8>,
+    },
+    /// Reads a decision without an order.
+    ReadUnsigned {
+        /// The decision's id.
+        id: String,
+        /// The requested view.
+        read: DecisionRead,
+    },
+}
+
+impl Topic for DecisionRequest {
+    type Feature = Records;
+    const NAME: &'static str = "decisions";
+    const VERSION: u16 = 1;
+    const SINCE: u16 = TOPICS_VERSION;
+    const FOR_ANY_JOURNAL: bool = true;
+    type Response = Vec<u8>;
+
+    fn senders(&self) -> Senders {
+        match self {
+            Self::Read { .. } => Senders::Members,
+            Self::ReadUnsigned { .. } => Senders::MembersUntilProofsApply,
+        }
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
+        let Incoming { from, cluster, runtime } = incoming;
+        let (id, read) = match self {
+            Self::Read { sealed } => match cluster.read_order(from, &sealed)? {
+                Order::ReadDecision { id, read, .. } => (id, read),
+                Order::EraseUnit { .. }
+                | Order::ExportExperiment { .. }
+                | Order::ReadBacktests { .. } => {
+                    return Err(invalid_proof("the order is not one to read"));
+                }
+            },
+            Self::ReadUnsigned { id, read } => (id, read),
+        };
+        runtime.regions().check_record_receiver(&id, from).await?;
+        cluster.read_for_peer(runtime, &id, read).await
+    }
+}

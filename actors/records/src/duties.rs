@@ -1,0 +1,6 @@
+//! The duties that keep records safe, apart from those of copies and backups.
+
+pub(crate) mod archive;
+pub(crate) mod outbox;
+pub(crate) mod records;
+pub(crate) mod replacements;

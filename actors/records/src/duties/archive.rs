@@ -1,0 +1,120 @@
+//! Duty of every member: to keep the archive of the journals that it owns.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use verdict_cluster::ClusterError;
+use verdict_cluster::duty::{Duty, DutyResult, Next};
+use verdict_config::Code;
+use verdict_journal::JournalId;
+use verdict_store::{ArchiveProgress, Archiver, StoreError};
+use verdict_supervision::spawn;
+
+use crate::handle::Agent;
+
+/// Time for which an object outlasts its file, for readers and copies that lag behind.
+const GRACE: Duration = Duration::from_secs(600);
+/// Intervals after which an unchanged journal gets a pass, which also notices a store that is down.
+const IDLE_INTERVALS: u32 = 60;
+/// Failed passes in a row from which the alert fires.
+const FAILURES_ALERTED: u32 = 3;
+
+/// The archive of one journal, with its last pass.
+struct Archived {
+    archiver: Archiver,
+    /// The version of the journal's files at the last pass that succeeded, and its time.
+    passed: Option<(u64, Instant)>,
+    progress: ArchiveProgress,
+}
+
+#[derive(Default)]
+pub(crate) struct KeepArchive {
+    journals: BTreeMap<JournalId, Archived>,
+    failures: u32,
+}
+
+impl Archived {
+    fn run(&mut self, version: u64, region: &str, idle: Duration) -> Result<(), StoreError> {
+        let is_current =
+            self.passed.is_some_and(|(seen, at)| seen == version && at.elapsed() < idle);
+        if !is_current || self.progress.has_more {
+            self.passed = None;
+            self.progress = self.archiver.run_pass(region)?;
+            self.passed = Some((version, Instant::now()));
+        }
+        Ok(())
+    }
+}
+
+impl KeepArchive {
+    fn report(&self, agent: &Agent, error: Option<&StoreError>) {
+        let (journals, all) = (agent.runtime.journals(), || self.journals.values());
+        let failure = error.filter(|_| self.failures >= FAILURES_ALERTED).map(|error| {
+            format!("the archive fails, so the node keeps its segments and retries: {error}")
+        });
+        let gap = all().find_map(|it| it.progress.gap.clone());
+        let overflow = all().find_map(|it| it.progress.overflow.clone());
+        let troubles =
+            [("archive_failing", failure), ("archive_gap", gap), ("archive_overflow", overflow)];
+        for (alert, text) in troubles {
+            metrics::gauge!("verdict_archive_trouble", "alert" => alert)
+                .set(f64::from(text.is_some()));
+            journals.set_trouble(alert, text);
+        }
+        let pending: u64 = all().map(|it| it.archiver.pending_bytes()).sum();
+        metrics::gauge!("verdict_archive_pending_bytes").set(pending as f64);
+    }
+}
+
+impl Duty for KeepArchive {
+    type Feature = crate::Records;
+    const NAME: &'static str = "archive";
+    const PERIOD: Duration = Duration::from_secs(1);
+
+    fn new(_: &Agent) -> Self {
+        Self::default()
+    }
+
+    async fn run(&mut self, agent: &Agent) -> DutyResult {
+        let Some(store) = agent.runtime.journals().store().cloned() else {
+            self.report(agent, None);
+            return Ok(Next::Period);
+        };
+        let interval = Duration::from_millis(store.settings().interval_ms);
+        let (state, owned) = (agent.runtime.serving(), agent.runtime.journals().owned());
+        let region = agent.runtime.regions().region_in(&state).unwrap_or_default().to_owned();
+        let (mut before, started) = (std::mem::take(&mut self.journals), Instant::now());
+        let passes = spawn::blocking("archive", move || {
+            let (mut journals, mut error) = (BTreeMap::new(), None);
+            for journal in owned {
+                let (id, version) = (journal.id(), journal.files_version());
+                let mut archived = before.remove(&id).unwrap_or_else(|| Archived {
+                    archiver: Archiver::new(store.clone(), journal, GRACE),
+                    passed: None,
+                    progress: ArchiveProgress::default(),
+                });
+                error = error.or(archived.run(version, &region, interval * IDLE_INTERVALS).err());
+                journals.insert(id, archived);
+            }
+            (journals, error)
+        });
+        let passed = passes.await;
+        let (journals, error) =
+            passed.map_err(|error| ClusterError::new(Code::Internal, error.to_string(), true))?;
+        self.journals = journals;
+        match &error {
+            Some(error) if self.failures == 0 => {
+                tracing::warn!(%error, "the archive fails: the node keeps its segments and retries");
+            }
+            None if self.failures > 0 => tracing::info!("the archive works again"),
+            _ => {}
+        }
+        self.failures = if error.is_some() { self.failures.saturating_add(1) } else { 0 };
+        self.report(agent, error.as_ref());
+        Ok(Next::After(match self.failures {
+            // A backlog gets at most half of one core, beside the decisions.
+            0 if self.journals.values().any(|it| it.progress.has_more) => started.elapsed(),
+            failures => interval * (1 << failures.min(4)),
+        }))
+    }
+}

@@ -1,0 +1,80 @@
+//! Duty of the leader: to complete replacements of members.
+
+use std::time::Duration;
+
+use verdict_actors::Handle;
+use verdict_cluster::ClusterError;
+use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
+use verdict_cluster::membership::audit::origin_from_token;
+use verdict_cluster::membership::observation::tokens;
+use verdict_cluster::membership::token::StoredToken;
+use verdict_consensus::{Catalogue, ClusterStatus};
+
+use crate::handle::{Agent, Leader};
+
+/// Removes each member that a new one replaces, once the new one has joined.
+pub(crate) struct CompleteReplacements {
+    runtime: Handle,
+}
+
+impl LeaderDuty for CompleteReplacements {
+    type Feature = crate::Records;
+    const NAME: &'static str = "replacements";
+    const PERIOD: Duration = Duration::from_secs(1);
+
+    fn new(agent: &Agent) -> Self {
+        Self { runtime: agent.runtime.clone() }
+    }
+
+    async fn run(&mut self, leader: &Leader) -> DutyResult {
+        let mut last = Ok(Next::Period);
+        for replacement in replacements(&leader.catalogue, &leader.status) {
+            // A member that cannot be replaced yet must not delay the others.
+            if let Err(error) = complete(leader, &self.runtime, replacement).await {
+                last = Err(error);
+            }
+        }
+        last
+    }
+}
+
+/// A member, and the one that joined to replace it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Replacement {
+    old: u64,
+    new: u64,
+}
+
+fn replacements(catalogue: &Catalogue, status: &ClusterStatus) -> Vec<Replacement> {
+    let is_member = |node_id| status.peers.iter().any(|peer| peer.member.node_id == node_id);
+    let replacement = |token: StoredToken| {
+        let (old, (new, _)) = (token.replaces?, token.used_by?);
+        (is_member(old) && is_member(new)).then_some(Replacement { old, new })
+    };
+    tokens(catalogue).filter_map(replacement).collect()
+}
+
+async fn complete(
+    leader: &Leader,
+    runtime: &Handle,
+    replacement: Replacement,
+) -> Result<(), ClusterError> {
+    let Replacement { old, new } = replacement;
+    let cluster = &leader.cluster;
+    if old == cluster.node_id() {
+        cluster.step_down().await;
+        return Ok(());
+    }
+    cluster.experiments.try_to_secure_rows_of(runtime, old).await;
+    let what = format!("node {new} takes the place of node {old}");
+    let origin = origin_from_token(&leader.catalogue, new, &what);
+    let voted =
+        leader.status.peers.iter().any(|peer| peer.member.node_id == old && peer.member.voter);
+    if voted {
+        cluster.replace_voter(old, new, &origin).await?;
+    } else {
+        cluster.remove(old, &origin).await?;
+    }
+    tracing::info!(old, new, "a member was replaced");
+    Ok(())
+}

@@ -1,0 +1,55 @@
+//! The records of a cluster: reading and searching decisions, outcomes, erasures, copies, backups and
+//! recovery.
+
+pub mod backtests;
+pub mod backups;
+mod copies;
+pub mod decisions;
+mod duties;
+mod erasure;
+pub mod erasures;
+mod handle;
+mod legacy;
+pub mod outbox;
+pub mod outcomes;
+pub mod recovery;
+pub mod search;
+pub mod streams;
+pub mod units;
+
+use verdict_cluster::duty::{always, leading};
+use verdict_cluster::registry::Tables;
+use verdict_cluster::topic::row;
+
+pub use erasures::ErasureResult;
+pub use handle::Records;
+
+/// The duties and topics of this feature.
+pub const TABLES: Tables<Records> = Tables {
+    duties: &[
+        always::<duties::outbox::DeliverOutbox>(),
+        always::<backups::notes::UploadErasures>(),
+        always::<backups::jobs::WatchBackups>(),
+        always::<copies::PushCopies>(),
+        always::<copies::KeepCopies>(),
+        always::<duties::archive::KeepArchive>(),
+        leading::<duties::replacements::CompleteReplacements>(),
+        leading::<duties::records::WatchRecords>(),
+        leading::<backups::jobs::RunBackups>(),
+        leading::<backups::keys::EraseKeys>(),
+    ],
+    topics: &[
+        row::<backtests::BacktestRequest>(),
+        row::<backups::jobs::BackupJobRequest>(),
+        row::<backups::part::PartRequest>(),
+        row::<copies::CopyRequest>(),
+        row::<decisions::DecisionRequest>(),
+        row::<erasures::ErasureRequest>(),
+        row::<outcomes::IdRequest>(),
+        row::<outcomes::OutcomeRequest>(),
+        row::<search::SearchRequest>(),
+        row::<streams::StreamRequest>(),
+        row::<units::UnitRequest>(),
+    ],
+    older: Some(|incoming, request| Box::pin(legacy::serve(incoming, request))),
+};

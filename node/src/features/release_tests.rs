@@ -1,0 +1,30 @@
+//! Messages of every topic, as release 39e9d03b wrote them. Nodes of two releases exchange them
+//! during an upgrade.
+
+use std::collections::BTreeSet;
+
+use verdict_cluster::wire;
+
+use super::tests::start_node;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn messages_of_every_topic_of_an_older_release_are_encoded_unchanged() {
+    let folder = tempfile::tempdir().unwrap();
+    let (_, _runtime, registry) = start_node(folder.path()).await;
+    let recorded = include_str!("../../../tests/fixtures/39e9d03b/topics.txt");
+    let mut topics = BTreeSet::new();
+    for line in recorded.lines() {
+        let [topic, version, name, text] = line.split(' ').collect::<Vec<_>>()[..] else {
+            panic!("the line does not have four words: {line}");
+        };
+        let mut rows = registry.topics().iter().map(|row| row.info);
+        let row = rows.find(|row| row.name == topic && version.parse() == Ok(row.version));
+        let row = row.unwrap_or_else(|| panic!("version {version} of the topic {topic} has gone"));
+        // A recorded error gives its own bytes, and a failure to decode gives other bytes.
+        let again = (row.encode_again)(&hex::decode(text).unwrap());
+        let again = again.unwrap_or_else(wire::encode_error);
+        assert_eq!(hex::encode(&again), text, "{topic} {name}: {}", again.escape_ascii());
+        topics.insert(topic);
+    }
+    assert_eq!(topics.len(), 20);
+}
