@@ -321,9 +321,8 @@ fn maintain_metrics(prometheus: PrometheusHandle) -> ChildSpec {
     ChildSpec::background("metrics_upkeep", move || {
         let prometheus = prometheus.clone();
         async move {
-            let mut ticks = tokio::time::interval(metrics::UPKEEP_INTERVAL);
             loop {
-                ticks.tick().await;
+                tokio::time::sleep(metrics::next_upkeep()).await;
                 prometheus.run_upkeep();
             }
         }

@@ -14,13 +14,17 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
 use verdict_actors::Handle;
 use verdict_consensus::{Catalogue, ClusterStatus, Log};
 use verdict_supervision::supervisor::{ChildSpec, LoopResult, RestartPolicy, TreeEntry};
 
 use crate::{Cluster, ClusterError, Feature};
+
+/// The longest time between two runs of a duty that waits for a change.
+const IDLE_MAX: Duration = Duration::from_secs(10);
 
 /// Time until a duty runs again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,6 +33,9 @@ pub enum Next {
     Period,
     /// This time.
     After(Duration),
+    /// The duty has no work until the log or the served revision changes. Its period stays the
+    /// shortest time between two runs.
+    Change,
 }
 
 /// Result of one run of a duty.
@@ -174,13 +181,52 @@ where
     })
 }
 
+/// The events that end [`Next::Change`].
+struct Changes {
+    applied: watch::Receiver<u64>,
+    served: watch::Receiver<u64>,
+}
+
+impl Changes {
+    /// Watches for changes from now on. A duty calls this before it reads the state.
+    fn from_now<F: Feature>(agent: &Agent<F>) -> Self {
+        let mut applied = agent.cluster.cluster().log().watch_applied();
+        let mut served = agent.runtime.watch_revision();
+        applied.mark_unchanged();
+        served.mark_unchanged();
+        Self { applied, served }
+    }
+
+    /// Waits until a duty is due.
+    async fn wait(mut self, next: Next, period: Duration) {
+        match next {
+            Next::Period => sleep(period).await,
+            Next::After(pause) => sleep(pause).await,
+            Next::Change => {
+                let started = Instant::now();
+                let _ = timeout_at(started + IDLE_MAX, self.changed()).await;
+                sleep_until(started + period).await;
+            }
+        }
+    }
+
+    async fn changed(&mut self) {
+        tokio::select! {
+            Ok(()) = self.applied.changed() => {}
+            Ok(()) = self.served.changed() => {}
+            else => {}
+        }
+    }
+}
+
 async fn repeat_always<D: Duty>(agent: Agent<D::Feature>) {
     let mut duty = D::new(&agent);
     loop {
+        let changes = Changes::from_now(&agent);
         (agent.before_run)(D::NAME);
-        let pause = pause_after(D::NAME, D::PERIOD, duty.run(&agent).await);
+        let next = count_run(D::NAME, duty.run(&agent).await);
         tokio::select! {
-            () = tokio::time::sleep(pause) => {}
+            () = changes.wait(next, D::PERIOD) => {}
             () = duty.woken(&agent) => {}
         }
     }
@@ -190,39 +236,38 @@ async fn repeat_while_leading<D: LeaderDuty>(agent: Agent<D::Feature>) {
     let mut duty = D::new(&agent);
     let mut leading: Option<(u64, Instant)> = None;
     loop {
+        let changes = Changes::from_now(&agent);
         let log = agent.cluster.cluster().log();
         let term = log.leading_term();
         leading = term.map(|term| match leading {
             Some((known, since)) if known == term => (term, since),
             _ => (term, Instant::now()),
         });
-        let mut pause = D::PERIOD;
+        // A new leader applies an entry of its own term, so a follower can wait for a change.
+        let is_follower = log.leader().is_some_and(|leader| leader != log.node_id());
+        let mut next = if is_follower { Next::Change } else { Next::Period };
         if let (Some((term, since)), Some(status)) = (leading, log.cluster()) {
             let cluster = agent.cluster.in_term(term);
             let (since, catalogue) = (since.elapsed(), log.catalogue());
             let leader = Leader { cluster, term, since, catalogue, status };
             (agent.before_run)(D::NAME);
             tokio::select! {
-                result = duty.run(&leader) => pause = pause_after(D::NAME, D::PERIOD, result),
+                result = duty.run(&leader) => next = count_run(D::NAME, result),
                 () = log.term_ended(term) => {
                     tracing::debug!(duty = D::NAME, term, "a duty ends with the term");
                 }
             }
         }
-        tokio::time::sleep(pause).await;
+        changes.wait(next, D::PERIOD).await;
     }
 }
 
-/// Counts a run, and returns the time until the next one.
-fn pause_after(name: &'static str, period: Duration, result: DutyResult) -> Duration {
+/// Counts a run, and returns when the next one is due.
+fn count_run(name: &'static str, result: DutyResult) -> Next {
     let outcome = if result.is_ok() { "done" } else { "failed" };
     metrics::counter!("verdict_duty_runs_total", "duty" => name, "result" => outcome).increment(1);
-    match result {
-        Ok(Next::Period) => period,
-        Ok(Next::After(pause)) => pause,
-        Err(error) => {
-            tracing::debug!(duty = name, code = %error.code, %error, "a duty is tried again");
-            period
-        }
-    }
+    result.unwrap_or_else(|error| {
+        tracing::debug!(duty = name, code = %error.code, %error, "a duty is tried again");
+        Next::Period
+    })
 }

@@ -157,6 +157,13 @@ impl RaftLog {
         self.core.shared.is_removed(node_id)
     }
 
+    /// Returns a watch of the applied index. It also changes with members and checkpoints, which
+    /// make no revision.
+    #[must_use]
+    pub fn watch_applied(&self) -> watch::Receiver<u64> {
+        self.core.shared.applied()
+    }
+
     /// Returns a watch that changes with every applied membership entry. [`Self::is_removed`] may
     /// then differ.
     #[must_use]

@@ -7,6 +7,7 @@
 pub mod process;
 
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use metrics::{Counter, Gauge, Histogram, Unit, counter, gauge, histogram};
@@ -40,7 +41,21 @@ fn build() -> Result<PrometheusHandle, String> {
 
 /// Interval at which samples are folded into their buckets. It is short, because samples take memory
 /// until then, and because folding many of them delays the requests of a thread.
-pub const UPKEEP_INTERVAL: Duration = Duration::from_millis(50);
+const UPKEEP_INTERVAL: Duration = Duration::from_millis(50);
+/// The same while no requests arrive.
+const IDLE_UPKEEP_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Whether a response was counted since the last upkeep.
+static HAS_RESPONDED: AtomicBool = AtomicBool::new(false);
+
+/// Returns the time until the next upkeep.
+pub fn next_upkeep() -> Duration {
+    if HAS_RESPONDED.swap(false, Ordering::Relaxed) {
+        UPKEEP_INTERVAL
+    } else {
+        IDLE_UPKEEP_INTERVAL
+    }
+}
 
 fn describe() {
     process::describe();
@@ -152,5 +167,9 @@ impl HttpMetrics {
         let class = usize::from(status / 100).clamp(1, 5) - 1;
         metrics.by_class[class].increment(1);
         metrics.duration.record(took.as_secs_f64());
+        // A store in every request would move the cache line between the cores.
+        if !HAS_RESPONDED.load(Ordering::Relaxed) {
+            HAS_RESPONDED.store(true, Ordering::Relaxed);
+        }
     }
 }

@@ -55,7 +55,7 @@ impl LeaderDuty for RunSuites {
             || catalogue.of_kind(ObjectKind::Suite).next().is_none()
             || is_frozen(&catalogue)
         {
-            return Ok(Next::Period);
+            return Ok(Next::Change);
         }
         let wanted = spawn::blocking("suites", move || wanted_runs(&catalogue));
         let wanted = wanted.await.map_err(internal)?;

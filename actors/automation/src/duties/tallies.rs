@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use verdict_cluster::duty::{Duty, DutyResult, Next};
+use verdict_config::ObjectKind;
+use verdict_consensus::Log;
 
 use crate::handle::Agent;
 
@@ -22,6 +24,9 @@ impl Duty for CountSamples {
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         let is_behind = agent.runtime.rollouts().advance_tallies().await?;
+        if agent.cluster.log().catalogue().of_kind(ObjectKind::RolloutState).next().is_none() {
+            return Ok(Next::Change);
+        }
         Ok(if is_behind { Next::After(BACKLOG_PAUSE) } else { Next::Period })
     }
 }

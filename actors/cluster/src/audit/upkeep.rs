@@ -40,7 +40,7 @@ impl Duty for ReportAccesses {
         let accesses = on_disk(cluster, oldest).await?;
         let count = accesses.len();
         if count == 0 || cluster.log().command_version() < AUDIT_SINCE {
-            return Ok(Next::Period);
+            return Ok(Next::Change);
         }
         let leader = cluster.log().leader().ok_or(ProposeError::NoLeader)?;
         AuditRequest::Report(accesses).send(cluster, leader).await?;

@@ -25,9 +25,8 @@ impl Duty for ReloadCertificates {
     }
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
-        if let Some(seen) = &mut self.seen {
-            agent.cluster.reload_certificates(seen);
-        }
+        let Some(seen) = &mut self.seen else { return Ok(Next::Change) };
+        agent.cluster.reload_certificates(seen);
         Ok(Next::Period)
     }
 }

@@ -21,6 +21,6 @@ impl Duty for CloseConnections {
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         let members = agent.cluster.log().members();
         agent.cluster.clients().retain_members(|id| members.get(id).is_some());
-        Ok(Next::Period)
+        Ok(Next::Change)
     }
 }

@@ -27,8 +27,10 @@ impl LeaderDuty for RemoveDeadMembers {
 
     async fn run(&mut self, leader: &Leader) -> DutyResult {
         let after = Duration::from_secs(policy_of(&leader.catalogue).remove_dead_after_s);
-        if !after.is_zero()
-            && !is_frozen(&leader.catalogue)
+        if after.is_zero() {
+            return Ok(Next::Change);
+        }
+        if !is_frozen(&leader.catalogue)
             && let Some(node_id) = member_to_remove(&leader.status, leader.since, after)
         {
             tracing::warn!(

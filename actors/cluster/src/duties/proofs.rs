@@ -25,7 +25,7 @@ impl Duty for ReportMissingProofs {
         let log = agent.cluster.log();
         if log.command_version() == 0 {
             // A node that has just joined does not know the version yet.
-            return Ok(Next::Period);
+            return Ok(Next::Change);
         }
         let needed = log.needs_proof();
         match (self.needed.replace(needed), needed) {
@@ -43,6 +43,6 @@ impl Duty for ReportMissingProofs {
             }
             _ => {}
         }
-        Ok(Next::Period)
+        Ok(Next::Change)
     }
 }

@@ -51,6 +51,10 @@ impl LeaderDuty for OpenSlices {
         }
         let experiments = Arc::clone(&self.runtime.serving().experiments);
         self.attempts.retain(|key, _| experiments.designs.contains_key(key));
+        let is_adaptive = |design: &Arc<Design>| update_interval(&design.experiment).is_some();
+        if !experiments.designs.values().any(is_adaptive) {
+            return Ok(Next::Change);
+        }
         let mut result = Ok(Next::Period);
         for (key, design) in &experiments.designs {
             let Some(every) = update_interval(&design.experiment) else { continue };

@@ -82,7 +82,7 @@ impl LeaderDuty for WriteCheckpoints {
                 remove(leader, &checkpoints, name, state.revision).await?;
             }
         }
-        next
+        if runs.is_empty() { Ok(Next::Change) } else { next }
     }
 }
 

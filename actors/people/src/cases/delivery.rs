@@ -64,7 +64,7 @@ impl LeaderDuty for DeliverResolutions {
     async fn run(&mut self, leader: &Leader) -> DutyResult {
         let cluster = &leader.cluster;
         if cluster.log().checkpoints().cases().0.is_empty() {
-            return Ok(Next::Period);
+            return Ok(Next::Change);
         }
         let webhooks = &cluster.alerts().of_resolutions;
         let registering = cluster.change_book(|book| {

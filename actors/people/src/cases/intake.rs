@@ -159,7 +159,7 @@ impl LeaderDuty for KeepCases {
     async fn run(&mut self, leader: &Leader) -> DutyResult {
         let (cluster, flows) = (&leader.cluster, queued_flows(&leader.catalogue));
         if flows.is_empty() && cluster.log().checkpoints().cases().0.is_empty() {
-            return Ok(Next::Period);
+            return Ok(Next::Change);
         }
         let book = cluster.book().await?;
         // After an error the cursors must return to the committed ones.

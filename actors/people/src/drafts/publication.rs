@@ -106,7 +106,7 @@ impl LeaderDuty for PublishDrafts {
         if let Some((_, name)) = due {
             publish_due(cluster, &self.runtime, name).await?;
         }
-        Ok(Next::Period)
+        Ok(if self.known.is_empty() { Next::Change } else { Next::Period })
     }
 }
 

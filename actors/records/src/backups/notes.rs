@@ -153,7 +153,7 @@ impl Duty for UploadErasures {
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         let (backups, Agent { cluster, runtime, .. }) = (&agent.cluster.backups, agent.clone());
         if backups.places.is_none() {
-            return Ok(Next::Period);
+            return Ok(Next::Change);
         }
         let folder = backups.data_dir().join(FOLDER);
         let uploading = blocking(move || {

@@ -78,7 +78,7 @@ impl Duty for KeepArchive {
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         let Some(store) = agent.runtime.journals().store().cloned() else {
             self.report(agent, None);
-            return Ok(Next::Period);
+            return Ok(Next::Change);
         };
         let interval = Duration::from_millis(store.settings().interval_ms);
         let (state, owned) = (agent.runtime.serving(), agent.runtime.journals().owned());

@@ -19,7 +19,7 @@ use crate::members::Member;
 use crate::transport::Peer;
 
 /// The longest time between two checks whether the log is draining.
-const DRAIN_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+const DRAIN_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The round trip from which a peer gets notices of commits. Nearer peers gain too little.
 const NOTICE_ROUND_TRIP_MIN: Duration = Duration::from_millis(10);
 /// The most entries by which the receiver of a notice lags. One further behind cannot use it.
@@ -78,21 +78,12 @@ impl PendingRequests {
     }
 }
 
-/// Waits for a time. Returns false, and sooner, if the log is draining.
-async fn pause(core: &RaftCore, time: Duration) -> bool {
-    let until = Instant::now() + time;
-    while Instant::now() < until && !core.draining.load(Ordering::SeqCst) {
-        tokio::time::sleep_until(until.min(Instant::now() + DRAIN_CHECK_INTERVAL)).await;
-    }
-    !core.draining.load(Ordering::SeqCst)
-}
-
 /// Measures the round trips to the voters. The leader also measures those to the learners.
 ///
 /// The probes keep the connections between voters open, so that an election needs no handshake.
 pub(super) async fn probe_links(core: Arc<RaftCore>) {
     let mut pending = PendingRequests::new(1);
-    loop {
+    while !core.draining.load(Ordering::SeqCst) {
         let leads = matches!(core.leadership(), Leadership::Local(_));
         for member in core.members().members {
             let node_id = member.node_id;
@@ -101,9 +92,7 @@ pub(super) async fn probe_links(core: Arc<RaftCore>) {
                 pending.start(node_id, probe(Arc::clone(&core), peer));
             }
         }
-        if !pause(&core, PROBE_INTERVAL).await {
-            return;
-        }
+        tokio::time::sleep(PROBE_INTERVAL).await;
     }
 }
 

@@ -16,7 +16,7 @@ use crate::transport::{Peer, PeerChannel};
 
 /// The interval of the checks of the log's size.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
-/// The interval of syncing the committed index.
+/// The delay of a sync of the committed index, in which further entries share it.
 const COMMITTED_SYNC_INTERVAL: Duration = Duration::from_millis(50);
 /// The interval of the leader's maintenance of members and cluster version, in maintenance periods.
 const MEMBERS_MAINTENANCE_ROUNDS: u32 = 4;
@@ -115,9 +115,15 @@ pub(super) async fn fail_log_on_panic(
     }
 }
 
-/// Syncs the committed index periodically, outside the path of committing a change.
+/// Syncs the committed index after entries are applied, outside the path of committing a change.
 pub(super) async fn sync_committed_periodically(core: Arc<RaftCore>) {
+    let mut applied = core.shared.applied();
     while !core.draining.load(Ordering::SeqCst) {
+        // The timeout covers entries that are committed but wait for a blob, and the drain.
+        drop(
+            tokio::time::timeout(MAINTENANCE_INTERVAL - COMMITTED_SYNC_INTERVAL, applied.changed())
+                .await,
+        );
         tokio::time::sleep(COMMITTED_SYNC_INTERVAL).await;
         let store = core.store.clone();
         let synced = tokio::task::spawn_blocking(move || store.sync_committed()).await;

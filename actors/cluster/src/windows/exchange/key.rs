@@ -116,7 +116,7 @@ impl Duty for KeepWindowKey {
         let log = cluster.log();
         if in_use(cluster, runtime).is_some() {
             self.attempts = 0;
-            return Ok(Next::Period);
+            return Ok(Next::Change);
         }
         self.attempts = self.attempts.saturating_add(1);
         let again =
