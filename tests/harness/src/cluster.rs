@@ -1,28 +1,31 @@
 //! A cluster of real processes whose nodes connect through fault-injecting links.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
+use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use parking_lot::Mutex;
 use serde_json::Value as Json;
-use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 use crate::http::{ApiRequest, ApiResponse, RequestError, ask};
+use crate::launcher::{self, Node, Settings};
 use crate::layout::Layout;
-use crate::links::Links;
 use crate::ports::PortBlock;
 use crate::setup::{Setup, setup};
 use crate::topology::Place;
 
 mod addresses;
 mod members;
+mod mesh;
 mod regions;
 mod successors;
+
+pub use mesh::Mesh;
 
 /// Maximum nodes over a cluster's life, including removed ones.
 pub const NODES_MAX: u64 = 24;
@@ -32,39 +35,30 @@ pub const STALE_AFTER_MS: u64 = 1_000;
 pub const KEY: &str = "a key for one run on loopback";
 /// Environment variable with the path of the file that adjusts a node's clock.
 pub const CLOCK_FILE: &str = "UNDER_TEST_CLOCK";
-/// Timeout until a node is ready.
+/// Timeout of a change of the members.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Interval between two checks of a condition.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A node of the cluster.
-struct Node {
-    child: Option<Child>,
-    dir: PathBuf,
-    /// Whether the size of its files is limited.
-    limited: bool,
-}
-
 /// The cluster. Dropping it kills every node.
 pub struct Cluster {
     /// The links between the nodes.
-    pub links: Links,
+    pub links: Mesh,
     /// The program of the nodes that start next.
     program: Mutex<PathBuf>,
     /// The places of all nodes so far, and the environment of those that start next.
     layout: Mutex<Layout>,
     folder: PathBuf,
     ports: PortBlock,
-    nodes: Mutex<BTreeMap<u64, Node>>,
+    nodes: Mutex<BTreeMap<u64, Arc<Node>>>,
+    /// The nodes whose files have a maximum size.
+    limited: Mutex<BTreeSet<u64>>,
 }
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        for node in self.nodes.lock().values_mut() {
-            if let Some(mut child) = node.child.take() {
-                let _ = (child.kill(), child.wait());
-            }
-        }
+        // A thread that waits for a node still shares it.
+        self.nodes.lock().values().for_each(|node| node.kill());
     }
 }
 
@@ -101,8 +95,7 @@ impl Cluster {
     pub async fn start_in(program: &Path, folder: &Path, layout: Layout) -> Result<Self> {
         let places = layout.places.clone();
         let cluster = Self::create(program, folder, layout).await?;
-        cluster.spawn(1)?;
-        cluster.wait_ready(1).await?;
+        cluster.restart(1).await?;
         for (id, place) in (1..).zip(&places).skip(1) {
             let joined = cluster.join_at(1, *place).await?;
             ensure!(joined == id, "node {id} became node {joined}");
@@ -122,16 +115,18 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Opens the links, and writes the settings of the first node.
+    /// Creates a cluster with the settings of its first node.
     async fn create(program: &Path, folder: &Path, layout: Layout) -> Result<Self> {
         let cluster = Self {
-            links: Links::open(NODES_MAX, layout.seed).await?,
+            links: Mesh::new(layout.seed)?,
             program: Mutex::new(std::path::absolute(program)?),
             layout: Mutex::new(layout),
             folder: folder.to_owned(),
             ports: PortBlock::claim()?,
             nodes: Mutex::default(),
+            limited: Mutex::default(),
         };
+        cluster.add_node(1).await?;
         cluster.write_settings(1, "")?;
         Ok(cluster)
     }
@@ -166,13 +161,16 @@ impl Cluster {
             .output()?;
         let reported = String::from_utf8_lossy(&restoring.stderr);
         ensure!(restoring.status.success(), "the backup is refused: {reported}");
-        cluster.spawn(1)?;
-        cluster.wait_ready(1).await?;
+        cluster.restart(1).await?;
         Ok(cluster)
     }
 
     const fn port(&self, id: u64) -> u16 {
         self.ports.first() + 2 * (id as u16)
+    }
+
+    fn peer_address(&self, id: u64) -> SocketAddr {
+        (Ipv4Addr::LOCALHOST, self.port(id) + 1).into()
     }
 
     /// Returns the HTTP address of a node.
@@ -193,17 +191,25 @@ impl Cluster {
         self.nodes.lock().keys().copied().collect()
     }
 
+    fn node(&self, id: u64) -> Result<Arc<Node>> {
+        self.nodes.lock().get(&id).cloned().with_context(|| format!("there is no node {id}"))
+    }
+
+    /// Adds a node that does not run yet, and opens its links.
+    async fn add_node(&self, id: u64) -> Result<()> {
+        self.links.open(id, |node| self.peer_address(node)).await?;
+        let node = Node::new(id, &self.dir(id), &self.address(id), KEY);
+        self.nodes.lock().insert(id, Arc::new(node));
+        Ok(())
+    }
+
     fn write_settings(&self, id: u64, join: &str) -> Result<()> {
-        let dir = self.dir(id);
-        std::fs::create_dir_all(&dir)?;
-        let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, self.port(id) + 1));
-        self.links.set_target(id, peer);
         let layout = self.layout.lock().clone();
         let place = layout.place(id).context("a place for the node")?;
         let is_direct = |to| layout.is_direct && layout.is_near(id, to);
-        let routes = self.links.routes(id).into_iter().filter(|(to, _)| !is_direct(*to));
+        let routed = (1..=NODES_MAX).filter(|to| *to != id && !is_direct(*to));
         let routes: Vec<String> =
-            routes.map(|(to, address)| format!("\"{to}\" = \"{address}\"")).collect();
+            routed.map(|to| format!("\"{to}\" = \"{}\"", self.links.route((id, to)))).collect();
         let Setup { snapshot_entries, entries_kept, network, has_admin, sections } = layout.setup;
         let admin = if has_admin && id == 1 {
             let key = self.folder.join("operator.key");
@@ -211,71 +217,68 @@ impl Cluster {
         } else {
             "address = \"off\"".to_owned()
         };
-        let text = format!(
-            "[node]\nid = {id}\ndata_dir = {data:?}\n\
-             region = {region:?}\nzone = {zone:?}\nlearning = {learning}\n\
-             [http]\naddress = \"{http}\"\n\
-             [admin]\n{admin}\n\n\
+        let node = format!(
+            "region = {:?}\nzone = {:?}\nlearning = {}",
+            place.region,
+            place.zone,
+            place.may_train()
+        );
+        let sections = format!(
+            "[admin]\n{admin}\n\n\
              [cluster]\npeer_address = \"{peer}\"\njoin = {join:?}\n\
              stale_after_ms = {stale_after_ms}\nsnapshot_entries = {snapshot_entries}\n\
              entries_kept = {entries_kept}\nnetwork = {network:?}\n\
-             peer_routes = {{ {routes} }}\n\
-             [[keys]]\nname = \"chaos\"\nrole = \"operator\"\nsha256 = \"{hash}\"\n{sections}",
-            data = dir.join("data"),
-            region = place.region,
-            zone = place.zone,
-            learning = place.may_train(),
+             peer_routes = {{ {routes} }}\n{sections}",
+            peer = self.peer_address(id),
             stale_after_ms = layout.stale_after_ms,
-            http = self.address(id),
             routes = routes.join(", "),
-            hash = hex::encode(Sha256::digest(KEY)),
         );
-        Ok(std::fs::write(dir.join("node.toml"), text)?)
+        let settings = Settings { node: &node, key_name: Some("chaos"), sections: &sections };
+        self.node(id)?.write_settings(&settings)
     }
 
-    fn spawn(&self, id: u64) -> Result<()> {
-        self.spawn_limited(id, None)
-    }
-
-    /// Starts a node with a maximum file size. Writes beyond it fail as on a full disk.
-    fn spawn_limited(&self, id: u64, file_bytes_max: Option<u64>) -> Result<()> {
-        let dir = self.dir(id);
-        let log = std::fs::File::options().create(true).append(true).open(dir.join("node.log"))?;
-        let (program, variables) = (self.program(), self.layout.lock().variables.clone());
-        let mut command = Command::new(&program);
-        if let Some(bytes) = file_bytes_max {
-            // The shell ignores the limit's signal, so that the write itself fails.
-            let limit = format!("trap '' XFSZ; ulimit -f {}; exec \"$@\"", bytes.div_ceil(512));
-            command = Command::new("sh");
-            command.arg("-c").arg(limit).arg("sh").arg(&program);
-        }
-        let child = command
-            .args(["node", "--config"])
-            .arg(dir.join("node.toml"))
-            .envs(variables)
-            .env(CLOCK_FILE, dir.join("clock"))
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log)
-            .spawn()
-            .with_context(|| program.display().to_string())?;
-        let node = Node { child: Some(child), dir, limited: file_bytes_max.is_some() };
-        self.nodes.lock().insert(id, node);
-        Ok(())
-    }
-
-    /// Restarts a killed node with a limit on the size of its files.
+    /// Starts a stopped node, and waits until it is ready and its leader reaches it.
     ///
     /// # Errors
-    /// The node does not start.
-    pub fn restart_limited(&self, id: u64, file_bytes_max: u64) -> Result<()> {
-        self.spawn_limited(id, Some(file_bytes_max))
+    /// The node ends, or cannot be used in time.
+    pub async fn restart(&self, id: u64) -> Result<()> {
+        self.spawn(id)?;
+        self.wait(id, Node::wait_usable).await
+    }
+
+    /// Starts a stopped node, and waits for nothing. It may lack a majority, or fail.
+    ///
+    /// # Errors
+    /// The program does not start.
+    pub fn spawn(&self, id: u64) -> Result<()> {
+        self.limited.lock().remove(&id);
+        self.spawn_by(id, launcher::command(self.program()))
+    }
+
+    /// Spawns a node with a maximum file size. Writes beyond it fail as on a full disk.
+    ///
+    /// # Errors
+    /// The program does not start.
+    pub fn spawn_limited(&self, id: u64, file_bytes_max: u64) -> Result<()> {
+        // The shell ignores the limit's signal, so that the write itself fails.
+        let blocks = file_bytes_max.div_ceil(512);
+        let script = format!("trap '' XFSZ; ulimit -f {blocks}; exec \"$@\"");
+        let mut command = launcher::command("sh");
+        command.args(["-c", &script, "sh"]).arg(self.program());
+        self.limited.lock().insert(id);
+        self.spawn_by(id, command)
+    }
+
+    fn spawn_by(&self, id: u64, mut command: Command) -> Result<()> {
+        command.envs(self.layout.lock().variables.clone());
+        command.env(CLOCK_FILE, self.dir(id).join("clock"));
+        self.node(id)?.spawn(command)
     }
 
     /// Returns whether a node runs with a limit on the size of its files.
     #[must_use]
     pub fn is_limited(&self, id: u64) -> bool {
-        self.nodes.lock().get(&id).is_some_and(|node| node.limited)
+        self.limited.lock().contains(&id)
     }
 
     /// Sets a node's clock ahead of the system's, or back if negative.
@@ -288,40 +291,22 @@ impl Cluster {
         Ok(std::fs::rename(new, file)?)
     }
 
-    /// Restarts a killed node without waiting until it is ready.
-    ///
-    /// # Errors
-    /// The node does not start.
-    pub fn restart(&self, id: u64) -> Result<()> {
-        self.spawn(id)
-    }
-
     /// Returns whether a node's process was started and not killed by this harness.
     #[must_use]
     pub fn is_running(&self, id: u64) -> bool {
-        self.nodes.lock().get(&id).is_some_and(|node| node.child.is_some())
+        self.node(id).is_ok_and(|node| node.pid().is_some())
     }
 
     /// Returns a node that ended by itself, with the end of its log.
     #[must_use]
     pub fn find_ended(&self) -> Option<(u64, String)> {
-        for (id, node) in self.nodes.lock().iter_mut() {
-            let status = node.child.as_mut().and_then(|child| child.try_wait().ok().flatten());
-            if let Some(status) = status {
-                let log = std::fs::read_to_string(node.dir.join("node.log")).unwrap_or_default();
-                let last: Vec<&str> = log.lines().rev().take(3).collect();
-                return Some((*id, format!("{status}: {}", last.join(" | "))));
-            }
-        }
-        None
+        self.nodes.lock().values().find_map(|node| Some((node.id, node.find_end()?)))
     }
 
     /// Kills a node with `kill -9`.
     pub fn kill(&self, id: u64) {
-        if let Some(node) = self.nodes.lock().get_mut(&id)
-            && let Some(mut child) = node.child.take()
-        {
-            let _ = (child.kill(), child.wait());
+        if let Ok(node) = self.node(id) {
+            node.kill();
         }
     }
 
@@ -330,25 +315,9 @@ impl Cluster {
     /// # Errors
     /// The node does not end in time, or fails.
     pub async fn terminate(&self, id: u64) -> Result<()> {
-        self.signal(id, "-TERM")?;
-        let until = Instant::now() + READY_TIMEOUT;
-        loop {
-            let status = {
-                let mut nodes = self.nodes.lock();
-                let Some(node) = nodes.get_mut(&id) else { return Ok(()) };
-                let ended = node.child.as_mut().map(Child::try_wait).transpose()?.flatten();
-                if ended.is_some() {
-                    node.child = None;
-                }
-                ended
-            };
-            match status {
-                Some(status) if status.success() => return Ok(()),
-                Some(status) => bail!("node {id}, signalled to stop, ended with {status}"),
-                None => ensure!(Instant::now() < until, "node {id} does not stop"),
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
+        let status = self.wait(id, Node::terminate).await?.context("the node does not run")?;
+        ensure!(status.success(), "node {id}, signalled to stop, ended with {status}");
+        Ok(())
     }
 
     /// Kills a removed member's process and forgets the node.
@@ -362,12 +331,7 @@ impl Cluster {
     /// # Errors
     /// `kill` fails.
     pub fn signal(&self, id: u64, name: &str) -> Result<()> {
-        let pid = self.nodes.lock().get(&id).and_then(|node| node.child.as_ref().map(Child::id));
-        if let Some(pid) = pid {
-            let status = Command::new("kill").args([name, &pid.to_string()]).status()?;
-            ensure!(status.success(), "kill {name} {pid}: {status}");
-        }
-        Ok(())
+        self.node(id)?.signal(name)
     }
 
     /// Sends a request to a node.
@@ -382,26 +346,18 @@ impl Cluster {
         ask(&self.address(id), KEY, api_request).await
     }
 
-    /// Waits until a node is ready.
+    /// Waits until a node is ready, with or without a majority.
     ///
     /// # Errors
     /// The node ended, or is not ready in time.
     pub async fn wait_ready(&self, id: u64) -> Result<()> {
-        let until = Instant::now() + READY_TIMEOUT;
-        loop {
-            if self
-                .ask(id, ApiRequest::get("/readyz"))
-                .await
-                .is_ok_and(|answer| answer.status == 200)
-            {
-                return Ok(());
-            }
-            if let Some((ended, log)) = self.find_ended().filter(|(ended, _)| *ended == id) {
-                bail!("node {ended} ended: {log}");
-            }
-            ensure!(Instant::now() < until, "node {id} is not ready within {READY_TIMEOUT:?}");
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
+        self.wait(id, Node::wait_ready).await
+    }
+
+    /// Runs a blocking wait of the launcher on another thread, so that links and clients go on.
+    async fn wait<T: Send + 'static>(&self, id: u64, wait: fn(&Node) -> Result<T>) -> Result<T> {
+        let node = self.node(id)?;
+        tokio::task::spawn_blocking(move || wait(&node)).await?
     }
 
     /// Returns the catalogue's whole history from a node, oldest first.

@@ -4,10 +4,11 @@
 
 pub mod cluster;
 pub mod http;
+pub mod launcher;
 pub mod layout;
-pub mod ports;
 pub mod setup;
 pub mod story;
 pub mod tally;
 
+pub use launcher::ports;
 pub use verdict_links::{distance, links, topology};

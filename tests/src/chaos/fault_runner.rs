@@ -102,7 +102,7 @@ impl FaultRunner {
             if self.cluster().is_running(id) {
                 self.cluster().signal(id, "-CONT")?;
             } else {
-                self.cluster().restart(id)?;
+                self.cluster().spawn(id)?;
             }
         }
         Ok(())
@@ -121,7 +121,7 @@ impl FaultRunner {
             }
             Fault::ColdStartAlone => {
                 self.kill_all();
-                self.cluster().restart(roles.follower)?;
+                self.cluster().spawn(roles.follower)?;
                 // The node counts as isolated once it responds.
                 self.cluster().wait_ready(roles.follower).await?;
                 self.record_fault(step, &[roles.follower]);
@@ -282,7 +282,8 @@ impl FaultRunner {
         self.record_fault(step, &[]);
         for id in self.cluster().ids() {
             self.cluster().terminate(id).await?;
-            self.cluster().restart(id)?;
+            // An operator waits for nothing but `/readyz`.
+            self.cluster().spawn(id)?;
             self.cluster().wait_ready(id).await?;
         }
         Ok(())
@@ -295,7 +296,7 @@ impl FaultRunner {
             tokio::time::sleep(Duration::from_millis(step.choice % 600)).await;
             self.cluster().kill(roles.leader);
             tokio::time::sleep(Duration::from_millis(step.hold_ms)).await;
-            self.cluster().restart(roles.leader)
+            self.cluster().spawn(roles.leader)
         };
         let (joined, restarted) = tokio::join!(
             self.cluster().join(roles.follower, step.choice.is_multiple_of(2)),

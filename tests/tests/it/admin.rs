@@ -83,31 +83,10 @@ impl Operator {
         self.path(&file)
     }
 
-    /// Starts a new node that joins the cluster with a token. `place` is its position after the
-    /// others.
+    /// Starts a new node that joins the cluster with a token, and waits until it can be used. `place`
+    /// is its position after the others.
     pub fn join(&mut self, place: u16, token: &str) {
-        let port = self.cluster.port(place);
-        let data = self.path(&format!("joined-{place}"));
-        let settings = format!(
-            "[node]\nid = {place}\ndata_dir = {data:?}\n\n[http]\naddress = \"127.0.0.1:{port}\"\n\n\
-             [cluster]\njoin = {token:?}\n\n[[keys]]\nname = \"cluster\"\nrole = \"operator\"\n\
-             sha256 = \"{}\"\n",
-            // The new node may become the leader, so it must accept the key that clients use.
-            verdict_config::model::sha256_hex(self.cluster.key.as_bytes())
-        );
-        let file = self.path(&format!("joined-{place}.toml"));
-        std::fs::write(&file, settings).unwrap();
-        let log = std::fs::File::create(self.path(&format!("joined-{place}.log"))).unwrap();
-        let node = Command::new(VERDICT)
-            .args(["node", "--config"])
-            .arg(file)
-            .current_dir(self.cluster.folder.path())
-            .stdin(Stdio::null())
-            .stdout(log.try_clone().unwrap())
-            .stderr(log)
-            .spawn()
-            .expect("the node starts");
-        self.cluster.add_child(node);
+        self.cluster.add(place, &format!("join = {token:?}"));
     }
 
     pub fn token(&self) -> String {

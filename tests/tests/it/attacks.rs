@@ -2,7 +2,6 @@
 //! the identity from a state folder.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,9 +11,10 @@ use verdict_consensus::peers::{JoinRequest, PeerClients, PeerClientsOptions, Sto
 use verdict_consensus::{
     Author, Change, ChangeSet, NodeAttributes, Peer, PeerChannel, PeerError, PeerTransport, Propose,
 };
+use verdict_harness::cluster::CLOCK_FILE;
 
 use crate::cluster::harness::Cluster;
-use crate::process::{VERDICT, eventually};
+use crate::process::eventually;
 
 /// Start of the response to what only a voter may send.
 pub const NO_VOTER: [u8; 2] = [0, 5];
@@ -179,7 +179,6 @@ fn join_learner(cluster: &mut Cluster, place: u16) -> (u64, PathBuf) {
     let token = token.expect("an answer").body["token"].as_str().expect("a token").to_owned();
     cluster.add(place, &format!("join = {token:?}\n"));
     let node = cluster.nodes.len() - 1;
-    cluster.wait_ready(node);
     let folder = cluster.nodes[node].dir.join("data/identity");
     let node_id = StoredIdentity::load(&folder).unwrap().unwrap().node_id;
     cluster.nodes[node].id = node_id;
@@ -252,7 +251,7 @@ fn a_learner_cannot_lead_and_a_removed_one_can_do_nothing() {
     }
     assert_no_effect(&cluster, &[0, 1, 2], &before, "after-2");
     // The removed node restarts with its old folder.
-    cluster.start(3);
+    cluster.spawn(3);
     says_that_it_was_removed(&cluster, 3);
 }
 
@@ -269,7 +268,7 @@ fn says_that_it_was_removed(cluster: &Cluster, node: usize) {
 
 #[test]
 fn the_ca_is_replaced_after_a_voter_is_removed() {
-    let mut cluster = Cluster::up(3, &["--empty"]);
+    let cluster = Cluster::up(3, &["--empty"]);
     cluster.set_flag(0, "before", "a");
     let leader = cluster.leader(0);
     let gone = (leader + 1) % 3;
@@ -317,7 +316,7 @@ fn the_ca_is_replaced_after_a_voter_is_removed() {
         let is_gone = || !std::fs::read_to_string(&text).expect("an identity").contains(secret);
         assert!(eventually(is_gone, |gone| *gone), "node {node} has the old key");
     }
-    cluster.start(gone);
+    cluster.spawn(gone);
     says_that_it_was_removed(&cluster, gone);
     let before = cluster_state(&cluster, stay[0]);
     assert_no_effect(&cluster, &stay, &before, "at-last");
@@ -330,7 +329,6 @@ fn a_wrong_clock_at_startup_loses_no_data() {
     let ahead = cluster.folder.path().join("clock");
     std::fs::write(&ahead, "0").unwrap();
     cluster.add(1, "");
-    cluster.wait_ready(0);
     for number in 0..20 {
         cluster.set_flag(0, &format!("c{number}"), if number % 2 == 0 { "a" } else { "b" });
     }
@@ -338,7 +336,7 @@ fn a_wrong_clock_at_startup_loses_no_data() {
     cluster.signal(0, "-TERM");
     let two_years = 2_i64 * 365 * 86_400_000;
     std::fs::write(&ahead, two_years.to_string()).unwrap();
-    start_with_clock(&mut cluster, 0, &ahead);
+    cluster.spawn_with(0, &[(CLOCK_FILE, &ahead)]);
     cluster.wait_ready(0);
     let change = json!({ "request_id": "x", "why": "w", "changes": [
         { "kind": "setting", "name": "s", "op": "put", "body": { "n": 1 } }] });
@@ -389,7 +387,7 @@ fn the_time_is_brought_back(cluster: &Cluster, ahead: &Path) {
 
 #[test]
 fn a_node_whose_clock_is_wrong_does_not_lead_while_others_agree() {
-    let mut cluster = Cluster::up(3, &["--empty"]);
+    let cluster = Cluster::up(3, &["--empty"]);
     for number in 0..20 {
         cluster.set_flag(0, &format!("c{number}"), if number % 2 == 0 { "a" } else { "b" });
     }
@@ -399,7 +397,7 @@ fn a_node_whose_clock_is_wrong_does_not_lead_while_others_agree() {
     cluster.signal(leader, "-KILL");
     let ahead = cluster.folder.path().join("clock");
     std::fs::write(&ahead, (2_i64 * 365 * 86_400_000).to_string()).unwrap();
-    start_with_clock(&mut cluster, leader, &ahead);
+    cluster.spawn_with(leader, &[(CLOCK_FILE, &ahead)]);
     cluster.wait_ready(leader);
     // The node with the wrong clock does not lead, and another one does.
     let after = cluster.set_flag(other, "after", "c");
@@ -413,23 +411,6 @@ fn a_node_whose_clock_is_wrong_does_not_lead_while_others_agree() {
     // All nodes restart with a different time. Most voters agree on it, so it is accepted.
     (0..3).for_each(|node| cluster.signal(node, "-KILL"));
     std::fs::write(&ahead, (70_i64 * 86_400_000).to_string()).unwrap();
-    (0..3).for_each(|node| start_with_clock(&mut cluster, node, &ahead));
+    (0..3).for_each(|node| cluster.spawn_with(node, &[(CLOCK_FILE, &ahead)]));
     cluster.set_flag(other, "much-later", "d");
-}
-
-/// Restarts a node with a clock that a file adjusts.
-fn start_with_clock(cluster: &mut Cluster, node: usize, ahead: &Path) {
-    let dir = cluster.nodes[node].dir.clone();
-    let log = std::fs::File::options().append(true).open(dir.join("node.log")).expect("log");
-    let child = Command::new(VERDICT)
-        .args(["node", "--config"])
-        .arg(dir.join("node.toml"))
-        .env(verdict_tests::chaos::cluster::CLOCK_FILE, ahead)
-        .stdin(Stdio::null())
-        .stdout(log.try_clone().expect("log"))
-        .stderr(log)
-        .spawn()
-        .expect("the node starts");
-    cluster.nodes[node].pid = u64::from(child.id());
-    cluster.add_child(child);
 }

@@ -18,8 +18,7 @@ fn with_clock(cluster: &mut Cluster, node: usize, ahead_ms: i64) -> PathBuf {
     let clock = cluster.folder.path().join(format!("clock-{node}"));
     std::fs::write(&clock, ahead_ms.to_string()).unwrap();
     cluster.signal(node, "-TERM");
-    cluster.start_with(node, &[(CLOCK_FILE, &clock)]);
-    cluster.wait_ready(node);
+    cluster.restart_with(node, &[(CLOCK_FILE, &clock)]);
     clock
 }
 

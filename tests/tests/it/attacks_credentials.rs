@@ -142,8 +142,8 @@ fn nothing_is_kept_of_a_learner_that_leaves(mut hostile: Hostile) {
     hostile.cluster.signal(hostile.learner, "-KILL");
     remove_member(&hostile.cluster, 0, kept.node_id);
     // Join again with the used token, without presenting the old certificate.
-    hostile.cluster.add(5, &format!("join = {token}\n"));
-    let node = hostile.cluster.nodes.len() - 1;
+    let node = hostile.cluster.add_stopped(5, &format!("join = {token}\n"));
+    hostile.cluster.spawn(node);
     let log = hostile.cluster.nodes[node].dir.join("node.log");
     let refused = |text: &String| {
         ["the token was used by another node", "the token is not valid here"]
@@ -156,8 +156,8 @@ fn nothing_is_kept_of_a_learner_that_leaves(mut hostile: Hostile) {
     let again = hostile.cluster.folder.path().join("node-6/data/identity");
     std::fs::create_dir_all(&again).unwrap();
     StoredIdentity::joining(&NodeKey::from_pem(&kept.key_pem).unwrap()).save(&again).unwrap();
-    hostile.cluster.add(6, &format!("join = {token}\n"));
-    let node = hostile.cluster.nodes.len() - 1;
+    let node = hostile.cluster.add_stopped(6, &format!("join = {token}\n"));
+    hostile.cluster.spawn(node);
     let log = hostile.cluster.nodes[node].dir.join("node.log");
     let refused = |text: &String| {
         ["was not allocated, or is used up", "the token is not valid here"]
@@ -203,7 +203,6 @@ fn an_order_of_a_removed_voter_or_an_unknown_node_erases_nothing() {
     // A node of another cluster has the same id as a voter of this one.
     let mut other = Cluster::bare();
     other.add(1, "");
-    other.wait_ready(0);
     let stranger = Attacker::with(&other.nodes[0].dir.join("data/identity"));
     for channel in
         [PeerChannel::Raft, PeerChannel::Snapshot, PeerChannel::Forward, PeerChannel::Blob]

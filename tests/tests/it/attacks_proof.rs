@@ -38,7 +38,6 @@ pub fn join_learner(cluster: &mut Cluster, place: u16) -> (usize, PathBuf) {
     let key = format!("[[keys]]\nname = \"local\"\nrole = \"operator\"\nsha256 = \"{hash}\"\n");
     cluster.add(place, &format!("join = {token:?}\n\n{key}"));
     let node = cluster.nodes.len() - 1;
-    cluster.wait_ready(node);
     let folder = cluster.nodes[node].dir.join("data/identity");
     cluster.nodes[node].id = StoredIdentity::load(&folder).unwrap().unwrap().node_id;
     (node, folder)

@@ -46,7 +46,7 @@ fn identity(cluster_id: &str, node_id: u64) -> PeerIdentity {
 
 #[test]
 fn an_unknown_server_at_a_voters_address_removes_no_member() {
-    let mut cluster = Cluster::up(3, &["--empty"]);
+    let cluster = Cluster::up(3, &["--empty"]);
     cluster.set_flag(0, "before", "a");
     let leader = cluster.leader(0);
     let (gone, other) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -65,7 +65,7 @@ fn an_unknown_server_at_a_voters_address_removes_no_member() {
     cluster.set_flag(leader, "with-stranger", "b");
     // There is no leader at first, and each member sees one untrusted voter.
     cluster.signal(leader, "-KILL");
-    cluster.start(leader);
+    cluster.spawn(leader);
     for node in [leader, other] {
         cluster.wait_ready(node);
         cluster.set_flag(node, &format!("led-again-{node}"), "a");

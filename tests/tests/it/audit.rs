@@ -76,7 +76,7 @@ fn the_audit_outlasts_the_history_and_shows_a_flipped_bit() {
         *code == Some(0) && equal.count() == 3
     };
     eventually(|| verify(&operator, &[]), is_everywhere);
-    let file = operator.path("joined-3/audit/000000000000.jsonl");
+    let file = operator.path("node-3/data/audit/000000000000.jsonl");
     let intact = std::fs::read(&file).unwrap();
     flip_bit(&file);
     let is_checked = |(_, report): &(_, Json)| report["members"][2]["head"].is_string();

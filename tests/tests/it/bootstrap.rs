@@ -10,6 +10,7 @@ use serde_json::{Value as Json, json};
 use verdict_config::TimestampMs;
 use verdict_config::time::DAY_MS;
 use verdict_consensus::peers::{NodeKey, StoredIdentity, check_chain_of_node};
+use verdict_harness::launcher;
 use verdict_supervision::clock::now;
 
 use crate::commands::run;
@@ -57,7 +58,9 @@ impl Machine {
     }
 
     fn start(&self) -> Node {
-        Node::spawn(&self.folder, self.addresses[0].clone())
+        let node = Node::spawn(&self.folder, self.addresses[0].clone());
+        node.wait_usable().unwrap();
+        node
     }
 
     /// Waits until `/readyz` is 503 with a cause.
@@ -114,16 +117,6 @@ fn wait_for_list(node: &Node, name: &str) {
     eventually(|| node.get(&format!("/v1/objects/list/{name}")), |it| it.status == 200);
 }
 
-/// A process that never becomes ready.
-struct Waiting(std::process::Child);
-
-impl Drop for Waiting {
-    fn drop(&mut self) {
-        self.0.kill().ok();
-        self.0.wait().ok();
-    }
-}
-
 #[test]
 fn nodes_wait_with_the_cause_until_all_expected_peers_have_the_secret() {
     let root = tempfile::tempdir().unwrap();
@@ -134,9 +127,8 @@ fn nodes_wait_with_the_cause_until_all_expected_peers_have_the_secret() {
         all[0].wait_for_cause("2 of the 3 expected peers answer");
 
         all[2].configure_peers(&all, &SECRET.replace('4', "5"));
-        let mut command = Command::new(VERDICT);
-        command.args(["node", "--config"]).arg(all[2].folder.join("node.toml"));
-        let stranger = Waiting(command.stderr(std::process::Stdio::null()).spawn().unwrap());
+        let stranger = launcher::Node::new(3, &all[2].folder, &all[2].addresses[0], KEY);
+        stranger.spawn(Command::new(VERDICT)).unwrap();
         all[0].wait_for_cause(&format!("{} has another cluster.secret", all[2].addresses[1]));
         all[2].wait_for_cause("1 of the 3");
         drop(stranger);
@@ -203,7 +195,7 @@ fn nodes_that_had_each_founded_a_cluster_before_they_got_peers_report_it() {
     drop(start_all(&all));
     all.iter().for_each(|machine| machine.configure_peers(&all, SECRET));
     let nodes = [all[0].start(), all[1].start()];
-    let logs = || nodes.iter().map(Node::log).collect::<String>();
+    let logs = || nodes.iter().map(|node| node.log()).collect::<String>();
     eventually(logs, |logs| logs.contains("a peer is in another cluster"));
 }
 

@@ -90,7 +90,6 @@ fn a_save_that_cannot_be_applied_yet_is_applied_later() {
     std::fs::write(&ahead, "0").expect("the clock's file");
     std::fs::write(&key_file, &cluster.key).expect("the folder's key");
     cluster.add(1, "");
-    cluster.wait_ready(0);
     cluster.set_flag(0, "before", "a");
     cluster.signal(0, "-TERM");
     // The clock is not confirmed, so the node accepts no change.
@@ -101,7 +100,7 @@ fn a_save_that_cannot_be_applied_yet_is_applied_later() {
         ("VERDICT_NODE_CATALOGUE_DIR", folder.as_path()),
         ("VERDICT_NODE_CATALOGUE_KEY_FILE", key_file.as_path()),
     ];
-    cluster.start_with(0, &settings);
+    cluster.spawn_with(0, &settings);
     cluster.wait_ready(0);
     let log = cluster.nodes[0].dir.join("node.log");
     let read = || std::fs::read_to_string(&log).expect("the log");

@@ -12,7 +12,7 @@ use verdict_tests::chaos::http::{ApiRequest, ApiResponse};
 use verdict_tests::chaos::links::{Corruption, Mode};
 use verdict_tests::chaos::schedule::Fault;
 
-use crate::process::VERDICT;
+use crate::process::{VERDICT, run_alone};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -68,6 +68,7 @@ async fn a_rollback_is_planned_on_the_committed_state_and_rejected_on_a_disconne
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_succeeds_although_connections_to_the_leader_drop_bytes() {
     const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
+    run_alone();
     let folder = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::start(Path::new(VERDICT), folder.path(), 3, 5).await.expect("it starts");
     let mut number = 0;
@@ -117,7 +118,7 @@ async fn a_full_disk_is_reported_with_a_remedy_and_fails_health_until_the_restar
     let healthy = cluster.ask(1, ApiRequest::get("/healthz")).await.expect("an answer");
     assert_eq!(healthy.status, 200);
     cluster.kill(1);
-    cluster.restart_limited(1, 1 << 20).expect("it starts");
+    cluster.spawn_limited(1, 1 << 20).expect("it starts");
     cluster.wait_ready(1).await.expect("it is ready");
     let mut refused = None;
     for number in 0..500 {
@@ -146,8 +147,7 @@ async fn a_full_disk_is_reported_with_a_remedy_and_fails_health_until_the_restar
         assert!(says_what_to_do(&answer.body["status"]), "{path}: {}", answer.body);
     }
     cluster.kill(1);
-    cluster.restart(1).expect("it starts");
-    cluster.wait_ready(1).await.expect("it is ready");
+    cluster.restart(1).await.expect("it starts");
     until_status(&cluster, 1, "/v1/changes", &setting("after", 1), 200).await;
     let healthy = cluster.ask(1, ApiRequest::get("/healthz")).await.expect("an answer");
     assert_eq!(healthy.status, 200);

@@ -4,7 +4,7 @@
 #[path = "cluster/harness.rs"]
 pub mod harness;
 
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use serde_json::{Value as Json, json};
 
@@ -54,7 +54,7 @@ fn a_change_at_any_node_reaches_all_nodes_and_survives_the_leader() {
 
 #[test]
 fn no_acknowledged_change_is_lost_when_all_nodes_end_at_once() {
-    let mut cluster = Cluster::up(3, &["--empty"]);
+    let cluster = Cluster::up(3, &["--empty"]);
     let mut revision = 0;
     for round in 0..10 {
         revision = cluster.set_flag(round % 3, &format!("r{round}"), ["a", "b", "c"][round % 3]);
@@ -64,7 +64,7 @@ fn no_acknowledged_change_is_lost_when_all_nodes_end_at_once() {
     }
     // Two of three nodes are a majority. The third one starts later.
     for node in [2, 1, 0] {
-        cluster.start(node);
+        cluster.spawn(node);
     }
     for node in 0..3 {
         assert_eq!(cluster.flag(node, revision), "a", "node {node}");
@@ -114,20 +114,9 @@ fn a_token_joins_one_member_and_a_majority_always_remains() {
     let token = token.body["token"].as_str().expect("a token").to_owned();
 
     // Two nodes use the same token: one is admitted, the other gets the reason for its rejection.
-    let start = |number: u16| {
-        let dir = cluster.folder.path().join(format!("joiner-{number}"));
-        std::fs::create_dir_all(&dir).expect("folder");
-        let settings = format!(
-            "[node]\ndata_dir = {:?}\n[http]\naddress = \"127.0.0.1:{}\"\n[cluster]\njoin = {token:?}\n",
-            dir.join("data"),
-            cluster.port(2 + number),
-        );
-        std::fs::write(dir.join("node.toml"), settings).expect("settings");
-        let mut command = Command::new(VERDICT);
-        command.args(["node", "--config"]).arg(dir.join("node.toml")).stdin(Stdio::null());
-        command
-    };
-    let mut first = start(1).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("starts");
+    let join = format!("join = {token:?}");
+    let first = cluster.configure(3, &join);
+    first.start(cluster.program.command()).unwrap();
     let member = |id: u64| {
         let members = cluster.get(0, "/v1/admin/members", 0)?.body;
         let peers = members["peers"].as_array()?.clone();
@@ -135,9 +124,7 @@ fn a_token_joins_one_member_and_a_majority_always_remains() {
     };
     let learner = eventually(|| member(3), Option::is_some).expect("a member");
     assert_eq!(learner["voter"], false);
-    let second = start(2).output().expect("the node runs");
-    assert!(!second.status.success());
-    let reported = String::from_utf8_lossy(&second.stderr).into_owned();
+    let reported = cluster.run_node(4, &join);
     assert!(reported.contains("used by another node"), "{reported}");
 
     // A cluster of two voters needs both. A learner can be removed, and its id is not used again.
@@ -145,8 +132,7 @@ fn a_token_joins_one_member_and_a_majority_always_remains() {
     let removed = change("/v1/admin/members/3:remove");
     assert_eq!(removed.status, 200, "{}", removed.body);
     assert!(member(3).is_none());
-    let _ = first.kill();
-    let _ = first.wait();
+    first.kill();
     let last = change("/v1/admin/members/1:remove");
     let rest = change("/v1/admin/members/2:remove");
     assert!(last.status == 200 || rest.status == 200, "one of two may go");
@@ -216,7 +202,7 @@ fn every_node_uses_a_model_uploaded_to_one() {
 
 #[test]
 fn a_disconnected_node_responds_from_its_state_and_marks_it_stale() {
-    let mut cluster = Cluster::up(3, &["--empty"]);
+    let cluster = Cluster::up(3, &["--empty"]);
     let flow = json!({ "request_id": "flow", "why": "a test", "changes": [
         { "kind": "flow", "name": "pay", "op": "put",
           "body": { "flow": "pay", "fields": { "amount": { "type": "int" } } } } ] });
@@ -246,7 +232,8 @@ fn a_disconnected_node_responds_from_its_state_and_marks_it_stale() {
         cluster.signal(node, "-KILL");
     }
     cluster.signal(0, "-KILL");
-    cluster.restart(0);
+    cluster.spawn(0);
+    cluster.wait_ready(0);
     let stale = |answer: &Option<Json>| answer.as_ref().is_some_and(|body| body["stale"] == true);
     eventually(|| decide(&cluster), stale);
     let mut late = flow.clone();
@@ -261,8 +248,8 @@ fn a_disconnected_node_responds_from_its_state_and_marks_it_stale() {
     assert_eq!(refused.status, 503, "{}", refused.body);
 
     // When the others return, the mark disappears and changes are accepted again.
-    cluster.start(1);
-    cluster.start(2);
+    cluster.spawn(1);
+    cluster.spawn(2);
     let fresh = |answer: &Option<Json>| answer.as_ref().is_some_and(|body| body["stale"] == false);
     eventually(|| decide(&cluster), fresh);
     assert_eq!(cluster.set_flag(0, "again", "b"), revision + 1);
@@ -321,7 +308,6 @@ fn a_backup_restores_the_cluster_elsewhere() {
     let settings = std::fs::read_to_string(old.join("node.toml")).expect("settings");
     let settings = settings.replace(&old.display().to_string(), &new.display().to_string());
     std::fs::write(new.join("node.toml"), settings).expect("settings");
-    std::fs::write(new.join("node.log"), "").expect("log");
     let restore = |file: &std::path::Path| {
         let config = new.join("node.toml");
         let mut command = Command::new(VERDICT);
@@ -412,7 +398,7 @@ fn the_only_survivor_recovers_the_cluster_on_request() {
     assert_eq!(cluster.set_flag(2, "alone", "d"), revision + 1);
 
     // A node of the old cluster is rejected and has no effect.
-    cluster.start(0);
+    cluster.spawn(0);
     assert_eq!(cluster.set_flag(2, "still", "a"), revision + 2);
     let members = cluster.get(2, "/v1/admin/members", 0).expect("an answer").body;
     assert_eq!(members["peers"].as_array().map(Vec::len), Some(1), "{members}");

@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::{Value as Json, json};
 use verdict_config::model::sha256_hex;
+use verdict_harness::launcher::Settings;
 
 use crate::cluster::harness::Cluster;
 use crate::process::{VERDICT, eventually};
@@ -72,7 +73,7 @@ fn evidence(cluster: &Cluster, node: usize, revision: u64) -> (BTreeSet<u64>, BT
 
 #[test]
 fn a_model_given_to_a_follower_is_active_once_every_node_has_loaded_it() {
-    let mut cluster = Cluster::up(3, &[]);
+    let cluster = Cluster::up(3, &[]);
     let follower = (cluster.leader(0) + 1) % 3;
     let folder = new_model(&cluster, "fresh-1");
     let pushed = verdict(&cluster, follower, &["model", "push", "--name", "fresh"], &folder);
@@ -104,8 +105,9 @@ fn a_model_given_to_a_follower_is_active_once_every_node_has_loaded_it() {
     let text = std::fs::read_to_string(&settings).expect("settings");
     let text = text.replace("[cluster]\n", "[cluster]\nactivation_wait_ms = 1500\n");
     std::fs::write(&settings, text).expect("settings");
-    cluster.start(broken);
-    cluster.restart(follower);
+    cluster.spawn(broken);
+    cluster.spawn(follower);
+    cluster.wait_ready(follower);
     let alias = json!({ "request_id": "alias", "why": "a test", "changes": [
         { "kind": "alias", "name": "the-fresh", "op": "put", "body": { "model": "fresh" } } ] });
     let put = |cluster: &Cluster| cluster.post(follower, "/v1/changes", &alias, 0);
@@ -228,7 +230,7 @@ fn a_long_list_is_in_the_log_by_its_hash_and_reaches_every_node() {
     std::fs::remove_file(gone).expect("it goes");
     let third = cluster.set_flag(follower, "third", "a");
     for _ in 0..2 {
-        cluster.start(other);
+        cluster.spawn(other);
         let waits = || {
             let answer = cluster.get(other, "/readyz", 0)?;
             Some((answer.status, answer.body["status"].as_str().unwrap_or_default().to_owned()))
@@ -264,32 +266,18 @@ fn a_node_that_joins_later_gets_the_long_list() {
     let revision = put_list(&cluster, 1, "first", &body);
     let token = cluster.post(0, "/v1/admin/tokens", &json!({ "voter": false }), 0).expect("answer");
     let token = token.body["token"].as_str().expect("a token").to_owned();
-    let (dir, port) = (cluster.folder.path().join("joiner"), cluster.port(3));
-    std::fs::create_dir_all(&dir).expect("folder");
-    let settings = format!(
-        "[node]\ndata_dir = {:?}\n[http]\naddress = \"127.0.0.1:{port}\"\n[cluster]\njoin = {token:?}\n",
-        dir.join("data"),
-    );
-    std::fs::write(dir.join("node.toml"), settings).expect("settings");
-    let mut joiner = Command::new(VERDICT)
-        .args(["node", "--config"])
-        .arg(dir.join("node.toml"))
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .expect("the node starts");
+    let joiner = cluster.configure(3, "");
+    let sections = format!("[cluster]\njoin = {token:?}");
+    joiner.write_settings(&Settings { sections: &sections, ..Settings::default() }).unwrap();
+    joiner.spawn(cluster.program.command()).unwrap();
     let read = || {
         // A node without configured API keys creates one.
-        let key = std::fs::read_to_string(dir.join("data/api-key")).ok()?;
-        let request = cluster.agent.get(format!("http://127.0.0.1:{port}/v1/objects/list/long"));
+        let key = std::fs::read_to_string(joiner.dir.join("data/api-key")).ok()?;
+        let request = cluster.agent.get(format!("{}/v1/objects/list/long", joiner.http));
         let request = request.header("X-API-Key", key.trim());
         let answer = request.header("X-Verdict-Min-Revision", revision.to_string()).call();
         let answer = crate::cluster::harness::read_response(answer)?;
         (answer.status == 200).then(|| answer.body["body"].clone())
     };
-    let seen = eventually(read, Option::is_some);
-    let _ = joiner.kill();
-    let _ = joiner.wait();
-    assert_eq!(seen.expect("an answer"), body);
+    assert_eq!(eventually(read, Option::is_some).expect("an answer"), body);
 }

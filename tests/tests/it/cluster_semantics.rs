@@ -3,13 +3,12 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
-use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 
 use crate::cluster::harness::{Cluster, JsonResponse, read_response};
-use crate::process::{VERDICT, eventually};
+use crate::process::eventually;
 
 fn decide_payment(cluster: &Cluster, node: usize, account: &str) -> String {
     let body = json!({ "input": { "amount": 12, "currency": "EUR", "account_id": account,
@@ -66,7 +65,8 @@ fn outbox_entries_reach_a_node_after_it_returns() {
 
     // The node returns. The unit is erased before its first response, and the reported outcomes
     // follow.
-    cluster.restart(2);
+    cluster.spawn(2);
+    cluster.wait_ready(2);
     assert_eq!(replay(&cluster, 2, &erased), Some(410));
     assert_eq!(replay(&cluster, 2, &observed), Some(200));
     let path = format!("/v1/decisions/{observed}");
@@ -101,7 +101,7 @@ fn outbox_entries_reach_a_node_after_it_returns() {
 
 #[test]
 fn a_node_that_starts_alone_marks_its_first_response_stale() {
-    let mut cluster = Cluster::up(3, &["--empty"]);
+    let cluster = Cluster::up(3, &["--empty"]);
     let revision = cluster.set_flag(1, "kept", "b");
     let evaluate = |cluster: &Cluster, path: &str| {
         let request = cluster.agent.post(format!("{}{path}", cluster.nodes[0].http));
@@ -121,12 +121,13 @@ fn a_node_that_starts_alone_marks_its_first_response_stale() {
         cluster.signal(node, "-KILL");
     }
     // The node cannot know how long it was down, whatever the settings.
-    cluster.restart(0);
+    cluster.spawn(0);
+    cluster.wait_ready(0);
     for path in paths {
         let (marked, body) = evaluate(&cluster, path);
         assert!(marked && body["metadata"]["verdict.stale"] == true, "{body}");
     }
-    cluster.start(1);
+    cluster.spawn(1);
     let fresh = || evaluate(&cluster, paths[0]);
     eventually(fresh, |(marked, body)| {
         !marked && body["value"] == "b" && body["metadata"].is_null()
@@ -158,7 +159,7 @@ fn watch(http: &str, key: &str, after: u64, until: u64) -> Vec<u64> {
 
 #[test]
 fn watchers_see_every_revision_once_and_in_order_over_a_lost_leader() {
-    let mut cluster = Cluster::up(3, &["--empty"]);
+    let cluster = Cluster::up(3, &["--empty"]);
     let first = cluster.set_flag(0, "w0", "a");
     let leader = cluster.leader(0);
     let last = first + 20;
@@ -204,27 +205,15 @@ fn watchers_see_every_revision_once_and_in_order_over_a_lost_leader() {
             let variant = ["b", "c", "d", "a"][number % 4];
             cluster.set_flag(survivor, &format!("w{number}"), variant);
         }
-        let settings = cluster.nodes[leader].dir.join("node.toml");
-        let mut again = Command::new(VERDICT)
-            .args(["node", "--config"])
-            .arg(settings)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("the node starts");
+        cluster.spawn(leader);
         let expected: Vec<u64> = (1..=last).collect();
         let seen: Vec<Vec<u64>> =
             watchers.into_iter().map(|watcher| watcher.join().expect("a watcher")).collect();
-        let _ = again.kill();
-        let _ = again.wait();
         for (node, seen) in seen.into_iter().enumerate() {
             assert_eq!(seen, expected, "node {node}");
         }
         assert_eq!(poller.join().expect("a poller"), expected);
     });
-    // A separate process replaced the one that the cluster would stop.
-    cluster.nodes.remove(leader);
 }
 
 #[test]
@@ -295,25 +284,8 @@ fn a_dead_node_is_replaced_by_a_new_one_in_one_operation() {
     assert_eq!(given.status, 200, "{}", given.body);
     let token = given.body["token"].as_str().expect("a token");
 
-    let dir = cluster.folder.path().join("replacement");
-    std::fs::create_dir_all(&dir).expect("folder");
-    let settings = format!(
-        "[node]\ndata_dir = {:?}\n[http]\naddress = \"127.0.0.1:{}\"\n[cluster]\njoin = {token:?}\n\
-         [[keys]]\nname = \"cluster\"\nsha256 = \"{}\"\nrole = \"operator\"\n",
-        dir.join("data"),
-        cluster.port(4),
-        // The new node may become the leader, and a leader accepts only the keys that it knows.
-        verdict_config::model::sha256_hex(cluster.key.as_bytes()),
-    );
-    std::fs::write(dir.join("node.toml"), settings).expect("settings");
-    let mut new = Command::new(VERDICT)
-        .args(["node", "--config"])
-        .arg(dir.join("node.toml"))
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .expect("starts");
+    let new = cluster.configure(4, &format!("join = {token:?}"));
+    new.start(cluster.program.command()).unwrap();
     let voters = || {
         let members = cluster.get(asked, "/v1/admin/members", 0)?.body;
         let peers = members["peers"].as_array()?.clone();
@@ -329,6 +301,4 @@ fn a_dead_node_is_replaced_by_a_new_one_in_one_operation() {
     let next = cluster.set_flag(asked, "after", "b");
     assert_eq!(cluster.flag(asked, next), "b");
     assert!(next > revision);
-    let _ = new.kill();
-    let _ = new.wait();
 }

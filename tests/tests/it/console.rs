@@ -1,10 +1,11 @@
 //! Tests of what the console needs from a node: stored YAML, the one-time link, and the living demo.
 
 use std::io::{BufRead, BufReader};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use serde_json::{Value as Json, json};
 use verdict_config::time::DAY_MS;
+use verdict_harness::launcher::Process;
 
 use crate::commands::run;
 use crate::process::{KEY, Node, VERDICT, eventually, reserve_addresses, write_files};
@@ -81,15 +82,6 @@ fn apply_stores_the_text_and_export_returns_it_without_losing_a_comment() {
     assert_eq!(copy(), own);
 }
 
-struct Dev(Child);
-
-impl Drop for Dev {
-    fn drop(&mut self) {
-        self.0.kill().ok();
-        self.0.wait().ok();
-    }
-}
-
 #[test]
 fn the_living_demo_has_a_labelled_past_and_its_link_signs_in_once() {
     let folder = tempfile::tempdir().unwrap();
@@ -102,8 +94,9 @@ fn the_living_demo_has_a_labelled_past_and_its_link_signs_in_once() {
     for (setting, address) in settings.iter().zip(reserve_addresses()) {
         command.args(["--set", &format!("{setting}={address}")]);
     }
-    let mut dev = Dev(command.spawn().unwrap());
-    let mut lines = BufReader::new(dev.0.stdout.take().unwrap()).lines().map(Result::unwrap);
+    let mut child = command.spawn().unwrap();
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
+    let _dev = Process::Child(child);
     let line = lines.find(|line| line.contains("#token=")).unwrap();
     let (url, token) = line.split_whitespace().nth(1).unwrap().split_once("/ui#token=").unwrap();
 

@@ -77,7 +77,6 @@ fn a_destroyed_node_leaves_its_records_and_counts_but_no_erased_key() {
     // Only the copy has this key.
     assert_eq!(erase(&cluster, "late"), Some((202, true)));
     cluster.add(4, &format!("join = {token:?}"));
-    cluster.wait_ready(3);
 
     // One member inherits the journal, and one other has its copy.
     let places = || (folders(&cluster, "inherited"), folders(&cluster, "copies"));

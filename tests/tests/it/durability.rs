@@ -57,20 +57,13 @@ fn kill_9_loses_no_answered_decision_outcome_or_window_count() {
         let enough = random.random_range(5..60);
         let started = AtomicBool::new(false);
         let acknowledged = std::thread::scope(|scope| {
-            let pid = node.pid();
             let (node, started) = (&node, &started);
             let killer = scope.spawn(move || {
                 // The kill comes after a random number of requests, not after a random time.
                 eventually(|| started.load(Ordering::SeqCst), |started| *started);
                 let probe = node.count_decisions();
                 eventually(|| node.count_decisions(), |count| *count >= probe + enough);
-                assert!(
-                    std::process::Command::new("kill")
-                        .args(["-9", &pid.to_string()])
-                        .status()
-                        .unwrap()
-                        .success()
-                );
+                node.signal("-KILL").unwrap();
             });
             started.store(true, Ordering::SeqCst);
             let acknowledged = write_until_dead(node, "card-1", round);
@@ -170,11 +163,7 @@ fn sigterm_answers_what_was_accepted_and_ends_cleanly() {
             })
             .collect();
         eventually(|| node.count_decisions(), |count| *count > 50);
-        let done = std::process::Command::new("kill")
-            .args(["-TERM", &node.pid().to_string()])
-            .status()
-            .unwrap();
-        assert!(done.success());
+        node.signal("-TERM").unwrap();
         writers.into_iter().flat_map(|writer| writer.join().unwrap()).collect::<BTreeSet<_>>()
     });
     assert_eq!(node.wait(), Some(0));

@@ -1,5 +1,6 @@
 //! Tests of large objects with corrupted files and stalled links, on real nodes.
 
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -111,6 +112,8 @@ async fn a_blob_is_fetched_despite_a_peer_with_corrupt_short_or_stalled_data() {
                 break;
             }
             assert!(attempt < 4, "{fault}: no fetch counted the fault");
+            // Straight to the terminal, because the runner hides the output of a test that passes.
+            writeln!(std::io::stderr(), "{fault}: fetch {attempt} did not meet the fault").unwrap();
         }
     }
 }
@@ -124,7 +127,7 @@ async fn fetch_with_fault(cluster: &Cluster, name: &str, fault: &str, count: &st
     wait_until_served(cluster, third, put.revision).await;
     // Delay the requests to the third node, so that its file can change between two pieces.
     cluster.links.set((away, third), Mode::Delay { ms: 600, jitter_ms: 0 });
-    cluster.restart(away).expect("it starts");
+    cluster.spawn(away).expect("it starts");
     let partial = format!(".partial-{}", put.hash);
     let partial = cluster.dir(away).join("data/blobs/objects").join(partial);
     until_some("the first piece came", async || {
@@ -150,9 +153,8 @@ async fn fetch_with_fault(cluster: &Cluster, name: &str, fault: &str, count: &st
     cluster.wait_ready(away).await.expect("it is ready");
     // The node with the wrong data must detect it by itself, at the latest at its next start.
     cluster.kill(third);
-    cluster.restart(third).expect("it starts");
+    cluster.restart(third).await.expect("it starts");
     wait_until_intact(cluster, third).await;
-    cluster.wait_ready(third).await.expect("it is ready");
     let reported = counts(cluster, third).await;
     let expected = json!(u64::from(fault != "stall"));
     assert_eq!((&reported["damaged"], &reported["repaired"]), (&expected, &expected), "{reported}");
@@ -171,7 +173,7 @@ async fn a_node_detects_and_repairs_a_corrupted_blob_before_serving_it() {
     flip_the_end(&object_path(&cluster, leader, &first.hash));
     cluster.links.set((third, away), Mode::Cut);
     cluster.links.set((away, third), Mode::Cut);
-    cluster.restart(away).expect("it starts");
+    cluster.spawn(away).expect("it starts");
     wait_until_served(&cluster, away, first.revision).await;
     let reported = counts(&cluster, leader).await;
     assert_eq!((&reported["damaged"], &reported["repaired"]), (&json!(1), &json!(1)), "{reported}");
@@ -188,7 +190,7 @@ async fn a_node_detects_and_repairs_a_corrupted_blob_before_serving_it() {
     for node in [leader, away] {
         flip_the_end(&object_path(&cluster, node, &second.hash));
     }
-    cluster.restart(third).expect("it starts");
+    cluster.spawn(third).expect("it starts");
     wait_until_served(&cluster, third, second.revision).await;
     for node in 1..=3 {
         wait_until_intact(&cluster, node).await;

@@ -1,13 +1,13 @@
 //! A real node process in a temporary folder, and a client for it.
 
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::process::Command;
 
 use serde_json::Value as Json;
 use tempfile::TempDir;
-use verdict_harness::ports::PortBlock;
+pub use verdict_harness::launcher::run_alone;
+use verdict_harness::launcher::{self, Settings};
 pub use verdict_test_support::eventually;
 
 /// The program under test.
@@ -16,9 +16,7 @@ pub const VERDICT: &str = env!("CARGO_BIN_EXE_verdict-under-test");
 pub const KEY: &str = "test-key-with-every-role";
 /// API key with the role viewer on test nodes.
 pub const VIEWER_KEY: &str = "test-key-that-only-looks";
-/// Interval between two checks of a condition.
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
-const START_TIMEOUT: Duration = Duration::from_secs(60);
+const NODE_ID: u64 = 7;
 
 /// A response: its status, the headers that tests check, and its body.
 #[derive(Debug)]
@@ -37,24 +35,23 @@ impl TextResponse {
 
 /// A node process. Dropping it kills it.
 pub struct Node {
-    child: Child,
+    launched: launcher::Node,
     pub folder: PathBuf,
     pub address: String,
-    agent: ureq::Agent,
     _temporary: Option<TempDir>,
+}
+
+impl Deref for Node {
+    type Target = launcher::Node;
+
+    fn deref(&self) -> &launcher::Node {
+        &self.launched
+    }
 }
 
 /// Returns three neighbouring addresses that no other test and no outgoing connection will take.
 pub fn reserve_addresses() -> [String; 3] {
-    const NODES_PER_BLOCK: u16 = 33;
-    static BLOCKS: Mutex<(Vec<PortBlock>, u16)> = Mutex::new((Vec::new(), 0));
-    let (blocks, nodes) = &mut *BLOCKS.lock().expect("no panic while claiming");
-    if nodes.is_multiple_of(NODES_PER_BLOCK) {
-        blocks.push(PortBlock::claim().expect("free ports"));
-    }
-    let first = blocks.last().expect("a block").first() + 1 + *nodes % NODES_PER_BLOCK * 3;
-    *nodes += 1;
-    [0, 1, 2].map(|next| format!("127.0.0.1:{}", first + next))
+    launcher::ports::reserve_addresses().expect("free ports")
 }
 
 pub fn write_files(folder: &Path, files: &[(&str, &str)]) {
@@ -69,19 +66,16 @@ impl Node {
     /// Starts a node that serves these catalogue files, and waits until it is ready.
     pub fn start(files: &[(&str, &str)]) -> Self {
         let temporary = tempfile::tempdir().expect("a temporary folder");
-        let folder = temporary.path().to_owned();
-        write_files(&folder.join("catalogue"), files);
-        let mut node = Self::start_in(&folder);
-        node._temporary = Some(temporary);
-        node
+        write_files(&temporary.path().join("catalogue"), files);
+        let node = Self::start_in(temporary.path());
+        Self { _temporary: Some(temporary), ..node }
     }
 
     /// Starts a node without API keys in its settings and with an empty catalogue folder.
     pub fn start_without_keys() -> Self {
         let temporary = tempfile::tempdir().expect("a temporary folder");
-        let mut node = Self::launch(temporary.path(), false);
-        node._temporary = Some(temporary);
-        node
+        let node = Self::launch(temporary.path(), false);
+        Self { _temporary: Some(temporary), ..node }
     }
 
     /// Starts a node in a folder that has a `catalogue`.
@@ -90,33 +84,24 @@ impl Node {
     }
 
     fn launch(folder: &Path, with_keys: bool) -> Self {
-        let [port, ..] = reserve_addresses();
-        let hash = |key: &str| verdict_config::model::sha256_hex(key.as_bytes());
-        let mut config = format!(
-            "[node]\nid = 7\ndata_dir = {data:?}\ncatalogue_dir = {catalogue:?}\n\
-             catalogue_key_file = {key_file:?}\n\
-             [http]\naddress = \"{port}\"\n\
-             [[keys]]\nname = \"tests\"\nsha256 = \"{operator}\"\nrole = \"operator\"\n\
-             [[keys]]\nname = \"viewer\"\nsha256 = \"{viewer}\"\nrole = \"viewer\"\n",
-            operator = hash(KEY),
-            viewer = hash(VIEWER_KEY),
-            data = folder.join("data"),
-            catalogue = folder.join("catalogue"),
-            key_file = folder.join("folder-key"),
-        );
-        std::fs::write(folder.join("folder-key"), KEY).expect("the folder's key");
-        if !with_keys {
-            let before_keys = config.split("[[keys]]").next().unwrap_or_default();
-            let of_folder = |line: &&str| !line.starts_with("catalogue_key_file");
-            config = before_keys.lines().filter(of_folder).collect::<Vec<_>>().join("\n");
+        let [address, ..] = reserve_addresses();
+        let mut node = format!("catalogue_dir = {:?}\n", folder.join("catalogue"));
+        let mut sections = String::new();
+        if with_keys {
+            node += &format!("catalogue_key_file = {:?}", folder.join("folder-key"));
+            let hash = verdict_config::model::sha256_hex(VIEWER_KEY.as_bytes());
+            sections = format!("[[keys]]\nname = \"viewer\"\nsha256 = {hash:?}\nrole = \"viewer\"");
         }
+        let key_name = with_keys.then_some("tests");
+        let settings = Settings { node: &node, key_name, sections: &sections };
+        launcher::Node::new(NODE_ID, folder, &address, KEY).write_settings(&settings).unwrap();
+        std::fs::write(folder.join("folder-key"), KEY).expect("the folder's key");
         std::fs::create_dir_all(folder.join("catalogue")).expect("folder");
-        std::fs::write(folder.join("node.toml"), config).expect("settings");
-        Self::spawn(folder, port)
+        Self::spawn(folder, address)
     }
 
-    /// Starts a node with the settings in `node.toml` of a folder. `address` is the HTTP address in
-    /// them.
+    /// Starts a node with the settings in `node.toml` of a folder, and waits until it is ready.
+    /// `address` is the HTTP address in them.
     pub fn spawn(folder: &Path, address: String) -> Self {
         Self::spawn_with(folder, address, &[])
     }
@@ -129,50 +114,20 @@ impl Node {
     }
 
     /// Starts a node by a command that runs the program with the arguments that are added.
-    pub fn spawn_by(mut command: Command, folder: &Path, address: String) -> Self {
-        let log = std::fs::File::create(folder.join("node.log")).expect("log");
-        let child = command
-            .args(["node", "--config"])
-            .arg(folder.join("node.toml"))
-            .stdin(Stdio::null())
-            .stdout(log.try_clone().expect("log"))
-            .stderr(log)
-            .spawn()
-            .expect("the node starts");
-        let agent = ureq::Agent::config_builder()
-            .http_status_as_error(false)
-            .timeout_global(Some(Duration::from_secs(30)))
-            .build()
-            .new_agent();
-        let mut node = Self { child, folder: folder.to_owned(), address, agent, _temporary: None };
-        node.wait_ready();
-        node
-    }
-
-    fn wait_ready(&mut self) {
-        let limit = Instant::now() + START_TIMEOUT;
-        while Instant::now() < limit {
-            if let Some(status) = self.child.try_wait().expect("waiting works") {
-                panic!("the node ended with {status}:\n{}", self.log());
-            }
-            if self.try_get("/readyz").is_some_and(|response| response.status == 200) {
-                return;
-            }
-            std::thread::sleep(POLL_INTERVAL);
-        }
-        panic!("the node was not ready in {START_TIMEOUT:?}:\n{}", self.log());
-    }
-
-    pub fn log(&self) -> String {
-        std::fs::read_to_string(self.folder.join("node.log")).unwrap_or_default()
+    pub fn spawn_by(command: Command, folder: &Path, address: String) -> Self {
+        std::fs::write(folder.join("node.log"), "").expect("an empty log");
+        let launched = launcher::Node::new(NODE_ID, folder, &address, KEY);
+        launched.spawn(command).unwrap();
+        launched.wait_ready().unwrap();
+        Self { launched, folder: folder.to_owned(), address, _temporary: None }
     }
 
     pub fn pid(&self) -> u32 {
-        self.child.id()
+        self.launched.pid().expect("the node runs")
     }
 
     fn try_get(&self, path: &str) -> Option<TextResponse> {
-        let request = self.agent.get(format!("http://{}{path}", self.address));
+        let request = self.agent.get(format!("{}{path}", self.http));
         request.header("X-API-Key", KEY).call().ok().map(read_response)
     }
 
@@ -186,7 +141,7 @@ impl Node {
     }
 
     pub fn try_post(&self, path: &str, body: &Json) -> Result<TextResponse, ureq::Error> {
-        let request = self.agent.post(format!("http://{}{path}", self.address));
+        let request = self.agent.post(format!("{}{path}", self.http));
         let request = request.header("X-API-Key", KEY).content_type("application/json");
         request.send(serde_json::to_vec(body).expect("JSON")).map(read_response)
     }
@@ -200,7 +155,7 @@ impl Node {
         body: &[u8],
     ) -> TextResponse {
         let mut request = ureq::http::Request::builder();
-        request = request.method(method).uri(format!("http://{}{path}", self.address));
+        request = request.method(method).uri(format!("{}{path}", self.http));
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
@@ -213,8 +168,7 @@ impl Node {
     }
 
     pub fn delete(&self, path: &str) -> TextResponse {
-        let request = self.agent.delete(format!("http://{}{path}", self.address));
-        read_response(request.header("X-API-Key", KEY).call().expect("an answer"))
+        self.request("DELETE", path, &[("X-API-Key", KEY)], &[])
     }
 
     /// Returns the number of decisions since the node's start, from its metrics.
@@ -226,27 +180,17 @@ impl Node {
 
     /// Waits until the process has ended. Returns its exit code.
     pub fn wait(&mut self) -> Option<i32> {
-        self.child.wait().expect("the process ends").code()
+        self.launched.wait_end().unwrap()?.code()
     }
 
     /// Kills the process immediately.
     pub fn kill(&mut self) {
-        self.child.kill().expect("kill works");
-        self.child.wait().expect("the process is gone");
+        self.launched.kill();
     }
 
     /// Stops the process with SIGTERM. Returns its exit code.
     pub fn terminate(&mut self) -> Option<i32> {
-        let done = Command::new("kill").args(["-TERM", &self.pid().to_string()]).status();
-        assert!(done.expect("kill runs").success());
-        self.child.wait().expect("the process ends").code()
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.launched.terminate().unwrap()?.code()
     }
 }
 

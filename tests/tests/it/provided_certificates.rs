@@ -85,7 +85,6 @@ fn nodes_authenticate_with_provided_certificates() {
     // The first certificate defines the cluster's id and the node's id.
     authority.certify(&files(1), &name(1));
     cluster.add(1, &authority.settings(&files(1), ""));
-    cluster.wait_ready(0);
     let members = cluster.get(0, "/v1/admin/members", 0).expect("an answer").body;
     assert_eq!((&members["cluster_id"], &members["node_id"]), (&json!("pay-eu"), &json!(1)));
 
@@ -95,7 +94,6 @@ fn nodes_authenticate_with_provided_certificates() {
         assert_eq!((joins_as, wanted), (u64::from(place), name(u64::from(place))));
         authority.certify(&files(place), &name(joins_as));
         cluster.add(place, &authority.settings(&files(place), &join));
-        cluster.wait_ready(usize::from(place) - 1);
         eventually(|| voters(&cluster), |voters| *voters == usize::from(place));
     }
     let follower = (cluster.leader(0) + 1) % 3;
@@ -156,6 +154,5 @@ fn nodes_authenticate_with_provided_certificates() {
     // The token is still valid for its intended node.
     authority.certify(&files(4), &wanted);
     cluster.add(4, &authority.settings(&files(4), &join));
-    cluster.wait_ready(3);
     eventually(|| voters(&cluster), |voters| *voters == 4);
 }

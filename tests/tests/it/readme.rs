@@ -5,10 +5,11 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Output, Stdio};
 
 use serde_json::Value as Json;
+use verdict_harness::launcher::Process;
+use verdict_test_support::until_blocking;
 use verdict_tests::ports::PortBlock;
 
 use crate::process::VERDICT;
@@ -20,8 +21,6 @@ const CSV_TUTORIAL: &str = "docs/tutorials/csv-to-flow.md";
 const ENCODER_TUTORIAL: &str = "docs/tutorials/encoder.md";
 const HEADING: &str = "## Train and serve";
 const MODELS_HEADING: &str = "## An example that runs";
-const READY_TIMEOUT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Returns the text below a heading, up to the next one.
 fn section<'text>(text: &'text str, heading: &str) -> &'text str {
@@ -113,12 +112,15 @@ impl ReadmeRun {
     }
 
     /// Starts the node and waits until it serves.
-    fn serve(&self, text: &str) -> Served {
+    fn serve(&self, text: &str) -> Process {
         let log = std::fs::File::create(self.path("dev.log")).expect("a log");
         let mut dev = self.command(&format!("exec {text}"));
         dev.stdout(log.try_clone().expect("a log")).stderr(log);
-        let mut node = Served(dev.spawn().expect("the node starts"));
-        wait_until_served(self, &mut node);
+        let mut node = Process::Child(dev.spawn().expect("the node starts"));
+        until_blocking("the node serves", || {
+            assert_eq!(node.status(), None, "the node ended");
+            self.path("verdict-dev/node.json").is_file()
+        });
         node
     }
 
@@ -130,27 +132,6 @@ impl ReadmeRun {
 fn one_document(text: &str, output: &Output) -> Json {
     let printed = String::from_utf8_lossy(&output.stdout);
     serde_json::from_str(&printed).unwrap_or_else(|error| panic!("{text}: {error}: {printed}"))
-}
-
-/// The node, killed on drop.
-struct Served(Child);
-
-impl Drop for Served {
-    fn drop(&mut self) {
-        drop(self.0.kill());
-        drop(self.0.wait());
-    }
-}
-
-fn wait_until_served(readme_run: &ReadmeRun, node: &mut Served) {
-    let until = Instant::now() + READY_TIMEOUT;
-    while !readme_run.path("verdict-dev/node.json").is_file() {
-        if let Some(status) = node.0.try_wait().expect("waiting works") {
-            panic!("the node ended with {status}");
-        }
-        assert!(Instant::now() < until, "the node was not ready in {READY_TIMEOUT:?}");
-        std::thread::sleep(POLL_INTERVAL);
-    }
 }
 
 /// Checks that the model decided every record, using all columns.

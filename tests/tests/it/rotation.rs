@@ -1,7 +1,6 @@
 //! Test of a rotation of the cluster's certificate authority by the command line, during writes.
 
 use std::path::Path;
-use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
@@ -16,7 +15,7 @@ use verdict_test_support::until_blocking;
 
 use crate::admin::Operator;
 use crate::cluster::harness::read_response;
-use crate::process::{VERDICT, eventually};
+use crate::process::eventually;
 
 /// A writer that sends changes one by one to the nodes in turn, repeating each with the same
 /// `request_id` until it is applied.
@@ -304,7 +303,7 @@ fn an_unused_new_ca_can_be_abandoned() {
 
 #[test]
 fn a_restored_cluster_has_its_own_certificate_authority() {
-    let mut operator = Operator::new(1);
+    let operator = Operator::new(1);
     for step in ["install", "use", "remove"] {
         operator.run(&["authority", step]);
         let next = if step == "install" { "use" } else { "remove" };
@@ -315,26 +314,10 @@ fn a_restored_cluster_has_its_own_certificate_authority() {
     // The original operator keeps access, through the key file that the new node completes.
     let restored = operator.path("restored.key");
     std::fs::copy(&operator.key, &restored).unwrap();
-    let port = operator.cluster.port(5);
-    let settings = format!(
-        "[node]\nid = 5\ndata_dir = {:?}\n\n[http]\naddress = \"127.0.0.1:{port}\"\n\n\
-         [admin]\nfirst_key_file = {restored:?}\n\n[[keys]]\nname = \"k\"\nrole = \"operator\"\n\
-         sha256 = \"{}\"\n",
-        operator.path("restored"),
-        "0".repeat(64)
-    );
-    std::fs::write(operator.path("restored.toml"), settings).unwrap();
-    operator.run(&["restore", "saved.tar", "--config", "restored.toml"]);
-    let node = Command::new(VERDICT)
-        .args(["node", "--config", "restored.toml"])
-        .current_dir(operator.cluster.folder.path())
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .expect("the node starts");
-    operator.cluster.add_child(node);
-    let address = format!("127.0.0.1:{}", port + 2);
+    let node = operator.cluster.configure(5, &format!("[admin]\nfirst_key_file = {restored:?}"));
+    operator.run(&["restore", "saved.tar", "--config", "node-5/node.toml"]);
+    node.start(operator.cluster.program.command()).unwrap();
+    let address = format!("127.0.0.1:{}", operator.cluster.port(5) + 2);
     let ask = |arguments: &[&str]| {
         operator.run_with(&restored, &[&["--node", &address][..], arguments].concat())
     };

@@ -91,7 +91,7 @@ fn an_upgrade_is_held_taken_back_repeated_and_released() {
     // After the release the older program refuses the state folder.
     upgrade.cluster.signal(LEARNER, "-TERM");
     upgrade.cluster.program = old;
-    upgrade.cluster.start(LEARNER);
+    upgrade.cluster.spawn(LEARNER);
     eventually(|| upgrade.count_in_logs("VD0702"), |count| *count > 0);
 }
 

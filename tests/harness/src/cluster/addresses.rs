@@ -33,7 +33,7 @@ impl Cluster {
         for (id, text) in settings.range(first..).chain(settings.range(..first)) {
             std::fs::write(self.dir(*id).join("node.toml"), text)?;
             self.terminate(*id).await?;
-            self.restart(*id)?;
+            self.spawn(*id)?;
             self.wait_ready(*id).await?;
         }
         Ok(())
@@ -50,7 +50,7 @@ impl Cluster {
         let file = self.dir(id).join("node.toml");
         std::fs::write(&file, std::fs::read_to_string(&file)?.replace(&line(&old), &line(&new)))?;
         self.kill(id);
-        self.restart(id)?;
+        self.spawn(id)?;
         let until = Instant::now() + READY_TIMEOUT;
         loop {
             let members = self.ask(id, ApiRequest::get("/v1/admin/members")).await;

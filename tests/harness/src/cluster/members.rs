@@ -12,7 +12,7 @@ use crate::http::{ApiRequest, ApiResponse};
 use crate::topology::Place;
 
 impl Cluster {
-    /// Lets a new node join with a token from node `at`. Returns its id once it is ready.
+    /// Lets a new node join with a token from node `at`. Returns its id once it can be used.
     ///
     /// # Errors
     /// There is no token, or the node does not join.
@@ -37,16 +37,22 @@ impl Cluster {
         };
         // The folder's number equals the id that the node gets, unless another node joined
         // meanwhile.
-        let next = (1..=NODES_MAX).find(|id| !self.dir(*id).exists());
-        let id = next.context("no number is left for another node")?;
-        self.set_place(id, place)?;
+        let id = self.add_next_node(place).await?;
         self.write_settings(id, token["token"].as_str().context("a token")?)?;
-        self.spawn(id)?;
-        self.wait_ready(id).await?;
+        self.restart(id).await?;
         let status = self.ask(id, ApiRequest::get("/v1/status")).await;
         let status = status.map_err(|error| anyhow::anyhow!("{error:?}"))?.body;
         let given = status["cluster"]["node_id"].as_u64();
         ensure!(given == Some(id), "node {id} was given the id {given:?}");
+        Ok(id)
+    }
+
+    /// Adds the node with the next number at a place, and returns that number.
+    pub(super) async fn add_next_node(&self, place: Place) -> Result<u64> {
+        let next = (1..=NODES_MAX).find(|id| !self.dir(*id).exists());
+        let id = next.context("no number is left for another node")?;
+        self.add_node(id).await?;
+        self.set_place(id, place)?;
         Ok(id)
     }
 

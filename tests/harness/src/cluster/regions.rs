@@ -40,7 +40,7 @@ impl Cluster {
         ids
     }
 
-    /// Cuts all links between some nodes and the others, until `links.heal()`.
+    /// Cuts all links between some nodes and the others so far, until `links.heal()`.
     pub fn cut_off(&self, ids: &[u64]) {
         for &id in ids {
             for other in (1..=NODES_MAX).filter(|other| !ids.contains(other)) {

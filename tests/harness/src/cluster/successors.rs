@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 
-use super::{Cluster, NODES_MAX};
+use super::Cluster;
 
 const SECRET: &str = "a secret for one run on loopback, long enough";
 
@@ -16,30 +16,26 @@ impl Cluster {
             if !std::fs::read_to_string(self.dir(id).join("node.toml"))?.contains(SECRET) {
                 self.write_settings_with_peers(id, &format!("machine-{id}"))?;
                 self.terminate(id).await?;
-                self.restart(id)?;
-                self.wait_ready(id).await?;
+                self.restart(id).await?;
             }
         }
         Ok(())
     }
 
-    /// Starts an empty node with the name of a lost one. Returns its id once it is ready.
+    /// Starts an empty node with the name of a lost one. Returns its id once it can be used.
     ///
     /// # Errors
     /// The node does not join.
     pub async fn start_successor(&self, lost: u64) -> Result<u64> {
-        let next = (1..=NODES_MAX).find(|id| !self.dir(*id).exists());
-        let id = next.context("no number is left for another node")?;
-        self.set_place(id, self.place(lost).context("a place for the node")?)?;
+        let id = self.add_next_node(self.place(lost).context("a place for the node")?).await?;
         self.write_settings_with_peers(id, &std::fs::read_to_string(self.dir(lost).join("name"))?)?;
-        self.spawn(id)?;
-        self.wait_ready(id).await?;
+        self.restart(id).await?;
         Ok(id)
     }
 
     fn write_settings_with_peers(&self, id: u64, name: &str) -> Result<()> {
         self.write_settings(id, "")?;
-        let address = |id| format!("127.0.0.1:{}", self.port(id) + 1);
+        let address = |id| self.peer_address(id).to_string();
         let peers: Vec<String> = self.ids().into_iter().map(address).collect();
         let file = self.dir(id).join("node.toml");
         let text = std::fs::read_to_string(&file)?

@@ -99,8 +99,7 @@ pub async fn good(shop: &Shop) -> Result<()> {
     shop.decisions(1_000, |call| call.at > killed).await?;
     let held = shop.state(leader % 3 + 1, "good", |_| true).await?;
     ensure!(held["after"]["step"] == 3, "the rollout went on without the data of node {leader}");
-    shop.cluster.restart(leader)?;
-    shop.cluster.wait_ready(leader).await?;
+    shop.cluster.restart(leader).await?;
 
     let end = revision_of(&shop.state(1, "good", |state| state["phase"] == "completed").await?)?;
     shop.show(&["admin", "rollout", "show", "good"])?;

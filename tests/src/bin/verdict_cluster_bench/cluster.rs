@@ -2,11 +2,11 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
-use serde_json::Value as Json;
+use anyhow::{Context, Result};
+use verdict_harness::launcher::{self, Node};
 
 use super::Common;
 use super::http::Client;
@@ -18,18 +18,11 @@ const WAIT_MAX: Duration = Duration::from_secs(120);
 /// architecture.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-pub struct Node {
-    pub id: u64,
-    pub http: SocketAddr,
-    pub pid: u32,
-    dir: PathBuf,
-    /// Set if this program restarted the node.
-    child: Option<Child>,
-}
-
 /// A cluster. Dropping it stops the nodes and removes their state.
 pub struct Cluster {
     pub nodes: Vec<Node>,
+    /// The HTTP address of each node.
+    pub addresses: Vec<SocketAddr>,
     pub key: String,
     program: PathBuf,
     dir: PathBuf,
@@ -46,35 +39,24 @@ impl Cluster {
         if dir.exists() {
             std::fs::remove_dir_all(&dir)?;
         }
-        let port = common.base_port.to_string();
-        let mut command = Command::new(&program);
-        command.args(["cluster", "up", "3", "--json", "--base-port", &port, "--dir"]).arg(&dir);
-        if !demo {
-            command.arg("--empty");
-        }
-        let output = command.stderr(Stdio::inherit()).output();
-        let output = output.with_context(|| format!("starting {}", program.display()))?;
-        ensure!(output.status.success(), "the cluster does not start");
-        let file = std::fs::read(dir.join("cluster.json"))?;
-        let description: Json = serde_json::from_slice(&file)?;
-        let node = |node: &Json| {
-            let http = node["http"].as_str().context("an address")?;
-            Ok(Node {
-                id: node["id"].as_u64().context("an id")?,
-                http: http.trim_start_matches("http://").parse()?,
-                pid: u32::try_from(node["pid"].as_u64().context("a process")?)?,
-                dir: node["dir"].as_str().context("a folder")?.into(),
-                child: None,
-            })
-        };
-        let nodes = description["nodes"].as_array().context("nodes")?;
-        let nodes: Result<Vec<Node>> = nodes.iter().map(node).collect();
-        let key = description["api_key"].as_str().context("a key")?.to_owned();
-        Ok(Self { nodes: nodes?, key, program, dir })
+        let words: &[&str] = if demo { &["3"] } else { &["3", "--empty"] };
+        let nodes = launcher::up(Command::new(&program), &dir, common.base_port, words)?;
+        let addresses =
+            nodes.iter().map(|node| node.address().parse()).collect::<Result<_, _>>()?;
+        let key = nodes.first().context("a node")?.key.clone();
+        Ok(Self { nodes, addresses, key, program, dir })
+    }
+
+    pub fn pid(&self, node: usize) -> Result<u32> {
+        self.nodes[node].pid().context("the node does not run")
+    }
+
+    pub fn pids(&self) -> Vec<u32> {
+        self.nodes.iter().filter_map(Node::pid).collect()
     }
 
     pub fn client(&self, node: usize) -> Client {
-        Client::new(self.nodes[node].http, &self.key)
+        Client::new(self.addresses[node], &self.key)
     }
 
     /// Returns the leader's position among the nodes, as reported by node `asked`.
@@ -93,53 +75,15 @@ impl Cluster {
         anyhow::bail!("no leader")
     }
 
-    pub fn kill(&mut self, node: usize) -> Result<()> {
-        let node = &mut self.nodes[node];
-        let status = Command::new("kill").args(["-KILL", &node.pid.to_string()]).status()?;
-        ensure!(status.success(), "node {} cannot be killed", node.id);
-        match &mut node.child {
-            Some(child) => drop(child.wait()?),
-            // The process is not a child of this program, so poll the kernel until it has ended.
-            None => {
-                let until = Instant::now() + WAIT_MAX;
-                while is_running(node.pid) && Instant::now() < until {
-                    std::thread::sleep(Duration::from_millis(1));
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Starts a killed node. Returns the time until it is ready.
-    pub async fn start(&mut self, node: usize) -> Result<Duration> {
+    /// Starts a killed node, and waits until it can be used. Returns the time until it was ready.
+    pub fn restart(&self, node: usize) -> Result<Duration> {
+        let node = &self.nodes[node];
         let started = Instant::now();
-        let program = self.program.clone();
-        let entry = &mut self.nodes[node];
-        let log = std::fs::OpenOptions::new().append(true).open(entry.dir.join("node.log"))?;
-        let child = Command::new(program)
-            .args(["node", "--config"])
-            .arg(entry.dir.join("node.toml"))
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log)
-            .spawn()?;
-        entry.pid = child.id();
-        entry.child = Some(child);
-        self.ready(node).await?;
-        Ok(started.elapsed())
-    }
-
-    pub async fn ready(&self, node: usize) -> Result<()> {
-        let until = Instant::now() + WAIT_MAX;
-        let mut client = self.client(node);
-        while Instant::now() < until {
-            let answer = client.ask(hyper::Method::GET, "/readyz", hyper::body::Bytes::new());
-            if answer.await.is_ok_and(|(status, _)| status == 200) {
-                return Ok(());
-            }
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-        anyhow::bail!("node {} is not ready", self.nodes[node].id)
+        node.spawn(Command::new(&self.program))?;
+        node.wait_ready()?;
+        let took = started.elapsed();
+        node.wait_usable()?;
+        Ok(took)
     }
 
     /// Waits until all nodes serve the same revision, and returns it.
@@ -164,23 +108,9 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        for node in &mut self.nodes {
-            drop(Command::new("kill").args(["-KILL", &node.pid.to_string()]).output());
-            if let Some(child) = &mut node.child {
-                drop(child.wait());
-            }
-        }
+        self.nodes.clear();
         drop(std::fs::remove_dir_all(&self.dir));
     }
-}
-
-/// Returns whether a process still holds resources such as its ports. A process that no parent
-/// waits for stays as a zombie. Its first thread is a zombie too while other threads still end.
-fn is_running(pid: u32) -> bool {
-    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
-    let is_zombie =
-        |stat: String| stat.rsplit(')').next().unwrap_or_default().trim_start().starts_with('Z');
-    threads > 1 || std::fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|s| !is_zombie(s))
 }
 
 /// Returns the processor time that a process has used, in seconds.

@@ -137,11 +137,11 @@ impl Commits {
             for _ in 0..self.rounds {
                 turn += 1;
                 if let Some(cluster) = &cluster {
-                    let pids: Vec<u32> = cluster.nodes.iter().map(|node| node.pid).collect();
+                    let pids = cluster.pids();
                     let all = self.writers_of(cluster, *writers).await?;
                     self.measure(all, turn, &pids, &mut our).await?;
                     if self.http1 {
-                        let address = |at: usize| cluster.nodes[at % cluster.nodes.len()].http;
+                        let address = |at: usize| cluster.addresses[at % cluster.nodes.len()];
                         let client = |at| Client::new(address(at), &cluster.key);
                         let all = (0..*writers).map(|at| Writer::VerdictHttp1(client(at)));
                         turn += 1;
@@ -175,7 +175,7 @@ impl Commits {
 
     /// Creates writers, spread over the nodes.
     async fn writers_of(&self, cluster: &Cluster, writers: usize) -> Result<Vec<Writer>> {
-        let address = |at: usize| cluster.nodes[at % cluster.nodes.len()].http;
+        let address = |at: usize| cluster.addresses[at % cluster.nodes.len()];
         let mut connections = Vec::new();
         for connection in 0..self.connections.min(writers) {
             connections.push(Multiplexed::connect(address(connection), &cluster.key).await?);

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -13,11 +13,12 @@ use hyper::client::conn::http2::SendRequest;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
+use verdict_harness::launcher::Process;
 
 /// Members of etcd. Dropping this stops them and removes their state.
 pub struct Etcd {
     pub clients: Vec<SocketAddr>,
-    members: Vec<Child>,
+    members: Vec<Process>,
     dir: PathBuf,
 }
 
@@ -55,7 +56,7 @@ impl Etcd {
                 .stderr(log)
                 .spawn()
                 .context("etcd (Debian: etcd-server)")?;
-            etcd.members.push(child);
+            etcd.members.push(Process::Child(child));
             etcd.clients.push(client.trim_start_matches("http://").parse()?);
         }
         let until = Instant::now() + Duration::from_secs(30);
@@ -67,7 +68,7 @@ impl Etcd {
     }
 
     pub fn pids(&self) -> Vec<u32> {
-        self.members.iter().map(Child::id).collect()
+        self.members.iter().map(Process::id).collect()
     }
 
     async fn takes_writes(&self) -> bool {
@@ -84,10 +85,7 @@ impl Etcd {
 
 impl Drop for Etcd {
     fn drop(&mut self) {
-        for member in &mut self.members {
-            drop(member.kill());
-            drop(member.wait());
-        }
+        self.members.clear();
         drop(std::fs::remove_dir_all(&self.dir));
     }
 }

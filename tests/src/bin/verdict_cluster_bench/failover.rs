@@ -30,11 +30,11 @@ impl Default for Failover {
 
 impl Failover {
     pub async fn run(&self, common: &Common) -> Result<Json> {
-        let mut cluster = Cluster::up(common, false)?;
+        let cluster = Cluster::up(common, false)?;
         let mut took_ms = Vec::new();
         for trial in 0..self.trials {
             let leader = cluster.leader(0).await?;
-            cluster.kill(leader)?;
+            cluster.nodes[leader].kill();
             let died = Instant::now();
             let mut writers = JoinSet::new();
             for node in (0..cluster.nodes.len()).filter(|node| *node != leader) {
@@ -44,7 +44,7 @@ impl Failover {
             let first = writers.join_next().await.context("a writer")???;
             took_ms.push(first.duration_since(died).as_secs_f64() * 1_000.0);
             writers.abort_all();
-            cluster.start(leader).await?;
+            cluster.restart(leader)?;
             cluster.settled().await?;
             tokio::time::sleep(BETWEEN_TRIALS).await;
         }

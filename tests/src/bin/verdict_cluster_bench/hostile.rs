@@ -135,7 +135,7 @@ impl Hostile {
     }
 
     fn resident(&self, cluster: &Cluster) -> Result<Vec<f64>> {
-        cluster.nodes.iter().map(|node| Ok(resident_mb(node.pid)?.round())).collect()
+        cluster.pids().into_iter().map(|pid| Ok(resident_mb(pid)?.round())).collect()
     }
 
     /// Sends ten requests per second as an operator: nine on a persistent connection, one on a new

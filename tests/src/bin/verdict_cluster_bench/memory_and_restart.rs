@@ -67,7 +67,7 @@ pub fn flag(number: u64) -> (String, String) {
 
 impl MemoryAndRestart {
     pub async fn run(&self, common: &Common) -> Result<Json> {
-        let mut cluster = Cluster::up(common, false)?;
+        let cluster = Cluster::up(common, false)?;
         let empty_mb = self.memory(&cluster)?;
         let bytes = (0..self.flags).map(|number| flag(number).1.len() as u64).sum::<u64>();
         commits::put_flags(&cluster, Arc::new(flag), 0..self.flags, 64).await?;
@@ -96,8 +96,8 @@ impl MemoryAndRestart {
         let follower = (cluster.leader(0).await? + 1) % cluster.nodes.len();
         let mut ready_ms = Vec::new();
         for _ in 0..self.restarts {
-            cluster.kill(follower)?;
-            ready_ms.push(cluster.start(follower).await?.as_secs_f64() * 1_000.0);
+            cluster.nodes[follower].kill();
+            ready_ms.push(cluster.restart(follower)?.as_secs_f64() * 1_000.0);
             cluster.settled().await?;
         }
         tokio::time::sleep(IDLE).await;
@@ -106,7 +106,7 @@ impl MemoryAndRestart {
             "flag_bytes_mean": bytes / self.flags.max(1), "filling_s": filling_s.round(),
             "resident_mb": {
                 "empty": empty_mb, "with_flags": after_flags_mb, "with_entries": after_entries_mb,
-                "restarted": resident_mb(cluster.nodes[follower].pid)?.round(),
+                "restarted": resident_mb(cluster.pid(follower)?)?.round(),
             },
             "restart_ready_ms": quantiles(ready_ms),
         });
@@ -119,6 +119,6 @@ impl MemoryAndRestart {
     }
 
     fn memory(&self, cluster: &Cluster) -> Result<Vec<f64>> {
-        cluster.nodes.iter().map(|node| resident_mb(node.pid).map(f64::round)).collect()
+        cluster.pids().into_iter().map(|pid| resident_mb(pid).map(f64::round)).collect()
     }
 }

@@ -113,7 +113,7 @@ impl Serving {
     ) -> Result<()> {
         let until = Instant::now() + Duration::from_secs_f64(self.seconds);
         let decided = Arc::new(AtomicU64::new(0));
-        let before = cpu_seconds(cluster.nodes[node].pid)?;
+        let before = cpu_seconds(cluster.pid(node)?)?;
         let mut tasks = JoinSet::new();
         for connection in 0..self.connections {
             let (mut client, decided) = (cluster.client(node), Arc::clone(&decided));
@@ -139,7 +139,7 @@ impl Serving {
             sum.changes += done??;
         }
         sum.decisions += decided.load(Ordering::Relaxed) as f64;
-        sum.cpu_s += cpu_seconds(cluster.nodes[node].pid)? - before;
+        sum.cpu_s += cpu_seconds(cluster.pid(node)?)? - before;
         Ok(())
     }
 }

@@ -2,18 +2,19 @@
 
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value as Json;
 use tempfile::TempDir;
+use verdict_harness::launcher::Process;
 
 /// A running server. Dropping it kills the process and deletes its state.
 pub struct Server {
     pub address: SocketAddr,
     pub key: String,
-    process: Child,
+    process: Process,
     folder: TempDir,
 }
 
@@ -51,11 +52,11 @@ impl Server {
         let mut command = Command::new("taskset");
         command.args(["-c", "0"]).arg(std::path::absolute(program)?).args(arguments);
         command.current_dir(&folder).stdout(Stdio::null()).stderr(std::fs::File::create(&log)?);
-        let process = command.spawn().context("starting taskset")?;
+        let process = Process::Child(command.spawn().context("starting taskset")?);
         let mut server = Self { address, key: String::new(), process, folder };
         let deadline = Instant::now() + Duration::from_secs(60);
         while server.get("/readyz").is_err() {
-            let may_start = Instant::now() < deadline && server.process.try_wait()?.is_none();
+            let may_start = Instant::now() < deadline && server.process.status().is_none();
             ensure!(may_start, "the server did not start: {}", std::fs::read_to_string(&log)?);
             std::thread::sleep(Duration::from_millis(20));
         }
@@ -85,11 +86,4 @@ pub fn number_after(text: &str, beginning: &str) -> Result<f64> {
     let rest = text.lines().find_map(|line| line.strip_prefix(beginning));
     let number = rest.and_then(|rest| rest.split_whitespace().next()?.parse().ok());
     number.with_context(|| format!("no line begins with {beginning}"))
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
 }

@@ -108,16 +108,16 @@ impl FaultRunner {
         }
         self.cluster().links.set((away, third), Mode::Cut);
         self.cluster().links.set((third, away), Mode::Cut);
-        self.cluster().restart(away)?;
+        self.cluster().spawn(away)?;
         self.wait_until_served(away, second.1, Duration::from_millis(2 * step.hold_ms)).await;
         self.cluster().links.heal();
         self.cluster().kill(third);
-        self.cluster().restart(third)?;
+        self.cluster().spawn(third)?;
         if !file(away, &second.0).is_file() {
             // The node caught up through a snapshot, so no node requested the object from the
             // leader. The leader verifies it at its next start.
             self.cluster().kill(leader);
-            self.cluster().restart(leader)?;
+            self.cluster().spawn(leader)?;
         }
         let until = Instant::now() + CONVERGE_TIMEOUT;
         for id in self.cluster().ids() {
@@ -188,7 +188,7 @@ impl FaultRunner {
         self.record_fault(step, &[]);
         self.cluster().kill(one);
         let (bytes, _) = largest_file(&self.cluster().dir(one).join("data"))?;
-        self.cluster().restart_limited(one, bytes + ROOM_BYTES)
+        self.cluster().spawn_limited(one, bytes + ROOM_BYTES)
     }
 
     /// Flips a bit in a follower's log store. The follower must report the corruption and end, or
@@ -203,7 +203,7 @@ impl FaultRunner {
         let place = usize::try_from(step.choice.wrapping_mul(7_919) % length.max(1))?;
         bytes[place] ^= 1 << (step.choice % 8);
         std::fs::write(&path, bytes)?;
-        self.cluster().restart(one)?;
+        self.cluster().spawn(one)?;
         let until = Instant::now() + EXIT_TIMEOUT;
         while Instant::now() < until {
             if let Some((id, log)) = self.cluster().find_ended()

@@ -1,12 +1,12 @@
 //! A cluster of real processes, and a client for it.
 
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
+use std::process::{Child, Command};
 
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
-use verdict_tests::ports::PortBlock;
+use verdict_harness::launcher::{self, Node, Process, Settings};
+use verdict_harness::ports::PortBlock;
 
 use crate::process::{VERDICT, eventually};
 
@@ -24,7 +24,7 @@ impl Program {
     }
 
     pub fn command(&self) -> Command {
-        let mut command = Command::new(&self.path);
+        let mut command = launcher::command(&self.path);
         command.envs(self.version.map(|version| ("UNDER_TEST_VERSION", version.to_string())));
         command
     }
@@ -32,36 +32,22 @@ impl Program {
 
 /// A cluster on this machine. Dropping it kills every node.
 pub struct Cluster {
-    pub folder: TempDir,
     pub nodes: Vec<Node>,
+    /// Processes that the test itself started.
+    children: Vec<Process>,
+    /// It is declared after the processes, so it is removed after they have ended.
+    pub folder: TempDir,
     pub key: String,
     pub agent: ureq::Agent,
     /// The program of the nodes that start next.
     pub program: Program,
     /// The ports of its nodes.
     ports: PortBlock,
-    /// Nodes that the test itself started.
-    children: Vec<Child>,
-}
-
-pub struct Node {
-    pub id: u64,
-    pub http: String,
-    pub pid: u64,
-    pub dir: PathBuf,
 }
 
 pub struct JsonResponse {
     pub status: u16,
     pub body: Json,
-}
-
-fn agent() -> ureq::Agent {
-    ureq::Agent::config_builder()
-        .http_status_as_error(false)
-        .timeout_global(Some(Duration::from_secs(30)))
-        .build()
-        .new_agent()
 }
 
 impl Cluster {
@@ -80,101 +66,98 @@ impl Cluster {
         arguments: &[&str],
         variables: &[(&str, &str)],
     ) -> Self {
-        let folder = tempfile::tempdir().expect("a folder");
-        let ports = PortBlock::claim().expect("ports");
-        let port = ports.first().to_string();
-        let output = program
-            .command()
-            .args(["--json", "cluster", "up", &nodes.to_string(), "--base-port", &port])
-            .args(arguments)
-            .envs(variables.iter().copied())
-            .arg("--dir")
-            .arg(folder.path().join("cluster"))
-            .stdin(Stdio::null())
-            .output()
-            .expect("the command runs");
-        let reported = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(output.status.success(), "{reported}");
-        let cluster: Json = serde_json::from_slice(&output.stdout).expect("JSON");
-        let text = |value: &Json| value.as_str().expect("a text").to_owned();
-        let nodes = cluster["nodes"].as_array().expect("nodes").iter().map(|node| Node {
-            id: node["id"].as_u64().expect("an id"),
-            http: text(&node["http"]),
-            pid: node["pid"].as_u64().expect("a pid"),
-            dir: text(&node["dir"]).into(),
-        });
-        Self {
-            nodes: nodes.collect(),
-            key: text(&cluster["api_key"]),
-            agent: agent(),
-            folder,
-            program,
-            ports,
-            children: Vec::new(),
-        }
+        let mut cluster = Self { program, ..Self::bare() };
+        let mut command = cluster.program.command();
+        command.envs(variables.iter().copied());
+        let count = nodes.to_string();
+        let words = [&[count.as_str()], arguments].concat();
+        let dir = cluster.folder.path().join("cluster");
+        cluster.nodes = launcher::up(command, &dir, cluster.ports.first(), &words).unwrap();
+        cluster.key = cluster.nodes[0].key.clone();
+        cluster
     }
 
     /// Creates a cluster without nodes. [`add`](Self::add) starts them one by one.
     pub fn bare() -> Self {
-        let folder = tempfile::tempdir().expect("a folder");
-        let ports = PortBlock::claim().expect("ports");
-        let key = "the-key-of-a-cluster-of-tests".to_owned();
         Self {
-            folder,
             nodes: Vec::new(),
-            key,
-            agent: agent(),
-            program: Program::current(),
-            ports,
             children: Vec::new(),
+            folder: tempfile::tempdir().expect("a folder"),
+            key: "the-key-of-a-cluster-of-tests".to_owned(),
+            agent: launcher::agent(),
+            program: Program::current(),
+            ports: PortBlock::claim().expect("ports"),
         }
     }
 
-    /// Starts the node at a place, counted from 1, with this text in its settings' section
-    /// `cluster`.
+    /// Starts a new node at a place, counted from 1, with this text in its settings' section
+    /// `cluster`. Returns when the node can be used.
     pub fn add(&mut self, place: u16, section: &str) {
         self.add_with(place, section, &[]);
     }
 
     /// Starts a node as [`add`](Self::add) does, with environment variables.
     pub fn add_with(&mut self, place: u16, section: &str, variables: &[(&str, &Path)]) {
-        let dir = self.write_settings(place, section);
-        std::fs::write(dir.join("node.log"), "").expect("log");
-        let http = format!("http://127.0.0.1:{}", self.port(place));
-        self.nodes.push(Node { id: u64::from(place), http, pid: 0, dir });
-        self.start_with(self.nodes.len() - 1, variables);
+        let node = self.add_stopped(place, section);
+        self.restart_with(node, variables);
     }
 
-    /// Runs a node that fails to start, and returns its error output.
+    /// Writes the settings of a new node without starting it, and returns its position.
+    pub fn add_stopped(&mut self, place: u16, section: &str) -> usize {
+        self.nodes.push(self.configure(place, section));
+        self.nodes.len() - 1
+    }
+
+    /// Runs a node that fails to start, and returns its log.
     pub fn run_node(&self, place: u16, section: &str) -> String {
-        let dir = self.write_settings(place, section);
-        let mut command = Command::new(VERDICT);
-        command.args(["node", "--config"]).arg(dir.join("node.toml")).stdin(Stdio::null());
-        let output = command.output().expect("the node runs");
-        let reported = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(!output.status.success(), "{reported}");
-        reported
+        let node = self.configure(place, section);
+        std::fs::write(node.dir.join("node.log"), "").expect("an empty log");
+        node.spawn(self.program.command()).unwrap();
+        let status = node.wait_end().unwrap().expect("an exit status");
+        assert!(!status.success(), "{}", node.log());
+        node.log()
     }
 
-    fn write_settings(&self, place: u16, section: &str) -> PathBuf {
-        let (dir, port) = (self.folder.path().join(format!("node-{place}")), self.port(place));
-        let text = format!(
-            "[node]\nid = {place}\ndata_dir = {data:?}\n\n[http]\naddress = \"127.0.0.1:{port}\"\n\n\
-             [cluster]\n{section}\n[[keys]]\nname = \"tests\"\nrole = \"operator\"\n\
-             sha256 = \"{hash}\"\n",
-            data = dir.join("data"),
-            hash = verdict_config::model::sha256_hex(self.key.as_bytes()),
-        );
-        std::fs::create_dir_all(&dir).expect("folder");
-        std::fs::write(dir.join("node.toml"), text).expect("settings");
-        dir
+    /// Writes the settings of a node at a place. The caller owns the node.
+    pub fn configure(&self, place: u16, section: &str) -> Node {
+        let dir = self.folder.path().join(format!("node-{place}"));
+        let address = format!("127.0.0.1:{}", self.port(place));
+        let node = Node::new(place.into(), &dir, &address, &self.key);
+        let sections = format!("[cluster]\n{section}");
+        let settings = Settings { node: "", key_name: Some("tests"), sections: &sections };
+        node.write_settings(&settings).unwrap();
+        node
     }
 
+    /// Starts a stopped node, and waits until it is ready and its leader reaches it.
+    pub fn restart(&mut self, node: usize) {
+        self.restart_with(node, &[]);
+    }
+
+    /// Restarts a node as [`restart`](Self::restart) does, with environment variables.
+    pub fn restart_with(&mut self, node: usize, variables: &[(&str, &Path)]) {
+        self.nodes[node].start(self.command_with(variables)).unwrap();
+    }
+
+    /// Starts a stopped node, and waits for nothing. It may lack a majority, or fail.
+    pub fn spawn(&self, node: usize) {
+        self.spawn_with(node, &[]);
+    }
+
+    /// Spawns a node with environment variables.
+    pub fn spawn_with(&self, node: usize, variables: &[(&str, &Path)]) {
+        self.nodes[node].spawn(self.command_with(variables)).unwrap();
+    }
+
+    fn command_with(&self, variables: &[(&str, &Path)]) -> Command {
+        let mut command = self.program.command();
+        command.envs(variables.iter().copied());
+        command
+    }
+
+    /// Waits until a node is ready, with or without a majority.
     pub fn wait_ready(&self, node: usize) {
-        eventually(
-            || self.get(node, "/readyz", 0).map(|answer| answer.status),
-            |status| *status == Some(200),
-        );
+        self.nodes[node].wait_ready().unwrap();
     }
 
     /// Returns the HTTP port of the node at a place, counted from 1. A cluster has up to nine
@@ -245,79 +228,21 @@ impl Cluster {
 
     /// Sends a signal. If it ends the process, waits for the end.
     pub fn signal(&self, node: usize, name: &str) {
-        let pid = self.nodes[node].pid.to_string();
-        let done = Command::new("kill").args([name, &pid]).status();
-        assert!(done.expect("kill runs").success());
-        if matches!(name, "-STOP" | "-CONT") {
-            return;
+        self.nodes[node].signal(name).unwrap();
+        if !matches!(name, "-STOP" | "-CONT") {
+            self.nodes[node].wait_end().unwrap();
         }
-        let look = || {
-            let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-            let threads = std::fs::read_dir(format!("/proc/{pid}/task")).ok()?;
-            Some((stat, threads.count()))
-        };
-        // A zombie has ended; its parent ended before and cannot collect it. The ports are still in
-        // use while threads other than the first one run.
-        eventually(look, |look| {
-            look.as_ref().is_none_or(|(stat, threads)| *threads <= 1 && stat.contains(") Z "))
-        });
     }
 
     /// Adds a process that a test started. It ends with the cluster.
     pub fn add_child(&mut self, child: Child) {
-        self.children.push(child);
-    }
-
-    /// Restarts a node without waiting until it is ready.
-    pub fn start(&mut self, node: usize) {
-        self.start_with(node, &[]);
-    }
-
-    /// Restarts a node with environment variables, without waiting until it is ready.
-    pub fn start_with(&mut self, node: usize, variables: &[(&str, &Path)]) {
-        let dir = self.nodes[node].dir.clone();
-        let log = std::fs::File::options().append(true).open(dir.join("node.log")).expect("log");
-        let child = self
-            .program
-            .command()
-            .args(["node", "--config"])
-            .arg(dir.join("node.toml"))
-            .envs(variables.iter().copied())
-            .stdin(Stdio::null())
-            .stdout(log.try_clone().expect("log"))
-            .stderr(log)
-            .spawn()
-            .expect("the node starts");
-        self.nodes[node].pid = u64::from(child.id());
-        self.children.push(child);
-    }
-
-    pub fn restart(&mut self, node: usize) {
-        self.start(node);
-        self.wait_ready(node);
+        self.children.push(Process::Child(child));
     }
 
     pub fn history(&self, node: usize, revision: u64) -> Json {
         let history = self.get(node, "/v1/history?limit=1000", revision).expect("an answer");
         assert_eq!(history.status, 200, "{}", history.body);
         history.body
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for node in &self.nodes {
-            let _ = Command::new("kill").args(["-KILL", &node.pid.to_string()]).output();
-            if std::thread::panicking() {
-                let log = std::fs::read_to_string(node.dir.join("node.log")).unwrap_or_default();
-                let tail = log.lines().rev().take(15).collect::<Vec<_>>();
-                eprintln!("node {}:\n{}", node.id, tail.join("\n"));
-            }
-        }
-        for child in &mut self.children {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
     }
 }
 

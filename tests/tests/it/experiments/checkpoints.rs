@@ -226,8 +226,7 @@ fn a_restore_keeps_ended_results_and_lists_the_loss_of_the_others() {
         json!({ "experiment": "ended", "units_kept": 0, "units_lost": 60, "is_final": true });
     assert_eq!(output["rows"]["experiments"][0], expected);
 
-    cluster.start_with(0, &[("VERDICT_EXPERIMENTS_CHECKPOINT_INTERVAL_MS", Path::new("200"))]);
-    cluster.wait_ready(0);
+    cluster.restart_with(0, &[("VERDICT_EXPERIMENTS_CHECKPOINT_INTERVAL_MS", Path::new("200"))]);
     assert_eq!(with_units(&cluster, 0, "ended", 60)["metrics"], ended["metrics"]);
     traffic(&cluster, 100..110, verb(&cluster, "open", "start"));
     let open = with_units(&cluster, 0, "open", 10);

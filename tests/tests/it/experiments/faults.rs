@@ -150,7 +150,6 @@ fn inject_faults(operator: &mut Operator, load: &Load, batches: u64) {
         |issued| issued["token"].is_string(),
     );
     operator.cluster.add(4, &format!("join = {}\n", issued["token"]));
-    operator.cluster.wait_ready(3);
     load.wait_for_batches(batches / 5);
 }
 

@@ -23,7 +23,6 @@ fn grow(cluster: &mut Cluster, settings: &str) {
         section.insert_str(0, &format!("join = {}", token.body["token"]));
     }
     cluster.add(node as u16 + 1, &section);
-    cluster.wait_ready(node);
 }
 
 /// Starts a voter with learners, so that any node but the first can fail. Also starts the

@@ -1,7 +1,6 @@
 //! Tests of what platforms expect: the delay of a stop, proxies, and writes without a majority.
 
 use std::path::Path;
-use std::process::Command;
 
 use serde_json::json;
 use verdict_harness::cluster::{Cluster, KEY as CLUSTER_KEY};
@@ -14,8 +13,7 @@ fn a_node_fails_its_readiness_and_serves_before_it_drains() {
     let (mut node, _folder) = start("node.drain_delay_ms = 600000");
     let mut stream = Socket::open(&node.address);
     assert_eq!(stream.get("/v1/watch", KEY).status, 200);
-    let sent = Command::new("kill").args(["-TERM", &node.pid().to_string()]).status();
-    assert!(sent.unwrap().success());
+    node.signal("-TERM").unwrap();
     let readiness = eventually(|| node.get("/readyz"), |response| response.status == 503);
     assert_eq!(readiness.json()["status"], "stopping");
 
@@ -99,7 +97,7 @@ async fn a_write_without_a_majority_fails_before_the_timeout_of_the_log() {
         assert!(refused.head.contains("retry-after: 1\r\n"), "{refused:?}");
         // The log's own timeout has another text.
         assert!(refused.body["detail"].to_string().contains("no majority"), "{refused:?}");
-        cluster.restart(2).unwrap();
+        cluster.spawn(2).unwrap();
         eventually(write, |reply| reply.status == 200);
     });
 }

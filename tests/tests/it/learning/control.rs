@@ -7,6 +7,7 @@ use super::support::{
     DRIFTED, admin, assert_refused, feed, install, job_when, learning, send_as, start, trained, up,
 };
 use crate::experiments::support::{change, put, revision_of, send};
+use crate::process::run_alone;
 
 const JOBS: &str = "/v1/learning/jobs";
 
@@ -76,6 +77,7 @@ fn the_budget_the_freeze_and_a_live_job_stop_a_start() {
 
 #[test]
 fn only_an_operator_releases_and_only_an_approver_approves() {
+    run_alone();
     let mut cluster = up(3, &[]);
     let revision = install(&cluster, "trees");
     let members = json!({ "approvers": ["ann"], "labels": { "rate_max": 0.01 } });
@@ -131,6 +133,7 @@ fn only_an_operator_releases_and_only_an_approver_approves() {
 
 #[test]
 fn a_quarantine_stops_a_challenger_and_takes_the_labels_out_of_the_next_set() {
+    run_alone();
     let mut cluster = up(3, &[]);
     let revision = install(&cluster, "trees");
     change(&cluster, &[learning(&json!({ "budget": { "promotions_per_day": 0 } }))]);
@@ -167,6 +170,7 @@ fn a_quarantine_stops_a_challenger_and_takes_the_labels_out_of_the_next_set() {
 
 #[test]
 fn a_trigger_does_not_repeat_a_version_that_was_rolled_back() {
+    run_alone();
     let cluster = up(1, &[]);
     let revision = install(&cluster, "trees");
     feed(&cluster, 0, 0..2_000, &DRIFTED, revision);

@@ -5,9 +5,11 @@ use verdict_test_support::until_blocking;
 
 use super::support::{DRIFTED, feed, install, job_when, learning, start, trained, up};
 use crate::experiments::support::{change, put, send};
+use crate::process::run_alone;
 
 #[test]
 fn a_job_moves_when_its_node_dies_and_its_set_reads_the_copy() {
+    run_alone();
     let mut cluster = up(3, &[("VERDICT_LEARNING_MOVE_AFTER_MS", "6000")]);
     let revision = install(&cluster, "trees");
     change(&cluster, &[learning(&json!({ "approvers": ["ann"] }))]);
@@ -39,6 +41,7 @@ fn a_job_moves_when_its_node_dies_and_its_set_reads_the_copy() {
 
 #[test]
 fn a_job_beyond_its_memory_fails_with_the_key_to_raise() {
+    run_alone();
     let cluster = up(1, &[]);
     let revision = install(&cluster, "trees");
     feed(&cluster, 0, 0..2_000, &DRIFTED, revision);
@@ -50,6 +53,7 @@ fn a_job_beyond_its_memory_fails_with_the_key_to_raise() {
 
 #[test]
 fn a_challenger_that_fails_the_models_suite_never_decides() {
+    run_alone();
     let cluster = up(1, &[]);
     let revision = install(&cluster, "trees");
     feed(&cluster, 0, 0..2_000, &DRIFTED, revision);

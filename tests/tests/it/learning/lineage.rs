@@ -8,10 +8,12 @@ use super::support::{
     DRIFTED, admin, assert_refused, feed, install, job_when, learning, start, trained, up,
 };
 use crate::experiments::support::{change, put, revision_of, send};
+use crate::process::run_alone;
 use crate::rollouts::support::run;
 
 #[test]
 fn each_version_of_a_model_without_an_alias_names_its_origin_and_is_rebuilt() {
+    run_alone();
     let cluster = up(1, &[]);
     install(&cluster, "trees");
     let mut flow = cluster.get(0, "/v1/objects/flow/checkout", 0).unwrap().body["body"].take();

@@ -12,7 +12,7 @@ use crate::cluster::harness::{Cluster, JsonResponse, Program};
 use crate::experiments::support::{change, put, report, revision_of, send};
 use crate::rollouts::support::{pay, run};
 
-/// The longest wait for a job. Its process gets only the time that other tests leave.
+/// The longest wait for a job. Its process gets only idle time, so a test with a job runs alone.
 const JOB_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 

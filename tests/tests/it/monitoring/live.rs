@@ -47,8 +47,7 @@ fn review(cluster: &Cluster, decisions: &[Json], value: &str) {
 fn restart_with(cluster: &mut Cluster, signal: &str, settings: &[(&str, &str)]) {
     cluster.signal(0, signal);
     let settings: Vec<_> = settings.iter().map(|(name, value)| (*name, Path::new(value))).collect();
-    cluster.start_with(0, &settings);
-    cluster.wait_ready(0);
+    cluster.restart_with(0, &settings);
 }
 
 #[test]

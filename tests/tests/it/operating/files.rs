@@ -191,11 +191,10 @@ fn a_renewed_certificate_of_the_http_port_is_served_once_it_is_whole() {
         [(); 2].map(|()| rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap());
     std::fs::write(&chain, old.cert.pem()).unwrap();
     std::fs::write(&key, old.signing_key.serialize_pem()).unwrap();
-    cluster.add_with(
-        1,
-        "",
-        &[("VERDICT_HTTP_TLS_CERTIFICATE", &chain), ("VERDICT_HTTP_TLS_KEY", &key)],
-    );
+    cluster.add_stopped(1, "");
+    // The launcher has no TLS, so the test waits for the node.
+    cluster
+        .spawn_with(0, &[("VERDICT_HTTP_TLS_CERTIFICATE", &chain), ("VERDICT_HTTP_TLS_KEY", &key)]);
     let port = cluster.port(1);
     until_blocking("the old certificate is served", || serves(port, old.cert.der()));
 

@@ -15,9 +15,7 @@ use crate::process::{Node, eventually, write_files};
 #[test]
 fn a_node_survives_sighup() {
     let mut node = Node::start(&[]);
-    assert!(
-        Command::new("kill").args(["-HUP", &node.pid().to_string()]).status().unwrap().success()
-    );
+    node.signal("-HUP").unwrap();
     eventually(|| node.log(), |log| log.contains("SIGHUP"));
     assert_eq!(node.get("/readyz").status, 200);
     assert_eq!(node.terminate(), Some(0));
@@ -28,7 +26,8 @@ fn a_joining_node_responds_to_probes_and_ends_at_sigterm() {
     let mut cluster = Cluster::up(1, &["--empty"]);
     let token = cluster.post(0, "/v1/admin/tokens", &json!({}), 0).unwrap().body;
     cluster.signal(0, "-KILL");
-    cluster.add(2, &format!("join = {}\n", token["token"]));
+    cluster.add_stopped(2, &format!("join = {}\n", token["token"]));
+    cluster.spawn(1);
     let probe = |path| cluster.get(1, path, 0).map(|it| (it.status, it.body["status"].clone()));
     assert_eq!(eventually(|| probe("/healthz"), Option::is_some), Some((200, json!("ok"))));
     assert_eq!(probe("/readyz"), Some((503, json!("starting"))));

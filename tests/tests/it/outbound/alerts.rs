@@ -141,6 +141,6 @@ fn a_dead_voter_has_an_alert_until_it_returns() {
     };
     shop.cluster.signal(dead, "-KILL");
     shop.wait(leader, "/v1/alerts", fires);
-    shop.cluster.start(dead);
+    shop.cluster.restart(dead);
     shop.wait(leader, "/v1/alerts", |list| list["alerts"].is_array() && !fires(list));
 }

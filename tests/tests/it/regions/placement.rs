@@ -279,10 +279,6 @@ fn models_rollouts_and_jobs_wait_for_the_regions_of_their_flow_only() {
     std::fs::write(&obstacle, "no folder").unwrap();
     cluster.start_again(3);
     assert_eq!(evidence(&["eu", "us"]), json!([1, 2]));
-    // A change does not wait for a node that is away, and node 1 connects again only after a pause.
-    let is_reached =
-        |refusal: &ApiResponse| !refusal.body.to_string().contains("cannot be reached");
-    eventually(|| limit(&cluster, "checkout", &["ap"]), is_reached);
     let widening = || limit(&cluster, "checkout", &["eu", "ap"]);
     assert_refused(&widening(), 503, &["VD0611", "node 3"]);
     std::fs::remove_file(&obstacle).unwrap();

@@ -34,16 +34,6 @@ impl Deref for Regions {
     }
 }
 
-impl Drop for Regions {
-    fn drop(&mut self) {
-        for id in self.ids().into_iter().filter(|_| std::thread::panicking()) {
-            let log = std::fs::read_to_string(self.dir(id).join("node.log")).unwrap_or_default();
-            let lines: Vec<&str> = log.lines().collect();
-            eprintln!("node {id}:\n{}", lines[lines.len().saturating_sub(12)..].join("\n"));
-        }
-    }
-}
-
 impl Regions {
     /// Starts the nodes, with an empty catalogue.
     pub fn start(layout: Layout) -> Self {
@@ -148,10 +138,9 @@ impl Regions {
         }
     }
 
-    /// Starts a stopped node, and waits until it is ready.
+    /// Starts a stopped node, and waits until it is ready and its leader reaches it.
     pub fn start_again(&self, id: u64) {
-        self.restart(id).unwrap();
-        self.runtime.block_on(self.wait_ready(id)).unwrap();
+        self.runtime.block_on(self.restart(id)).unwrap();
     }
 
     /// Stops a node with SIGTERM, and waits for its end.
@@ -159,7 +148,7 @@ impl Regions {
         self.runtime.block_on(self.terminate(id)).unwrap();
     }
 
-    /// Lets a new node join, and returns its id once it is ready.
+    /// Lets a new node join, and returns its id once it can be used.
     pub fn add(&self, place: Place) -> u64 {
         self.runtime.block_on(self.join_at(1, place)).unwrap()
     }

@@ -105,7 +105,6 @@ fn samples<const N: usize>(cluster: &Cluster, of: [&Json; N]) -> [Option<Rollout
 fn one_node(settings: &str) -> Cluster {
     let mut cluster = Cluster::bare();
     cluster.add(1, settings);
-    cluster.wait_ready(0);
     cluster
 }
 

@@ -2,11 +2,13 @@
 
 use verdict_harness::story::oracle::{Call, Recording, check};
 
-use crate::process::VERDICT;
+use crate::process::{VERDICT, run_alone};
 
 #[tokio::test(flavor = "multi_thread")]
 #[expect(clippy::print_stdout, reason = "a failed test shows the story so far")]
 async fn the_story_holds_and_its_oracle_finds_forgeries() {
+    // The guardrails judge the latency of good models too.
+    run_alone();
     let story = verdict_harness::story::run(VERDICT.as_ref(), 0, |line| println!("{line}"));
     let recording = story.await.unwrap();
     let broken_by = |forge: &dyn Fn(&mut Recording)| {

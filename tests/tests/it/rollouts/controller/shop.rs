@@ -75,7 +75,6 @@ impl Shop {
                 &section,
                 &[("VERDICT_NODE_REGION", region.as_ref())],
             );
-            cluster.wait_ready(node);
         }
         let shop = Self { cluster, next_card: Cell::new(0) };
         shop.wait(0, "/v1/admin/members", |all| {

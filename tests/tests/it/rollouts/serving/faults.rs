@@ -93,19 +93,19 @@ fn a_node_without_the_challengers_model_serves_the_champion_and_follows_revision
 
 #[test]
 fn a_stale_node_stops_its_canary() {
-    let mut cluster = Cluster::up(3, &[]);
+    let cluster = Cluster::up(3, &[]);
     let run = begin(&cluster, "good");
     for node in 0..3 {
         cluster.signal(node, "-KILL");
     }
-    cluster.start(0);
+    cluster.spawn(0);
     let pay = |cluster: &Cluster| {
         let response = cluster.post(0, "/v1/decisions/checkout", &payment(&run, 7), 0);
         response.map_or(Json::Null, |response| response.body)
     };
     let decision = eventually(|| pay(&cluster), |it| it["stale"] == true);
     assert_eq!((model(&decision), mark(&decision)), ("champion", Some("challenger_stale:next")));
-    cluster.start(1);
+    cluster.spawn(1);
     eventually(|| pay(&cluster), |it| model(it) == "good");
     assert_replays(&cluster, &decision);
 }

@@ -3,8 +3,15 @@
 use std::net::{Ipv4Addr, TcpListener};
 use std::sync::atomic::{AtomicU16, Ordering};
 
+use parking_lot::Mutex;
+use tokio::net::TcpSocket;
+
+use super::turns;
+
 /// Ports in a block. The first port reserves the block.
 const BLOCK: u16 = 100;
+/// Ports of a block that are free to use.
+pub const USABLE_PORTS: u16 = BLOCK - 1;
 
 /// Below the range from which systems assign ports, so that no connection takes a node's port
 /// between two of its runs.
@@ -22,20 +29,20 @@ pub struct PortBlock {
 }
 
 impl PortBlock {
-    /// Claims a block of ports.
+    /// Claims a block of ports. A test first waits while another one runs alone.
     ///
     /// # Errors
     /// No block is free.
     pub fn claim() -> std::io::Result<Self> {
         static NEXT: AtomicU16 = AtomicU16::new(0);
+        turns::share();
         // Each process starts at a different block, so that collisions are rare.
         let start = u16::try_from(std::process::id() % u32::from(BLOCKS)).unwrap_or(0);
         for _ in 0..BLOCKS {
             let index = start.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % BLOCKS;
             let first = LOWEST + index * BLOCK;
-            let listen = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
-            let Ok(held) = listen(first) else { continue };
-            if (first + 1..first + BLOCK).all(|port| listen(port).is_ok()) {
+            let Ok(held) = TcpListener::bind((Ipv4Addr::LOCALHOST, first)) else { continue };
+            if (first + 1..first + BLOCK).all(|port| check_free(port).is_ok()) {
                 return Ok(Self { _held: held, first });
             }
         }
@@ -47,6 +54,33 @@ impl PortBlock {
     pub const fn first(&self) -> u16 {
         self.first
     }
+}
+
+/// Binds a port without listening. A process that another thread starts at this moment has a copy
+/// of the socket for a while, and a listening one would keep the port from a node.
+fn check_free(port: u16) -> std::io::Result<()> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.bind((Ipv4Addr::LOCALHOST, port).into())
+}
+
+/// Returns three neighbouring addresses that stay reserved until this program ends.
+///
+/// # Errors
+/// No block is free.
+pub fn reserve_addresses() -> std::io::Result<[String; 3]> {
+    const NODES_PER_BLOCK: u16 = USABLE_PORTS / 3;
+    static BLOCKS: Mutex<(Vec<PortBlock>, u16)> = Mutex::new((Vec::new(), 0));
+    // Before the lock, which a test that runs alone needs too.
+    turns::share();
+    let (blocks, nodes) = &mut *BLOCKS.lock();
+    if nodes.is_multiple_of(NODES_PER_BLOCK) {
+        blocks.push(PortBlock::claim()?);
+    }
+    let block = &blocks[usize::from(*nodes / NODES_PER_BLOCK)];
+    let first = block.first() + 1 + *nodes % NODES_PER_BLOCK * 3;
+    *nodes += 1;
+    Ok([0, 1, 2].map(|next| format!("127.0.0.1:{}", first + next)))
 }
 
 #[cfg(test)]
