@@ -33,6 +33,8 @@ const EXPLAINED_IN_REGIONS_MAX: usize = 40;
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The part of an episode that is left for its last fault, the loss of a node.
 const LOSS_TIME: Duration = Duration::from_secs(8);
+/// Faults that an episode has even if a busy machine needs longer than its length for them.
+const FAULTS_MIN: usize = 2;
 
 /// Checks that every episode must have made.
 const CHECKED_ALWAYS: [&str; 9] = [
@@ -256,7 +258,8 @@ impl Episode {
         first.retain(|fault| !Fault::ALL.contains(fault));
         let steps =
             schedule(!self.seed, &first).take(first.len()).chain(schedule(self.seed, kinds));
-        for step in steps.take_while(|_| Instant::now() < until).chain(last) {
+        let has_turn = |(done, _): &(usize, _)| *done < FAULTS_MIN || Instant::now() < until;
+        for step in steps.enumerate().take_while(has_turn).map(|(_, step)| step).chain(last) {
             let begun = Instant::now();
             runner.run(step).await?;
             if self.in_regions {
