@@ -9,9 +9,7 @@
 //! difference, so a repeated report sends nothing. Delivery is at least once: a receiver detects a
 //! repetition by the notification's id.
 
-mod address;
 mod alert;
-pub mod outbound;
 mod state;
 mod template;
 mod webhook;

@@ -9,14 +9,14 @@ use base64::engine::general_purpose::STANDARD;
 use parking_lot::Mutex;
 use ring::hmac;
 use serde_json::Value as Json;
-use ureq::http::{Response, Uri};
-use ureq::unversioned::transport::DefaultConnector;
 use verdict_config::settings::{AlertFormat, AlertTarget, AlertsSettings, SecretText};
-use verdict_config::{Fault, TimestampMs};
+use verdict_config::{Code, Fault, TimestampMs};
+use verdict_outbound::{
+    AllowList, Authorities, CallError, Cause, Client, ClientOptions, Proxy, Response, Uri,
+    read_secret,
+};
 
-use crate::address::{AddressRefused, CheckedResolver, Network};
 use crate::alert::{Notification, Sender};
-use crate::outbound::{invalid, read_authority, read_proxy, read_retry_after, read_secret};
 use crate::template;
 
 /// The most signing keys of a target.
@@ -40,11 +40,11 @@ pub struct DeliveryError {
 pub struct Webhook {
     target: AlertTarget,
     settings: AlertsSettings,
-    allowed: Vec<Network>,
+    allowed: AllowList,
     url: Uri,
     keys: Vec<hmac::Key>,
     routing_key: String,
-    agent: ureq::Agent,
+    client: Client,
     /// The URL whose last response had status 410.
     gone: Mutex<Option<Uri>>,
 }
@@ -61,11 +61,7 @@ impl Webhook {
     /// # Errors
     /// The first invalid setting, with its path.
     pub fn open_all(settings: &AlertsSettings) -> Result<Vec<Self>, Fault> {
-        let networks = settings.allow_networks.iter().map(|text| {
-            let message = format!("{text:?} is not a network such as 10.2.0.0/16");
-            Network::parse(text).ok_or_else(|| invalid("alerts.allow_networks", message))
-        });
-        let allowed = networks.collect::<Result<Vec<_>, _>>()?;
+        let allowed = AllowList::new("alerts", &settings.allow_hosts, &settings.allow_networks)?;
         let targets = settings.targets.iter().enumerate().map(|(position, target)| {
             Self::open(target, settings, allowed.clone())
                 .map_err(|fault| fault.under(&format!("alerts.targets[{position}]")))
@@ -76,33 +72,26 @@ impl Webhook {
     fn open(
         target: &AlertTarget,
         settings: &AlertsSettings,
-        allowed: Vec<Network>,
+        allowed: AllowList,
     ) -> Result<Self, Fault> {
-        let url = parse_url(&read_secret("url", &target.url)?, &settings.allow_hosts)?;
-        let proxy = read_proxy("proxy", target.proxy.as_ref())?;
-        let behind_proxy = proxy.is_some().then(|| url.clone());
-        // A redirect would leave the allow-list.
-        let mut config = ureq::Agent::config_builder()
-            .proxy(proxy)
-            .max_redirects(0)
-            .max_idle_connections(0)
-            .http_status_as_error(false)
-            .user_agent("verdict")
-            .timeout_global(Some(Duration::from_millis(settings.timeout_ms)));
-        if let Some(file) = &target.ca_file {
-            config = config.tls_config(read_authority("ca_file", file)?);
-        }
+        let url = allowed.parse_url("url", &read_secret("url", &target.url)?)?;
+        let client = Client::new(&ClientOptions {
+            proxy: Proxy::read("proxy", target.proxy.as_ref())?,
+            authorities: Authorities::read("ca_file", target.ca_file.as_deref())?,
+            only_to: Some(url.clone()),
+            keeps_connections: false,
+            ..ClientOptions::within(Duration::from_millis(settings.timeout_ms))
+        });
         let routing_key = target.routing_key.as_ref().map(|key| read_secret("routing_key", key));
-        let resolver = CheckedResolver { allowed: allowed.clone(), behind_proxy };
         Ok(Self {
             target: target.clone(),
             settings: settings.clone(),
             allowed,
-            url,
+            url: url.url().clone(),
             keys: target.secret.as_ref().map(read_keys).transpose()?.unwrap_or_default(),
             gone: Mutex::default(),
             routing_key: routing_key.transpose()?.unwrap_or_default(),
-            agent: ureq::Agent::with_parts(config.build(), DefaultConnector::default(), resolver),
+            client,
         })
     }
 
@@ -179,27 +168,22 @@ impl Webhook {
             return Ok(());
         }
         let now = UNIX_EPOCH + Duration::from_millis(now.0.try_into().unwrap_or(0));
-        Err(refusal(status, read_retry_after(response.headers(), now)))
+        Err(refusal(status, response.retry_after(now)))
     }
 
-    fn post(
-        &self,
-        id: &str,
-        body: &Json,
-        now: TimestampMs,
-    ) -> Result<Response<ureq::Body>, ureq::Error> {
+    fn post(&self, id: &str, body: &Json, now: TimestampMs) -> Result<Response, CallError> {
         let (body, seconds) = (body.to_string(), now.seconds());
-        let mut request = (self.agent.post(&self.url))
-            .content_type("application/json")
+        let mut request = (self.client.post(&self.url.to_string()))
+            .header("content-type", "application/json")
             .header("webhook-id", id)
-            .header("webhook-timestamp", seconds);
+            .header("webhook-timestamp", &seconds.to_string());
         let signed = format!("{id}.{seconds}.{body}");
         let sign = |key| format!("v1,{}", STANDARD.encode(hmac::sign(key, signed.as_bytes())));
         let signatures: Vec<String> = self.keys.iter().map(sign).collect();
         if !signatures.is_empty() {
-            request = request.header("webhook-signature", signatures.join(" "));
+            request = request.header("webhook-signature", &signatures.join(" "));
         }
-        request.send(&body)
+        request.send(body.as_bytes())
     }
 }
 
@@ -214,37 +198,25 @@ fn refusal(status: u16, retry_after: Option<Duration>) -> DeliveryError {
     DeliveryError { detail, is_rejection: matches!(status, 400 | GONE | 413 | 422), retry_after }
 }
 
-fn describe(error: &ureq::Error) -> String {
+fn describe(error: &CallError) -> String {
     const TLS: &str = "TLS failed: check the receiver's certificate and ca_file";
-    match error {
-        ureq::Error::Io(error) => match error.get_ref() {
-            Some(inner) if inner.is::<AddressRefused>() => inner.to_string(),
-            _ if error.kind() == std::io::ErrorKind::InvalidData => TLS.to_owned(),
-            _ if error.raw_os_error().is_some() => {
-                format!("the connection failed: {}", error.kind())
-            }
-            _ => "the host cannot be resolved or reached".to_owned(),
-        },
-        ureq::Error::ConnectProxyFailed(_) => {
+    match error.cause() {
+        Cause::AddressRefused(address) => format!(
+            "the address {address} is refused: use https and a public address, or add its network \
+             to alerts.allow_networks"
+        ),
+        Cause::Io(error) if error.kind() == std::io::ErrorKind::InvalidData => TLS.to_owned(),
+        Cause::Io(error) if error.raw_os_error().is_some() => {
+            format!("the connection failed: {}", error.kind())
+        }
+        Cause::Io(_) => "the host cannot be resolved or reached".to_owned(),
+        Cause::ProxyRefused => {
             "the proxy refused the connection: check its rules and its password".to_owned()
         }
-        ureq::Error::Timeout(_) => "no response within alerts.timeout_ms".to_owned(),
-        ureq::Error::Tls(_) | ureq::Error::Rustls(_) => TLS.to_owned(),
+        Cause::Timeout => "no response within alerts.timeout_ms".to_owned(),
+        Cause::Tls => TLS.to_owned(),
         _ => "the host sent no valid HTTP response".to_owned(),
     }
-}
-
-fn parse_url(text: &str, allow_hosts: &[String]) -> Result<Uri, Fault> {
-    let url = text.parse::<Uri>().ok().filter(|url| {
-        matches!(url.scheme_str(), Some("http" | "https"))
-            && url.authority().is_some_and(|authority| !authority.as_str().contains('@'))
-    });
-    let url = url.ok_or_else(|| invalid("url", "write https://HOST/PATH, without a user name"))?;
-    let host = url.host().unwrap_or_default();
-    if !allow_hosts.iter().any(|allowed| allowed.eq_ignore_ascii_case(host)) {
-        return Err(invalid("url", "the host is not allowed: add it to alerts.allow_hosts"));
-    }
-    Ok(url)
 }
 
 fn read_keys(secret: &SecretText) -> Result<Vec<hmac::Key>, Fault> {
@@ -256,6 +228,7 @@ fn read_keys(secret: &SecretText) -> Result<Vec<hmac::Key>, Fault> {
         read_secret("secret", secret)?.split_whitespace().map(parse).collect();
     keys.filter(|keys| (1..=KEYS_MAX).contains(&keys.len())).ok_or_else(|| {
         let form = "write whsec_ and 24 to 64 random bytes in base64";
-        invalid("secret", format!("{form}; during a rotation, up to {KEYS_MAX} such keys"))
+        let message = format!("{form}; during a rotation, up to {KEYS_MAX} such keys");
+        Fault::new(Code::SettingsInvalid, "secret", message)
     })
 }

@@ -12,12 +12,14 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use serde_json::Value as Json;
 use tokio::sync::Semaphore;
-use verdict_alerts::outbound::{read_authority, read_proxy, read_secret};
 use verdict_api::{FinishSignOn, SignOnBegun, percent_encode};
 use verdict_cluster::ClusterError;
 use verdict_cluster::keys::digest;
 use verdict_config::settings::{SignOnSettings, is_private_url};
 use verdict_config::{Code, Fault};
+use verdict_outbound::{
+    Authorities, CallError, Client, ClientOptions, Proxy, Response, read_secret,
+};
 
 use self::claims::claim;
 
@@ -26,13 +28,13 @@ const TIMEOUT: Duration = Duration::from_secs(4);
 const RESPONSE_BYTES_MAX: u64 = 1 << 20;
 const SIGN_ONS_MAX: usize = 16;
 
-type Sent = Result<ureq::http::Response<ureq::Body>, ureq::Error>;
+type Sent = Result<Response, CallError>;
 
 /// The provider of the settings.
 pub struct Provider {
     pub(crate) settings: SignOnSettings,
     pub(crate) requests: Arc<Semaphore>,
-    agent: ureq::Agent,
+    client: Client,
 }
 
 pub(crate) fn refused(detail: impl Into<String>) -> ClusterError {
@@ -46,14 +48,9 @@ fn unusable(detail: String) -> ClusterError {
 /// Returns the status and the JSON of a response.
 fn read(what: &str, sent: Sent) -> Result<(u16, Json), ClusterError> {
     let failed =
-        |error: ureq::Error| unusable(format!("The provider's {what} cannot be read: {error}."));
+        |error: CallError| unusable(format!("The provider's {what} cannot be read: {error}."));
     let mut response = sent.map_err(failed)?;
-    let bytes = response
-        .body_mut()
-        .with_config()
-        .limit(RESPONSE_BYTES_MAX)
-        .read_to_vec()
-        .map_err(failed)?;
+    let bytes = response.read(RESPONSE_BYTES_MAX).map_err(failed)?;
     Ok((response.status().as_u16(), serde_json::from_slice(&bytes).unwrap_or_default()))
 }
 
@@ -82,18 +79,14 @@ impl Provider {
         if settings.issuer.is_empty() {
             return Ok(None);
         }
-        let mut config = ureq::Agent::config_builder()
-            .proxy(read_proxy("sign_on.proxy", settings.proxy.as_ref())?)
-            .max_redirects(0)
-            .max_idle_connections(0)
-            .http_status_as_error(false)
-            .user_agent("verdict")
-            .timeout_global(Some(TIMEOUT));
-        if let Some(file) = &settings.ca_file {
-            config = config.tls_config(read_authority("sign_on.ca_file", file)?);
-        }
+        let client = Client::new(&ClientOptions {
+            proxy: Proxy::read("sign_on.proxy", settings.proxy.as_ref())?,
+            authorities: Authorities::read("sign_on.ca_file", settings.ca_file.as_deref())?,
+            keeps_connections: false,
+            ..ClientOptions::within(TIMEOUT)
+        });
         let requests = Arc::new(Semaphore::new(SIGN_ONS_MAX));
-        let provider = Self { settings: settings.clone(), requests, agent: config.build().into() };
+        let provider = Self { settings: settings.clone(), requests, client };
         provider.secret().map(|_| Some(Arc::new(provider)))
     }
 
@@ -109,7 +102,7 @@ impl Provider {
     fn discover(&self) -> Result<Json, ClusterError> {
         let issuer = &self.settings.issuer;
         let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
-        let discovery = read_document("configuration", self.agent.get(url).call())?;
+        let discovery = read_document("configuration", self.client.get(&url).call())?;
         if discovery["issuer"] != *issuer {
             let named = &discovery["issuer"];
             return Err(unusable(format!(
@@ -152,7 +145,7 @@ impl Provider {
     ) -> Result<Json, ClusterError> {
         let (id, secret) =
             (&self.settings.client_id, self.secret().map_err(|it| unusable(it.message))?);
-        let mut post = self.agent.post(endpoint(discovery, "token_endpoint")?);
+        let mut post = self.client.post(endpoint(discovery, "token_endpoint")?);
         let mut form = vec![
             ("grant_type", "authorization_code"),
             ("code", &request.code),
@@ -165,12 +158,12 @@ impl Provider {
                 if methods.is_none_or(|all| all.contains(&"client_secret_basic".into())) =>
             {
                 let pair = format!("{}:{}", percent_encode(id), percent_encode(secret));
-                post = post.header("authorization", format!("Basic {}", STANDARD.encode(pair)));
+                post = post.header("authorization", &format!("Basic {}", STANDARD.encode(pair)));
             }
             Some(secret) => form.extend([("client_id", id.as_str()), ("client_secret", secret)]),
             None => form.push(("client_id", id)),
         }
-        match read("token", post.send_form(form))? {
+        match read("token", post.send_form(&form))? {
             (200, tokens) => Ok(tokens),
             (400..500, error) => Err(refused(format!(
                 "The provider refuses the code: {:.80}.",
@@ -188,7 +181,7 @@ impl Provider {
         let tokens = self.request_tokens(&discovery, request)?;
         let keys = read_document(
             "list of keys",
-            self.agent.get(endpoint(&discovery, "jwks_uri")?).call(),
+            self.client.get(endpoint(&discovery, "jwks_uri")?).call(),
         )?;
         let id_token = tokens["id_token"].as_str().unwrap_or_default();
         let claims = token::verify(id_token, &keys, settings, &nonce_of(&request.verifier));
@@ -202,7 +195,7 @@ impl Provider {
         let Some((url, access)) = endpoint(&discovery, "userinfo_endpoint").ok().zip(access) else {
             return Ok(claims);
         };
-        let asking = self.agent.get(url).header("authorization", format!("Bearer {access}"));
+        let asking = self.client.get(url).header("authorization", &format!("Bearer {access}"));
         let mut all = read_document("user info", asking.call())?;
         if all["sub"] != claims["sub"] {
             return Err(refused(

@@ -1,4 +1,4 @@
-//! A store in an S3-compatible bucket. `rusty_s3` signs the requests, and `ureq` sends them.
+//! A store in an S3-compatible bucket. `rusty_s3` signs the requests, and `verdict_outbound` sends them.
 //!
 //! Credentials come from the settings or the environment. The node asks no metadata service, uses no
 //! proxy and follows no redirect, so it talks only to the endpoint.
@@ -10,11 +10,9 @@ use std::time::Duration;
 
 use rusty_s3::actions::{CreateMultipartUpload, ListObjectsV2};
 use rusty_s3::{Credentials, S3Action, UrlStyle};
-use ureq::http::{Method, Request, Response};
-use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
-use ureq::{Agent, Body, SendBody};
 use verdict_config::settings::{ArchiveSettings, SecretText};
 use verdict_config::{Code, Fault};
+use verdict_outbound::{Authorities, Client, ClientOptions, Method, Response, read_file};
 
 use crate::object::{Backend, Content, Object, StoreError};
 
@@ -25,14 +23,15 @@ const BYTES_PER_SECOND_MIN: u64 = 256 << 10;
 /// A larger file goes up in parts of this size. S3 takes 10,000 parts.
 const PART_BYTES: u64 = 256 << 20;
 const PARTS_MAX: u16 = 10_000;
-const FILE_BYTES_MAX: u64 = 1 << 20;
+/// The largest response that is no object, such as a listing.
+const TEXT_BYTES_MAX: u64 = 10 << 20;
 
 pub(crate) struct Bucket {
     bucket: rusty_s3::Bucket,
     credentials: Credentials,
     /// Empty, or with a slash at its end.
     prefix: String,
-    agent: Agent,
+    client: Client,
     timeout: Duration,
 }
 
@@ -63,16 +62,8 @@ fn invalid(key: &str, message: impl Into<String>) -> Fault {
     Fault::new(Code::SettingsInvalid, format!("archive.{key}"), message.into())
 }
 
-fn read_file(key: &str, file: &str) -> Result<String, Fault> {
-    let text = File::open(file).and_then(|opened| io::read_to_string(opened.take(FILE_BYTES_MAX)));
-    text.map_err(|error| invalid(key, format!("{file} cannot be read: {}", error.kind())))
-}
-
 fn read_secret(key: &str, secret: &SecretText) -> Result<String, Fault> {
-    let text = match secret.expose().strip_prefix("file:") {
-        Some(file) => read_file(key, file)?.trim().to_owned(),
-        None => secret.expose().to_owned(),
-    };
+    let text = verdict_outbound::read_secret(&format!("archive.{key}"), secret)?;
     if text.is_empty() { Err(invalid(key, "the value is empty")) } else { Ok(text) }
 }
 
@@ -82,26 +73,19 @@ fn setting_or(setting: &str, variables: [&str; 2]) -> Option<String> {
     std::iter::once(setting.to_owned()).chain(values).find(|value| !value.is_empty())
 }
 
-fn build_agent(settings: &ArchiveSettings) -> Result<Agent, Fault> {
-    let mut config = Agent::config_builder()
-        .proxy(None)
-        .max_redirects(0)
-        .http_status_as_error(false)
-        .user_agent("verdict")
-        .timeout_connect(Some(Duration::from_millis(settings.timeout_ms)));
+fn build_client(settings: &ArchiveSettings) -> Result<Client, Fault> {
+    let timeout = Duration::from_millis(settings.timeout_ms);
+    let mut options =
+        ClientOptions { connect_timeout: Some(timeout), ..ClientOptions::within(timeout) };
     if !settings.ca_file.is_empty() {
-        let pem = read_file("ca_file", &settings.ca_file)?;
-        let roots = parse_pem(pem.as_bytes()).filter_map(|item| match item {
-            Ok(PemItem::Certificate(certificate)) => Some(certificate),
-            _ => None,
-        });
-        let roots: Vec<_> = roots.collect();
-        if roots.is_empty() {
+        let pem = read_file("archive.ca_file", &settings.ca_file)?;
+        let authorities = Authorities::from_pem(pem.as_bytes());
+        if authorities.is_empty() {
             return Err(invalid("ca_file", "the file has no certificate: give one in PEM"));
         }
-        config = config.tls_config(TlsConfig::builder().root_certs(RootCerts::from(roots)).build());
+        options.authorities = Some(authorities);
     }
-    Ok(config.build().into())
+    Ok(Client::new(&options))
 }
 
 /// Returns the text of the first element with a name in an error response.
@@ -157,7 +141,7 @@ impl Bucket {
             bucket: bucket.ok_or_else(|| invalid("endpoint", advice))?,
             credentials,
             prefix: if prefix.is_empty() { String::new() } else { format!("{prefix}/") },
-            agent: build_agent(settings)?,
+            client: build_client(settings)?,
             timeout: Duration::from_millis(settings.timeout_ms),
         })
     }
@@ -170,34 +154,24 @@ impl Bucket {
         StoreError::at(self.bucket.base_url(), cause)
     }
 
-    fn run(
-        &self,
-        request: ureq::http::Result<Request<SendBody<'_>>>,
-        timeout: Duration,
-    ) -> Result<Response<Body>, StoreError> {
-        let request = request.map_err(|error| self.failed(error))?;
-        let request = self.agent.configure_request(request).timeout_global(Some(timeout)).build();
-        self.agent.run(request).map_err(|error| self.failed(format!("no response ({error})")))
-    }
-
-    fn send(&self, call: Call<'_>) -> Result<Response<Body>, StoreError> {
-        let mut request = Request::builder().method(call.method).uri(call.url);
-        if let Some(range) = &call.range {
-            request = request.header("range", format!("bytes={}-{}", range.start, range.end - 1));
-        }
+    fn send(&self, call: Call<'_>) -> Result<Response, StoreError> {
         let timeout = self.timeout + Duration::from_secs(call.bytes / BYTES_PER_SECOND_MIN);
-        let mut response = match call.body {
+        let mut request = self.client.request(call.method, &call.url).within(timeout);
+        if let Some(range) = &call.range {
+            request = request.header("range", &format!("bytes={}-{}", range.start, range.end - 1));
+        }
+        let sent = match call.body {
+            // S3 takes no chunked body.
             Some(body) => {
-                // S3 takes no chunked body.
-                let request = request.header("content-length", call.bytes);
-                self.run(request.body(SendBody::from_reader(body)), timeout)
+                request.header("content-length", &call.bytes.to_string()).send_stream(body)
             }
-            None => self.run(request.body(SendBody::none()), timeout),
-        }?;
+            None => request.call(),
+        };
+        let mut response = sent.map_err(|error| self.failed(format!("no response ({error})")))?;
         if response.status().is_success() {
             return Ok(response);
         }
-        let xml = response.body_mut().read_to_string().unwrap_or_default();
+        let xml = response.read_text(TEXT_BYTES_MAX).unwrap_or_default();
         let code: String = element(&xml, "Code").chars().take(64).collect();
         Err(match code.as_str() {
             "NoSuchKey" => StoreError::Absent(call.name.to_owned()),
@@ -206,7 +180,7 @@ impl Bucket {
     }
 
     fn send_for_text(&self, call: Call<'_>) -> Result<String, StoreError> {
-        self.send(call)?.body_mut().read_to_string().map_err(|error| self.failed(error))
+        self.send(call)?.read_text(TEXT_BYTES_MAX).map_err(|error| self.failed(error))
     }
 
     /// Returns one page of a listing, and the token of the next.
@@ -252,7 +226,7 @@ impl Bucket {
             let mut part = file.take(length);
             let response =
                 self.send(Call::new(Method::PUT, &action, name).with_body(&mut part, length))?;
-            let tag = response.headers().get("etag").and_then(|tag| tag.to_str().ok());
+            let tag = response.header("etag");
             tag.map(str::to_owned).ok_or_else(|| self.failed("a part got no ETag"))
         };
         let parts = (1..=PARTS_MAX).zip((0..bytes).step_by(part_bytes as usize));
@@ -297,12 +271,11 @@ impl Backend for Bucket {
         };
         let (key, is_part) = (self.key(name), range.is_some());
         let action = self.bucket.get_object(Some(&self.credentials), &key);
-        let mut response =
-            self.send(Call { bytes, range, ..Call::new(Method::GET, &action, name) })?;
-        if is_part && !response.headers().contains_key("content-range") {
+        let response = self.send(Call { bytes, range, ..Call::new(Method::GET, &action, name) })?;
+        if is_part && response.header("content-range").is_none() {
             return Err(self.failed("the server ignores ranges: check archive.endpoint"));
         }
-        let copied = io::copy(&mut response.body_mut().as_reader(), output);
+        let copied = io::copy(&mut response.into_reader(), output);
         copied.map(drop).map_err(|error| self.failed(error))
     }
 

@@ -6,6 +6,8 @@
 
 use std::time::Duration;
 
+use verdict_backoff::BackOff;
+
 use crate::members::NodeId;
 
 /// The shortest time as leader before a transfer.
@@ -57,8 +59,8 @@ pub struct Transfer {
 #[derive(Debug, Clone, Default)]
 pub struct Succession {
     slow_since: Option<Duration>,
-    /// The time of the last transfer, and the shortest time until the next one.
-    last_transfer: Option<(Duration, Duration)>,
+    /// The earliest time of the next transfer, and the pauses after it.
+    next_turn: Option<(Duration, BackOff)>,
 }
 
 impl Succession {
@@ -103,12 +105,13 @@ impl Succession {
 
     /// Returns whether a transfer is allowed now. Transfers in quick succession double the pause.
     fn take_turn(&mut self, now: Duration) -> bool {
-        let pause = match self.last_transfer {
-            Some((at, pause)) if now < at + pause => return false,
-            Some((at, pause)) if now <= at + pause + PAUSE_MAX => (pause * 2).min(PAUSE_MAX),
-            _ => PAUSE_MIN,
+        let mut pauses = match self.next_turn {
+            Some((earliest, _)) if now < earliest => return false,
+            Some((earliest, pauses)) if now <= earliest + PAUSE_MAX => pauses,
+            _ => BackOff::new(PAUSE_MIN, PAUSE_MAX),
         };
-        self.last_transfer = Some((now, pause));
+        let earliest = now + pauses.next_pause();
+        self.next_turn = Some((earliest, pauses));
         true
     }
 }

@@ -23,6 +23,7 @@ use openraft::storage::{RaftStateMachine, Snapshot};
 use openraft::{AnyError, OptionalSend, RaftSnapshotBuilder, SnapshotMeta, StorageIOError};
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use verdict_backoff::BackOff;
 
 use super::blobs::{self, ApplyError, BlobLoader, Blobs};
 use super::probe::{Probe, Step};
@@ -96,7 +97,7 @@ impl StateMachine {
     /// Loads the blobs of an entry from this node or others. It waits until all are present,
     /// because this node cannot continue without them.
     async fn load_blobs(&self, wanted: &BTreeSet<BlobRef>) -> Blobs {
-        let mut pause = FETCH_PAUSE_MIN;
+        let mut pauses = BackOff::new(FETCH_PAUSE_MIN, FETCH_PAUSE_MAX);
         loop {
             let (store, looked_for) = (self.blobs.clone(), wanted.clone());
             let finding = move || blobs::load(store.as_ref(), &looked_for, true);
@@ -114,8 +115,7 @@ impl StateMachine {
                 "an entry waits for a blob: start a node that has it"
             );
             *self.shared.missing_blob.lock() = Some(missing_blob);
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(FETCH_PAUSE_MAX);
+            tokio::time::sleep(pauses.next_pause()).await;
         }
     }
 }

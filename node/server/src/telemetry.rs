@@ -8,10 +8,10 @@ use metrics::{Counter, counter, describe_counter, gauge};
 use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::time::sleep;
 use verdict_actors::Handle;
-use verdict_alerts::outbound::BackOff;
 use verdict_cluster::Cluster;
 use verdict_config::Fault;
 use verdict_config::settings::TelemetrySettings;
+use verdict_outbound::RetryPauses;
 use verdict_supervision::clock;
 use verdict_supervision::spawn;
 use verdict_supervision::supervisor::ChildSpec;
@@ -67,7 +67,7 @@ pub struct Telemetry {
     revision: tokio::sync::watch::Receiver<u64>,
     started: SystemTime,
     metrics_interval: Duration,
-    pauses: BackOff,
+    pauses: RetryPauses,
     traces: Signal,
     metrics: Signal,
     overflowed: Counter,
@@ -112,7 +112,7 @@ impl Telemetry {
             revision: runtime.watch_revision(),
             started: clock::system_time(),
             metrics_interval: Duration::from_millis(settings.metrics_interval_ms),
-            pauses: BackOff::new(Duration::from_millis(settings.timeout_ms) / 4),
+            pauses: RetryPauses::new(Duration::from_millis(settings.timeout_ms) / 4),
             traces: Signal::new("traces"),
             metrics: Signal::new("metrics"),
             overflowed: counter!(DROPPED, "reason" => "queue_full"),

@@ -7,6 +7,7 @@ use std::time::Duration;
 use notify::{RecommendedWatcher, RecursiveMode, Watcher};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
+use verdict_backoff::BackOff;
 use verdict_cli::catalogue_dir::FolderError;
 
 /// Time without changes before the folder is read, because editors save in several steps.
@@ -44,7 +45,7 @@ pub(super) struct Retries {
 #[derive(Debug)]
 struct FailedAttempt {
     message: String,
-    pause: Duration,
+    pauses: BackOff,
     again: Instant,
 }
 
@@ -68,9 +69,10 @@ impl Retries {
     }
 
     fn wait(&mut self, message: String, longest: Duration) {
-        let pause =
-            self.failed.as_ref().map_or(PAUSE_MIN, |failed| (failed.pause * 2).min(longest));
-        self.failed = Some(FailedAttempt { message, pause, again: Instant::now() + pause });
+        let before = self.failed.as_ref().map(|failed| failed.pauses);
+        let mut pauses = before.unwrap_or(BackOff::new(PAUSE_MIN, PAUSE_MAX));
+        let again = Instant::now() + pauses.next_pause_up_to(longest);
+        self.failed = Some(FailedAttempt { message, pauses, again });
     }
 
     /// Records that folder and catalogue match again.
@@ -155,6 +157,7 @@ mod tests {
         assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 60, 60]);
         retries.succeeded();
         retries.failed(&failure());
-        assert_eq!(retries.failed.as_ref().map(|failed| failed.pause), Some(PAUSE_MIN));
+        let pause = retries.failed.as_ref().map(|failed| failed.again - Instant::now());
+        assert_eq!(pause, Some(PAUSE_MIN));
     }
 }

@@ -2,14 +2,13 @@
 
 use std::time::{Duration, SystemTime};
 
-use http::{HeaderMap, HeaderName, HeaderValue, Request, Uri};
+use http::{HeaderMap, HeaderName, HeaderValue, Uri};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 use parking_lot::Mutex;
 use prost::Message;
-use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
-use verdict_alerts::outbound::{read_proxy, read_retry_after};
 use verdict_config::settings::TelemetrySettings;
 use verdict_config::{Code, Fault};
+use verdict_outbound::{Authorities, Cause, Client, ClientOptions, Proxy, read_file};
 
 /// The largest response of a collector.
 const RESPONSE_BYTES_MAX: u64 = 64 << 10;
@@ -43,14 +42,14 @@ impl ExportError {
 #[derive(Debug)]
 pub struct Collector {
     settings: TelemetrySettings,
-    client: Mutex<Client>,
+    connection: Mutex<Connection>,
 }
 
 /// A client for one content of the files in the settings.
 #[derive(Debug, Clone)]
-struct Client {
-    ca_pem: Option<String>,
-    agent: ureq::Agent,
+struct Connection {
+    options: ClientOptions,
+    client: Client,
     headers: HeaderMap,
 }
 
@@ -59,8 +58,7 @@ fn invalid(key: &str, message: impl Into<String>) -> Fault {
 }
 
 fn read(key: &str, path: &str) -> Result<Option<String>, Fault> {
-    let text = (!path.is_empty()).then(|| std::fs::read_to_string(path)).transpose();
-    text.map_err(|error| invalid(key, format!("{path} cannot be read: {}", error.kind())))
+    (!path.is_empty()).then(|| read_file(&format!("telemetry.{key}"), path)).transpose()
 }
 
 fn parse_header(name: &str, value: &[u8]) -> Option<(HeaderName, HeaderValue)> {
@@ -88,25 +86,17 @@ fn headers_of_environment(signal: &str) -> HeaderMap {
     pairs.filter_map(|(name, value)| parse_header(name, &decode_percents(value))).collect()
 }
 
-impl Client {
+impl Connection {
     fn new(settings: &TelemetrySettings) -> Result<Self, Fault> {
-        let ca_pem = read("ca_file", &settings.ca_file)?;
-        let mut config = ureq::Agent::config_builder()
-            .timeout_global(Some(Duration::from_millis(settings.timeout_ms)))
-            .max_redirects(0)
-            .proxy(read_proxy("telemetry.proxy", settings.proxy.as_ref())?)
-            .http_status_as_error(false);
-        if let Some(pem) = &ca_pem {
-            let roots = parse_pem(pem.as_bytes()).filter_map(|item| match item {
-                Ok(PemItem::Certificate(certificate)) => Some(certificate),
-                _ => None,
-            });
-            let roots: Vec<_> = roots.collect();
-            if roots.is_empty() {
-                return Err(invalid("ca_file", "the file has no certificate: give one in PEM"));
-            }
-            config =
-                config.tls_config(TlsConfig::builder().root_certs(RootCerts::from(roots)).build());
+        let pem = read("ca_file", &settings.ca_file)?;
+        let options = ClientOptions {
+            proxy: Proxy::read("telemetry.proxy", settings.proxy.as_ref())?,
+            authorities: pem.map(|pem| Authorities::from_pem(pem.as_bytes())),
+            user_agent: None,
+            ..ClientOptions::within(Duration::from_millis(settings.timeout_ms))
+        };
+        if options.authorities.as_ref().is_some_and(Authorities::is_empty) {
+            return Err(invalid("ca_file", "the file has no certificate: give one in PEM"));
         }
         let mut headers = HeaderMap::new();
         let lines = read("headers_file", &settings.headers_file)?.unwrap_or_default();
@@ -118,52 +108,46 @@ impl Client {
                     invalid("headers_file", format!("line {number}: write `Name: value`"))
                 })?;
         }
-        Ok(Self { ca_pem, agent: config.build().new_agent(), headers })
+        Ok(Self { client: Client::new(&options), options, headers })
     }
 }
 
 impl Collector {
     pub fn new(settings: &TelemetrySettings) -> Result<Self, Fault> {
         settings.endpoint.parse::<Uri>().map_err(|error| invalid("endpoint", error.to_string()))?;
-        Ok(Self { settings: settings.clone(), client: Mutex::new(Client::new(settings)?) })
+        Ok(Self { settings: settings.clone(), connection: Mutex::new(Connection::new(settings)?) })
     }
 
     /// Returns the client for the present files, or the last valid one. A platform may renew them.
-    fn current_client(&self) -> Client {
-        let mut client = self.client.lock();
-        match Client::new(&self.settings) {
-            // The agent keeps its open connection.
-            Ok(next)
-                if next.ca_pem == client.ca_pem
-                    && next.agent.config().proxy() == client.agent.config().proxy() =>
-            {
-                client.headers = next.headers;
-            }
-            Ok(next) => *client = next,
+    fn current_connection(&self) -> Connection {
+        let mut connection = self.connection.lock();
+        match Connection::new(&self.settings) {
+            // The client keeps its open socket.
+            Ok(next) if next.options == connection.options => connection.headers = next.headers,
+            Ok(next) => *connection = next,
             Err(_) => {}
         }
-        client.clone()
+        connection.clone()
     }
 
     /// Makes one attempt. A partial success is an error, so that the node counts it.
     pub fn send(&self, export: &Export, now: SystemTime) -> Result<(), ExportError> {
         let Export { signal, body } = export;
-        let Client { agent, headers, .. } = self.current_client();
+        let Connection { client, headers, .. } = self.current_connection();
         let url = format!("{}/v1/{signal}", self.settings.endpoint.trim_end_matches('/'));
-        let request =
-            Request::post(url).header(http::header::CONTENT_TYPE, "application/x-protobuf");
-        let mut request = request.body(&body[..]).map_err(ExportError::permanent)?;
-        request.headers_mut().extend(headers_of_environment(signal));
-        request.headers_mut().extend(headers);
-        let unanswered =
-            |error| ExportError { is_retryable: true, ..ExportError::permanent(error) };
-        let (head, mut body) = agent.run(request).map_err(unanswered)?.into_parts();
-        let body = body.with_config().limit(RESPONSE_BYTES_MAX).read_to_vec();
-        if !head.status.is_success() {
+        let request = client.post(&url).header("content-type", "application/x-protobuf");
+        let request = request.headers(headers_of_environment(signal)).headers(headers);
+        let mut response = request.send(body).map_err(|error| ExportError {
+            is_retryable: !matches!(error.cause(), Cause::InvalidRequest),
+            ..ExportError::permanent(&error)
+        })?;
+        let body = response.read(RESPONSE_BYTES_MAX);
+        let status = response.status();
+        if !status.is_success() {
             return Err(ExportError {
-                detail: format!("the collector responded with {}", head.status),
-                is_retryable: matches!(head.status.as_u16(), 429 | 502..=504),
-                retry_after: read_retry_after(&head.headers, now),
+                detail: format!("the collector responded with {status}"),
+                is_retryable: matches!(status.as_u16(), 429 | 502..=504),
+                retry_after: response.retry_after(now),
             });
         }
         let body = body.map_err(ExportError::permanent)?;

@@ -29,56 +29,77 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("training", "config drift engines html kernels stats trees"),
     ("trees", "stats"),
     ("windows", "config rules"),
-    ("consensus", "config disk"),
+    ("consensus", "backoff config disk"),
+    ("backoff", ""),
     ("disk", ""),
     (
         "actors",
-        "blobs compiler config consensus decisions drift engines experiments history inference \
-         journal learning monitoring rollouts rules store suites supervision training windows",
+        "backoff blobs compiler config consensus decisions drift engines experiments history \
+         inference journal learning monitoring rollouts rules store suites supervision training \
+         windows",
     ),
     ("admin", "api config consensus disk"),
-    ("alerts", "config"),
+    ("alerts", "config outbound"),
     ("api", "config decisions experiments history monitoring rollouts"),
     ("blobs", "config consensus"),
     (
         "cluster",
-        "actors admin alerts api blobs compiler config consensus decisions experiments jobs \
-         journal learning monitoring rollouts rows rules store suites supervision windows",
+        "actors admin alerts api backoff blobs compiler config consensus decisions experiments \
+         journal outbound rules supervision windows",
     ),
     ("compiler", "config consensus decisions experiments inference journal rules"),
     ("inference", "blobs config decisions engines supervision"),
     ("jobs", "config disk engines learning training"),
     ("journal", "config consensus decisions disk experiments rules supervision windows"),
+    ("outbound", "backoff config"),
     ("rows", "config experiments"),
-    ("store", "config decisions disk journal supervision"),
+    ("store", "config decisions disk journal outbound supervision"),
     ("supervision", "config"),
+    (
+        "automation",
+        "actors alerts api blobs cluster compiler config consensus experiment-runs experiments \
+         jobs journal learning monitoring rollouts suites supervision",
+    ),
+    ("experiment-runs", "actors api cluster config consensus experiments journal rows supervision"),
+    (
+        "people",
+        "actors alerts api cluster config consensus experiments journal outbound records \
+         supervision",
+    ),
+    (
+        "records",
+        "actors alerts api backoff blobs cluster config consensus decisions experiment-runs \
+         experiments journal rows store supervision windows",
+    ),
     (
         "cli",
         "actors admin api cluster compiler config consensus decisions disk drift engines \
-         experiments history history-files html monitoring rollouts rules stats suites supervision \
-         tables training",
+         experiments history history-files html monitoring outbound records rollouts rules stats \
+         suites supervision tables training",
     ),
     ("history-files", "config decisions experiments history tables"),
     ("links", ""),
     ("tables", "values"),
     (
         "node",
-        "actors admin api blobs cli cluster compiler config consensus decisions disk engines \
-         jobs journal links server stats store supervision tables",
+        "actors admin api automation backoff blobs cli cluster compiler config consensus \
+         decisions disk engines experiment-runs jobs journal links people records server stats \
+         store supervision tables",
     ),
     (
         "server",
-        "actors admin alerts api blobs cluster compiler config consensus decisions \
-         experiments history inference journal monitoring rollouts supervision telemetry",
+        "actors admin alerts api automation blobs cluster compiler config consensus decisions \
+         experiment-runs experiments history inference journal monitoring outbound people records \
+         rollouts supervision telemetry",
     ),
-    ("telemetry", "alerts config"),
+    ("telemetry", "config outbound"),
     ("harness", "links"),
     ("simulation", "actors config consensus rules windows"),
     ("test-support", ""),
     (
         "tests",
-        "actors admin cluster compiler config consensus decisions harness node rules \
-         supervision",
+        "actors admin cluster compiler config consensus decisions experiment-runs harness node \
+         records rules supervision",
     ),
 ];
 
@@ -88,6 +109,7 @@ const RESTRICTED_LIBRARIES: &[(&str, &[&str])] = &[
     ("sled", &["consensus"]),
     ("openraft", &["consensus"]),
     ("ractor", &["supervision", "actors", "admin"]),
+    ("ureq", &["outbound", "tests", "harness"]),
     ("axum", &["server", "tests"]),
     (
         "tokio",
@@ -101,6 +123,10 @@ const RESTRICTED_LIBRARIES: &[(&str, &[&str])] = &[
             "journal",
             "inference",
             "compiler",
+            "experiment-runs",
+            "records",
+            "automation",
+            "people",
             "server",
             "cli",
             "node",

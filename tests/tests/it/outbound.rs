@@ -2,6 +2,8 @@
 
 #[path = "outbound/alerts.rs"]
 mod alerts;
+#[path = "outbound/pauses.rs"]
+mod pauses;
 #[path = "outbound/platform.rs"]
 mod platform;
 #[path = "outbound/runbook.rs"]

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use verdict_backoff::BackOff;
+
 use crate::duty::{Agent, Duty, DutyResult, Next};
 
 /// First pause after corrupted blobs could not be repaired. It doubles each time.
@@ -10,7 +12,7 @@ const REPAIR_PAUSE_MIN: Duration = Duration::from_secs(1);
 /// Checks the blob store at the start and every hour, and sooner if corrupted blobs could not be
 /// repaired.
 pub(super) struct CheckBlobs {
-    repair_pause: Duration,
+    repair_pauses: BackOff,
 }
 
 impl Duty for CheckBlobs {
@@ -19,13 +21,13 @@ impl Duty for CheckBlobs {
     const PERIOD: Duration = Duration::from_secs(3_600);
 
     fn new(_: &Agent) -> Self {
-        Self { repair_pause: REPAIR_PAUSE_MIN }
+        Self { repair_pauses: BackOff::new(REPAIR_PAUSE_MIN, Self::PERIOD) }
     }
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         match agent.runtime.models().check_blobs().await {
             Ok(0) => {
-                self.repair_pause = REPAIR_PAUSE_MIN;
+                self.repair_pauses.reset();
                 return Ok(Next::Period);
             }
             Ok(damaged) => {
@@ -38,8 +40,6 @@ impl Duty for CheckBlobs {
                 );
             }
         }
-        let pause = self.repair_pause;
-        self.repair_pause = (pause * 2).min(Self::PERIOD);
-        Ok(Next::After(pause))
+        Ok(Next::After(self.repair_pauses.next_pause()))
     }
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures::future::{join, join_all};
 use tokio::time::sleep;
-use verdict_alerts::outbound::BackOff;
 use verdict_alerts::{Cursor, DeliveryError, Webhook};
+use verdict_outbound::RetryPauses;
 
 use crate::Cluster;
 use crate::duty::{Agent, DutyResult, Leader, LeaderDuty, Next};
@@ -47,7 +47,7 @@ async fn follow_silences(cluster: &Cluster) {
 
 async fn deliver(cluster: &Cluster, webhook: &Arc<Webhook>) {
     let (alerts, log, target) = (cluster.alerts(), cluster.log(), webhook.name());
-    let mut pauses = BackOff::new(alerts.retry);
+    let mut pauses = RetryPauses::new(alerts.retry);
     // It outlives a failed write, so a leader without a majority repeats no notification.
     let mut progress = Cursor::default();
     loop {
@@ -61,7 +61,7 @@ async fn deliver(cluster: &Cluster, webhook: &Arc<Webhook>) {
             Err(_) => sleep(DeliverAlerts::PERIOD).await,
         }
         match sent {
-            Ok(()) => pauses = BackOff::new(alerts.retry),
+            Ok(()) => pauses.reset(),
             Err(error) => sleep(pauses.next_pause(error.retry_after)).await,
         }
     }

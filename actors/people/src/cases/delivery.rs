@@ -10,7 +10,6 @@ use futures::future::{BoxFuture, FutureExt, join_all};
 use serde_json::json;
 use verdict_actors::{Handle, NewOutcomeInput, Proposal};
 use verdict_alerts::Webhook;
-use verdict_alerts::outbound::BackOff;
 use verdict_api::Case;
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
@@ -18,6 +17,7 @@ use verdict_config::definition::{ListDefinition, ListEntry, RESOLUTION_OUTCOME, 
 use verdict_config::{Code, ObjectKind, TimestampMs};
 use verdict_consensus::{Author, Change, ChangeSet, ContentHash, Log};
 use verdict_journal::DecisionId;
+use verdict_outbound::RetryPauses;
 use verdict_records::outcomes::is_refusal;
 use verdict_supervision::clock;
 
@@ -97,11 +97,11 @@ async fn deliver(cluster: &People, runtime: &Handle, receiver: Receiver<'_>) {
     let first =
         if matches!(receiver, Receiver::Webhook(_)) { cluster.alerts().retry } else { RETRY };
     // `done` outlives a failed write, so a leader without a majority repeats nothing.
-    let (mut pauses, mut done) = (BackOff::new(first), 0);
+    let (mut pauses, mut done) = (RetryPauses::new(first), 0);
     loop {
         match deliver_batch(cluster, runtime, receiver, &mut done).await {
             Ok(is_full) => {
-                pauses = BackOff::new(first);
+                pauses.reset();
                 if !is_full {
                     tokio::time::sleep(DeliverResolutions::PERIOD).await;
                 }

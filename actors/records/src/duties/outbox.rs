@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::Instant;
+use verdict_backoff::BackOff;
 use verdict_cluster::duty::{Duty, DutyResult, Next};
 
 use crate::handle::Agent;
@@ -22,7 +23,7 @@ pub(crate) struct DeliverOutbox {
 
 struct NextAttempt {
     at: Instant,
-    pause: Duration,
+    pauses: BackOff,
 }
 
 impl Duty for DeliverOutbox {
@@ -47,10 +48,10 @@ impl Duty for DeliverOutbox {
                 Ok(()) => drop(self.unreached.remove(&node_id)),
                 Err(error) => {
                     tracing::debug!(node_id, %error, "what waits for the node goes on waiting");
-                    let before = self.unreached.get(&node_id).map(|next| next.pause);
-                    let pause = before.map_or(PAUSE_MIN, |pause| (pause * 2).min(PAUSE_MAX));
-                    let at = Instant::now() + pause;
-                    self.unreached.insert(node_id, NextAttempt { at, pause });
+                    let before = self.unreached.get(&node_id).map(|next| next.pauses);
+                    let mut pauses = before.unwrap_or(BackOff::new(PAUSE_MIN, PAUSE_MAX));
+                    let at = Instant::now() + pauses.next_pause();
+                    self.unreached.insert(node_id, NextAttempt { at, pauses });
                 }
             }
         }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use verdict_backoff::BackOff;
 use verdict_blobs::{BlobError, BlobStore, Files, FolderWriter};
 use verdict_config::TimestampMs;
 use verdict_config::model::{ModelFile, ModelObject};
@@ -322,7 +323,7 @@ impl<'a> Models<'a> {
         quorum: impl Fn() -> ReadinessQuorum,
     ) -> Result<BTreeMap<u64, PreparationState>, RuntimeError> {
         let until = tokio::time::Instant::now() + self.core.options.activation_wait;
-        let mut pause = POLL_INTERVAL_MIN;
+        let mut pauses = BackOff::new(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX);
         loop {
             let mut members = self.members();
             let placement = Placement::new(&members, &self.core.log.catalogue());
@@ -352,8 +353,7 @@ impl<'a> Models<'a> {
                     .filter_map(|(node_id, state)| state.reason().map(|reason| (*node_id, reason)));
                 return Err(RuntimeError::NotReady(unready.collect()));
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(POLL_INTERVAL_MAX);
+            tokio::time::sleep(pauses.next_pause()).await;
         }
     }
 

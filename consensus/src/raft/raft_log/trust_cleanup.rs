@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use parking_lot::RwLock;
 use tokio::time::Instant;
+use verdict_backoff::BackOff;
 
 use super::super::admission::TrustRoot;
 use super::super::core::RaftCore;
@@ -22,13 +23,13 @@ const RETRY_MAX: Duration = Duration::from_secs(60);
 /// The task that removes initial trust that the log has replaced.
 #[derive(Debug)]
 pub struct TrustCleanup {
-    retry_delay: Duration,
+    pauses: BackOff,
     not_before: Instant,
 }
 
 impl TrustCleanup {
     pub fn new() -> Self {
-        Self { retry_delay: RETRY_MIN, not_before: Instant::now() }
+        Self { pauses: BackOff::new(RETRY_MIN, RETRY_MAX), not_before: Instant::now() }
     }
 
     /// Removes the part of the trust that the log has replaced.
@@ -72,9 +73,9 @@ impl TrustCleanup {
             Ok(Err(error)) => error.to_string(),
             Err(error) => error.to_string(),
         };
-        tracing::warn!(error = failure, again_in = ?self.retry_delay, "what this node was told to trust is not forgotten yet");
-        self.not_before = Instant::now() + self.retry_delay;
-        self.retry_delay = (self.retry_delay * 2).min(RETRY_MAX);
+        let pause = self.pauses.next_pause();
+        tracing::warn!(error = failure, again_in = ?pause, "what this node was told to trust is not forgotten yet");
+        self.not_before = Instant::now() + pause;
     }
 }
 

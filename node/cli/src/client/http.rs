@@ -5,11 +5,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde_json::Value as Json;
-use ureq::RequestBuilder;
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use verdict_admin::Request;
 use verdict_api::{self as api, Problem, RouteCall};
 use verdict_config::Code;
+use verdict_outbound::{
+    self as outbound, Authorities, Call, CallError, Cause, ClientOptions, Method, Proxy,
+};
 
 use super::{Client, HashingWriter, Response, WrittenFile, faults_of};
 use crate::output::Output;
@@ -18,12 +19,17 @@ use crate::{Failure, data, error_text};
 /// Maximum size of a response in bytes.
 const RESPONSE_BYTES_MAX: u64 = 256 << 20;
 
+/// Maximum size of an error response in place of a stream.
+const PROBLEM_BYTES_MAX: u64 = 10 << 20;
+
+const REDIRECTS_MAX: u32 = 10;
+
 /// Bodies above this size are sent only after the node has accepted the request's head.
 const EXPECT_CONTINUE_BYTES_MIN: usize = 64 << 10;
 
 /// Client of a node's HTTP port.
 pub struct HttpClient {
-    agent: ureq::Agent,
+    client: outbound::Client,
     url: String,
     key: Option<String>,
 }
@@ -48,15 +54,16 @@ impl Client for HttpClient {
         output: &Output,
     ) -> Result<Response, Failure> {
         let bar = output.progress(0, "sending the model");
-        let (reader, writer) = std::io::pipe().map_err(anyhow::Error::from)?;
+        let (mut reader, writer) = std::io::pipe().map_err(anyhow::Error::from)?;
         // If the client stops early, it closes the pipe, which ends the packing.
         let packing =
             std::thread::spawn(move || verdict_cluster::archive::pack_folder(writer, &files));
-        let request = self.with_key(self.agent.post(self.address(&api::STAGE_MODEL.call(&()))));
+        let request = self.with_key(self.client.post(&self.address(&api::STAGE_MODEL.call(&()))));
         let request =
             request.header("Content-Type", "application/x-tar").header("Expect", "100-continue");
-        let sent = self.read(request.send(ureq::SendBody::from_owned_reader(reader)));
-        let response = sent.and_then(require_success);
+        let sent = request.send_stream(&mut reader);
+        drop(reader);
+        let response = self.read(sent).and_then(require_success);
         bar.finish_and_clear();
         let json = match packing.join() {
             // The node's response takes precedence, because it may explain why the packing failed.
@@ -88,25 +95,16 @@ impl HttpClient {
     /// # Errors
     /// The file of the certificate authority cannot be read.
     pub fn new(url: String, key: Option<String>, ca: Option<&Path>) -> Result<Self, Failure> {
-        let mut config = ureq::Agent::config_builder()
-            .http_status_as_error(false)
-            .timeout_global(Some(Duration::from_secs(600)))
-            .timeout_connect(Some(Duration::from_secs(10)));
-        if let Some(ca) = ca {
-            let pem = data::read_bytes(ca)?;
-            let certificate = Certificate::from_pem(&pem)
-                .map_err(|_| {
-                    Failure::new(format!(
-                        "{} is not a certificate in PEM: name the file that `ca` in cluster.json names, \
-                         or the authority's certificate",
-                        ca.display()
-                    ))
-                })?;
-            let roots = RootCerts::from(vec![certificate]);
-            config = config.tls_config(TlsConfig::builder().root_certs(roots).build());
-        }
+        let client = outbound::Client::new(&ClientOptions {
+            connect_timeout: Some(Duration::from_secs(10)),
+            proxy: Proxy::from_environment(),
+            authorities: ca.map(read_authorities).transpose()?,
+            redirects_max: REDIRECTS_MAX,
+            user_agent: None,
+            ..ClientOptions::within(Duration::from_secs(600))
+        });
         let url = url.trim_end_matches('/').to_owned();
-        Ok(Self { agent: config.build().new_agent(), url, key })
+        Ok(Self { client, url, key })
     }
 
     /// Returns the URL of the node.
@@ -126,7 +124,7 @@ impl HttpClient {
         format!("{}{}", self.url, call.path)
     }
 
-    fn with_key<Body>(&self, request: RequestBuilder<Body>) -> RequestBuilder<Body> {
+    fn with_key<'a>(&self, request: Call<'a>) -> Call<'a> {
         match &self.key {
             Some(key) => request.header("X-API-Key", key),
             None => request,
@@ -136,7 +134,7 @@ impl HttpClient {
     /// Checks whether the node is ready for requests.
     #[must_use]
     pub fn is_ready(&self) -> bool {
-        let response = self.agent.get(self.address(&api::READINESS.call(&()))).call();
+        let response = self.client.get(&self.address(&api::READINESS.call(&()))).call();
         response.is_ok_and(|response| response.status().as_u16() == 200)
     }
 
@@ -145,16 +143,16 @@ impl HttpClient {
     /// # Errors
     /// The node does not respond or rejects the request.
     pub fn read_stream(&self, call: &RouteCall) -> Result<impl std::io::Read + use<>, Failure> {
-        let request = self.with_key(self.agent.get(self.address(call)));
+        let request = self.with_key(self.client.get(&self.address(call)));
         let mut response = request.call().map_err(|error| self.no_response(&error))?;
         let status = response.status().as_u16();
         if !(200..300).contains(&status) {
-            let text = response.body_mut().read_to_string();
+            let text = response.read_text(PROBLEM_BYTES_MAX);
             let text = text.map_err(|error| self.no_response(&error))?;
             let json = serde_json::from_str(&text).unwrap_or_default();
             require_success(ApiResponse { status, json })?;
         }
-        Ok(response.into_body().into_reader())
+        Ok(response.into_reader())
     }
 
     /// Calls a route and returns error responses too.
@@ -165,12 +163,12 @@ impl HttpClient {
         let url = self.address(call);
         let Some(body) = &call.body else {
             let request = match call.method {
-                "DELETE" => self.agent.delete(url),
-                _ => self.agent.get(url),
+                "DELETE" => self.client.request(Method::DELETE, &url),
+                _ => self.client.get(&url),
             };
             return self.read(self.with_key(request).call());
         };
-        let request = self.with_key(self.agent.post(url));
+        let request = self.with_key(self.client.post(&url));
         let mut request = request.header("Content-Type", "application/json");
         if body.len() > EXPECT_CONTINUE_BYTES_MIN {
             // The node can then reject the request before the body is sent. Otherwise it would
@@ -183,7 +181,7 @@ impl HttpClient {
 
     fn read(
         &self,
-        response: Result<ureq::http::Response<ureq::Body>, ureq::Error>,
+        response: Result<outbound::Response, CallError>,
     ) -> Result<ApiResponse, Failure> {
         let (status, bytes) = self.read_bytes(response)?;
         Ok(ApiResponse { status, json: serde_json::from_slice(&bytes).unwrap_or_default() })
@@ -191,15 +189,15 @@ impl HttpClient {
 
     fn read_bytes(
         &self,
-        response: Result<ureq::http::Response<ureq::Body>, ureq::Error>,
+        response: Result<outbound::Response, CallError>,
     ) -> Result<(u16, Vec<u8>), Failure> {
         let mut response = response.map_err(|error| self.no_response(&error))?;
         let status = response.status().as_u16();
-        let body = response.body_mut().with_config().limit(RESPONSE_BYTES_MAX);
-        Ok((status, body.read_to_vec().map_err(|error| self.no_response(&error))?))
+        let body = response.read(RESPONSE_BYTES_MAX);
+        Ok((status, body.map_err(|error| self.no_response(&error))?))
     }
 
-    fn no_response(&self, error: &ureq::Error) -> Failure {
+    fn no_response(&self, error: &CallError) -> Failure {
         let is_tls = self.url.starts_with("https:");
         let advice = advice(&error.to_string(), is_tls);
         let advice = advice.map(|advice| format!("; {advice}")).unwrap_or_default();
@@ -207,24 +205,37 @@ impl HttpClient {
     }
 }
 
+/// Reads every certificate of the file that `--ca` names.
+fn read_authorities(path: &Path) -> Result<Authorities, Failure> {
+    let authorities = Authorities::from_pem(&data::read_bytes(path)?);
+    if authorities.is_empty() {
+        return Err(Failure::new(format!(
+            "{} is not a certificate in PEM: name the file that `ca` in cluster.json names, \
+             or the authority's certificate",
+            path.display()
+        )));
+    }
+    Ok(authorities)
+}
+
 /// Describes why a request failed.
-fn reason(error: &ureq::Error) -> String {
-    match error {
-        ureq::Error::Io(error) => error_text::io(error),
-        ureq::Error::Timeout(_) => "it did not answer in time; is the node overloaded?".to_owned(),
-        ureq::Error::HostNotFound => "there is no such host; check the address".to_owned(),
-        ureq::Error::BadUri(_) | ureq::Error::Http(_) => {
+fn reason(error: &CallError) -> String {
+    match error.cause() {
+        Cause::Io(error) => error_text::io(error),
+        Cause::Timeout => "it did not answer in time; is the node overloaded?".to_owned(),
+        Cause::HostNotFound => "there is no such host; check the address".to_owned(),
+        Cause::InvalidRequest => {
             "that is not an address; write it like http://127.0.0.1:7700".to_owned()
         }
-        ureq::Error::Protocol(_) => {
+        Cause::NotHttp => {
             "what listens there does not speak HTTP; name the node's HTTP address (the ports for nodes \
              and operators are others)"
                 .to_owned()
         }
-        ureq::Error::BodyExceedsLimit(most) => {
+        Cause::TooLarge(most) => {
             format!("its answer is larger than {most} bytes; ask for less")
         }
-        other => error_text::library(other),
+        _ => error_text::library(error),
     }
 }
 

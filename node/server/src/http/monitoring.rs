@@ -9,7 +9,7 @@ use verdict_config::Code;
 use verdict_config::time::DurationMs;
 use verdict_monitoring::ReportScope;
 
-use super::admin::{features};
+use super::admin::features;
 use super::problem::{HandlerResult, Problem};
 use super::query::{Query, decode_segment};
 use super::{Services, SharedServices, caller, json};

@@ -9,7 +9,7 @@ use verdict_config::Code;
 use verdict_records::ErasureResult;
 use verdict_records::outcomes::{OutcomeReceipt, ReceiptState, resolve_ids};
 
-use super::admin::{records};
+use super::admin::records;
 use super::decisions::problem_of;
 use super::problem::HandlerResult;
 use super::query::Query;

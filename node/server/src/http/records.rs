@@ -12,7 +12,7 @@ use verdict_config::settings::Role;
 use verdict_decisions::decision::Detail;
 use verdict_decisions::explain::list_all_unknown;
 
-use super::admin::{records};
+use super::admin::records;
 use super::decisions::read_detail;
 use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};

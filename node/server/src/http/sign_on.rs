@@ -6,7 +6,7 @@ use verdict_api as api;
 use verdict_config::Code;
 use verdict_people::leader_calls::LeaderCall;
 
-use super::admin::{features};
+use super::admin::features;
 use super::leader::{Handled, ask, catch_up};
 use super::problem::Problem;
 use super::{SharedServices, body, json};

@@ -8,7 +8,7 @@ use verdict_cluster::audit::{Access, record_access};
 use verdict_cluster::holds;
 use verdict_records::units;
 
-use super::admin::{records};
+use super::admin::records;
 use super::changes::{propose_or_dry_run, require_reason};
 use super::problem::{HandlerResult, Problem};
 use super::query::Query;

@@ -1,9 +1,8 @@
 //! Webhooks: what receivers may ask for, proxies, and the alert about a dead voter.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use serde_json::{Value as Json, json};
-use verdict_alerts::outbound::{BackOff, read_retry_after};
 
 use super::{Remote, restart};
 use crate::commands::run;
@@ -63,23 +62,6 @@ fn a_receiver_can_ask_for_a_pause_and_for_no_more_webhooks() {
     shop.roll_out("again", rollout(shop::list("FR")));
     let calls = || receiver.calls.lock().clone();
     eventually(calls, |calls| calls.iter().any(|call| call.contains("rollout/again")));
-}
-
-#[test]
-fn pauses_double_vary_and_follow_a_date_for_at_most_an_hour() {
-    let mut pauses = BackOff::new(Duration::from_secs(1));
-    for seconds in [1, 2, 4, 8, 16, 32, 64, 64].map(Duration::from_secs) {
-        assert!((seconds..seconds * 5 / 4).contains(&pauses.next_pause(None)));
-    }
-    let first = pauses.next_pause(None);
-    assert!((0..100).any(|_| pauses.next_pause(None) != first));
-    let mut ask = |text: &str| {
-        let headers = [(http::header::RETRY_AFTER, text.parse().unwrap())].into_iter().collect();
-        pauses.next_pause(read_retry_after(&headers, UNIX_EPOCH)).as_secs()
-    };
-    assert!((600..750).contains(&ask("Thu, 01 Jan 1970 00:10:00 GMT")));
-    assert!((3_600..4_500).contains(&ask("18446744073709551615")));
-    assert!((64..80).contains(&ask("soon")));
 }
 
 #[test]

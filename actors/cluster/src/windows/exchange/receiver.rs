@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
+use verdict_backoff::BackOff;
 use verdict_config::Code;
 use verdict_consensus::Log;
 use verdict_windows::{Batch, lag};
@@ -167,14 +168,16 @@ async fn pull(agent: Agent, node_id: u64) {
     let exchange = &cluster.inner.windows;
     let mut receiver =
         Receiver { agent, node_id, is_current: false, departures_seen: 0, flows: Arc::default() };
-    let (mut pause, mut reported) = (PAUSE_MIN, None);
+    let mut pauses = BackOff::new(PAUSE_MIN, PAUSE_MAX);
+    let mut reported = None;
     loop {
         let returned = exchange.member_returned.notified();
         let failure = receiver.pull_once().await.err();
         let code = failure.as_ref().map(|error| error.code);
         exchange.link(node_id, |link| link.is_unreachable = code == Some(Code::PeerUnreachable));
         let Some(error) = failure else {
-            (pause, reported) = (PAUSE_MIN, None);
+            pauses.reset();
+            reported = None;
             continue;
         };
         // A member that has just joined has neither the members nor the key yet.
@@ -184,8 +187,7 @@ async fn pull(agent: Agent, node_id: u64) {
             reported = code;
         }
         tokio::time::sleep(PAUSE_MIN).await;
-        let _ = tokio::time::timeout(pause.saturating_sub(PAUSE_MIN), returned).await;
-        pause = (pause * 2).min(PAUSE_MAX);
+        let _ = tokio::time::timeout(pauses.next_pause().saturating_sub(PAUSE_MIN), returned).await;
     }
 }
 

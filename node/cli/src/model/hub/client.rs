@@ -4,11 +4,7 @@ use std::io::{Read, Write};
 use std::time::Duration;
 
 use sha2::{Digest, Sha256};
-use ureq::config::RedirectAuthHeaders;
-use ureq::http::Response;
-use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
-use ureq::typestate::WithoutBody;
-use ureq::{Agent, Body, RequestBuilder};
+use verdict_outbound::{Authorities, Call, Client, ClientOptions, Method, Proxy, Response};
 
 use super::{home_folder, is_plain, is_set, path_variable, variable};
 use crate::output::Output;
@@ -50,7 +46,7 @@ pub struct RemoteFile {
 
 /// Client for the files of one model.
 pub struct HubClient {
-    agent: Agent,
+    client: Client,
     endpoint: String,
     model: String,
     token: Option<String>,
@@ -60,28 +56,21 @@ impl HubClient {
     pub fn new(model: &str) -> Result<Self, Failure> {
         let seconds = variable("HF_HUB_DOWNLOAD_TIMEOUT").and_then(|it| it.parse().ok());
         let timeout = Some(Duration::from_secs(seconds.unwrap_or(TIMEOUT_SECONDS).into()));
-        let mut config = Agent::config_builder()
-            .http_status_as_error(false)
-            .max_redirects(REDIRECTS_MAX)
-            // Large files come from other hosts, which must not get the token.
-            .redirect_auth_headers(RedirectAuthHeaders::SameHost)
-            .timeout_connect(timeout)
-            .timeout_per_read(timeout)
-            .timeout_global(Some(FILE_TIMEOUT));
-        if let Some(path) =
-            ["SSL_CERT_FILE", "REQUESTS_CA_BUNDLE"].into_iter().find_map(path_variable)
-        {
-            let pem = data::read_bytes(&path)?;
-            let certificates = parse_pem(&pem).filter_map(|item| match item {
-                Ok(PemItem::Certificate(certificate)) => Some(certificate),
-                _ => None,
-            });
-            let roots = RootCerts::from(certificates.collect::<Vec<_>>());
-            config = config.tls_config(TlsConfig::builder().root_certs(roots).build());
-        }
+        let ca_file = ["SSL_CERT_FILE", "REQUESTS_CA_BUNDLE"].into_iter().find_map(path_variable);
+        let pem = ca_file.map(|path| data::read_bytes(&path)).transpose()?;
+        let client = Client::new(&ClientOptions {
+            connect_timeout: timeout,
+            read_timeout: timeout,
+            proxy: Proxy::from_environment(),
+            authorities: pem.as_deref().map(Authorities::from_pem),
+            // Large files come from other hosts, which do not get the token.
+            redirects_max: REDIRECTS_MAX,
+            user_agent: None,
+            ..ClientOptions::within(FILE_TIMEOUT)
+        });
         let endpoint = variable("HF_ENDPOINT").unwrap_or_else(|| ENDPOINT.to_owned());
         let endpoint = endpoint.trim_end_matches('/').to_owned();
-        Ok(Self { agent: config.build().into(), endpoint, model: model.to_owned(), token: token() })
+        Ok(Self { client, endpoint, model: model.to_owned(), token: token() })
     }
 
     fn address(&self, revision: &str, file: &str) -> String {
@@ -90,9 +79,9 @@ impl HubClient {
     }
 
     /// Sends a request, and returns its response unless the hub refuses it or is out of order.
-    fn send(&self, mut request: RequestBuilder<WithoutBody>) -> Result<Response<Body>, HubError> {
+    fn send(&self, mut request: Call<'_>) -> Result<Response, HubError> {
         if let Some(token) = &self.token {
-            request = request.header("Authorization", format!("Bearer {token}"));
+            request = request.header("Authorization", &format!("Bearer {token}"));
         }
         let endpoint = &self.endpoint;
         let response = request.header("Accept-Encoding", "identity").call().map_err(|error| {
@@ -114,8 +103,8 @@ impl HubClient {
         let mut address = self.address(revision, file);
         for _ in 0..=REDIRECTS_MAX {
             let response =
-                self.send(self.agent.head(&address).config().max_redirects(0).build())?;
-            let header = |name: &str| response.headers().get(name)?.to_str().ok();
+                self.send(self.client.request(Method::HEAD, &address).without_redirects())?;
+            let header = |name: &str| response.header(name);
             if response.status() == 404 {
                 return Ok(Lookup::Absent { is_final: header("x-repo-commit").is_some() });
             }
@@ -158,12 +147,12 @@ impl HubClient {
         if stated >= REPORTED_BYTES_MIN {
             output.note(format!("Downloading {name} ({} MB).", stated / 1_000_000));
         }
-        let response = self.send(self.agent.get(self.address(commit, name)))?;
+        let response = self.send(self.client.get(&self.address(commit, name)))?;
         if response.status() != 200 {
             return Err(failed(format!("has the status {}", response.status())));
         }
         let bar = output.progress(stated, "downloading");
-        let mut body = bar.wrap_read(response.into_body().into_reader()).take(bytes_max + 1);
+        let mut body = bar.wrap_read(response.into_reader()).take(bytes_max + 1);
         let (mut hash, mut length, mut buffer) = (Sha256::new(), 0, vec![0; 1 << 16]);
         let copied = loop {
             let part = match body.read(&mut buffer) {

@@ -10,7 +10,7 @@ use verdict_records::backups::restore::is_backup_id;
 use super::super::problem::{HandlerResult, Problem};
 use super::super::query::Query;
 use super::super::{SharedServices, body, caller, json};
-use super::{BODY_BYTES_MAX, audit_access, problem, features};
+use super::{BODY_BYTES_MAX, audit_access, features, problem};
 
 /// Lists the backups, and the leader's last job.
 pub(in crate::http) async fn backups(

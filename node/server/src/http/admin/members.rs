@@ -23,7 +23,7 @@ use super::super::keys::Caller;
 use super::super::problem::{HandlerResult, Problem};
 use super::super::query::Query;
 use super::super::{Services, SharedServices, body, caller, json, last_segment, node_status};
-use super::{BODY_BYTES_MAX, asks_dry_run, problem, cluster, features};
+use super::{BODY_BYTES_MAX, asks_dry_run, cluster, features, problem};
 use crate::machine::{self, NodeFacts};
 use crate::metrics::process::find_number;
 

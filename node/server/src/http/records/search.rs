@@ -14,8 +14,8 @@ use verdict_config::{Code, TimestampMs};
 use verdict_journal::{AMOUNT_SCALE, SearchQuery};
 use verdict_records::search::{Gaps, Searcher};
 
-use crate::http::admin::{records};
 use crate::http::access::RequestContext;
+use crate::http::admin::records;
 use crate::http::decisions::problem_of;
 use crate::http::keys::Caller;
 use crate::http::problem::{HandlerResult, Problem};

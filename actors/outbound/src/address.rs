@@ -40,7 +40,7 @@ const NOT_PUBLIC: [&str; 21] = [
 const NAT64_PREFIX: u128 = 0x0064_ff9b << 64;
 
 /// A range of addresses.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Network {
     base: IpAddr,
     prefix: u32,
@@ -70,10 +70,8 @@ impl Network {
 
 /// The error for an address that the settings do not allow.
 #[derive(Debug, thiserror::Error)]
-#[error(
-    "the address {0} is refused: use https and a public address, or add its network to alerts.allow_networks"
-)]
-pub(crate) struct AddressRefused(IpAddr);
+#[error("the address {0} is refused")]
+pub(crate) struct AddressRefused(pub(crate) IpAddr);
 
 /// A resolver that fails if any address of the host is not allowed.
 #[derive(Debug)]
