@@ -338,7 +338,7 @@ fn dispatch(command: Command, output: &Output) -> CommandResult {
         Command::Man { out } => man(out, output),
         Command::LearningWorker => Err(Failure::new("only a node starts this command")),
         Command::Openapi => {
-            output.raw(verdict_server::http::openapi::document());
+            output.raw(verdict_server::http::openapi_document());
             Ok(EXIT_OK)
         }
     }

@@ -211,36 +211,36 @@ impl Request {
     #[must_use]
     pub const fn declaration(&self) -> Option<&'static api::Route> {
         Some(match self {
-            Self::Status {} => &api::STATUS,
-            Self::Members {} => &api::MEMBERS,
-            Self::History { .. } => &api::HISTORY,
-            Self::Diff { .. } => &api::DIFFERENCES,
-            Self::Objects { .. } => &api::LIST_OBJECTS,
-            Self::Object { .. } => &api::GET_OBJECT,
-            Self::Explain { .. } => &api::GET_DECISION,
-            Self::Actors {} => &api::ACTORS,
-            Self::Blobs {} => &api::BLOBS,
-            Self::Refusals {} => &api::REFUSALS,
-            Self::Readiness { .. } => &api::GET_MODEL,
-            Self::Change(_) => &api::CHANGE,
-            Self::Rollback(_) => &api::ROLLBACK,
-            Self::Experiment(_) => &api::CHANGE_EXPERIMENT,
-            Self::Rollout(_) => &api::CHANGE_ROLLOUT,
-            Self::Answer(_) => &api::ANSWER_GATE,
+            Self::Status {} => &api::STATUS.route,
+            Self::Members {} => &api::MEMBERS.route,
+            Self::History { .. } => &api::HISTORY.route,
+            Self::Diff { .. } => &api::DIFFERENCES.route,
+            Self::Objects { .. } => &api::LIST_OBJECTS.route,
+            Self::Object { .. } => &api::GET_OBJECT.route,
+            Self::Explain { .. } => &api::GET_DECISION.route,
+            Self::Actors {} => &api::ACTORS.route,
+            Self::Blobs {} => &api::BLOBS.route,
+            Self::Refusals {} => &api::REFUSALS.route,
+            Self::Readiness { .. } => &api::GET_MODEL.route,
+            Self::Change(_) => &api::CHANGE.route,
+            Self::Rollback(_) => &api::ROLLBACK.route,
+            Self::Experiment(_) => &api::CHANGE_EXPERIMENT.route,
+            Self::Rollout(_) => &api::CHANGE_ROLLOUT.route,
+            Self::Answer(_) => &api::ANSWER_GATE.route,
             Self::Learning(request) => request.declaration(),
-            Self::LogLevel { .. } => &api::SET_LOG_LEVEL,
-            Self::ConfirmClock { .. } => &api::CONFIRM_CLOCK,
-            Self::ResetTime(_) => &api::RESET_TIME,
-            Self::Token { .. } => &api::MAKE_TOKEN,
+            Self::LogLevel { .. } => &api::SET_LOG_LEVEL.route,
+            Self::ConfirmClock { .. } => &api::CONFIRM_CLOCK.route,
+            Self::ResetTime(_) => &api::RESET_TIME.route,
+            Self::Token { .. } => &api::MAKE_TOKEN.route,
             Self::Promote(_) | Self::Remove(_) | Self::Replace(_) | Self::Retire(_) => {
-                &api::CHANGE_MEMBER
+                &api::CHANGE_MEMBER.route
             }
-            Self::Drain { .. } => &api::DRAIN,
-            Self::Certify { .. } => &api::CERTIFY,
+            Self::Drain { .. } => &api::DRAIN.route,
+            Self::Certify { .. } => &api::CERTIFY.route,
             // Every operator needs renewals to stay able to connect.
-            Self::Renew {} => &api::RENEW_CERTIFICATE,
-            Self::Authority {} => &api::AUTHORITY,
-            Self::Rotate(_) => &api::ROTATE_AUTHORITY,
+            Self::Renew {} => &api::RENEW_CERTIFICATE.route,
+            Self::Authority {} => &api::AUTHORITY.route,
+            Self::Rotate(_) => &api::ROTATE_AUTHORITY.route,
             Self::Transfer(step) => step.declaration(),
             Self::Call(_) => return None,
         })
@@ -308,88 +308,95 @@ impl Request {
     #[must_use]
     pub fn route(&self) -> RouteCall {
         match self {
-            Self::Status {} => api::STATUS.call(&()),
-            Self::Members {} => api::MEMBERS.call(&()),
-            Self::Actors {} => api::ACTORS.call(&()),
-            Self::Blobs {} => api::BLOBS.call(&()),
-            Self::Refusals {} => api::REFUSALS.call(&()),
-            Self::Authority {} => api::AUTHORITY.call(&()),
+            Self::Status {} => api::STATUS.call(&Default::default()).into(),
+            Self::Members {} => api::MEMBERS.call(&Default::default()).into(),
+            Self::Actors {} => api::ACTORS.call(&()).into(),
+            Self::Blobs {} => api::BLOBS.call(&()).into(),
+            Self::Refusals {} => api::REFUSALS.call(&()).into(),
+            Self::Authority {} => api::AUTHORITY.call(&()).into(),
             Self::History { kind, name, limit, cursor } => {
                 let (name, cursor) = (name.clone(), cursor.clone());
                 let limit = limit.map(u64::from);
-                api::HISTORY.call(&api::HistoryFilter {
-                    kind: *kind,
-                    name,
-                    limit,
-                    cursor,
-                    bodies: None,
-                })
+                api::HISTORY
+                    .call(&api::HistoryFilter { kind: *kind, name, limit, cursor, bodies: None })
+                    .into()
             }
             Self::Diff { from, to } => {
-                api::DIFFERENCES.call(&api::DifferenceParameters { from: *from, to: *to })
+                api::DIFFERENCES.call(&api::DifferenceParameters { from: *from, to: *to }).into()
             }
             Self::Objects { kind, names_only } => {
                 let bodies = names_only.then_some(false);
                 let parameters =
                     api::ObjectListParameters { kind: *kind, revision: None, bodies, export: None };
-                api::LIST_OBJECTS.call(&parameters)
+                api::LIST_OBJECTS.call(&parameters).into()
             }
             Self::Object { kind, name, revision } => {
                 let (name, revision) = (name.clone(), *revision);
-                api::GET_OBJECT.call(&api::ObjectParameters { kind: *kind, name, revision })
+                api::GET_OBJECT.call(&api::ObjectParameters { kind: *kind, name, revision }).into()
             }
-            Self::Change(change) => api::CHANGE.call(&()).body(change),
-            Self::Rollback(rollback) => api::ROLLBACK.call(&()).body(rollback),
+            // The signed form of a change set has a type of its own.
+            Self::Change(change) => RouteCall::from(api::CHANGE.call(&())).body(change),
+            Self::Rollback(rollback) => api::ROLLBACK.call(&()).body(rollback).into(),
             Self::Experiment(request) => request.route(),
             Self::Rollout(request) => request.route(),
             Self::Answer(request) => request.route(),
             Self::Learning(request) => request.route(),
-            Self::Explain { id } => {
-                api::GET_DECISION.call(&api::DecisionParameters { key: id.clone(), detail: None })
-            }
-            Self::LogLevel { directives, for_s, dry_run } => {
-                api::SET_LOG_LEVEL.call(&()).body(&api::LogLevelRequest {
+            Self::Explain { id } => api::GET_DECISION
+                .call(&api::DecisionParameters { key: id.clone(), detail: None })
+                .into(),
+            Self::LogLevel { directives, for_s, dry_run } => api::SET_LOG_LEVEL
+                .call(&Default::default())
+                .body(&api::LogLevelRequest {
                     directives: directives.clone(),
                     for_s: *for_s,
                     dry_run: *dry_run,
                 })
-            }
+                .into(),
             Self::ConfirmClock { dry_run } => {
                 let dry_run = dry_run.then_some(true);
-                api::CONFIRM_CLOCK.call(&api::DryRunParameters { dry_run }).body(&())
+                api::CONFIRM_CLOCK.call(&api::DryRunParameters { dry_run }).body(&()).into()
             }
-            Self::ResetTime(request) => api::RESET_TIME.call(&()).body(request),
-            Self::Token { valid_s, voter, why, dry_run } => {
-                api::MAKE_TOKEN.call(&()).body(&api::TokenRequest {
+            Self::ResetTime(request) => {
+                api::RESET_TIME.call(&Default::default()).body(request).into()
+            }
+            Self::Token { valid_s, voter, why, dry_run } => api::MAKE_TOKEN
+                .call(&Default::default())
+                .body(&api::TokenRequest {
                     valid_s: *valid_s,
                     voter: *voter,
                     why: why.clone(),
                     dry_run: *dry_run,
                 })
-            }
+                .into(),
             Self::Promote(request) => request.route(api::MemberAction::Promote),
             Self::Remove(request) => request.route(api::MemberAction::Remove),
             Self::Replace(request) => request.route(api::MemberAction::Replace),
             Self::Retire(request) => request.route(api::MemberAction::Drain),
-            Self::Drain { dry_run } => {
-                api::DRAIN.call(&()).body(&api::DrainRequest { dry_run: *dry_run })
-            }
+            Self::Drain { dry_run } => api::DRAIN
+                .call(&Default::default())
+                .body(&api::DrainRequest { dry_run: *dry_run })
+                .into(),
             Self::Transfer(step) => step.route(),
             Self::Readiness { content_hash } => {
                 let name = content_hash.clone();
-                api::GET_MODEL.call(&api::ModelParameters { name }).verb("readiness")
+                api::GET_MODEL.call(&api::ModelParameters { name }).verb("readiness").into()
             }
             Self::Certify { name } => {
-                api::CERTIFY.call(&()).body(&api::CertificateRequest { name: name.clone() })
+                api::CERTIFY.call(&()).body(&api::CertificateRequest { name: name.clone() }).into()
             }
-            Self::Renew {} => api::RENEW_CERTIFICATE.call(&()).body(&serde_json::Map::new()),
+            Self::Renew {} => {
+                RouteCall::from(api::RENEW_CERTIFICATE.call(&())).body(&serde_json::Map::new())
+            }
             Self::Rotate(RotateRequest { step, request_id, why, dry_run }) => {
                 let parameters = api::RotationParameters { step: *step };
-                api::ROTATE_AUTHORITY.call(&parameters).body(&api::RotationRequest {
-                    request_id: request_id.clone(),
-                    why: why.clone(),
-                    dry_run: *dry_run,
-                })
+                api::ROTATE_AUTHORITY
+                    .call(&parameters)
+                    .body(&api::RotationRequest {
+                        request_id: request_id.clone(),
+                        why: why.clone(),
+                        dry_run: *dry_run,
+                    })
+                    .into()
             }
             Self::Call(call) => call.route(),
         }

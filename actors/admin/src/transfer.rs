@@ -66,10 +66,10 @@ impl Transfer {
     #[must_use]
     pub const fn declaration(&self) -> &'static api::Route {
         match self {
-            Self::Begin { .. } => &api::BEGIN_TRANSFER,
-            Self::Send { .. } | Self::Stage { .. } => &api::SEND_PIECE,
-            Self::State { .. } | Self::Read { .. } => &api::READ_PIECE,
-            Self::End { .. } => &api::END_TRANSFER,
+            Self::Begin { .. } => &api::BEGIN_TRANSFER.route,
+            Self::Send { .. } | Self::Stage { .. } => &api::SEND_PIECE.route,
+            Self::State { .. } | Self::Read { .. } => &api::READ_PIECE.route,
+            Self::End { .. } => &api::END_TRANSFER.route,
         }
     }
 
@@ -89,24 +89,26 @@ impl Transfer {
         match self {
             Self::Begin { purpose, bytes } => {
                 let request = api::TransferRequest { purpose: *purpose, bytes: *bytes };
-                api::BEGIN_TRANSFER.call(&()).body(&request)
+                api::BEGIN_TRANSFER.call(&()).body(&request).into()
             }
             Self::Send { id, offset, data } => {
                 let piece = api::TransferPiece { offset: *offset, data: data.clone() };
-                api::SEND_PIECE.call(&api::UploadParameters { id: id.clone() }).body(&piece)
+                api::SEND_PIECE.call(&api::UploadParameters { id: id.clone() }).body(&piece).into()
             }
             Self::Stage { id } => {
                 let call = api::SEND_PIECE.call(&api::UploadParameters { id: id.clone() });
-                call.verb("stage").body(&serde_json::Map::new())
+                RouteCall::from(call.verb("stage")).body(&serde_json::Map::new())
             }
-            Self::State { id } => {
-                api::READ_PIECE.call(&api::DownloadParameters { id: id.clone(), offset: None })
-            }
+            Self::State { id } => api::READ_PIECE
+                .call(&api::DownloadParameters { id: id.clone(), offset: None })
+                .into(),
             Self::Read { id, offset } => {
                 let offset = Some(*offset);
-                api::READ_PIECE.call(&api::DownloadParameters { id: id.clone(), offset })
+                api::READ_PIECE.call(&api::DownloadParameters { id: id.clone(), offset }).into()
             }
-            Self::End { id } => api::END_TRANSFER.call(&api::TransferParameters { id: id.clone() }),
+            Self::End { id } => {
+                api::END_TRANSFER.call(&api::TransferParameters { id: id.clone() }).into()
+            }
         }
     }
 }

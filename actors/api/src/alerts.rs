@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::settings::AlertSeverity;
 
-use crate::{Area, Role, Route};
+use crate::{Area, Role, Route, Typed};
 
 /// The alerts of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -88,18 +88,19 @@ pub struct TestedTarget {
 }
 
 /// `GET /v1/alerts`.
-pub const ALERTS: Route = Route::get("/v1/alerts", "alerts", "Lists alerts, silences and targets.")
-    .describe("A key that is limited to flows gets only the alerts of these flows.")
-    .area(Area::Operating)
-    .role(Role::Viewer)
-    .returns::<AlertList>("The alerts.");
+pub const ALERTS: Typed<(), (), AlertList> =
+    Route::get("/v1/alerts", "alerts", "Lists alerts, silences and targets.")
+        .describe("A key that is limited to flows gets only the alerts of these flows.")
+        .area(Area::Operating)
+        .role(Role::Viewer)
+        .returns("The alerts.");
 
 /// `POST /v1/admin/alerts/test`.
-pub const TEST_ALERTS: Route = Route::post(
+pub const TEST_ALERTS: Typed<(), (), AlertTest> = Route::post(
     "/v1/admin/alerts/test",
     "test_alerts",
     "Sends a test alert and its end from this node to each of its targets.",
 )
 .area(Area::Operating)
 .whole_scope(Role::Operator)
-.returns::<AlertTest>("The result for each target.");
+.returns("The result for each target.");

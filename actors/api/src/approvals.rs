@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::definition::ChangeDraft;
 
-use crate::{Area, Deadline, ObjectChange, ObjectReference, Role, Route, TextRequest};
+use crate::{Area, Deadline, ObjectChange, ObjectReference, Role, Route, TextRequest, Typed};
 
 /// A draft with its standing against the current catalogue.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
@@ -95,68 +95,69 @@ pub struct AttachBacktest {
     pub id: String,
 }
 
-const fn of_draft(route: Route) -> Route {
+const fn of_draft(route: Typed) -> Typed<DraftParameters, (), DraftView> {
     route
         .area(Area::Changing)
         .role(Role::Viewer)
         .counted_as("/v1/drafts")
-        .parameters::<DraftParameters>()
-        .returns::<DraftView>("The draft.")
+        .parameters()
+        .returns("The draft.")
         .refuses(&[404, 409, 422])
 }
 
 /// The drafts.
-pub const LIST_DRAFTS: Route = Route::get("/v1/drafts", "list_drafts", "Lists the drafts.")
-    .area(Area::Changing)
-    .role(Role::Viewer)
-    .returns::<DraftList>("The drafts.");
+pub const LIST_DRAFTS: Typed<(), (), DraftList> =
+    Route::get("/v1/drafts", "list_drafts", "Lists the drafts.")
+        .area(Area::Changing)
+        .role(Role::Viewer)
+        .returns("The drafts.");
 
 /// One draft.
-pub const GET_DRAFT: Route =
+pub const GET_DRAFT: Typed<DraftParameters, (), DraftView> =
     of_draft(Route::get("/v1/drafts/{key}", "get_draft", "Returns a draft."));
 
 /// The saving of a draft.
-pub const SAVE_DRAFT: Route =
+pub const SAVE_DRAFT: Typed<DraftParameters, SaveDraft, DraftView> =
     of_draft(Route::post("/v1/drafts/{key}", "save_draft", "Checks a draft and saves it."))
         .describe("It needs the role editor or the scope `drafts`. New content ends all approvals.")
         .deadline(Deadline::Activation)
-        .body::<SaveDraft>();
+        .body();
 
 /// The end of a draft.
-pub const DISCARD_DRAFT: Route =
+pub const DISCARD_DRAFT: Typed<DraftParameters, (), DraftView> =
     of_draft(Route::delete("/v1/drafts/{key}", "discard_draft", "Deletes an unpublished draft."));
 
 /// A comment.
-pub const COMMENT_DRAFT: Route =
-    of_draft(Route::post("/v1/drafts/{key}/comments", "comment_draft", "Adds a comment."))
-        .body::<TextRequest>();
+pub const COMMENT_DRAFT: Typed<DraftParameters, TextRequest, DraftView> =
+    of_draft(Route::post("/v1/drafts/{key}/comments", "comment_draft", "Adds a comment.")).body();
 
 /// The backtest of a draft.
-pub const ATTACH_BACKTEST: Route = of_draft(Route::post(
-    "/v1/drafts/{key}/backtest",
-    "attach_backtest",
-    "Stores the totals of a backtest in its draft.",
-))
-.body::<AttachBacktest>();
+pub const ATTACH_BACKTEST: Typed<DraftParameters, AttachBacktest, DraftView> =
+    of_draft(Route::post(
+        "/v1/drafts/{key}/backtest",
+        "attach_backtest",
+        "Stores the totals of a backtest in its draft.",
+    ))
+    .body();
 
 /// An approval.
-pub const APPROVE_DRAFT: Route =
+pub const APPROVE_DRAFT: Typed<DraftParameters, ApproveDraft, DraftView> =
     of_draft(Route::post("/v1/drafts/{key}/approve", "approve_draft", "Approves a draft."))
         .role(Role::Editor)
-        .body::<ApproveDraft>();
+        .body();
 
 /// A publication.
-pub const PUBLISH_DRAFT: Route = of_draft(Route::post(
+pub const PUBLISH_DRAFT: Typed<DraftParameters, PublishDraft, DraftView> = of_draft(Route::post(
     "/v1/drafts/{key}/publish",
     "publish_draft",
     "Publishes a draft, now or at a set time.",
 ))
 .role(Role::Editor)
 .deadline(Deadline::Activation)
-.body::<PublishDraft>();
+.body();
 
 /// The end of an order to publish at a set time.
-pub const UNSCHEDULE_DRAFT: Route = of_draft(Route::delete(
+pub const UNSCHEDULE_DRAFT: Typed<DraftParameters, (), DraftView> = of_draft(Route::delete(
     "/v1/drafts/{key}/publish",
     "unschedule_draft",
     "Cancels the publication at a set time.",

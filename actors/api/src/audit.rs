@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use crate::{Area, Role, Route};
+use crate::{Area, Role, Route, Typed};
 
 /// Filters of [`AUDIT`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -81,20 +81,20 @@ pub struct AuditFault {
 }
 
 /// The entries of the audit.
-pub const AUDIT: Route =
+pub const AUDIT: Typed<AuditFilter, (), AuditPage> =
     Route::get("/v1/audit", "audit", "Lists changes and accesses with their chain, newest first.")
         .area(Area::Changing)
         .whole_scope(Role::Viewer)
         .counted_as("/v1/admin")
-        .parameters::<AuditFilter>()
-        .returns::<AuditPage>("A page.")
+        .parameters()
+        .returns("A page.")
         .refuses(&[404]);
 
 /// The check of the audit.
-pub const CHECK_AUDIT: Route =
+pub const CHECK_AUDIT: Typed<AuditCheckParameters, (), AuditCheck> =
     Route::get("/v1/admin/audit", "check_audit", "Checks the audit's files on every member.")
         .whole_scope(Role::Viewer)
         .counted_as("/v1/admin")
-        .parameters::<AuditCheckParameters>()
-        .returns::<AuditCheck>("The result for a page of files, newest first.")
+        .parameters()
+        .returns("The result for a page of files, newest first.")
         .refuses(&[404]);

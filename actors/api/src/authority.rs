@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use verdict_config::definition::{ClusterAuthority, PendingRotation, TrustedAuthority};
 
-use crate::{ChangeResponse, Role, Route, is_false};
+use crate::{ChangeResponse, Role, Route, Typed, is_false};
 
 /// The trusted certificate authorities, and each node's progress in a rotation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -135,18 +135,18 @@ pub struct RotationParameters {
 }
 
 /// Certificate authorities of the cluster.
-pub const AUTHORITY: Route = Route::get(
+pub const AUTHORITY: Typed<(), (), AuthorityStatus> = Route::get(
     "/v1/admin/authority",
     "authority",
     "Returns the trusted certificate authorities, each node's progress, and the next step.",
 )
 .role(Role::Viewer)
 .counted_as("/v1/admin")
-.returns::<AuthorityStatus>("The authorities.")
+.returns("The authorities.")
 .refuses(&[404, 409]);
 
 /// Rotation of the certificate authority.
-pub const ROTATE_AUTHORITY: Route = Route::post(
+pub const ROTATE_AUTHORITY: Typed<RotationParameters, RotationRequest, ChangeResponse> = Route::post(
     "/v1/admin/authority/{step}",
     "rotate_authority",
     "Takes a step in the rotation of the certificate authority.",
@@ -157,25 +157,25 @@ pub const ROTATE_AUTHORITY: Route = Route::post(
 )
 .whole_scope(Role::Operator)
 .counted_as("/v1/admin")
-.parameters::<RotationParameters>()
-.body::<RotationRequest>()
-.returns::<ChangeResponse>("The result; or, with `dry_run`, the effect.")
+.parameters()
+.body()
+.returns("The result; or, with `dry_run`, the effect.")
 .refuses(&[404, 409, 422]);
 
 /// Certificates of operators.
-pub const CERTIFY: Route = Route::post(
+pub const CERTIFY: Typed<(), CertificateRequest, Enrolment> = Route::post(
     "/v1/admin/certificates",
     "certify",
     "Signs an operator's public key, so that the operator can connect to admin actors.",
 )
 .whole_scope(Role::Operator)
 .counted_as("/v1/admin")
-.body::<CertificateRequest>()
-.returns::<Enrolment>("Certificate, trust and addresses.")
+.body()
+.returns("Certificate, trust and addresses.")
 .refuses(&[404]);
 
 /// Renewal of the caller's certificate.
-pub const RENEW_CERTIFICATE: Route = Route::post(
+pub const RENEW_CERTIFICATE: Typed<(), (), Enrolment> = Route::post(
     "/v1/admin/certificates/own",
     "renew_certificate",
     "Renews the certificate of the calling operator.",
@@ -185,5 +185,5 @@ pub const RENEW_CERTIFICATE: Route = Route::post(
 )
 .role(Role::Decider)
 .counted_as("/v1/admin")
-.returns::<Enrolment>("Certificate, trust and addresses.")
+.returns("Certificate, trust and addresses.")
 .refuses(&[404]);

@@ -6,7 +6,7 @@ use verdict_config::TimestampMs;
 use verdict_history::backtest::BacktestOptions;
 use verdict_history::{BacktestJob, BacktestRows};
 
-use crate::{Area, Deadline, ObjectChange, Role, Route, is_false};
+use crate::{Area, Deadline, ObjectChange, Role, Route, Typed, is_false};
 
 /// The start of a backtest. With only `flow`, it replays the unchanged revision.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
@@ -64,7 +64,7 @@ pub struct BacktestRowParameters {
 }
 
 /// `POST /v1/backtests`.
-pub const START_BACKTEST: Route =
+pub const START_BACKTEST: Typed<(), BacktestRequest, BacktestJob> =
     Route::post("/v1/backtests", "start_backtest", "Starts a backtest.")
         .describe(
             "It decides the records of all nodes again, and changes nothing. A draft that reads a \
@@ -73,36 +73,36 @@ pub const START_BACKTEST: Route =
         .area(Area::Deciding)
         .role(Role::Viewer)
         .deadline(Deadline::Activation)
-        .body::<BacktestRequest>()
-        .returns::<BacktestJob>("The job.")
+        .body()
+        .returns("The job.")
         .refuses(&[404, 409, 421, 422]);
 
 /// `GET /v1/backtests/{id}`.
-pub const GET_BACKTEST: Route = Route::get(
+pub const GET_BACKTEST: Typed<BacktestParameters, (), BacktestJob> = Route::get(
     "/v1/backtests/{key}",
     "get_backtest",
     "Returns a backtest with its progress and result.",
 )
 .area(Area::Deciding)
 .role(Role::Viewer)
-.parameters::<BacktestParameters>()
-.returns::<BacktestJob>("The job.")
+.parameters()
+.returns("The job.")
 .refuses(&[404, 409, 421]);
 
 /// `POST /v1/backtests/{id}:cancel`.
-pub const CANCEL_BACKTEST: Route =
+pub const CANCEL_BACKTEST: Typed<BacktestParameters, (), BacktestJob> =
     Route::post("/v1/backtests/{key}", "cancel_backtest", "Cancels a backtest.")
         .describe(
             "Only the key that started it and operators may. A job that has ended stays as it is.",
         )
         .area(Area::Deciding)
         .role(Role::Viewer)
-        .parameters::<BacktestParameters>()
-        .returns::<BacktestJob>("The job.")
+        .parameters()
+        .returns("The job.")
         .refuses(&[404, 409, 421]);
 
 /// `GET /v1/backtests/{id}/rows`.
-pub const BACKTEST_ROWS: Route = Route::get(
+pub const BACKTEST_ROWS: Typed<BacktestRowParameters, (), BacktestRows> = Route::get(
     "/v1/backtests/{key}/rows",
     "backtest_rows",
     "Returns a page of a backtest's rows.",
@@ -113,6 +113,6 @@ pub const BACKTEST_ROWS: Route = Route::get(
 .area(Area::Deciding)
 .role(Role::Viewer)
 .counted_as("/v1/backtests/{key}")
-.parameters::<BacktestRowParameters>()
-.returns::<BacktestRows>("The page.")
+.parameters()
+.returns("The page.")
 .refuses(&[404, 409, 421]);

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 
-use crate::{Role, Route};
+use crate::{Role, Route, Typed};
 
 /// A request to make or to verify a backup.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -74,24 +74,24 @@ pub struct BackupList {
 }
 
 /// `GET /v1/admin/backups`.
-pub const BACKUPS: Route = Route::get(
+pub const BACKUPS: Typed<(), (), BackupList> = Route::get(
     "/v1/admin/backups",
     "backups",
     "Lists the backups in the store, and the last job that made or verified one.",
 )
 .whole_scope(Role::Operator)
 .counted_as("/v1/admin")
-.returns::<BackupList>("The backups.")
+.returns("The backups.")
 .refuses(&[404]);
 
 /// `POST /v1/admin/backups`.
-pub const START_BACKUP: Route = Route::post(
+pub const START_BACKUP: Typed<(), BackupRequest, BackupJob> = Route::post(
     "/v1/admin/backups",
     "start_backup",
     "Lets the leader make a backup of everything in the store, or verify one.",
 )
 .whole_scope(Role::Operator)
 .counted_as("/v1/admin")
-.body::<BackupRequest>()
-.returns::<BackupJob>("The job has begun.")
+.body()
+.returns("The job has begun.")
 .refuses(&[404]);

@@ -1,18 +1,76 @@
 //! Calls of routes by clients.
 
+use std::marker::PhantomData;
+use std::ops::Deref;
+
 use serde::Serialize;
 use serde_json::{Map, Value as Json};
 
-use crate::Route;
+use crate::{Route, Typed};
+
+impl<P: Serialize, B, R> Typed<P, B, R> {
+    /// Returns a call of the route. A route without parameters takes `()`.
+    #[must_use]
+    pub fn call(&self, parameters: &P) -> Call<B, R> {
+        Call::new(self.route.call(parameters))
+    }
+}
+
+/// A call that still needs a body `B`, and whose response is an `R`. Clients send a `Call<(), R>`.
+#[derive(Debug)]
+pub struct Call<B, R> {
+    untyped: RouteCall,
+    types: PhantomData<fn(B) -> R>,
+}
+
+impl<B, R> Call<B, R> {
+    const fn new(untyped: RouteCall) -> Self {
+        Self { untyped, types: PhantomData }
+    }
+
+    /// Adds a verb to the last segment of the path, as in `/v1/admin/members/3:promote`.
+    #[must_use]
+    pub fn verb(mut self, verb: &str) -> Self {
+        let path = &mut self.untyped.path;
+        path.insert_str(path.find('?').unwrap_or(path.len()), &format!(":{verb}"));
+        self
+    }
+
+    /// Sets the body.
+    #[must_use]
+    pub fn body(self, body: &B) -> Call<(), R>
+    where
+        B: Serialize,
+    {
+        Call::new(self.untyped.body(body))
+    }
+}
+
+impl<B, R> Deref for Call<B, R> {
+    type Target = RouteCall;
+
+    fn deref(&self) -> &RouteCall {
+        &self.untyped
+    }
+}
+
+impl<B, R> From<Call<B, R>> for RouteCall {
+    fn from(call: Call<B, R>) -> Self {
+        call.untyped
+    }
+}
 
 impl Route {
-    /// Returns the address of a call. `parameters` has a member for each `{name}` in the path. Its
-    /// other members are the query, without those that are `null`. A route without parameters takes
-    /// `()`.
+    /// Returns the address of a call, for code that serves any route. `parameters` has a member for
+    /// each `{name}` in the path. Its other members are the query, without those that are `null`.
     #[must_use]
     pub fn call(&self, parameters: &impl Serialize) -> RouteCall {
-        let parameters = match serde_json::to_value(parameters) {
-            Ok(Json::Object(parameters)) => parameters,
+        self.address(serde_json::to_value(parameters).unwrap_or_default())
+    }
+
+    fn address(&self, parameters: Json) -> RouteCall {
+        let parameters = match parameters {
+            Json::Object(parameters) => parameters,
             _ => Map::new(),
         };
         let (mut path, mut query) = (self.path.to_owned(), String::new());
@@ -34,7 +92,7 @@ impl Route {
     }
 }
 
-/// A call of a route.
+/// A call of any route.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RouteCall {
     /// `GET`, `POST` or `DELETE`.
@@ -46,14 +104,6 @@ pub struct RouteCall {
 }
 
 impl RouteCall {
-    /// Adds a verb to the last segment of the path, as in `/v1/admin/members/3:promote`.
-    #[must_use]
-    pub fn verb(mut self, verb: &str) -> Self {
-        let end = self.path.find('?').unwrap_or(self.path.len());
-        self.path.insert_str(end, &format!(":{verb}"));
-        self
-    }
-
     /// Sets the body.
     #[must_use]
     pub fn body(self, body: &impl Serialize) -> Self {

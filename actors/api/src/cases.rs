@@ -6,7 +6,7 @@ use verdict_config::TimestampMs;
 use verdict_config::definition::{QueueDefinition, ReviewLabel};
 use verdict_config::time::DurationMs;
 
-use crate::{Area, ExplainedDecision, Role, Route, UnitView};
+use crate::{Area, ExplainedDecision, Role, Route, Typed, UnitView};
 
 /// A case. It has only ids and hashes, so every node may hold it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -328,62 +328,66 @@ pub struct TextRequest {
     pub text: String,
 }
 
-const fn of_cases(route: Route, role: Role) -> Route {
+const fn of_cases(route: Typed, role: Role) -> Typed {
     route.area(Area::Reviewing).role(role).counted_as("/v1/cases").refuses(&[404, 409, 421, 422])
 }
 
-const fn verb(path: &'static str, operation: &'static str, summary: &'static str) -> Route {
+const fn verb(
+    path: &'static str,
+    operation: &'static str,
+    summary: &'static str,
+) -> Typed<CaseParameters, (), Case> {
     of_cases(Route::post(path, operation, summary), Role::Reviewer)
-        .parameters::<CaseParameters>()
-        .returns::<Case>("The case.")
+        .parameters()
+        .returns("The case.")
 }
 
 /// The queues.
-pub const LIST_QUEUES: Route =
+pub const LIST_QUEUES: Typed<(), (), QueueList> =
     of_cases(Route::get("/v1/queues", "list_queues", "Lists the queues."), Role::Viewer)
-        .returns::<QueueList>("The queues with their backlogs.");
+        .returns("The queues with their backlogs.");
 
 /// The report of a queue.
-pub const GET_QUEUE: Route = of_cases(
+pub const GET_QUEUE: Typed<ReportParameters, (), QueueReport> = of_cases(
     Route::get("/v1/queues/{key}", "get_queue", "Returns a queue's backlog, times and reviewers."),
     Role::Viewer,
 )
-.parameters::<ReportParameters>()
-.returns::<QueueReport>("The report.");
+.parameters()
+.returns("The report.");
 
 /// The cases of a queue.
-pub const LIST_CASES: Route = of_cases(
+pub const LIST_CASES: Typed<CaseListParameters, (), CaseList> = of_cases(
     Route::get("/v1/cases", "list_cases", "Lists cases in the order of their queue."),
     Role::Viewer,
 )
-.parameters::<CaseListParameters>()
-.returns::<CaseList>("The cases.");
+.parameters()
+.returns("The cases.");
 
 /// The opening of cases by a person.
-pub const OPEN_CASES: Route = of_cases(
+pub const OPEN_CASES: Typed<QueueParameters, OpenCases, OpenedCases> = of_cases(
     Route::post("/v1/queues/{key}/cases", "open_cases", "Opens cases for recorded decisions."),
     Role::Editor,
 )
-.parameters::<QueueParameters>()
-.body::<OpenCases>()
-.returns::<OpenedCases>("What became of the decisions.");
+.parameters()
+.body()
+.returns("What became of the decisions.");
 
 /// The next case.
-pub const NEXT_CASE: Route = of_cases(
+pub const NEXT_CASE: Typed<(), NextRequest, NextCase> = of_cases(
     Route::post("/v1/cases:next", "next_case", "Takes the next case with a lease."),
     Role::Reviewer,
 )
-.optional_body::<NextRequest>()
-.returns::<NextCase>("The case.");
+.optional_body()
+.returns("The case.");
 
 /// One case.
-pub const GET_CASE: Route =
+pub const GET_CASE: Typed<CaseParameters, (), Case> =
     of_cases(Route::get("/v1/cases/{key}", "get_case", "Returns a case."), Role::Viewer)
-        .parameters::<CaseParameters>()
-        .returns::<Case>("The case.");
+        .parameters()
+        .returns("The case.");
 
 /// What a reviewer sees.
-pub const CASE_CONTEXT: Route = of_cases(
+pub const CASE_CONTEXT: Typed<CaseParameters, (), CaseContext> = of_cases(
     Route::get(
         "/v1/cases/{key}/context",
         "case_context",
@@ -391,33 +395,30 @@ pub const CASE_CONTEXT: Route = of_cases(
     ),
     Role::Reviewer,
 )
-.parameters::<CaseParameters>()
-.returns::<CaseContext>("The case and its context.");
+.parameters()
+.returns("The case and its context.");
 
 /// A lease on one case.
-pub const TAKE_CASE: Route =
+pub const TAKE_CASE: Typed<CaseParameters, TakeRequest, Case> =
     verb("/v1/cases/{key}:take", "take_case", "Takes a case, or extends the caller's lease.")
-        .optional_body::<TakeRequest>();
+        .optional_body();
 
 /// The return of a case.
-pub const RELEASE_CASE: Route =
-    verb("/v1/cases/{key}:release", "release_case", "Returns a case to its queue.")
-        .optional_body::<LeaveRequest>();
+pub const RELEASE_CASE: Typed<CaseParameters, LeaveRequest, Case> =
+    verb("/v1/cases/{key}:release", "release_case", "Returns a case to its queue.").optional_body();
 
 /// The escalation of a case.
-pub const ESCALATE_CASE: Route = verb(
+pub const ESCALATE_CASE: Typed<CaseParameters, LeaveRequest, Case> = verb(
     "/v1/cases/{key}:escalate",
     "escalate_case",
     "Passes a case to another queue or reviewer.",
 )
-.optional_body::<LeaveRequest>();
+.optional_body();
 
 /// The review of a case.
-pub const RESOLVE_CASE: Route =
-    verb("/v1/cases/{key}:resolve", "resolve_case", "Reviews a case with a reason.")
-        .body::<ResolveRequest>();
+pub const RESOLVE_CASE: Typed<CaseParameters, ResolveRequest, Case> =
+    verb("/v1/cases/{key}:resolve", "resolve_case", "Reviews a case with a reason.").body();
 
 /// A new note.
-pub const ADD_NOTE: Route = verb("/v1/cases/{key}/notes", "add_note", "Adds a note to a case.")
-    .body::<TextRequest>()
-    .returns::<CaseNote>("The note.");
+pub const ADD_NOTE: Typed<CaseParameters, TextRequest, CaseNote> =
+    verb("/v1/cases/{key}/notes", "add_note", "Adds a note to a case.").body().returns("The note.");

@@ -6,7 +6,7 @@ use serde_json::value::RawValue;
 use verdict_config::{ObjectKind, TimestampMs};
 
 use crate::{
-    Area, Content, Deadline, ObjectReference, ObjectVersion, Response, Role, Route, is_false,
+    Area, Content, Deadline, ObjectReference, ObjectVersion, Response, Role, Route, Typed, is_false,
 };
 
 /// The operation of a change.
@@ -278,7 +278,7 @@ pub struct WatchHeaders {
 }
 
 /// Changes of the catalogue.
-pub const CHANGE: Route = Route::post(
+pub const CHANGE: Typed<(), ChangeRequest, ChangeResponse> = Route::post(
     "/v1/changes",
     "change",
     "Applies a change set. With `dry_run`, it only reports the effect.",
@@ -286,36 +286,36 @@ pub const CHANGE: Route = Route::post(
 .area(Area::Changing)
 .role(Role::Editor)
 .deadline(Deadline::Activation)
-.body::<ChangeRequest>()
-.returns::<ChangeResponse>("The result; or, with `dry_run`, the effect.")
+.body()
+.returns("The result; or, with `dry_run`, the effect.")
 .refuses(&[409, 422]);
 
 /// Rollbacks of the catalogue.
-pub const ROLLBACK: Route =
+pub const ROLLBACK: Typed<(), RollbackRequest, ChangeResponse> =
     Route::post("/v1/rollback", "rollback", "Restores an older state with a new revision.")
         .area(Area::Changing)
         .role(Role::Releaser)
         .deadline(Deadline::Activation)
-        .body::<RollbackRequest>()
-        .returns::<ChangeResponse>("The result; or, with `dry_run`, the effect.")
+        .body()
+        .returns("The result; or, with `dry_run`, the effect.")
         .refuses(&[409, 422]);
 
 /// History of the catalogue.
-pub const HISTORY: Route =
+pub const HISTORY: Typed<HistoryFilter, (), HistoryPage> =
     Route::get("/v1/history", "history", "Lists the history of changes in pages, newest first.")
         .area(Area::Changing)
         .role(Role::Viewer)
-        .parameters::<HistoryFilter>()
-        .returns::<HistoryPage>("A page.");
+        .parameters()
+        .returns("A page.");
 
 /// Stream of changes.
-pub const WATCH: Route =
+pub const WATCH: Typed<WatchParameters, (), PolledChanges> =
     Route::get("/v1/watch", "watch", "Streams changes of the catalogue as server-sent events.")
         .describe("Each event has `id: N`, `event: change`, and a change set as `data`.")
         .area(Area::Changing)
         .role(Role::Viewer)
         .stream()
-        .parameters::<WatchParameters>()
+        .parameters()
         .headers::<WatchHeaders>()
         .responds(
             Response::new(

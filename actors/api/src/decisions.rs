@@ -11,8 +11,8 @@ pub use verdict_config::model::Contribution;
 pub use verdict_decisions::decision::Detail;
 pub use verdict_decisions::{Decision, Explanation, Replayed};
 
-use crate::search::{FIELD_FILTERS, FoundLabel, PageEnd, SearchParameters};
-use crate::{Area, Content, Problem, ReportedOutcome, Response, Role, Route, is_false};
+use crate::search::{FIELD_FILTERS, FIELD_PREFIX, FoundLabel, PageEnd, SearchParameters};
+use crate::{Area, Content, Problem, ReportedOutcome, Response, Role, Route, Typed, is_false};
 
 /// A request for one decision.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -248,7 +248,7 @@ pub enum DecideResponse {
 }
 
 /// Search of decisions.
-pub const SEARCH_DECISIONS: Route = Route::get(
+pub const SEARCH_DECISIONS: Typed<SearchParameters, (), DecisionPage> = Route::get(
     "/v1/decisions",
     "search_decisions",
     "Lists the decisions of this node or of the cluster that match some filters, newest first.",
@@ -256,12 +256,13 @@ pub const SEARCH_DECISIONS: Route = Route::get(
 .area(Area::Deciding)
 .role(Role::Viewer)
 .describe(FIELD_FILTERS)
-.parameters::<SearchParameters>()
-.returns::<DecisionPage>("A page.")
+.parameters()
+.open_prefix(FIELD_PREFIX)
+.returns("A page.")
 .refuses(&[421, 422]);
 
 /// Export of decisions.
-pub const EXPORT_DECISIONS: Route = Route::get(
+pub const EXPORT_DECISIONS: Typed<SearchParameters, (), RecordPage> = Route::get(
     "/v1/records",
     "export_decisions",
     "Returns the decisions of a search with their input and outcomes, newest first.",
@@ -269,24 +270,25 @@ pub const EXPORT_DECISIONS: Route = Route::get(
 .area(Area::Deciding)
 .role(Role::Viewer)
 .describe(FIELD_FILTERS)
-.parameters::<SearchParameters>()
-.returns::<RecordPage>("A page.")
+.parameters()
+.open_prefix(FIELD_PREFIX)
+.returns("A page.")
 .refuses(&[421, 422]);
 
 /// Explanation of a decision.
-pub const GET_DECISION: Route = Route::get(
+pub const GET_DECISION: Typed<DecisionParameters, (), ExplainedDecision> = Route::get(
     "/v1/decisions/{key}",
     "get_decision",
     "Returns a stored decision with its explanation and reported outcomes.",
 )
 .area(Area::Deciding)
 .role(Role::Viewer)
-.parameters::<DecisionParameters>()
-.returns::<ExplainedDecision>("The decision.")
+.parameters()
+.returns("The decision.")
 .refuses(&[404]);
 
 /// Decisions.
-pub const DECIDE: Route = Route::post(
+pub const DECIDE: Typed<DecideParameters, DecideRequest, DecideResponse> = Route::post(
     "/v1/decisions/{key}",
     "decide",
     "Makes one decision, a batch, or a replay.",
@@ -295,7 +297,7 @@ pub const DECIDE: Route = Route::post(
 .area(Area::Deciding)
 .role(Role::Decider)
 .names_flow()
-.parameters::<DecideParameters>()
+.parameters()
 .contents(&[Content::json::<DecideRequest>(), Content::text("application/x-ndjson")])
 .responds(
     Response::new(
@@ -307,3 +309,18 @@ pub const DECIDE: Route = Route::post(
     &[],
 )
 .refuses(&[404, 409, 422]);
+
+/// The parameters of [`REPLAY`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ReplayParameters {
+    /// The id of the decision.
+    pub key: String,
+    /// Whether models compute their outputs again.
+    pub recompute: Option<bool>,
+}
+
+/// The verb `:replay` of [`DECIDE`], which has other parameters. [`DECIDE`] serves and describes it.
+pub const REPLAY: Typed<ReplayParameters, (), ReplayedDecision> =
+    Route::post("/v1/decisions/{key}:replay", "replay", "Replays a decision.")
+        .parameters()
+        .returns("The replay.");

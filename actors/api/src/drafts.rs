@@ -7,7 +7,9 @@ use serde_json::{Map, Value as Json};
 use verdict_config::{ObjectKind, TimestampMs};
 use verdict_decisions::Explanation;
 
-use crate::{Area, EvaluatedFlag, ObjectChange, ObjectParameters, ObjectReference, Role, Route};
+use crate::{
+    Area, EvaluatedFlag, ObjectChange, ObjectParameters, ObjectReference, Role, Route, Typed,
+};
 
 /// An object as the text of its file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -146,34 +148,34 @@ pub struct FlagTrialRequest {
 }
 
 /// The stored texts.
-pub const LIST_FILES: Route =
+pub const LIST_FILES: Typed<(), (), ObjectFiles> =
     Route::get("/v1/files", "list_files", "Returns the YAML of every object with a stored text.")
         .area(Area::Changing)
         .role(Role::Viewer)
-        .returns::<ObjectFiles>("The files.");
+        .returns("The files.");
 
 /// The file of an object.
-pub const GET_FILE: Route =
+pub const GET_FILE: Typed<ObjectParameters, (), ObjectFile> =
     Route::get("/v1/files/{kind}/{name}", "get_file", "Returns an object as the text of its file.")
         .area(Area::Changing)
         .role(Role::Viewer)
         .counted_as("/v1/files")
-        .parameters::<ObjectParameters>()
-        .returns::<ObjectFile>("The file.")
+        .parameters()
+        .returns("The file.")
         .refuses(&[404]);
 
 /// The check of a draft.
-pub const CHECK_DRAFT: Route =
+pub const CHECK_DRAFT: Typed<(), DraftRequest, DraftCheck> =
     Route::post("/v1/checks", "check_draft", "Checks a draft, and returns its change set.")
         .describe("It changes nothing. The faults of the draft are part of the response.")
         .area(Area::Changing)
         .role(Role::Viewer)
-        .body::<DraftRequest>()
-        .returns::<DraftCheck>("The result.")
+        .body()
+        .returns("The result.")
         .refuses(&[422]);
 
 /// The trial of a flow.
-pub const TRY_FLOW: Route =
+pub const TRY_FLOW: Typed<(), FlowTrialRequest, FlowTrial> =
     Route::post("/v1/trials/flow", "try_flow", "Explains what a flow or its draft would decide.")
         .describe(
             "It stores and counts nothing. As in a flow's tests, kill switches, experiments and \
@@ -182,12 +184,12 @@ pub const TRY_FLOW: Route =
         .area(Area::Deciding)
         .role(Role::Viewer)
         .counted_as("/v1/trials")
-        .body::<FlowTrialRequest>()
-        .returns::<FlowTrial>("The explanation.")
+        .body()
+        .returns("The explanation.")
         .refuses(&[404, 422]);
 
 /// The trial of a flag.
-pub const TRY_FLAG: Route = Route::post(
+pub const TRY_FLAG: Typed<(), FlagTrialRequest, EvaluatedFlag> = Route::post(
     "/v1/trials/flag",
     "try_flag",
     "Evaluates a flag or its draft, and counts nothing.",
@@ -195,6 +197,6 @@ pub const TRY_FLAG: Route = Route::post(
 .area(Area::Flags)
 .role(Role::Viewer)
 .counted_as("/v1/trials")
-.body::<FlagTrialRequest>()
-.returns::<EvaluatedFlag>("The result, or the error of the evaluation.")
+.body()
+.returns("The result, or the error of the evaluation.")
 .refuses(&[422]);

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use verdict_config::definition::ExperimentState;
 
-use crate::{Area, ChangeResponse, Deadline, Role, Route, is_false};
+use crate::{Area, ChangeResponse, Deadline, Role, Route, Typed, is_false};
 
 /// A step in the life cycle of an experiment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,7 +85,7 @@ pub struct ExperimentVerbRequest {
 }
 
 /// A step in the life cycle of an experiment.
-pub const CHANGE_EXPERIMENT: Route = Route::post(
+pub const CHANGE_EXPERIMENT: Typed<ExperimentVerbParameters, ExperimentVerbRequest, ChangeResponse> = Route::post(
     "/v1/experiments/{key}",
     "change_experiment",
     "Starts, pauses, stops, ships or archives an experiment.",
@@ -97,7 +97,7 @@ pub const CHANGE_EXPERIMENT: Route = Route::post(
 .area(Area::Changing)
 .role(Role::Releaser)
 .deadline(Deadline::Activation)
-.parameters::<ExperimentVerbParameters>()
-.body::<ExperimentVerbRequest>()
-.returns::<ChangeResponse>("The result; or, with `dry_run`, the effect.")
+.parameters()
+.body()
+.returns("The result; or, with `dry_run`, the effect.")
 .refuses(&[404, 409, 422]);

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
-use crate::{Area, Content, Response, Role, Route};
+use crate::{Area, Content, ErrorFormat, Response, Role, Route, Typed};
 
 /// A request for the evaluation of one flag or of all flags.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -161,14 +161,14 @@ pub struct FlagEventHeaders {
 }
 
 /// Evaluation of one flag.
-pub const EVALUATE_FLAG: Route =
+pub const EVALUATE_FLAG: Typed<FlagParameters, EvaluationRequest, FlagEvaluation> =
     Route::post("/ofrep/v1/evaluate/flags/{key}", "evaluate_flag", "Evaluates one flag.")
         .area(Area::Flags)
         .role(Role::Decider)
         .public()
-        .fails_as_evaluation()
-        .parameters::<FlagParameters>()
-        .body::<EvaluationRequest>()
+        .fails_as(ErrorFormat::EvaluationFailure)
+        .parameters()
+        .body()
         .headers::<EvaluationHeaders>()
         .responds(
             Response {
@@ -180,16 +180,16 @@ pub const EVALUATE_FLAG: Route =
         .refuses(&[404]);
 
 /// Evaluation of all flags.
-pub const EVALUATE_FLAGS: Route =
+pub const EVALUATE_FLAGS: Typed<BulkEvaluationParameters, EvaluationRequest, BulkEvaluation> =
     Route::post("/ofrep/v1/evaluate/flags", "evaluate_flags", "Evaluates every flag.")
         .alias("/ofrep/v1/evaluate/flags/")
         .area(Area::Flags)
         .role(Role::Decider)
         .public()
-        .fails_as_evaluation()
-        .parameters::<BulkEvaluationParameters>()
+        .fails_as(ErrorFormat::EvaluationFailure)
+        .parameters()
         .headers::<BulkEvaluationHeaders>()
-        .body::<EvaluationRequest>()
+        .body()
         .responds(
             Response {
                 headers: &[("ETag", "Entity tag of the response; absent if flags read the time.")],
@@ -199,7 +199,7 @@ pub const EVALUATE_FLAGS: Route =
         );
 
 /// Stream of changes of flags.
-pub const FLAG_EVENTS: Route = Route::get(
+pub const FLAG_EVENTS: Typed<FlagEventParameters, (), ()> = Route::get(
     "/ofrep/v1/events",
     "flag_events",
     "Reports changes of flags as server-sent events.",
@@ -210,7 +210,7 @@ pub const FLAG_EVENTS: Route = Route::get(
 .public()
 .accepts_token()
 .stream()
-.parameters::<FlagEventParameters>()
+.parameters()
 .headers::<FlagEventHeaders>()
 .responds(
     Response::new(

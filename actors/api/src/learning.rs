@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::definition::{JobPhase, LearningJob};
 
-use crate::{Area, ChangeResponse, Role, Route, is_false};
+use crate::{Area, ChangeResponse, Role, Route, Typed, is_false};
 
 /// The learning objects and their jobs.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
@@ -175,38 +175,38 @@ pub struct JobVerbRequest {
 }
 
 /// `GET /v1/learning/jobs`.
-pub const LIST_JOBS: Route =
+pub const LIST_JOBS: Typed<(), (), JobList> =
     Route::get("/v1/learning/jobs", "list_jobs", "Lists the learning jobs.")
         .area(Area::Changing)
         .whole_scope(Role::Viewer)
-        .returns::<JobList>("The jobs, and the budgets of their models.");
+        .returns("The jobs, and the budgets of their models.");
 
 /// `GET /v1/learning/jobs/{id}`.
-pub const GET_JOB: Route =
+pub const GET_JOB: Typed<JobParameters, (), JobReport> =
     Route::get("/v1/learning/jobs/{key}", "get_job", "Returns a job with its progress and report.")
         .area(Area::Changing)
         .whole_scope(Role::Viewer)
-        .parameters::<JobParameters>()
-        .returns::<JobReport>("The job.")
+        .parameters()
+        .returns("The job.")
         .refuses(&[404]);
 
 /// `POST /v1/learning/jobs`.
-pub const START_JOB: Route =
+pub const START_JOB: Typed<(), JobStartRequest, ChangeResponse> =
     Route::post("/v1/learning/jobs", "start_job", "Starts a learning job.")
         .describe("The id of the job is the name of the first object in the response.")
         .area(Area::Changing)
         .whole_scope(Role::Releaser)
-        .body::<JobStartRequest>()
-        .returns::<ChangeResponse>("The result; or, with `dry_run`, the effect.")
+        .body()
+        .returns("The result; or, with `dry_run`, the effect.")
         .refuses(&[404, 409, 422]);
 
 /// `POST /v1/learning/jobs/{id}:{verb}`.
-pub const CHANGE_JOB: Route =
+pub const CHANGE_JOB: Typed<JobVerbParameters, JobVerbRequest, ChangeResponse> =
     Route::post("/v1/learning/jobs/{key}", "change_job", "Cancels, approves or releases a job.")
         .describe("Only a listed approver approves, and only an operator releases.")
         .area(Area::Changing)
         .whole_scope(Role::Releaser)
-        .parameters::<JobVerbParameters>()
-        .body::<JobVerbRequest>()
-        .returns::<ChangeResponse>("The result; or, with `dry_run`, the effect.")
+        .parameters()
+        .body()
+        .returns("The result; or, with `dry_run`, the effect.")
         .refuses(&[404, 409, 422]);

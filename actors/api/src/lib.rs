@@ -9,7 +9,7 @@
 //!   ignores unknown members of a response, which a newer node may send.
 //! - Times are texts in RFC 3339, in UTC. Durations and sizes have their unit in the name.
 //!
-//! Beside the types of a route is its declaration, a [`Route`]. A new route is a declaration here, a
+//! Beside the types of a route is its declaration, a [`Typed`]. A new route is a declaration here, a
 //! handler in `node/server/src/http`, and a line in `node/server/src/http/router.rs` that joins the two.
 //!
 //! The crate is a leaf: it knows the configuration's words and the decision, but no log, no actor
@@ -47,6 +47,7 @@ mod status;
 mod streams;
 mod transfers;
 mod triggers;
+mod typed;
 mod units;
 mod windows;
 
@@ -87,6 +88,7 @@ pub use status::*;
 pub use streams::*;
 pub use transfers::*;
 pub use triggers::*;
+pub use typed::*;
 pub use units::*;
 pub use windows::imports::*;
 pub use windows::*;

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::definition::{MembershipState, PendingRotation};
 
-use crate::{Machine, Role, Route, is_false};
+use crate::{Machine, Role, Route, Typed, is_false};
 
 /// The cluster as a node sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -358,30 +358,30 @@ pub struct MemberParameters {
 }
 
 /// Members of the cluster.
-pub const MEMBERS: Route = Route::get(
+pub const MEMBERS: Typed<MembersParameters, (), MembersResponse> = Route::get(
     "/v1/admin/members",
     "members",
     "Lists the members with their place, lag and homes, as seen by this node.",
 )
 .role(Role::Viewer)
 .counted_as("/v1/admin")
-.parameters::<MembersParameters>()
-.returns::<MembersResponse>("The members.")
+.parameters()
+.returns("The members.")
 .refuses(&[404]);
 
 /// Join tokens.
-pub const MAKE_TOKEN: Route =
+pub const MAKE_TOKEN: Typed<DryRunParameters, TokenRequest, TokenResponse> =
     Route::post("/v1/admin/tokens", "make_token", "Issues a one-time token that lets a node join.")
         .describe("With `dry_run`, it only reports the members before and after.")
         .whole_scope(Role::Operator)
         .counted_as("/v1/admin")
-        .parameters::<DryRunParameters>()
-        .body::<TokenRequest>()
-        .returns::<TokenResponse>("The token, a secret that is shown once; or the members.")
+        .parameters()
+        .body()
+        .returns("The token, a secret that is shown once; or the members.")
         .refuses(&[404, 409]);
 
 /// Membership changes.
-pub const CHANGE_MEMBER: Route = Route::post(
+pub const CHANGE_MEMBER: Typed<MemberParameters, MemberRequest, MemberResponse> = Route::post(
     "/v1/admin/members/{key}",
     "change_member",
     "Promotes, removes, drains or replaces a member.",
@@ -395,7 +395,7 @@ pub const CHANGE_MEMBER: Route = Route::post(
 )
 .whole_scope(Role::Operator)
 .counted_as("/v1/admin")
-.parameters::<MemberParameters>()
-.optional_body::<MemberRequest>()
-.returns::<MemberResponse>("The result; or, with `dry_run`, the members before and after.")
+.parameters()
+.optional_body()
+.returns("The result; or, with `dry_run`, the members before and after.")
 .refuses(&[404, 409]);

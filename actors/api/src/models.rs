@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 pub use verdict_config::model::ModelObject;
 
-use crate::{Area, Content, Deadline, Problem, Response, Role, Route};
+use crate::{Area, Content, Deadline, Problem, Response, Role, Route, Typed};
 
 /// The nodes that have loaded a model's folder.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -115,7 +115,7 @@ pub struct ModelParameters {
 }
 
 /// Upload of a model.
-pub const STAGE_MODEL: Route = Route::post(
+pub const STAGE_MODEL: Typed<(), (), ModelObject> = Route::post(
     "/v1/models",
     "stage_model",
     "Stages a model folder and returns the value of the model's object.",
@@ -125,18 +125,18 @@ pub const STAGE_MODEL: Route = Route::post(
 .role(Role::Editor)
 .deadline(Deadline::Upload)
 .contents(&[Content::bytes("application/octet-stream")])
-.returns::<ModelObject>("The value of the model's object.")
+.returns("The value of the model's object.")
 .refuses(&[422]);
 
 /// Download of a model.
-pub const GET_MODEL: Route =
+pub const GET_MODEL: Typed<ModelParameters, (), ModelReadiness> =
     Route::get("/v1/models/{name}", "get_model", "Returns a model's folder as a tar stream.")
         .describe("With `CONTENT_HASH:readiness`, it returns which nodes have loaded the model.")
         .area(Area::Changing)
         .role(Role::Viewer)
         .deadline(Deadline::Upload)
         .counted_as("/v1/models")
-        .parameters::<ModelParameters>()
+        .parameters()
         .responds(
             Response::new(
                 200,
@@ -148,7 +148,7 @@ pub const GET_MODEL: Route =
         .refuses(&[404]);
 
 /// Distribution of blobs.
-pub const BLOBS: Route = Route::get(
+pub const BLOBS: Typed<(), (), BlobDistribution> = Route::get(
     "/v1/admin/blobs",
     "blobs",
     "Lists the blobs on each node: the catalogue's models, and other contents of the stores.",
@@ -156,7 +156,7 @@ pub const BLOBS: Route = Route::get(
 .describe("Nodes that could not be asked are in `not_asked`, with the reason.")
 .role(Role::Viewer)
 .counted_as("/v1/admin")
-.returns::<BlobDistribution>("The blobs of each node.")
+.returns("The blobs of each node.")
 .refuses(&[404]);
 
 /// The model of [`INFER`].
@@ -224,7 +224,7 @@ pub enum RowOutput {
 }
 
 /// Outputs of a model.
-pub const INFER: Route =
+pub const INFER: Typed<InferenceParameters, InferenceRequest, InferenceResponse> =
     Route::post("/v1/models/{name}", "infer", "Computes a model's outputs for rows, without a flow.")
         .describe(
             "The name is that of a model or an alias, and `:infer`. A row that fails has an error in \
@@ -234,7 +234,7 @@ pub const INFER: Route =
         .area(Area::Deciding)
         .role(Role::Decider)
         .counted_as("/v1/models")
-        .parameters::<InferenceParameters>()
-        .body::<InferenceRequest>()
-        .returns::<InferenceResponse>("The outputs, in the order of the rows.")
+        .parameters()
+        .body()
+        .returns("The outputs, in the order of the rows.")
         .refuses(&[404]);

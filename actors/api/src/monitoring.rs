@@ -6,7 +6,7 @@ use verdict_config::definition::ProfileValue;
 use verdict_config::time::DurationMs;
 use verdict_monitoring::report::{FlowMonitoring, ModelMonitoring, MonitoringOverview};
 
-use crate::{Area, Role, Route};
+use crate::{Area, Role, Route, Typed};
 
 /// The parameters of a model's monitoring.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -48,7 +48,7 @@ pub struct LiveProfile {
     pub body: ProfileValue,
 }
 
-const fn report(path: &'static str, operation: &'static str, summary: &'static str) -> Route {
+const fn report(path: &'static str, operation: &'static str, summary: &'static str) -> Typed {
     Route::get(path, operation, summary).area(Area::Deciding).role(Role::Viewer).describe(
         "Any node gathers the windows of all members, with the open one, and names the missing \
          members. A key that is limited to flows or regions gets the data of these only.",
@@ -56,42 +56,42 @@ const fn report(path: &'static str, operation: &'static str, summary: &'static s
 }
 
 /// `GET /v1/models/{name}/monitoring`.
-pub const MODEL_MONITORING: Route = report(
+pub const MODEL_MONITORING: Typed<ModelMonitoringParameters, (), ModelMonitoring> = report(
     "/v1/models/{name}/monitoring",
     "model_monitoring",
     "Returns the traffic, performance and drift of a model.",
 )
-.parameters::<ModelMonitoringParameters>()
+.parameters()
 .refuses(&[404])
-.returns::<ModelMonitoring>("The report.");
+.returns("The report.");
 
 /// `GET /v1/models/{name}/live-profile`.
-pub const LIVE_PROFILE: Route = report(
+pub const LIVE_PROFILE: Typed<ModelMonitoringParameters, (), LiveProfile> = report(
     "/v1/models/{name}/live-profile",
     "live_profile",
     "Returns the live window of a model as a reference profile.",
 )
 .describe("The request changes nothing. A change set that puts the object freezes the window.")
 .role(Role::Releaser)
-.parameters::<ModelMonitoringParameters>()
+.parameters()
 .refuses(&[404, 422])
-.returns::<LiveProfile>("The object.");
+.returns("The object.");
 
 /// `GET /v1/flows/{name}/monitoring`.
-pub const FLOW_MONITORING: Route = report(
+pub const FLOW_MONITORING: Typed<FlowMonitoringParameters, (), FlowMonitoring> = report(
     "/v1/flows/{name}/monitoring",
     "flow_monitoring",
     "Returns the traffic and performance of a flow and of its rules.",
 )
-.parameters::<FlowMonitoringParameters>()
+.parameters()
 .refuses(&[404])
-.returns::<FlowMonitoring>("The report.");
+.returns("The report.");
 
 /// `GET /v1/monitoring`.
-pub const MONITORING: Route = report(
+pub const MONITORING: Typed<MonitoringParameters, (), MonitoringOverview> = report(
     "/v1/monitoring",
     "monitoring",
     "Returns the main figures of all models, flows and flags, and what is unused.",
 )
-.parameters::<MonitoringParameters>()
-.returns::<MonitoringOverview>("The report.");
+.parameters()
+.returns("The report.");

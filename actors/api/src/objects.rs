@@ -6,7 +6,7 @@ use serde_json::Value as Json;
 use verdict_config::kinds::Ownership;
 use verdict_config::{ObjectId, ObjectKind};
 
-use crate::{Area, Role, Route};
+use crate::{Area, Role, Route, Typed};
 
 /// An object by kind and name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -137,29 +137,29 @@ pub struct DifferenceParameters {
 }
 
 /// List of objects.
-pub const LIST_OBJECTS: Route =
+pub const LIST_OBJECTS: Typed<ObjectListParameters, (), ObjectList> =
     Route::get("/v1/objects/{kind}", "list_objects", "Lists the objects of a kind.")
         .area(Area::Changing)
         .role(Role::Viewer)
         .counted_as("/v1/objects")
-        .parameters::<ObjectListParameters>()
-        .returns::<ObjectList>("The objects, by name.");
+        .parameters()
+        .returns("The objects, by name.");
 
 /// An object.
-pub const GET_OBJECT: Route =
+pub const GET_OBJECT: Typed<ObjectParameters, (), Object> =
     Route::get("/v1/objects/{kind}/{name}", "get_object", "Returns one object.")
         .area(Area::Changing)
         .role(Role::Viewer)
         .counted_as("/v1/objects")
-        .parameters::<ObjectParameters>()
-        .returns::<Object>("The object.")
+        .parameters()
+        .returns("The object.")
         .refuses(&[404]);
 
 /// Differences between revisions.
-pub const DIFFERENCES: Route =
+pub const DIFFERENCES: Typed<DifferenceParameters, (), RevisionDifferences> =
     Route::get("/v1/admin/diff", "diff", "Lists the objects that differ between two revisions.")
         .role(Role::Viewer)
         .counted_as("/v1/admin")
-        .parameters::<DifferenceParameters>()
-        .returns::<RevisionDifferences>("The differences.")
+        .parameters()
+        .returns("The differences.")
         .refuses(&[404]);

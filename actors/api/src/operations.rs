@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 
-use crate::{ClockDoubt, Content, DryRunParameters, Response, Role, Route, is_false};
+use crate::{ClockDoubt, Content, DryRunParameters, Response, Role, Route, Typed, is_false};
 
 /// Health of the process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -216,7 +216,7 @@ pub struct Draining {
 }
 
 /// Health of the process.
-pub const HEALTH: Route =
+pub const HEALTH: Typed<(), (), Health> =
     Route::get("/healthz", "healthz", "Returns whether the process works without a restart.")
         .responds(
             Response::new(200, "It does.", &[Content::json::<Health>()]),
@@ -228,7 +228,7 @@ pub const HEALTH: Route =
         );
 
 /// Readiness of the node.
-pub const READINESS: Route =
+pub const READINESS: Typed<(), (), Health> =
     Route::get("/readyz", "readyz", "Returns whether the node accepts requests.")
         .counted_as("/healthz")
         .responds(
@@ -241,39 +241,39 @@ pub const READINESS: Route =
         );
 
 /// Metrics of the process.
-pub const METRICS: Route =
+pub const METRICS: Typed =
     Route::get("/metrics", "metrics", "Returns all metrics in Prometheus' text format.")
         .responds(Response::new(200, "Every metric.", &[Content::text("text/plain")]), &[]);
 
 /// Description of the interface.
-pub const OPENAPI: Route =
+pub const OPENAPI: Typed<(), (), serde_json::Map<String, serde_json::Value>> =
     Route::get("/openapi.json", "openapi", "Returns the API's OpenAPI description.")
-        .returns::<serde_json::Map<String, serde_json::Value>>("OpenAPI 3.1.");
+        .returns("OpenAPI 3.1.");
 
 /// Supervision tree.
-pub const ACTORS: Route = Route::get(
+pub const ACTORS: Typed<(), (), Actor> = Route::get(
     "/v1/admin/actors",
     "actors",
     "Returns the supervision tree: states, restarts, last panics and queues.",
 )
 .role(Role::Viewer)
 .counted_as("/v1/admin")
-.returns::<Actor>("The root of the tree.")
+.returns("The root of the tree.")
 .refuses(&[404]);
 
 /// Rejected admin requests.
-pub const REFUSALS: Route = Route::get(
+pub const REFUSALS: Typed<(), (), RejectionReport> = Route::get(
     "/v1/admin/refusals",
     "refusals",
     "Lists the admin requests that this node rejected, newest first.",
 )
 .whole_scope(Role::Operator)
 .counted_as("/v1/admin")
-.returns::<RejectionReport>("The rejections.")
+.returns("The rejections.")
 .refuses(&[404]);
 
 /// Confirmation of a clock.
-pub const CONFIRM_CLOCK: Route = Route::post(
+pub const CONFIRM_CLOCK: Typed<DryRunParameters, (), ClockStatus> = Route::post(
     "/v1/admin/clock",
     "confirm_clock",
     "Confirms that this node's clock is right, if the clock is in doubt.",
@@ -281,12 +281,12 @@ pub const CONFIRM_CLOCK: Route = Route::post(
 .describe("Until then the node does not lead, writes no timestamps and lets nothing expire.")
 .whole_scope(Role::Operator)
 .counted_as("/v1/admin")
-.parameters::<DryRunParameters>()
-.returns::<ClockStatus>("The clock, and whether it was in doubt.")
+.parameters()
+.returns("The clock, and whether it was in doubt.")
 .refuses(&[404]);
 
 /// Reset of the log's time.
-pub const RESET_TIME: Route = Route::post(
+pub const RESET_TIME: Typed<DryRunParameters, TimeResetRequest, TimeResetResponse> = Route::post(
     "/v1/admin/time",
     "reset_time",
     "Resets the log's time after a wrong clock has written timestamps in the future.",
@@ -297,39 +297,40 @@ pub const RESET_TIME: Route = Route::post(
 )
 .whole_scope(Role::Operator)
 .counted_as("/v1/admin")
-.parameters::<DryRunParameters>()
-.body::<TimeResetRequest>()
-.returns::<TimeResetResponse>("The times of log and clock, and the revision of the reset.")
+.parameters()
+.body()
+.returns("The times of log and clock, and the revision of the reset.")
 .refuses(&[404, 409, 422]);
 
 /// Log level of the node.
-pub const SET_LOG_LEVEL: Route = Route::post(
+pub const SET_LOG_LEVEL: Typed<DryRunParameters, LogLevelRequest, LogLevelResponse> = Route::post(
     "/v1/admin/loglevel",
     "set_log_level",
     "Changes this node's log directives for a limited time.",
 )
 .whole_scope(Role::Operator)
 .counted_as("/v1/admin")
-.parameters::<DryRunParameters>()
-.body::<LogLevelRequest>()
-.returns::<LogLevelResponse>("The log level; or, with `dry_run`, the one before and after.")
+.parameters()
+.body()
+.returns("The log level; or, with `dry_run`, the one before and after.")
 .refuses(&[404]);
 
 /// Drain of the node.
-pub const DRAIN: Route = Route::post("/v1/admin/drain", "drain", "Drains and stops this node.")
-    .describe(
-        "The node transfers its leadership, completes running requests and stops. It stays a \
+pub const DRAIN: Typed<DryRunParameters, DrainRequest, DrainResponse> =
+    Route::post("/v1/admin/drain", "drain", "Drains and stops this node.")
+        .describe(
+            "The node transfers its leadership, completes running requests and stops. It stays a \
          member. The body is optional.",
-    )
-    .whole_scope(Role::Operator)
-    .counted_as("/v1/admin")
-    .parameters::<DryRunParameters>()
-    .optional_body::<DrainRequest>()
-    .returns::<DrainResponse>("The drain has begun; or, with `dry_run`, its effect.")
-    .refuses(&[404]);
+        )
+        .whole_scope(Role::Operator)
+        .counted_as("/v1/admin")
+        .parameters()
+        .optional_body()
+        .returns("The drain has begun; or, with `dry_run`, its effect.")
+        .refuses(&[404]);
 
 /// Backup of the cluster.
-pub const BACKUP: Route = Route::get(
+pub const BACKUP: Typed = Route::get(
     "/v1/admin/backup",
     "backup",
     "Returns a backup of the cluster's state and models as a tar stream.",

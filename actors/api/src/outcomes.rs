@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use verdict_config::TimestampMs;
 
-use crate::{Area, Content, Response, Role, Route};
+use crate::{Area, Content, Response, Role, Route, Typed};
 
 /// Outcomes that a client reports.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -125,23 +125,23 @@ pub struct UnitParameters {
 }
 
 /// Reports of outcomes.
-pub const REPORT_OUTCOMES: Route =
+pub const REPORT_OUTCOMES: Typed<(), OutcomesRequest, OutcomesResponse> =
     Route::post("/v1/outcomes", "report_outcomes", "Records reported outcomes durably.")
         .area(Area::Deciding)
         .role(Role::Decider)
-        .body::<OutcomesRequest>()
-        .returns::<OutcomesResponse>("The outcomes are durable.")
+        .body()
+        .returns("The outcomes are durable.")
         .refuses(&[404]);
 
 /// Erasure of a unit.
-pub const ERASE_UNIT: Route = Route::delete(
+pub const ERASE_UNIT: Typed<UnitParameters, (), ErasedUnit> = Route::delete(
     "/v1/units/{key}",
     "erase_unit",
     "Erases a unit by destroying its key, which makes its encrypted data unreadable.",
 )
 .area(Area::Deciding)
 .whole_scope(Role::Operator)
-.parameters::<UnitParameters>()
+.parameters()
 .responds(
     Response::new(200, "The data is unreadable everywhere.", &[Content::json::<ErasedUnit>()]),
     &[Response::new(

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
-use crate::{Area, Content, ErrorFormat, Response, Role, Route};
+use crate::{Area, Content, ErrorFormat, Response, Role, Route, Typed};
 
 /// The type of a tensor's elements.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -139,62 +139,62 @@ pub struct TensorError {
     pub error: String,
 }
 
-const fn of_tensors(route: Route) -> Route {
-    Route { errors: ErrorFormat::Tensor, ..route.area(Area::Protocols).counted_as("/v2") }
+const fn of_tensors(route: Typed) -> Typed {
+    route.area(Area::Protocols).counted_as("/v2").fails_as(ErrorFormat::Tensor)
 }
 
-const fn of_model(route: Route, versioned: &'static str) -> Route {
+const fn of_model(route: Typed, versioned: &'static str) -> Typed<TensorModelParameters, (), ()> {
     let route = of_tensors(route).alias(versioned).role(Role::Decider);
-    route.parameters::<TensorModelParameters>().refuses(&[404, 422])
+    route.parameters().refuses(&[404, 422])
 }
 
 /// The description of the server.
-pub const TENSOR_SERVER: Route =
+pub const TENSOR_SERVER: Typed<(), (), Map<String, Json>> =
     of_tensors(Route::get("/v2", "tensor_server", "Names the server and its extensions."))
         .role(Role::Decider)
-        .returns::<Map<String, Json>>("`name`, `version` and `extensions`.");
+        .returns("`name`, `version` and `extensions`.");
 
 /// Liveness.
-pub const TENSOR_LIVE: Route =
+pub const TENSOR_LIVE: Typed<(), (), Map<String, Json>> =
     of_tensors(Route::get("/v2/health/live", "tensor_live", "Is `/healthz`, with 400 for no."))
-        .returns::<Map<String, Json>>("`live`.");
+        .returns("`live`.");
 
 /// Readiness.
-pub const TENSOR_READY: Route =
+pub const TENSOR_READY: Typed<(), (), Map<String, Json>> =
     of_tensors(Route::get("/v2/health/ready", "tensor_ready", "Is `/readyz`, with 400 for no."))
-        .returns::<Map<String, Json>>("`ready`.");
+        .returns("`ready`.");
 
 /// The names of the models.
-pub const TENSOR_MODELS: Route =
+pub const TENSOR_MODELS: Typed<(), (), Map<String, Json>> =
     of_tensors(Route::get("/v2/models", "tensor_models", "Names the models that the key may ask."))
         .role(Role::Decider)
-        .returns::<Map<String, Json>>("`models`.");
+        .returns("`models`.");
 
 /// The models with their states.
-pub const TENSOR_INDEX: Route = of_tensors(Route::post(
+pub const TENSOR_INDEX: Typed<(), (), Vec<IndexedModel>> = of_tensors(Route::post(
     "/v2/repository/index",
     "tensor_index",
     "Lists the models that the key may ask, with their states.",
 ))
 .role(Role::Decider)
-.returns::<Vec<IndexedModel>>("The models.");
+.returns("The models.");
 
 /// The description of a model.
-pub const TENSOR_MODEL: Route = of_model(
+pub const TENSOR_MODEL: Typed<TensorModelParameters, (), TensorModel> = of_model(
     Route::get("/v2/models/{name}", "tensor_model", "Describes a model's inputs and outputs."),
     "/v2/models/{name}/versions/{version}",
 )
-.returns::<TensorModel>("The model.");
+.returns("The model.");
 
 /// The description of a model in Triton's form.
-pub const TENSOR_CONFIG: Route = of_model(
+pub const TENSOR_CONFIG: Typed<TensorModelParameters, (), Map<String, Json>> = of_model(
     Route::get("/v2/models/{name}/config", "tensor_config", "Describes a model as Triton does."),
     "/v2/models/{name}/versions/{version}/config",
 )
-.returns::<Map<String, Json>>("`name`, `platform`, `max_batch_size`, `input` and `output`.");
+.returns("`name`, `platform`, `max_batch_size`, `input` and `output`.");
 
 /// The readiness of a model.
-pub const TENSOR_MODEL_READY: Route = of_model(
+pub const TENSOR_MODEL_READY: Typed<TensorModelParameters, (), Map<String, Json>> = of_model(
     Route::get(
         "/v2/models/{name}/ready",
         "tensor_model_ready",
@@ -202,12 +202,12 @@ pub const TENSOR_MODEL_READY: Route = of_model(
     ),
     "/v2/models/{name}/versions/{version}/ready",
 )
-.returns::<Map<String, Json>>("`name` and `ready`.");
+.returns("`name` and `ready`.");
 
 const TENSOR_BYTES: Content = Content::bytes("application/octet-stream");
 
 /// The outputs of a model.
-pub const TENSOR_INFER: Route = of_model(
+pub const TENSOR_INFER: Typed<TensorModelParameters, TensorRequest, TensorResponse> = of_model(
     Route::post(
         "/v2/models/{name}/infer",
         "tensor_infer",
@@ -262,24 +262,22 @@ pub struct OpenAiError {
     pub error: Map<String, Json>,
 }
 
-const fn of_openai(route: Route) -> Route {
-    Route { errors: ErrorFormat::OpenAi, ..route.area(Area::Protocols).role(Role::Decider) }
+const fn of_openai(route: Typed) -> Typed {
+    route.area(Area::Protocols).role(Role::Decider).fails_as(ErrorFormat::OpenAi)
 }
 
 /// Vectors of texts.
-pub const OPENAI_EMBEDDINGS: Route = of_openai(Route::post(
-    "/openai/v1/embeddings",
-    "openai_embeddings",
-    "Computes the vectors of texts.",
-))
-.body::<EmbeddingRequest>()
-.returns::<Map<String, Json>>("`data`, `model` and `usage`. `cut_inputs` lists too long texts.")
+pub const OPENAI_EMBEDDINGS: Typed<(), EmbeddingRequest, Map<String, Json>> = of_openai(
+    Route::post("/openai/v1/embeddings", "openai_embeddings", "Computes the vectors of texts."),
+)
+.body()
+.returns("`data`, `model` and `usage`. `cut_inputs` lists too long texts.")
 .refuses(&[404, 422]);
 
 /// The embedding models.
-pub const OPENAI_MODELS: Route = of_openai(Route::get(
+pub const OPENAI_MODELS: Typed<(), (), Map<String, Json>> = of_openai(Route::get(
     "/openai/v1/models",
     "openai_models",
     "Lists the embedding models that the key may ask.",
 ))
-.returns::<Map<String, Json>>("`data`.");
+.returns("`data`.");

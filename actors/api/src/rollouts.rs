@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::definition::{RollbackStrategy, RolloutAction};
 
-use crate::{Area, ChangeResponse, Deadline, Role, Route, is_false};
+use crate::{Area, ChangeResponse, Deadline, Role, Route, Typed, is_false};
 
 /// The actions that a releaser can ask for.
 pub const ROLLOUT_VERBS: [RolloutAction; 7] = [
@@ -60,7 +60,7 @@ pub struct RolloutVerbRequest {
 }
 
 /// A verb of a rollout.
-pub const CHANGE_ROLLOUT: Route = Route::post(
+pub const CHANGE_ROLLOUT: Typed<RolloutVerbParameters, RolloutVerbRequest, ChangeResponse> = Route::post(
     "/v1/rollouts/{key}",
     "change_rollout",
     "Starts, pauses, resumes, freezes, forces, approves or aborts a rollout.",
@@ -72,9 +72,9 @@ pub const CHANGE_ROLLOUT: Route = Route::post(
 .area(Area::Changing)
 .role(Role::Releaser)
 .deadline(Deadline::Activation)
-.parameters::<RolloutVerbParameters>()
-.body::<RolloutVerbRequest>()
-.returns::<ChangeResponse>("The result; or, with `dry_run`, the effect.")
+.parameters()
+.body()
+.returns("The result; or, with `dry_run`, the effect.")
 .refuses(&[404, 409, 422]);
 
 /// The rollout whose gate gets an answer.
@@ -122,12 +122,12 @@ pub struct SignedAnswer {
 }
 
 /// An answer to a gate.
-pub const ANSWER_GATE: Route =
+pub const ANSWER_GATE: Typed<GateAnswerParameters, GateAnswerRequest, ChangeResponse> =
     Route::post("/v1/rollouts/{key}/answers", "answer_gate", "Answers a gate of a rollout.")
         .describe("The gate names who may answer, so a key of any role can send this.")
         .area(Area::Changing)
         .role(Role::Decider)
-        .parameters::<GateAnswerParameters>()
-        .body::<GateAnswerRequest>()
-        .returns::<ChangeResponse>("The result; or, with `dry_run`, the effect.")
+        .parameters()
+        .body()
+        .returns("The result; or, with `dry_run`, the effect.")
         .refuses(&[403, 404, 409, 422]);

@@ -3,19 +3,6 @@
 //! A [`Route`] says everything about a route but what its handler does. The node derives from it
 //! which requests it accepts, who may send them, how long they may take, how they are counted, and
 //! their description in the OpenAPI document. Clients derive the address of a call from it.
-//!
-//! ```
-//! use verdict_api::{Area, NodeStatus, Role, Route, StatusParameters};
-//!
-//! const STATUS: Route = Route::get("/v1/status", "status", "Returns the node's state.")
-//!     .area(Area::Operating)
-//!     .role(Role::Viewer)
-//!     .parameters::<StatusParameters>()
-//!     .returns::<NodeStatus>("The node.");
-//!
-//! let call = STATUS.call(&StatusParameters { state_hash: Some(true) });
-//! assert_eq!(call.path, "/v1/status?state_hash=true");
-//! ```
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 pub use verdict_config::settings::Role;
@@ -195,7 +182,7 @@ impl Response {
     }
 }
 
-/// The declaration of a route.
+/// The declaration of a route, without the types that [`Typed`](crate::Typed) adds.
 #[derive(Debug, Clone, Copy)]
 pub struct Route {
     /// The method.
@@ -230,6 +217,8 @@ pub struct Route {
     pub metric: &'static str,
     /// Parameters in path and query, as members of an object.
     pub parameters: Option<SchemaOf>,
+    /// The start of further parameters in the query, which have no fixed names.
+    pub open_prefix: Option<&'static str>,
     /// Request headers, as members of an object.
     pub headers: Option<SchemaOf>,
     /// The body of a request, if it has one.
@@ -240,181 +229,4 @@ pub struct Route {
     pub further_responses: &'static [Response],
     /// Error statuses in addition to those that all routes of the same access have.
     pub refusals: &'static [u16],
-}
-
-impl Route {
-    const fn new(
-        method: Method,
-        path: &'static str,
-        operation: &'static str,
-        summary: &'static str,
-    ) -> Self {
-        Self {
-            method,
-            path,
-            alias: None,
-            operation,
-            summary,
-            description: "",
-            area: Area::Operating,
-            access: Access::Open,
-            names_flow: false,
-            is_stream: false,
-            is_public: false,
-            accepts_token: false,
-            errors: ErrorFormat::Problem,
-            deadline: Deadline::Request,
-            metric: path,
-            parameters: None,
-            headers: None,
-            request: None,
-            response: Response::new(200, "Done.", &[]),
-            further_responses: &[],
-            refusals: &[],
-        }
-    }
-
-    /// Declares a route that reads.
-    #[must_use]
-    pub const fn get(path: &'static str, operation: &'static str, summary: &'static str) -> Self {
-        Self::new(Method::Get, path, operation, summary)
-    }
-
-    /// Declares a route that evaluates or changes something.
-    #[must_use]
-    pub const fn post(path: &'static str, operation: &'static str, summary: &'static str) -> Self {
-        Self::new(Method::Post, path, operation, summary)
-    }
-
-    /// Declares a route that deletes something.
-    #[must_use]
-    pub const fn delete(
-        path: &'static str,
-        operation: &'static str,
-        summary: &'static str,
-    ) -> Self {
-        Self::new(Method::Delete, path, operation, summary)
-    }
-
-    /// Adds sentences to the description.
-    #[must_use]
-    pub const fn describe(self, description: &'static str) -> Self {
-        Self { description, ..self }
-    }
-
-    /// Sets the part of the interface.
-    #[must_use]
-    pub const fn area(self, area: Area) -> Self {
-        Self { area, ..self }
-    }
-
-    /// Requires a key with at least this role.
-    #[must_use]
-    pub const fn role(self, role: Role) -> Self {
-        Self { access: Access::Role(role), ..self }
-    }
-
-    /// Requires a key with at least this role and without limits.
-    #[must_use]
-    pub const fn whole_scope(self, role: Role) -> Self {
-        Self { access: Access::WholeScope(role), ..self }
-    }
-
-    /// Requires that the flow in the last segment of the path is in the key's scope.
-    #[must_use]
-    pub const fn names_flow(self) -> Self {
-        Self { names_flow: true, ..self }
-    }
-
-    /// Declares that the response stays open.
-    #[must_use]
-    pub const fn stream(self) -> Self {
-        Self { is_stream: true, ..self }
-    }
-
-    /// Lets web pages of any origin use the route with a key.
-    #[must_use]
-    pub const fn public(self) -> Self {
-        Self { is_public: true, ..self }
-    }
-
-    /// Lets a token in the query replace the key.
-    #[must_use]
-    pub const fn accepts_token(self) -> Self {
-        Self { accepts_token: true, ..self }
-    }
-
-    /// Makes the errors those that clients of OFREP expect.
-    #[must_use]
-    pub const fn fails_as_evaluation(self) -> Self {
-        Self { errors: ErrorFormat::EvaluationFailure, ..self }
-    }
-
-    /// Adds another path.
-    #[must_use]
-    pub const fn alias(self, path: &'static str) -> Self {
-        Self { alias: Some(path), ..self }
-    }
-
-    /// Sets the time that the handler may take.
-    #[must_use]
-    pub const fn deadline(self, deadline: Deadline) -> Self {
-        Self { deadline, ..self }
-    }
-
-    /// Counts the route together with others in metrics.
-    #[must_use]
-    pub const fn counted_as(self, metric: &'static str) -> Self {
-        Self { metric, ..self }
-    }
-
-    /// Sets the parameters in path and query: the members of `T`. A member whose name is in the path
-    /// is part of it, and the others are in the query.
-    #[must_use]
-    pub const fn parameters<T: JsonSchema>(self) -> Self {
-        Self { parameters: Some(T::json_schema), ..self }
-    }
-
-    /// Sets the request headers that the route reads: the members of `T`.
-    #[must_use]
-    pub const fn headers<T: JsonSchema>(self) -> Self {
-        Self { headers: Some(T::json_schema), ..self }
-    }
-
-    /// Requires a body in JSON.
-    #[must_use]
-    pub const fn body<T: JsonSchema>(self) -> Self {
-        self.contents(const { &[Content::json::<T>()] })
-    }
-
-    /// Accepts a body in JSON.
-    #[must_use]
-    pub const fn optional_body<T: JsonSchema>(self) -> Self {
-        let contents = const { &[Content::json::<T>()] };
-        Self { request: Some(RequestBody { contents, required: false }), ..self }
-    }
-
-    /// Requires a body in one of these media types.
-    #[must_use]
-    pub const fn contents(self, contents: &'static [Content]) -> Self {
-        Self { request: Some(RequestBody { contents, required: true }), ..self }
-    }
-
-    /// Sets the response: status 200 with a body in JSON.
-    #[must_use]
-    pub const fn returns<T: JsonSchema>(self, description: &'static str) -> Self {
-        self.responds(Response::new(200, description, const { &[Content::json::<T>()] }), &[])
-    }
-
-    /// Sets a response that is not only JSON, and further ones.
-    #[must_use]
-    pub const fn responds(self, response: Response, further: &'static [Response]) -> Self {
-        Self { response, further_responses: further, ..self }
-    }
-
-    /// Adds error statuses to those that all routes of the same access have.
-    #[must_use]
-    pub const fn refuses(self, refusals: &'static [u16]) -> Self {
-        Self { refusals, ..self }
-    }
 }

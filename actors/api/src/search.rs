@@ -8,6 +8,7 @@ use verdict_config::TimestampMs;
 use verdict_config::definition::{LabelValue, Outcome};
 
 use crate::route::{Area, Role, Route};
+use crate::typed::Typed;
 
 /// The start of a parameter that names an indexed field.
 pub const FIELD_PREFIX: &str = "field.";
@@ -84,7 +85,7 @@ impl From<Option<LabelValue>> for FoundLabel {
 }
 
 /// The filters of a search. A decision must match all.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct DecisionFilter {
     /// The journals to read; `node` if absent.
@@ -124,7 +125,7 @@ pub struct DecisionFilter {
 }
 
 /// A search with its page.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SearchParameters {
     /// The filters.
     #[serde(flatten)]
@@ -167,7 +168,7 @@ pub struct PageEnd {
 }
 
 /// The parameters of [`COUNT_DECISIONS`].
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CountParameters {
     /// The filters.
     #[serde(flatten)]
@@ -241,7 +242,7 @@ pub struct DecisionCounts {
 }
 
 /// Counts of decisions.
-pub const COUNT_DECISIONS: Route = Route::get(
+pub const COUNT_DECISIONS: Typed<CountParameters, (), DecisionCounts> = Route::get(
     "/v1/decision-counts",
     "count_decisions",
     "Counts the decisions of a search over time, by outcome and label, with their money.",
@@ -249,6 +250,7 @@ pub const COUNT_DECISIONS: Route = Route::get(
 .describe(FIELD_FILTERS)
 .area(Area::Deciding)
 .role(Role::Viewer)
-.parameters::<CountParameters>()
-.returns::<DecisionCounts>("The counts.")
+.parameters()
+.open_prefix(FIELD_PREFIX)
+.returns("The counts.")
 .refuses(&[421, 422]);

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Role, Route};
+use crate::{Role, Route, Typed};
 
 /// The proof that begins a session: `key` or `token`.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
@@ -44,25 +44,25 @@ pub struct Session {
 }
 
 /// The start of a session.
-pub const SIGN_IN: Route =
+pub const SIGN_IN: Typed<(), SignInRequest, Session> =
     Route::post("/sign-in", "sign_in", "Sets a cookie that stands for an API key on every node.")
         .describe("The session lasts twelve hours, and ends with its key.")
         .counted_as("/v1/session")
-        .body::<SignInRequest>()
-        .returns::<Session>("The session.")
+        .body()
+        .returns("The session.")
         .refuses(&[400, 401, 403, 413, 415, 422, 503]);
 
 /// The caller.
-pub const GET_SESSION: Route =
+pub const GET_SESSION: Typed<(), (), Session> =
     Route::get("/v1/session", "get_session", "Returns the name and the role of the caller.")
         .role(Role::Viewer)
-        .returns::<Session>("The caller.");
+        .returns("The caller.");
 
 /// The end of a session.
-pub const SIGN_OUT: Route = Route::delete(
+pub const SIGN_OUT: Typed<(), (), Session> = Route::delete(
     "/v1/session",
     "sign_out",
     "Removes the cookie, and ends the session of a sign-on.",
 )
 .role(Role::Viewer)
-.returns::<Session>("The session that has ended.");
+.returns("The session that has ended.");

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 
-use crate::{Role, Route};
+use crate::{Role, Route, Typed};
 
 /// Whether a node offers a sign-on.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
@@ -60,26 +60,26 @@ pub struct SignedOn {
 }
 
 /// The offer.
-pub const SIGN_ON_OFFER: Route =
+pub const SIGN_ON_OFFER: Typed<(), (), SignOnOffer> =
     Route::get("/sign-on", "sign_on_offer", "Returns whether people can sign on by a provider.")
         .counted_as("/v1/session")
-        .returns::<SignOnOffer>("The offer.");
+        .returns("The offer.");
 
 /// The first step.
-pub const BEGIN_SIGN_ON: Route =
+pub const BEGIN_SIGN_ON: Typed<(), BeginSignOn, SignOnBegun> =
     Route::post("/sign-on", "begin_sign_on", "Returns the provider's address for a sign-on.")
         .counted_as("/v1/session")
-        .body::<BeginSignOn>()
-        .returns::<SignOnBegun>("The address, and two values to keep.")
+        .body()
+        .returns("The address, and two values to keep.")
         .refuses(&[400, 404, 413, 415, 422, 429, 503]);
 
 /// The second step.
-pub const FINISH_SIGN_ON: Route = Route::post(
+pub const FINISH_SIGN_ON: Typed<(), FinishSignOn, SignedOn> = Route::post(
     "/sign-on/finish",
     "finish_sign_on",
     "Exchanges the provider's code for a session.",
 )
 .counted_as("/v1/session")
-.body::<FinishSignOn>()
-.returns::<SignedOn>("The session.")
+.body()
+.returns("The session.")
 .refuses(&[400, 401, 404, 413, 415, 422, 429, 503]);

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::definition::PendingRotation;
 
-use crate::{Actor, ClusterStatus, Fault, ObjectReference, Role, Route};
+use crate::{Actor, ClusterStatus, Fault, ObjectReference, Role, Route, Typed};
 
 /// A node's served objects and its state.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -311,8 +311,8 @@ pub struct StatusParameters {
 }
 
 /// Status of the node.
-pub const STATUS: Route =
+pub const STATUS: Typed<StatusParameters, (), NodeStatus> =
     Route::get("/v1/status", "status", "Returns the node's served objects and its state.")
         .role(Role::Viewer)
-        .parameters::<StatusParameters>()
-        .returns::<NodeStatus>("The node.");
+        .parameters()
+        .returns("The node.");

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use crate::{Area, Role, Route};
+use crate::{Area, Role, Route, Typed};
 
 /// The parameters of a stream.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
@@ -38,25 +38,29 @@ pub struct StreamPage {
     pub flows_left_out: BTreeMap<String, String>,
 }
 
-const fn stream(path: &'static str, operation: &'static str, summary: &'static str) -> Route {
+const fn stream(
+    path: &'static str,
+    operation: &'static str,
+    summary: &'static str,
+) -> Typed<StreamParameters, (), StreamPage> {
     Route::get(path, operation, summary)
         .area(Area::Reviewing)
         .role(Role::Viewer)
         .counted_as("/v1/streams")
-        .parameters::<StreamParameters>()
-        .returns::<StreamPage>("A page.")
+        .parameters()
+        .returns("A page.")
         .refuses(&[404, 421])
 }
 
 /// The resolved cases. The application that asks for decisions may read them.
-pub const STREAM_RESOLUTIONS: Route =
+pub const STREAM_RESOLUTIONS: Typed<StreamParameters, (), StreamPage> =
     stream("/v1/streams/resolutions", "stream_resolutions", "Reads resolved cases from a cursor.")
         .role(Role::Decider);
 
 /// The decisions of all nodes.
-pub const STREAM_DECISIONS: Route =
+pub const STREAM_DECISIONS: Typed<StreamParameters, (), StreamPage> =
     stream("/v1/streams/decisions", "stream_decisions", "Reads decisions from a cursor.");
 
 /// The outcomes of all nodes.
-pub const STREAM_OUTCOMES: Route =
+pub const STREAM_OUTCOMES: Typed<StreamParameters, (), StreamPage> =
     stream("/v1/streams/outcomes", "stream_outcomes", "Reads reported outcomes from a cursor.");

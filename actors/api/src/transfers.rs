@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{ModelObject, Role, Route};
+use crate::{ModelObject, Role, Route, Typed};
 
 /// Purpose of a transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -159,19 +159,19 @@ pub struct TransferParameters {
 }
 
 /// Begin of a transfer.
-pub const BEGIN_TRANSFER: Route = Route::post(
+pub const BEGIN_TRANSFER: Typed<(), TransferRequest, BegunTransfer> = Route::post(
     "/v1/admin/transfers",
     "begin_transfer",
     "Begins an upload of a model's folder, or creates a backup for download.",
 )
 .role(Role::Editor)
 .counted_as("/v1/admin")
-.body::<TransferRequest>()
-.returns::<BegunTransfer>("The transfer.")
+.body()
+.returns("The transfer.")
 .refuses(&[404]);
 
 /// Upload of a piece.
-pub const SEND_PIECE: Route =
+pub const SEND_PIECE: Typed<UploadParameters, TransferPiece, PieceResponse> =
     Route::post("/v1/admin/transfers/{id}", "send_piece", "Writes a piece of an upload.")
         .describe(
             "With `:stage` after the id, the uploaded model is staged for use in a change set. \
@@ -179,31 +179,31 @@ pub const SEND_PIECE: Route =
         )
         .role(Role::Editor)
         .counted_as("/v1/admin")
-        .parameters::<UploadParameters>()
-        .body::<TransferPiece>()
-        .returns::<PieceResponse>("The number of received bytes.")
+        .parameters()
+        .body()
+        .returns("The number of received bytes.")
         .refuses(&[404]);
 
 /// State of a transfer, or download of a piece.
-pub const READ_PIECE: Route = Route::get(
+pub const READ_PIECE: Typed<DownloadParameters, (), TransferResponse> = Route::get(
     "/v1/admin/transfers/{id}",
     "read_piece",
     "Returns the state of a transfer or, with an offset, a piece of it.",
 )
 .role(Role::Editor)
 .counted_as("/v1/admin")
-.parameters::<DownloadParameters>()
-.returns::<TransferResponse>("The state, or a piece.")
+.parameters()
+.returns("The state, or a piece.")
 .refuses(&[404, 413, 422]);
 
 /// End of a transfer.
-pub const END_TRANSFER: Route = Route::delete(
+pub const END_TRANSFER: Typed<TransferParameters, (), TransferId> = Route::delete(
     "/v1/admin/transfers/{id}",
     "end_transfer",
     "Ends a transfer and deletes its file.",
 )
 .role(Role::Editor)
 .counted_as("/v1/admin")
-.parameters::<TransferParameters>()
-.returns::<TransferId>("The transfer has ended.")
+.parameters()
+.returns("The transfer has ended.")
 .refuses(&[404]);

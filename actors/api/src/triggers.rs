@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use verdict_monitoring::report::Retraining;
 
-use crate::{Area, Role, Route};
+use crate::{Area, Role, Route, Typed};
 
 /// The retraining triggers of all models.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
@@ -18,8 +18,8 @@ pub struct TriggerList {
 }
 
 /// `GET /v1/triggers`.
-pub const TRIGGERS: Route =
+pub const TRIGGERS: Typed<(), (), TriggerList> =
     Route::get("/v1/triggers", "triggers", "Lists the records of retraining triggers.")
         .area(Area::Operating)
         .whole_scope(Role::Viewer)
-        .returns::<TriggerList>("The state of each model.");
+        .returns("The state of each model.");

@@ -7,7 +7,7 @@ use verdict_config::TimestampMs;
 use verdict_config::definition::Outcome;
 use verdict_decisions::decision::ExposureKind;
 
-use crate::{Applied, Area, ReportedOutcome, Role, Route, UnreadableRecord};
+use crate::{Applied, Area, ReportedOutcome, Role, Route, Typed, UnreadableRecord};
 
 /// The most decisions and exposure records of a page of [`GET_UNIT`].
 pub const UNIT_RECORDS_MAX: u64 = 500;
@@ -223,40 +223,41 @@ pub struct ReleaseParameters {
 }
 
 /// The view of a unit.
-pub const GET_UNIT: Route = Route::get(
+pub const GET_UNIT: Typed<UnitViewParameters, (), UnitView> = Route::get(
     "/v1/units/{key}",
     "get_unit",
     "Returns a unit's decisions, outcomes, exposures, windows and linked units from all nodes.",
 )
 .area(Area::Deciding)
 .role(Role::Viewer)
-.parameters::<UnitViewParameters>()
-.returns::<UnitView>("A page. Its lists are empty if nothing is kept of the unit.");
+.parameters()
+.returns("A page. Its lists are empty if nothing is kept of the unit.");
 
 /// The list of holds.
-pub const LIST_HOLDS: Route = Route::get("/v1/holds", "list_holds", "Lists the holds of units.")
-    .area(Area::Deciding)
-    .whole_scope(Role::Viewer)
-    .parameters::<HoldFilter>()
-    .returns::<HoldList>("The holds.");
+pub const LIST_HOLDS: Typed<HoldFilter, (), HoldList> =
+    Route::get("/v1/holds", "list_holds", "Lists the holds of units.")
+        .area(Area::Deciding)
+        .whole_scope(Role::Viewer)
+        .parameters()
+        .returns("The holds.");
 
 /// A new hold.
-pub const PLACE_HOLD: Route = Route::post(
+pub const PLACE_HOLD: Typed<(), HoldRequest, Applied> = Route::post(
     "/v1/holds",
     "place_hold",
     "Stops the erasure and the expiry of a unit for a time.",
 )
 .area(Area::Deciding)
 .whole_scope(Role::Operator)
-.body::<HoldRequest>()
-.returns::<Applied>("The hold is placed. The name of its object is the unit's hash.")
+.body()
+.returns("The hold is placed. The name of its object is the unit's hash.")
 .refuses(&[422]);
 
 /// The release of a hold.
-pub const RELEASE_HOLD: Route =
+pub const RELEASE_HOLD: Typed<ReleaseParameters, (), Applied> =
     Route::delete("/v1/holds/{key}", "release_hold", "Releases the hold of a unit.")
         .area(Area::Deciding)
         .whole_scope(Role::Operator)
-        .parameters::<ReleaseParameters>()
-        .returns::<Applied>("The hold is released.")
+        .parameters()
+        .returns("The hold is released.")
         .refuses(&[404, 422]);

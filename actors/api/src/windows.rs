@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use verdict_config::TimestampMs;
 
-use crate::{Role, Route};
+use crate::{Role, Route, Typed};
 
 /// A request for the windows of a key. The key is in the body, because proxies log paths.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -67,13 +67,13 @@ pub struct NodeWindow {
 }
 
 /// `POST /v1/admin/windows`.
-pub const KEY_WINDOWS: Route =
+pub const KEY_WINDOWS: Typed<(), WindowsRequest, KeyWindows> =
     Route::post("/v1/admin/windows", "key_windows", "Shows a flow's windows for a key, by node.")
         .describe(
             "It changes nothing and counts nothing. The node neither logs nor stores the key.",
         )
         .whole_scope(Role::Operator)
         .counted_as("/v1/admin")
-        .body::<WindowsRequest>()
-        .returns::<KeyWindows>("The windows.")
+        .body()
+        .returns("The windows.")
         .refuses(&[404]);

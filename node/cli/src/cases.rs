@@ -6,8 +6,7 @@ mod tables;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
-use serde_json::json;
-use verdict_api::{self as api, Case, Listing, NextCase, ResolveRequest, Route, StreamPage};
+use verdict_api::{self as api, Listing, ResolveRequest};
 use verdict_config::time::DurationMs;
 use verdict_config::{ObjectKind, TimestampMs};
 
@@ -34,6 +33,12 @@ struct QueueName {
 struct CaseNumber {
     /// Number of the case.
     case: u64,
+}
+
+impl CaseNumber {
+    const fn parameters(&self) -> api::CaseParameters {
+        api::CaseParameters { key: self.case }
+    }
 }
 
 #[derive(Debug, Subcommand)]
@@ -116,58 +121,67 @@ fn duration(text: &str) -> Result<DurationMs, String> {
 /// Runs a command for cases.
 pub fn run(arguments: &CasesArgs, client: &mut HttpClient, output: &Output) -> CommandResult {
     use CaseCommand as C;
-    let of = |route: &Route, number: &CaseNumber| route.call(&json!({ "key": number.case }));
+
     let step = match &arguments.command {
         C::Open(arguments) => return opening::run(arguments, client, output),
         C::Queues => {
             let response = call_route(client, api::LIST_QUEUES.call(&()))?;
-            return response
-                .show(output, |list: api::QueueList| tables::backlogs(&list.queues, output));
+            return response.show(output, |list| tables::backlogs(&list.queues, output));
         }
         C::Report { name, since, until } => {
-            let call =
-                api::GET_QUEUE.call(&json!({ "key": name.queue, "since": since, "until": until }));
+            let parameters =
+                api::ReportParameters { key: name.queue.clone(), since: *since, until: *until };
+            let call = api::GET_QUEUE.call(&parameters);
             return call_route(client, call)?.show(output, |report| tables::report(report, output));
         }
         C::List { name, resolved, limit } => {
             let state = resolved.then_some(api::ListedState::Resolved);
-            let call = api::LIST_CASES
-                .call(&json!({ "queue": name.queue, "state": state, "limit": limit }));
+            let queue = Some(name.queue.clone());
+            let call = api::LIST_CASES.call(&api::CaseListParameters {
+                queue,
+                state,
+                limit: Some(*limit),
+            });
             return call_route(client, call)?
-                .show(output, |list: api::CaseList| tables::cases(&list.cases, output));
+                .show(output, |list| tables::cases(&list.cases, output));
         }
         C::Next(name) => {
-            let request = json!({ "queue": name.queue, "request_id": request_id() });
+            let request = api::NextRequest {
+                queue: Some(name.queue.clone()),
+                request_id: Some(request_id()),
+            };
             let taken = call_route(client, api::NEXT_CASE.call(&()).body(&request))?;
-            return match taken.read::<NextCase>()?.case {
+            return match taken.read()?.case {
                 Some(case) => show(client, case.id, output),
-                None => taken.show(output, |_: NextCase| output.print("No case waits for you.")),
+                None => taken.show(output, |_| output.print("No case waits for you.")),
             };
         }
         C::Show(number) => return show(client, number.case, output),
         C::Note { number, text } => {
-            let noted =
-                call_route(client, of(&api::ADD_NOTE, number).body(&json!({ "text": text })))?;
-            return noted.show(output, |note: api::CaseNote| {
-                output.print(format!("Noted as {}.", note.by))
-            });
+            let note = api::TextRequest { text: text.clone() };
+            let noted = call_route(client, api::ADD_NOTE.call(&number.parameters()).body(&note))?;
+            return noted.show(output, |note| output.print(format!("Noted as {}.", note.by)));
         }
         C::Resolve { number, reason, list, duration } => {
             let list =
                 list.clone().zip(*duration).map(|(name, duration)| Listing { name, duration });
             let request =
                 ResolveRequest { reason: reason.clone(), list, ..ResolveRequest::default() };
-            of(&api::RESOLVE_CASE, number).body(&request)
+            api::RESOLVE_CASE.call(&number.parameters()).body(&request)
         }
-        C::Take(number) => of(&api::TAKE_CASE, number).body(&json!({})),
-        C::Escalate(number) => of(&api::ESCALATE_CASE, number).body(&json!({})),
-        C::Release(number) => of(&api::RELEASE_CASE, number).body(&json!({})),
+        C::Take(number) => api::TAKE_CASE.call(&number.parameters()).body(&Default::default()),
+        C::Escalate(number) => {
+            api::ESCALATE_CASE.call(&number.parameters()).body(&Default::default())
+        }
+        C::Release(number) => {
+            api::RELEASE_CASE.call(&number.parameters()).body(&Default::default())
+        }
     };
-    call_route(client, step)?.show(output, |case: Case| tables::cases(&[case], output))
+    call_route(client, step)?.show(output, |case| tables::cases(&[case], output))
 }
 
 fn show(client: &mut HttpClient, case: u64, output: &Output) -> CommandResult {
-    let response = call_route(client, api::CASE_CONTEXT.call(&json!({ "key": case })))?;
+    let response = call_route(client, api::CASE_CONTEXT.call(&api::CaseParameters { key: case }))?;
     response.show(output, |context| tables::context(&context, output))
 }
 
@@ -204,7 +218,7 @@ pub fn stream(arguments: &StreamArgs, client: &mut HttpClient, output: &Output) 
     loop {
         let call =
             route.call(&api::StreamParameters { cursor, flow: flow.clone(), limit: Some(1_000) });
-        let page: StreamPage = call_route(client, call)?.read()?;
+        let page = call_route(client, call)?.read()?;
         let mut lines = crate::output::json_lines();
         let written = page.items.iter().try_for_each(|item| writeln!(lines, "{item}"));
         written

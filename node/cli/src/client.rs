@@ -10,6 +10,7 @@
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, Write};
+use std::marker::PhantomData;
 use std::ops::Deref;
 use std::path::PathBuf;
 
@@ -18,6 +19,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
 use verdict_admin::{CallMethod, GeneralCall, Request, RouteCall};
+use verdict_api::Call;
 use verdict_config::{Code, Fault};
 
 use super::{CommandResult, EXIT_OK, Failure};
@@ -61,7 +63,12 @@ pub trait Client {
 }
 
 /// Calls a route that has no request of its own.
-pub fn call_route(client: &mut dyn Client, call: RouteCall) -> Result<Response, Failure> {
+pub fn call_route<R>(client: &mut dyn Client, call: Call<(), R>) -> Result<Reply<R>, Failure> {
+    call_any_route(client, call.into()).map(Reply::new)
+}
+
+/// Calls a route whose response is only passed on.
+pub fn call_any_route(client: &mut dyn Client, call: RouteCall) -> Result<Response, Failure> {
     let method = match call.method {
         "GET" => CallMethod::Get,
         "DELETE" => CallMethod::Delete,
@@ -69,6 +76,48 @@ pub fn call_route(client: &mut dyn Client, call: RouteCall) -> Result<Response, 
     };
     let body = call.body.and_then(|body| serde_json::from_slice(&body).ok());
     client.call(&Request::Call(GeneralCall { method, path: call.path, body }))
+}
+
+/// Calls a route over HTTP, and again while the node is busy.
+pub fn call_with_retries<R>(client: &HttpClient, call: &Call<(), R>) -> Result<Reply<R>, Failure> {
+    send_with_retries(client, call).map(Reply::new)
+}
+
+/// Like [`call_with_retries`], for a call without types.
+pub fn send_with_retries(client: &HttpClient, call: &RouteCall) -> Result<Response, Failure> {
+    let json = require_success(retry_while_busy(|| client.send(call), RETRY_PAUSE)?)?;
+    Ok(Response { node_id: None, json })
+}
+
+/// A successful response of a route that returns an `R`.
+#[derive(Debug)]
+pub struct Reply<R> {
+    response: Response,
+    body_type: PhantomData<fn() -> R>,
+}
+
+impl<R> Reply<R> {
+    const fn new(response: Response) -> Self {
+        Self { response, body_type: PhantomData }
+    }
+
+    /// Returns the response without its type, to keep its JSON or to read only a part.
+    #[must_use]
+    pub fn untyped(self) -> Response {
+        self.response
+    }
+}
+
+impl<R: DeserializeOwned> Reply<R> {
+    /// Like [`Response::read`].
+    pub fn read(&self) -> Result<R, Failure> {
+        self.response.read()
+    }
+
+    /// Like [`Response::show`].
+    pub fn show(&self, output: &Output, print: impl FnOnce(R)) -> CommandResult {
+        self.response.show(output, print)
+    }
 }
 
 /// A successful response of a node.
@@ -224,10 +273,10 @@ fn faults_of(faults: Vec<verdict_api::Fault>) -> Vec<Fault> {
 /// Maximum number of attempts while a node is busy.
 const ATTEMPTS_MAX: u32 = 20;
 /// The pause between attempts.
-pub const RETRY_PAUSE: std::time::Duration = std::time::Duration::from_millis(500);
+const RETRY_PAUSE: std::time::Duration = std::time::Duration::from_millis(500);
 
 /// Returns the first response with a status other than 429, or the last one.
-pub fn retry_while_busy(
+fn retry_while_busy(
     mut send: impl FnMut() -> Result<ApiResponse, Failure>,
     pause: std::time::Duration,
 ) -> Result<ApiResponse, Failure> {

@@ -67,8 +67,7 @@ pub fn run(arguments: &DecisionsArgs, client: &mut dyn Client, output: &Output) 
     let coverage = if arguments.counts {
         let parameters =
             CountParameters { filter, interval: arguments.interval.clone(), by_rule: None };
-        let counts: DecisionCounts =
-            call_route(client, COUNT_DECISIONS.call(&parameters))?.read()?;
+        let counts = call_route(client, COUNT_DECISIONS.call(&parameters))?.read()?;
         if output.is_json() {
             output.json(&counts)
         } else {
@@ -100,7 +99,7 @@ pub(crate) fn find(
     let bar = output.progress(limit, "searching");
     while (all.decisions.len() as u64) < limit {
         parameters.limit = Some(PAGE_MAX.min(limit - all.decisions.len() as u64));
-        let page: DecisionPage = call_route(client, SEARCH_DECISIONS.call(&parameters))?.read()?;
+        let page = call_route(client, SEARCH_DECISIONS.call(&parameters))?.read()?;
         all.decisions.extend(page.decisions);
         add_coverage(&mut all.end.coverage, page.end.coverage);
         bar.set_position(all.decisions.len() as u64);

@@ -6,13 +6,13 @@
 mod machine;
 
 use serde::Serialize;
-use verdict_admin::{CallMethod, GeneralCall, Request};
-use verdict_api::{BACKUPS, BackupList, MEMBERS, MembersResponse, NodeStatus};
+use verdict_admin::Request;
+use verdict_api::{BACKUPS, MEMBERS, MembersParameters, MembersResponse, NodeStatus};
 use verdict_config::time::HOUR_MS;
 use verdict_config::{Code, TimestampMs};
 use verdict_supervision::clock::now;
 
-use crate::client::{Client, Response};
+use crate::client::{Client, call_route};
 use crate::output::{BAD, FAINT, GOOD, Output, WARN, as_text};
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure};
 
@@ -110,12 +110,6 @@ impl Report {
     }
 }
 
-/// Calls a route that reads.
-pub(crate) fn get(client: &mut dyn Client, path: &str) -> Result<Response, Failure> {
-    let call = GeneralCall { method: CallMethod::Get, path: path.to_owned(), body: None };
-    client.call(&Request::Call(call))
-}
-
 /// Returns the code of a failed request. Its text may quote the URL of a store.
 pub(crate) fn code_of(failure: &Failure) -> Option<Code> {
     match failure {
@@ -144,9 +138,9 @@ pub fn check_node(client: &mut dyn Client) -> Report {
     check_status(&status, &mut report);
     let asked_at = now();
     // An older program rejects the parameter.
-    let members = get(client, &format!("{}?machine=true", MEMBERS.path))
-        .or_else(|_| client.call(&Request::Members {}))
-        .and_then(|response| response.read::<MembersResponse>())
+    let members = call_route(client, MEMBERS.call(&MembersParameters { machine: Some(true) }))
+        .and_then(|reply| reply.read())
+        .or_else(|_| client.call(&Request::Members {})?.read())
         .ok();
     if let Some(machine) = members.as_ref().and_then(|members| members.machine.as_ref()) {
         // The node has read its clock at some time during the request.
@@ -262,7 +256,7 @@ fn check_members(response: &MembersResponse, is_stale: bool, report: &mut Report
 
 fn check_backups(client: &mut dyn Client, cluster_id: &str, report: &mut Report) {
     let remedy = "Run `verdict backup --list` for the cause, and check the store of archive.url.";
-    let list: BackupList = match get(client, BACKUPS.path).and_then(|response| response.read()) {
+    let list = match call_route(client, BACKUPS.call(&())).and_then(|response| response.read()) {
         Ok(list) => list,
         Err(failure) => {
             return match code_of(&failure) {

@@ -4,10 +4,10 @@ pub mod evidence;
 mod saving;
 
 use clap::{Args, Subcommand};
-use serde_json::json;
 use verdict_admin::Request;
 use verdict_api::{
-    self as api, BacktestRequest, DraftList, DraftState, DraftView, Object, PublishDraft, Route,
+    self as api, BacktestRequest, Call, DraftList, DraftState, DraftView, Object, PublishDraft,
+    Typed,
 };
 use verdict_config::definition::{DraftBacktest, DraftedChange};
 use verdict_config::{ObjectKind, TimestampMs};
@@ -108,8 +108,8 @@ pub enum DraftCommand {
 }
 
 impl DraftName {
-    fn call(&self, route: &Route) -> api::RouteCall {
-        route.call(&json!({ "key": self.name }))
+    fn call<B, R>(&self, route: &Typed<api::DraftParameters, B, R>) -> Call<B, R> {
+        route.call(&api::DraftParameters { key: self.name.clone() })
     }
 
     fn read(&self, client: &mut dyn Client) -> Result<DraftView, Failure> {
@@ -132,8 +132,9 @@ pub fn run_over_http(
             let request =
                 BacktestRequest { flow, since: *since, draft: name, ..Default::default() };
             let job = run_job(&client, &request, output)?;
-            let attach = draft.call(&api::ATTACH_BACKTEST).body(&json!({ "id": job.id }));
-            call_route(&mut client, attach)?.show(output, |_: DraftView| {
+            let attach =
+                draft.call(&api::ATTACH_BACKTEST).body(&api::AttachBacktest { id: job.id.clone() });
+            call_route(&mut client, attach)?.show(output, |_| {
                 job.report.iter().for_each(|report| crate::backtest::show_report(report, output));
             })
         }
@@ -153,20 +154,18 @@ pub fn run(command: &DraftCommand, client: &mut dyn Client, output: &Output) -> 
         }
         DraftCommand::Discard(draft) => {
             let response = call_route(client, draft.call(&api::DISCARD_DRAFT))?;
-            return response
-                .show(output, |_: DraftView| output.print(format!("Discarded {}.", draft.name)));
+            return response.show(output, |_| output.print(format!("Discarded {}.", draft.name)));
         }
         DraftCommand::Comment { draft, text } => {
-            draft.call(&api::COMMENT_DRAFT).body(&json!({ "text": text }))
+            draft.call(&api::COMMENT_DRAFT).body(&api::TextRequest { text: text.clone() })
         }
         DraftCommand::Unschedule(draft) => draft.call(&api::UNSCHEDULE_DRAFT),
         DraftCommand::Approve { draft, content } => {
             let whole = Some(draft.read(client)?.draft.content);
             let whole =
                 whole.filter(|it| content.len() >= CONTENT_CHARS && it.starts_with(content));
-            draft
-                .call(&api::APPROVE_DRAFT)
-                .body(&json!({ "content": whole.as_ref().unwrap_or(content) }))
+            let content = whole.unwrap_or_else(|| content.clone());
+            draft.call(&api::APPROVE_DRAFT).body(&api::ApproveDraft { content })
         }
         DraftCommand::Publish { draft, at, emergency } => {
             let (content, emergency) = (draft.read(client)?.draft.content, emergency.clone());

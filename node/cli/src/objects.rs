@@ -339,7 +339,12 @@ fn reject_mass_deletes(deleted: usize, files: usize, dir: &Path) -> Result<(), F
 
 /// Puts an export into the audit. An older node has none, and rejects the parameter.
 fn record_export(client: &HttpClient) -> Result<(), Failure> {
-    let audited = serde_json::json!({ "kind": ObjectKind::Flow, "bodies": false, "export": true });
+    let audited = verdict_api::ObjectListParameters {
+        kind: ObjectKind::Flow,
+        revision: None,
+        bodies: Some(false),
+        export: Some(true),
+    };
     client.send(&verdict_api::LIST_OBJECTS.call(&audited)).map(drop)
 }
 

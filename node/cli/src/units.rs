@@ -2,10 +2,9 @@
 
 use clap::{Args, Subcommand};
 use serde_json::Value as Json;
-use verdict_admin::{CallMethod, GeneralCall, Request};
 use verdict_api::{
-    FieldValue, GET_UNIT, Hold, HoldFilter, HoldList, LIST_HOLDS, RouteCall, UnitView,
-    UnitViewParameters, check_hold_reason,
+    FieldValue, GET_UNIT, Hold, HoldFilter, HoldList, LIST_HOLDS, UnitView, UnitViewParameters,
+    check_hold_reason,
 };
 use verdict_config::definition::HoldDefinition;
 use verdict_config::time::DurationMs;
@@ -14,7 +13,7 @@ use verdict_decisions::decision::REDACTED;
 
 use crate::admin::changes::{self, WriteArgs};
 use crate::admin::snooze::read_key;
-use crate::client::{Client, Response};
+use crate::client::{Client, call_route};
 use crate::export_decisions::parse_time;
 use crate::output::{HEAD, Output, as_text};
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure};
@@ -81,34 +80,28 @@ pub fn run(command: &UnitCommand, client: &mut dyn Client, output: &Output) -> C
         UnitCommand::Unit { unit, limit, cursor } => {
             let (key, cursor) = (read_key(unit)?, cursor.clone());
             let call = GET_UNIT.call(&UnitViewParameters { key, cursor, limit: *limit });
-            let response = get(client, call)?;
-            let view: UnitView = response.read()?;
+            let response = call_route(client, call)?;
+            let view = response.read()?;
             response.show(output, |view| show_view(&view, output))?;
             let is_whole = view.missing.is_empty() && view.unreadable.is_empty();
             Ok(if is_whole { EXIT_OK } else { EXIT_FAULTS })
         }
         UnitCommand::Hold(arguments) => hold(arguments, client, output),
-        UnitCommand::Holds => get(client, LIST_HOLDS.call(&()))?.show(output, |list: HoldList| {
-            if list.holds.is_empty() {
-                output.print("No unit has a hold.");
-            }
-            show_holds(&list.holds, output);
-        }),
+        UnitCommand::Holds => {
+            call_route(client, LIST_HOLDS.call(&HoldFilter::default()))?.show(output, |list| {
+                if list.holds.is_empty() {
+                    output.print("No unit has a hold.");
+                }
+                show_holds(&list.holds, output);
+            })
+        }
         UnitCommand::Release { unit, write } => release(&read_key(unit)?, write, client, output),
     }
 }
 
-fn get(client: &mut dyn Client, call: RouteCall) -> Result<Response, Failure> {
-    client.call(&Request::Call(GeneralCall {
-        method: CallMethod::Get,
-        path: call.path,
-        body: None,
-    }))
-}
-
 /// Returns the holds of a unit, or all.
 fn read_holds(client: &mut dyn Client, unit: Option<&str>) -> Result<HoldList, Failure> {
-    get(client, LIST_HOLDS.call(&HoldFilter { unit: unit.map(str::to_owned) }))?.read()
+    call_route(client, LIST_HOLDS.call(&HoldFilter { unit: unit.map(str::to_owned) }))?.read()
 }
 
 // Both commands send a change set, because the leader can compare that with an operator's signature.

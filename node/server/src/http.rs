@@ -9,11 +9,9 @@
 //! It is one function rather than a stack of middleware: each step is a few instructions on a path
 //! with response times of microseconds, and the order is easy to see.
 
-use std::net::IpAddr;
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
@@ -22,7 +20,6 @@ use axum::response::IntoResponse;
 use futures::FutureExt;
 use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::sync::Semaphore;
-use tokio::time::error::Elapsed;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::Instrument;
@@ -40,7 +37,7 @@ use crate::rejections::RecentRejections;
 use crate::telemetry::Telemetry;
 use crate::transfers::Transfers;
 
-pub mod body;
+mod body;
 pub mod console;
 pub mod cors;
 mod decision_trace;
@@ -48,7 +45,7 @@ pub mod keys;
 mod learning;
 mod metrics_key;
 pub mod problem;
-pub mod query;
+mod query;
 pub mod status;
 
 mod access;
@@ -66,6 +63,7 @@ mod experiments;
 mod files;
 mod flag_events;
 mod forwarding;
+mod incoming;
 mod infer;
 mod leader;
 mod limits;
@@ -77,7 +75,7 @@ mod objects;
 mod ofrep;
 mod open_inference;
 mod openai;
-pub mod openapi;
+mod openapi;
 mod operations;
 mod origin;
 mod outcomes;
@@ -86,6 +84,8 @@ mod responses;
 mod rollouts;
 mod route_table;
 mod router;
+mod runtime_errors;
+mod services;
 mod sessions;
 mod sign_on;
 pub(crate) mod streams;
@@ -98,33 +98,39 @@ mod windows;
 pub(crate) use verdict_supervision::clock::now;
 
 pub(crate) use access::caller;
-pub use decisions::problem_of;
+pub use forwarding::PeerAddress;
 pub(crate) use limits::Reserved;
-pub(crate) use responses::{json, json_with_revision, json_with_status};
 pub use router::declarations;
+pub use runtime_errors::problem_of;
 
 use access::{RequestContext, check_access};
+use body::await_within;
+use incoming::Incoming;
 use keys::{Caller, CatalogueKeys, KeyRing};
 use limits::Limits;
 use metrics_key::MetricsReaders;
 use origin::Origins;
 use problem::{HandlerResult, Problem};
-use responses::remove_body;
+use query::last_segment;
+use responses::{
+    Handled, REVISION_HEADER, Reply, json, json_with_revision, json_with_status, remove_body,
+};
 use route_table::{Resolution, RouteTable};
+use services::{FLAG_STREAMS_MAX, Services, SharedServices, WATCHERS_MAX};
 
 /// The value of [`GatewayOptions::revision_wait`] in a node.
 pub const REVISION_WAIT_MAX: Duration = Duration::from_millis(1_000);
 /// Timeout for uploading a model folder.
 const MODEL_UPLOAD_TIMEOUT: Duration = Duration::from_secs(600);
-/// Maximum number of clients that watch changes at once.
-const WATCHERS_MAX: usize = 256;
-/// Maximum number of open flag-event streams: half of a node's default connection limit.
-const FLAG_STREAMS_MAX: usize = 1_024;
-const REVISION_HEADER: &str = "x-verdict-revision";
-const MIN_REVISION_HEADER: &str = "x-verdict-min-revision";
 /// Header on every response of a node that has lost contact with its cluster.
 const STALE_HEADER: &str = "x-verdict-stale";
 const REQUEST_ID_HEADER: &str = "x-request-id";
+
+/// Returns the API's OpenAPI description as JSON.
+#[must_use]
+pub fn openapi_document() -> String {
+    openapi::describe(&declarations())
+}
 
 /// Options of a gateway.
 pub struct GatewayOptions {
@@ -158,43 +164,6 @@ pub struct GatewayOptions {
     pub revision_wait: Duration,
 }
 
-/// Services used by the handlers.
-pub(crate) struct Services {
-    pub(crate) runtime: Handle,
-    pub(crate) http: HttpSettings,
-    /// The setting `flags.strict`.
-    pub(crate) flags_strict: bool,
-    pub(crate) prometheus: PrometheusHandle,
-    pub(crate) telemetry: Option<Arc<Telemetry>>,
-    pub(crate) metrics: HttpMetrics,
-    pub(crate) cluster: Option<Cluster>,
-    pub(crate) features: Option<Features>,
-    pub(crate) data_dir: std::path::PathBuf,
-    pub(crate) activation_wait: Duration,
-    revision_wait: Duration,
-    pub(crate) backups: Arc<Semaphore>,
-    /// Files that operators transfer in pieces.
-    pub(crate) transfers: Arc<Transfers>,
-    pub(crate) keys: KeyRing,
-    pub(crate) watchers: Arc<Semaphore>,
-    pub(crate) flag_streams: Arc<Semaphore>,
-    pub(crate) staging: Semaphore,
-    /// Permits to wait for the result of an experiment, and to compute one.
-    pub(crate) result_requests: Semaphore,
-    pub(crate) analyses: Arc<Semaphore>,
-    pub(crate) draining: CancellationToken,
-    pub(crate) ready: AtomicBool,
-    /// Whether the node still serves, but drains soon.
-    is_stopping: AtomicBool,
-    console: OnceLock<console::Console>,
-    /// Rejected admin requests.
-    pub(crate) rejections: Arc<RecentRejections>,
-    /// Token that stops the process, after a drain.
-    pub(crate) stop: CancellationToken,
-    /// Tasks that continue when the client disconnects.
-    pub(crate) tasks: TaskTracker,
-}
-
 /// Handler of all HTTP requests, shared by every connection.
 pub struct Gateway {
     services: Arc<Services>,
@@ -203,13 +172,6 @@ pub struct Gateway {
     origins: Origins,
     routes: RouteTable,
 }
-
-/// Client address of a connection, stored as an extension of the request.
-#[derive(Debug, Clone, Copy)]
-pub struct PeerAddress(pub IpAddr);
-
-/// The state argument of handlers.
-pub(crate) type SharedServices = axum::extract::State<Arc<Services>>;
 
 impl Gateway {
     /// Creates the gateway with its routes.
@@ -247,6 +209,7 @@ impl Gateway {
             ready: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
             console: OnceLock::new(),
+            routes: routes.declarations().collect(),
             rejections,
             stop,
             tasks,
@@ -412,7 +375,7 @@ impl Gateway {
     ) -> HandlerResult<Response<Body>> {
         let endpoint = found.endpoint(&request)?;
         check_access(endpoint.route, caller.as_ref(), &request)?;
-        let context = RequestContext { caller, endpoint: Arc::clone(endpoint) };
+        let context = RequestContext { caller, reader: Arc::clone(&endpoint.reader) };
         request.extensions_mut().insert(context);
         let deadline = self.deadline(endpoint.route);
         let handling = endpoint.handle(Arc::clone(&self.services), request);
@@ -444,26 +407,6 @@ impl Gateway {
     }
 }
 
-/// Awaits a future for at most `limit`. Most requests arrive whole and are answered at once, so a timer
-/// is only set if the future has to wait.
-async fn await_within<F: Future>(limit: Duration, future: F) -> Result<F::Output, Elapsed> {
-    let mut future = std::pin::pin!(future);
-    match futures::poll!(future.as_mut()) {
-        Poll::Ready(output) => Ok(output),
-        Poll::Pending => tokio::time::timeout(limit, future).await,
-    }
-}
-
-/// Parses the revision in a header.
-fn parse_revision(header: &'static str, value: &HeaderValue) -> HandlerResult<u64> {
-    let text = String::from_utf8_lossy(value.as_bytes());
-    let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    text.parse().ok().filter(|_| digits).ok_or_else(|| {
-        let message = format!("expected a revision, a number such as 42; got {text:?}");
-        Problem::parameter(header, message)
-    })
-}
-
 /// Counts a request as running until it is dropped, even if the client disconnects.
 struct InFlight(metrics::Gauge);
 
@@ -491,11 +434,4 @@ fn request_id(headers: &HeaderMap) -> HeaderValue {
     let mut text = [0u8; ulid::ULID_LEN];
     let text = ulid::Ulid::generate().array_to_str(&mut text);
     HeaderValue::from_str(text).unwrap_or(HeaderValue::from_static("none"))
-}
-
-/// Returns the last segment of a path, decoded.
-pub(crate) fn last_segment(uri: &axum::http::Uri) -> HandlerResult<String> {
-    let segment = uri.path().rsplit('/').next().unwrap_or_default();
-    query::decode_segment(segment)
-        .ok_or_else(|| Problem::parameter("path", "it is not percent-encoded UTF-8"))
 }

@@ -7,10 +7,9 @@ use std::time::Duration;
 use clap::Args;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
-use verdict_api::{DECIDE, DecideParameters, Problem};
+use verdict_api::{DECIDE, DecideParameters, Problem, RouteCall};
 use verdict_cli::admin::changes;
-use verdict_cli::client::{HttpClient, Response, Sent, require_success, unreadable};
-use verdict_cli::client::{RETRY_PAUSE, retry_while_busy};
+use verdict_cli::client::{HttpClient, Sent, send_with_retries, unreadable};
 use verdict_cli::connect::Target;
 use verdict_cli::data;
 use verdict_cli::device::DeviceArgs;
@@ -208,15 +207,16 @@ fn decide_on_node(client: &mut HttpClient, run: Run<'_>) -> Result<Summary, Fail
             arguments.flow
         ));
     }
-    let route =
-        DECIDE.call(&DecideParameters { key: arguments.flow.clone(), detail: None }).verb("batch");
+    // The node checks the time of each record, and a record that fails does not end the run. So the
+    // batch and its response have looser types than the route.
+    let parameters = DecideParameters { key: arguments.flow.clone(), detail: None };
+    let route = RouteCall::from(DECIDE.call(&parameters).verb("batch"));
     let mut size = FIRST_BATCH_RECORDS;
     while let Some(items) = run.next_requests(size)? {
         let (started, count) = (std::time::Instant::now(), items.len());
         let call = route.clone().body(&Batch { items });
         // An accepted batch must not be sent twice, because windows count its decisions.
-        let response = retry_while_busy(|| client.send(&call), RETRY_PAUSE)?;
-        let response = Response { node_id: None, json: require_success(response)? };
+        let response = send_with_retries(client, &call)?;
         size = if started.elapsed() < BATCH_DURATION { size * 2 } else { size / 2 };
         size = size.clamp(1, BATCH_RECORDS);
         let Responses { items } = response.read()?;

@@ -71,21 +71,21 @@ impl LearningRequest {
 
     pub(super) const fn declaration(&self) -> &'static Route {
         match self {
-            Self::Start { .. } => &api::START_JOB,
-            Self::Job { .. } => &api::CHANGE_JOB,
-            Self::Validate { .. } => &api::VALIDATE_MODEL,
+            Self::Start { .. } => &api::START_JOB.route,
+            Self::Job { .. } => &api::CHANGE_JOB.route,
+            Self::Validate { .. } => &api::VALIDATE_MODEL.route,
         }
     }
 
     pub(super) fn route(&self) -> RouteCall {
-        let route = self.declaration();
         match self {
-            Self::Start { body } => route.call(&()).body(body),
-            Self::Job { id, verb, body } => route
+            Self::Start { body } => api::START_JOB.call(&()).body(body).into(),
+            Self::Job { id, verb, body } => api::CHANGE_JOB
                 .call(&api::JobVerbParameters { key: id.clone() })
                 .verb(verb.as_str())
-                .body(body),
-            Self::Validate { body } => route.call(&()).body(body),
+                .body(body)
+                .into(),
+            Self::Validate { body } => api::VALIDATE_MODEL.call(&()).body(body).into(),
         }
     }
 }

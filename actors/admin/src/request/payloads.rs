@@ -38,7 +38,7 @@ impl MemberRequest {
         let Self { node_id, request_id, why, dry_run } = self.clone();
         let parameters = api::MemberParameters { key: node_id.to_string(), dry_run: None };
         let call = api::CHANGE_MEMBER.call(&parameters).verb(action.as_str());
-        call.body(&api::MemberRequest { request_id, why, dry_run })
+        call.body(&api::MemberRequest { request_id, why, dry_run }).into()
     }
 }
 
@@ -65,7 +65,7 @@ impl ExperimentRequest {
 
     pub(super) fn route(&self) -> RouteCall {
         let parameters = api::ExperimentVerbParameters { key: self.key.clone() };
-        api::CHANGE_EXPERIMENT.call(&parameters).verb(self.verb.as_str()).body(&self.body)
+        api::CHANGE_EXPERIMENT.call(&parameters).verb(self.verb.as_str()).body(&self.body).into()
     }
 }
 

@@ -38,7 +38,7 @@ impl RolloutRequest {
 
     pub(super) fn route(&self) -> RouteCall {
         let parameters = api::RolloutVerbParameters { key: self.key.clone() };
-        api::CHANGE_ROLLOUT.call(&parameters).verb(self.verb.as_str()).body(&self.body)
+        api::CHANGE_ROLLOUT.call(&parameters).verb(self.verb.as_str()).body(&self.body).into()
     }
 }
 
@@ -74,6 +74,9 @@ impl AnswerRequest {
     }
 
     pub(super) fn route(&self) -> RouteCall {
-        api::ANSWER_GATE.call(&api::GateAnswerParameters { key: self.key.clone() }).body(&self.body)
+        api::ANSWER_GATE
+            .call(&api::GateAnswerParameters { key: self.key.clone() })
+            .body(&self.body)
+            .into()
     }
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 pub use verdict_experiments::export::{ExportedEvent, ExportedKind, ExposureRecord};
 
-use crate::{Area, Role, Route, UnreadableRecord};
+use crate::{Area, Role, Route, Typed, UnreadableRecord};
 
 /// The most lines that a client may request for a page of [`EXPORT_EXPERIMENT`].
 pub const EXPORT_LINES_MAX: u64 = 5_000;
@@ -108,33 +108,33 @@ pub enum GapReason {
 }
 
 /// Search of exposure records.
-pub const SEARCH_EXPOSURES: Route = Route::get(
+pub const SEARCH_EXPOSURES: Typed<ExposureFilter, (), ExposurePage> = Route::get(
     "/v1/exposures",
     "search_exposures",
     "Returns the flag evaluations that this node recorded as exposures, newest first.",
 )
 .area(Area::Deciding)
 .whole_scope(Role::Viewer)
-.parameters::<ExposureFilter>()
-.returns::<ExposurePage>("A page.");
+.parameters()
+.returns("A page.");
 
 /// One exposure record.
-pub const GET_EXPOSURE: Route =
+pub const GET_EXPOSURE: Typed<ExposureParameters, (), ExposureRecord> =
     Route::get("/v1/exposures/{key}", "get_exposure", "Returns an exposure record of any node.")
         .area(Area::Deciding)
         .whole_scope(Role::Viewer)
-        .parameters::<ExposureParameters>()
-        .returns::<ExposureRecord>("The record.")
+        .parameters()
+        .returns("The record.")
         .refuses(&[404]);
 
 /// Export of an experiment.
-pub const EXPORT_EXPERIMENT: Route = Route::get(
+pub const EXPORT_EXPERIMENT: Typed<ExportParameters, (), ExportPage> = Route::get(
     "/v1/experiments/{key}/export",
     "export_experiment",
     "Returns the exposures and outcomes of an experiment from the journals of all nodes.",
 )
 .area(Area::Deciding)
 .whole_scope(Role::Viewer)
-.parameters::<ExportParameters>()
-.returns::<ExportPage>("A page.")
+.parameters()
+.returns("A page.")
 .refuses(&[404]);

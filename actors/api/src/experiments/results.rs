@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use verdict_experiments::result::ExperimentResult;
 
-use crate::{Area, Content, Response, Role, Route};
+use crate::{Area, Content, Response, Role, Route, Typed};
 
 /// The parameters of a result.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -14,17 +14,21 @@ pub struct ResultParameters {
     pub key: String,
 }
 
-const fn result_route(path: &'static str, operation: &'static str, summary: &'static str) -> Route {
+const fn result_route(
+    path: &'static str,
+    operation: &'static str,
+    summary: &'static str,
+) -> Typed<ResultParameters, (), ()> {
     Route::get(path, operation, summary)
         .area(Area::Deciding)
         .role(Role::Viewer)
         .counted_as("/v1/experiments/{key}/results")
-        .parameters::<ResultParameters>()
+        .parameters()
         .refuses(&[404])
 }
 
 /// `GET /v1/experiments/{key}/results`.
-pub const EXPERIMENT_RESULTS: Route = result_route(
+pub const EXPERIMENT_RESULTS: Typed<ResultParameters, (), ExperimentResult> = result_route(
     "/v1/experiments/{key}/results",
     "experiment_results",
     "Returns the result of an experiment.",
@@ -33,10 +37,10 @@ pub const EXPERIMENT_RESULTS: Route = result_route(
     "Any node gathers the current statistics, also without a leader. A key that is limited to \
          flows reads the experiments that name one of them.",
 )
-.returns::<ExperimentResult>("The result.");
+.returns("The result.");
 
 /// `GET /v1/experiments/{key}/chart`.
-pub const EXPERIMENT_CHART: Route = result_route(
+pub const EXPERIMENT_CHART: Typed<ResultParameters, (), ()> = result_route(
     "/v1/experiments/{key}/chart",
     "experiment_chart",
     "Draws the interval of the primary metric over time.",
@@ -44,7 +48,7 @@ pub const EXPERIMENT_CHART: Route = result_route(
 .responds(Response::new(200, "The chart.", &[Content::text("image/svg+xml")]), &[]);
 
 /// `GET /v1/experiments/{key}/report`.
-pub const EXPERIMENT_REPORT: Route = result_route(
+pub const EXPERIMENT_REPORT: Typed<ResultParameters, (), ()> = result_route(
     "/v1/experiments/{key}/report",
     "experiment_report",
     "Returns the result as one page that opens without a network.",

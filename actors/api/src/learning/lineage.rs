@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_config::definition::{JobPhase, LearningReport, SetManifest, ValidationEntry};
 
-use crate::{Area, ChangeResponse, Deadline, Role, Route, is_false};
+use crate::{Area, ChangeResponse, Deadline, Role, Route, Typed, is_false};
 
 /// Versions with their origins.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
@@ -100,29 +100,29 @@ pub struct ValidationRequest {
 }
 
 /// `GET /v1/lineage/{key}`.
-pub const GET_LINEAGE: Route =
+pub const GET_LINEAGE: Typed<LineageParameters, (), LineageReport> =
     Route::get("/v1/lineage/{key}", "get_lineage", "Returns a model version with its ancestors.")
         .area(Area::Changing)
         .whole_scope(Role::Viewer)
-        .parameters::<LineageParameters>()
-        .returns::<LineageReport>("The version, then its ancestors.")
+        .parameters()
+        .returns("The version, then its ancestors.")
         .refuses(&[404]);
 
 /// `GET /v1/lineage?unit=KEY`.
-pub const UNIT_LINEAGE: Route =
+pub const UNIT_LINEAGE: Typed<UnitLineageParameters, (), LineageReport> =
     Route::get("/v1/lineage", "unit_lineage", "Lists the versions that have learnt from a unit.")
         .area(Area::Changing)
         .whole_scope(Role::Operator)
         .deadline(Deadline::Activation)
-        .parameters::<UnitLineageParameters>()
-        .returns::<LineageReport>("The versions, newest first.");
+        .parameters()
+        .returns("The versions, newest first.");
 
 /// `POST /v1/validations`.
-pub const VALIDATE_MODEL: Route =
+pub const VALIDATE_MODEL: Typed<(), ValidationRequest, ChangeResponse> =
     Route::post("/v1/validations", "validate_model", "Records the validation of a model version.")
         .describe("The entry has the sender's key and the time of the request.")
         .area(Area::Changing)
         .whole_scope(Role::Releaser)
-        .body::<ValidationRequest>()
-        .returns::<ChangeResponse>("The result; or, with `dry_run`, the effect.")
+        .body()
+        .returns("The result; or, with `dry_run`, the effect.")
         .refuses(&[404, 409, 422]);

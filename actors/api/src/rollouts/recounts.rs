@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use verdict_rollouts::evidence::Sum;
 
-use crate::{Role, Route};
+use crate::{Role, Route, Typed};
 
 /// A request for one page of a recount.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -38,7 +38,7 @@ pub struct RecountPage {
 }
 
 /// `POST /v1/admin/recount`.
-pub const RECOUNT: Route = Route::post(
+pub const RECOUNT: Typed<(), RecountRequest, RecountPage> = Route::post(
     "/v1/admin/recount",
     "recount",
     "Counts a node's part of a rollout's evidence again.",
@@ -46,6 +46,6 @@ pub const RECOUNT: Route = Route::post(
 .describe("It changes nothing. A page has about half a second of work.")
 .whole_scope(Role::Viewer)
 .counted_as("/v1/admin")
-.body::<RecountRequest>()
-.returns::<RecountPage>("A page.")
+.body()
+.returns("A page.")
 .refuses(&[404]);

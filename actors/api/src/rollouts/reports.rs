@@ -10,7 +10,7 @@ use verdict_config::definition::{
 };
 use verdict_rollouts::{Finding, Wait};
 
-use crate::{Area, Role, Route};
+use crate::{Area, Role, Route, Typed};
 
 /// The rollouts of the cluster.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -171,14 +171,15 @@ pub struct RolloutReportParameters {
 }
 
 /// `GET /v1/rollouts`.
-pub const LIST_ROLLOUTS: Route = Route::get("/v1/rollouts", "list_rollouts", "Lists the rollouts.")
-    .describe("A key that is limited to flows sees only the rollouts of these flows.")
-    .area(Area::Changing)
-    .role(Role::Viewer)
-    .returns::<RolloutList>("The rollouts.");
+pub const LIST_ROLLOUTS: Typed<(), (), RolloutList> =
+    Route::get("/v1/rollouts", "list_rollouts", "Lists the rollouts.")
+        .describe("A key that is limited to flows sees only the rollouts of these flows.")
+        .area(Area::Changing)
+        .role(Role::Viewer)
+        .returns("The rollouts.");
 
 /// `GET /v1/rollouts/{key}`.
-pub const GET_ROLLOUT: Route = Route::get(
+pub const GET_ROLLOUT: Typed<RolloutReportParameters, (), RolloutReport> = Route::get(
     "/v1/rollouts/{key}",
     "get_rollout",
     "Returns the evidence and timeline of a rollout.",
@@ -186,16 +187,16 @@ pub const GET_ROLLOUT: Route = Route::get(
 .describe("Any node gathers the evidence of all members, also without a leader.")
 .area(Area::Changing)
 .role(Role::Viewer)
-.parameters::<RolloutReportParameters>()
+.parameters()
 .refuses(&[404])
-.returns::<RolloutReport>("The rollout.");
+.returns("The rollout.");
 
 /// `GET /v1/history/rollouts`.
-pub const ROLLOUT_HISTORY: Route = Route::get(
+pub const ROLLOUT_HISTORY: Typed<(), (), RolloutHistory> = Route::get(
     "/v1/history/rollouts",
     "rollout_history",
     "Returns the ends of rollouts, with statistics.",
 )
 .area(Area::Changing)
 .whole_scope(Role::Viewer)
-.returns::<RolloutHistory>("The history.");
+.returns("The history.");

@@ -6,7 +6,7 @@ use serde_json::{Map, Value as Json};
 use verdict_config::TimestampMs;
 use verdict_config::definition::Outcome;
 
-use crate::{Area, Fault, Role, Route};
+use crate::{Area, Fault, Role, Route, Typed};
 
 /// The flow of [`IMPORT_EVENTS`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -87,7 +87,7 @@ pub struct RejectedEvent {
 }
 
 /// `POST /v1/events/{key}`.
-pub const IMPORT_EVENTS: Route = Route::post(
+pub const IMPORT_EVENTS: Typed<ImportParameters, ImportRequest, ImportResponse> = Route::post(
     "/v1/events/{key}",
     "import_events",
     "Adds past events of a flow to its velocity windows.",
@@ -96,7 +96,7 @@ pub const IMPORT_EVENTS: Route = Route::post(
 .area(Area::Deciding)
 .role(Role::Releaser)
 .names_flow()
-.parameters::<ImportParameters>()
-.body::<ImportRequest>()
-.returns::<ImportResponse>("The valid events are stored.")
+.parameters()
+.body()
+.returns("The valid events are stored.")
 .refuses(&[404, 421]);

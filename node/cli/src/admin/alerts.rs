@@ -1,8 +1,7 @@
 //! The commands `verdict admin alerts ...`.
 
 use clap::{Args, Subcommand};
-use verdict_admin::{CallMethod, GeneralCall, Request};
-use verdict_api::{ALERTS, AlertList, AlertReport, AlertTest, TEST_ALERTS};
+use verdict_api::{ALERTS, AlertList, AlertReport, TEST_ALERTS};
 use verdict_config::definition::SilenceDefinition;
 use verdict_config::model::sha256_hex;
 use verdict_config::settings::AlertSeverity;
@@ -10,7 +9,7 @@ use verdict_config::time::DurationMs;
 use verdict_config::{ObjectKind, TimestampMs};
 
 use super::changes::{self, WriteArgs};
-use crate::client::Client;
+use crate::client::{Client, call_route};
 use crate::output::{BAD, FAINT, GOOD, Output, WARN, as_text};
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure, completion};
 
@@ -66,9 +65,7 @@ pub struct SilenceArgs {
 pub fn run(command: &AlertsCommand, client: &mut dyn Client, output: &Output) -> CommandResult {
     match command {
         AlertsCommand::List => {
-            let call =
-                GeneralCall { method: CallMethod::Get, path: ALERTS.path.into(), body: None };
-            client.call(&Request::Call(call))?.show(output, |list| show(list, output))
+            call_route(client, ALERTS.call(&()))?.show(output, |list| show(list, output))
         }
         AlertsCommand::Silence(arguments) => silence(arguments, client, output),
         AlertsCommand::Unsilence { name, write } => {
@@ -90,8 +87,7 @@ fn silence(arguments: &SilenceArgs, client: &mut dyn Client, output: &Output) ->
         comment: comment.clone(),
     };
     // A mistyped name would silence nothing. It is no error, because an alert may begin later.
-    let call = GeneralCall { method: CallMethod::Get, path: ALERTS.path.into(), body: None };
-    let list = client.call(&Request::Call(call)).ok().and_then(|it| it.read::<AlertList>().ok());
+    let list = call_route(client, ALERTS.call(&())).and_then(|reply| reply.read()).ok();
     let now = verdict_supervision::clock::now();
     let is_covered = |alert: &AlertReport| silence.covers(&alert.name, &alert.subject, now);
     if list.is_some_and(|list| !list.alerts.iter().any(is_covered)) {
@@ -102,8 +98,7 @@ fn silence(arguments: &SilenceArgs, client: &mut dyn Client, output: &Output) ->
 }
 
 fn test(client: &mut dyn Client, output: &Output) -> CommandResult {
-    let call = GeneralCall { method: CallMethod::Post, path: TEST_ALERTS.path.into(), body: None };
-    let test: AlertTest = client.call(&Request::Call(call))?.read()?;
+    let test = call_route(client, TEST_ALERTS.call(&()))?.read()?;
     if test.targets.is_empty() {
         let message = format!("node {} has no target: set alerts.targets", test.node_id);
         return Err(Failure::new(message));

@@ -7,11 +7,13 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde_json::{Value as Json, json};
-use verdict_api::{ALERTS, AUTHORITY, BACKUPS, BLOBS, HISTORY, MEMBERS, REFUSALS, STATUS};
+use verdict_api::{
+    ALERTS, AUTHORITY, BACKUPS, BLOBS, HISTORY, HistoryFilter, MEMBERS, REFUSALS, STATUS,
+};
 use verdict_config::Code;
 use verdict_disk::{Access, PendingFile};
 
-use crate::client::Client;
+use crate::client::{Client, call_any_route, call_route};
 use crate::output::Output;
 use crate::{CommandResult, EXIT_OK, Failure, data, doctor, settings};
 
@@ -101,16 +103,17 @@ fn leave_out_texts(value: &mut Json, is_plain: bool) {
 /// Returns the files of a bundle, and the names of the parts that the node did not provide.
 fn collect(client: &mut dyn Client) -> (Vec<(&'static str, Json)>, Vec<String>) {
     let (mut parts, mut missing) = (Vec::new(), Vec::new());
-    for (name, route, query) in [
-        ("members", &MEMBERS, ""),
-        ("authority", &AUTHORITY, ""),
-        ("blobs", &BLOBS, ""),
-        ("alerts", &ALERTS, ""),
-        ("refusals", &REFUSALS, ""),
-        ("backups", &BACKUPS, ""),
-        ("history", &HISTORY, "?limit=200&bodies=false"),
+    let history = HistoryFilter { limit: Some(200), bodies: Some(false), ..Default::default() };
+    for (name, call) in [
+        ("members", MEMBERS.call(&Default::default()).into()),
+        ("authority", AUTHORITY.call(&()).into()),
+        ("blobs", BLOBS.call(&()).into()),
+        ("alerts", ALERTS.call(&()).into()),
+        ("refusals", REFUSALS.call(&()).into()),
+        ("backups", BACKUPS.call(&()).into()),
+        ("history", HISTORY.call(&history).into()),
     ] {
-        match doctor::get(client, &format!("{}{query}", route.path)) {
+        match call_any_route(client, call) {
             Ok(response) => parts.push((name, response.json)),
             Err(failure) => {
                 let cause = match doctor::code_of(&failure) {
@@ -128,7 +131,7 @@ fn collect(client: &mut dyn Client) -> (Vec<(&'static str, Json)>, Vec<String>) 
 pub fn run(arguments: &DebugArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
     let settings =
         arguments.config.as_ref().map(|path| settings::load_file(path, &[])).transpose()?;
-    let status = doctor::get(client, STATUS.path)?.json;
+    let status = call_route(client, STATUS.call(&Default::default()))?.untyped().json;
     let (mut parts, missing) = collect(client);
     parts.push(("status", status));
     parts.extend(settings.map(|settings| ("settings", settings::redacted(&settings))));

@@ -5,17 +5,16 @@ mod display;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
-use verdict_admin::{CallMethod, GeneralCall, LearningRequest, Request};
+use verdict_admin::{LearningRequest, Request};
 use verdict_api::{
-    ChangeResponse, GET_JOB, JobParameters, JobReport, JobStartRequest, JobVerb, JobVerbRequest,
-    LIST_JOBS,
+    ChangeResponse, GET_JOB, JobParameters, JobStartRequest, JobVerb, JobVerbRequest, LIST_JOBS,
 };
 use verdict_config::definition::{JobPhase, Quarantine};
 use verdict_config::model::sha256_hex;
 use verdict_config::{ObjectKind, TimestampMs};
 
 use super::changes::{self, WriteArgs};
-use crate::client::{Client, Response};
+use crate::client::{Client, call_route};
 use crate::output::Output;
 use crate::{CommandResult, EXIT_OK, Failure, completion};
 
@@ -127,7 +126,7 @@ pub fn run(command: &LearningCommand, client: &mut dyn Client, output: &Output) 
     use LearningCommand as C;
     let (verb, VerbArgs { id, write }) = match command {
         C::List => {
-            let response = get(client, LIST_JOBS.path.to_owned())?;
+            let response = call_route(client, LIST_JOBS.call(&()))?;
             return response.show(output, |list| display::show_list(&list, output));
         }
         C::Show { id, wait } => return show(id, wait, client, output),
@@ -145,11 +144,6 @@ pub fn run(command: &LearningCommand, client: &mut dyn Client, output: &Output) 
     let body = JobVerbRequest { request_id: changes::request_id(), why, dry_run: write.dry_run };
     let request = Request::Learning(LearningRequest::Job { id: id.clone(), verb, body });
     changes::show_applied(&client.call(&request)?, output)
-}
-
-/// Reads a path.
-pub fn get(client: &mut dyn Client, path: String) -> Result<Response, Failure> {
-    client.call(&Request::Call(GeneralCall { method: CallMethod::Get, path, body: None }))
 }
 
 fn start(
@@ -178,13 +172,13 @@ fn start(
 }
 
 fn show(id: &str, wait: &WaitArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
-    let path = GET_JOB.call(&JobParameters { key: id.to_owned() }).path;
+    let job = JobParameters { key: id.to_owned() };
     let is_working = |phase| matches!(phase, JobPhase::Queued | JobPhase::Running);
-    let mut response = get(client, path.clone())?;
+    let mut response = call_route(client, GET_JOB.call(&job))?;
     if wait.wait {
         let (bar, began) = (output.progress(0, "waiting for a node"), std::time::Instant::now());
         while began.elapsed().as_secs() < u64::from(wait.wait_s) {
-            let report: JobReport = response.read()?;
+            let report = response.read()?;
             if !is_working(report.summary.phase) {
                 break;
             }
@@ -194,12 +188,12 @@ fn show(id: &str, wait: &WaitArgs, client: &mut dyn Client, output: &Output) -> 
                 bar.set_message(crate::output::for_terminal(&progress.stage, false));
             }
             std::thread::sleep(POLL_INTERVAL);
-            response = get(client, path.clone())?;
+            response = call_route(client, GET_JOB.call(&job))?;
         }
         bar.finish_and_clear();
     }
     response.show(output, |report| display::show_job(&report, output))?;
-    let phase = response.read::<JobReport>()?.summary.phase;
+    let phase = response.read()?.summary.phase;
     if wait.wait && (is_working(phase) || display::is_bad(phase)) {
         return Err(Failure::new(format!("the job {id} is in the phase {phase}")));
     }

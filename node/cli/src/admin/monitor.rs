@@ -3,20 +3,18 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use verdict_admin::{CallMethod, GeneralCall, Request};
 use verdict_api::{
     self as api, FlowMonitoringParameters, LiveProfile, ModelMonitoringParameters,
-    MonitoringParameters, RouteCall,
+    MonitoringParameters,
 };
 use verdict_config::ObjectKind;
 use verdict_config::time::DurationMs;
-use verdict_monitoring::report::ModelMonitoring;
 use verdict_monitoring::tables::Page;
 
 use super::changes::{self, WriteArgs};
-use crate::client::{Client, Response};
+use crate::client::{Client, call_route};
 use crate::output::{BAD, HEAD, Output, WARN};
-use crate::{CommandResult, EXIT_OK, Failure, data};
+use crate::{CommandResult, EXIT_OK, data};
 
 /// Examples for `--help`.
 pub const HELP: &str = "Example: verdict admin monitor fraud --last 6h --out fraud.html
@@ -57,15 +55,6 @@ pub fn parse_duration(text: &str) -> Result<DurationMs, String> {
     DurationMs::try_from(text.to_owned())
 }
 
-/// Calls a route that reads.
-pub fn fetch(client: &mut dyn Client, call: RouteCall) -> Result<Response, Failure> {
-    client.call(&Request::Call(GeneralCall {
-        method: CallMethod::Get,
-        path: call.path,
-        body: None,
-    }))
-}
-
 /// Shows a report, or freezes a reference.
 pub fn run(arguments: &MonitorArgs, client: &mut dyn Client, output: &Output) -> CommandResult {
     if let Some(path) = &arguments.out {
@@ -78,22 +67,24 @@ pub fn run(arguments: &MonitorArgs, client: &mut dyn Client, output: &Output) ->
             if arguments.freeze_reference {
                 return freeze(arguments, &parameters, client, output);
             }
-            let response = fetch(client, api::MODEL_MONITORING.call(&parameters))?;
-            let report: ModelMonitoring = response.read()?;
-            (Page::of_model(&report), report.drift, response)
+            let response = call_route(client, api::MODEL_MONITORING.call(&parameters))?;
+            let report = response.read()?;
+            (Page::of_model(&report), report.drift, response.untyped())
         }
         (None, Some(name)) => {
-            let response =
-                fetch(client, api::FLOW_MONITORING.call(&FlowMonitoringParameters { name, last }))?;
-            (Page::of_flow(&response.read()?), None, response)
+            let response = call_route(
+                client,
+                api::FLOW_MONITORING.call(&FlowMonitoringParameters { name, last }),
+            )?;
+            (Page::of_flow(&response.read()?), None, response.untyped())
         }
         (None, None) => {
-            let response = fetch(
+            let response = call_route(
                 client,
                 api::MONITORING.call(&MonitoringParameters { last, unused_after: None }),
             )?;
             let describe = if arguments.flags { Page::of_flags } else { Page::of_overview };
-            (describe(&response.read()?), None, response)
+            (describe(&response.read()?), None, response.untyped())
         }
     };
     if let Some(path) = &arguments.out {
@@ -114,7 +105,8 @@ fn freeze(
     client: &mut dyn Client,
     output: &Output,
 ) -> CommandResult {
-    let LiveProfile { name, body } = fetch(client, api::LIVE_PROFILE.call(parameters))?.read()?;
+    let LiveProfile { name, body } =
+        call_route(client, api::LIVE_PROFILE.call(parameters))?.read()?;
     let change = changes::put(ObjectKind::Profile, &name, None, changes::to_value(&body)?);
     let write = WriteArgs { why: arguments.why.clone(), dry_run: arguments.dry_run };
     let why = format!("freeze the live window of {} as its reference", body.model);

@@ -1,16 +1,14 @@
 //! The command `verdict admin triggers`.
 
-use verdict_admin::{CallMethod, GeneralCall, Request};
 use verdict_api::{TRIGGERS, TriggerList};
 
 use crate::CommandResult;
-use crate::client::Client;
+use crate::client::{Client, call_route};
 use crate::output::{GOOD, Output, WARN, as_text};
 
 /// Shows the state and the records of each model.
 pub fn run(client: &mut dyn Client, output: &Output) -> CommandResult {
-    let call = GeneralCall { method: CallMethod::Get, path: TRIGGERS.path.into(), body: None };
-    client.call(&Request::Call(call))?.show(output, |list| show(&list, output))
+    call_route(client, TRIGGERS.call(&()))?.show(output, |list| show(&list, output))
 }
 
 fn show(list: &TriggerList, output: &Output) {

@@ -2,11 +2,10 @@
 
 use clap::Args;
 use serde_json::Value as Json;
-use verdict_admin::{CallMethod, GeneralCall, Request};
-use verdict_api::{KEY_WINDOWS, KeyWindow, KeyWindows, WindowsRequest};
+use verdict_api::{KEY_WINDOWS, KeyWindow, WindowsRequest};
 
 use crate::CommandResult;
-use crate::client::Client;
+use crate::client::{Client, call_route};
 use crate::output::{HEAD, Output, WARN, as_text};
 
 /// Arguments of `windows`.
@@ -28,9 +27,7 @@ pub fn run(arguments: &WindowsArgs, client: &mut dyn Client, output: &Output) ->
     let WindowsArgs { window_key, flow, field } = arguments;
     let key = super::snooze::read_key(window_key)?;
     let request = WindowsRequest { flow: flow.clone(), key, field: field.clone() };
-    let (path, body) = (KEY_WINDOWS.path.into(), serde_json::to_value(request).ok());
-    let call = GeneralCall { method: CallMethod::Post, path, body };
-    client.call(&Request::Call(call))?.show(output, |found: KeyWindows| {
+    call_route(client, KEY_WINDOWS.call(&()).body(&request))?.show(output, |found| {
         output.print(format!("As node {} has them at {}.", found.node_id, found.as_of));
         found.windows.iter().for_each(|window| show(window, output));
     })

@@ -6,16 +6,13 @@ mod revisions;
 use std::time::Duration;
 
 use clap::Args;
-use serde::de::DeserializeOwned;
 use serde_json::{Map, Value as Json};
-use verdict_api::{
-    self as api, BacktestParameters, BacktestRequest, BacktestRowParameters, RouteCall,
-};
+use verdict_api::{self as api, BacktestParameters, BacktestRequest, BacktestRowParameters};
 use verdict_config::TimestampMs;
 use verdict_history::{BacktestJob, BacktestProgress, BacktestRows, BacktestState};
 
 use super::{BacktestArgs, present};
-use crate::client::{HttpClient, RETRY_PAUSE, Response, require_success, retry_while_busy};
+use crate::client::{HttpClient, call_with_retries};
 use crate::connect::Target;
 use crate::output::Output;
 use crate::tables::{Meter, OutFile};
@@ -108,18 +105,14 @@ fn no_result() -> Failure {
     crate::client::unreadable(&"the backtest is done, and has no result")
 }
 
-fn call<T: DeserializeOwned>(client: &HttpClient, call: &RouteCall) -> Result<T, Failure> {
-    let json = require_success(retry_while_busy(|| client.send(call), RETRY_PAUSE)?)?;
-    Response { node_id: None, json }.read()
-}
-
 /// Starts a job, and returns it when it is done.
 pub(crate) fn run_job(
     client: &HttpClient,
     request: &BacktestRequest,
     output: &Output,
 ) -> Result<BacktestJob, Failure> {
-    let mut job: BacktestJob = call(client, &api::START_BACKTEST.call(&()).body(request))?;
+    let mut job =
+        call_with_retries(client, &api::START_BACKTEST.call(&()).body(request))?.read()?;
     let status = api::GET_BACKTEST.call(&BacktestParameters { key: job.id.clone() });
     let (mut meter, mut pause) = (Meter::new(output, "backtest"), POLL_INTERVAL_MIN);
     while !job.state.has_ended() {
@@ -131,7 +124,7 @@ pub(crate) fn run_job(
         meter.update(done, total.max(1), &detail);
         std::thread::sleep(pause);
         pause = (pause * 2).min(POLL_INTERVAL_MAX);
-        job = call(client, &status)?;
+        job = call_with_retries(client, &status)?.read()?;
     }
     match (job.state, &job.error) {
         (BacktestState::Done, _) => Ok(job),
@@ -149,7 +142,7 @@ pub(crate) fn read_rows(
     let mut offset = Some(0);
     while offset.is_some() {
         let parameters = BacktestRowParameters { key: job.id.clone(), offset };
-        let page: BacktestRows = call(client, &api::BACKTEST_ROWS.call(&parameters))?;
+        let page = call_with_retries(client, &api::BACKTEST_ROWS.call(&parameters))?.read()?;
         offset = page.next.filter(|next| Some(*next) > offset);
         take(page)?;
     }

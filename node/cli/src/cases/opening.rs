@@ -1,8 +1,9 @@
 //! The command `cases open`.
 
 use clap::Args;
-use serde_json::json;
-use verdict_api::{BacktestRequest, OPEN_CASES, OpenCases, OpenedCases, SearchParameters};
+use verdict_api::{
+    BacktestRequest, OPEN_CASES, OpenCases, OpenedCases, QueueParameters, SearchParameters,
+};
 
 use super::QueueName;
 use crate::backtest::records::{read_rows, run_job};
@@ -78,8 +79,8 @@ pub(super) fn run(arguments: &OpenArgs, client: &mut HttpClient, output: &Output
     }
     let (mut all, bar) = (OpenedCases::default(), output.progress(ids.len() as u64, "opening"));
     for part in ids.chunks(IDS_MAX) {
-        let call = OPEN_CASES.call(&json!({ "key": arguments.name.queue }));
-        let opened: OpenedCases =
+        let call = OPEN_CASES.call(&QueueParameters { key: arguments.name.queue.clone() });
+        let opened =
             call_route(client, call.body(&OpenCases { decision_ids: part.to_vec() }))?.read()?;
         all.cases.extend(opened.cases);
         all.known.extend(opened.known);

@@ -10,7 +10,8 @@ use verdict_config::{ObjectKind, TimestampMs};
 use verdict_monitoring::report::{MonitoringOverview, Unused};
 
 use crate::Failure;
-use crate::admin::monitor::{fetch, parse_duration};
+use crate::admin::monitor::parse_duration;
+use crate::client::call_route;
 use crate::connect::Target;
 use crate::output::Output;
 
@@ -60,7 +61,7 @@ pub(super) fn add_findings(
 
 fn ask(arguments: &LiveArgs) -> Result<MonitoringOverview, Failure> {
     let parameters = MonitoringParameters { last: None, unused_after: arguments.unused_after };
-    fetch(&mut arguments.target.connect()?, MONITORING.call(&parameters))?.read()
+    call_route(&mut arguments.target.connect()?, MONITORING.call(&parameters))?.read()
 }
 
 /// Returns the finding, unless the folder no longer has the rule or the flag.

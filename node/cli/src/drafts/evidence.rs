@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use clap::Args;
 use serde_json::json;
 use verdict_admin::Request;
-use verdict_api::{AUDIT, AuditFilter, AuditPage, Object};
+use verdict_api::{AUDIT, AuditFilter, Object};
 use verdict_config::ObjectKind;
 use verdict_consensus::audit::Entry;
 
@@ -50,7 +50,7 @@ fn read_entries(
     while entries.len() < ENTRIES_MAX {
         let filter =
             AuditFilter { limit: Some(1_000), cursor, bodies: Some(false), accesses: None };
-        let page: AuditPage = call_route(client, AUDIT.call(&filter))?.read()?;
+        let page = call_route(client, AUDIT.call(&filter))?.read()?;
         let older = page.entries.iter().rev().map(read_part).collect::<Result<Vec<Entry>, _>>();
         entries.splice(..0, older.map_err(|reason| unreadable(&reason))?);
         bar.set_length(entries.last().map_or(0, |it| it.position));

@@ -3,9 +3,13 @@
 use std::fs::File;
 use std::path::PathBuf;
 
-use serde_json::{Value as Json, json};
+use serde_json::json;
+use serde_json::value::to_raw_value;
 use verdict_admin::Request;
-use verdict_api::{DraftView, DryRun, ObjectDifference, SAVE_DRAFT};
+use verdict_api::{
+    DraftParameters, DryRun, ObjectChange, ObjectDifference, Operation, SAVE_DRAFT, SaveDraft,
+};
+use verdict_consensus::Op;
 
 use crate::Failure;
 use crate::client::{Client, Response, WrittenFile, call_route};
@@ -17,7 +21,7 @@ pub struct Drafting<'a> {
     name: &'a str,
     output: &'a Output,
     /// The changes so far. A command may send several change sets.
-    changes: Vec<Json>,
+    changes: Vec<ObjectChange>,
 }
 
 impl<'a> Drafting<'a> {
@@ -27,10 +31,11 @@ impl<'a> Drafting<'a> {
     }
 
     /// Returns the changes that a request would make, from its dry run.
-    fn planned(&mut self, dry_run: &Request) -> Result<Vec<Json>, Failure> {
+    fn planned(&mut self, dry_run: &Request) -> Result<Vec<ObjectChange>, Failure> {
         let change = |ObjectDifference { kind, name, op, before, after }: ObjectDifference| {
-            let (revision, body) = (before.map_or(0, |it| it.revision), after.map(|it| it.body));
-            json!({ "kind": kind, "name": name, "op": op, "expected_revision": revision, "body": body })
+            let expected_revision = Some(before.map_or(0, |it| it.revision));
+            let body = after.and_then(|it| to_raw_value(&it.body).ok());
+            ObjectChange { kind, name, op, expected_revision, body }
         };
         Ok(self
             .client
@@ -40,6 +45,20 @@ impl<'a> Drafting<'a> {
             .into_iter()
             .map(change)
             .collect())
+    }
+}
+
+/// Converts a change of a signed request to a change of a draft.
+fn drafted(change: &verdict_admin::ObjectChange) -> ObjectChange {
+    ObjectChange {
+        kind: change.kind,
+        name: change.name.clone(),
+        op: match change.op {
+            Op::Put => Operation::Put,
+            Op::Delete => Operation::Delete,
+        },
+        expected_revision: change.expected_revision,
+        body: change.body.as_ref().and_then(|body| to_raw_value(body).ok()),
     }
 }
 
@@ -60,17 +79,18 @@ impl Client for Drafting<'_> {
             return self.client.call(request);
         }
         let changes = match request {
-            Request::Change(set) => set.changes.iter().map(|change| json!(change)).collect(),
+            Request::Change(set) => set.changes.iter().map(drafted).collect(),
             _ => self.planned(&dry_run)?,
         };
         self.changes.extend(changes);
-        let call = SAVE_DRAFT.call(&json!({ "key": self.name }));
-        let saved =
-            call_route(self.client, call.body(&json!({ "why": why, "changes": self.changes })))?;
-        let found: DraftView = saved.read()?;
+        let call = SAVE_DRAFT.call(&DraftParameters { key: self.name.to_owned() });
+        let draft = SaveDraft { why, changes: self.changes.clone() };
+        let saved = call_route(self.client, call.body(&draft))?;
+        let found = saved.read()?;
         self.output.note(format!("Nothing is published. {}", super::standing(&found)));
         let applied = [json!({ "kind": "draft", "name": self.name, "op": "put" })];
-        Ok(Response { json: json!({ "revision": found.revision, "applied": applied }), ..saved })
+        let json = json!({ "revision": found.revision, "applied": applied });
+        Ok(Response { json, ..saved.untyped() })
     }
 
     fn upload_model(

@@ -7,12 +7,12 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde::Serialize;
-use verdict_api::{IMPORT_EVENTS, ImportParameters, ImportRequest, ImportResponse, ImportedEvent};
+use verdict_api::{IMPORT_EVENTS, ImportParameters, ImportRequest, ImportedEvent};
 use verdict_config::definition::FlowDefinition;
 use verdict_config::{Code, Fault, ObjectKind, TimestampMs};
 
 use crate::admin::changes;
-use crate::client::{HttpClient, RETRY_PAUSE, Response, require_success, retry_while_busy};
+use crate::client::{HttpClient, call_with_retries};
 use crate::connect::Target;
 use crate::output::Output;
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure};
@@ -133,8 +133,7 @@ impl Import {
         self.bytes = 0;
         let call = IMPORT_EVENTS.call(&ImportParameters { key: self.report.flow.clone() });
         let call = call.body(&ImportRequest { events, complete_from });
-        let json = require_success(retry_while_busy(|| self.client.send(&call), RETRY_PAUSE)?)?;
-        let response: ImportResponse = Response { node_id: None, json }.read()?;
+        let response = call_with_retries(&self.client, &call)?.read()?;
         self.report.imported += response.imported;
         self.report.uncounted += response.uncounted;
         self.report.repeated += response.repeated;

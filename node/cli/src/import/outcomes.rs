@@ -14,7 +14,7 @@ use verdict_config::{Code, Fault};
 
 use super::events::rows::RowReader;
 use super::events::{FAULTS_LISTED_MAX, serialize_faults};
-use crate::client::{HttpClient, RETRY_PAUSE, Response, require_success, retry_while_busy};
+use crate::client::{HttpClient, call_with_retries};
 use crate::connect::Target;
 use crate::output::Output;
 use crate::tables::{self, Meter, TableArgs};
@@ -98,9 +98,8 @@ impl Import {
         while !batch.is_empty() {
             let outcomes = batch.iter().map(|(_, outcome)| outcome.clone()).collect();
             let call = REPORT_OUTCOMES.call(&()).body(&OutcomesRequest { outcomes });
-            let response = retry_while_busy(|| self.client.send(&call), RETRY_PAUSE)?;
-            batch = match require_success(response) {
-                Ok(json) => self.count(batch, Response { node_id: None, json }.read()?),
+            batch = match call_with_retries(&self.client, &call) {
+                Ok(reply) => self.count(batch, reply.read()?),
                 Err(Failure::Faults(faults)) => self.remove_refused(batch, faults)?,
                 Err(failure) => return Err(failure),
             };

@@ -3,15 +3,15 @@
 use clap::{ArgGroup, Args};
 use verdict_admin::{LearningRequest, Request};
 use verdict_api::{
-    GET_LINEAGE, LineageParameters, LineageReport, UNIT_LINEAGE, UnitLineageParameters,
-    ValidationRequest, VersionOrigin,
+    GET_LINEAGE, LineageParameters, UNIT_LINEAGE, UnitLineageParameters, ValidationRequest,
+    VersionOrigin,
 };
 use verdict_config::TimestampMs;
 
 use crate::CommandResult;
 use crate::admin::changes::{self, WriteArgs};
-use crate::admin::learning::{describe_set, get, show_report};
-use crate::client::Client;
+use crate::admin::learning::{describe_set, show_report};
+use crate::client::{Client, call_route};
 use crate::output::{BAD, FAINT, HEAD, Output};
 
 pub const HELP: &str = "Examples:
@@ -81,7 +81,7 @@ pub fn lineage(arguments: &LineageArgs, client: &mut dyn Client, output: &Output
         None => GET_LINEAGE
             .call(&LineageParameters { key: arguments.model.clone().unwrap_or_default() }),
     };
-    get(client, call.path)?.show(output, |report: LineageReport| {
+    call_route(client, call)?.show(output, |report| {
         if report.versions.is_empty() {
             output.print("No job has trained a version on this unit.");
         }

@@ -9,8 +9,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde::Deserialize;
-use serde_json::{Value as Json, json};
-use verdict_api::{GET_SESSION, LIST_OBJECTS, ObjectList, STATUS};
+use serde_json::Value as Json;
+use verdict_api::{GET_SESSION, LIST_OBJECTS, ObjectListParameters, STATUS};
 use verdict_config::catalogue::{CatalogueText, SourceObject, plan_files, read_files};
 use verdict_config::definition::RolloutState;
 use verdict_config::{ObjectId, ObjectKind, ObjectName, ObjectType};
@@ -19,7 +19,7 @@ use verdict_consensus::{Change, Op};
 use super::{ApplyArgs, fetch_kinds, fetch_model, shapes_files, texts};
 use crate::admin::{changes, models};
 use crate::catalogue_dir::{self, PresentObject, killed_variant};
-use crate::client::{Client, HttpClient, Response, require_success};
+use crate::client::{Client, HttpClient, call_route, require_success};
 use crate::connect::{read_key, with_scheme};
 use crate::output::Output;
 use crate::{CommandResult, Failure};
@@ -65,7 +65,7 @@ struct Source {
 }
 
 fn read_source(client: &mut HttpClient) -> Result<Source, Failure> {
-    let status = client.send(&STATUS.call(&()))?;
+    let status = client.send(&STATUS.call(&Default::default()))?;
     if status.status == 401 {
         return Err(Failure::new("it does not take the API key of --from-key"));
     }
@@ -83,9 +83,9 @@ fn read_source(client: &mut HttpClient) -> Result<Source, Failure> {
         if !catalogue_dir::has_files(kind) {
             continue;
         }
-        let call = LIST_OBJECTS.call(&json!({ "kind": kind, "revision": revision }));
-        let listed = Response { node_id: None, json: require_success(client.send(&call)?)? };
-        for object in listed.read::<ObjectList>()?.objects {
+        let revision = revision.as_u64();
+        let parameters = ObjectListParameters { kind, revision, bodies: None, export: None };
+        for object in call_route(client, LIST_OBJECTS.call(&parameters))?.read()?.objects {
             let name = ObjectName::new(kind, object.name.as_str()).map_err(|fault| vec![fault])?;
             objects.insert(ObjectId { kind, name }, object.body);
         }

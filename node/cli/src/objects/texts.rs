@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
-use verdict_api::{GET_SESSION, LIST_FILES, ObjectFile, ObjectFiles};
+use verdict_api::{GET_SESSION, LIST_FILES, ObjectFile};
 use verdict_config::catalogue::{CatalogueText, FilePlan, fit_text, plain_text};
 use verdict_config::definition::{SOURCE_BYTES_MAX, SourceValue};
 use verdict_config::model::sha256_hex;
@@ -13,7 +13,7 @@ use verdict_consensus::Change;
 use crate::Failure;
 use crate::admin::changes::kinds_of_cluster;
 use crate::catalogue_dir::{accompanies, source_change, source_deletes};
-use crate::client::{HttpClient, require_success};
+use crate::client::{HttpClient, call_route};
 use crate::output::Output;
 
 type StoredTexts = BTreeMap<ObjectId, ObjectFile>;
@@ -23,8 +23,7 @@ fn fetch(client: &mut HttpClient) -> Result<Option<StoredTexts>, Failure> {
     if !kinds_of_cluster(client)?.contains(&ObjectKind::Source) {
         return Ok(None);
     }
-    let listed = require_success(client.send(&LIST_FILES.call(&()))?)?;
-    let listed: ObjectFiles = serde_json::from_value(listed).map_err(anyhow::Error::from)?;
+    let listed = call_route(client, LIST_FILES.call(&()))?.read()?;
     let with_id = |file: ObjectFile| {
         let name = ObjectName::new(file.kind, &file.name).ok()?;
         Some((ObjectId { kind: file.kind, name }, file))
@@ -59,10 +58,8 @@ pub(crate) fn changes(
 }
 
 /// Returns whether the client's key may change the text of any object.
-fn may_store_all(client: &HttpClient) -> Result<bool, Failure> {
-    let session = require_success(client.send(&GET_SESSION.call(&()))?)?;
-    let session: verdict_api::Session =
-        serde_json::from_value(session).map_err(anyhow::Error::from)?;
+fn may_store_all(client: &mut HttpClient) -> Result<bool, Failure> {
+    let session = call_route(client, GET_SESSION.call(&()))?.read()?;
     Ok(session.role >= verdict_api::Role::Editor && !session.is_limited)
 }
 

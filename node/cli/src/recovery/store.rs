@@ -4,14 +4,15 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::json;
-use verdict_admin::{CallMethod, GeneralCall, Request};
-use verdict_api::{BACKUPS, BackupCheck, BackupJob, BackupList, BackupRequest, StoredBackup};
+use verdict_api::{
+    BACKUPS, BackupCheck, BackupJob, BackupList, BackupRequest, START_BACKUP, StoredBackup,
+};
 use verdict_config::Code;
 use verdict_records::backups::restore::{self, RestoreOptions, Restored, is_backup_id};
 use verdict_records::recovery;
 
 use super::{BackupArgs, RestoreArgs};
-use crate::client::Client;
+use crate::client::{Client, call_route};
 use crate::output::{BAD, GOOD, Output, as_text};
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure};
 
@@ -22,19 +23,15 @@ pub(super) fn backup_id(argument: Option<&Path>) -> Option<&str> {
     argument.filter(|path| !path.exists())?.to_str().filter(|text| is_backup_id(text))
 }
 
-fn call(method: CallMethod, body: Option<serde_json::Value>) -> Request {
-    Request::Call(GeneralCall { method, path: BACKUPS.path.into(), body })
-}
-
 /// Lets the leader do a job, and shows its steps. Returns the ended job, and the backups after it.
 fn run_job(
     request: &BackupRequest,
     client: &mut dyn Client,
     output: &Output,
 ) -> Result<(BackupJob, Vec<StoredBackup>), Failure> {
-    let (start, mut has_waited) = (call(CallMethod::Post, Some(json!(request))), false);
+    let mut has_waited = false;
     let mut last: BackupJob = loop {
-        match client.call(&start) {
+        match call_route(client, START_BACKUP.call(&()).body(request)) {
             Err(Failure::Failed(text)) if text.contains(Code::Overloaded.as_str()) => {
                 if !std::mem::replace(&mut has_waited, true) {
                     output.note("waiting for the leader's running job");
@@ -46,7 +43,7 @@ fn run_job(
     };
     loop {
         std::thread::sleep(POLL_INTERVAL);
-        let BackupList { job, backups } = client.call(&call(CallMethod::Get, None))?.read()?;
+        let BackupList { job, backups } = call_route(client, BACKUPS.call(&()))?.read()?;
         let lost = "the leader has another job, or is another node: see `verdict backup --list`";
         let job = job.filter(|job| job.id == last.id).ok_or_else(|| Failure::new(lost))?;
         if job.done {
@@ -65,8 +62,8 @@ pub(super) fn backup(
     output: &Output,
 ) -> CommandResult {
     if arguments.list {
-        let listed = client.call(&call(CallMethod::Get, None))?;
-        return listed.show(output, |list: BackupList| show_backups(&list, output));
+        let listed = call_route(client, BACKUPS.call(&()))?;
+        return listed.show(output, |list| show_backups(&list, output));
     }
     let backup = backup_id(arguments.file.as_deref()).map(str::to_owned);
     let request = BackupRequest { verify: arguments.verify, backup };

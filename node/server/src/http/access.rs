@@ -10,17 +10,17 @@ use verdict_api::{
 use verdict_config::Code;
 
 use super::keys::Caller;
-use super::last_segment;
+
 use super::problem::{HandlerResult, Problem};
-use super::route_table::Endpoint;
+use super::query::{ParameterReader, last_segment};
 
 /// The route and the sender of a request, for its handler.
 #[derive(Clone)]
 pub(super) struct RequestContext {
     /// The sender; `None` if the route needs no key.
     pub caller: Option<Caller>,
-    /// The route.
-    pub endpoint: Arc<Endpoint>,
+    /// The route, with the reader of its parameters.
+    pub reader: Arc<ParameterReader>,
 }
 
 /// Returns the sender of a request. The gateway has checked its access.

@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::{HeaderValue, Response, header};
+use axum::extract::State;
 use verdict_cluster::audit::{Access, record_access};
 use verdict_cluster::{Cluster, ClusterError};
 use verdict_config::Code;
@@ -13,8 +11,7 @@ use verdict_supervision::spawn;
 
 use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
-use super::query::Query;
-use super::{Services, SharedServices, caller, streams};
+use super::{Handled, Incoming, Reply, Services, SharedServices, caller, streams};
 use crate::features::Features;
 
 mod authority;
@@ -73,21 +70,10 @@ async fn audit_download(services: &Services, caller: &Caller) -> HandlerResult<(
     audit_access(services, caller, Access::Backup { subject }).await
 }
 
-/// Returns whether the query requests a dry run. A body can request one as well.
-pub(super) fn asks_dry_run(request: &Request) -> HandlerResult<bool> {
-    let mut query = Query::read(request);
-    let dry_run = query.flag("dry_run").unwrap_or(false);
-    query.finish()?;
-    Ok(dry_run)
-}
-
 /// Returns a backup of the cluster's state and models as a tar stream.
-pub(super) async fn backup(
-    State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+pub(super) async fn backup(State(services): SharedServices, request: Incoming) -> Handled {
     let caller = caller(&request)?;
-    Query::read(&request).finish()?;
+    request.check_query()?;
     let records = &features(&services)?.records;
     audit_download(&services, &caller).await?;
     // Only one backup runs at a time until it is sent, because each stores its state on disk.
@@ -102,9 +88,5 @@ pub(super) async fn backup(
         writer.end(packed);
         drop(turn);
     });
-    let mut response = Response::new(content);
-    response
-        .headers_mut()
-        .insert(header::CONTENT_TYPE, HeaderValue::from_static("application/x-tar"));
-    Ok(response)
+    Ok(Reply::media("application/x-tar", content))
 }

@@ -1,8 +1,6 @@
 //! The routes `/v1/alerts` and `/v1/admin/alerts/test`.
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
+use axum::extract::State;
 use verdict_alerts::{Alert, AlertStatus};
 use verdict_api::{
     AlertList, AlertReport, AlertTargetReport, AlertTest, SilenceReport, TestedTarget,
@@ -12,16 +10,11 @@ use verdict_config::TimestampMs;
 use verdict_config::definition::SilenceDefinition;
 use verdict_consensus::Log;
 
-use super::problem::HandlerResult;
-use super::query::Query;
-use super::{SharedServices, caller, json};
+use super::{Handled, Incoming, SharedServices, caller, json};
 
 /// Lists the alerts that the caller may see.
-pub(super) async fn list(
-    State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
-    Query::read(&request).finish()?;
+pub(super) async fn list(State(services): SharedServices, request: Incoming) -> Handled<AlertList> {
+    request.check_query()?;
     let (caller, cluster) = (caller(&request)?, super::admin::cluster(&services)?);
     let (state, now) = (cluster.alerts().state(cluster.log()), verdict_supervision::clock::now());
     let mut silences = silences(&cluster.log().catalogue());
@@ -73,9 +66,9 @@ fn report(alert: &Alert, since: TimestampMs) -> AlertReport {
 /// Tests the targets of this node.
 pub(super) async fn post_test(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
-    Query::read(&request).finish()?;
+    request: Incoming,
+) -> Handled<AlertTest> {
+    request.check_query()?;
     let (author, cluster) = (caller(&request)?.author(), super::admin::cluster(&services)?);
     let results = cluster.alerts().test(cluster.log(), &author.name).await.into_iter();
     let targets = results

@@ -1,8 +1,6 @@
 //! The routes of the audit, and the entry for the read of a decision.
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
+use axum::extract::State;
 use serde_json::Value as Json;
 use verdict_api as api;
 use verdict_cluster::audit::{self, Access};
@@ -14,8 +12,8 @@ use super::admin::{audit_access, cluster};
 use super::changes::entry_response;
 use super::keys::Caller;
 use super::problem::HandlerResult;
-use super::query::Query;
-use super::{Services, SharedServices, json};
+use super::query::parse_number;
+use super::{Handled, Incoming, Services, SharedServices, json};
 
 /// The entries after which a search for accesses returns a page.
 const SCANNED_MAX: u64 = 10_000;
@@ -24,14 +22,16 @@ const POSITION_MAX: u64 = u64::MAX >> 11;
 /// Lists changes and accesses, newest first.
 pub(super) async fn list(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
-    let mut query = Query::read(&request);
-    let only_accesses = query.flag("accesses").unwrap_or(false);
-    let limit = query.number("limit", 1, 1_000).unwrap_or(100) as usize;
-    let before = query.number("cursor", 0, POSITION_MAX).unwrap_or(POSITION_MAX);
-    let bodies = query.flag("bodies").unwrap_or(true);
-    query.finish()?;
+    request: Incoming<api::AuditFilter>,
+) -> Handled<api::AuditPage> {
+    let (filter, mut faults) = request.parameters_and_faults()?;
+    let cursor =
+        filter.cursor.map_or(Ok(POSITION_MAX), |text| parse_number(&text, 0, POSITION_MAX));
+    let before = cursor.map_err(|message| faults.add("cursor", message)).unwrap_or_default();
+    faults.finish()?;
+    let only_accesses = filter.accesses.unwrap_or(false);
+    let limit = filter.limit.unwrap_or(100) as usize;
+    let bodies = filter.bodies.unwrap_or(true);
     let cluster = cluster(&services)?;
     let chain = audit::chain(cluster).await?;
     let catalogue = services.runtime.log().catalogue();
@@ -68,11 +68,9 @@ fn with_values(entry: Entry, catalogue: &Catalogue, bodies: bool) -> Json {
 /// Checks a page of the audit's files on every member.
 pub(super) async fn check(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
-    let mut query = Query::read(&request);
-    let before = query.number("before", 0, POSITION_MAX);
-    query.finish()?;
+    request: Incoming<api::AuditCheckParameters>,
+) -> Handled<api::AuditCheck> {
+    let before = request.parameters()?.before;
     json(&audit::check_members(cluster(&services)?, before).await?)
 }
 

@@ -1,12 +1,12 @@
 //! The routes of backtests.
 
 use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::{HeaderValue, Response, header};
+use axum::extract::State;
 use verdict_actors::backtests::{BacktestOrder, Period, Question};
-use verdict_api::{BacktestRequest, ObjectChange};
+use verdict_api::{self as api, BacktestRequest, ObjectChange};
 use verdict_cluster::audit::Access;
 use verdict_config::Code;
+use verdict_history::{BacktestJob, BacktestRows};
 use verdict_people::drafts;
 use verdict_records::backtests::{self, JobCall};
 
@@ -14,13 +14,13 @@ use super::admin::{audit_access, records};
 use super::changes::{into_change, parse_value, reject_rounded_numbers};
 use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
-use super::query::Query;
-use super::{Services, SharedServices, caller, last_segment};
-
-type Handled = HandlerResult<Response<Body>>;
+use super::{Handled, Incoming, Reply, Services, SharedServices, caller};
 
 /// Starts a backtest.
-pub(super) async fn post_start(State(services): SharedServices, request: Request) -> Handled {
+pub(super) async fn post_start(
+    State(services): SharedServices,
+    request: Incoming<(), BacktestRequest>,
+) -> Handled<BacktestJob> {
     let caller = caller(&request)?;
     let body: BacktestRequest = parse_value(&services, request).await?;
     let BacktestRequest { flow, since, until, changes, base, options, rows, blame, recall, draft } =
@@ -62,39 +62,51 @@ pub(super) async fn post_start(State(services): SharedServices, request: Request
     let job = backtests::start(records(&services), &services.runtime, &caller, order).await?;
     let started: serde_json::Value = serde_json::from_slice(&job).unwrap_or_default();
     audit_read(&services, &caller, started["id"].as_str().unwrap_or_default()).await?;
-    Ok(respond(job))
+    Ok(Reply::written(job.into()))
 }
 
 /// Returns a backtest.
-pub(super) async fn get(State(services): SharedServices, request: Request) -> Handled {
-    Query::read(&request).finish()?;
-    let (caller, id) = (caller(&request)?, last_segment(request.uri())?);
-    call(&services, &caller, &id, JobCall::Status).await
+pub(super) async fn get(
+    State(services): SharedServices,
+    request: Incoming<api::BacktestParameters>,
+) -> Handled<BacktestJob> {
+    let id = request.parameters()?.key;
+    let caller = caller(&request)?;
+    call(&services, &caller, &id, JobCall::Status).await.map(Reply::written)
 }
 
 /// Cancels a backtest.
-pub(super) async fn post_cancel(State(services): SharedServices, request: Request) -> Handled {
-    let (caller, target) = (caller(&request)?, last_segment(request.uri())?);
+pub(super) async fn post_cancel(
+    State(services): SharedServices,
+    request: Incoming<api::BacktestParameters>,
+) -> Handled<BacktestJob> {
+    let caller = caller(&request)?;
+    let target = request.lenient_parameters()?.key;
     let Some(id) = target.strip_suffix(":cancel") else {
         return Err(Problem::new(
             Code::RouteNotFound,
             format!("{target:?} has no verb: append :cancel."),
         ));
     };
-    call(&services, &caller, id, JobCall::Cancel).await
+    call(&services, &caller, id, JobCall::Cancel).await.map(Reply::written)
 }
 
 /// Returns a page of a backtest's rows.
-pub(super) async fn rows(State(services): SharedServices, request: Request) -> Handled {
-    let mut query = Query::read(&request);
-    let offset = query.number("offset", 0, u32::MAX.into()).unwrap_or(0);
-    query.finish()?;
-    let id = request.uri().path().rsplit('/').nth(1).unwrap_or_default().to_owned();
+pub(super) async fn rows(
+    State(services): SharedServices,
+    request: Incoming<api::BacktestRowParameters>,
+) -> Handled<BacktestRows> {
+    let api::BacktestRowParameters { key, offset } = request.parameters()?;
     let caller = caller(&request)?;
-    call(&services, &caller, &id, JobCall::Rows(offset)).await
+    call(&services, &caller, &key, JobCall::Rows(offset.unwrap_or(0))).await.map(Reply::written)
 }
 
-async fn call(services: &Services, caller: &Caller, id: &str, call: JobCall) -> Handled {
+async fn call(
+    services: &Services,
+    caller: &Caller,
+    id: &str,
+    call: JobCall,
+) -> HandlerResult<Body> {
     let is_export = matches!(call, JobCall::Rows(_));
     let body = backtests::call(records(services), &services.runtime, caller, id, call).await?;
     audit_read(services, caller, id).await?;
@@ -102,7 +114,7 @@ async fn call(services: &Services, caller: &Caller, id: &str, call: JobCall) -> 
         let subject = format!("the rows of the backtest {id}");
         audit_access(services, caller, Access::Export { subject }).await?;
     }
-    Ok(respond(body))
+    Ok(body.into())
 }
 
 /// Records the use of a backtest by a key for which it may read sensitive fields.
@@ -112,12 +124,4 @@ async fn audit_read(services: &Services, caller: &Caller, id: &str) -> HandlerRe
     }
     let subject = format!("the backtest {id}");
     audit_access(services, caller, Access::SensitiveRead { subject }).await
-}
-
-pub(super) fn respond(json: Vec<u8>) -> Response<Body> {
-    let mut response = Response::new(Body::from(json));
-    response
-        .headers_mut()
-        .insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    response
 }

@@ -3,6 +3,7 @@
 //! Nesting depth is counted over the bytes before serde runs, so that 10,000 brackets cost one pass
 //! and no recursion. The same check validates UTF-8, once.
 
+use std::task::Poll;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
@@ -10,10 +11,12 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, Version, header};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use serde::de::DeserializeOwned;
+use tokio::time::error::Elapsed;
 use verdict_config::error_messages::plain_json_error;
 use verdict_config::settings::HttpSettings;
 use verdict_config::{Code, Fault};
 
+use super::Incoming;
 use super::problem::{HandlerResult, Problem};
 
 /// Maximum time for reading the rest of a body that is too large.
@@ -38,7 +41,7 @@ pub async fn read_small_body(request: Request, wait: Duration) -> HandlerResult<
         return Ok(request);
     }
     let (head, body) = request.into_parts();
-    let Ok(collected) = super::await_within(wait, body.collect()).await else {
+    let Ok(collected) = await_within(wait, body.collect()).await else {
         let detail = format!("The body of {length} bytes did not come within {wait:?}.");
         return Err(Problem::new(Code::DeadlineExceeded, detail));
     };
@@ -239,12 +242,19 @@ pub fn parse<T: DeserializeOwned>(bytes: &[u8], depth_max: usize) -> HandlerResu
     Ok(value)
 }
 
+/// Returns [`parse`] for the type of a request's body, for a handler that reads the bytes itself.
+pub(super) fn parser<P, T: DeserializeOwned>(
+    _: &Incoming<P, T>,
+) -> fn(&[u8], usize) -> HandlerResult<T> {
+    parse
+}
+
 /// Reads and parses the JSON body of a change.
 ///
 /// # Errors
 /// Those of [`require_declared_json`], [`read`] and [`parse`].
-pub async fn json<T: DeserializeOwned>(
-    request: Request,
+pub(super) async fn json<P, T: DeserializeOwned>(
+    request: Incoming<P, T>,
     bytes_max: usize,
     http: &HttpSettings,
 ) -> HandlerResult<T> {
@@ -258,8 +268,8 @@ pub async fn json<T: DeserializeOwned>(
 ///
 /// # Errors
 /// Those of [`json`].
-pub async fn json_or_default<T: DeserializeOwned + Default>(
-    request: Request,
+pub(super) async fn json_or_default<P, T: DeserializeOwned + Default>(
+    request: Incoming<P, T>,
     bytes_max: usize,
     http: &HttpSettings,
 ) -> HandlerResult<T> {
@@ -292,6 +302,19 @@ pub fn shape_problem(path: String, error: &serde_json::Error) -> Problem {
             );
             Problem::new(Code::InputNotJson, detail)
         }
+    }
+}
+
+/// Awaits a future for at most `limit`. Most requests arrive whole and are answered at once, so a timer
+/// is only set if the future has to wait.
+pub(super) async fn await_within<F: Future>(
+    limit: Duration,
+    future: F,
+) -> Result<F::Output, Elapsed> {
+    let mut future = std::pin::pin!(future);
+    match futures::poll!(future.as_mut()) {
+        Poll::Ready(output) => Ok(output),
+        Poll::Pending => tokio::time::timeout(limit, future).await,
     }
 }
 

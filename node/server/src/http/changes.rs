@@ -3,9 +3,7 @@
 
 use std::sync::Arc;
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
+use axum::extract::State;
 use verdict_actors::{Proposal, Proposed};
 use verdict_api::{
     self as api, ChangeRequest, ObjectChange, ObjectReference, Operation, RollbackRequest,
@@ -17,15 +15,14 @@ use verdict_config::{Code, Fault, ObjectId, ObjectKind, ObjectName, ObjectType, 
 use verdict_consensus::experiments::Intent;
 use verdict_consensus::permissions::{Action, cluster_objects};
 use verdict_consensus::{
-    Applied, Change, ChangeRejected, ChangeSet, ChangeSummary, Difference, DryRun, HistoryEntry,
-    HistoryQuery, Op, ProposeError, Version, plan_rollback,
+    Applied, Change, ChangeSet, ChangeSummary, Difference, DryRun, HistoryEntry, HistoryQuery, Op,
+    Version, plan_rollback,
 };
 
-use super::decisions::problem_of;
 use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
-use super::query::Query;
-use super::{Services, SharedServices, body, caller, json, json_with_revision};
+use super::runtime_errors::{problem_of, rejection_problem};
+use super::{Handled, Incoming, Services, SharedServices, body, caller, json, json_with_revision};
 
 /// Rejects a change without a reason, because people read the history years later.
 pub(super) fn require_reason(why: &str) -> HandlerResult<()> {
@@ -57,8 +54,8 @@ pub(super) fn reject_rounded_numbers(changes: &[ObjectChange]) -> HandlerResult<
 /// Applies a change set. With `dry_run`, it only reports the effect.
 pub(super) async fn post_changes(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<(), ChangeRequest>,
+) -> Handled<api::ChangeResponse> {
     let caller = caller(&request)?;
     let body: ChangeRequest = parse_value(&services, request).await?;
     require_reason(&body.why)?;
@@ -81,7 +78,7 @@ pub(super) async fn plan_and_propose(
     caller: &Caller,
     intent: Intent,
     dry_run: bool,
-) -> HandlerResult<Response<Body>> {
+) -> Handled<api::ChangeResponse> {
     let needs_plan = intent.needs_plan(&services.runtime.log().catalogue());
     let attempt = |intent| async move {
         let planning = services.runtime.changes().plan(intent);
@@ -110,8 +107,8 @@ pub(super) async fn plan_and_propose(
 /// Restores an older state with a new revision.
 pub(super) async fn post_rollback(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<(), RollbackRequest>,
+) -> Handled<api::ChangeResponse> {
     let caller = caller(&request)?;
     let body: RollbackRequest = parse_value(&services, request).await?;
     require_reason(&body.why)?;
@@ -137,14 +134,11 @@ pub(super) async fn post_rollback(
     propose_or_dry_run(&services, &caller, set, body.dry_run).await
 }
 
-pub(super) async fn parse_value<T: serde::de::DeserializeOwned>(
+pub(super) async fn parse_value<P, T: serde::de::DeserializeOwned>(
     services: &Services,
-    request: Request,
+    request: Incoming<P, T>,
 ) -> HandlerResult<T> {
-    let (parts, content) = request.into_parts();
-    body::require_declared_json(&parts.headers)?;
-    let bytes = body::read(&parts.headers, content, services.http.change_body_bytes_max).await?;
-    body::parse(&bytes, services.http.json_depth_max)
+    body::json(request, services.http.change_body_bytes_max, &services.http).await
 }
 
 pub(super) async fn propose_or_dry_run(
@@ -152,7 +146,7 @@ pub(super) async fn propose_or_dry_run(
     caller: &Caller,
     set: ChangeSet,
     dry_run: bool,
-) -> HandlerResult<Response<Body>> {
+) -> Handled<api::ChangeResponse> {
     let proposal = Proposal { change_set: set, author: caller.author() };
     if dry_run {
         let (run, check) = services
@@ -161,13 +155,23 @@ pub(super) async fn propose_or_dry_run(
             .dry_run(&proposal)
             .await
             .map_err(|error| problem_of(&error))?;
-        return json(&dry_run_response(&run, &check));
+        return json(&api::ChangeResponse::DryRun(dry_run_response(&run, &check)));
     }
+    let applied = propose(services, proposal).await?;
+    let revision = applied.revision;
+    json_with_revision(&api::ChangeResponse::Applied(applied), revision)
+}
+
+/// Proposes a change set, and describes what the log applied.
+pub(super) async fn propose(
+    services: &Services,
+    proposal: Proposal,
+) -> HandlerResult<api::Applied> {
     let proposing = services.runtime.changes().propose(proposal);
     let proposed = super::majority::require(services, Code::OutcomeUnknown, proposing).await?;
     let proposed = proposed.map_err(|error| problem_of(&error))?;
     let Proposed { applied, check, .. } = proposed;
-    json_with_revision(&applied_response(&applied, &check), applied.revision)
+    Ok(applied_response(&applied, &check))
 }
 
 /// Rejects changes of objects that only the cluster may change. Certificate authorities change by a
@@ -310,52 +314,14 @@ fn version_response(version: &Version) -> api::ObjectVersion {
     }
 }
 
-/// Converts a failed proposal to a problem.
-pub(crate) fn proposal_problem(error: &ProposeError) -> Problem {
-    match error {
-        ProposeError::Refused(refused) => rejection_problem(refused),
-        ProposeError::Overloaded
-        | ProposeError::Draining
-        | ProposeError::Storage(_)
-        | ProposeError::NoLeader
-        | ProposeError::ClockDoubtful
-        | ProposeError::OutcomeUnknown
-        | ProposeError::Denied(_) => Problem::new(error.code(), error.to_string()),
-    }
-}
-
-pub(super) fn rejection_problem(refused: &ChangeRejected) -> Problem {
-    let problem = Problem::new(refused.code(), refused.to_string());
-    match refused {
-        ChangeRejected::Invalid(faults) => problem.with_faults(faults.clone()),
-        ChangeRejected::Conflict(conflicts) => {
-            let faults = conflicts.iter().map(|conflict| {
-                let path = conflict.object.to_string();
-                Fault::new(Code::ChangeConflict, path, conflict.message.clone())
-            });
-            problem.with_faults(faults.collect())
-        }
-        ChangeRejected::RequestIdConflict { .. }
-        | ChangeRejected::TooOld { .. }
-        | ChangeRejected::NotRetained { .. }
-        | ChangeRejected::ForeignRevision { .. } => problem,
-    }
-}
-
 /// Lists the history of changes in pages, newest first.
 pub(super) async fn get_history(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
-    let mut query = Query::read(&request);
-    let history = HistoryQuery {
-        kind: query.parsed("kind", "a kind of object"),
-        name: query.text("name"),
-        limit: query.number("limit", 1, 1_000).unwrap_or(100) as usize,
-        cursor: query.text("cursor"),
-    };
-    let bodies = query.flag("bodies").unwrap_or(true);
-    query.finish()?;
+    request: Incoming<api::HistoryFilter>,
+) -> Handled<api::HistoryPage> {
+    let api::HistoryFilter { kind, name, limit, cursor, bodies } = request.parameters()?;
+    let history = HistoryQuery { kind, name, limit: limit.unwrap_or(100) as usize, cursor };
+    let bodies = bodies.unwrap_or(true);
     let catalogue = services.runtime.log().catalogue();
     let page = catalogue.history(&history);
     let mut page = page.map_err(|refused| Problem::new(refused.code(), refused.to_string()))?;

@@ -1,11 +1,13 @@
 //! The waits by which a request sees changes that were acknowledged before it.
 
 use axum::body::Body;
-use axum::http::{HeaderMap, Request};
+use axum::http::{HeaderMap, HeaderValue, Request};
 use verdict_config::Code;
 
 use super::problem::{HandlerResult, Problem};
-use super::{MIN_REVISION_HEADER, Services, majority, parse_revision, problem_of};
+use super::{Services, majority, problem_of};
+
+const MIN_REVISION_HEADER: &str = "x-verdict-min-revision";
 
 /// Handles `?consistency=linearizable`: waits, for a limited time, until the node serves every
 /// change acknowledged before this request. The parameter is removed before the handler runs.
@@ -52,4 +54,14 @@ fn split_consistency(query: &str) -> Option<(String, String)> {
     let value = pair.split_once('=').map(|(_, value)| value).unwrap_or_default();
     let rest: Vec<&str> = query.split('&').filter(|other| !is_consistency(other)).collect();
     Some((value.to_owned(), rest.join("&")))
+}
+
+/// Parses the revision in a header.
+pub(super) fn parse_revision(header: &'static str, value: &HeaderValue) -> HandlerResult<u64> {
+    let text = String::from_utf8_lossy(value.as_bytes());
+    let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    text.parse().ok().filter(|_| digits).ok_or_else(|| {
+        let message = format!("expected a revision, a number such as 42; got {text:?}");
+        Problem::parameter(header, message)
+    })
 }

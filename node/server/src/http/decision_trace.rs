@@ -11,7 +11,7 @@ use verdict_supervision::clock;
 use verdict_telemetry::{KeyValue, Stage, Trace, TraceParent};
 
 use super::Services;
-use super::decisions::problem_of;
+use super::runtime_errors::problem_of;
 use crate::telemetry::Telemetry;
 
 /// A sampled request whose work has ended.

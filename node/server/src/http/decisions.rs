@@ -4,27 +4,32 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
-use axum::extract::{Request, State};
-use axum::http::{HeaderMap, HeaderValue, Response, Uri, header};
+use axum::extract::State;
+use axum::http::HeaderMap;
 use verdict_actors::serving::ServingState;
 use verdict_actors::{DecideOptions, DecisionResponse as Decided, RuntimeError};
+use verdict_api as api;
 use verdict_config::Code;
+use verdict_decisions::DecideRequest;
 use verdict_decisions::decision::Detail;
 use verdict_decisions::request::{parse_batch, parse_body, parse_lines};
-use verdict_decisions::{DecideRequest, RequestRejected};
 
 use super::decision_trace::DecisionTrace;
 use super::problem::{HandlerResult, Problem};
-use super::query::Query;
-use super::{REVISION_HEADER, Services, SharedServices, body, last_segment};
+use super::runtime_errors::{problem_of, rejected_problem};
+use super::{
+    Handled, Incoming, REVISION_HEADER, Reply, Services, SharedServices, body, last_segment,
+};
+
+type DecideCall = Incoming<api::DecideParameters, api::DecideRequest>;
 
 /// Makes one decision, a batch, or a replay.
 ///
 /// The key is `{flow}`, `{flow}:batch`, or `{id}:replay` (without a body).
 pub(super) async fn post(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: DecideCall,
+) -> Handled<api::DecideResponse> {
     let key = last_segment(request.uri())?;
     match key.split_once(':') {
         None => decide_one(&services, request, &key).await,
@@ -40,13 +45,13 @@ pub(super) async fn post(
 
 async fn decide_one(
     services: &Services,
-    request: Request,
+    request: DecideCall,
     flow: &str,
-) -> HandlerResult<Response<Body>> {
+) -> Handled<api::DecideResponse> {
     let options = DecideOptions::within(runtime_timeout(services));
-    let (parts, content) = request.into_parts();
     require_known_flow(&services.runtime.serving(), flow)?;
-    let detail = read_detail(&parts.uri)?;
+    let detail = read_detail(&request)?;
+    let (parts, content) = request.into_parts();
     body::require_json(&parts.headers)?;
     let bytes = body::read(&parts.headers, content, services.http.body_bytes_max).await?;
     let request = DecideRequest { detail, ..parse_one(services, &bytes)? };
@@ -57,22 +62,12 @@ async fn decide_one(
     decided.map(decision_response).map_err(|error| problem_of(&error))
 }
 
-/// Reads the parameter `detail`, the only one of a request for a decision.
-pub(super) fn read_detail(uri: &Uri) -> HandlerResult<Detail> {
-    if uri.query().is_none() {
+/// Reads the parameter `detail`. Most requests have no query, and skip the reader.
+fn read_detail(request: &DecideCall) -> HandlerResult<Detail> {
+    if request.uri().query().is_none() {
         return Ok(Detail::default());
     }
-    let mut query = Query::with_names(uri, &["detail"]);
-    let detail = match query.text("detail").as_deref() {
-        None | Some("brief") => Detail::Brief,
-        Some("full") => Detail::Full,
-        Some(other) => {
-            query.fault("detail", format!("expected brief or full, got {other:?}"));
-            Detail::Brief
-        }
-    };
-    query.finish()?;
-    Ok(detail)
+    Ok(request.parameters()?.detail.unwrap_or_default())
 }
 
 /// Returns the timeout for the runtime. It is slightly shorter than the gateway's timeout, because
@@ -97,24 +92,22 @@ fn require_known_flow(state: &ServingState, flow: &str) -> HandlerResult<()> {
     Err(Problem::new(Code::FlowNotFound, detail))
 }
 
-fn decision_response(decided: Decided) -> Response<Body> {
-    let mut response = Response::new(Body::from(decided.json));
-    let headers = response.headers_mut();
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    headers.insert(REVISION_HEADER, decided.revision.into());
+fn decision_response(decided: Decided) -> Reply<api::DecideResponse> {
+    let mut response = Reply::written(decided.json.into());
+    response.headers_mut().insert(REVISION_HEADER, decided.revision.into());
     response
 }
 
 async fn decide_batch(
     services: &Services,
-    request: Request,
+    request: DecideCall,
     flow: &str,
-) -> HandlerResult<Response<Body>> {
+) -> Handled<api::DecideResponse> {
     let options = DecideOptions::within(runtime_timeout(services));
-    let (parts, content) = request.into_parts();
     let state = services.runtime.serving();
     require_known_flow(&state, flow)?;
-    let detail = read_detail(&parts.uri)?;
+    let detail = read_detail(&request)?;
+    let (parts, content) = request.into_parts();
     let lines = is_lines(&parts.headers)?;
     let bytes = body::read(&parts.headers, content, services.http.body_bytes_max).await?;
     let most = services.http.batch_items_max;
@@ -131,10 +124,9 @@ async fn decide_batch(
     let decided = decided.map_err(|error| problem_of(&error))?;
     let revision = decided.iter().flatten().map(|answer| answer.revision).max();
     let media_type = if lines { "application/x-ndjson" } else { "application/json" };
-    let mut response = Response::new(if lines { as_lines(decided) } else { as_array(decided) });
-    let headers = response.headers_mut();
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(media_type));
-    headers.insert(REVISION_HEADER, revision.unwrap_or(state.revision).into());
+    let mut response =
+        Reply::media(media_type, if lines { as_lines(decided) } else { as_array(decided) });
+    response.headers_mut().insert(REVISION_HEADER, revision.unwrap_or(state.revision).into());
     Ok(response)
 }
 
@@ -180,30 +172,4 @@ fn is_lines(headers: &HeaderMap) -> HandlerResult<bool> {
 
 fn problem_json(problem: &Problem) -> Vec<u8> {
     serde_json::to_vec(&problem.body()).unwrap_or_default()
-}
-
-/// Converts a rejected request body to a problem.
-pub(super) fn rejected_problem(rejected: &RequestRejected) -> Problem {
-    let code = match rejected.code() {
-        // A batch that is too long is an invalid request, regardless of its items.
-        Code::LimitExceeded => Code::RequestInvalid,
-        code => code,
-    };
-    let detail = match rejected.faults.as_slice() {
-        [] => code.advice().to_owned(),
-        faults => verdict_config::summary(faults),
-    };
-    Problem::new(code, detail).with_faults(rejected.faults.clone())
-}
-
-/// Converts an error of the runtime to a problem.
-pub fn problem_of(error: &RuntimeError) -> Problem {
-    match error {
-        RuntimeError::Rejected(rejected) => rejected_problem(rejected),
-        RuntimeError::Change(change) => super::changes::proposal_problem(change),
-        other => {
-            let detail = format!("{other}. {}", other.code().advice());
-            Problem::new(other.code(), detail).with_faults(other.faults())
-        }
-    }
 }

@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
+use axum::extract::State;
 use verdict_actors::{Proposal, RuntimeError};
 use verdict_api::{self as api, DraftCheck, DraftObject, DraftRemark, Operation};
 use verdict_compiler::CheckReport;
@@ -17,10 +15,10 @@ use verdict_consensus::{Catalogue, Change, ChangeSet, split_fault_path};
 use verdict_supervision::spawn;
 
 use super::changes::{FINDINGS_MAX, into_change, operation, parse_value};
-use super::decisions::problem_of;
 use super::files::file_revision;
-use super::problem::{HandlerResult, Problem};
-use super::{SharedServices, caller, json};
+use super::problem::Problem;
+use super::runtime_errors::problem_of;
+use super::{Handled, Incoming, SharedServices, caller, json};
 
 const OBJECTS_MAX: usize = 100;
 
@@ -160,8 +158,8 @@ impl Draft {
 /// Checks a draft, and returns its change set.
 pub(super) async fn post_check(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<(), api::DraftRequest>,
+) -> Handled<DraftCheck> {
     let author = caller(&request)?.author();
     let api::DraftRequest { objects } = parse_value(&services, request).await?;
     if !(1..=OBJECTS_MAX).contains(&objects.len()) {

@@ -3,24 +3,22 @@
 pub(crate) mod exposures;
 pub(crate) mod results;
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
+use axum::extract::State;
 use verdict_admin::ExperimentRequest;
-use verdict_api::{ExperimentVerb, ExperimentVerbRequest};
+use verdict_api::{self as api, ExperimentVerb, ExperimentVerbRequest};
 use verdict_config::{Code, Fault};
 
 use super::changes::{parse_value, plan_and_propose, require_reason};
 use super::problem::{HandlerResult, Problem};
-use super::{SharedServices, caller, last_segment};
+use super::{Handled, Incoming, SharedServices, caller};
 
 /// Applies a verb as one change set. With `dry_run`, it only reports the effect.
 pub(super) async fn post_verb(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::ExperimentVerbParameters, ExperimentVerbRequest>,
+) -> Handled<api::ChangeResponse> {
     let caller = caller(&request)?;
-    let (key, verb) = split_verb(&last_segment(request.uri())?)?;
+    let (key, verb) = split_verb(&request.lenient_parameters()?.key)?;
     let body: ExperimentVerbRequest = parse_value(&services, request).await?;
     require_reason(&body.why)?;
     let request = ExperimentRequest { key, verb, body };

@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
+use axum::extract::State;
 use verdict_api as api;
 use verdict_config::catalogue::{file_path, fit_text, plain_text};
 use verdict_config::definition::SourceValue;
@@ -14,9 +12,8 @@ use verdict_consensus::{Catalogue, Object};
 use verdict_supervision::spawn;
 
 use super::objects::find_object;
-use super::problem::{HandlerResult, Problem};
-use super::query::Query;
-use super::{SharedServices, json};
+use super::problem::Problem;
+use super::{Handled, Incoming, SharedServices, json};
 
 /// Returns the last revision that changed an object or its text; 0 if the object does not exist.
 pub(super) fn file_revision(catalogue: &Catalogue, id: &ObjectId) -> u64 {
@@ -40,9 +37,9 @@ fn describe(catalogue: &Catalogue, object: &Object, at: u64) -> Option<api::Obje
 /// Returns the YAML of every object with a stored text.
 pub(super) async fn list(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
-    Query::read(&request).finish()?;
+    request: Incoming,
+) -> Handled<api::ObjectFiles> {
+    request.check_query()?;
     let catalogue = services.runtime.log().catalogue();
     let reading = spawn::blocking("files", move || {
         let sources = catalogue.of_kind(ObjectKind::Source);
@@ -55,10 +52,10 @@ pub(super) async fn list(
 /// Returns an object as the text of its file.
 pub(super) async fn get(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::ObjectParameters>,
+) -> Handled<api::ObjectFile> {
     let catalogue = services.runtime.log().catalogue();
-    let (found, revision) = find_object(&catalogue, &request)?;
+    let (found, revision) = find_object(&catalogue, request.parameters()?)?;
     let (object, at) = (Arc::clone(&found), revision.unwrap_or(u64::MAX));
     let reading = spawn::blocking("files", move || describe(&catalogue, &object, at));
     let file = reading.await.map_err(|_| Problem::of(Code::Internal))?;

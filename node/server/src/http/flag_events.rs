@@ -7,9 +7,8 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::{HeaderValue, Response, Uri, header};
+use axum::http::{HeaderValue, Uri, header};
 use axum::response::IntoResponse;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use futures::Stream;
@@ -22,9 +21,8 @@ use verdict_config::flags::ofrep;
 
 use super::forwarding::Forwarded;
 use super::keys::Caller;
-use super::problem::{HandlerResult, Problem};
-use super::query::Query;
-use super::{FLAG_STREAMS_MAX, Services, SharedServices, caller, now};
+use super::problem::Problem;
+use super::{FLAG_STREAMS_MAX, Handled, Incoming, Reply, Services, SharedServices, caller, now};
 
 const TOKEN: &str = "token";
 /// Seconds after which an inactive client may disconnect.
@@ -64,11 +62,10 @@ pub(super) fn token_of(uri: &Uri) -> Option<&str> {
 /// Each event is `event: message` with `data: {"type":"refetchEvaluation",...}`.
 pub(super) async fn get(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::FlagEventParameters>,
+) -> Handled {
     let caller = caller(&request)?;
-    let query = Query::read(&request);
-    query.finish()?;
+    request.check_query()?;
     let slot = Arc::clone(&services.flag_streams).try_acquire_owned().map_err(|_| {
         let detail = format!("{FLAG_STREAMS_MAX} streams of flag events are open.");
         Problem::new(Code::Overloaded, detail)
@@ -91,7 +88,7 @@ pub(super) async fn get(
     let mut response = Sse::new(events(listener)).keep_alive(keep_alive).into_response();
     // The address grants access, so intermediaries must not cache it or the response.
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    Ok(response)
+    Ok(Reply::unchecked(response))
 }
 
 fn config_tag(services: &Services, caller: &Caller) -> String {

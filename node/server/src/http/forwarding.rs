@@ -8,9 +8,11 @@ use axum::extract::Request;
 use axum::http::HeaderMap;
 use verdict_config::settings::HttpSettings;
 
-use super::PeerAddress;
-
 const PREFIX_BYTES_MAX: usize = 256;
+
+/// Client address of a connection, stored as an extension of the request.
+#[derive(Debug, Clone, Copy)]
+pub struct PeerAddress(pub IpAddr);
 
 /// The address that the client used, stored as an extension of the request.
 #[derive(Debug, Clone)]

@@ -3,9 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
+use axum::extract::State;
 use verdict_actors::serving::ServingState;
 use verdict_actors::{DecideOptions, Inferred, RowError};
 use verdict_api as api;
@@ -13,11 +11,10 @@ use verdict_config::Code;
 use verdict_config::model::{CUT_KERNEL_PREFIX, ModelOutput, ModelScores, ModelTask};
 use verdict_decisions::ModelInterface;
 
-use super::decisions::problem_of;
 use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
-use super::query::Query;
-use super::{Services, SharedServices, body, caller, json, last_segment};
+use super::runtime_errors::problem_of;
+use super::{Handled, Incoming, Services, SharedServices, body, caller, json};
 
 /// Maximum number of rows in a request.
 pub(super) const ROWS_MAX: usize = 1_000;
@@ -27,21 +24,22 @@ const ANOMALY: &str = "anomaly";
 /// Computes a model's outputs.
 pub(super) async fn post_model(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::InferenceParameters, api::InferenceRequest>,
+) -> Handled<api::InferenceResponse> {
     let options = options(&services);
     let caller = caller(&request)?;
-    let target = last_segment(request.uri())?;
+    let (api::InferenceParameters { name: target }, faults) = request.parameters_and_faults()?;
     let Some(name) = target.strip_suffix(":infer") else {
         let detail = format!("{target:?} has no action: append :infer to the name of the model.");
         return Err(Problem::new(Code::RouteNotFound, detail));
     };
-    Query::read(&request).finish()?;
+    faults.finish()?;
     let model = require_model(&services.runtime.serving(), &caller, name)?;
+    let parse = body::parser(&request);
     let (parts, content) = request.into_parts();
     body::require_json(&parts.headers)?;
     let bytes = body::read(&parts.headers, content, services.http.body_bytes_max).await?;
-    let request: api::InferenceRequest = body::parse(&bytes, services.http.json_depth_max)?;
+    let request = parse(&bytes, services.http.json_depth_max)?;
     // Of a column that a row has twice, one value would be ignored in silence.
     verdict_config::flags::parse_strict(&bytes)
         .map_err(|fault| Problem::new(Code::RequestInvalid, fault.to_string()))?;
@@ -61,9 +59,9 @@ pub(super) fn options(services: &Services) -> DecideOptions {
 /// Returns the models and aliases that the sender of a request may ask.
 pub(super) fn list_models(
     services: &Services,
-    request: &Request,
+    request: &Incoming,
 ) -> HandlerResult<Vec<(String, Arc<ModelInterface>)>> {
-    Query::read(request).finish()?;
+    request.check_query()?;
     let (state, caller) = (services.runtime.serving(), caller(request)?);
     let permitted =
         |name: &String| Some((name.clone(), require_model(&state, &caller, name).ok()?));

@@ -1,48 +1,37 @@
 //! Routes that the leader handles. This node checks the form of a request, and passes it on.
 
-use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::Response;
 use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
 use verdict_api::Route;
 use verdict_config::Code;
 use verdict_people::leader_calls::LeaderCall;
 
-use super::access::RequestContext;
 use super::admin::{BODY_BYTES_MAX, features};
-use super::backtests::respond;
-use super::keys::Caller;
-use super::problem::{HandlerResult, Problem};
-use super::query::{Query, decode_segment};
-use super::{Services, SharedServices, body, caller, majority};
+use super::incoming::reader_of;
 
-pub(super) type Handled = HandlerResult<Response<Body>>;
+use super::keys::Caller;
+use super::problem::HandlerResult;
+use super::{Handled, Incoming, Reply, Services, SharedServices, body, caller, majority};
 
 /// The parts of a request that every such route has.
 pub(super) struct Target {
     pub caller: Caller,
     pub route: &'static Route,
-    /// The name or number in `/v1/THINGS/{key}`.
+    /// The name or number in `/v1/THINGS/{key}`. The leader checks it.
     pub key: String,
 }
 
 impl Target {
     pub fn read(request: &Request) -> HandlerResult<Self> {
-        let context = request.extensions().get::<RequestContext>();
-        let route = context.ok_or_else(|| Problem::of(Code::Internal))?.endpoint.route;
-        let segment = request.uri().path().split('/').nth(3).unwrap_or_default();
-        let action = route.path.split_once("}:").map(|(_, action)| format!(":{action}"));
-        let key =
-            decode_segment(action.and_then(|it| segment.strip_suffix(&it)).unwrap_or(segment));
-        let key =
-            key.ok_or_else(|| Problem::parameter("path", "it is not percent-encoded UTF-8"))?;
-        Ok(Self { caller: caller(request)?, route, key })
+        let reader = reader_of(request)?;
+        let key = reader.key(request.uri())?;
+        Ok(Self { caller: caller(request)?, route: reader.route, key })
     }
 
     /// Reads a request that has no query.
     pub fn without_query(request: &Request) -> HandlerResult<Self> {
-        Query::read(request).finish()?;
+        reader_of(request)?.check_query(request.uri())?;
         Self::read(request)
     }
 
@@ -71,9 +60,9 @@ pub(super) async fn catch_up(services: &Services, revision: u64) {
 
 /// Reads a body that must be a `T`. It also returns it as it was sent, because an operator may have
 /// signed it. An absent body is `{}`.
-pub(super) async fn read_body<T: DeserializeOwned>(
+pub(super) async fn read_body<P, T: DeserializeOwned>(
     services: &Services,
-    request: Request,
+    request: Incoming<P, T>,
     bytes_max: usize,
 ) -> HandlerResult<(T, Json)> {
     let (parts, content) = request.into_parts();
@@ -87,17 +76,20 @@ pub(super) async fn read_body<T: DeserializeOwned>(
 }
 
 /// Passes on a request without a body.
-pub(super) async fn call(State(services): SharedServices, request: Request) -> Handled {
+pub(super) async fn call<P, R>(
+    State(services): SharedServices,
+    request: Incoming<P>,
+) -> Handled<R> {
     let target = Target::without_query(&request)?;
-    Ok(respond(target.ask(&services, &json!({})).await?.into()))
+    Ok(Reply::written(target.ask(&services, &json!({})).await?.into()))
 }
 
-/// Passes on a request whose body is a `T`.
-pub(super) async fn post<T: DeserializeOwned>(
+/// Passes on a request whose body is a `B`.
+pub(super) async fn post<P, B: DeserializeOwned, R>(
     State(services): SharedServices,
-    request: Request,
-) -> Handled {
+    request: Incoming<P, B>,
+) -> Handled<R> {
     let target = Target::without_query(&request)?;
-    let body = read_body::<T>(&services, request, BODY_BYTES_MAX).await?.1;
-    Ok(respond(target.ask(&services, &body).await?.into()))
+    let body = read_body(&services, request, BODY_BYTES_MAX).await?.1;
+    Ok(Reply::written(target.ask(&services, &body).await?.into()))
 }

@@ -2,11 +2,9 @@
 
 use std::sync::Arc;
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
+use axum::extract::State;
 use verdict_admin::LearningRequest;
-use verdict_api::JobVerb;
+use verdict_api::{self as api, JobVerb};
 use verdict_automation::learning::{jobs, lineage};
 use verdict_config::Code;
 use verdict_consensus::Log;
@@ -15,16 +13,17 @@ use super::admin::{cluster, features};
 use super::changes::{parse_value, plan_and_propose, require_reason};
 use super::experiments::describe_for_verb;
 use super::keys::Caller;
-use super::problem::{HandlerResult, Problem};
-use super::query::Query;
-use super::{Services, SharedServices, caller, json_with_revision, last_segment};
+use super::problem::Problem;
+use super::query::absence_message;
+use super::{Handled, Incoming, Services, SharedServices, caller, json_with_revision};
 use crate::http::rollouts::reports::admit;
 
-type Handled = HandlerResult<Response<Body>>;
-
 /// Lists the jobs.
-pub(super) async fn list(State(services): SharedServices, request: Request) -> Handled {
-    Query::read(&request).finish()?;
+pub(super) async fn list(
+    State(services): SharedServices,
+    request: Incoming,
+) -> Handled<api::JobList> {
+    request.check_query()?;
     let _permits = admit(&services).await?;
     let catalogue = cluster(&services)?.log().catalogue();
     let revision = catalogue.revision();
@@ -32,23 +31,33 @@ pub(super) async fn list(State(services): SharedServices, request: Request) -> H
 }
 
 /// Returns one job, with the progress from its node.
-pub(super) async fn get(State(services): SharedServices, request: Request) -> Handled {
-    Query::read(&request).finish()?;
-    let (id, cluster) = (last_segment(request.uri())?, &features(&services)?.automation);
+pub(super) async fn get(
+    State(services): SharedServices,
+    request: Incoming<api::JobParameters>,
+) -> Handled<api::JobReport> {
+    let id = request.parameters()?.key;
+    let cluster = &features(&services)?.automation;
     let catalogue = cluster.log().catalogue();
     json_with_revision(&cluster.describe_job(&catalogue, &id).await?, catalogue.revision())
 }
 
 /// Starts a job.
-pub(super) async fn post_start(State(services): SharedServices, request: Request) -> Handled {
+pub(super) async fn post_start(
+    State(services): SharedServices,
+    request: Incoming<(), api::JobStartRequest>,
+) -> Handled<api::ChangeResponse> {
     let caller = caller(&request)?;
     let body = parse_value(&services, request).await?;
     propose(&services, &caller, LearningRequest::Start { body }).await
 }
 
 /// Applies a verb to a job.
-pub(super) async fn post_verb(State(services): SharedServices, request: Request) -> Handled {
-    let (caller, target) = (caller(&request)?, last_segment(request.uri())?);
+pub(super) async fn post_verb(
+    State(services): SharedServices,
+    request: Incoming<api::JobVerbParameters, api::JobVerbRequest>,
+) -> Handled<api::ChangeResponse> {
+    let caller = caller(&request)?;
+    let target = request.lenient_parameters()?.key;
     let (id, name) = target.rsplit_once(':').unwrap_or_default();
     let verb = JobVerb::ALL.into_iter().find(|verb| verb.as_str() == name).ok_or_else(|| {
         let verbs = JobVerb::ALL.map(JobVerb::as_str).join(", :");
@@ -62,13 +71,20 @@ pub(super) async fn post_verb(State(services): SharedServices, request: Request)
 }
 
 /// Records a validation.
-pub(super) async fn post_validation(State(services): SharedServices, request: Request) -> Handled {
+pub(super) async fn post_validation(
+    State(services): SharedServices,
+    request: Incoming<(), api::ValidationRequest>,
+) -> Handled<api::ChangeResponse> {
     let caller = caller(&request)?;
     let body = parse_value(&services, request).await?;
     propose(&services, &caller, LearningRequest::Validate { body }).await
 }
 
-async fn propose(services: &Arc<Services>, caller: &Caller, request: LearningRequest) -> Handled {
+async fn propose(
+    services: &Arc<Services>,
+    caller: &Caller,
+    request: LearningRequest,
+) -> Handled<api::ChangeResponse> {
     require_reason(request.why())?;
     let intent = request.intent(&caller.name);
     plan_and_propose(services, caller, intent, request.is_dry_run())
@@ -77,9 +93,11 @@ async fn propose(services: &Arc<Services>, caller: &Caller, request: LearningReq
 }
 
 /// Returns a version with its ancestors.
-pub(super) async fn get_lineage(State(services): SharedServices, request: Request) -> Handled {
-    Query::read(&request).finish()?;
-    let version = last_segment(request.uri())?;
+pub(super) async fn get_lineage(
+    State(services): SharedServices,
+    request: Incoming<api::LineageParameters>,
+) -> Handled<api::LineageReport> {
+    let version = request.parameters()?.key;
     let _permits = admit(&services).await?;
     let catalogue = cluster(&services)?.log().catalogue();
     let revision = catalogue.revision();
@@ -87,13 +105,15 @@ pub(super) async fn get_lineage(State(services): SharedServices, request: Reques
 }
 
 /// Lists the versions that have learnt from a unit.
-pub(super) async fn unit_lineage(State(services): SharedServices, request: Request) -> Handled {
-    let mut query = Query::read(&request);
-    let unit = query.text("unit").unwrap_or_default();
+pub(super) async fn unit_lineage(
+    State(services): SharedServices,
+    request: Incoming<api::UnitLineageParameters>,
+) -> Handled<api::LineageReport> {
+    let (api::UnitLineageParameters { unit }, mut faults) = request.parameters_and_faults()?;
     if unit.is_empty() {
-        query.fault("unit", "name the key of a unit".to_owned());
+        faults.add("unit", absence_message("unit"));
     }
-    query.finish()?;
+    faults.finish()?;
     let _permits = admit(&services).await?;
     let catalogue = cluster(&services)?.log().catalogue();
     let revision = catalogue.revision();

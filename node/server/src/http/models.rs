@@ -6,9 +6,7 @@
 
 use std::path::PathBuf;
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::{HeaderValue, Response, header};
+use axum::extract::State;
 use verdict_actors::NodeReadiness;
 use verdict_api as api;
 use verdict_blobs::{BlobError, FolderWriter};
@@ -16,10 +14,9 @@ use verdict_config::model::ModelObject;
 use verdict_config::{Code, ObjectId, ObjectKind, ObjectName};
 use verdict_supervision::spawn;
 
-use super::decisions::problem_of;
 use super::problem::{HandlerResult, Problem};
-use super::query::Query;
-use super::{SharedServices, body, caller, json, last_segment, streams};
+use super::runtime_errors::problem_of;
+use super::{Handled, Incoming, Reply, SharedServices, body, caller, json, streams};
 use crate::transfers::UPLOADS_MAX;
 use verdict_cluster::archive;
 
@@ -29,8 +26,8 @@ const READINESS: &str = ":readiness";
 /// Stages a model folder and returns the value of the model's object.
 pub(super) async fn post_blob(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming,
+) -> Handled<ModelObject> {
     let (parts, content) = request.into_parts();
     if let Some(kind) = body::media_type(&parts.headers)
         && !matches!(kind.as_str(), "application/x-tar" | "application/octet-stream")
@@ -62,11 +59,10 @@ pub(super) async fn post_blob(
 /// With `CONTENT_HASH:readiness`, it returns which nodes have loaded the model.
 pub(super) async fn get_model(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::ModelParameters>,
+) -> Handled<api::ModelReadiness> {
     let caller = caller(&request)?;
-    Query::read(&request).finish()?;
-    let name = last_segment(request.uri())?;
+    let name = request.parameters()?.name;
     if let Some(hash) = name.strip_suffix(READINESS) {
         if hash.len() != 64 || !hash.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return Err(Problem::parameter("name", "expected a content hash of 64 digits"));
@@ -97,11 +93,7 @@ pub(super) async fn get_model(
             writer.end(packed);
         }
     });
-    let mut response = Response::new(content);
-    response
-        .headers_mut()
-        .insert(header::CONTENT_TYPE, HeaderValue::from_static("application/x-tar"));
-    Ok(response)
+    Ok(Reply::media("application/x-tar", content))
 }
 
 pub(super) fn problem(error: &BlobError) -> Problem {

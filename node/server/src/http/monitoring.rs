@@ -1,33 +1,35 @@
 //! The routes of monitoring.
 
-use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::Response;
 use tokio::sync::SemaphorePermit;
-use verdict_api::LiveProfile;
+use verdict_api::{self as api, LiveProfile};
 use verdict_config::Code;
 use verdict_config::time::DurationMs;
 use verdict_monitoring::ReportScope;
+use verdict_monitoring::report::{FlowMonitoring, ModelMonitoring, MonitoringOverview};
 
 use super::admin::features;
 use super::problem::{HandlerResult, Problem};
-use super::query::{Query, decode_segment};
-use super::{Services, SharedServices, caller, json};
-
-type Handled = HandlerResult<Response<Body>>;
+use super::{Handled, Incoming, Services, SharedServices, caller, json};
 
 /// Returns the report of a model.
-pub(super) async fn model(State(services): SharedServices, request: Request) -> Handled {
-    let (name, scope) =
-        (name_in(&request)?, read_scope(&services, &request, Query::read(&request))?);
+pub(super) async fn model(
+    State(services): SharedServices,
+    request: Incoming<api::ModelMonitoringParameters>,
+) -> Handled<ModelMonitoring> {
+    let api::ModelMonitoringParameters { name, flow, last } = request.parameters()?;
+    let scope = read_scope(&services, &request, flow, last)?;
     let _permits = admit(&services).await?;
     json(&features(&services)?.automation.monitor_model(&services.runtime, &name, &scope).await?)
 }
 
 /// Returns the live window of a model as a profile.
-pub(super) async fn live_profile(State(services): SharedServices, request: Request) -> Handled {
-    let (name, scope) =
-        (name_in(&request)?, read_scope(&services, &request, Query::read(&request))?);
+pub(super) async fn live_profile(
+    State(services): SharedServices,
+    request: Incoming<api::ModelMonitoringParameters>,
+) -> Handled<LiveProfile> {
+    let api::ModelMonitoringParameters { name, flow, last } = request.parameters()?;
+    let scope = read_scope(&services, &request, flow, last)?;
     let _permits = admit(&services).await?;
     let (name, body) =
         features(&services)?.automation.live_profile(&services.runtime, &name, &scope).await?;
@@ -35,19 +37,25 @@ pub(super) async fn live_profile(State(services): SharedServices, request: Reque
 }
 
 /// Returns the report of a flow.
-pub(super) async fn flow(State(services): SharedServices, request: Request) -> Handled {
-    let (name, scope) =
-        (name_in(&request)?, read_scope(&services, &request, Query::read(&request))?);
+pub(super) async fn flow(
+    State(services): SharedServices,
+    request: Incoming<api::FlowMonitoringParameters>,
+) -> Handled<FlowMonitoring> {
+    let api::FlowMonitoringParameters { name, last } = request.parameters()?;
+    let scope = read_scope(&services, &request, None, last)?;
     caller(&request)?.require_flow(&name)?;
     let _permits = admit(&services).await?;
     json(&features(&services)?.automation.monitor_flow(&services.runtime, &name, &scope).await?)
 }
 
 /// Returns the overview.
-pub(super) async fn overview(State(services): SharedServices, request: Request) -> Handled {
-    let mut query = Query::read(&request);
-    let unused_after_ms = read_duration(&mut query, "unused_after").map(i64::unsigned_abs);
-    let scope = read_scope(&services, &request, query)?;
+pub(super) async fn overview(
+    State(services): SharedServices,
+    request: Incoming<api::MonitoringParameters>,
+) -> Handled<MonitoringOverview> {
+    let api::MonitoringParameters { last, unused_after } = request.parameters()?;
+    let unused_after_ms = unused_after.map(|duration| duration.0.unsigned_abs());
+    let scope = read_scope(&services, &request, None, last)?;
     let _permits = admit(&services).await?;
     json(
         &features(&services)?
@@ -64,25 +72,15 @@ async fn admit(services: &Services) -> HandlerResult<[SemaphorePermit<'_>; 2]> {
     Ok([place, services.analyses.acquire().await.map_err(|_| busy())?])
 }
 
-fn name_in(request: &Request) -> HandlerResult<String> {
-    decode_segment(request.uri().path().rsplit('/').nth(1).unwrap_or_default())
-        .ok_or_else(|| Problem::parameter("path", "it is not percent-encoded UTF-8"))
-}
-
-fn read_duration(query: &mut Query, name: &str) -> Option<i64> {
-    let parsed = DurationMs::try_from(query.text(name)?);
-    Some(parsed.map_err(|message| query.fault(name, message)).ok()?.0)
-}
-
 /// Returns what the request asks for, within the scope of its key.
 fn read_scope(
     services: &Services,
     request: &Request,
-    mut query: Query,
+    flow: Option<String>,
+    last: Option<DurationMs>,
 ) -> HandlerResult<ReportScope> {
     let caller = caller(request)?;
-    let (flow, last_ms) = (query.text("flow"), read_duration(&mut query, "last"));
-    query.finish()?;
+    let last_ms = last.map(|duration| duration.0);
     if let Some(flow) = &flow {
         caller.require_flow(flow)?;
         if !services.runtime.serving().flows.contains_key(flow) {

@@ -11,16 +11,19 @@ use verdict_api as api;
 use verdict_config::Code;
 use verdict_config::flags::{ErrorCode, EvaluationContext, ResolutionError, ofrep};
 
-use super::decisions::problem_of;
 use super::problem::{HandlerResult, Problem};
-use super::query::{Query, decode_segment};
-use super::{REVISION_HEADER, Services, SharedServices, body, caller, flag_events, now};
+use super::query::decode_segment;
+use super::runtime_errors::problem_of;
+use super::{
+    Handled, Incoming, REVISION_HEADER, Reply, Services, SharedServices, body, caller, flag_events,
+    now,
+};
 
 /// Evaluates one flag.
 pub(super) async fn post_flag(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::FlagParameters, api::EvaluationRequest>,
+) -> Handled<api::FlagEvaluation> {
     let key = key_of(request.uri())
         .ok_or_else(|| Problem::parameter("key", "it is not percent-encoded UTF-8"))?;
     let (caller, is_exposure) = (caller(&request)?, wants_exposure(&request)?);
@@ -69,27 +72,22 @@ fn wants_exposure(request: &Request) -> HandlerResult<bool> {
 /// Evaluates every flag.
 pub(super) async fn post_flags(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
-    evaluate_all(&services, request).await
-}
-
-async fn evaluate_all(services: &Services, request: Request) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::BulkEvaluationParameters, api::EvaluationRequest>,
+) -> Handled<api::BulkEvaluation> {
     let caller = caller(&request)?;
-    // Clients add their own parameters, so only repeated ones are rejected here.
-    let query = Query::read(&request);
-    let flag_config_etag = query.text("flagConfigEtag");
+    // Clients add their own parameters.
+    let flag_config_etag = request.lenient_parameters()?.flag_config_etag;
     let if_none_match = request.headers().get(header::IF_NONE_MATCH).cloned();
-    let streams = flag_events::streams(services, &caller, &request);
-    let bytes = read(services, request).await?;
+    let streams = flag_events::streams(&services, &caller, &request);
+    let bytes = read(&services, request).await?;
     let state = services.runtime.serving();
-    let context = match context_of(services, &state, &bytes) {
+    let context = match context_of(&services, &state, &bytes) {
         Ok(context) => context,
         Err(error) => return Ok(answer(ofrep::error_response("", &error))),
     };
     let at = now();
     let flags = services.runtime.rollouts().flags_for(&state, &context, at).await;
-    let scope = flag_events::scope(services, &state, &caller);
+    let scope = flag_events::scope(&services, &state, &caller);
     let options = ofrep::BulkOptions {
         auth_scope: &scope,
         if_none_match: if_none_match.as_ref().and_then(|tag| tag.to_str().ok()),
@@ -104,7 +102,10 @@ async fn evaluate_all(services: &Services, request: Request) -> HandlerResult<Re
     Ok(under(state.revision, answer(evaluated)))
 }
 
-async fn read(services: &Services, request: Request) -> HandlerResult<axum::body::Bytes> {
+async fn read<P>(
+    services: &Services,
+    request: Incoming<P, api::EvaluationRequest>,
+) -> HandlerResult<axum::body::Bytes> {
     let (parts, content) = request.into_parts();
     body::require_json(&parts.headers)?;
     body::read(&parts.headers, content, services.http.body_bytes_max).await
@@ -128,8 +129,8 @@ fn key_of(uri: &Uri) -> Option<String> {
     decode_segment(key.trim_start_matches('/'))
 }
 
-fn answer(answer: ofrep::HttpResponse) -> Response<Body> {
-    let mut response = Response::new(Body::from(answer.body));
+fn answer<R>(answer: ofrep::HttpResponse) -> Reply<R> {
+    let mut response = Reply::unchecked(Response::new(Body::from(answer.body)));
     *response.status_mut() = StatusCode::from_u16(answer.status).unwrap_or(StatusCode::OK);
     let headers = response.headers_mut();
     if response_has_body(answer.status) {
@@ -142,7 +143,7 @@ fn answer(answer: ofrep::HttpResponse) -> Response<Body> {
 }
 
 /// Sets the header with the evaluated revision, because the served revision may have changed.
-fn under(revision: u64, mut response: Response<Body>) -> Response<Body> {
+fn under<R>(revision: u64, mut response: Reply<R>) -> Reply<R> {
     response.headers_mut().insert(REVISION_HEADER, revision.into());
     response
 }

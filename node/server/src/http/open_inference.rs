@@ -8,59 +8,74 @@ mod outputs;
 
 use std::sync::Arc;
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::{HeaderValue, Response, StatusCode, header};
-use serde_json::{Value as Json, json};
+use axum::extract::State;
+use axum::http::{HeaderValue, StatusCode};
+use serde_json::{Map, Value as Json, json};
 use verdict_api as api;
 use verdict_config::Code;
 use verdict_decisions::ModelInterface;
 
-use super::decisions::problem_of;
 use super::infer::{self, ROWS_MAX};
-use super::leader::Handled;
 use super::problem::{HandlerResult, Problem};
-use super::query::{Query, decode_segment};
-use super::{Services, SharedServices, body, caller, json, json_with_status, operations};
+use super::query::read_segment;
+use super::responses::json_object;
+use super::runtime_errors::problem_of;
+use super::{
+    Handled, Incoming, Reply, Services, SharedServices, body, caller, json, json_with_status,
+    operations,
+};
 
 /// The header with the length of the JSON, if binary tensors follow it.
 const JSON_LENGTH_HEADER: &str = "inference-header-content-length";
 
 /// Names the server.
-pub(super) async fn server(_: SharedServices, request: Request) -> Handled {
-    Query::read(&request).finish()?;
+pub(super) async fn server(_: SharedServices, request: Incoming) -> Handled<Map<String, Json>> {
+    request.check_query()?;
     let extensions = ["binary_tensor_data", "classification", "model_configuration"];
-    json(
+    json_object(
         &json!({ "name": "verdict", "version": env!("CARGO_PKG_VERSION"), "extensions": extensions }),
     )
 }
 
 /// Returns whether the node is alive.
-pub(super) async fn live(services: SharedServices, request: Request) -> Handled {
-    health("live", &operations::healthz(services, request).await?)
+pub(super) async fn live(
+    services: SharedServices,
+    request: Incoming,
+) -> Handled<Map<String, Json>> {
+    health("live", operations::healthz(services, request).await?.status())
 }
 
 /// Returns whether the node accepts requests.
-pub(super) async fn ready(services: SharedServices, request: Request) -> Handled {
-    health("ready", &operations::readyz(services, request).await?)
+pub(super) async fn ready(
+    services: SharedServices,
+    request: Incoming,
+) -> Handled<Map<String, Json>> {
+    health("ready", operations::readyz(services, request).await?.status())
 }
 
-fn health(field: &str, checked: &Response<Body>) -> Handled {
-    if checked.status().is_success() {
-        return json(&json!({ field: true }));
+fn health(field: &str, status: StatusCode) -> Handled<Map<String, Json>> {
+    if status.is_success() {
+        return json_object(&json!({ field: true }));
     }
     let error = format!("The node is not {field}: /readyz has the reason.");
-    json_with_status(StatusCode::BAD_REQUEST, &api::TensorError { error })
+    let refusal = json_with_status(StatusCode::BAD_REQUEST, &api::TensorError { error })?;
+    Ok(Reply::unchecked(refusal.into_response()))
 }
 
 /// Names the models.
-pub(super) async fn names(State(services): SharedServices, request: Request) -> Handled {
+pub(super) async fn names(
+    State(services): SharedServices,
+    request: Incoming,
+) -> Handled<Map<String, Json>> {
     let models = infer::list_models(&services, &request)?;
-    json(&json!({ "models": Vec::from_iter(models.into_iter().map(|(name, _)| name)) }))
+    json_object(&json!({ "models": Vec::from_iter(models.into_iter().map(|(name, _)| name)) }))
 }
 
 /// Lists the models with their states.
-pub(super) async fn index(State(services): SharedServices, request: Request) -> Handled {
+pub(super) async fn index(
+    State(services): SharedServices,
+    request: Incoming,
+) -> Handled<Vec<api::IndexedModel>> {
     let status = services.runtime.health().publisher();
     let describe = |(name, model): (String, Arc<ModelInterface>)| {
         let reason = status.models_unavailable.get(&model.name);
@@ -75,28 +90,25 @@ pub(super) async fn index(State(services): SharedServices, request: Request) -> 
 }
 
 /// Returns the name in `/v2/models/{name}[/versions/{version}]`, and its model.
-fn find_model(
+fn find_model<B>(
     services: &Services,
-    request: &Request,
+    request: &Incoming<api::TensorModelParameters, B>,
 ) -> HandlerResult<(String, Arc<ModelInterface>)> {
-    Query::read(request).finish()?;
-    let segments: Option<Vec<String>> =
-        request.uri().path().split('/').map(decode_segment).collect();
-    let (name, version) = match segments.as_deref() {
-        Some([_, _, _, name, _, version, ..]) => (name, Some(version)),
-        Some([_, _, _, name, ..]) => (name, None),
-        _ => return Err(Problem::parameter("path", "it is not percent-encoded UTF-8")),
-    };
-    let model = infer::require_model(&services.runtime.serving(), &caller(request)?, name)?;
-    if version.is_some_and(|version| *version != model.version) {
+    let name = request.parameters()?.name;
+    let version = request.uri().path().split('/').nth(5).map(read_segment).transpose()?;
+    let model = infer::require_model(&services.runtime.serving(), &caller(request)?, &name)?;
+    if version.is_some_and(|version| version != model.version) {
         let detail = format!("The model {name:?} has only the version {:?}.", model.version);
         return Err(Problem::new(Code::ModelNotFound, detail));
     }
-    Ok((name.clone(), model))
+    Ok((name, model))
 }
 
 /// Loads the model of a request, and describes it.
-async fn describe(services: &Services, request: Request) -> HandlerResult<api::TensorModel> {
+async fn describe(
+    services: &Services,
+    request: Incoming<api::TensorModelParameters>,
+) -> HandlerResult<api::TensorModel> {
     let (name, model) = find_model(services, &request)?;
     let loading = services.runtime.models().infer(&model, Vec::new(), infer::options(services));
     Ok(api::TensorModel {
@@ -110,17 +122,26 @@ async fn describe(services: &Services, request: Request) -> HandlerResult<api::T
 }
 
 /// Describes a model.
-pub(super) async fn model(State(services): SharedServices, request: Request) -> Handled {
+pub(super) async fn model(
+    State(services): SharedServices,
+    request: Incoming<api::TensorModelParameters>,
+) -> Handled<api::TensorModel> {
     json(&describe(&services, request).await?)
 }
 
 /// Succeeds if a model can be loaded.
-pub(super) async fn model_ready(State(services): SharedServices, request: Request) -> Handled {
-    json(&json!({ "name": describe(&services, request).await?.name, "ready": true }))
+pub(super) async fn model_ready(
+    State(services): SharedServices,
+    request: Incoming<api::TensorModelParameters>,
+) -> Handled<Map<String, Json>> {
+    json_object(&json!({ "name": describe(&services, request).await?.name, "ready": true }))
 }
 
 /// Describes a model in Triton's form, whose dimensions leave out the rows.
-pub(super) async fn config(State(services): SharedServices, request: Request) -> Handled {
+pub(super) async fn config(
+    State(services): SharedServices,
+    request: Incoming<api::TensorModelParameters>,
+) -> Handled<Map<String, Json>> {
     let model = describe(&services, request).await?;
     let convert = |tensor: &api::Tensor| {
         let data_type = match tensor.datatype {
@@ -129,7 +150,7 @@ pub(super) async fn config(State(services): SharedServices, request: Request) ->
         };
         json!({ "name": tensor.name, "data_type": data_type, "dims": tensor.shape[1..] })
     };
-    json(&json!({
+    json_object(&json!({
         "name": model.name,
         "platform": model.platform,
         "max_batch_size": ROWS_MAX,
@@ -139,13 +160,17 @@ pub(super) async fn config(State(services): SharedServices, request: Request) ->
 }
 
 /// Computes a model's outputs.
-pub(super) async fn infer(State(services): SharedServices, request: Request) -> Handled {
+pub(super) async fn infer(
+    State(services): SharedServices,
+    request: Incoming<api::TensorModelParameters, api::TensorRequest>,
+) -> Handled<api::TensorResponse> {
     let options = infer::options(&services);
     let (_, model) = find_model(&services, &request)?;
+    let parse = body::parser(&request);
     let (parts, content) = request.into_parts();
     let bytes = body::read(&parts.headers, content, services.http.body_bytes_max).await?;
     let (text, binary) = split_body(&bytes, parts.headers.get(JSON_LENGTH_HEADER))?;
-    let mut asked: api::TensorRequest = body::parse(text, services.http.json_depth_max)?;
+    let mut asked = parse(text, services.http.json_depth_max)?;
     let wanted = outputs::Wanted::read(&model, &asked)?;
     let rows = inputs::read_rows(&model.columns, std::mem::take(&mut asked.inputs), binary)?;
     let inferred = services.runtime.models().infer(&model, rows, options).await;
@@ -155,10 +180,8 @@ pub(super) async fn infer(State(services): SharedServices, request: Request) -> 
     let mut bytes = serde_json::to_vec(&answer).map_err(|_| Problem::of(Code::Internal))?;
     let length = HeaderValue::from(bytes.len());
     bytes.extend(binary);
-    let mut response = Response::new(Body::from(bytes));
-    let headers = response.headers_mut();
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
-    headers.insert(JSON_LENGTH_HEADER, length);
+    let mut response = Reply::media("application/octet-stream", bytes.into());
+    response.headers_mut().insert(JSON_LENGTH_HEADER, length);
     Ok(response)
 }
 

@@ -1,21 +1,20 @@
 //! The routes of OpenAI's embeddings, for tools that know no other server.
 
-use axum::extract::{Request, State};
+use axum::extract::State;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use serde_json::{Value as Json, json};
+use serde_json::{Map, Value as Json, json};
 use verdict_api::{EmbeddingRequest, VectorFormat};
 use verdict_config::Code;
 use verdict_config::model::{ColumnKind, ModelOutput, ModelTask};
 use verdict_decisions::ModelInterface;
 
-use super::decisions::problem_of;
 use super::infer::{self, ROWS_MAX, cut_rows, values_of};
-use super::leader::Handled;
 use super::problem::{HandlerResult, Problem};
-use super::query::Query;
+use super::responses::json_object;
+use super::runtime_errors::problem_of;
 use super::status::status;
-use super::{SharedServices, body, caller, json};
+use super::{Handled, Incoming, SharedServices, body, caller};
 
 /// Returns the column of a model that turns one text into a vector.
 fn text_column(model: &ModelInterface) -> Option<&str> {
@@ -24,17 +23,23 @@ fn text_column(model: &ModelInterface) -> Option<&str> {
 }
 
 /// Lists the embedding models.
-pub(super) async fn models(State(services): SharedServices, request: Request) -> Handled {
+pub(super) async fn models(
+    State(services): SharedServices,
+    request: Incoming,
+) -> Handled<Map<String, Json>> {
     let models = infer::list_models(&services, &request)?.into_iter();
     let data = models.filter(|(_, model)| text_column(model).is_some());
     let data = data.map(|(id, _)| json!({ "id": id, "object": "model", "owned_by": "verdict" }));
-    json(&json!({ "object": "list", "data": Json::from_iter(data) }))
+    json_object(&json!({ "object": "list", "data": Json::from_iter(data) }))
 }
 
 /// Computes the vectors of texts.
-pub(super) async fn embeddings(State(services): SharedServices, request: Request) -> Handled {
+pub(super) async fn embeddings(
+    State(services): SharedServices,
+    request: Incoming<(), EmbeddingRequest>,
+) -> Handled<Map<String, Json>> {
     let (options, caller) = (infer::options(&services), caller(&request)?);
-    Query::read(&request).finish()?;
+    request.check_query()?;
     let asked: EmbeddingRequest =
         body::json(request, services.http.body_bytes_max, &services.http).await?;
     let model = infer::require_model(&services.runtime.serving(), &caller, &asked.model)?;
@@ -61,7 +66,7 @@ pub(super) async fn embeddings(State(services): SharedServices, request: Request
         };
         json!({ "object": "embedding", "index": index, "embedding": embedding })
     };
-    json(&json!({
+    json_object(&json!({
         "object": "list",
         "data": Json::from_iter(vectors.iter().enumerate().map(item)),
         "model": model.name,

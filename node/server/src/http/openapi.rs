@@ -29,14 +29,8 @@ const OPEN_REFUSALS: &[u16] = &[400, 410, 412, 429, 500];
 /// Error statuses of all operations with a body.
 const BODY_REFUSALS: &[u16] = &[413, 415];
 
-/// Returns the API's description as JSON.
-#[must_use]
-pub fn document() -> String {
-    describe(super::router::table().declarations())
-}
-
 /// Returns the description of some routes as JSON.
-pub(super) fn describe(routes: impl Iterator<Item = &'static Route>) -> String {
+pub(super) fn describe(routes: &[&Route]) -> String {
     let mut schemas = Schemas::new();
     let mut paths = Map::new();
     for route in routes {
@@ -65,15 +59,6 @@ pub(super) fn describe(routes: impl Iterator<Item = &'static Route>) -> String {
     });
     // The document contains only texts and numbers, so it always serializes.
     serde_json::to_string_pretty(&document).unwrap_or_default()
-}
-
-/// Returns the names of a route's parameters in the query.
-pub(super) fn parameter_names(route: &Route) -> Vec<String> {
-    let Some(parameters) = route.parameters else { return Vec::new() };
-    let schema = parameters(&mut Schemas::settings().into_generator());
-    let names = schema.get("properties").and_then(Json::as_object).into_iter();
-    let names = names.flat_map(|properties| properties.keys());
-    names.filter(|name| !is_in_path(route, name)).cloned().collect()
 }
 
 fn is_in_path(route: &Route, name: &str) -> bool {
@@ -270,6 +255,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+    use crate::http::openapi_document as document;
 
     fn parsed() -> Json {
         serde_json::from_str(&document()).unwrap()

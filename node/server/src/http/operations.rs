@@ -2,23 +2,19 @@
 
 use std::sync::atomic::Ordering;
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::{HeaderValue, Response, StatusCode, header};
+use axum::extract::State;
+use axum::http::StatusCode;
+use serde_json::{Map, Value as Json};
 use verdict_api as api;
 use verdict_config::Code;
 use verdict_supervision::spawn;
 
-use super::problem::{HandlerResult, Problem};
-use super::query::Query;
-use super::{SharedServices, json, json_with_status};
+use super::problem::Problem;
+use super::{Handled, Incoming, Reply, SharedServices, json, json_with_status};
 use super::{node_status, openapi};
 
 /// Returns whether the process works without a restart.
-pub(super) async fn healthz(
-    State(services): SharedServices,
-    _: Request,
-) -> HandlerResult<Response<Body>> {
+pub(super) async fn healthz(State(services): SharedServices, _: Incoming) -> Handled<api::Health> {
     match services.runtime.health().storage_failure() {
         Some(failure) => not_ready(&failure),
         None => json(&api::Health { status: "ok".to_owned(), details: Vec::new() }),
@@ -26,10 +22,7 @@ pub(super) async fn healthz(
 }
 
 /// Returns whether the node accepts requests.
-pub(super) async fn readyz(
-    State(services): SharedServices,
-    _: Request,
-) -> HandlerResult<Response<Body>> {
+pub(super) async fn readyz(State(services): SharedServices, _: Incoming) -> Handled<api::Health> {
     if services.draining.is_cancelled() {
         return not_ready("draining");
     }
@@ -48,43 +41,35 @@ pub(super) async fn readyz(
     json_with_status(status, &api::Health { status: reasons, details: readiness.details })
 }
 
-fn not_ready(reason: &str) -> HandlerResult<Response<Body>> {
+fn not_ready(reason: &str) -> Handled<api::Health> {
     let health = api::Health { status: reason.to_owned(), details: Vec::new() };
     json_with_status(StatusCode::SERVICE_UNAVAILABLE, &health)
 }
 
 /// Returns all metrics in Prometheus' text format.
-pub(super) async fn metrics(
-    State(services): SharedServices,
-    _: Request,
-) -> HandlerResult<Response<Body>> {
+pub(super) async fn metrics(State(services): SharedServices, _: Incoming) -> Handled {
     #[expect(clippy::cast_precision_loss, reason = "revisions stay far below 2^53")]
     services.metrics.revision.set(services.runtime.serving().revision as f64);
-    let mut response = Response::new(Body::from(services.prometheus.render()));
-    response.headers_mut().insert(
-        header::CONTENT_TYPE,
-        HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8"),
-    );
-    Ok(response)
+    Ok(Reply::media(
+        "text/plain; version=0.0.4; charset=utf-8",
+        services.prometheus.render().into(),
+    ))
 }
 
 /// Returns the API's OpenAPI description.
-pub(super) async fn openapi(_: SharedServices, _: Request) -> HandlerResult<Response<Body>> {
-    let mut response = Response::new(Body::from(openapi::document()));
-    response
-        .headers_mut()
-        .insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    Ok(response)
+pub(super) async fn openapi(
+    State(services): SharedServices,
+    _: Incoming,
+) -> Handled<Map<String, Json>> {
+    Ok(Reply::written(openapi::describe(&services.routes).into()))
 }
 
 /// Returns the node's served objects and its state.
 pub(super) async fn status(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
-    let mut query = Query::read(&request);
-    let hashed = query.flag("state_hash").unwrap_or(false);
-    query.finish()?;
+    request: Incoming<api::StatusParameters>,
+) -> Handled<api::NodeStatus> {
+    let hashed = request.parameters()?.state_hash.unwrap_or(false);
     let agreed = if hashed {
         let catalogue = services.runtime.log().catalogue();
         // Hashing reads every object and request id, so it runs outside the threads that serve

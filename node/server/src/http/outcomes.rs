@@ -1,8 +1,7 @@
 //! Outcomes of decisions, and erasure of units.
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::{Response, StatusCode};
+use axum::extract::State;
+use axum::http::StatusCode;
 use verdict_actors::{NewOutcomeInput, OwnId};
 use verdict_api::{self as api, OutcomeResult, ReportedOutcome};
 use verdict_config::Code;
@@ -10,10 +9,8 @@ use verdict_records::ErasureResult;
 use verdict_records::outcomes::{OutcomeReceipt, ReceiptState, resolve_ids};
 
 use super::admin::records;
-use super::decisions::problem_of;
-use super::problem::HandlerResult;
-use super::query::Query;
-use super::{SharedServices, body, caller, json, json_with_status, last_segment};
+use super::runtime_errors::problem_of;
+use super::{Handled, Incoming, SharedServices, body, caller, json, json_with_status};
 
 /// Returns an outcome as the runtime takes it.
 fn outcome_input(outcome: ReportedOutcome, key: Option<String>) -> (NewOutcomeInput, OwnId) {
@@ -36,14 +33,15 @@ fn outcome_result(receipt: OutcomeReceipt) -> OutcomeResult {
 /// Records reported outcomes durably.
 pub(super) async fn post_outcomes(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<(), api::OutcomesRequest>,
+) -> Handled<api::OutcomesResponse> {
     let caller = caller(&request)?;
-    Query::read(&request).finish()?;
+    request.check_query()?;
+    let parse = body::parser(&request);
     let (parts, content) = request.into_parts();
     body::require_json(&parts.headers)?;
     let bytes = body::read(&parts.headers, content, services.http.body_bytes_max).await?;
-    let body: api::OutcomesRequest = body::parse(&bytes, services.http.json_depth_max)
+    let body = parse(&bytes, services.http.json_depth_max)
         .map_err(|problem| problem.recoded(Code::RequestInvalid, Code::OutcomeInvalid))?;
     let key = services.runtime.outcomes().sender_key(&caller.name);
     let outcomes: Vec<_> =
@@ -76,11 +74,10 @@ pub(super) async fn post_outcomes(
 /// Erases a unit by destroying its key, which makes its encrypted data unreadable.
 pub(super) async fn delete_unit(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::UnitParameters>,
+) -> Handled<api::ErasedUnit> {
     let caller = caller(&request)?;
-    Query::read(&request).finish()?;
-    let unit = last_segment(request.uri())?;
+    let unit = request.parameters()?.key;
     super::units::check_unit("key", &unit)?;
     let erased = match records(&services) {
         Some(cluster) => cluster.erase_unit(&services.runtime, &caller, &unit).await?,

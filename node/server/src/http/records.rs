@@ -2,10 +2,12 @@
 
 pub(super) mod search;
 
+use std::sync::LazyLock;
+
 use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::{HeaderValue, Response, header};
+use axum::extract::State;
 use serde::Deserialize;
+use verdict_api as api;
 use verdict_cluster::order_format::DecisionRead;
 use verdict_config::Code;
 use verdict_config::settings::Role;
@@ -13,11 +15,10 @@ use verdict_decisions::decision::Detail;
 use verdict_decisions::explain::list_all_unknown;
 
 use super::admin::records;
-use super::decisions::read_detail;
 use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
-use super::query::Query;
-use super::{Services, SharedServices, caller, last_segment};
+use super::query::ParameterReader;
+use super::{Handled, Incoming, Reply, Services, SharedServices, caller};
 
 /// The lowest role that sees sensitive fields.
 pub(super) const SENSITIVE_FIELDS_ROLE: Role = Role::Operator;
@@ -25,13 +26,14 @@ pub(super) const SENSITIVE_FIELDS_ROLE: Role = Role::Operator;
 /// Returns a stored decision with its explanation and reported outcomes.
 pub(super) async fn get(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::DecisionParameters>,
+) -> Handled<api::ExplainedDecision> {
     let caller = caller(&request)?;
-    let detail = read_detail(request.uri())?;
-    let id = last_segment(request.uri())?;
+    let api::DecisionParameters { key, detail } = request.parameters()?;
     let read = DecisionRead::Explain { sees_sensitive: caller.role >= SENSITIVE_FIELDS_ROLE };
-    read_decision(&services, &caller, &id, read, detail).await
+    read_decision(&services, &caller, &key, read, detail.unwrap_or_default())
+        .await
+        .map(Reply::written)
 }
 
 /// The part of a stored or replayed decision that names its flow.
@@ -55,14 +57,14 @@ fn check_decision_flow(caller: &Caller, body: &[u8]) -> HandlerResult<()> {
     Ok(caller.require_flow(&stored.decision.flow)?)
 }
 
-/// Reads a decision on this node, or from the node that made it.
+/// Reads a decision on this node, or from the node that made it. Returns its JSON.
 pub(super) async fn read_decision(
     services: &Services,
     caller: &Caller,
     id: &str,
     read: DecisionRead,
     detail: Detail,
-) -> HandlerResult<Response<Body>> {
+) -> HandlerResult<Body> {
     let runtime = &services.runtime;
     let mut body = match records(services) {
         Some(cluster) => cluster.read_decision(runtime, caller.proof(), id, read).await?,
@@ -73,23 +75,21 @@ pub(super) async fn read_decision(
     if detail == Detail::Full {
         body = list_all_unknown(&body).map_err(|_| Problem::of(Code::Internal))?;
     }
-    let mut response = Response::new(Body::from(body));
-    let content_type = HeaderValue::from_static("application/json");
-    response.headers_mut().insert(header::CONTENT_TYPE, content_type);
-    Ok(response)
+    Ok(body.into())
 }
 
 /// Handles `POST /v1/decisions/{id}:replay`.
 pub(super) async fn replay(
     services: &Services,
-    request: Request,
+    request: Incoming<api::DecideParameters, api::DecideRequest>,
     id: &str,
-) -> HandlerResult<Response<Body>> {
+) -> Handled<api::DecideResponse> {
+    static READER: LazyLock<ParameterReader> = LazyLock::new(|| ParameterReader::new(&api::REPLAY));
     let caller = caller(&request)?;
     // The route only requires the role for decisions.
     caller.require(Role::Viewer)?;
-    let mut query = Query::with_names(request.uri(), &["recompute"]);
-    let recompute = query.flag("recompute").unwrap_or(false);
-    query.finish()?;
-    read_decision(services, &caller, id, DecisionRead::Replay { recompute }, Detail::Brief).await
+    let (api::ReplayParameters { recompute, .. }, faults) = READER.read(request.uri())?;
+    faults.finish()?;
+    let read = DecisionRead::Replay { recompute: recompute.unwrap_or(false) };
+    read_decision(services, &caller, id, read, Detail::Brief).await.map(Reply::written)
 }

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::{HeaderValue, Method, Response};
-use axum::response::IntoResponse;
+
 use futures::TryFutureExt;
-use verdict_api::{ErrorFormat, Route};
+use verdict_api::{ErrorFormat, Route, Typed};
 use verdict_config::Code;
 
-use super::openapi::parameter_names;
 use super::problem::{HandlerResult, Problem};
-use super::{Services, SharedServices};
+use super::query::ParameterReader;
+use super::{Handled, Incoming, Reply, Services, SharedServices};
 use crate::metrics::RouteLabel;
 
 type HandlerFuture = Pin<Box<dyn Future<Output = HandlerResult<Response<Body>>> + Send>>;
@@ -24,8 +24,8 @@ type Handler = Box<dyn Fn(Arc<Services>, Request) -> HandlerFuture + Send + Sync
 pub(super) struct Endpoint {
     /// The declaration.
     pub route: &'static Route,
-    /// Names of the parameters in the query.
-    pub query_names: Vec<String>,
+    /// The reader of the parameters in path and query.
+    pub reader: Arc<ParameterReader>,
     handler: Handler,
 }
 
@@ -54,18 +54,22 @@ pub(super) struct RouteTable {
 }
 
 impl RouteTable {
-    /// Adds a route.
-    pub(super) fn add<H, F, R>(mut self, route: &'static Route, handler: H) -> Self
+    /// Adds a route. The handler must have the types of the declaration.
+    pub(super) fn add<P, B, R, H, F>(self, typed: &'static Typed<P, B, R>, handler: H) -> Self
     where
-        H: Fn(SharedServices, Request) -> F + Send + Sync + Copy + 'static,
-        F: Future<Output = HandlerResult<R>> + Send + 'static,
-        R: IntoResponse + 'static,
+        H: Fn(SharedServices, Incoming<P, B>) -> F + Send + Sync + Copy + 'static,
+        F: Future<Output = Handled<R>> + Send + 'static,
     {
         let handler: Handler = Box::new(move |services, request| {
             // An async block would hold the handler's future twice.
-            Box::pin(handler(State(services), request).map_ok(IntoResponse::into_response))
+            Box::pin(handler(State(services), Incoming::new(request)).map_ok(Reply::into_response))
         });
-        let endpoint = Arc::new(Endpoint { route, query_names: parameter_names(route), handler });
+        self.add_endpoint(typed, handler)
+    }
+
+    fn add_endpoint(mut self, route: &'static Route, handler: Handler) -> Self {
+        let reader = Arc::new(ParameterReader::new(route));
+        let endpoint = Arc::new(Endpoint { route, reader, handler });
         for path in [Some(route.path), route.alias].into_iter().flatten() {
             self.add_path(path, &endpoint);
         }
@@ -211,6 +215,7 @@ impl<'table> Resolution<'table> {
 
 #[cfg(test)]
 mod tests {
+    use axum::response::IntoResponse;
     use schemars::JsonSchema;
     use serde::{Deserialize, Serialize};
     use serde_json::Value as Json;
@@ -236,20 +241,22 @@ mod tests {
         why: String,
     }
 
-    const READ: Route = Route::get("/v1/dummies/{name}", "read_dummy", "Returns a dummy.")
-        .role(Role::Viewer)
-        .parameters::<DummyParameters>()
-        .returns::<Dummy>("The dummy.");
-    const CHANGE: Route = Route::post("/v1/dummies/{name}", "change_dummy", "Changes a dummy.")
-        .whole_scope(Role::Operator)
-        .deadline(Deadline::Activation)
-        .parameters::<DummyParameters>()
-        .body::<Dummy>()
-        .returns::<Dummy>("The dummy.")
-        .refuses(&[409]);
+    const READ: Typed<DummyParameters, (), Dummy> =
+        Route::get("/v1/dummies/{name}", "read_dummy", "Returns a dummy.")
+            .role(Role::Viewer)
+            .parameters()
+            .returns("The dummy.");
+    const CHANGE: Typed<DummyParameters, Dummy, Dummy> =
+        Route::post("/v1/dummies/{name}", "change_dummy", "Changes a dummy.")
+            .whole_scope(Role::Operator)
+            .deadline(Deadline::Activation)
+            .parameters()
+            .body()
+            .returns("The dummy.")
+            .refuses(&[409]);
 
-    async fn handle(_: SharedServices, _: Request) -> HandlerResult<Response<Body>> {
-        Ok(Response::new(Body::empty()))
+    async fn handle<B>(_: SharedServices, request: Incoming<DummyParameters, B>) -> Handled<Dummy> {
+        crate::http::json(&Dummy { why: request.parameters()?.name })
     }
 
     fn table() -> RouteTable {
@@ -282,14 +289,16 @@ mod tests {
 
         let found = table.resolve(&Method::GET, "/v1/dummies/a");
         let endpoint = found.endpoint(&request("GET", "/v1/dummies/a")).ok().unwrap();
-        assert_eq!(endpoint.query_names, ["limit"]);
+        let address = "/v1/dummies/a%20b?limit=3".parse().unwrap();
+        let (read, faults) = endpoint.reader.read::<DummyParameters>(&address).unwrap();
+        assert_eq!((read.name.as_str(), read.limit, faults.finish()), ("a b", Some(3), Ok(())));
         let denied = check_access(&READ, None, &request("GET", "/v1/dummies/a")).unwrap_err();
         assert_eq!(denied.code(), Code::Unauthenticated);
 
         let parameters = DummyParameters { name: "a b".to_owned(), limit: Some(3) };
         assert_eq!(READ.call(&parameters).path, "/v1/dummies/a%20b?limit=3");
 
-        let document = openapi::describe(table.declarations());
+        let document = openapi::describe(&Vec::from_iter(table.declarations()));
         let document: Json = serde_json::from_str(&document).unwrap();
         let described = &document["paths"]["/v1/dummies/{name}"]["post"];
         assert_eq!(described["operationId"], "change_dummy");

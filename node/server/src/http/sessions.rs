@@ -4,9 +4,8 @@ mod cookie;
 
 use std::sync::atomic::Ordering;
 
-use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::{HeaderMap, HeaderValue, Method, Response, header};
+use axum::http::{HeaderMap, HeaderValue, Method, header};
 use ring::rand::SystemRandom;
 use verdict_api as api;
 use verdict_config::settings::Role;
@@ -16,10 +15,8 @@ use verdict_people::leader_calls::LeaderCall;
 use super::forwarding::Forwarded;
 use super::keys::{Caller, digest, unknown_key};
 use super::problem::{HandlerResult, Problem};
-use super::{Services, SharedServices, body, caller, json, leader, now};
+use super::{Handled, Incoming, Reply, Services, SharedServices, body, caller, json, leader, now};
 use cookie::{Contents, Seal};
-
-type Handled = HandlerResult<Response<Body>>;
 
 const SESSION_SECONDS: i64 = 12 * 3_600;
 /// Browsers keep cookies of at most 4,096 bytes.
@@ -57,7 +54,11 @@ pub(super) fn authenticate(
     Some(services.keys.caller(&session.key).ok_or_else(unknown_key))
 }
 
-fn describe(services: &Services, caller: &Caller, csrf_token: Option<String>) -> Handled {
+fn describe(
+    services: &Services,
+    caller: &Caller,
+    csrf_token: Option<String>,
+) -> Handled<api::Session> {
     let generated = services.console.get().and_then(|console| console.generated_percent.as_ref());
     json(&api::Session {
         name: caller.name.clone(),
@@ -71,7 +72,7 @@ fn describe(services: &Services, caller: &Caller, csrf_token: Option<String>) ->
     })
 }
 
-fn with_cookie(mut response: Response<Body>, cookie: Option<String>) -> Handled {
+fn with_cookie(mut response: Reply<api::Session>, cookie: Option<String>) -> Handled<api::Session> {
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     if let Some(cookie) = cookie {
         let cookie = HeaderValue::try_from(cookie + "; HttpOnly; SameSite=Strict");
@@ -97,12 +98,15 @@ fn redeem(services: &Services, token: &str) -> HandlerResult<String> {
 }
 
 /// Sets a cookie that stands for an API key.
-pub(super) async fn post_sign_in(State(services): SharedServices, request: Request) -> Handled {
+pub(super) async fn post_sign_in(
+    State(services): SharedServices,
+    request: Incoming<(), api::SignInRequest>,
+) -> Handled<api::Session> {
+    let parse = body::parser(&request);
     let (parts, content) = request.into_parts();
     body::require_declared_json(&parts.headers)?;
     let bytes = body::read(&parts.headers, content, BODY_BYTES_MAX).await?;
-    let api::SignInRequest { key, token, path } =
-        body::parse(&bytes, services.http.json_depth_max)?;
+    let api::SignInRequest { key, token, path } = parse(&bytes, services.http.json_depth_max)?;
     let path = path.unwrap_or_else(|| "/".to_owned());
     let is_plain = path.bytes().all(|byte| byte.is_ascii_graphic() && byte != b';');
     if !is_plain || !path.starts_with('/') || path.len() > PATH_BYTES_MAX {
@@ -135,13 +139,19 @@ pub(super) async fn post_sign_in(State(services): SharedServices, request: Reque
 }
 
 /// Returns the caller.
-pub(super) async fn get(State(services): SharedServices, request: Request) -> Handled {
+pub(super) async fn get(
+    State(services): SharedServices,
+    request: Incoming,
+) -> Handled<api::Session> {
     let token = session_of(&services, request.headers()).map(|session| session.csrf_token);
     with_cookie(describe(&services, &caller(&request)?, token)?, None)
 }
 
 /// Removes the cookie, and ends the session of a sign-on on every node.
-pub(super) async fn delete(State(services): SharedServices, request: Request) -> Handled {
+pub(super) async fn delete(
+    State(services): SharedServices,
+    request: Incoming,
+) -> Handled<api::Session> {
     let session = seal_of(&services).zip(session_of(&services, request.headers()));
     let caller = caller(&request)?;
     if caller.session().is_some() {

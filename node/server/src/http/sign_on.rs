@@ -1,40 +1,49 @@
 //! The routes of the sign-on by OpenID Connect. They need no key.
 
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::http::{HeaderValue, header};
 use verdict_api as api;
 use verdict_config::Code;
 use verdict_people::leader_calls::LeaderCall;
 
 use super::admin::features;
-use super::leader::{Handled, ask, catch_up};
+use super::leader::{ask, catch_up};
 use super::problem::Problem;
-use super::{SharedServices, body, json};
+use super::{Handled, Incoming, SharedServices, body, json};
 
 const BODY_BYTES_MAX: usize = 16 << 10;
 
-fn private(value: &impl serde::Serialize) -> Handled {
+fn private<R: serde::Serialize>(value: &R) -> Handled<R> {
     let mut response = json(value)?;
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     Ok(response)
 }
 
 /// Returns whether people can sign on.
-pub(super) async fn offer(State(services): SharedServices, _: Request) -> Handled {
+pub(super) async fn offer(
+    State(services): SharedServices,
+    _: Incoming,
+) -> Handled<api::SignOnOffer> {
     json(&api::SignOnOffer {
         offered: services.features.as_ref().is_some_and(|it| it.people.offers_sign_on()),
     })
 }
 
 /// Returns the provider's address for a sign-on.
-pub(super) async fn begin(State(services): SharedServices, request: Request) -> Handled {
+pub(super) async fn begin(
+    State(services): SharedServices,
+    request: Incoming<(), api::BeginSignOn>,
+) -> Handled<api::SignOnBegun> {
     let api::BeginSignOn { redirect_uri } =
         body::json(request, BODY_BYTES_MAX, &services.http).await?;
     private(&features(&services)?.people.begin_sign_on(redirect_uri).await?)
 }
 
 /// Has the leader exchange the provider's code for a session.
-pub(super) async fn finish(State(services): SharedServices, request: Request) -> Handled {
+pub(super) async fn finish(
+    State(services): SharedServices,
+    request: Incoming<(), api::FinishSignOn>,
+) -> Handled<api::SignedOn> {
     let request: api::FinishSignOn = body::json(request, BODY_BYTES_MAX, &services.http).await?;
     let response =
         ask(&services, None, LeaderCall::new(&api::FINISH_SIGN_ON, "", &request)).await?;

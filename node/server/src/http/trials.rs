@@ -1,22 +1,16 @@
 //! The routes `/v1/trials`: what a flow or a flag would do, with or without a draft.
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
-use serde_json::Value as Json;
+use axum::extract::State;
 use verdict_api::{self as api, ObjectChange};
-use verdict_config::Code;
 use verdict_config::definition::FlowTest;
 use verdict_config::flags::ofrep;
 use verdict_consensus::Change;
 
 use super::changes::{into_change, parse_value, reject_rounded_numbers};
-use super::decisions::problem_of;
 use super::ofrep::context_of;
-use super::problem::{HandlerResult, Problem};
-use super::{Services, SharedServices, caller, json, now};
-
-type Handled = HandlerResult<Response<Body>>;
+use super::problem::HandlerResult;
+use super::runtime_errors::problem_of;
+use super::{Handled, Incoming, Reply, Services, SharedServices, caller, json, now};
 
 fn convert(services: &Services, changes: Vec<ObjectChange>) -> HandlerResult<Vec<Change>> {
     reject_rounded_numbers(&changes)?;
@@ -24,7 +18,10 @@ fn convert(services: &Services, changes: Vec<ObjectChange>) -> HandlerResult<Vec
 }
 
 /// Explains what a flow or its draft would decide.
-pub(super) async fn post_flow(State(services): SharedServices, request: Request) -> Handled {
+pub(super) async fn post_flow(
+    State(services): SharedServices,
+    request: Incoming<(), api::FlowTrialRequest>,
+) -> Handled<api::FlowTrial> {
     let caller = caller(&request)?;
     let body: api::FlowTrialRequest = parse_value(&services, request).await?;
     caller.require_flow(&body.flow)?;
@@ -42,7 +39,10 @@ pub(super) async fn post_flow(State(services): SharedServices, request: Request)
 }
 
 /// Evaluates a flag or its draft.
-pub(super) async fn post_flag(State(services): SharedServices, request: Request) -> Handled {
+pub(super) async fn post_flag(
+    State(services): SharedServices,
+    request: Incoming<(), api::FlagTrialRequest>,
+) -> Handled<api::EvaluatedFlag> {
     let body: api::FlagTrialRequest = parse_value(&services, request).await?;
     let state = services.runtime.changes().compile_draft(convert(&services, body.changes)?).await;
     let state = state.map_err(|error| problem_of(&error))?;
@@ -51,5 +51,5 @@ pub(super) async fn post_flag(State(services): SharedServices, request: Request)
         Ok(context) => ofrep::evaluate_one(&state.flags, &body.flag, &context, now(), false),
         Err(error) => ofrep::error_response(&body.flag, &error),
     };
-    json(&serde_json::from_str::<Json>(&evaluated.body).map_err(|_| Problem::of(Code::Internal))?)
+    Ok(Reply::written(evaluated.body.into()))
 }

@@ -1,23 +1,19 @@
 //! The route `/v1/triggers`.
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
+use axum::extract::State;
 use verdict_api::TriggerList;
 use verdict_automation::learning::triggers;
 use verdict_config::ObjectKind;
 use verdict_consensus::Log;
 
-use super::problem::HandlerResult;
-use super::query::Query;
-use super::{SharedServices, json};
+use super::{Handled, Incoming, SharedServices, json};
 
 /// Lists the state that this node has applied.
 pub(super) async fn list(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
-    Query::read(&request).finish()?;
+    request: Incoming,
+) -> Handled<TriggerList> {
+    request.check_query()?;
     let log = super::admin::cluster(&services)?.log();
     let (catalogue, checkpoints, mut list) =
         (log.catalogue(), log.checkpoints(), TriggerList::default());

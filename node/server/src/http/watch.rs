@@ -6,44 +6,36 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
+use axum::extract::State;
 use axum::response::IntoResponse;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use futures::Stream;
 use tokio::sync::{OwnedSemaphorePermit, watch};
-use verdict_api::PolledChanges;
+use verdict_api::{self as api, PolledChanges};
 use verdict_config::Code;
 use verdict_consensus::{Catalogue, ChangeSummary};
 
-use super::changes::{rejection_problem, summary_response};
-use super::decisions::problem_of;
+use super::changes::summary_response;
+use super::consistency::parse_revision;
 use super::keys::Caller;
 use super::problem::{HandlerResult, Problem};
-use super::query::Query;
-use super::{Services, SharedServices, WATCHERS_MAX, caller, json, parse_revision};
+use super::runtime_errors::{problem_of, rejection_problem};
+use super::{Handled, Incoming, Reply, Services, SharedServices, WATCHERS_MAX, caller, json};
 
 /// Number of change sets read from the history at once.
 const PAGE_CHANGE_SETS: usize = 64;
 /// Interval of keep-alive messages on an idle stream.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Maximum duration of a long poll in milliseconds.
-const POLL_MS_MAX: u64 = 60_000;
-
 /// Streams changes of the catalogue as server-sent events.
 ///
 /// Each event has `id: N`, `event: change`, and `data` as in `/v1/history`.
 pub(super) async fn get(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::WatchParameters>,
+) -> Handled<PolledChanges> {
     let caller = caller(&request)?;
-    let mut query = Query::read(&request);
-    let from = query.number("from", 0, u64::MAX >> 11);
-    let poll_ms = query.number("poll_ms", 0, POLL_MS_MAX);
-    query.finish()?;
+    let api::WatchParameters { from, poll_ms } = request.parameters()?;
     let resumed = request.headers().get("last-event-id");
     let resumed = resumed.map(|id| parse_revision("Last-Event-ID", id)).transpose()?;
     let catalogues = services.runtime.log().watch();
@@ -66,7 +58,7 @@ pub(super) async fn get(
         return poll(watcher, poll_ms).await;
     }
     let keep_alive = KeepAlive::new().interval(KEEP_ALIVE_INTERVAL);
-    Ok(Sse::new(events(watcher)).keep_alive(keep_alive).into_response())
+    Ok(Reply::unchecked(Sse::new(events(watcher)).keep_alive(keep_alive).into_response()))
 }
 
 /// Ensures that a watcher misses no change after the revision it has seen. The revision may belong
@@ -82,7 +74,7 @@ async fn catch_up(services: &Services, seen: u64) -> HandlerResult<()> {
 }
 
 /// Returns the available changes, or waits for the first one until the timeout.
-async fn poll(mut watcher: Watcher, poll_ms: u64) -> HandlerResult<Response<Body>> {
+async fn poll(mut watcher: Watcher, poll_ms: u64) -> Handled<PolledChanges> {
     let wait_ms = poll_ms.min(watcher.services.http.request_timeout_ms / 2);
     let first = tokio::time::timeout(Duration::from_millis(wait_ms), watcher.next()).await;
     let changes = first.ok().flatten().into_iter().chain(watcher.waiting.drain(..));

@@ -7,15 +7,14 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use serde::Serialize;
-use verdict_admin::{CallMethod, GeneralCall, Request};
 use verdict_api::{
-    EXPORT_EXPERIMENT, EXPORT_LINES_MAX, ExportGap, ExportPage, ExportParameters, ExportedEvent,
-    ExportedKind, GapReason,
+    EXPORT_EXPERIMENT, EXPORT_LINES_MAX, ExportGap, ExportParameters, ExportedEvent, ExportedKind,
+    GapReason,
 };
 use verdict_config::TimestampMs;
 
 use self::parquet_file::ParquetFile;
-use crate::client::Client;
+use crate::client::{Client, call_route};
 use crate::data::unwritable;
 use crate::export_decisions::parse_time;
 use crate::output::Output;
@@ -134,9 +133,7 @@ fn fetch(
     let (mut summary, bar) = (Summary::default(), output.progress(0, "exporting"));
     // The first page fixes the end, so new records do not prolong the export.
     loop {
-        let path = EXPORT_EXPERIMENT.call(&parameters).path;
-        let call = GeneralCall { method: CallMethod::Get, path, body: None };
-        let page: ExportPage = client.call(&Request::Call(call))?.read()?;
+        let page = call_route(client, EXPORT_EXPERIMENT.call(&parameters))?.read()?;
         for line in &page.lines {
             match line.kind {
                 ExportedKind::Exposure => summary.exposures += 1,

@@ -3,13 +3,12 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use verdict_admin::{CallMethod, GeneralCall, Request};
 use verdict_api::{EXPERIMENT_RESULTS, ResultParameters};
 use verdict_experiments::report::tables::{self, Bar, Cell, Tone};
 use verdict_experiments::report::{html, svg};
 use verdict_experiments::result::ExperimentResult;
 
-use crate::client::Client;
+use crate::client::{Client, call_route};
 use crate::output::{BAD, FAINT, GOOD, HEAD, Output, WARN};
 use crate::{CommandResult, EXIT_OK, data};
 
@@ -36,10 +35,8 @@ pub fn run(arguments: &ResultsArgs, client: &mut dyn Client, output: &Output) ->
     for path in paths.into_iter().flatten() {
         data::check_out_file(path, output.is_json())?;
     }
-    let path =
-        EXPERIMENT_RESULTS.call(&ResultParameters { key: arguments.experiment.clone() }).path;
-    let call = GeneralCall { method: CallMethod::Get, path, body: None };
-    let result: ExperimentResult = client.call(&Request::Call(call))?.read()?;
+    let call = EXPERIMENT_RESULTS.call(&ResultParameters { key: arguments.experiment.clone() });
+    let result = call_route(client, call)?.read()?;
     for (path, render) in paths.into_iter().zip([svg, html]) {
         if let Some(path) = path {
             data::write_bytes(path, render(&result).as_bytes())?;

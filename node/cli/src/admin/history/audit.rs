@@ -4,25 +4,15 @@ use std::io::BufReader;
 use std::path::Path;
 
 use serde_json::{Value as Json, json};
-use verdict_admin::{CallMethod, GeneralCall, Request};
 use verdict_api::{
     AUDIT, AuditCheck, AuditCheckParameters, AuditFilter, AuditPage, CHECK_AUDIT, MemberAudit,
-    RouteCall,
 };
 use verdict_config::Code;
 
 use super::seal;
-use crate::client::{Client, Response};
+use crate::client::{Client, call_route};
 use crate::output::{GOOD, HEAD, Output, as_text};
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure, data};
-
-pub(super) fn get(client: &mut dyn Client, call: RouteCall) -> Result<Response, Failure> {
-    client.call(&Request::Call(GeneralCall {
-        method: CallMethod::Get,
-        path: call.path,
-        body: None,
-    }))
-}
 
 /// Returns whether the cluster has no chain yet, or the key may only read the history.
 pub(super) fn is_unavailable(error: &str) -> bool {
@@ -40,7 +30,7 @@ pub(super) fn accesses(
         let left = u64::from(limit).saturating_sub(found.len() as u64);
         let filter =
             AuditFilter { accesses: Some(search), limit: Some(left), cursor, bodies: Some(false) };
-        let AuditPage { entries, next } = get(client, AUDIT.call(&filter))?.read()?;
+        let AuditPage { entries, next } = call_route(client, AUDIT.call(&filter))?.read()?;
         found.extend(entries.into_iter().filter(|entry| entry["kind"] == "access"));
         cursor = next;
         if !search || cursor.is_none() || found.len() >= limit as usize {
@@ -88,7 +78,7 @@ pub fn verify_file(path: &Path, output: &Output) -> CommandResult {
 /// Checks the files of every member that responds, and compares their heads.
 pub(super) fn verify_cluster(client: &mut dyn Client, output: &Output) -> CommandResult {
     let mut page = |before| -> Result<AuditCheck, Failure> {
-        get(client, CHECK_AUDIT.call(&AuditCheckParameters { before }))?.read()
+        call_route(client, CHECK_AUDIT.call(&AuditCheckParameters { before }))?.read()
     };
     let mut all = page(None)?;
     let entries = all.end.saturating_sub(all.first);

@@ -6,12 +6,12 @@ use std::path::Path;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
-use verdict_api::{AUDIT, HISTORY, HistoryFilter, Route};
+use verdict_api::{AUDIT, AuditFilter, HISTORY, HistoryFilter, RouteCall};
 use verdict_config::{Code, ObjectKind};
 
 use super::seal::Seal;
 use super::{PAGE_ENTRIES, audit};
-use crate::client::Client;
+use crate::client::{Client, call_any_route};
 use crate::output::Output;
 use crate::{CommandResult, EXIT_FAULTS, EXIT_OK, Failure, data};
 
@@ -23,8 +23,8 @@ pub(super) struct Page<Entry> {
 
 /// A reader of the history, newest first. Its pages shrink when their values are too large.
 pub(super) struct Pages {
-    /// The history, or the audit, which takes the same filter without a kind.
-    route: &'static Route,
+    /// Whether it reads the audit, which takes the same filter without a kind.
+    is_audit: bool,
     /// The filter of the next page.
     next: Option<HistoryFilter>,
     /// Entries whose values do not fit into a response.
@@ -34,7 +34,15 @@ pub(super) struct Pages {
 impl Pages {
     pub(super) fn new(kind: Option<ObjectKind>) -> Self {
         let next = Some(HistoryFilter { kind, ..HistoryFilter::default() });
-        Self { route: &HISTORY, next, too_large: 0 }
+        Self { is_audit: false, next, too_large: 0 }
+    }
+
+    fn call(&self, filter: &HistoryFilter) -> RouteCall {
+        if !self.is_audit {
+            return HISTORY.call(filter).into();
+        }
+        let HistoryFilter { limit, cursor, bodies, .. } = filter.clone();
+        AUDIT.call(&AuditFilter { accesses: None, limit, cursor, bodies }).into()
     }
 
     /// Returns the next page, or `None` after the last one.
@@ -45,7 +53,7 @@ impl Pages {
         let Some(mut filter) = self.next.take() else { return Ok(None) };
         loop {
             let limit = *filter.limit.get_or_insert(PAGE_ENTRIES.into());
-            match audit::get(client, self.route.call(&filter)) {
+            match call_any_route(client, self.call(&filter)) {
                 Err(Failure::Failed(text))
                     if text.contains(Code::BodyTooLarge.as_str()) && filter.bodies.is_none() =>
                 {
@@ -127,7 +135,7 @@ fn write_lines(
     failed: impl Fn(std::io::Error) -> Failure,
 ) -> Result<Summary, Failure> {
     let (mut target, mut pages) =
-        (BufWriter::new(target), Pages { route: &AUDIT, ..Pages::new(None) });
+        (BufWriter::new(target), Pages { is_audit: true, ..Pages::new(None) });
     let mut page = match pages.fetch::<Json>(client) {
         Err(Failure::Failed(text)) if audit::is_unavailable(&text) => {
             output.warn(format!("the export has only the history, without the chain: {text}"));

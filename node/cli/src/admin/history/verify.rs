@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
-use verdict_admin::{CallMethod, GeneralCall, Request};
 use verdict_api::{HistoryEntry, RECOUNT, RecountPage, RecountRequest};
 use verdict_config::ObjectKind;
 use verdict_config::definition::RolloutState;
@@ -18,7 +17,7 @@ use verdict_rollouts::proof::{self, Conclusion, NodeSums, Proof, Test};
 use verdict_rollouts::sequential::Statistic;
 
 use super::export::Pages;
-use crate::client::{AdminClient, AdminTarget, Client};
+use crate::client::{AdminClient, AdminTarget, Client, call_route};
 use crate::output::{BAD, GOOD, HEAD, Output, WARN, as_text};
 use crate::{CommandResult, Failure, data};
 
@@ -302,9 +301,7 @@ fn recount(
     let (mut total, bar) = (RecountPage::default(), output.progress(0, "counting"));
     for _ in 0..PAGES_MAX {
         let request = RecountRequest { node_id, evidence: evidence.clone(), cursor: total.next };
-        let (path, body) = (RECOUNT.call(&()).path, serde_json::to_value(request).ok());
-        let call = GeneralCall { method: CallMethod::Post, path, body };
-        let page: RecountPage = client.call(&Request::Call(call))?.read()?;
+        let page = call_route(client, RECOUNT.call(&()).body(&request))?.read()?;
         total = RecountPage {
             canary: total.canary.plus(page.canary),
             control: total.control.plus(page.control),

@@ -4,14 +4,11 @@ mod evidence;
 mod timeline;
 
 use clap::Subcommand;
-use verdict_admin::{CallMethod, GeneralCall, Request};
-use verdict_api::{
-    self as api, RolloutHistory, RolloutList, RolloutReport, RolloutSummary, RouteCall,
-};
+use verdict_api::{self as api, RolloutHistory, RolloutList, RolloutReport, RolloutSummary};
 use verdict_config::ObjectKind;
 use verdict_config::definition::RolloutMode;
 
-use crate::client::Client;
+use crate::client::{Client, call_route};
 use crate::output::{FAINT, HEAD, Output, WARN, as_text};
 use crate::{CommandResult, completion};
 use timeline::{describe_elapsed, describe_event, describe_phase, describe_time, style_of};
@@ -36,19 +33,16 @@ pub enum ReportCommand {
 
 /// Runs a command that reads rollouts.
 pub fn run(command: &ReportCommand, client: &mut dyn Client, output: &Output) -> CommandResult {
-    let mut get = |RouteCall { path, .. }| {
-        client.call(&Request::Call(GeneralCall { method: CallMethod::Get, path, body: None }))
-    };
     match command {
         ReportCommand::List => {
-            get(api::LIST_ROLLOUTS.call(&()))?.show(output, |all| list(&all, output))
+            call_route(client, api::LIST_ROLLOUTS.call(&()))?.show(output, |all| list(&all, output))
         }
-        ReportCommand::History => {
-            get(api::ROLLOUT_HISTORY.call(&()))?.show(output, |all| history(&all, output))
-        }
+        ReportCommand::History => call_route(client, api::ROLLOUT_HISTORY.call(&()))?
+            .show(output, |all| history(&all, output)),
         ReportCommand::Show { rollout } => {
             let parameters = api::RolloutReportParameters { key: rollout.clone() };
-            get(api::GET_ROLLOUT.call(&parameters))?.show(output, |report| show(&report, output))
+            call_route(client, api::GET_ROLLOUT.call(&parameters))?
+                .show(output, |report| show(&report, output))
         }
     }
 }

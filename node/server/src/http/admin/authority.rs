@@ -1,24 +1,21 @@
 //! The cluster's certificate authority: its status, and the steps of its rotation.
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
+use axum::extract::State;
 use verdict_api::{self as api, RotationStep};
 use verdict_cluster::membership::rotation::RotationRequest;
 use verdict_config::{Code, ObjectId, ObjectKind, ObjectName};
 
-use super::super::problem::{HandlerResult, Problem};
-use super::super::query::Query;
-use super::super::{SharedServices, body, caller, changes, json, last_segment};
+use super::super::problem::Problem;
+use super::super::{Handled, Incoming, SharedServices, body, caller, changes, json, last_segment};
 use super::{BODY_BYTES_MAX, cluster, problem};
 use verdict_cluster::keys::public_key_of;
 
 /// Returns the trusted certificate authorities, each node's progress, and the next step.
 pub(in crate::http) async fn authority(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
-    Query::read(&request).finish()?;
+    request: Incoming,
+) -> Handled<api::AuthorityStatus> {
+    request.check_query()?;
     json(&cluster(&services)?.show_authority().await.map_err(problem)?)
 }
 
@@ -28,9 +25,10 @@ pub(in crate::http) async fn authority(
 /// one; `abandon` drops the new one before it signs.
 pub(in crate::http) async fn post_authority(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::RotationParameters, api::RotationRequest>,
+) -> Handled<api::ChangeResponse> {
     let caller = caller(&request)?;
+    // An unknown step is an unknown route, and no faulty parameter.
     let name = last_segment(request.uri())?;
     let step = RotationStep::ALL.into_iter().find(|step| step.as_str() == name);
     let step = step.ok_or_else(|| {
@@ -56,8 +54,8 @@ pub(in crate::http) async fn post_authority(
 /// The current certificate authority signs the key. Keys for HTTP only have no certificate.
 pub(in crate::http) async fn post_own_certificate(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming,
+) -> Handled<api::Enrolment> {
     let caller = caller(&request)?;
     let absent = || {
         let detail = format!("The key {} has no public_key in the catalogue.", caller.name);

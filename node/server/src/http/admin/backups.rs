@@ -1,33 +1,30 @@
 //! The routes `/v1/admin/backups`: backups of everything in the store.
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
-use verdict_api::BackupRequest;
+use axum::extract::State;
+use verdict_api::{self as api, BackupRequest};
 use verdict_cluster::audit::Access;
 use verdict_records::backups::restore::is_backup_id;
 
-use super::super::problem::{HandlerResult, Problem};
-use super::super::query::Query;
-use super::super::{SharedServices, body, caller, json};
+use super::super::problem::Problem;
+use super::super::{Handled, Incoming, SharedServices, body, caller, json};
 use super::{BODY_BYTES_MAX, audit_access, features, problem};
 
 /// Lists the backups, and the leader's last job.
 pub(in crate::http) async fn backups(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
-    Query::read(&request).finish()?;
+    request: Incoming,
+) -> Handled<api::BackupList> {
+    request.check_query()?;
     json(&features(&services)?.records.list_backups().await.map_err(problem)?)
 }
 
 /// Lets the leader make or verify a backup.
 pub(in crate::http) async fn post_backup(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<(), BackupRequest>,
+) -> Handled<api::BackupJob> {
     let caller = caller(&request)?;
-    Query::read(&request).finish()?;
+    request.check_query()?;
     let wanted: BackupRequest = body::json(request, BODY_BYTES_MAX, &services.http).await?;
     if wanted.backup.as_deref().is_some_and(|id| !wanted.verify || !is_backup_id(id)) {
         return Err(Problem::parameter("backup", "expected the id of a backup, with verify"));

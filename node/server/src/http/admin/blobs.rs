@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
+use axum::extract::State;
 use futures::future::join_all;
 use verdict_actors::NodeBlobs;
 use verdict_api as api;
@@ -15,10 +13,8 @@ use verdict_config::ObjectKind;
 use verdict_config::model::ModelObject;
 use verdict_consensus::Log;
 
-use super::super::decisions::problem_of;
-use super::super::problem::HandlerResult;
-use super::super::query::Query;
-use super::super::{Services, SharedServices, json};
+use super::super::runtime_errors::problem_of;
+use super::super::{Handled, Incoming, Services, SharedServices, json};
 use super::cluster;
 
 /// Timeout for another node's list of blobs.
@@ -31,9 +27,9 @@ const UNREFERENCED_MAX: usize = 100;
 /// Nodes that could not be asked are in `not_asked`, with the reason.
 pub(in crate::http) async fn blobs(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
-    Query::read(&request).finish()?;
+    request: Incoming,
+) -> Handled<api::BlobDistribution> {
+    request.check_query()?;
     let cluster = cluster(&services)?;
     let models = referenced_models(&services);
     let own = services.runtime.models().list_blobs().await.map_err(|error| problem_of(&error))?;

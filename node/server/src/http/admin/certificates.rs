@@ -1,21 +1,19 @@
 //! Certificates of operators.
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
-use verdict_api::CertificateRequest;
+use axum::extract::State;
+use verdict_api::{self as api, CertificateRequest};
 use verdict_config::{Code, ObjectId, ObjectKind, ObjectName};
 
-use super::super::problem::{HandlerResult, Problem};
-use super::super::{SharedServices, body, caller, json};
+use super::super::problem::Problem;
+use super::super::{Handled, Incoming, SharedServices, body, caller, json};
 use super::{BODY_BYTES_MAX, cluster, problem};
 use verdict_cluster::keys::public_key_of;
 
 /// Signs an operator's public key, so that the operator can connect to admin actors.
 pub(in crate::http) async fn post_certificate(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<(), CertificateRequest>,
+) -> Handled<api::Enrolment> {
     let caller = caller(&request)?;
     let wanted: CertificateRequest = body::json(request, BODY_BYTES_MAX, &services.http).await?;
     let absent = || {

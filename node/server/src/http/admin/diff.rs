@@ -2,16 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
+use axum::extract::State;
 use verdict_api as api;
 use verdict_config::{ObjectId, ObjectKind};
 use verdict_consensus::{Catalogue, Object};
 
-use super::super::problem::{HandlerResult, Problem};
-use super::super::query::Query;
-use super::super::{SharedServices, json};
+use super::super::problem::Problem;
+use super::super::{Handled, Incoming, SharedServices, json};
 
 /// Maximum number of objects that are listed with their values.
 const DIFFERENCES_MAX: usize = 1_000;
@@ -19,13 +16,9 @@ const DIFFERENCES_MAX: usize = 1_000;
 /// Lists the objects that differ between two revisions.
 pub(in crate::http) async fn diff(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
-    let mut query = Query::read(&request);
-    let from = query.number("from", 0, u64::MAX >> 11);
-    let to = query.number("to", 0, u64::MAX >> 11);
-    query.finish()?;
-    let from = from.ok_or_else(|| Problem::parameter("from", "name the older revision"))?;
+    request: Incoming<api::DifferenceParameters>,
+) -> Handled<api::RevisionDifferences> {
+    let api::DifferenceParameters { from, to } = request.parameters()?;
     let catalogue = services.runtime.log().catalogue();
     let catalogue_at = |revision: u64| {
         let older = catalogue.at_revision(revision);

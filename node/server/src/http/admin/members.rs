@@ -3,9 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
+use axum::extract::State;
 use verdict_actors::Handle;
 use verdict_api::{self as api, MemberAction};
 use verdict_cluster::membership::audit::ChangeOrigin;
@@ -21,9 +19,8 @@ use verdict_supervision::spawn;
 use super::super::changes::require_reason;
 use super::super::keys::Caller;
 use super::super::problem::{HandlerResult, Problem};
-use super::super::query::Query;
-use super::super::{Services, SharedServices, body, caller, json, last_segment, node_status};
-use super::{BODY_BYTES_MAX, asks_dry_run, cluster, features, problem};
+use super::super::{Handled, Incoming, Services, SharedServices, body, caller, json, node_status};
+use super::{BODY_BYTES_MAX, cluster, features, problem};
 use crate::machine::{self, NodeFacts};
 use crate::metrics::process::find_number;
 
@@ -42,11 +39,9 @@ fn action_of(verb: &str) -> HandlerResult<MemberAction> {
 /// Lists the members with their place, lag and homes, as seen by this node.
 pub(in crate::http) async fn members(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
-    let mut query = Query::read(&request);
-    let wants_machine = query.flag("machine").unwrap_or(false);
-    query.finish()?;
+    request: Incoming<api::MembersParameters>,
+) -> Handled<api::MembersResponse> {
+    let wants_machine = request.parameters()?.machine.unwrap_or(false);
     let cluster = cluster(&services)?;
     let machine = if wants_machine { Some(read_machine(&services, cluster).await?) } else { None };
     let status = cluster.log().cluster().ok_or_else(|| Problem::of(Code::NotReady))?;
@@ -81,10 +76,10 @@ async fn read_machine(services: &Arc<Services>, cluster: &Cluster) -> HandlerRes
 /// With `dry_run`, it only reports the members before and after.
 pub(in crate::http) async fn post_token(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::DryRunParameters, api::TokenRequest>,
+) -> Handled<api::TokenResponse> {
     let caller = caller(&request)?;
-    let asks_dry_run = asks_dry_run(&request)?;
+    let asks_dry_run = request.parameters()?.dry_run.unwrap_or(false);
     let wanted: api::TokenRequest = body::json(request, BODY_BYTES_MAX, &services.http).await?;
     if !(1..=TOKEN_SECONDS_MAX).contains(&wanted.valid_s) {
         let message = format!("a token is good for 1 to {TOKEN_SECONDS_MAX} seconds");
@@ -96,18 +91,19 @@ pub(in crate::http) async fn post_token(
         let before = members_now(cluster);
         let joining = member(None, wanted.voter);
         let after = before.iter().copied().chain([joining]).collect::<Vec<_>>();
-        return json(&api::TokenDryRun {
+        return json(&api::TokenResponse::DryRun(api::TokenDryRun {
             dry_run: true,
             valid_s: wanted.valid_s,
             before: member_set(before),
             after: member_set(after),
-        });
+        }));
     }
     let valid = Duration::from_secs(wanted.valid_s);
     let options = TokenOptions { valid, voter: wanted.voter, replaces: None };
     let why = wanted.why.unwrap_or_else(|| TOKEN_REASON.to_owned());
     let origin = ChangeOrigin { author: caller.author(), why, request_id: None };
-    json(&issued_token(cluster.issue_token(options, &origin).await.map_err(problem)?))
+    let issued = cluster.issue_token(options, &origin).await.map_err(problem)?;
+    json(&api::TokenResponse::Issued(issued_token(issued)))
 }
 
 /// Returns a token for the caller. If the operator provides the certificates, it includes the name
@@ -126,10 +122,10 @@ fn issued_token(issued: IssuedToken) -> api::IssuedToken {
 /// it has caught up. Each change has an entry in the history: the object `member/standing-ID`.
 pub(in crate::http) async fn post_member(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::MemberParameters, api::MemberRequest>,
+) -> Handled<api::MemberResponse> {
     let caller = caller(&request)?;
-    let key = last_segment(request.uri())?;
+    let (api::MemberParameters { key, dry_run }, faults) = request.parameters_and_faults()?;
     let (id, verb) = key.split_once(':').unwrap_or((&key, ""));
     let digits = !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_digit());
     let node_id: Option<u64> = id.parse().ok().filter(|_| digits);
@@ -137,13 +133,15 @@ pub(in crate::http) async fn post_member(
         Problem::parameter("id", format!("expected a node's id, a number such as 3; got {id:?}"))
     })?;
     let action = action_of(verb)?;
-    let asks_dry_run = asks_dry_run(&request)?;
+    faults.finish()?;
+    let asks_dry_run = dry_run.unwrap_or(false);
     let wanted: api::MemberRequest =
         body::json_or_default(request, BODY_BYTES_MAX, &services.http).await?;
     wanted.why.as_deref().map_or(Ok(()), require_reason)?;
     let cluster = features(&services)?.experiments.clone();
     if wanted.dry_run || asks_dry_run {
-        return json(&plan_change(&cluster, node_id, action).await.map_err(problem)?);
+        let plan = plan_change(&cluster, node_id, action).await.map_err(problem)?;
+        return json(&api::MemberResponse::DryRun(plan));
     }
     let origin = change_origin(&caller, wanted, &member_change_reason(verb, node_id));
     let runtime = services.runtime.clone();
@@ -157,10 +155,11 @@ pub(in crate::http) async fn post_member(
         .map_err(problem)?;
     tracing::info!(by = caller.name, node_id, verb, "a member was changed");
     if let Some(issued) = replacement {
-        return json(&api::MemberReplacement { token: issued_token(issued), node_id });
+        let replacement = api::MemberReplacement { token: issued_token(issued), node_id };
+        return json(&api::MemberResponse::Replacing(replacement));
     }
     let authority = rotation_notice(&services, action).map(str::to_owned);
-    json(&api::MemberChanged { done: action, authority, node_id })
+    json(&api::MemberResponse::Changed(api::MemberChanged { done: action, authority, node_id }))
 }
 
 /// Describes what happens to the certificate authority after a removal.

@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
+use axum::extract::State;
 use verdict_actors::Proposal;
 use verdict_api as api;
 use verdict_cluster::membership::members::next_leader;
@@ -13,11 +11,10 @@ use verdict_config::definition::{TIME_RESET_NAME, TimeReset};
 use verdict_consensus::{Change, ChangeSet};
 use verdict_supervision::clock;
 
-use super::super::decisions::problem_of;
-use super::super::problem::{HandlerResult, Problem};
-use super::super::query::Query;
-use super::super::{SharedServices, body, caller, changes, json, node_status};
-use super::{BODY_BYTES_MAX, asks_dry_run, cluster};
+use super::super::problem::Problem;
+use super::super::runtime_errors::problem_of;
+use super::super::{Handled, Incoming, SharedServices, body, caller, changes, json, node_status};
+use super::{BODY_BYTES_MAX, cluster};
 use crate::logging;
 
 /// Maximum duration of a temporary log level, in seconds.
@@ -28,18 +25,18 @@ const LOG_LEVEL_SECONDS: u64 = 900;
 /// Returns the supervision tree: states, restarts, last panics and queues.
 pub(in crate::http) async fn actors(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
-    Query::read(&request).finish()?;
+    request: Incoming,
+) -> Handled<api::Actor> {
+    request.check_query()?;
     json(&node_status::actor(services.runtime.tree()))
 }
 
 /// Lists the admin requests that this node rejected, newest first.
 pub(in crate::http) async fn refusals(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
-    Query::read(&request).finish()?;
+    request: Incoming,
+) -> Handled<api::RejectionReport> {
+    request.check_query()?;
     json(&services.rejections.report())
 }
 
@@ -48,10 +45,10 @@ pub(in crate::http) async fn refusals(
 /// Until then the node does not lead, writes no timestamps and lets nothing expire.
 pub(in crate::http) async fn post_clock(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::DryRunParameters>,
+) -> Handled<api::ClockStatus> {
     let caller = caller(&request)?;
-    let dry_run = asks_dry_run(&request)?;
+    let dry_run = request.parameters()?.dry_run.unwrap_or(false);
     let log = cluster(&services)?.log();
     let doubt = log.clock_doubt();
     if !dry_run && log.confirm_clock() {
@@ -71,10 +68,10 @@ pub(in crate::http) async fn post_clock(
 /// count as new. The leader compares this node's time with its own clock.
 pub(in crate::http) async fn post_time(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::DryRunParameters, api::TimeResetRequest>,
+) -> Handled<api::TimeResetResponse> {
     let caller = caller(&request)?;
-    let asked_dry_run = asks_dry_run(&request)?;
+    let asked_dry_run = request.parameters()?.dry_run.unwrap_or(false);
     let wanted: api::TimeResetRequest = body::json(request, BODY_BYTES_MAX, &services.http).await?;
     let api::TimeResetRequest { request_id, why, dry_run } = wanted;
     let dry_run = dry_run || asked_dry_run;
@@ -108,10 +105,10 @@ pub(in crate::http) async fn post_time(
 /// Changes this node's log directives for a limited time.
 pub(in crate::http) async fn post_log_level(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::DryRunParameters, api::LogLevelRequest>,
+) -> Handled<api::LogLevelResponse> {
     let caller = caller(&request)?;
-    let asks_dry_run = asks_dry_run(&request)?;
+    let asks_dry_run = request.parameters()?.dry_run.unwrap_or(false);
     let wanted: api::LogLevelRequest = body::json(request, BODY_BYTES_MAX, &services.http).await?;
     let seconds = wanted.for_s.unwrap_or(LOG_LEVEL_SECONDS);
     if !(1..=LOG_LEVEL_SECONDS_MAX).contains(&seconds) {
@@ -123,19 +120,19 @@ pub(in crate::http) async fn post_log_level(
         let unfit = |detail| Problem::parameter("directives", detail);
         logging::check(directives).map_err(unfit)?;
         let logged = logging::current().map_err(unfit)?;
-        return json(&api::LogLevelDryRun {
+        return json(&api::LogLevelResponse::DryRun(api::LogLevelDryRun {
             dry_run: true,
             before: logged.directives,
             after: directives.unwrap_or(&logged.settings).to_owned(),
             for_s: directives.map(|_| seconds),
             then: logged.settings,
-        });
+        }));
     }
     logging::set(directives, Duration::from_secs(seconds))
         .map_err(|detail| Problem::parameter("directives", detail))?;
     tracing::info!(by = caller.name, directives, seconds, "the log level was set");
     let for_s = directives.map(|_| seconds);
-    json(&api::LogLevel { directives: wanted.directives, for_s })
+    json(&api::LogLevelResponse::Set(api::LogLevel { directives: wanted.directives, for_s }))
 }
 
 /// Drains and stops this node.
@@ -144,10 +141,10 @@ pub(in crate::http) async fn post_log_level(
 /// body is optional.
 pub(in crate::http) async fn post_drain(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::DryRunParameters, api::DrainRequest>,
+) -> Handled<api::DrainResponse> {
     let caller = caller(&request)?;
-    let asks_dry_run = asks_dry_run(&request)?;
+    let asks_dry_run = request.parameters()?.dry_run.unwrap_or(false);
     let wanted: api::DrainRequest =
         body::json_or_default(request, BODY_BYTES_MAX, &services.http).await?;
     if wanted.dry_run || asks_dry_run {
@@ -157,7 +154,7 @@ pub(in crate::http) async fn post_drain(
         let remain = members.members.iter().filter(|member| {
             member.voter && status.as_ref().is_none_or(|status| member.node_id != status.node_id)
         });
-        return json(&api::DrainDryRun {
+        return json(&api::DrainResponse::DryRun(api::DrainDryRun {
             dry_run: true,
             node_id: status.as_ref().map(|status| status.node_id),
             leads,
@@ -165,9 +162,9 @@ pub(in crate::http) async fn post_drain(
             other_voters: remain.count() as u64,
             finishes_what_runs: true,
             stays_member: true,
-        });
+        }));
     }
     tracing::warn!(by = caller.name, "the node drains: an operator asked for it");
     services.stop.cancel();
-    json(&api::Draining { draining: true })
+    json(&api::DrainResponse::Draining(api::Draining { draining: true }))
 }

@@ -3,9 +3,7 @@
 use std::io::{BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::sync::Arc;
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
+use axum::extract::State;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use sha2::{Digest, Sha256};
@@ -16,8 +14,8 @@ use verdict_supervision::spawn;
 
 use super::super::keys::Caller;
 use super::super::problem::{HandlerResult, Problem};
-use super::super::query::Query;
-use super::super::{Services, SharedServices, body, caller, json, last_segment, models};
+use super::super::runtime_errors::problem_of;
+use super::super::{Handled, Incoming, Services, SharedServices, body, caller, json, models};
 use super::{BODY_BYTES_MAX, cluster, features};
 use crate::transfers::{Purpose, Stage, Transfer, TransferError};
 
@@ -48,8 +46,8 @@ fn require_role_for(caller: &Caller, purpose: Purpose) -> HandlerResult<()> {
 /// Begins an upload of a model's folder, or creates a backup for download.
 pub(in crate::http) async fn post_transfer(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<(), api::TransferRequest>,
+) -> Handled<api::BegunTransfer> {
     let caller = caller(&request)?;
     let wanted: api::TransferRequest = body::json(request, BODY_BYTES_MAX, &services.http).await?;
     let (purpose, bytes) = match (wanted.purpose, wanted.bytes) {
@@ -92,16 +90,16 @@ fn node_id(services: &Services) -> Option<u64> {
 /// state shows when it is ready.
 pub(in crate::http) async fn post_piece(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::UploadParameters, api::TransferPiece>,
+) -> Handled<api::PieceResponse> {
     let caller = caller(&request)?;
-    let id = last_segment(request.uri())?;
+    let id = request.lenient_parameters()?.id;
     if let Some(id) = id.strip_suffix(STAGE_SUFFIX) {
         let transfer = services.transfers.start_processing(&caller.name, id);
         let transfer = transfer.map_err(|error| transfer_problem(&error))?;
         let staging = stage_model(Arc::clone(&services), id.to_owned(), transfer);
         services.runtime.spawn_background("stage", staging);
-        return json(&api::TransferId { id: id.to_owned() });
+        return json(&api::PieceResponse::Staging(api::TransferId { id: id.to_owned() }));
     }
     let piece: api::TransferPiece = body::json(request, BODY_BYTES_MAX, &services.http).await?;
     let data = BASE64.decode(&piece.data).ok();
@@ -111,19 +109,16 @@ pub(in crate::http) async fn post_piece(
     let (transfers, offset) = (Arc::clone(&services.transfers), piece.offset);
     let writing = move || transfers.write(&caller.name, &id, offset, &data);
     let received = blocking(writing).await?.map_err(|error| transfer_problem(&error))?;
-    json(&api::ReceivedBytes { received })
+    json(&api::PieceResponse::Received(api::ReceivedBytes { received }))
 }
 
 /// Returns the state of a transfer or, with an offset, a piece of it.
 pub(in crate::http) async fn get_transfer(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::DownloadParameters>,
+) -> Handled<api::TransferResponse> {
     let caller = caller(&request)?;
-    let mut query = Query::read(&request);
-    let offset = query.number("offset", 0, u64::MAX);
-    query.finish()?;
-    let id = last_segment(request.uri())?;
+    let api::DownloadParameters { id, offset } = request.parameters()?;
     let Some(offset) = offset else {
         let transfer = services.transfers.get(&caller.name, &id);
         return state_response(&transfer.map_err(|error| transfer_problem(&error))?);
@@ -132,21 +127,21 @@ pub(in crate::http) async fn get_transfer(
     let bytes = usize::try_from(PIECE_BYTES_MAX).unwrap_or(usize::MAX);
     let reading = move || transfers.read(&caller.name, &id, offset, bytes);
     let piece = blocking(reading).await?.map_err(|error| transfer_problem(&error))?;
-    json(&api::DownloadedPiece { offset, data: BASE64.encode(piece) })
+    json(&api::TransferResponse::Piece(api::DownloadedPiece { offset, data: BASE64.encode(piece) }))
 }
 
 /// Ends a transfer and deletes its file.
 pub(in crate::http) async fn delete_transfer(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::TransferParameters>,
+) -> Handled<api::TransferId> {
     let caller = caller(&request)?;
-    let id = last_segment(request.uri())?;
+    let id = request.lenient_parameters()?.id;
     services.transfers.end(&caller.name, &id).map_err(|error| transfer_problem(&error))?;
     json(&api::TransferId { id })
 }
 
-fn state_response(transfer: &Transfer) -> HandlerResult<Response<Body>> {
+fn state_response(transfer: &Transfer) -> Handled<api::TransferResponse> {
     let state = match &transfer.stage {
         Stage::Receiving => api::TransferState::Receiving { received: transfer.received },
         Stage::Working => api::TransferState::Working,
@@ -155,7 +150,7 @@ fn state_response(transfer: &Transfer) -> HandlerResult<Response<Body>> {
         }
         Stage::Failed(code, detail) => return Err(Problem::new(*code, detail.clone())),
     };
-    json(&state)
+    json(&api::TransferResponse::State(state))
 }
 
 async fn blocking<T: Send + 'static>(
@@ -179,7 +174,7 @@ async fn stage_model(services: Arc<Services>, id: String, transfer: Transfer) {
         };
         let writer = blocking(unpacking).await??;
         let staged = services.runtime.models().stage_written(writer).await;
-        let staged = staged.map_err(|error| super::super::decisions::problem_of(&error))?;
+        let staged = staged.map_err(|error| problem_of(&error))?;
         Ok(TransferResult::Model(Box::new(staged)))
     };
     let stage = stage_of(staged.await);

@@ -2,17 +2,18 @@
 
 use std::sync::Arc;
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::{HeaderValue, Response, header};
+use axum::extract::State;
+use axum::http::{HeaderValue, header};
+use verdict_api as api;
 use verdict_config::Code;
 use verdict_experiment_runs::results::GatheredRun;
 use verdict_experiments::report;
 use verdict_experiments::result::ExperimentResult;
 
-use crate::http::problem::{HandlerResult, Problem};
-use crate::http::query::{Query, decode_segment};
-use crate::http::{REVISION_HEADER, Services, SharedServices, caller, json};
+use crate::http::problem::Problem;
+use crate::http::{
+    Handled, Incoming, REVISION_HEADER, Reply, Services, SharedServices, caller, json,
+};
 
 /// Maximum results that a node computes at once. Each one costs work on every member.
 pub const CONCURRENT_MAX: usize = 4;
@@ -21,40 +22,47 @@ pub const REQUESTS_MAX: usize = 64;
 /// A page shows texts that editors wrote, so a browser must run and load nothing for it.
 const CONTENT_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; sandbox";
 
-type Handled = HandlerResult<Response<Body>>;
-
 /// Returns the result as JSON.
-pub async fn results(State(services): SharedServices, request: Request) -> Handled {
+pub(in crate::http) async fn results(
+    State(services): SharedServices,
+    request: Incoming<api::ResultParameters>,
+) -> Handled<ExperimentResult> {
     respond(&services, request, json).await
 }
 
 /// Returns the interval over time as SVG.
-pub async fn chart(State(services): SharedServices, request: Request) -> Handled {
-    respond(&services, request, |result| Ok(page("image/svg+xml", report::svg(result)))).await
+pub(in crate::http) async fn chart(
+    State(services): SharedServices,
+    request: Incoming<api::ResultParameters>,
+) -> Handled {
+    let render = |result: &ExperimentResult| Ok(page("image/svg+xml", report::svg(result)));
+    respond(&services, request, render).await
 }
 
 /// Returns the report as HTML.
-pub async fn report(State(services): SharedServices, request: Request) -> Handled {
-    respond(&services, request, |result| Ok(page("text/html; charset=utf-8", report::html(result))))
-        .await
+pub(in crate::http) async fn report(
+    State(services): SharedServices,
+    request: Incoming<api::ResultParameters>,
+) -> Handled {
+    let render =
+        |result: &ExperimentResult| Ok(page("text/html; charset=utf-8", report::html(result)));
+    respond(&services, request, render).await
 }
 
-fn page(media_type: &'static str, text: String) -> Response<Body> {
-    let mut response = Response::new(Body::from(text));
-    let headers = response.headers_mut();
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(media_type));
-    headers.insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(CONTENT_POLICY));
+fn page(media_type: &'static str, text: String) -> Reply<()> {
+    let mut response = Reply::media(media_type, text.into());
+    response
+        .headers_mut()
+        .insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(CONTENT_POLICY));
     response
 }
 
-async fn respond(
+async fn respond<R: 'static>(
     services: &Services,
-    request: Request,
-    render: fn(&ExperimentResult) -> Handled,
-) -> Handled {
-    Query::read(&request).finish()?;
-    let key = decode_segment(request.uri().path().rsplit('/').nth(1).unwrap_or_default())
-        .ok_or_else(|| Problem::parameter("path", "it is not percent-encoded UTF-8"))?;
+    request: Incoming<api::ResultParameters>,
+    render: fn(&ExperimentResult) -> Handled<R>,
+) -> Handled<R> {
+    let key = request.parameters()?.key;
     let (caller, state) = (caller(&request)?, services.runtime.serving());
     let design = state.experiments.designs.get(&key).ok_or_else(|| {
         let detail =

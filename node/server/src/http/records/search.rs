@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::{HeaderValue, Response, header};
 use verdict_actors::search::{Bucket, LABELS, LeftOut, Line, Search, Tally, View};
 use verdict_api::{self as api, FoundLabel, SearchScope};
 use verdict_cluster::audit::{Access, record_access};
@@ -14,15 +13,15 @@ use verdict_config::{Code, TimestampMs};
 use verdict_journal::{AMOUNT_SCALE, SearchQuery};
 use verdict_records::search::{Gaps, Searcher};
 
-use crate::http::access::RequestContext;
 use crate::http::admin::records;
-use crate::http::decisions::problem_of;
 use crate::http::keys::Caller;
 use crate::http::problem::{HandlerResult, Problem};
-use crate::http::query::{Query, decode};
-use crate::http::{Services, SharedServices, caller, json};
+use crate::http::query::{QueryFaults, names_in};
+use crate::http::runtime_errors::problem_of;
+use crate::http::{Handled, Incoming, Reply, Services, SharedServices, caller, json};
 
-type Handled = HandlerResult<Response<Body>>;
+/// The decisions of a page if the request names no limit.
+const PAGE_DEFAULT: usize = 50;
 
 /// The filters of a request.
 struct Asked {
@@ -34,31 +33,38 @@ struct Asked {
 }
 
 /// Lists decisions, newest first.
-pub(crate) async fn search(State(services): SharedServices, request: Request) -> Handled {
-    let (asked, mut query) = Asked::read(&request)?;
-    let has_input = query.flag("input").unwrap_or(false);
-    query.finish()?;
-    asked.page(&services, if has_input { View::Input } else { View::Summary }).await
+pub(in crate::http) async fn search(
+    State(services): SharedServices,
+    request: Incoming<api::SearchParameters>,
+) -> Handled<api::DecisionPage> {
+    let (asked, has_input) = Asked::for_page(&request)?;
+    let view = if has_input { View::Input } else { View::Summary };
+    asked.page(&services, view).await.map(Reply::written)
 }
 
 /// Returns the records of the decisions that a search finds.
-pub(crate) async fn export(State(services): SharedServices, request: Request) -> Handled {
-    let (asked, mut query) = Asked::read(&request)?;
-    query.flag("input");
-    query.finish()?;
-    asked.page(&services, View::Record).await
+pub(in crate::http) async fn export(
+    State(services): SharedServices,
+    request: Incoming<api::SearchParameters>,
+) -> Handled<api::RecordPage> {
+    let (asked, _) = Asked::for_page(&request)?;
+    asked.page(&services, View::Record).await.map(Reply::written)
 }
 
 /// Counts the decisions that a search finds.
-pub(crate) async fn count(State(services): SharedServices, request: Request) -> Handled {
-    let (mut asked, mut query) = Asked::read(&request)?;
-    let interval = query.text("interval").map_or(Ok(DurationMs(DAY_MS)), DurationMs::try_from);
+pub(in crate::http) async fn count(
+    State(services): SharedServices,
+    request: Incoming<api::CountParameters>,
+) -> Handled<api::DecisionCounts> {
+    let (parameters, mut faults) = request.parameters_and_faults()?;
+    let mut asked = Asked::new(&request, parameters.filter, &mut faults)?;
+    let interval = parameters.interval.map_or(Ok(DurationMs(DAY_MS)), DurationMs::try_from);
     let interval_ms = interval.map_or(0, |interval| interval.0);
     if interval_ms < SECOND_MS {
-        query.fault("interval", "expected a duration of 1s or more, like 15m, 1h or 1d".to_owned());
+        faults.add("interval", "expected a duration of 1s or more, like 15m, 1h or 1d");
     }
-    asked.search.by_rule = query.flag("by_rule").unwrap_or(false);
-    query.finish()?;
+    asked.search.by_rule = parameters.by_rule.unwrap_or(false);
+    faults.finish()?;
     let mut searcher = asked.begin(&services, View::Summary).await?;
     let counts = searcher.count(&asked.search, interval_ms).await?;
     let mut total = Bucket::default();
@@ -106,69 +112,68 @@ fn counted(bucket: &Bucket) -> api::Counted {
     api::Counted { tally: shown(all), outcomes: by_name(outcomes), labels: by_name(labels), groups }
 }
 
-/// Parses a parameter that is one of some words.
-fn word<T: Copy>(
-    query: &mut Query,
-    name: &str,
-    all: &[T],
-    text_of: fn(T) -> &'static str,
-) -> Option<T> {
-    let text = query.text(name)?;
-    let found = all.iter().copied().find(|one| text_of(*one) == text);
-    if found.is_none() {
-        let words: Vec<&str> = all.iter().copied().map(text_of).collect();
-        query.fault(name, format!("expected one of {}", words.join(", ")));
-    }
-    found
-}
-
 impl Asked {
-    /// Reads the filters, and returns the query for the route's other parameters.
-    fn read(request: &Request) -> HandlerResult<(Self, Query)> {
-        let pairs = request.uri().query().unwrap_or_default().split('&');
-        let names: Vec<String> = pairs.filter_map(|it| decode(it.split('=').next()?)).collect();
-        let fields = names.iter().filter(|name| name.starts_with(api::FIELD_PREFIX));
-        let context = request.extensions().get::<RequestContext>();
-        let declared = context.iter().flat_map(|context| &context.endpoint.query_names);
-        let known: Vec<&String> = declared.chain(fields.clone()).collect();
-        let mut query = Query::with_names(request.uri(), &known);
+    /// Reads the request for a page. Also returns whether it asks for the input.
+    fn for_page(request: &Incoming<api::SearchParameters>) -> HandlerResult<(Self, bool)> {
+        let (parameters, mut faults) = request.parameters_and_faults()?;
+        let api::SearchParameters { filter, cursor, limit, input } = parameters;
+        let mut asked = Self::new(request, filter, &mut faults)?;
+        faults.finish()?;
+        asked.search.query.cursor = cursor;
+        asked.search.query.limit = limit.map_or(PAGE_DEFAULT, |limit| limit as usize);
+        Ok((asked, input.unwrap_or(false)))
+    }
+
+    /// Converts the filters, and adds the faults that their types cannot show.
+    fn new(
+        request: &Request,
+        filter: api::DecisionFilter,
+        faults: &mut QueryFaults,
+    ) -> HandlerResult<Self> {
+        let texts = [
+            ("unit", &filter.unit),
+            ("request_id", &filter.request_id),
+            ("rule", &filter.rule),
+            ("model", &filter.model),
+        ];
+        for (name, _) in texts.into_iter().filter(|(_, text)| text.as_deref() == Some("")) {
+            faults.add(name, "it is empty: give a value, or leave it out");
+        }
+        if filter.score_min.zip(filter.score_max).is_some_and(|(min, max)| min > max) {
+            faults.add("score_min", "it is above score_max");
+        }
+        let names: Vec<String> = names_in(request.uri()).collect();
         let value_of = |name: &String| {
-            Some((name.strip_prefix(api::FIELD_PREFIX)?.to_owned(), query.text(name)?))
+            Some((
+                name.strip_prefix(api::FIELD_PREFIX)?.to_owned(),
+                filter.fields.get(name)?.clone(),
+            ))
         };
-        let values = fields.filter_map(value_of).collect();
-        let filters = SearchQuery {
-            flow: query.text("flow"),
-            outcome: word(&mut query, "outcome", Outcome::ALL, |it| it.as_str()),
-            reason: query.text("reason"),
-            since: query.time("since"),
-            until: query.time("until"),
-            cursor: query.text("cursor"),
-            limit: query.number("limit", 1, 1_000).unwrap_or(50) as usize,
-            include_test: query.flag("test").unwrap_or(false),
-            unit: query.text("unit"),
-            request_id: query.text("request_id"),
-            values,
-            rule: query.text("rule"),
-            model: query.text("model"),
-            revision: query.number("revision", 0, u64::MAX),
-            score_min: query.parsed("score_min", "a whole number"),
-            score_max: query.parsed("score_max", "a whole number"),
+        let query = SearchQuery {
+            values: names.iter().filter_map(value_of).collect(),
+            flow: filter.flow,
+            outcome: filter.outcome,
+            reason: filter.reason,
+            since: filter.since,
+            until: filter.until,
+            limit: PAGE_DEFAULT,
+            include_test: filter.test.unwrap_or(false),
+            unit: filter.unit,
+            request_id: filter.request_id,
+            rule: filter.rule,
+            model: filter.model,
+            revision: filter.revision,
+            score_min: filter.score_min,
+            score_max: filter.score_max,
             ..SearchQuery::default()
         };
-        for name in ["unit", "request_id", "rule", "model"] {
-            if query.text(name).is_some_and(|text| text.is_empty()) {
-                query.fault(name, "it is empty: give a value, or leave it out".to_owned());
-            }
-        }
-        if filters.score_min.zip(filters.score_max).is_some_and(|(min, max)| min > max) {
-            query.fault("score_min", "it is above score_max".to_owned());
-        }
-        let label = word(&mut query, "label", &FoundLabel::ALL, FoundLabel::as_str);
-        let scope = word(&mut query, "scope", &SearchScope::ALL, SearchScope::as_str);
-        let search = Search { query: filters, label: label.map(FoundLabel::value), by_rule: false };
-        let asked =
-            Self { caller: caller(request)?, scope: scope.unwrap_or_default(), search, names };
-        Ok((asked, query))
+        let search = Search { query, label: filter.label.map(FoundLabel::value), by_rule: false };
+        Ok(Self {
+            caller: caller(request)?,
+            scope: filter.scope.unwrap_or_default(),
+            search,
+            names,
+        })
     }
 
     /// Checks the search, enters it in the audit if it must be there, and finds its journals.
@@ -217,8 +222,8 @@ impl Asked {
         }
     }
 
-    /// Responds with a page. It joins the JSON that the nodes wrote, and does not parse it.
-    async fn page(mut self, services: &Services, view: View) -> Handled {
+    /// Returns a page. It joins the JSON that the nodes wrote, and does not parse it.
+    async fn page(mut self, services: &Services, view: View) -> HandlerResult<Body> {
         let mut searcher = self.begin(services, view).await?;
         let mut page = searcher.page(&self.search, view).await?;
         // A reader of the newest decisions misses nothing, so only the last page names the time.
@@ -244,9 +249,6 @@ impl Asked {
             body.push_str("],");
         }
         body.push_str(end.trim_start_matches('{'));
-        let mut response = Response::new(Body::from(body));
-        let content_type = HeaderValue::from_static("application/json");
-        response.headers_mut().insert(header::CONTENT_TYPE, content_type);
-        Ok(response)
+        Ok(body.into())
     }
 }

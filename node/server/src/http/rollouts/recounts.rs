@@ -1,23 +1,20 @@
 //! The route `/v1/admin/recount`.
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
+use axum::extract::State;
 use verdict_actors::rollouts::tallies::Recount;
 use verdict_api::{RecountPage, RecountRequest};
 use verdict_journal::Place;
 use verdict_rollouts::proof::PROOF_BYTES_MAX;
 
-use crate::http::problem::{HandlerResult, Problem};
-use crate::http::query::Query;
-use crate::http::{SharedServices, body, json};
+use crate::http::problem::Problem;
+use crate::http::{Handled, Incoming, SharedServices, body, json};
 
 /// Returns one page of a node's recount.
-pub async fn post(
+pub(in crate::http) async fn post(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
-    Query::read(&request).finish()?;
+    request: Incoming<(), RecountRequest>,
+) -> Handled<RecountPage> {
+    request.check_query()?;
     let RecountRequest { node_id, evidence, cursor } =
         body::json(request, 4 * PROOF_BYTES_MAX, &services.http).await?;
     let proof = serde_json::from_value(evidence)

@@ -1,23 +1,22 @@
 //! The routes that read rollouts.
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
+use axum::extract::State;
 use tokio::sync::SemaphorePermit;
+use verdict_api as api;
 use verdict_automation::rollouts::report;
 use verdict_config::Code;
 use verdict_consensus::Log;
 
 use crate::http::admin::{cluster, features};
 use crate::http::problem::{HandlerResult, Problem};
-use crate::http::query::Query;
-use crate::http::{Services, SharedServices, caller, json_with_revision, last_segment};
-
-type Handled = HandlerResult<Response<Body>>;
+use crate::http::{Handled, Incoming, Services, SharedServices, caller, json_with_revision};
 
 /// Lists the rollouts that the caller may see.
-pub async fn list(State(services): SharedServices, request: Request) -> Handled {
-    Query::read(&request).finish()?;
+pub(in crate::http) async fn list(
+    State(services): SharedServices,
+    request: Incoming,
+) -> Handled<api::RolloutList> {
+    request.check_query()?;
     let caller = caller(&request)?;
     let _permits = admit(&services).await?;
     let catalogue = cluster(&services)?.log().catalogue();
@@ -26,8 +25,11 @@ pub async fn list(State(services): SharedServices, request: Request) -> Handled 
 }
 
 /// Returns the ends of all rollouts.
-pub async fn history(State(services): SharedServices, request: Request) -> Handled {
-    Query::read(&request).finish()?;
+pub(in crate::http) async fn history(
+    State(services): SharedServices,
+    request: Incoming,
+) -> Handled<api::RolloutHistory> {
+    request.check_query()?;
     let _permits = admit(&services).await?;
     let catalogue = cluster(&services)?.log().catalogue();
     let revision = catalogue.revision();
@@ -35,9 +37,12 @@ pub async fn history(State(services): SharedServices, request: Request) -> Handl
 }
 
 /// Returns one rollout with its evidence.
-pub async fn get(State(services): SharedServices, request: Request) -> Handled {
-    Query::read(&request).finish()?;
-    let (key, caller) = (last_segment(request.uri())?, caller(&request)?);
+pub(in crate::http) async fn get(
+    State(services): SharedServices,
+    request: Incoming<api::RolloutReportParameters>,
+) -> Handled<api::RolloutReport> {
+    let key = request.parameters()?.key;
+    let caller = caller(&request)?;
     let (cluster, _permits) = (&features(&services)?.automation, admit(&services).await?);
     let catalogue = cluster.log().catalogue();
     let revision = catalogue.revision();

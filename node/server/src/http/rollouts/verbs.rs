@@ -1,10 +1,8 @@
 //! The routes `/v1/rollouts/{key}:{verb}` and `/v1/rollouts/{key}/answers`.
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
+use axum::extract::State;
 use verdict_admin::{AnswerRequest, RolloutRequest};
-use verdict_api::{GateAnswerRequest, ROLLOUT_VERBS, RolloutVerbRequest};
+use verdict_api::{self as api, GateAnswerRequest, ROLLOUT_VERBS, RolloutVerbRequest};
 use verdict_config::definition::RolloutAction;
 use verdict_config::settings::Role;
 use verdict_config::{Code, ObjectKind};
@@ -12,18 +10,18 @@ use verdict_config::{Code, ObjectKind};
 use crate::http::changes::{parse_value, plan_and_propose, require_reason};
 use crate::http::experiments::describe_for_verb;
 use crate::http::problem::{HandlerResult, Problem};
-use crate::http::{Services, SharedServices, body, caller, last_segment};
+use crate::http::{Handled, Incoming, Services, SharedServices, body, caller};
 
 /// The longest answer in bytes. Every key can send one, so the limit of change sets is too high.
 const ANSWER_BYTES_MAX: usize = 8 << 10;
 
 /// Applies a verb as one change set. With `dry_run`, it only reports the effect.
-pub async fn post_verb(
+pub(in crate::http) async fn post_verb(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::RolloutVerbParameters, RolloutVerbRequest>,
+) -> Handled<api::ChangeResponse> {
     let caller = caller(&request)?;
-    let target = last_segment(request.uri())?;
+    let target = request.lenient_parameters()?.key;
     let (key, name) = target.rsplit_once(':').unwrap_or_default();
     let verb = ROLLOUT_VERBS.into_iter().find(|verb| verb.as_str() == name).ok_or_else(|| {
         let verbs = ROLLOUT_VERBS.map(RolloutAction::as_str).join(", :");
@@ -56,16 +54,13 @@ fn require_region(services: &Services, region: &str) -> HandlerResult<()> {
 }
 
 /// Stores the answer to a gate in the rollout's state.
-pub async fn post_answer(
+pub(in crate::http) async fn post_answer(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
+    request: Incoming<api::GateAnswerParameters, GateAnswerRequest>,
+) -> Handled<api::ChangeResponse> {
     let caller = caller(&request)?;
-    let key = request.uri().path().rsplit('/').nth(1).unwrap_or_default().to_owned();
-    let (parts, content) = request.into_parts();
-    body::require_declared_json(&parts.headers)?;
-    let bytes = body::read(&parts.headers, content, ANSWER_BYTES_MAX).await?;
-    let body: GateAnswerRequest = body::parse(&bytes, services.http.json_depth_max)?;
+    let key = request.lenient_parameters()?.key;
+    let body = body::json(request, ANSWER_BYTES_MAX, &services.http).await?;
     require_reason(&body.why)?;
     let dry_run = body.dry_run;
     if dry_run {

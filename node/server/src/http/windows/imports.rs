@@ -1,24 +1,21 @@
 //! The route `/v1/events/{key}`.
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::Response;
+use axum::extract::State;
 use verdict_actors::{EventImport, PastEvent};
-use verdict_api::{ImportRequest, ImportResponse, ImportedEvent, RejectedEvent};
+use verdict_api::{self as api, ImportRequest, ImportResponse, ImportedEvent, RejectedEvent};
 
-use crate::http::decisions::problem_of;
-use crate::http::problem::HandlerResult;
-use crate::http::query::Query;
-use crate::http::{SharedServices, body, caller, json, last_segment};
+use crate::http::runtime_errors::problem_of;
+use crate::http::{Handled, Incoming, SharedServices, body, caller, json};
 
 /// Stores past events of a flow, and counts them in its windows.
-pub async fn post(
+pub(in crate::http) async fn post(
     State(services): SharedServices,
-    request: Request,
-) -> HandlerResult<Response<Body>> {
-    let (caller, flow) = (caller(&request)?, last_segment(request.uri())?);
+    request: Incoming<api::ImportParameters, ImportRequest>,
+) -> Handled<ImportResponse> {
+    let caller = caller(&request)?;
+    let (api::ImportParameters { key: flow }, faults) = request.parameters_and_faults()?;
     caller.require_flow(&flow)?;
-    Query::read(&request).finish()?;
+    faults.finish()?;
     let ImportRequest { events, complete_from } =
         body::json(request, services.http.body_bytes_max, &services.http).await?;
     let events = events.into_iter().map(|event| {
