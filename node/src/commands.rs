@@ -7,6 +7,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use clap_complete::env::{CompleteEnv, Shells};
 use verdict_cli::connect::OverHttp;
@@ -21,6 +22,7 @@ use verdict_config::Fault;
 mod cluster;
 mod decide;
 mod doctor;
+mod groups;
 mod node;
 
 /// Environment variable that a shell sets to request completions.
@@ -35,12 +37,14 @@ const VERSION: &str = concat!(
     ")"
 );
 
+const HELP_WIDTH_MAX: usize = 100;
+
 const EXIT_CODES: &str =
     "Exit codes: 0 done; 1 failed; 2 wrong usage; 3 done, and faults were found.";
 
 /// Decides merchants, payments and messages with rules, models and flags, and explains the result.
 #[derive(Debug, Parser)]
-#[command(name = "verdict", version = VERSION, after_help = EXIT_CODES, max_term_width = 100)]
+#[command(name = "verdict", version = VERSION, after_help = EXIT_CODES, max_term_width = HELP_WIDTH_MAX)]
 pub struct Cli {
     /// Print results as JSON.
     #[arg(long, global = true)]
@@ -211,7 +215,7 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
         }
     }
     let wants_json = arguments.iter().any(|argument| argument == "--json");
-    let cli = match Cli::try_parse_from(arguments) {
+    let cli = match parse(&arguments) {
         Ok(cli) => cli,
         Err(error) => {
             // Help and version are regular results; only wrong usage returns 2.
@@ -249,6 +253,19 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
             ExitCode::from(EXIT_FAULTS)
         }
     }
+}
+
+/// Parses the arguments. Only a request for help pays for the lists of commands by task.
+fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
+    Cli::try_parse_from(arguments).map_err(|error| match error.kind() {
+        ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+            groups::with_headings(Cli::command())
+                .try_get_matches_from(arguments)
+                .err()
+                .unwrap_or(error)
+        }
+        _ => error,
+    })
 }
 
 /// Replaces the standard library's messages about invalid numbers by plain ones.
