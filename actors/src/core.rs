@@ -1,5 +1,6 @@
 //! Shared state of all request paths: the handles of the tree's members and the request options.
 
+use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -106,6 +107,8 @@ pub(crate) struct SharedCore {
     pub rebuilt: moka::sync::Cache<(FlowSource, EvaluationVersion), Arc<[Arc<CompiledFlow>]>>,
     pub tree: Arc<TreeEntry>,
     pub root: ActorRef<SupervisorMessage>,
+    /// The states of jobs in higher crates, one of each type.
+    pub job_states: parking_lot::Mutex<Vec<Arc<dyn Any + Send + Sync>>>,
     pub stale: StaleCheck,
     /// The start of the times of `stale`.
     pub started: Instant,

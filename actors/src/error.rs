@@ -175,7 +175,7 @@ impl RuntimeError {
     }
 
     /// Creates an internal error with the message of another error.
-    pub(crate) fn internal(error: impl std::fmt::Display) -> Self {
+    pub fn internal(error: impl std::fmt::Display) -> Self {
         Self::Internal(error.to_string())
     }
 }

@@ -3,13 +3,12 @@
 //! The crate exposes no actor, channel or session.
 
 mod archive;
-pub mod backtests;
 mod batch;
 mod changes;
 mod experiments;
 mod health;
+pub mod job_access;
 mod journals;
-mod learning;
 mod models;
 mod outcomes;
 mod parts;
@@ -43,14 +42,12 @@ pub use experiments::export::{EventPage, EventQuery};
 pub use experiments::exposures::ExposurePage;
 pub use health::{Readiness, RuntimeStatus};
 pub(crate) use journals::{apply_policy, retention_child};
-pub use learning::sets;
 pub use models::infer::{Inferred, RowError};
 pub use models::inventory::NodeBlobs;
 pub use models::staging::NodeReadiness;
 pub use outcomes::{IdMatch, IdQuery, NOTE_CHARS_MAX, NewOutcomeInput, OwnId, PreparedOutcome};
 pub use parts::{
-    Backtests, Changes, Experiments, Health, Journals, Learning, Models, Outcomes, Records,
-    Regions, Rollouts, Windows,
+    Changes, Experiments, Health, Journals, Models, Outcomes, Records, Regions, Rollouts, Windows,
 };
 pub use records::replay::{Explained, ModelContributions, ReplayReport, Snapshot};
 pub use records::units::{UnitPage, UnitRecord};
@@ -82,7 +79,6 @@ impl DecideOptions {
 #[derive(Clone)]
 pub struct Handle {
     core: Arc<RuntimeCore>,
-    board: Arc<backtests::Board>,
 }
 
 impl std::fmt::Debug for Handle {
@@ -92,8 +88,8 @@ impl std::fmt::Debug for Handle {
 }
 
 impl Handle {
-    pub(crate) fn new(core: Arc<RuntimeCore>) -> Self {
-        Self { core, board: Arc::default() }
+    pub(crate) const fn new(core: Arc<RuntimeCore>) -> Self {
+        Self { core }
     }
 
     /// Decides one request.

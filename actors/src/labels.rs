@@ -52,16 +52,13 @@ impl Truth {
 }
 
 /// Returns the label object that a flow names.
-pub(crate) fn label_of<'a>(
-    state: &'a ServingState,
-    flow: &str,
-) -> Option<&'a Arc<LabelDefinition>> {
+pub fn label_of<'a>(state: &'a ServingState, flow: &str) -> Option<&'a Arc<LabelDefinition>> {
     state.experiments.labels.get(state.flows.get(flow)?.flow.definition().label.as_ref()?)
 }
 
 /// Returns whether a decision is mature. One from the far future was made with a wrong clock, and
 /// must not hold up all later ones.
-pub(crate) fn is_mature(label: &Label, at_ms: i64, now: TimestampMs) -> bool {
+pub fn is_mature(label: &Label, at_ms: i64, now: TimestampMs) -> bool {
     !(-DAY_MS..label.mature_after_ms()).contains(&now.0.saturating_sub(at_ms))
 }
 
@@ -87,16 +84,18 @@ pub(crate) fn retention_warning(
 
 /// A decision, as far as outcomes refer to it.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Subject {
+pub struct Subject {
+    /// The decision.
     pub id: DecisionId,
+    /// The time of its record.
     pub at_ms: i64,
     /// The bytes of the [`UnitId`], little-endian.
     pub unit: Option<u128>,
 }
 
 /// A reader of the outcomes that were in the journal when it was created.
-pub(crate) struct OutcomeReader<'a> {
-    pub journal: &'a Journal,
+pub struct OutcomeReader<'a> {
+    pub(crate) journal: &'a Journal,
     /// The journal with the copies of the outcomes of units.
     own: &'a Journal,
     units: BTreeMap<u128, Rc<[PlacedOutcome]>>,
@@ -115,7 +114,7 @@ impl<'a> OutcomeReader<'a> {
     }
 
     /// Returns the outcomes of a decision and its unit; `None` if the unit is erased. Blocking.
-    pub(crate) fn read(&mut self, subject: Subject) -> Result<Option<Outcomes>, JournalError> {
+    pub fn read(&mut self, subject: Subject) -> Result<Option<Outcomes>, JournalError> {
         let Subject { id, at_ms, unit } = subject;
         let of_unit = match unit {
             Some(unit)
@@ -160,7 +159,7 @@ impl<'a> OutcomeReader<'a> {
 
 /// The outcomes of a decision and of its unit, each sorted by id and receipt.
 #[derive(Default)]
-pub(crate) struct Outcomes {
+pub struct Outcomes {
     at_ms: i64,
     own: Vec<PlacedOutcome>,
     of_unit: Rc<[PlacedOutcome]>,
@@ -195,7 +194,7 @@ impl Outcomes {
 
     /// Returns the label of the mature decision by the outcomes that count, with the outcome that
     /// decided it unless silence did. Among outcomes of one rank, the latest gives the class.
-    pub(crate) fn truth_by(
+    pub fn truth_by(
         &self,
         label: &Label,
         counts: impl Fn(&PlacedOutcome) -> bool + Copy,

@@ -11,6 +11,7 @@
 //! part for each other subject, such as [`Windows`]. Actors handle changes, restarts and compute;
 //! pure functions of the lower crates decide. The crate exposes no actor, channel or session.
 
+pub mod backtests;
 mod core;
 mod decide;
 mod error;
@@ -18,6 +19,7 @@ mod handle;
 pub mod holds;
 pub mod journals;
 pub mod labels;
+pub mod learning;
 pub mod monitoring;
 pub mod observation;
 pub mod outbox;
@@ -36,12 +38,12 @@ pub mod windows;
 pub use decide::Timing;
 pub use error::{RuntimeError, StartError};
 pub use handle::{
-    Backtests, Changes, CopyProgress, DecideOptions, EventImport, EventMark, EventPage, EventQuery,
+    Changes, CopyProgress, DecideOptions, EventImport, EventMark, EventPage, EventQuery,
     Experiments, Explained, ExposurePage, Handle, Health, HomesOfDecisions, IdMatch, IdQuery,
-    ImportResult, Inferred, Journals, KnownEvents, Learning, ModelContributions, Models,
-    NewOutcomeInput, NodeBlobs, NodeReadiness, Outcomes, OwnId, PastEvent, PreparedOutcome,
-    Proposal, Proposed, Readiness, Records, Regions, ReplayReport, Rollback, Rollouts, RowError,
-    RuntimeStatus, Snapshot, WindowParts, Windows, backtests, search, sets,
+    ImportResult, Inferred, Journals, KnownEvents, ModelContributions, Models, NewOutcomeInput,
+    NodeBlobs, NodeReadiness, Outcomes, OwnId, PastEvent, PreparedOutcome, Proposal, Proposed,
+    Readiness, Records, Regions, ReplayReport, Rollback, Rollouts, RowError, RuntimeStatus,
+    Snapshot, WindowParts, Windows, job_access, search,
 };
 pub use handle::{NOTE_CHARS_MAX, UnitPage, UnitRecord, reviews};
 pub use monitoring::descriptions::describe_metrics;

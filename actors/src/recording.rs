@@ -344,7 +344,8 @@ impl Recording {
     }
 }
 
-pub(crate) fn record_error(error: verdict_decisions::RecordError) -> RuntimeError {
+/// Returns the error for a record that cannot be encoded or decoded.
+pub fn record_error(error: verdict_decisions::RecordError) -> RuntimeError {
     RuntimeError::Journal {
         code: error.code(),
         detail: error.to_string(),

@@ -292,6 +292,7 @@ impl Runtime {
             rebuilt: moka::sync::Cache::new(REBUILT_STATES_MAX),
             tree,
             root,
+            job_states: parking_lot::Mutex::default(),
             stale: StaleCheck::default(),
             started: Instant::now(),
         };

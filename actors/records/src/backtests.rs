@@ -7,9 +7,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use verdict_actors::backtests::{
-    BACKTESTS_SINCE, BacktestOrder, Grant, Page, PageQuery, Peers, refusal,
-};
+use verdict_actors::backtests::{BacktestOrder, Grant, refusal};
 use verdict_actors::{Handle, RuntimeError};
 use verdict_backtests::{BACKTESTS_SINCE, Backtests, Page, PageQuery, Peers};
 use verdict_cluster::keys::Caller;
@@ -29,7 +27,7 @@ use crate::handle::Incoming;
 /// Starts a backtest on this node, and returns the job as JSON.
 ///
 /// # Errors
-/// Those of [`verdict_actors::Backtests::start`], or no voter confirms the person's permission.
+/// Those of [`Backtests::start`], or no voter confirms the person's permission.
 pub async fn start(
     cluster: Option<&Records>,
     runtime: &Handle,
@@ -48,7 +46,7 @@ pub async fn start(
         }
     };
     let peers = Members { cluster: cluster.cloned(), sealed, parts, runtime: runtime.clone() };
-    to_json(&runtime.backtests().start(order, Arc::new(peers)).await?)
+    to_json(&Backtests::new(runtime).start(order, Arc::new(peers)).await?)
 }
 
 /// A request about a job.
@@ -92,7 +90,7 @@ fn call_here(
     grant: &Grant,
     reader: Option<u64>,
 ) -> Result<Vec<u8>, ClusterError> {
-    let backtests = runtime.backtests();
+    let backtests = Backtests::new(runtime);
     match call {
         JobCall::Status => to_json(&backtests.status(id, grant, reader)?),
         JobCall::Cancel => to_json(&backtests.cancel(id, grant, reader)?),
@@ -234,9 +232,9 @@ impl Topic for BacktestRequest {
             return Err(ClusterError::new(Code::PeerUnreachable, detail, true));
         }
         Ok(match self {
-            Self::Page { query, .. } => {
-                BacktestResponse::Page(runtime.backtests().serve_page(query, &grant, from).await?)
-            }
+            Self::Page { query, .. } => BacktestResponse::Page(
+                Backtests::new(runtime).serve_page(query, &grant, from).await?,
+            ),
             Self::Job { id, call, .. } => {
                 BacktestResponse::Json(call_here(runtime, &id, call, &grant, Some(from))?)
             }

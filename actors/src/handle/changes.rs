@@ -299,7 +299,7 @@ fn check_change(core: &RuntimeCore, change_set: ChangeSet) -> (CheckReport, Acti
     }
     if change_set.restores.is_none() && report.faults.is_empty() {
         report.faults = check_ways_back(&catalogue, &serving, &change_set.changes);
-        report.faults.extend(crate::handle::learning::checks::check(&catalogue, &change_set));
+        report.faults.extend(crate::learning::checks::check(&catalogue, &change_set));
     }
     (report, activation)
 }
@@ -371,7 +371,7 @@ fn young_windows(
 }
 
 /// Scorer for flow tests and backtests that uses this node's models.
-pub(super) struct NodeModels<'a>(pub &'a Inference);
+pub struct NodeModels<'a>(pub(super) &'a Inference);
 
 impl TestScorer for NodeModels<'_> {
     fn score(&self, call: &ModelCall) -> Result<ModelScores, String> {

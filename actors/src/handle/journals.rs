@@ -122,13 +122,12 @@ impl Journals<'_> {
     /// # Errors
     /// This node has no such journal, or cannot open it.
     pub async fn open(self, id: JournalId) -> Result<Handle, RuntimeError> {
-        let board = Arc::clone(&self.handle.board);
         let open = move |core: &RuntimeCore| {
             let journal = core.journals.find(id)?;
             let core =
                 RuntimeCore { recording: Recording { journal }, shared: Arc::clone(&core.shared) };
             apply_policy(&core);
-            Ok(Handle { core: Arc::new(core), board })
+            Ok(Handle::new(Arc::new(core)))
         };
         self.handle.blocking("journal", open).await
     }

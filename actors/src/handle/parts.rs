@@ -25,12 +25,11 @@ macro_rules! parts {
 }
 
 parts! {
-    backtests -> Backtests: "backtests on the records of all nodes",
     changes -> Changes: "planning, checking and proposing change sets",
     experiments -> Experiments: "exposures, and the events of units",
     health -> Health: "readiness, staleness and status",
+    job_access -> JobAccess: "jobs in higher crates that read a journal",
     journals -> Journals: "the journals of this node: its own, inherited ones and copies",
-    learning -> Learning: "training sets",
     models -> Models: "models and other blobs: staging, inference, suites and repair",
     outcomes -> Outcomes: "outcomes and erasures",
     records -> Records: "stored decisions: explanations, replays, searches and exports",

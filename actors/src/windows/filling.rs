@@ -42,7 +42,8 @@ use coverage::{COMPLETE, Coverages, FILLING};
 use imported::FirstDecisions;
 use ledger::Statement;
 pub(crate) use plan::Plan;
-pub(crate) use scan::{Sources, is_decided_again};
+pub(crate) use scan::Sources;
+pub use scan::is_decided_again;
 
 /// Interval between two looks at the coverage while a change waits.
 const WAIT_INTERVAL: Duration = Duration::from_millis(1);

@@ -17,11 +17,12 @@ use verdict_journal::{DecisionId, Journal, JournalError, LabelTarget, NewWindowE
 
 /// The events that one value of a decision's label adds to windows.
 #[derive(Debug)]
-pub(crate) struct LabelEvents {
+pub struct LabelEvents {
     /// The id under which the journal stores them.
     pub once: u128,
     /// The position of the outcome that brought the value.
     pub outcome: usize,
+    /// The events.
     pub events: Vec<WindowEvent>,
 }
 
@@ -36,10 +37,10 @@ impl LabelEvents {
 }
 
 /// An outcome of a decision, with the time of its observation.
-pub(crate) type TimedOutcome = (TimestampMs, OutcomeEvent);
+pub type TimedOutcome = (TimestampMs, OutcomeEvent);
 
 /// Returns the stored outcomes that name a decision, in the order of their arrival. Blocking.
-pub(crate) fn stored_outcomes(
+pub fn stored_outcomes(
     journal: &Journal,
     id: DecisionId,
 ) -> Result<Vec<TimedOutcome>, JournalError> {
@@ -48,7 +49,7 @@ pub(crate) fn stored_outcomes(
 }
 
 /// Returns the events that a decision's outcomes add to the windows of the reading flows.
-pub(crate) fn label_events(
+pub fn label_events(
     readers: &[Arc<CompiledFlow>],
     id: DecisionId,
     record: &DecisionRecord,
@@ -84,7 +85,7 @@ pub(crate) fn collect_events(
 
 /// Returns each value that a label takes, with the position and time of the outcome that first
 /// brings it.
-pub(crate) fn arrivals(
+pub fn arrivals(
     definition: &LabelDefinition,
     outcomes: &[TimedOutcome],
 ) -> Vec<(usize, LabelValue, TimestampMs)> {

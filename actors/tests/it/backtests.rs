@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use serde_json::json;
-use verdict_actors::backtests::{
-    BacktestOrder, Grant, Page, PageQuery, Peers, Period, Question, refusal,
-};
+use verdict_actors::backtests::{BacktestOrder, Grant, Period, Question, refusal};
 use verdict_actors::{Handle, RuntimeError};
+use verdict_backtests::{Backtests, Page, PageQuery, Peers};
 use verdict_config::{Code, TimestampMs};
 use verdict_consensus::Change;
 use verdict_history::backtest::BacktestOptions;
@@ -37,7 +36,7 @@ impl Peers for Other {
         Box::pin(async move {
             match self {
                 Self::Serving(handle) => {
-                    handle.backtests().serve_page(query, &grant(true), 1).await
+                    Backtests::new(handle).serve_page(query, &grant(true), 1).await
                 }
                 Self::Silent => std::future::pending().await,
                 Self::Absent | Self::Away => Err(refusal(Code::PeerUnreachable, "node 2 is away")),
@@ -65,8 +64,8 @@ fn compare(draft: Vec<Change>) -> BacktestOrder {
 }
 
 async fn run(handle: &Handle, order: BacktestOrder, other: Other) -> BacktestJob {
-    let id = handle.backtests().start(order, Arc::new(other)).await.unwrap().id;
-    let status = || handle.backtests().status(&id, &grant(true), None).unwrap();
+    let id = Backtests::new(handle).start(order, Arc::new(other)).await.unwrap().id;
+    let status = || Backtests::new(handle).status(&id, &grant(true), None).unwrap();
     until("the end of the backtest", || status().state.has_ended()).await;
     status()
 }
@@ -94,7 +93,7 @@ async fn a_new_window_is_warm_and_counts_all_nodes_but_no_test() {
     let result = job.report.as_ref().unwrap_or_else(|| panic!("{job:?}"));
     assert_eq!((result.decisions, result.total.positives), (2, 1));
     assert!(result.notes.iter().any(|note| note.contains("erased: 1")), "{:?}", result.notes);
-    let page = here.backtests().rows(&job.id, 0, &grant(false), None).unwrap();
+    let page = Backtests::new(here).rows(&job.id, 0, &grant(false), None).unwrap();
     let outcomes: Vec<_> =
         page.rows.iter().map(|row| json!([row["amount"], row["outcome"] == "review"])).collect();
     assert_eq!(outcomes, [json!([3, true]), json!([4, false])]);
@@ -110,7 +109,7 @@ async fn a_new_window_is_warm_and_counts_all_nodes_but_no_test() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_draft_must_compile_and_keep_to_the_grant() {
     let node = shop(1).await;
-    let backtests = node.handle.backtests();
+    let backtests = Backtests::new(&node.handle);
     let refused = async |order| backtests.start(order, Arc::new(Other::Absent)).await.unwrap_err();
     let faults = refused(compare(vec![rules("amont > 1")])).await.faults();
     assert!(faults[0].path.ends_with("guards.rules[1].when"), "{faults:?}");
@@ -133,7 +132,7 @@ async fn a_draft_must_compile_and_keep_to_the_grant() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn jobs_are_bounded_and_end_by_cancel_or_with_an_absent_member() {
     let node = shop(1).await;
-    let backtests = node.handle.backtests();
+    let backtests = Backtests::new(&node.handle);
     let start = || backtests.start(compare(Vec::new()), Arc::new(Other::Silent));
     let mut ids = Vec::new();
     for _ in 0..4 {
@@ -175,6 +174,6 @@ async fn blame_and_recall_compute_a_window_that_a_revision_removed() {
             .await;
     let recall = job.recall.unwrap();
     assert_eq!((recall.decisions, recall.changed, recall.amount), (2, 1, Some(2.0)));
-    let page = handle.backtests().rows(&job.id, 0, &grant(false), None).unwrap();
+    let page = Backtests::new(handle).rows(&job.id, 0, &grant(false), None).unwrap();
     assert_eq!(page.rows[0]["decision_id"], altered);
 }

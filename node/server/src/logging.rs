@@ -89,6 +89,7 @@ const MOVED: &[(&str, &[&str])] = &[
             "verdict_compiler",
             "verdict_inference",
             "verdict_journal",
+            "verdict_sets",
             "verdict_supervision",
         ],
     ),

@@ -35,8 +35,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     (
         "actors",
         "backoff blobs compiler config consensus decisions drift engines experiments history \
-         inference journal learning monitoring rollouts rules store suites supervision training \
-         windows",
+         inference journal monitoring rollouts rules store suites supervision training windows",
     ),
     ("admin", "api config consensus disk"),
     ("alerts", "config outbound"),
@@ -58,7 +57,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     (
         "automation",
         "actors alerts api blobs cluster compiler config consensus experiment-runs experiments \
-         jobs journal learning monitoring rollouts suites supervision",
+         jobs journal learning monitoring rollouts sets suites supervision",
     ),
     ("experiment-runs", "actors api cluster config consensus experiments journal rows supervision"),
     (
@@ -68,9 +67,14 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ),
     (
         "records",
-        "actors alerts api backoff blobs cluster config consensus decisions experiment-runs \
-         experiments journal rows store supervision windows",
+        "actors alerts api backoff backtests blobs cluster config consensus decisions \
+         experiment-runs experiments journal rows store supervision windows",
     ),
+    (
+        "backtests",
+        "actors compiler config consensus decisions experiments history journal supervision",
+    ),
+    ("sets", "actors config consensus decisions experiments journal learning rules supervision"),
     (
         "cli",
         "actors admin api cluster compiler config consensus decisions disk drift engines \
@@ -127,6 +131,7 @@ const RESTRICTED_LIBRARIES: &[(&str, &[&str])] = &[
             "records",
             "automation",
             "people",
+            "backtests",
             "server",
             "cli",
             "node",

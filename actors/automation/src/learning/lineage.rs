@@ -15,6 +15,7 @@ use verdict_consensus::Catalogue;
 use verdict_consensus::learning::{
     model_with_hash, read_job, read_lineage, read_lineages, read_validation, resolve_version,
 };
+use verdict_sets::TrainingSets;
 use verdict_supervision::clock;
 
 use crate::learning::jobs::plan_error;
@@ -51,7 +52,7 @@ pub async fn of_unit(
     catalogue: Arc<Catalogue>,
     unit: &str,
 ) -> Result<LineageReport, ClusterError> {
-    let unit = runtime.learning().unit_hash(unit).ok_or_else(|| {
+    let unit = TrainingSets::new(runtime).unit_hash(unit).ok_or_else(|| {
         let detail = "The cluster has no key for units yet: upgrade every node first.";
         ClusterError::new(Code::JobState, detail, true)
     })?;

@@ -11,7 +11,6 @@ use std::time::Duration;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use verdict_actors::placement::regions_of_flow;
-use verdict_actors::sets::{Journals, OlderPage, Page, PageRequest, SetError};
 use verdict_cluster::ClusterError;
 use verdict_cluster::reading::{AskPart, Part};
 use verdict_cluster::topic::{OlderForm, Senders, Topic};
@@ -22,6 +21,7 @@ use verdict_consensus::{Catalogue, LEARNING_SINCE, Log};
 use verdict_experiments::event::TextHash;
 use verdict_journal::JournalId;
 use verdict_learning::set::TrainingSet;
+use verdict_sets::{Journals, OlderPage, Page, PageRequest, SetError, TrainingSets};
 use verdict_supervision::clock;
 
 use crate::handle::{Agent, Incoming};
@@ -49,7 +49,7 @@ pub fn plan_query(
     champion: &ModelManifest,
     as_of: TimestampMs,
 ) -> Result<SetQuery, ClusterError> {
-    Ok(verdict_actors::sets::plan_query(catalogue, definition, champion, as_of)?)
+    verdict_sets::plan_query(catalogue, definition, champion, as_of).map_err(cluster_error)
 }
 
 /// Builds the set of a running job of this node from the journals in its flow's regions.
@@ -105,7 +105,7 @@ pub async fn store(
     bytes_max: u64,
 ) -> Result<(), ClusterError> {
     let set = Arc::new(set.clone());
-    agent.runtime.learning().store_set(folder, set, bytes_max).await.map_err(cluster_error)
+    TrainingSets::new(&agent.runtime).store_set(folder, set, bytes_max).await.map_err(cluster_error)
 }
 
 /// Reads the set of a folder. Returns `None` if it is absent or corrupted, or if one of its units
@@ -117,13 +117,13 @@ pub async fn load(agent: &Agent, folder: &Path) -> Result<Option<TrainingSet>, C
     if !agent.cluster.may_read() {
         return Err(not_ready("the node is still starting"));
     }
-    agent.runtime.learning().load_set(folder).await.map_err(cluster_error)
+    TrainingSets::new(&agent.runtime).load_set(folder).await.map_err(cluster_error)
 }
 
 /// Returns the key for the checkpoints of a job on this node. It is the same after a restart.
 #[must_use]
 pub fn checkpoint_key(agent: &Agent, job_id: &str) -> [u8; 32] {
-    agent.runtime.learning().checkpoint_key(job_id)
+    TrainingSets::new(&agent.runtime).checkpoint_key(job_id)
 }
 
 fn not_ready(reason: &str) -> ClusterError {
@@ -173,7 +173,7 @@ impl Members<'_> {
             }
         }
         let keys: Vec<u64> = self.parts.iter().map(|part| part.key()).collect();
-        self.agent.runtime.learning().gather_set(query, &keys, self).await
+        TrainingSets::new(&self.agent.runtime).gather_set(query, &keys, self).await
     }
 }
 
@@ -260,8 +260,7 @@ impl Topic for SetRequest {
         Ok(match self.step {
             Step::Page(request) => {
                 let is_older = self.query.computed.is_none();
-                let page = runtime
-                    .learning()
+                let page = TrainingSets::new(runtime)
                     .read_set_page(self.query, request)
                     .await
                     .map_err(cluster_error)?;

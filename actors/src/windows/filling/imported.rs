@@ -18,7 +18,7 @@ use verdict_journal::{
 use crate::windows::labels::{LabelEvents, TimedOutcome, collect_events};
 
 /// Returns the name under which the journal stores the imported events of a flow.
-pub(crate) fn import_flow(flow: &str) -> String {
+pub fn import_flow(flow: &str) -> String {
     format!("{IMPORT_PREFIX}{flow}")
 }
 
@@ -50,10 +50,14 @@ impl FirstDecisions {
 
 /// An imported event. Its JSON is the open part of its record.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct ImportedRow {
+pub struct ImportedRow {
+    /// Its time.
     pub at: TimestampMs,
+    /// The outcome that it had.
     pub outcome: Option<Outcome>,
+    /// The label that came with it, and when that became known.
     pub label: Option<(LabelValue, TimestampMs)>,
+    /// Its fields.
     pub input: Map<String, Json>,
     /// The names of the fields in the sensitive part.
     pub hidden: Vec<String>,
@@ -70,7 +74,7 @@ impl ImportedRow {
     }
 
     /// Reads a record. The row of an erased unit lacks its sensitive fields.
-    pub(crate) fn decode(stored: &StoredRecord) -> Option<Self> {
+    pub fn decode(stored: &StoredRecord) -> Option<Self> {
         let mut row: Self = serde_json::from_slice(&stored.open).ok()?;
         if let Sensitive::Plain(hidden) = &stored.sensitive {
             row.input.extend(serde_json::from_slice::<Map<_, _>>(hidden).ok()?);
@@ -79,7 +83,7 @@ impl ImportedRow {
     }
 
     /// Returns the events that this row of `flow` and its label add to the windows of a reader.
-    pub(crate) fn events(&self, reader: &CompiledFlow, flow: &str) -> Vec<WindowEvent> {
+    pub fn events(&self, reader: &CompiledFlow, flow: &str) -> Vec<WindowEvent> {
         let (input, as_of, outcome) = (&self.input, self.at, self.outcome);
         let decision = CountedDecision { flow, input, as_of, outcome, label: None };
         let mut events = reader.window_events_of(&decision);
@@ -103,7 +107,7 @@ impl ImportedRow {
 
 /// Returns the events that the outcomes of an imported row of `flow` add. The row's record has
 /// counted the label that came with it.
-pub(crate) fn imported_label_events(
+pub fn imported_label_events(
     readers: &[Arc<CompiledFlow>],
     id: DecisionId,
     flow: &str,

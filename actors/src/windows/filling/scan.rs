@@ -389,7 +389,7 @@ fn judge_field(
 }
 
 /// Returns whether a decision repeated a request that another node had decided.
-pub(crate) fn is_decided_again(record: &OpenRecord) -> bool {
+pub fn is_decided_again(record: &OpenRecord) -> bool {
     #[derive(serde::Deserialize)]
     struct Marks {
         degraded: Vec<String>,

@@ -1,11 +1,11 @@
 //! Tests of windows and features as columns of sets and exports, and of imported events as rows.
 
 use serde_json::{Value as Json, json};
-use verdict_actors::sets::plan_query;
 use verdict_actors::{EventImport, Handle, PastEvent};
 use verdict_config::model::{ColumnKind, ModelColumn};
 use verdict_config::{Code, TimestampMs};
 use verdict_learning::set::TrainingSet;
+use verdict_sets::plan_query;
 
 use super::fixture::*;
 use crate::models::model_object;

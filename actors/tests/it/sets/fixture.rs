@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde_json::{Value as Json, json};
-use verdict_actors::sets::{Journals, OlderPage, Page, PageRequest, SetError, plan_query};
 use verdict_actors::{Handle, NewOutcomeInput, Runtime, RuntimeOptions};
 use verdict_config::definition::SetQuery;
 use verdict_config::model::ModelValue;
 use verdict_config::{ObjectKind, TimestampMs};
 use verdict_consensus::{Change, MemoryLog};
 use verdict_learning::set::TrainingSet;
+use verdict_sets::{Journals, OlderPage, Page, PageRequest, SetError, TrainingSets, plan_query};
 
 use crate::models::{TestLoader, model, model_object};
 use crate::support::{Node, decide, now, propose, put, request};
@@ -132,10 +132,8 @@ impl Journals for Nodes<'_> {
     ) -> Result<Page, SetError> {
         let is_older = query.computed.is_none();
         let query = serde_json::from_str(&serde_json::to_string(query).unwrap()).unwrap();
-        let page = self.0[usize::try_from(node).unwrap() - 1]
-            .learning()
-            .read_set_page(query, request)
-            .await?;
+        let handle = self.0[usize::try_from(node).unwrap() - 1];
+        let page = TrainingSets::new(handle).read_set_page(query, request).await?;
         let page = if is_older { OlderPage::from(page).into() } else { page };
         let bytes = bincode::serde::encode_to_vec(page, bincode::config::standard()).unwrap();
         Ok(bincode::serde::decode_from_slice(&bytes, bincode::config::standard()).unwrap().0)
@@ -149,7 +147,7 @@ pub async fn gather_from(
     query: &SetQuery,
 ) -> Result<TrainingSet, SetError> {
     let keys: Vec<u64> = order.iter().map(|node| u64::from(*node)).collect();
-    nodes[0].learning().gather_set(query, &keys, &Nodes(nodes)).await
+    TrainingSets::new(nodes[0]).gather_set(query, &keys, &Nodes(nodes)).await
 }
 
 pub async fn gather(handle: &Handle, query: &SetQuery) -> TrainingSet {

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 use verdict_config::{Code, ObjectKind};
+use verdict_sets::TrainingSets;
 
 use super::fixture::*;
 use crate::support::{decide, put, request};
@@ -46,8 +47,8 @@ async fn pages_and_segments_lose_and_repeat_no_decision() {
     assert!(newest.rows == set.rows[250..]);
     assert_eq!(left_out(&newest), json!({"beyond_rows_max": 250}));
     let folder = node.folder.path().join("job");
-    node.handle.learning().store_set(&folder, set.clone().into(), u64::MAX).await.unwrap();
-    assert!(node.handle.learning().load_set(&folder).await.unwrap() == Some(set));
+    TrainingSets::new(&node.handle).store_set(&folder, set.clone().into(), u64::MAX).await.unwrap();
+    assert!(TrainingSets::new(&node.handle).load_set(&folder).await.unwrap() == Some(set));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde_json::json;
 use verdict_config::Code;
+use verdict_sets::TrainingSets;
 
 use super::fixture::*;
 use crate::support::{TIMEOUT, restart};
@@ -53,21 +54,21 @@ async fn an_erasure_ends_a_stored_set_and_is_absent_from_the_next() {
     let query = plan(nodes[0], json!({"gates": {"slices": ["holder"]}})).await.unwrap();
     let set = Arc::new(gather_from(&nodes, &[1, 2], &query).await.unwrap());
     let folder = trainer.folder.path().join("job");
-    nodes[0].learning().store_set(&folder, Arc::clone(&set), 1 << 20).await.unwrap();
+    TrainingSets::new(nodes[0]).store_set(&folder, Arc::clone(&set), 1 << 20).await.unwrap();
     let bytes = String::from_utf8_lossy(&std::fs::read(folder.join("set")).unwrap()).into_owned();
     assert!(!bytes.contains("Lovelace") && !bytes.contains("holder"));
-    let key = nodes[0].learning().checkpoint_key("job");
+    let key = TrainingSets::new(nodes[0]).checkpoint_key("job");
     assert!(
-        key != nodes[0].learning().checkpoint_key("other")
-            && key != nodes[1].learning().checkpoint_key("job")
+        key != TrainingSets::new(nodes[0]).checkpoint_key("other")
+            && key != TrainingSets::new(nodes[1]).checkpoint_key("job")
     );
-    assert_eq!(nodes[1].learning().load_set(&copy_of(&folder)).await.unwrap(), None);
+    assert_eq!(TrainingSets::new(nodes[1]).load_set(&copy_of(&folder)).await.unwrap(), None);
 
     trainer.handle.drain(TIMEOUT).await;
     let trainer = restart(trainer).await;
     let nodes = [&trainer.handle, &other.handle];
-    assert_eq!(nodes[0].learning().checkpoint_key("job"), key);
-    assert_eq!(nodes[0].learning().load_set(&folder).await.unwrap().as_ref(), Some(&*set));
+    assert_eq!(TrainingSets::new(nodes[0]).checkpoint_key("job"), key);
+    assert_eq!(TrainingSets::new(nodes[0]).load_set(&folder).await.unwrap().as_ref(), Some(&*set));
     assert_eq!(nodes[0].health().status().journal.units, 3);
     nodes[0].outcomes().erase_unit("a").await.unwrap();
     assert_eq!(
@@ -75,9 +76,11 @@ async fn an_erasure_ends_a_stored_set_and_is_absent_from_the_next() {
         2,
         "the key of the unit's cells is destroyed"
     );
-    assert_eq!(nodes[0].learning().load_set(&folder).await.unwrap(), None);
-    let error =
-        nodes[0].learning().store_set(&folder, Arc::clone(&set), 1 << 20).await.unwrap_err();
+    assert_eq!(TrainingSets::new(nodes[0]).load_set(&folder).await.unwrap(), None);
+    let error = TrainingSets::new(nodes[0])
+        .store_set(&folder, Arc::clone(&set), 1 << 20)
+        .await
+        .unwrap_err();
     assert_eq!((error.code, nodes[0].health().status().journal.units), (Code::UnitErased, 2));
     assert!(!folder.join("set").exists());
 
@@ -87,9 +90,9 @@ async fn an_erasure_ends_a_stored_set_and_is_absent_from_the_next() {
     assert_eq!((column(&next, 0), left_out(&next)), (json!([3]), json!({"erased": 2})));
     trainer.handle.drain(TIMEOUT).await;
     let trainer = restart(trainer).await;
-    let erased = trainer.handle.learning().erased_since(query.as_of);
+    let erased = TrainingSets::new(&trainer.handle).erased_since(query.as_of);
     assert_eq!(erased.iter().map(|entry| Some(entry.0)).collect::<Vec<_>>(), [set.rows[0].unit]);
-    assert_eq!(trainer.handle.learning().erased_since(boundary().await), []);
+    assert_eq!(TrainingSets::new(&trainer.handle).erased_since(boundary().await), []);
 }
 
 fn copy_of(folder: &std::path::Path) -> std::path::PathBuf {
@@ -105,17 +108,18 @@ async fn a_file_is_bounded_and_never_read_in_part() {
     pay_labelled(&node.handle, json!({"card": "a", "amount": 1})).await;
     let set = Arc::new(build(&node.handle, json!({})).await);
     let (folder, handle) = (node.folder.path().join("job"), &node.handle);
-    assert_eq!(handle.learning().load_set(&folder).await.unwrap(), None);
-    let error = handle.learning().store_set(&folder, Arc::clone(&set), 100).await.unwrap_err();
+    assert_eq!(TrainingSets::new(handle).load_set(&folder).await.unwrap(), None);
+    let error =
+        TrainingSets::new(handle).store_set(&folder, Arc::clone(&set), 100).await.unwrap_err();
     assert_eq!((error.code, folder.join("set").exists()), (Code::JobLimit, false));
-    handle.learning().store_set(&folder, set, 1 << 20).await.unwrap();
+    TrainingSets::new(handle).store_set(&folder, set, 1 << 20).await.unwrap();
     let whole = std::fs::read(folder.join("set")).unwrap();
     for position in (0..whole.len()).step_by(7) {
         let mut flipped = whole.clone();
         flipped[position] ^= 0x80;
         for bytes in [&whole[..position], &flipped[..]] {
             std::fs::write(folder.join("set"), bytes).unwrap();
-            assert_eq!(handle.learning().load_set(&folder).await.unwrap(), None);
+            assert_eq!(TrainingSets::new(handle).load_set(&folder).await.unwrap(), None);
         }
     }
 }

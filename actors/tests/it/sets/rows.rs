@@ -5,6 +5,7 @@ use verdict_actors::NewOutcomeInput;
 use verdict_config::{Code, ObjectKind};
 use verdict_decisions::DecideRequest;
 use verdict_journal::{OutcomeState, Place};
+use verdict_sets::TrainingSets;
 
 use super::fixture::*;
 use crate::models::model;
@@ -25,7 +26,7 @@ async fn a_query_gives_the_same_rows_whatever_happens_later() {
     assert_eq!((column(&set, 0), labels(&set)), (json!([10, null]), vec!["good", "bad"]));
     assert_eq!(left_out(&set), json!({"unlabelled": 1}));
     assert_eq!(json!(set.manifest.labels), json!({"bad": 1, "good": 1}));
-    assert_eq!(set.rows[0].unit, handle.learning().unit_hash("a"));
+    assert_eq!(set.rows[0].unit, TrainingSets::new(handle).unit_hash("a"));
 
     report(handle, review(&first, "fraud")).await;
     report(handle, review(&late, "fine")).await;

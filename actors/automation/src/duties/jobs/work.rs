@@ -14,6 +14,7 @@ use verdict_consensus::learning::{manifest_name, model_with_hash, read_lineage};
 use verdict_jobs::{Event, JobError, JobProcess, Limits, Order, Output};
 use verdict_learning::Task;
 use verdict_learning::set::TrainingSet;
+use verdict_sets::TrainingSets;
 
 use crate::handle::Agent;
 use crate::learning::job_board::{JobBoard, JobOutcome};
@@ -158,7 +159,7 @@ impl Attempt<'_> {
     ) -> &'static str {
         let (as_of, mut checked) = (set.manifest.query.as_of, 0);
         loop {
-            let erased = self.agent.runtime.learning().erased_since(as_of);
+            let erased = TrainingSets::new(&self.agent.runtime).erased_since(as_of);
             if erased.iter().any(|(unit, at)| *at >= as_of && units.rows_of(*unit) > 0) {
                 return "a unit of the set was erased";
             }

@@ -7,6 +7,7 @@ use verdict_cluster::ClusterError;
 use verdict_config::definition::Lineage;
 use verdict_config::{ObjectKind, TimestampMs};
 use verdict_consensus::learning::{model_with_hash, put, read_lineages};
+use verdict_sets::TrainingSets;
 
 use super::Round;
 use crate::learning::lineage::units::Units;
@@ -31,7 +32,7 @@ impl Count {
             Some((erased.len(), erased.iter().map(|(_, at)| *at).max(), changed))
         };
         if changed.is_none()
-            || self.seen == state(&round.runtime.learning().erased_since(self.since))
+            || self.seen == state(&TrainingSets::new(round.runtime).erased_since(self.since))
         {
             return Ok(());
         }
@@ -39,7 +40,7 @@ impl Count {
         let lineages = compute(move || read_lineages(&catalogue).collect::<Vec<_>>()).await?;
         self.since =
             lineages.iter().map(|(_, it)| it.manifest.query.as_of).min().unwrap_or_default();
-        let erased = round.runtime.learning().erased_since(self.since);
+        let erased = TrainingSets::new(round.runtime).erased_since(self.since);
         self.counted.retain(|hash, _| lineages.iter().any(|(known, _)| known == hash));
         let mut is_complete = true;
         for (hash, lineage) in lineages {

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use verdict_actors::job_access::JobAccess;
+use verdict_actors::learning::hash_computed;
 use verdict_config::Code;
 use verdict_config::definition::{SetManifest, SetQuery, SetSource};
 use verdict_config::model::{ColumnKind, ModelColumn, ModelValue};
@@ -10,16 +12,15 @@ use verdict_experiments::event::UnitId;
 use verdict_journal::{JournalId, Place};
 use verdict_learning::set::TrainingSet;
 
-use super::backfill::Backfill;
-use super::columns::Columns;
-use super::file::content_hash;
-use super::pages::{DraftRow, Page, PageRequest};
-use super::query::hash_computed;
-use super::selection::Selection;
-use super::tables::Table;
-use super::{LeftOut, SetError, is_erased};
-use crate::core::RuntimeCore;
-use crate::handle::parts::Learning;
+use crate::backfill::Backfill;
+use crate::columns::Columns;
+use crate::error::SetError;
+use crate::file::content_hash;
+use crate::left_out::{LeftOut, is_erased};
+use crate::pages::{DraftRow, Page, PageRequest};
+use crate::selection::Selection;
+use crate::sets::TrainingSets;
+use crate::tables::Table;
 
 /// The most bytes of a set in memory.
 const SET_BYTES_MAX: usize = 512 << 20;
@@ -28,7 +29,7 @@ const PAGES_MAX: usize = 1 << 20;
 
 /// The journals from which a set is gathered. The low 16 bits of a key are the node that decided.
 pub trait Journals: Sync {
-    /// Returns what [`crate::Learning::read_set_page`] returns for a journal.
+    /// Returns what [`TrainingSets::read_set_page`] returns for a journal.
     fn read_page(
         &self,
         key: u64,
@@ -37,7 +38,7 @@ pub trait Journals: Sync {
     ) -> impl Future<Output = Result<Page, SetError>> + Send;
 }
 
-impl Learning<'_> {
+impl TrainingSets<'_> {
     /// Builds a set from the journals with some keys, one after the other.
     ///
     /// # Errors
@@ -57,11 +58,11 @@ impl Learning<'_> {
         let keys = query.data.files.iter().filter_map(|file| file.key.clone());
         asked.columns.extend(keys.map(|name| ModelColumn { name, kind: ColumnKind::Category }));
         // Members must agree with this node. A rebuild may follow the change of another window.
-        let state = self.core.serving.state();
+        let state = self.access.serving();
         if let Some((hash, served)) = asked.computed.as_mut().zip(state.flows.get(&query.flow)) {
             *hash = hash_computed(served.flow.definition());
         }
-        let columns = Columns::find(self.core, &asked)?;
+        let columns = Columns::find(self.access, &asked)?;
         let mut gathering = Gathering { query: &asked, journals, selection: Selection::new(query) };
         for &key in journal_keys {
             gathering.add_rows(key, false).await?;
@@ -75,10 +76,10 @@ impl Learning<'_> {
         }
         let nodes: Vec<u16> = journal_keys.iter().map(|key| JournalId(*key).node()).collect();
         let (mut selection, query) = (gathering.selection, query.clone());
-        self.set_work(move |core| {
+        self.set_work(move |access| {
             backfill.finish(&query, &columns, &mut selection);
-            let selection = add_tables(core, &columns.flow, &query, selection)?;
-            Ok(finish(core, query, &columns, &nodes, selection))
+            let selection = add_tables(access, &columns.flow, &query, selection)?;
+            Ok(finish(access, query, &columns, &nodes, selection))
         })
         .await
     }
@@ -167,12 +168,12 @@ fn check_size(selection: &Selection) -> Result<(), SetError> {
 
 /// Joins the tables with a key, and then adds the rows of the others.
 fn add_tables(
-    core: &RuntimeCore,
+    access: JobAccess<'_>,
     flow: &CompiledFlow,
     query: &SetQuery,
     mut selection: Selection,
 ) -> Result<Selection, SetError> {
-    let (catalogue, files) = (core.log.catalogue(), &query.data.files);
+    let (catalogue, files) = (access.log().catalogue(), &query.data.files);
     for (key_cell, file) in (query.columns.len()..).zip(files.iter().filter(|it| it.key.is_some()))
     {
         let rows = selection.rows.values_mut().map(|(_, draft)| draft);
@@ -181,13 +182,13 @@ fn add_tables(
         selection.bytes = selection.rows.values().map(|(_, draft)| draft.bytes()).sum();
         check_size(&selection)?;
     }
-    let unit_key = core.log.unit_key();
+    let unit_key = access.log().unit_key();
     let hash_unit = |unit: &str| Some(u128::from_le_bytes(UnitId::new(&unit_key?, unit).0));
     for (number, file) in files.iter().enumerate().filter(|(_, file)| file.label.is_some()) {
         let table = Table::read(&catalogue, query, file)?;
         for row in table.rows(query, number, (flow.definition().unit.as_deref(), hash_unit))? {
             let row = row?;
-            if is_erased(&core.recording.journal, &row) {
+            if is_erased(access.journal(), &row) {
                 selection.count(LeftOut::Erased, 1);
                 continue;
             }
@@ -199,7 +200,7 @@ fn add_tables(
 }
 
 fn finish(
-    core: &RuntimeCore,
+    access: JobAccess<'_>,
     query: SetQuery,
     columns: &Columns,
     nodes: &[u16],
@@ -209,7 +210,7 @@ fn finish(
     let mut rows = Vec::with_capacity(selection.rows.len());
     for (node, DraftRow { mut row, .. }) in std::mem::take(&mut selection.rows).into_values() {
         // An erasure may have reached this node before the row's own, or during the gathering.
-        if is_erased(&core.recording.journal, &row) {
+        if is_erased(access.journal(), &row) {
             selection.count(LeftOut::Erased, 1);
             continue;
         }

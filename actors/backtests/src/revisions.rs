@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
+use verdict_actors::RuntimeError;
+use verdict_actors::backtests::{Period, refusal};
 use verdict_compiler::CatalogueObjects;
 use verdict_config::definition::Outcome;
 use verdict_config::{Code, ObjectId, ObjectKind, TimestampMs};
@@ -14,15 +16,12 @@ use verdict_history::backtest::BacktestOptions;
 use verdict_history::{Blame, PastRevision, Recall, undo_change};
 use verdict_journal::DecisionId;
 
-use super::board::Rows;
-use super::compare::amount_field;
-use super::gathering::Records;
-use super::pages::Entry;
-use super::version::{Version, reach_ms};
-use super::work::Work;
-use super::{Period, refusal};
-use crate::error::RuntimeError;
-use crate::handle::changes::NodeModels;
+use crate::board::Rows;
+use crate::compare::amount_field;
+use crate::gathering::Records;
+use crate::pages::Entry;
+use crate::version::{Version, reach_ms};
+use crate::work::Work;
 
 /// The most objects that the description of a revision names.
 const OBJECTS_NAMED_MAX: usize = 20;
@@ -68,7 +67,7 @@ fn decide(
     }
     let start_ms = first.0.saturating_sub_unsigned(reach_ms(&version.flow));
     let mut counted = entries.partition_point(|(_, entry)| entry.as_of.0 < start_ms);
-    let models = NodeModels(&work.handle.core.inference);
+    let models = work.handle.job_access().scorer();
     let mut outcomes = Vec::with_capacity(chosen.len());
     for &position in chosen {
         for (flow, earlier) in
@@ -123,8 +122,9 @@ pub(super) fn blame(
         single.entries.first().and_then(|(_, it)| Some((it.id, it.outcome?, it.decided.as_ref()?)));
     let (id, outcome, decided) =
         found.ok_or_else(|| RuntimeError::internal("the page has no decision"))?;
-    let core = &work.handle.core;
-    let mut later = Version::compile(core, &objects_at(catalogue, decided.revision)?, &work.flow)?;
+    let access = work.handle.job_access();
+    let mut later =
+        Version::compile(access, &objects_at(catalogue, decided.revision)?, &work.flow)?;
     let replayed = decide_one(work, &later, single)?;
     if replayed != Some(outcome) {
         let replayed = replayed.map_or("no outcome", Outcome::as_str);
@@ -146,7 +146,7 @@ pub(super) fn blame(
         reached = revision;
         let before = revisions.get(position + 1).copied().unwrap_or(revision.saturating_sub(1));
         let compiled =
-            objects_at(catalogue, before).and_then(|it| Version::compile(core, &it, &work.flow));
+            objects_at(catalogue, before).and_then(|it| Version::compile(access, &it, &work.flow));
         let earlier = match compiled {
             Ok(earlier) if earlier.is_same(&later) => continue,
             Ok(earlier) => earlier,
@@ -229,8 +229,9 @@ impl RecallSearch {
         changes: &[Undo],
         revision: u64,
     ) -> Result<[Version; 2], RuntimeError> {
-        let (core, mut objects) = (&work.handle.core, objects_at(&self.catalogue, revision)?);
-        let with = Version::compile(core, &objects, &work.flow)?;
+        let (access, mut objects) =
+            (work.handle.job_access(), objects_at(&self.catalogue, revision)?);
+        let with = Version::compile(access, &objects, &work.flow)?;
         for (id, before, after) in changes {
             let current = objects.objects.get(id).and_then(|object| object.json().ok());
             match undo_change(before.as_ref(), after.as_ref(), current.as_ref()) {
@@ -238,13 +239,13 @@ impl RecallSearch {
                 None => objects.delete(id),
             }
         }
-        Ok([with, Version::compile(core, &objects, &work.flow)?])
+        Ok([with, Version::compile(access, &objects, &work.flow)?])
     }
 
     pub fn run(self, work: &mut Work<'_>, period: Period) -> Result<(), RuntimeError> {
         let changes = self.changes()?;
         let newest = CatalogueObjects::from(&*self.catalogue);
-        let newest = Version::compile(&work.handle.core, &newest, &work.flow)?;
+        let newest = Version::compile(work.handle.job_access(), &newest, &work.flow)?;
         let first = self.versions(work, &changes, self.cause.revision).ok();
         let versions: Vec<&Version> = first.iter().flatten().chain([&newest]).collect();
         let records = Records::gather(work, &versions, period)?;

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use verdict_actors::learning::find_column;
 use verdict_config::TimestampMs;
 use verdict_config::csv::quote_excerpt;
 use verdict_config::definition::{DataFile, SetQuery, TableDefinition};
@@ -9,28 +10,13 @@ use verdict_config::model::{ColumnKind, ModelValue};
 use verdict_consensus::{Catalogue, ContentHash};
 use verdict_learning::set::SetRow;
 
-use super::SetError;
-use super::pages::DraftRow;
+use crate::error::SetError;
+use crate::pages::DraftRow;
 
 /// A table at the hash that a query names.
 pub(super) struct Table<'a> {
     file: &'a DataFile,
     content: TableDefinition,
-}
-
-/// Returns the position of a column that a table must have.
-pub(super) fn find_column(
-    table: &TableDefinition,
-    file: &DataFile,
-    name: Option<&String>,
-) -> Result<usize, SetError> {
-    table.columns.iter().position(|column| Some(column) == name).ok_or_else(|| {
-        let name = name.map_or("", String::as_str);
-        SetError::invalid(format!(
-            "data.files: add the column {name:?} to the table {}",
-            file.table
-        ))
-    })
 }
 
 impl<'a> Table<'a> {

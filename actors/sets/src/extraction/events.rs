@@ -2,17 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use verdict_actors::RuntimeError;
+use verdict_actors::job_access::{
+    LabelEvents, TimedOutcome, import_flow, imported_label_events, is_decided_again, label_events,
+    stored_outcomes,
+};
 use verdict_config::TimestampMs;
 use verdict_decisions::WindowEvent;
 use verdict_journal::{DecisionId, Place};
 
-use super::super::pages::{DecisionEvents, Page};
-use super::super::{LeftOut, SetError};
 use super::{Reader, Recorded, Stop};
-use crate::error::RuntimeError;
-use crate::windows::filling::imported::{import_flow, imported_label_events};
-use crate::windows::filling::is_decided_again;
-use crate::windows::labels::{LabelEvents, TimedOutcome, label_events, stored_outcomes};
+use crate::error::SetError;
+use crate::left_out::LeftOut;
+use crate::pages::{DecisionEvents, Page};
 
 /// A decision whose `as_of` is this much before its arrival replays history. Its labels then count
 /// from the time that their outcomes state, like those of an imported event.
@@ -24,7 +26,7 @@ impl Reader<'_> {
         from: Option<Place>,
         since: TimestampMs,
     ) -> Result<Page, SetError> {
-        let (journal, query) = (&self.core.recording.journal, self.query);
+        let (journal, query) = (self.access.journal(), self.query);
         let (is_plain, flows) = (query.computed.is_none(), self.counted_flows()?);
         // An old decision can have a late label, and the oldest imported event begins the history.
         let start = if is_plain { journal.place_before(since.0) } else { Place::default() };
@@ -73,7 +75,7 @@ impl Reader<'_> {
 
     /// Returns the flows that the windows count, each with the keys of these windows.
     fn counted_flows(&self) -> Result<BTreeMap<String, BTreeSet<usize>>, SetError> {
-        let (state, own) = (self.core.serving.state(), &self.query.flow);
+        let (state, own) = (self.access.serving(), &self.query.flow);
         let mut flows: BTreeMap<String, BTreeSet<usize>> = BTreeMap::new();
         for (key, read) in &self.columns.windows {
             flows.entry(read.counted_flow(own).to_owned()).or_default().insert(*key);
@@ -96,7 +98,7 @@ impl Reader<'_> {
         if !counts || self.columns.flow.counted_label(flow).is_none() {
             return Ok(Vec::new());
         }
-        let outcomes = stored_outcomes(&self.core.recording.journal, id);
+        let outcomes = stored_outcomes(self.access.journal(), id);
         let mut outcomes = outcomes.map_err(RuntimeError::from)?;
         outcomes.retain(|(_, outcome)| outcome.received_ms <= self.query.as_of.0);
         Ok(outcomes)
@@ -115,7 +117,7 @@ impl Reader<'_> {
         }
         let recorded = self.read_record(id)?;
         let version = self.deciding_flow(&recorded)?;
-        let (journal, served) = (&self.core.recording.journal, &self.columns.flow);
+        let (journal, served) = (self.access.journal(), &self.columns.flow);
         let Recorded { stored, record, .. } = &recorded;
         let as_of = record.open.as_of;
         if !journal.counts_event(as_of, stored.at) {
@@ -195,7 +197,7 @@ impl Reader<'_> {
     }
 
     fn encode(&mut self, id: DecisionId, at: TimestampMs, all: &[WindowEvent]) -> DecisionEvents {
-        let journal = &self.core.recording.journal;
+        let journal = self.access.journal();
         let events = self.columns.windows.iter().filter_map(|(key, read)| {
             let event = all.iter().find(|event| event.read == *read)?;
             let series = journal.series(&self.query.flow, read, &event.key);

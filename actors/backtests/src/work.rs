@@ -3,13 +3,19 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
+use verdict_actors::placement::regions_of_flow;
+use verdict_actors::{Handle, RuntimeError};
 use verdict_history::{BacktestProgress, BacktestState};
 use verdict_supervision::pace::Pace;
 
-use super::Peers;
-use super::board::Job;
-use crate::error::RuntimeError;
-use crate::handle::Handle;
+use crate::board::Job;
+use crate::peers::Peers;
+
+/// Checks that the records of a flow may go to a node.
+pub(super) fn check_receiver(handle: &Handle, flow: &str, node: u64) -> Result<(), RuntimeError> {
+    let regions = regions_of_flow(&handle.log().catalogue(), flow).unwrap_or_default();
+    handle.regions().check_receiver(&format!("the flow {flow}"), &regions, node)
+}
 
 pub(super) struct Work<'a> {
     pub handle: &'a Handle,
@@ -31,7 +37,7 @@ impl<'a> Work<'a> {
         runtime: tokio::runtime::Handle,
     ) -> Result<Self, RuntimeError> {
         job.update(|shared| shared.status.state = BacktestState::Running);
-        let pace = Pace::new(Instant::now(), handle.core.recording.journal.records_written());
+        let pace = Pace::new(Instant::now(), handle.job_access().journal().records_written());
         let (flow, progress) = (job.status().flow, BacktestProgress::default());
         let mut work =
             Self { handle, job, peers, flow, progress, notes: Vec::new(), runtime, pace };
@@ -41,7 +47,7 @@ impl<'a> Work<'a> {
     /// Publishes the progress, and rests beside live decisions. Fails once the job must stop.
     pub fn step(&mut self) -> Result<(), RuntimeError> {
         self.job.update(|shared| shared.status.progress = self.progress);
-        self.pace.rest(self.handle.core.recording.journal.records_written());
+        self.pace.rest(self.handle.job_access().journal().records_written());
         if self.job.stop.is_cancelled() { Err(RuntimeError::Draining) } else { Ok(()) }
     }
 
@@ -64,7 +70,7 @@ impl<'a> Work<'a> {
     /// Checks that the job may read a flow, and makes that a need of its readers.
     pub fn admit_flow(&self, flow: &str) -> Result<(), RuntimeError> {
         self.job.grant.require_flow(flow)?;
-        self.handle.backtests().check_receiver(flow, self.handle.core.options.node_id.into())?;
+        check_receiver(self.handle, flow, self.handle.job_access().node_id().into())?;
         self.job.update(|shared| shared.needs.flows.extend([flow.to_owned()]));
         Ok(())
     }

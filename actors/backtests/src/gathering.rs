@@ -3,18 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use verdict_actors::backtests::{Period, refusal};
+use verdict_actors::placement::regions_of_flow;
+use verdict_actors::{Handle, RuntimeError};
 use verdict_config::definition::LabelDefinition;
 use verdict_config::{Code, TimestampMs, Value};
 use verdict_decisions::CompiledFlow;
 use verdict_journal::{DecisionId, JournalId};
 
-use super::pages::{Entry, Page, PageQuery};
-use super::version::{Version, reach_ms};
-use super::work::Work;
-use super::{Peers, Period, refusal};
-use crate::error::RuntimeError;
-use crate::handle::Handle;
-use crate::placement::regions_of_flow;
+use crate::pages::{self, Entry, Page, PageQuery};
+use crate::peers::Peers;
+use crate::version::{Version, reach_ms};
+use crate::work::Work;
 
 /// The most memory for the records of a job.
 const BYTES_MAX: usize = 512 << 20;
@@ -25,8 +25,8 @@ async fn read_page(
     node: u64,
     query: PageQuery,
 ) -> Result<Page, RuntimeError> {
-    if node == u64::from(handle.core.options.node_id) {
-        handle.backtests().read_page(query).await
+    if node == u64::from(handle.job_access().node_id()) {
+        pages::read_page(handle.job_access(), query).await
     } else {
         peers.read_page(node, query).await
     }
@@ -38,7 +38,8 @@ pub(super) async fn find_decision(
     peers: &dyn Peers,
     id: &str,
 ) -> Result<(String, Records), RuntimeError> {
-    let (own, named) = (handle.core.options.node_id.into(), id.parse().ok().map(DecisionId::node));
+    let (own, named) =
+        (handle.job_access().node_id().into(), id.parse().ok().map(DecisionId::node));
     let mut keys: Vec<u64> = std::iter::once(own).chain(peers.nodes(&[])).collect();
     keys.retain(|key| Some(JournalId(*key).node()) == named);
     let (node, page) = loop {
@@ -135,7 +136,8 @@ impl Records {
         let (handle, peers) = (work.handle, work.peers);
         let regions = regions_of_flow(&handle.log().catalogue(), flow).unwrap_or_default();
         let (mut erased, mut unreadable) = (0, 0);
-        for node in std::iter::once(handle.core.options.node_id.into()).chain(peers.nodes(&regions))
+        for node in
+            std::iter::once(handle.job_access().node_id().into()).chain(peers.nodes(&regions))
         {
             if let Some(owner) = peers.absent_owner(node) {
                 work.note(format!(

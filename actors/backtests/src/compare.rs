@@ -3,6 +3,9 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value as Json, json};
+use verdict_actors::RuntimeError;
+use verdict_actors::backtests::{Grant, Period};
+use verdict_actors::job_access::JobAccess;
 use verdict_compiler::{CatalogueObjects, ServingState};
 use verdict_config::{Code, Fault, ObjectKind, ObjectType};
 use verdict_consensus::{Change, ChangeRejected, Op};
@@ -10,15 +13,11 @@ use verdict_decisions::CompiledFlow;
 use verdict_history::PastDecision;
 use verdict_history::backtest::{Backtest, BacktestOptions, Case, Compared};
 
-use super::board::{Needs, Rows};
-use super::gathering::Records;
-use super::pages::Decided;
-use super::version::Version;
-use super::work::Work;
-use super::{Grant, Period};
-use crate::core::RuntimeCore;
-use crate::error::RuntimeError;
-use crate::handle::changes::NodeModels;
+use crate::board::{Needs, Rows};
+use crate::gathering::Records;
+use crate::pages::Decided;
+use crate::version::Version;
+use crate::work::Work;
 
 /// A draft and a base that compile.
 pub(super) struct Comparison {
@@ -36,7 +35,7 @@ fn invalid(fault: Fault) -> RuntimeError {
 }
 
 fn compile(
-    core: &RuntimeCore,
+    access: JobAccess<'_>,
     current: &CatalogueObjects,
     flow: &str,
     path: &str,
@@ -53,7 +52,7 @@ fn compile(
             )));
         }
     }
-    Version::compile(core, &current.changed(changes), flow)
+    Version::compile(access, &current.changed(changes), flow)
 }
 
 /// Returns the field with the money, as a report chooses it.
@@ -80,7 +79,7 @@ fn fields(flow: &CompiledFlow, sensitive: bool) -> impl Iterator<Item = String> 
 impl Comparison {
     /// Compiles the changes of the draft and of the base. Blocking.
     pub fn new(
-        core: &RuntimeCore,
+        access: JobAccess<'_>,
         flow: &str,
         [draft, base]: [Vec<Change>; 2],
         options: BacktestOptions,
@@ -92,9 +91,9 @@ impl Comparison {
             matches!(change.kind, ObjectKind::Flag | ObjectKind::Segment | ObjectKind::Experiment)
                 || change.object_type() == ObjectType::Snooze
         });
-        let current = CatalogueObjects::from(&*core.log.catalogue());
-        let draft = compile(core, &current, flow, "changes", &draft)?;
-        let base = compile(core, &current, flow, "base", &base).map_err(|error| match error {
+        let current = CatalogueObjects::from(&*access.log().catalogue());
+        let draft = compile(access, &current, flow, "changes", &draft)?;
+        let base = compile(access, &current, flow, "base", &base).map_err(|error| match error {
             RuntimeError::Check(report) => {
                 let faults = report.to_faults().into_iter().map(|fault| fault.under("base"));
                 ChangeRejected::Invalid(faults.collect()).into()
@@ -142,7 +141,7 @@ impl Comparison {
         work.admit_fields(&shown, &records.hidden)?;
         let layout = RowLayout::new(&draft.flow, &base.flow, &records.hidden);
         let mut rows = keeps_rows.then(|| Rows::new(layout.columns()));
-        let models = NodeModels(&work.handle.core.inference);
+        let models = work.handle.job_access().scorer();
         let (is_unchanged, base_hash) = (draft.is_same(&base), *base.flow.content_hash());
         let targeted_at = base.targeting.iter().map(|object| object.revision).max().unwrap_or(0);
         let is_of_base = |it: &Decided| it.flow_hash == base_hash && it.revision >= targeted_at;

@@ -14,8 +14,8 @@ use verdict_decisions::{ColumnSource, CompiledFlow, DecisionRecord};
 use verdict_journal::Journal;
 use verdict_learning::set::SetRow;
 
-use super::columns::{Columns, Computed};
-use super::pages::{DraftRow, Pending};
+use crate::columns::{Columns, Computed};
+use crate::pages::{DraftRow, Pending};
 
 /// A version of the flow, with the places in its records of the values that the served flow defines alike.
 pub(super) struct Version {

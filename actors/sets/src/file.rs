@@ -12,13 +12,14 @@ use bincode::config::standard;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
+use verdict_actors::RuntimeError;
 use verdict_config::Code;
 use verdict_config::definition::SetManifest;
 use verdict_journal::{Journal, JournalError, files};
 use verdict_learning::set::{SetRow, TrainingSet};
 
-use super::{SetError, is_erased, unit_id};
-use crate::error::RuntimeError;
+use crate::error::SetError;
+use crate::left_out::{is_erased, unit_id};
 
 const FILE_NAME: &str = "set";
 const MAGIC: [u8; 12] = *b"VERDICTS\x01\0\0\0";

@@ -6,12 +6,11 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use serde_json::{Map, Value as Json};
 use tokio_util::sync::CancellationToken;
+use verdict_actors::RuntimeError;
+use verdict_actors::backtests::{Grant, refusal};
 use verdict_config::Code;
 use verdict_history::{BacktestJob, BacktestProgress, BacktestRows, BacktestState};
 use verdict_journal::DecisionId;
-
-use super::{Grant, refusal};
-use crate::error::RuntimeError;
 
 /// The most jobs that run or wait.
 const OPEN_MAX: usize = 4;

@@ -10,10 +10,12 @@ use verdict_config::definition::SetQuery;
 use verdict_config::{Code, TimestampMs, Value};
 use verdict_rules::window::{WindowMeasure, WindowSeries};
 
-use super::columns::Columns;
-use super::pages::{DecisionEvents, Gaps, Page, Pending};
-use super::selection::{RowKey, Selection};
-use super::{LeftOut, SetError, cells};
+use super::cells;
+use crate::columns::Columns;
+use crate::error::SetError;
+use crate::left_out::LeftOut;
+use crate::pages::{DecisionEvents, Gaps, Page, Pending};
+use crate::selection::{RowKey, Selection};
 
 /// The most events of a backfill. Each takes about 64 bytes.
 const EVENTS_MAX: usize = 8_000_000;

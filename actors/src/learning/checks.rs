@@ -8,7 +8,7 @@ use verdict_consensus::learning::champion;
 use verdict_consensus::{Author, Catalogue, ChangeSet, Command, NoValidation, Propose, apply};
 use verdict_training::resolve_method;
 
-use super::sets::plan_query;
+use super::query::plan_query;
 
 /// Returns the faults of the learning objects that a change set puts.
 pub fn check(catalogue: &Catalogue, set: &ChangeSet) -> Vec<ObjectFault> {
@@ -36,5 +36,5 @@ fn find_fault(catalogue: &Catalogue, definition: &LearningDefinition) -> Option<
         return Some(Fault::new(Code::LearningInvalid, "method", message));
     }
     let error = plan_query(catalogue, definition, &manifest, catalogue.at()).err()?;
-    Some(Fault::new(Code::LearningInvalid, "", error.detail))
+    Some(Fault::new(Code::LearningInvalid, "", error.0))
 }

@@ -3,6 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use verdict_actors::RuntimeError;
+use verdict_actors::job_access::JobAccess;
+use verdict_actors::labels::label_of;
 use verdict_compiler::{CatalogueObjects, CompileOptions, compile};
 use verdict_config::ObjectKind;
 use verdict_config::definition::LabelDefinition;
@@ -10,10 +13,6 @@ use verdict_config::flags::FlagSet;
 use verdict_consensus::Object;
 use verdict_decisions::CompiledFlow;
 use verdict_history::{Knowledge, Timeline};
-
-use crate::core::RuntimeCore;
-use crate::error::RuntimeError;
-use crate::labels::label_of;
 
 pub(super) struct Version {
     pub flow: Arc<CompiledFlow>,
@@ -43,19 +42,19 @@ fn mentions(object: &Object, name: &str) -> bool {
 impl Version {
     /// Compiles a flow, and loads its models. Blocking.
     pub fn compile(
-        core: &RuntimeCore,
+        access: JobAccess<'_>,
         objects: &CatalogueObjects,
         name: &str,
     ) -> Result<Self, RuntimeError> {
-        let options = CompileOptions { limits: core.options.limits, check: false };
-        let compilation = compile(objects, Some(&core.serving.state()), options);
+        let options = CompileOptions { limits: access.rule_limits(), check: false };
+        let compilation = compile(objects, Some(&access.serving()), options);
         let Some(state) = compilation.state else {
             return Err(RuntimeError::Check(Box::new(compilation.report)));
         };
         let missing = || RuntimeError::FlowNotFound(name.chars().take(80).collect());
         let flow = Arc::clone(&state.flows.get(name).ok_or_else(missing)?.flow);
         for hash in state.called_models(name) {
-            core.inference.load_now(&hash).map_err(|error| RuntimeError::Model {
+            access.inference().load_now(&hash).map_err(|error| RuntimeError::Model {
                 code: error.code(),
                 detail: format!("the model {hash:.12} cannot be loaded on this node: {error}"),
             })?;

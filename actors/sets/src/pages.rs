@@ -10,7 +10,7 @@ use verdict_journal::Place;
 use verdict_learning::set::SetRow;
 use verdict_rules::window::WindowSpan;
 
-use super::LeftOut;
+use crate::left_out::LeftOut;
 
 /// A request for one page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, HashMap};
 use verdict_config::TimestampMs;
 use verdict_config::definition::SetQuery;
 
-use super::LeftOut;
-use super::pages::DraftRow;
+use crate::left_out::LeftOut;
+use crate::pages::DraftRow;
 
 /// The order of rows: time, then id.
 pub(super) type RowKey = (TimestampMs, u128);

@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use verdict_actors::RuntimeError;
+use verdict_actors::job_access::JobAccess;
+use verdict_actors::learning::{check_field, hash_computed, is_window};
 use verdict_config::definition::SetQuery;
 use verdict_config::{Code, FieldType};
 use verdict_decisions::{ColumnSource, CompiledFlow};
 use verdict_rules::WindowRead;
 
-use super::SetError;
-use super::query::{check_field, hash_computed, is_window};
-use crate::core::RuntimeCore;
-use crate::error::RuntimeError;
+use crate::error::SetError;
 
 /// The source of a column that is no field.
 #[derive(Debug, Clone, Copy)]
@@ -35,8 +35,8 @@ pub(super) struct Columns {
 
 impl Columns {
     /// Finds the columns of a query, and checks that the flow allows each.
-    pub fn find(core: &RuntimeCore, query: &SetQuery) -> Result<Self, SetError> {
-        let state = core.serving.state();
+    pub fn find(access: JobAccess<'_>, query: &SetQuery) -> Result<Self, SetError> {
+        let state = access.serving();
         let served = state.flows.get(&query.flow);
         let flow = &served.ok_or_else(|| RuntimeError::FlowNotFound(query.flow.clone()))?.flow;
         if query.computed.as_ref().is_some_and(|hash| *hash != hash_computed(flow.definition())) {

@@ -8,6 +8,9 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use verdict_actors::RuntimeError;
+use verdict_actors::job_access::{ImportedRow, JobAccess, import_flow, record_error};
+use verdict_actors::labels::{OutcomeReader, Outcomes, Subject, Truth};
 use verdict_config::definition::{LabelValue, Outcome, Quarantine, SetLabel, SetQuery};
 use verdict_config::{Code, TimestampMs};
 use verdict_decisions::{DecideRequest, DecisionRecord, OpenRecord};
@@ -17,16 +20,11 @@ use verdict_journal::{DecisionId, Place, PlacedOutcome, Sensitive, StoredRecord}
 use verdict_learning::set::SetRow;
 use verdict_supervision::pace::Pace;
 
-use super::cells::{Source, Version};
-use super::columns::Columns;
-use super::pages::{DraftRow, Page, PageRequest};
-use super::{LeftOut, SetError};
-use crate::core::RuntimeCore;
-use crate::error::RuntimeError;
-use crate::handle::records::recorded_flow::flow_of;
-use crate::labels::{OutcomeReader, Outcomes, Subject, Truth};
-use crate::recording::record_error;
-use crate::windows::filling::imported::{ImportedRow, import_flow};
+use crate::cells::{Source, Version};
+use crate::columns::Columns;
+use crate::error::SetError;
+use crate::left_out::LeftOut;
+use crate::pages::{DraftRow, Page, PageRequest};
 
 /// A page ends after this time, far below the timeout of a request between nodes.
 const PAGE_TIME: Duration = Duration::from_millis(250);
@@ -61,25 +59,25 @@ impl From<RuntimeError> for Stop {
 
 /// Reads one page. Blocking.
 pub(super) fn read_page(
-    core: &RuntimeCore,
+    access: JobAccess<'_>,
     query: &SetQuery,
     request: PageRequest,
 ) -> Result<Page, SetError> {
-    let columns = Columns::find(core, query)?;
+    let columns = Columns::find(access, query)?;
     let naming = query.label.as_ref().ok_or_else(|| SetError::invalid("the query has no label"))?;
-    let unit_key = core.log.unit_key();
+    let unit_key = access.log().unit_key();
     let mut reader = Reader {
-        core,
+        access,
         query,
         naming,
         label: Label::new(&naming.definition),
         unit_key: unit_key.ok_or_else(|| SetError::invalid("upgrade every node first"))?,
         columns,
-        outcomes: OutcomeReader::beside(&core.recording.journal, &core.journals.own),
+        outcomes: access.outcomes(),
         flows: BTreeMap::new(),
         deadline: Instant::now() + PAGE_TIME,
         bytes: 0,
-        pace: Pace::new(Instant::now(), core.recording.journal.records_written()),
+        pace: Pace::new(Instant::now(), access.journal().records_written()),
     };
     Ok(match request {
         PageRequest::Rows { before, full_from } => reader.read_rows(before, full_from, false)?,
@@ -89,7 +87,7 @@ pub(super) fn read_page(
 }
 
 struct Reader<'a> {
-    core: &'a RuntimeCore,
+    access: JobAccess<'a>,
     query: &'a SetQuery,
     naming: &'a SetLabel,
     label: Label,
@@ -121,7 +119,7 @@ impl Reader<'_> {
         full_from: Option<TimestampMs>,
         of_imports: bool,
     ) -> Result<Page, RuntimeError> {
-        let (journal, query) = (&self.core.recording.journal, self.query);
+        let (journal, query) = (self.access.journal(), self.query);
         let mature_ms = query.as_of.0.saturating_sub(self.label.mature_after_ms());
         let first_ms = mature_ms.saturating_sub(query.data.window.0);
         let mut page = Page::default();
@@ -159,22 +157,21 @@ impl Reader<'_> {
     }
 
     fn read_stored(&mut self, id: DecisionId) -> Result<StoredRecord, Stop> {
-        let recording = &self.core.recording;
-        if let Some(pause) =
-            self.pace.pause_due(Instant::now(), recording.journal.records_written())
-        {
+        let journal = self.access.journal();
+        if let Some(pause) = self.pace.pause_due(Instant::now(), journal.records_written()) {
             std::thread::sleep(pause);
             self.pace.resume(Instant::now());
         }
-        let stored = recording.journal.get(id).map_err(RuntimeError::from)?;
+        let stored = journal.get(id).map_err(RuntimeError::from)?;
         Ok(stored.ok_or(LeftOut::Unreadable)?)
     }
 
     fn read_record(&mut self, id: DecisionId) -> Result<Recorded, Stop> {
-        let (stored, recording) = (self.read_stored(id)?, &self.core.recording);
-        let record = recording.decode(&stored)?;
+        let stored = self.read_stored(id)?;
+        let journal = self.access.journal();
+        let record = self.access.decode(&stored)?;
         let unit = record.unit().map(|unit| UnitId::new(&self.unit_key, unit));
-        if record.is_erased() || unit.is_some_and(|it| recording.journal.is_erased(it, stored.at)) {
+        if record.is_erased() || unit.is_some_and(|it| journal.is_erased(it, stored.at)) {
             return Err(LeftOut::Erased.into());
         }
         Ok(Recorded { stored, record, unit: unit.map(|unit| u128::from_le_bytes(unit.0)) })
@@ -189,10 +186,10 @@ impl Reader<'_> {
         let stored = self.read_stored(id)?;
         let row = ImportedRow::decode(&stored).ok_or(LeftOut::Unreadable)?;
         let request = DecideRequest { input: row.input.clone(), ..DecideRequest::default() };
-        let state = self.core.serving.state();
+        let state = self.access.serving();
         let unit = state.flows.get(flow).and_then(|served| served.flow.unit_in(&request));
         let unit = unit.map(|(unit, _)| UnitId::new(&self.unit_key, &unit));
-        let is_erased = |unit| self.core.recording.journal.is_erased(unit, stored.at);
+        let is_erased = |unit| self.access.journal().is_erased(unit, stored.at);
         if stored.sensitive == Sensitive::Erased || unit.is_some_and(is_erased) {
             return Err(LeftOut::Erased.into());
         }
@@ -213,7 +210,7 @@ impl Reader<'_> {
         let version = self.deciding_flow(&recorded)?;
         let input = &record.input().map_err(record_error)?;
         let source = Source { input, as_of: record.open.as_of, decided: Some((record, &version)) };
-        Ok(source.draft(row, self.query, &self.columns, &self.core.recording.journal))
+        Ok(source.draft(row, self.query, &self.columns, self.access.journal()))
     }
 
     fn read_imported_row(&mut self, id: DecisionId) -> Result<DraftRow, Stop> {
@@ -223,7 +220,7 @@ impl Reader<'_> {
         let was_stopped = imported.outcome >= Some(Outcome::Decline);
         let row = self.label_row(subject, was_stopped, Some(&imported))?;
         let source = Source { input: &imported.input, as_of: imported.at, decided: None };
-        Ok(source.draft(row, query, &self.columns, &self.core.recording.journal))
+        Ok(source.draft(row, query, &self.columns, self.access.journal()))
     }
 
     /// Returns a row without cells. An outcome outranks the label that an imported event came with.
@@ -297,7 +294,7 @@ impl Reader<'_> {
         if let Some(known) = self.flows.get(&open.flow_hash) {
             return Ok(known.clone()?);
         }
-        let found = flow_of(self.core, open, OpenRecord::stored_flow(&recorded.stored.open));
+        let found = self.access.flow_of(open, OpenRecord::stored_flow(&recorded.stored.open));
         let found = match found.map_err(Stop::from) {
             Ok(flow) => {
                 let was_sensitive =
@@ -321,7 +318,7 @@ impl Reader<'_> {
     /// Returns whether the set reveals a field that was sensitive in a record of a flow, and that this
     /// flow does not allow.
     fn reveals(&self, flow: &str, was_sensitive: impl Fn(&str) -> bool) -> bool {
-        let (columns, own, state) = (&self.columns, &self.query.flow, self.core.serving.state());
+        let (columns, own, state) = (&self.columns, &self.query.flow, self.access.serving());
         let training = state.flows.get(flow).and_then(|it| it.flow.definition().training.as_ref());
         let is_allowed =
             |name: &str| training.is_some_and(|it| it.sensitive.iter().any(|it| it == name));

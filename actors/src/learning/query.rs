@@ -5,27 +5,30 @@
 
 use sha2::{Digest, Sha256};
 use verdict_config::definition::{
-    FlowDefinition, FlowTraining, LabelDefinition, LearningDefinition, ModelChoice,
+    DataFile, FlowDefinition, FlowTraining, LabelDefinition, LearningDefinition, ModelChoice,
     RiskModelDefinition, SetLabel, SetQuery, TableDefinition,
 };
 use verdict_config::model::{ColumnKind, ModelColumn, ModelManifest};
 use verdict_config::{FieldType, FromText, ObjectId, ObjectKind, ObjectName, TimestampMs};
 use verdict_consensus::{Catalogue, EVALUATION_V3_SINCE, Object};
 
-use super::{SetError, tables};
+/// The reason why the catalogue allows no set, with what to write.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct PlanError(pub String);
 
 /// Returns the query for a job that begins at `as_of`. Its columns are the champion's, then the
 /// slices of the gates.
 ///
 /// # Errors
-/// `TrainingData`, with what to write: the flow, its label or a table is absent, a column has no
+/// The flow, its label or a table is absent, a column has no
 /// source, or it is a sensitive field that the flow does not allow.
 pub fn plan_query(
     catalogue: &Catalogue,
     definition: &LearningDefinition,
     champion: &ModelManifest,
     as_of: TimestampMs,
-) -> Result<SetQuery, SetError> {
+) -> Result<SetQuery, PlanError> {
     let flow: FlowDefinition = parse(find(catalogue, ObjectKind::Flow, &definition.flow)?)?;
     let mut query = SetQuery {
         flow: definition.flow.clone(),
@@ -47,10 +50,10 @@ pub fn plan_query(
         let object = find(catalogue, ObjectKind::Table, &file.table)?;
         let table: TableDefinition = parse(object)?;
         query.tables.insert(file.table.clone(), object.hash.to_hex());
-        tables::find_column(&table, file, file.key.as_ref().or(file.label.as_ref()))?;
+        find_column(&table, file, file.key.as_ref().or(file.label.as_ref()))?;
         if let Some(key) = &file.key {
             if !flow.fields.contains_key(key) {
-                return Err(SetError::invalid(format!(
+                return Err(PlanError(format!(
                     "data.files: the flow {} has no field {key:?}: write a field as `key`",
                     flow.flow
                 )));
@@ -59,7 +62,7 @@ pub fn plan_query(
             joined.extend(table.columns);
         } else {
             for column in &champion.columns {
-                tables::find_column(&table, file, Some(&column.name))?;
+                find_column(&table, file, Some(&column.name))?;
             }
         }
     }
@@ -71,7 +74,7 @@ pub fn plan_query(
     }
     for ModelColumn { name, .. } in &query.columns {
         if !(flow.fields.contains_key(name) || joined.contains(name) || is_computed(name)) {
-            return Err(SetError::invalid(format!(
+            return Err(PlanError(format!(
                 "the model reads the column {name:?}, but the flow {} has no such field, window or \
                  feature: name the flow that calls the model",
                 flow.flow
@@ -90,7 +93,7 @@ pub fn plan_query(
         let computes = has_computed || query.data.imported == Some(true);
         query.computed = computes.then(|| hash_computed(&flow));
     } else if let Some(column) = query.columns.iter().find(needs_version) {
-        return Err(SetError::invalid(format!(
+        return Err(PlanError(format!(
             "the column {:?} needs version {EVALUATION_V3_SINCE} of the cluster: upgrade every node",
             column.name
         )));
@@ -99,7 +102,8 @@ pub fn plan_query(
 }
 
 /// Returns the hash of everything that determines the windows and features of a flow.
-pub(super) fn hash_computed(flow: &FlowDefinition) -> String {
+#[must_use]
+pub fn hash_computed(flow: &FlowDefinition) -> String {
     let parts = (&flow.fields, &flow.windows, &flow.features);
     hex::encode(Sha256::digest(serde_json::to_vec(&parts).unwrap_or_default()))
 }
@@ -112,40 +116,59 @@ fn is_computed(flow: &FlowDefinition, name: &str) -> bool {
 }
 
 /// Returns whether a column is the call of a window. No field has a parenthesis in its name.
-pub(super) fn is_window(column: &str) -> bool {
+#[must_use]
+pub fn is_window(column: &str) -> bool {
     column.starts_with(verdict_rules::WINDOW_PREFIX)
         || (column.starts_with("window_") && column.contains('('))
 }
 
 /// Checks that a field is not sensitive, or that both the flow and the query allow it.
-pub(super) fn check_field(
+///
+/// # Errors
+/// One of them does not allow it.
+pub fn check_field(
     flow: &FlowDefinition,
     of_query: &FlowTraining,
     name: &str,
-) -> Result<(), SetError> {
+) -> Result<(), PlanError> {
     let allows = |training: &FlowTraining| training.sensitive.iter().any(|field| field == name);
     let is_allowed = flow.training.as_ref().is_some_and(allows) && allows(of_query);
     if is_allowed || !flow.fields.get(name).is_some_and(|field| field.sensitive) {
         return Ok(());
     }
-    Err(SetError::invalid(format!(
+    Err(PlanError(format!(
         "the set needs the sensitive field {name}: write `training: {{sensitive: [{name}]}}` in \
          the flow {} to allow that, and start a new job",
         flow.flow
     )))
 }
 
+/// Returns the position of a column that a table must have.
+///
+/// # Errors
+/// The table lacks it.
+pub fn find_column(
+    table: &TableDefinition,
+    file: &DataFile,
+    name: Option<&String>,
+) -> Result<usize, PlanError> {
+    table.columns.iter().position(|column| Some(column) == name).ok_or_else(|| {
+        let name = name.map_or("", String::as_str);
+        PlanError(format!("data.files: add the column {name:?} to the table {}", file.table))
+    })
+}
+
 fn slice_kind(
     flow: &FlowDefinition,
     joined: &[String],
     name: &str,
-) -> Result<ColumnKind, SetError> {
+) -> Result<ColumnKind, PlanError> {
     match flow.fields.get(name).map(|field| field.field_type) {
         Some(FieldType::Int | FieldType::Decimal | FieldType::Float) => Ok(ColumnKind::Number),
         Some(FieldType::Bool | FieldType::Symbol | FieldType::String) => Ok(ColumnKind::Category),
         None if is_computed(flow, name) => Ok(ColumnKind::Number),
         None if joined.iter().any(|column| column == name) => Ok(ColumnKind::Category),
-        Some(FieldType::Time | FieldType::Set) | None => Err(SetError::invalid(format!(
+        Some(FieldType::Time | FieldType::Set) | None => Err(PlanError(format!(
             "gates.slices: {name:?} cannot be a slice: write a field of the flow {} that is no time \
              and no set, a window, a feature, or a column of a table in data.files",
             flow.flow
@@ -158,9 +181,9 @@ fn plan_label(
     flow: &FlowDefinition,
     model: &str,
     champion: &ModelManifest,
-) -> Result<SetLabel, SetError> {
+) -> Result<SetLabel, PlanError> {
     let name = flow.label.as_ref().ok_or_else(|| {
-        SetError::invalid(format!(
+        PlanError(format!(
             "the flow {} has no label: write `label: NAME` in it, and the file labels/NAME.yaml",
             flow.flow
         ))
@@ -209,15 +232,15 @@ fn find<'a>(
     catalogue: &'a Catalogue,
     kind: ObjectKind,
     name: &str,
-) -> Result<&'a Object, SetError> {
+) -> Result<&'a Object, PlanError> {
     let id = ObjectName::new(kind, name).ok().map(|name| ObjectId { kind, name });
     id.and_then(|id| catalogue.get(&id)).map(|object| &**object).ok_or_else(|| {
-        SetError::invalid(format!("there is no {kind} {name:?}: publish it, or correct the name"))
+        PlanError(format!("there is no {kind} {name:?}: publish it, or correct the name"))
     })
 }
 
-fn parse<T: FromText>(object: &Object) -> Result<T, SetError> {
+fn parse<T: FromText>(object: &Object) -> Result<T, PlanError> {
     object.parse().map_err(|error| {
-        SetError::invalid(format!("{} cannot be read ({error}): upgrade this node", object.id))
+        PlanError(format!("{} cannot be read ({error}): upgrade this node", object.id))
     })
 }

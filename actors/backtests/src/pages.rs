@@ -6,6 +6,12 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
+use verdict_actors::RuntimeError;
+use verdict_actors::backtests::Period;
+use verdict_actors::job_access::{
+    ImportedRow, JobAccess, arrivals, import_flow, is_decided_again, record_error, stored_outcomes,
+};
+use verdict_actors::labels::{OutcomeReader, Subject, is_mature};
 use verdict_config::definition::{LabelDefinition, LabelValue, Outcome};
 use verdict_config::time::DAY_MS;
 use verdict_config::{Code, TimestampMs};
@@ -17,16 +23,6 @@ use verdict_history::PastDecision;
 use verdict_journal::{DecisionId, Place, Sensitive, StoredRecord};
 use verdict_supervision::clock;
 use verdict_supervision::pace::Pace;
-
-use super::Period;
-use crate::core::RuntimeCore;
-use crate::error::RuntimeError;
-use crate::handle::records::recorded_flow::flow_of;
-use crate::labels::{OutcomeReader, Subject, is_mature};
-use crate::recording::record_error;
-use crate::windows::filling::imported::{ImportedRow, import_flow};
-use crate::windows::filling::is_decided_again;
-use crate::windows::labels::{arrivals, stored_outcomes};
 
 /// A page ends after this time, far below the timeout of a request between nodes.
 const PAGE_TIME: Duration = Duration::from_millis(250);
@@ -119,17 +115,26 @@ impl Entry {
     }
 }
 
-/// Reads one page. Blocking.
-pub(super) fn read(core: &RuntimeCore, query: &PageQuery) -> Result<Page, RuntimeError> {
-    let outcomes = OutcomeReader::beside(&core.recording.journal, &core.journals.own);
+/// Reads one page on a blocking thread.
+pub(super) async fn read_page(
+    access: JobAccess<'_>,
+    query: PageQuery,
+) -> Result<Page, RuntimeError> {
+    let _admitted = access.admit()?;
+    access.blocking("backtest page", move |access| read(access, &query)).await
+}
+
+fn read(access: JobAccess<'_>, query: &PageQuery) -> Result<Page, RuntimeError> {
+    let outcomes = access.outcomes();
     let (units, page) = (BTreeMap::new(), Page::default());
-    let mut reader = Reader { core, period: Period::default(), label: None, outcomes, units, page };
+    let mut reader =
+        Reader { access, period: Period::default(), label: None, outcomes, units, page };
     match query {
         PageQuery::Decision(id) => {
             let missing = || RuntimeError::DecisionNotFound(id.chars().take(64).collect());
-            let stored = core.recording.journal.get(id.parse().map_err(|_| missing())?)?;
+            let stored = access.journal().get(id.parse().map_err(|_| missing())?)?;
             let stored = stored.filter(|it| !it.is_import()).ok_or_else(missing)?;
-            let entry = reader.read_decision(&stored, &core.recording.decode(&stored)?)?;
+            let entry = reader.read_decision(&stored, &access.decode(&stored)?)?;
             Ok(Page { flow: stored.flow, entries: vec![entry], ..reader.page })
         }
         PageQuery::Records { flow, period, label, from } => {
@@ -142,7 +147,7 @@ pub(super) fn read(core: &RuntimeCore, query: &PageQuery) -> Result<Page, Runtim
 }
 
 struct Reader<'a> {
-    core: &'a RuntimeCore,
+    access: JobAccess<'a>,
     period: Period,
     label: Option<(&'a LabelDefinition, Label)>,
     outcomes: OutcomeReader<'a>,
@@ -158,7 +163,7 @@ impl Reader<'_> {
         flow: &str,
         from: Option<Place>,
     ) -> Result<Option<Place>, RuntimeError> {
-        let journal = &self.core.recording.journal;
+        let journal = self.access.journal();
         // A record arrives after its `as_of`, unless the client's clock is ahead.
         let since = self.period.since.filter(|since| *since <= clock::now());
         let first =
@@ -192,19 +197,19 @@ impl Reader<'_> {
 
     /// Returns `None` for a record outside the period, and for the double of another decision.
     fn read_entry(&mut self, id: DecisionId) -> Result<Option<Entry>, RuntimeError> {
-        let recording = &self.core.recording;
-        let stored = recording
-            .journal
+        let stored = self
+            .access
+            .journal()
             .get(id)?
             .ok_or_else(|| RuntimeError::DecisionNotFound(id.to_string()))?;
         if stored.is_import() {
             return self.read_import(&stored);
         }
-        let record = recording.decode(&stored)?;
+        let record = self.access.decode(&stored)?;
         let open = &record.open;
         if !self.period.contains(open.as_of)
             || is_decided_again(open)
-            || (open.request.is_some() && recording.journal.is_taken_out(id)?)
+            || (open.request.is_some() && self.access.journal().is_taken_out(id)?)
         {
             return Ok(None);
         }
@@ -242,7 +247,7 @@ impl Reader<'_> {
         id: DecisionId,
     ) -> Result<Vec<(LabelValue, TimestampMs)>, RuntimeError> {
         let Some((definition, _)) = self.label else { return Ok(Vec::new()) };
-        let outcomes = stored_outcomes(&self.core.recording.journal, id)?;
+        let outcomes = stored_outcomes(self.access.journal(), id)?;
         Ok(arrivals(definition, &outcomes).into_iter().map(|(_, value, at)| (value, at)).collect())
     }
 
@@ -251,12 +256,10 @@ impl Reader<'_> {
         stored: &StoredRecord,
         record: &DecisionRecord,
     ) -> Result<Entry, RuntimeError> {
-        let (core, open) = (self.core, &record.open);
+        let (access, open) = (self.access, &record.open);
         let unit =
-            core.log.unit_key().zip(record.unit()).map(|(key, unit)| UnitId::new(&key, unit));
-        if record.is_erased()
-            || unit.is_some_and(|it| core.recording.journal.is_erased(it, stored.at))
-        {
+            access.log().unit_key().zip(record.unit()).map(|(key, unit)| UnitId::new(&key, unit));
+        if record.is_erased() || unit.is_some_and(|it| access.journal().is_erased(it, stored.at)) {
             return Err(RuntimeError::UnitErased);
         }
         let input = record.input().map_err(record_error)?;
@@ -266,7 +269,7 @@ impl Reader<'_> {
         }
         // Without the deciding flow, the backtest computes the windows.
         let unit_field = self.units.entry(open.flow_hash).or_insert_with(|| {
-            let flow = flow_of(core, open, OpenRecord::stored_flow(&stored.open)).ok()?;
+            let flow = access.flow_of(open, OpenRecord::stored_flow(&stored.open)).ok()?;
             let definitions = flow.windows().iter().map(|read| flow.window_definition(read));
             self.page.definitions.insert(open.flow_hash, definitions.collect());
             flow.definition().unit.clone()

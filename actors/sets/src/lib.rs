@@ -1,0 +1,29 @@
+//! Training sets: labelled rows from the journals of all nodes.
+//!
+//! ```text
+//! catalogue ── plan_query ──> query ──> pages of each journal, newest first ──> selection
+//!                                                                                   │
+//!   encrypted file <── store_set <── set <── tables of `data.files` <── backfill of windows and features
+//! ```
+//!
+//! A set is a function of its query and the journals. Nothing that arrived after the query's time
+//! counts, so the same query gives the same content hash until an erasure or retention removes rows.
+//! A node that serves pages keeps no state between them, so every request can be repeated.
+
+mod backfill;
+mod cells;
+mod columns;
+mod error;
+mod extraction;
+mod file;
+mod gathering;
+mod left_out;
+mod pages;
+mod selection;
+mod sets;
+mod tables;
+
+pub use error::SetError;
+pub use gathering::Journals;
+pub use pages::{OlderPage, Page, PageRequest};
+pub use sets::{TrainingSets, plan_query};

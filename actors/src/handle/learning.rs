@@ -1,4 +1,0 @@
-//! The handle for learning jobs.
-
-pub(crate) mod checks;
-pub mod sets;
