@@ -2,6 +2,8 @@
 
 #[path = "outbound/alerts.rs"]
 mod alerts;
+#[path = "outbound/client.rs"]
+mod client;
 #[path = "outbound/pauses.rs"]
 mod pauses;
 #[path = "outbound/platform.rs"]
