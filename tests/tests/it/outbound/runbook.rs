@@ -5,6 +5,8 @@ use std::path::Path;
 
 use regex::Regex;
 
+use crate::dependencies::packages;
+
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
 /// The places in which the sources name an alert, without white space.
@@ -34,8 +36,12 @@ fn add_alerts(path: &Path, names: &mut BTreeSet<String>) {
 fn the_runbook_has_a_section_for_each_alert_and_for_no_other() {
     let read = |path: &str| std::fs::read_to_string(Path::new(ROOT).join(path)).unwrap();
     let mut alerts = BTreeSet::new();
-    for folder in ["actors/src", "actors/alerts/src", "actors/cluster/src", "node/server/src"] {
-        add_alerts(&Path::new(ROOT).join(folder), &mut alerts);
+    for package in packages() {
+        let is_of_node =
+            |folder: &str| package.folder.ancestors().any(|path| path.ends_with(folder));
+        if is_of_node("actors") || is_of_node("node/server") {
+            add_alerts(&package.folder.join("src"), &mut alerts);
+        }
     }
     for rule in read("config/observability/alerts.yaml").split("- alert: ").skip(1) {
         let anchor = rule.lines().next().unwrap().to_lowercase();
