@@ -2,6 +2,8 @@
 //! restored, and both serve the original data. The tests of e23b5c5 are in this file. Each folder
 //! of `tests/fixtures` has a README that explains its origin.
 
+#[path = "release_fixtures/cluster.rs"]
+mod cluster;
 #[path = "release_fixtures/compacted.rs"]
 mod compacted;
 #[path = "release_fixtures/interface.rs"]
@@ -20,8 +22,9 @@ use verdict_tests::chaos::cluster::CLOCK_FILE;
 use self::support::{DAY_MS, Release, check_replay, write_settings};
 use crate::process::{Node, eventually};
 
-const RELEASE_E23B5C5: Release = Release { commit: "e23b5c5" };
-const RELEASE_39E9D03B: Release = Release { commit: "39e9d03b" };
+const RELEASE_E23B5C5: Release = Release { commit: "e23b5c5", evaluation: 1 };
+const RELEASE_39E9D03B: Release = Release { commit: "39e9d03b", evaluation: 2 };
+const RELEASE_C3F7BA82: Release = Release { commit: "c3f7ba82", evaluation: 3 };
 /// Maximum size of the fixtures of e23b5c5, in bytes.
 const FIXTURE_BYTES_MAX: u64 = 1 << 20;
 
@@ -41,7 +44,7 @@ fn check_decisions(node: &Node) {
         let id = answer["decision_id"].as_str().unwrap();
         let read = node.get(&format!("/v1/decisions/{id}")).json();
         assert_eq!(read["decision"], answer);
-        check_replay(node, id, 1);
+        check_replay(node, id, RELEASE_E23B5C5.evaluation);
     }
 }
 
@@ -152,7 +155,7 @@ fn a_state_folder_of_an_older_release_starts_and_serves_what_it_held() {
 fn a_node_that_nobody_changed_for_months_takes_changes_after_its_upgrade() {
     let folder = TempDir::new().unwrap();
     RELEASE_E23B5C5.unpack("state.tar.gz", folder.path());
-    let address = write_settings(folder.path());
+    let address = write_settings(folder.path(), "");
     // The node made decisions until a day ago.
     let decided = RELEASE_E23B5C5.made_ms() + 199 * DAY_MS;
     let journal = folder.path().join("state/journal/segment-0000000001.vj");

@@ -6,8 +6,8 @@ use serde_json::{Value as Json, json};
 use tempfile::TempDir;
 use verdict_tests::chaos::cluster::CLOCK_FILE;
 
-use super::support::{Release, check_replay, read_json};
-use super::{RELEASE_39E9D03B, RELEASE_E23B5C5};
+use super::RELEASE_E23B5C5;
+use super::support::{Release, check_replay, read_json, test_later_releases};
 use crate::process::{Node, eventually};
 
 /// Returns the ids that a search finds by one filter.
@@ -19,13 +19,13 @@ fn search(node: &Node, name: &str, value: &Json) -> Vec<Json> {
 }
 
 /// Checks a release's requests, each with its response, before and after the compaction.
-fn check(release: &Release, evaluation: u64, decided: &[(Json, &Json)]) {
+fn check(release: &Release, decided: &[(Json, &Json)]) {
     let temporary = TempDir::new().unwrap();
     let folder = temporary.path();
     let plain = folder.join("state/journal/segment-0000000001.vj");
     let read = |node: &Node, response: &Json| {
         let id = response["decision_id"].as_str().unwrap();
-        check_replay(node, id, evaluation);
+        check_replay(node, id, release.evaluation);
         let explained = node.get(&format!("/v1/decisions/{id}")).json();
         assert_eq!(&explained["decision"], response);
         let of_unit = search(node, "unit", &explained["unit"]);
@@ -59,17 +59,18 @@ fn the_journal_of_e23b5c5_is_compacted() {
     let (requests, responses) =
         (super::read_json("requests.json"), super::read_json("answers.json"));
     let bodies = requests.iter().map(|request| request["body"].clone());
-    check(&RELEASE_E23B5C5, 1, &bodies.zip(&responses).collect::<Vec<_>>());
+    check(&RELEASE_E23B5C5, &bodies.zip(&responses).collect::<Vec<_>>());
 }
 
-#[test]
-fn the_journal_of_39e9d03b_is_compacted() {
+test_later_releases!(the_journal_is_compacted);
+
+fn the_journal_is_compacted(release: &Release) {
     let folder = TempDir::new().unwrap();
-    RELEASE_39E9D03B.unpack("responses.tar.gz", folder.path());
+    release.unpack("responses.tar.gz", folder.path());
     let responses = read_json(&folder.path().join("responses.json"));
     let decided = responses["decisions"].as_array().unwrap().iter().step_by(7).map(|item| {
         let response = &item["decision"];
         (json!({ "request_id": response["request_id"], "input": item["input"] }), response)
     });
-    check(&RELEASE_39E9D03B, 2, &decided.collect::<Vec<_>>());
+    check(release, &decided.collect::<Vec<_>>());
 }

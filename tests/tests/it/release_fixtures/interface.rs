@@ -1,4 +1,4 @@
-//! Tests that no name of release 39e9d03b has gone from the HTTP API, the commands or the settings.
+//! Tests that no name of a release has gone from the HTTP API, the commands or the settings.
 //! New names and changed descriptions pass.
 
 use std::collections::BTreeSet;
@@ -6,14 +6,19 @@ use std::collections::BTreeSet;
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
 
-use super::RELEASE_39E9D03B as RELEASE;
-use super::support::{read_json, run};
+use super::support::{Release, read_json, run, test_later_releases};
 
 type Names = BTreeSet<String>;
 
-fn unpack_interface() -> TempDir {
+test_later_releases!(
+    no_name_of_the_http_api_has_gone,
+    no_command_or_option_has_gone,
+    no_setting_has_gone,
+);
+
+fn unpack_interface(release: &Release) -> TempDir {
     let folder = TempDir::new().unwrap();
-    RELEASE.unpack("interface.tar.gz", folder.path());
+    release.unpack("interface.tar.gz", folder.path());
     folder
 }
 
@@ -122,18 +127,16 @@ fn setting_names(path: &str, value: &Json) -> Names {
     }
 }
 
-#[test]
-fn no_name_of_the_http_api_has_gone() {
-    let folder = unpack_interface();
+fn no_name_of_the_http_api_has_gone(release: &Release) {
+    let folder = unpack_interface(release);
     let recorded = api_names(&read_json(&folder.path().join("interface/openapi.json")));
     let found = api_names(&serde_json::from_str(&run(folder.path(), &["openapi"])).unwrap());
     assert!(recorded.len() > 2_000, "only {} names", recorded.len());
     assert_eq!(gone(&recorded, &found), [""; 0]);
 }
 
-#[test]
-fn no_command_or_option_has_gone() {
-    let folder = unpack_interface();
+fn no_command_or_option_has_gone(release: &Release) {
+    let folder = unpack_interface(release);
     let files: Vec<_> = std::fs::read_dir(folder.path().join("interface/help")).unwrap().collect();
     assert!(files.len() > 100, "only {} commands", files.len());
     for file in files {
@@ -149,13 +152,14 @@ fn no_command_or_option_has_gone() {
     // No help text shows these aliases. An unknown option fails before `--help` applies.
     run(folder.path(), &["apply", "--node", "x", "--help"]);
     run(folder.path(), &["import", "events", "--as-of", "x", "--help"]);
+    run(folder.path(), &["backtest", "--amount", "x", "--help"]);
+    run(folder.path(), &["predict", "--format", "ndjson", "--help"]);
 }
 
-#[test]
-fn no_setting_has_gone() {
-    let folder = unpack_interface();
+fn no_setting_has_gone(release: &Release) {
+    let folder = unpack_interface(release);
     let recorded = setting_names("", &read_json(&folder.path().join("interface/settings.json")));
-    let shown = run(&RELEASE.fixture(""), &["check-config", "--json", "--config", "settings.toml"]);
+    let shown = run(&release.fixture(""), &["check-config", "--json", "--config", "settings.toml"]);
     let found = setting_names("", &serde_json::from_str(&shown).unwrap());
     assert!(recorded.contains(".http.address") && recorded.contains(".alerts.targets.secret"));
     assert_eq!(gone(&recorded, &found), [""; 0]);

@@ -1,68 +1,42 @@
-//! Tests that the state folder, the backup and the model folders of release 39e9d03b open whole.
+//! Tests that the state folder, the backup and the model folders of each release open whole.
 
 use std::path::Path;
 
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
 
-use super::RELEASE_39E9D03B as RELEASE;
-use super::support::{check_replay, read_json, run};
-use crate::process::{Node, eventually};
+use super::support::{
+    Release, check_replay, decide, differences, read_json, run, test_later_releases,
+    wait_for_response,
+};
+use crate::process::Node;
 
 /// Maximum size of the fixtures, in bytes.
 const FIXTURE_BYTES_MAX: u64 = 2 << 20;
-/// Processors round the sums of a model differently.
-const TOLERANCE: f64 = 1e-4;
 /// The number of cards in the orders. Each card has three orders.
 const CARDS: usize = 20;
 const RUNNING_RESULT: &str = "/v1/experiments/stricter/results";
 const STOPPED_RESULT: &str = "/v1/experiments/stopped/results";
 
+test_later_releases!(
+    the_fixtures_are_small,
+    decisions_are_explained_and_replayed_with_their_outcomes,
+    windows_go_on_counting,
+    experiments_keep_their_results_and_go_on,
+    a_rollout_keeps_its_evidence_and_its_split_and_goes_on,
+    the_backup_restores_experiments_the_rollout_and_models,
+    model_folders_give_the_same_outputs,
+);
+
 /// Returns the responses that the release gave before it stopped.
-fn recorded_responses(folder: &Path) -> Json {
-    RELEASE.unpack("responses.tar.gz", folder);
+fn recorded_responses(release: &Release, folder: &Path) -> Json {
+    release.unpack("responses.tar.gz", folder);
     read_json(&folder.join("responses.json"))
-}
-
-fn is_close(recorded: f64, found: f64) -> bool {
-    (recorded - found).abs() <= TOLERANCE * recorded.abs().max(1.0)
-}
-
-/// Lists the recorded values that are absent or different. Added fields are no difference.
-fn differences(path: &str, recorded: &Json, found: &Json) -> Vec<String> {
-    match (recorded, found) {
-        (Json::Object(fields), Json::Object(_)) => fields
-            .iter()
-            .flat_map(|(name, value)| differences(&format!("{path}.{name}"), value, &found[name]))
-            .collect(),
-        (Json::Array(items), Json::Array(others)) if items.len() == others.len() => (0..items
-            .len())
-            .flat_map(|at| differences(&format!("{path}[{at}]"), &items[at], &others[at]))
-            .collect(),
-        (Json::Number(one), Json::Number(other))
-            if one.is_f64() && is_close(one.as_f64().unwrap(), other.as_f64().unwrap()) =>
-        {
-            Vec::new()
-        }
-        _ if recorded == found => Vec::new(),
-        _ => vec![format!("{path}: {recorded} has become {found}")],
-    }
-}
-
-/// Waits until a response has every recorded value.
-fn wait_for_response(node: &Node, path: &str, recorded: &Json) {
-    eventually(|| differences(path, recorded, &node.get(path).json()), Vec::is_empty);
 }
 
 fn decisions_of<'a>(responses: &'a Json, flow: &str) -> Vec<&'a Json> {
     let decisions = responses["decisions"].as_array().unwrap();
     decisions.iter().filter(|item| item["flow"] == flow).collect()
-}
-
-fn decide(node: &Node, flow: &str, input: &Json) -> Json {
-    let response = node.post(&format!("/v1/decisions/{flow}"), &json!({ "input": input }));
-    assert_eq!(response.status, 200, "{response:?}");
-    response.json()
 }
 
 /// Checks that each card keeps its arm in the running experiment, and that a new card is added.
@@ -90,29 +64,30 @@ fn check_payments(node: &Node, responses: &Json) {
     }
 }
 
-#[test]
-fn the_fixtures_are_small() {
-    assert!(RELEASE.count_bytes() < FIXTURE_BYTES_MAX, "{} bytes", RELEASE.count_bytes());
+fn the_fixtures_are_small(release: &Release) {
+    assert!(release.count_bytes() < FIXTURE_BYTES_MAX, "{} bytes", release.count_bytes());
 }
 
-#[test]
-fn decisions_are_explained_and_replayed_with_their_outcomes() {
+fn decisions_are_explained_and_replayed_with_their_outcomes(release: &Release) {
     let folder = TempDir::new().unwrap();
-    let responses = recorded_responses(folder.path());
-    let node = RELEASE.start(folder.path());
+    let responses = recorded_responses(release, folder.path());
+    let node = release.start(folder.path());
     let records = responses["records"].as_object().unwrap();
     assert_eq!(records.len(), 90);
     for (path, record) in records {
         wait_for_response(&node, path, record);
-        check_replay(&node, record["decision"]["decision_id"].as_str().unwrap(), 2);
+        check_replay(
+            &node,
+            record["decision"]["decision_id"].as_str().unwrap(),
+            release.evaluation,
+        );
     }
 }
 
-#[test]
-fn windows_go_on_counting() {
+fn windows_go_on_counting(release: &Release) {
     let folder = TempDir::new().unwrap();
-    let responses = recorded_responses(folder.path());
-    let node = RELEASE.start(folder.path());
+    let responses = recorded_responses(release, folder.path());
+    let node = release.start(folder.path());
     let mut orders = decisions_of(&responses, "order");
     orders.retain(|order| order["input"]["card"] == "card-0");
     let mut amount: i64 = orders.iter().map(|it| it["input"]["amount"].as_i64().unwrap()).sum();
@@ -137,22 +112,20 @@ fn windows_go_on_counting() {
     }
 }
 
-#[test]
-fn experiments_keep_their_results_and_go_on() {
+fn experiments_keep_their_results_and_go_on(release: &Release) {
     let folder = TempDir::new().unwrap();
-    let responses = recorded_responses(folder.path());
-    let node = RELEASE.start(folder.path());
+    let responses = recorded_responses(release, folder.path());
+    let node = release.start(folder.path());
     for path in [RUNNING_RESULT, STOPPED_RESULT] {
         wait_for_response(&node, path, &responses["results"][path]);
     }
     check_arms(&node, &responses);
 }
 
-#[test]
-fn a_rollout_keeps_its_evidence_and_its_split_and_goes_on() {
+fn a_rollout_keeps_its_evidence_and_its_split_and_goes_on(release: &Release) {
     let folder = TempDir::new().unwrap();
-    let responses = recorded_responses(folder.path());
-    let node = RELEASE.start(folder.path());
+    let responses = recorded_responses(release, folder.path());
+    let node = release.start(folder.path());
     wait_for_response(&node, "/v1/rollouts/trees", &responses["rollout"]);
     check_payments(&node, &responses);
     let forced = node.post("/v1/rollouts/trees:force", &json!({"request_id": "on", "why": "test"}));
@@ -160,11 +133,10 @@ fn a_rollout_keeps_its_evidence_and_its_split_and_goes_on() {
     wait_for_response(&node, "/v1/rollouts/trees", &json!({ "phase": "canary", "share": 50.0 }));
 }
 
-#[test]
-fn the_backup_restores_experiments_the_rollout_and_models() {
+fn the_backup_restores_experiments_the_rollout_and_models(release: &Release) {
     let folder = TempDir::new().unwrap();
-    let responses = recorded_responses(folder.path());
-    let node = RELEASE.restore(folder.path(), 0);
+    let responses = recorded_responses(release, folder.path());
+    let node = release.restore(folder.path(), 0);
     // A backup has checkpoints and no rows, so the running experiment begins at zero.
     wait_for_response(&node, STOPPED_RESULT, &responses["results"][STOPPED_RESULT]);
     wait_for_response(&node, RUNNING_RESULT, &json!({ "state": "running", "units": 0 }));
@@ -185,10 +157,9 @@ fn read_rows(path: &Path) -> Json {
     lines.map(read_row).collect()
 }
 
-#[test]
-fn model_folders_give_the_same_outputs() {
+fn model_folders_give_the_same_outputs(release: &Release) {
     let folder = TempDir::new().unwrap();
-    RELEASE.unpack("models.tar.gz", folder.path());
+    release.unpack("models.tar.gz", folder.path());
     let models = folder.path().join("models");
     for name in "onnx tabular trees scorecard ensemble ngrams bag head encoder".split(' ') {
         let command = if name == "encoder" { "model embed --text note" } else { "predict" };
