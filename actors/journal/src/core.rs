@@ -1,10 +1,12 @@
 //! Shared state of the journal, and the write path of a record.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
+use std::time::Instant;
 
 use parking_lot::{Mutex, RwLock};
 use serde::Serialize;
@@ -20,13 +22,12 @@ use super::frame::{self, FILE_HEAD_BYTES, KIND_RECORD, PAYLOAD_BYTES_MAX, WITH_E
 use super::head::{RecordHead, push_head, push_part};
 use super::index::Index;
 use super::keys::Keys;
-use super::maintenance::MaintenanceQueue;
+use super::maintenance_queue::MaintenanceQueue;
 use super::pack::Shelf;
 use super::policy::RetentionFile;
 use super::recent::Recent;
 use super::release::Release;
 use super::requests::InFlight;
-use super::retention::Failures;
 use super::segment::{Segment, SegmentIndex};
 use super::series_names::SeriesNames;
 use super::sync::GroupCommit;
@@ -83,6 +84,9 @@ pub struct JournalCore {
     /// Lock of the folder, held until everything is closed.
     pub lock: Mutex<Option<File>>,
 }
+
+/// When the compaction of each segment failed. Its lock lets one thread change closed segments.
+pub type Failures = BTreeMap<u64, Instant>;
 
 /// Counts since the start.
 #[derive(Debug, Default)]

@@ -4,61 +4,13 @@ use std::ops::Range;
 use std::time::Instant;
 
 use verdict_config::TimestampMs;
-use verdict_config::definition::Outcome;
 use verdict_experiments::event::{OutcomeEvent, UnitId};
 
-use super::columns::{Columns, Row, Tag, outcome_of};
 use super::event_part::Parts;
-use super::search::{Filter, UnitsByOffset};
+use super::search::Filter;
 use super::{
-    DecisionId, FLAG_PREFIX, IMPORT_PREFIX, Journal, JournalError, LabelTarget, Page, Place,
-    SearchQuery,
+    FLAG_PREFIX, IMPORT_PREFIX, Journal, JournalError, LabelTarget, Match, Page, Place, SearchQuery,
 };
-
-/// A decision that a query matches.
-#[derive(Debug, Clone, Copy)]
-pub struct Match<'a> {
-    /// The flow.
-    pub flow: &'a str,
-    /// The id.
-    pub id: DecisionId,
-    /// Arrival time of the request.
-    pub at_ms: i64,
-    /// The outcome.
-    pub outcome: Outcome,
-    /// The money in parts of [`crate::AMOUNT_SCALE`].
-    pub amount: i64,
-    /// Its unit, if that is one of those that the caller named.
-    pub unit: Option<UnitId>,
-    /// Whether its unit is erased.
-    pub is_erased: bool,
-    /// Its reasons and tags, as positions in `names`.
-    pub numbers: &'a [u16],
-    /// The names of its segment.
-    pub names: &'a [String],
-}
-
-impl<'a> Match<'a> {
-    pub(super) fn of(columns: &'a Columns, row: &Row, units: &UnitsByOffset) -> Self {
-        Self {
-            flow: columns.names.get(usize::from(row.flow)).map_or("", String::as_str),
-            id: DecisionId(row.id),
-            at_ms: row.at_ms,
-            outcome: outcome_of(row.outcome),
-            amount: row.amount,
-            unit: units.get(&row.offset).copied(),
-            is_erased: columns.is_erased(row),
-            numbers: columns.names_of(row),
-            names: &columns.names,
-        }
-    }
-
-    /// Returns the ids of the rules that matched.
-    pub fn rules(&self) -> impl Iterator<Item = &'a str> {
-        let names = self.names;
-        self.numbers.iter().filter_map(|number| Tag::Rule.value(names.get(usize::from(*number))?))
-    }
-}
 
 /// An outcome with its time; `None` if it cannot be read.
 pub type TimedOutcome = Option<(i64, OutcomeEvent)>;

@@ -20,20 +20,7 @@ use verdict_rules::window::{WindowMeasure, WindowSpan};
 pub use verdict_windows::{Event as SeriesEvent, EventValue, canonical_bytes};
 
 use super::keys::Keys;
-use super::record::NewWindowEvent;
-
-/// Id of a series: a flow's window for one value of its key. It is a keyed hash that reveals
-/// neither.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct SeriesId(pub u128);
-
-impl SeriesId {
-    /// Returns the name of the series in the store of windows.
-    #[must_use]
-    pub const fn name(self) -> u128 {
-        self.0
-    }
-}
+use super::record::{NewWindowEvent, SeriesId};
 
 /// Returns the value that an event adds to a series. A distinct value becomes a keyed hash.
 pub fn event_value(keys: &Keys, measure: WindowMeasure, value: &Value) -> Option<EventValue> {

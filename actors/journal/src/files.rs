@@ -150,3 +150,8 @@ pub fn numbered(folder: &Path, prefix: &str, suffix: &str) -> Result<Vec<u64>, J
     found.sort_unstable();
     Ok(found)
 }
+
+/// Reads a file that holds one number; `None` if it is absent or holds something else.
+pub(crate) fn read_number<T: std::str::FromStr>(folder: &Path, name: &str) -> Option<T> {
+    std::fs::read_to_string(folder.join(name)).ok()?.parse().ok()
+}

@@ -8,7 +8,15 @@ use std::borrow::Cow;
 use serde::{Deserialize, Serialize};
 use verdict_config::definition::Outcome;
 
-use super::keys::KeyRef;
+/// Reference to the key of a sensitive part.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyRef {
+    pub slot: u32,
+    /// The key's own id, because slots are reused.
+    pub id: u64,
+    /// Keyed hash of the unit.
+    pub unit: u128,
+}
 
 /// The head of a record (kind 1). Its texts are borrowed while it is written.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

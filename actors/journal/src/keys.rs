@@ -23,12 +23,13 @@ use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use parking_lot::Mutex;
 use rand::Rng;
-use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use siphasher::sip128::SipHasher13;
 use smallvec::SmallVec;
 use verdict_config::TimestampMs;
+use verdict_experiments::event::UnitId;
 
+use super::head::KeyRef;
 use super::{JournalError, JournalId, files};
 pub use slots::SLOT_BYTES;
 use slots::{Slot, SlotState, Slots};
@@ -45,14 +46,9 @@ pub const CLOCK_DIFFERENCE_MAX_MS: i64 = 7_200_000;
 /// Maximum recent erasures in memory.
 const ERASED_MAX: usize = 65_536;
 
-/// Reference to the key of a sensitive part.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeyRef {
-    pub slot: u32,
-    /// The key's own id, because slots are reused.
-    pub id: u64,
-    /// Keyed hash of the unit.
-    pub unit: u128,
+/// Returns the name of a unit's second key.
+pub fn key_name(unit: UnitId) -> String {
+    format!("\0sealed {}", hex::encode(unit.0))
 }
 
 /// A key with its reference.

@@ -26,6 +26,7 @@ mod copy;
 mod core;
 mod counts;
 mod entries;
+mod epochs;
 mod erasure;
 mod error;
 mod event_part;
@@ -38,6 +39,7 @@ mod head;
 mod id;
 mod index;
 mod inspection;
+mod journal_id;
 mod keys;
 mod label_outcomes;
 mod listing;
@@ -45,12 +47,16 @@ mod lookup;
 mod loss;
 mod lost_events;
 mod maintenance;
+mod maintenance_queue;
+mod matched;
 mod options;
 mod outcomes;
 mod pack;
 mod past;
 mod places;
 mod policy;
+mod policy_changes;
+mod position;
 mod query;
 mod recent;
 mod record;
@@ -59,6 +65,7 @@ mod release;
 mod requests;
 mod retention;
 mod retention_estimate;
+mod rollout_sample;
 mod samples;
 mod sealing;
 mod search;
@@ -71,6 +78,8 @@ mod sync;
 mod synced_length;
 mod tail;
 mod tombstones;
+mod window_access;
+mod window_checkpoints;
 mod window_events;
 mod windows;
 
@@ -89,39 +98,40 @@ use verdict_supervision::spawn;
 use verdict_windows::Query;
 
 pub use copy::{CopyFolder, CopyLink, Holdings, LinkProgress, Piece, Push};
-pub use counts::{Match, TimedOutcome};
+pub use counts::TimedOutcome;
 pub use entries::{CompactedSegment, SegmentEntry};
 pub use error::JournalError;
 pub use events::slot_of_key;
 pub use facts::AMOUNT_SCALE;
 pub use id::DecisionId;
 pub use inspection::Contents;
+pub use journal_id::JournalId;
 pub use keys::notes::{ErasureNote, erase_in_folder};
 pub use label_outcomes::{LabelTarget, PlacedOutcome};
 pub use label_outcomes::{UnitOutcome, UnitOutcomePage};
-pub use listing::{FileKind, JournalFile, JournalId};
+pub use listing::{FileKind, JournalFile};
 pub use lost_events::{note_if_copied, note_lost_events};
+pub use matched::Match;
 pub use options::{
-    Clock, CorruptedRange, JournalHost, JournalOptions, JournalRecovery, JournalRole,
+    Archive, Clock, CorruptedRange, JournalHost, JournalOptions, JournalRecovery, JournalRole,
     JournalStatus, MayExpire,
 };
 pub use outcomes::KnownOutcome;
-pub use pack::Archive;
 pub use past::{Counted, PastEvents};
-pub use places::{PAGE_ROWS_MAX, Place};
+pub use places::PAGE_ROWS_MAX;
 pub use policy::{FlowPolicy, Policy};
+pub use position::{EventCursor, Place};
 pub use query::IMPORT_PREFIX;
 pub use query::{FLAG_PREFIX, Hit, Page, Rank, SearchQuery};
 pub use record::{
     Appended, NewOutcome, NewRecord, NewWindowEvent, OutcomeState, OutcomeTarget, RequestGuard,
     Reservation, Sensitive, SeriesId, StoredOutcome, StoredRecord,
 };
-pub use samples::{ArmResult, RolloutSample};
+pub use rollout_sample::{ArmResult, RolloutSample};
 pub use sender::Sender;
 pub use series_names::KeyWindows;
 pub use space::{default_bytes_max, disk_space, stored_bytes, trim_if_full};
-pub use tail::EventFrame;
-pub use tail::{EventBatch, EventCursor};
+pub use tail::{EventBatch, EventFrame};
 
 use self::core::{Counts, JournalCore, Writer};
 
@@ -223,7 +233,7 @@ impl Journal {
             segments: RwLock::new(recovered.segments),
             writer: Mutex::new(writer),
             sync: sync::GroupCommit::new(folder, &options)?,
-            maintenance: maintenance::MaintenanceQueue::default(),
+            maintenance: maintenance_queue::MaintenanceQueue::default(),
             in_flight: Arc::default(),
             outcome_turn: Mutex::new(()),
             columns: Default::default(),

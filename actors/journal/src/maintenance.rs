@@ -2,12 +2,8 @@
 //! applies retention. Nothing waits for it, and the next start completes what it
 //! failed to do.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
-
 use std::time::Duration;
-
-use parking_lot::{Condvar, Mutex};
 
 use super::JournalError;
 use super::core::JournalCore;
@@ -16,67 +12,6 @@ use super::sidecar::{self, Sidecar};
 
 /// Interval between retention checks when no segment is full.
 const RETENTION_INTERVAL: Duration = Duration::from_secs(60);
-
-#[derive(Debug, Default)]
-struct PendingWork {
-    /// Full segments. Only as many wait as are written while one is sealed.
-    full: VecDeque<Arc<Segment>>,
-    closing: bool,
-    is_woken: bool,
-}
-
-/// Work queue of the maintenance thread.
-#[derive(Debug, Default)]
-pub struct MaintenanceQueue {
-    work: Mutex<PendingWork>,
-    wake: Condvar,
-}
-
-impl MaintenanceQueue {
-    /// Queues a full segment for sealing.
-    pub fn seal(&self, segment: Arc<Segment>) {
-        self.work.lock().full.push_back(segment);
-        self.wake.notify_one();
-    }
-
-    /// Lets the thread look for work now.
-    pub fn wake(&self) {
-        self.work.lock().is_woken = true;
-        self.wake.notify_one();
-    }
-
-    /// Returns whether neither a full segment nor the journal's end waits for the thread.
-    pub fn has_time(&self) -> bool {
-        let work = self.work.lock();
-        work.full.is_empty() && !work.closing
-    }
-
-    /// Lets the thread end once its queue is empty.
-    pub fn close(&self) {
-        self.work.lock().closing = true;
-        self.wake.notify_one();
-    }
-
-    /// Waits for the next full segment; `Some(None)` when only time has passed, `None` at the end.
-    fn next(&self, interval: Duration) -> Option<Option<Arc<Segment>>> {
-        let mut work = self.work.lock();
-        if let Some(segment) = work.full.pop_front() {
-            return Some(Some(segment));
-        }
-        if work.closing {
-            return None;
-        }
-        if !work.is_woken {
-            self.wake.wait_for(&mut work, interval);
-        }
-        work.is_woken = false;
-        match work.full.pop_front() {
-            Some(segment) => Some(Some(segment)),
-            None if work.closing => None,
-            None => Some(None),
-        }
-    }
-}
 
 impl JournalCore {
     /// Queues segments that the previous process left unsealed.
@@ -114,7 +49,7 @@ impl JournalCore {
 
     /// Compacts one segment unless the journal is closing, and comes back for the next.
     fn compact_idle(&self) -> Result<(), JournalError> {
-        let is_closing = self.maintenance.work.lock().closing;
+        let is_closing = self.maintenance.is_closing();
         let compacted = if is_closing { Ok(false) } else { self.compact_next() };
         // A segment that fails waits, so that the others go on. A full disk fails without one.
         if matches!(

@@ -1,15 +1,32 @@
 //! Options, recovery report and status of the journal.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::{Fault, Faults, TimestampMs};
+
+use super::JournalId;
 
 /// Source of the current time.
 pub type Clock = Arc<dyn Fn() -> TimestampMs + Send + Sync>;
 
 /// Check whether the clock is trusted enough to drop records by age.
 pub type MayExpire = Arc<dyn Fn() -> bool + Send + Sync>;
+
+/// The place of the files that have left a journal's disk.
+pub trait Archive: Send + Sync {
+    /// Reads a range of a file, or all of it. Blocking.
+    ///
+    /// # Errors
+    /// A description of the failure.
+    fn read(
+        &self,
+        journal: JournalId,
+        name: &str,
+        range: Option<Range<u64>>,
+    ) -> Result<Vec<u8>, String>;
+}
 
 /// What a journal is to the node that opens it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,7 +51,7 @@ pub struct JournalHost {
     /// Whether records may expire by age, so that a wrong clock deletes nothing.
     pub may_expire: MayExpire,
     /// The place of the blocks that have left the disk.
-    pub archive: Option<Arc<dyn crate::Archive>>,
+    pub archive: Option<Arc<dyn Archive>>,
 }
 
 /// Settings of the journal.

@@ -30,7 +30,7 @@ use super::index::Index;
 use super::policy::Policy;
 use super::recent::Recent;
 use super::sidecar::{self, Sidecar};
-use super::{DecisionId, JournalError, JournalId, files};
+use super::{Archive, DecisionId, JournalError, JournalId, files};
 
 const INDEX_VERSION: u32 = 2;
 /// The sections of the index that differ from those of a sidecar.
@@ -44,20 +44,6 @@ const NAMES: usize = 9;
 const TERM_BYTES: usize = 11;
 /// Bytes of one read from the archive. Most readers go on with the next block.
 const ARCHIVE_READ_BYTES: u64 = 512 << 10;
-
-/// The place of the files that have left a journal's disk.
-pub trait Archive: Send + Sync {
-    /// Reads a range of a file, or all of it. Blocking.
-    ///
-    /// # Errors
-    /// A description of the failure.
-    fn read(
-        &self,
-        journal: JournalId,
-        name: &str,
-        range: Option<Range<u64>>,
-    ) -> Result<Vec<u8>, String>;
-}
 
 /// What the compacted segments of a journal share.
 pub struct Shelf {

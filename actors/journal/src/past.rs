@@ -12,11 +12,11 @@ use verdict_windows::Scope;
 
 use super::columns::import_key;
 use super::event_part::Parts;
-use super::events::{self, SeriesEvent, SeriesId};
+use super::events::{self, SeriesEvent};
 use super::head::{RecordHead, read_head};
 use super::{
     CorruptedRange, DecisionId, IMPORT_PREFIX, Journal, JournalError, NewWindowEvent, Place,
-    segment,
+    SeriesId, segment,
 };
 
 /// Maximum records of one request that a search returns.

@@ -6,43 +6,15 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
 use super::columns::{Columns, Row};
 use super::frame::KIND_SAMPLE;
 use super::head::sample_key;
 use super::index::OutcomeRow;
 use super::segment::{Segment, SegmentIndex};
-use super::{DecisionId, Journal, JournalError, RolloutSample, StoredRecord};
+use super::{DecisionId, Journal, JournalError, Place, RolloutSample, StoredRecord};
 
 /// The most rows of an index that one read returns.
 pub const PAGE_ROWS_MAX: usize = 4_096;
-
-/// A position in a journal: the segment in the upper half, and the offset in the lower one.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Place(pub u64);
-
-impl Place {
-    /// Creates the place of an offset in a segment.
-    pub const fn new(segment: u64, offset: u32) -> Self {
-        Self(segment << 32 | offset as u64)
-    }
-
-    /// Returns the number of the segment.
-    pub const fn segment(self) -> u64 {
-        self.0 >> 32
-    }
-
-    /// Returns the offset in the segment.
-    pub const fn offset(self) -> u32 {
-        self.0 as u32
-    }
-
-    /// Returns a place after the frame that begins here, and before the next frame.
-    pub const fn after(self) -> Self {
-        Self(self.0.saturating_add(1))
-    }
-}
 
 /// Rows of an index in the order of the journal. A page may be empty before the end.
 pub struct PlacePage<T> {

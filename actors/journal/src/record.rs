@@ -6,7 +6,6 @@ use verdict_experiments::event::Event;
 use verdict_rules::WindowRead;
 use verdict_windows::Settled;
 
-pub use super::events::SeriesId;
 pub use super::requests::RequestGuard;
 use super::{DecisionId, FLAG_PREFIX, IMPORT_PREFIX, Sender};
 
@@ -36,6 +35,19 @@ pub struct NewRecord<'a> {
     pub sensitive: Option<&'a [u8]>,
     /// Events that the decision adds to windows.
     pub window_events: &'a [NewWindowEvent<'a>],
+}
+
+/// Id of a series: a flow's window for one value of its key. It is a keyed hash that reveals
+/// neither.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct SeriesId(pub u128);
+
+impl SeriesId {
+    /// Returns the name of the series in the store of windows.
+    #[must_use]
+    pub const fn name(self) -> u128 {
+        self.0
+    }
 }
 
 /// An event that a decision adds to one window.

@@ -18,9 +18,6 @@ use super::{Journal, JournalError, JournalRole, files, sidecar};
 /// Time after which a segment that could not be compacted is tried again.
 const RETRY_AFTER: Duration = Duration::from_secs(600);
 
-/// When the compaction of each segment failed. Its lock lets one thread change closed segments.
-pub type Failures = BTreeMap<u64, Instant>;
-
 impl JournalCore {
     /// Returns the closed segments, oldest first.
     fn closed_segments(&self) -> Vec<Arc<Segment>> {

@@ -5,14 +5,9 @@
 
 use verdict_experiments::event::UnitId;
 
-use super::head::{push_head, read_head};
-use super::keys::{KeyLookup, KeyRef};
+use super::head::{KeyRef, push_head, read_head};
+use super::keys::{KeyLookup, key_name};
 use super::{Journal, JournalError};
-
-/// Returns the name of a unit's second key.
-pub fn key_name(unit: UnitId) -> String {
-    format!("\0sealed {}", hex::encode(unit.0))
-}
 
 impl Journal {
     /// Encrypts bytes with the second key of a unit, or with the node's own key. A power loss may

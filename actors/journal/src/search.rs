@@ -7,8 +7,8 @@ use verdict_experiments::event::UnitId;
 
 use super::columns::{Columns, Row, Tag, TermKind, is_same_term, outcome_number, term};
 use super::core::JournalCore;
-use super::counts::Match;
 use super::index::Index;
+use super::matched::{Match, UnitsByOffset};
 use super::policy::Marks;
 use super::policy::Retention;
 use super::query::{FLAG_PREFIX, IMPORT_PREFIX, Page, Rank, SearchQuery};
@@ -23,9 +23,6 @@ const SINGLE_READS_MAX: usize = 4;
 const RECORD_COST: usize = 20;
 /// Up to this many units cost less to look up in a compacted segment than all its terms.
 const UNIT_LOOKUPS_MAX: usize = 32;
-
-/// The units of rows, by the offsets of their records.
-pub type UnitsByOffset = BTreeMap<u32, UnitId>;
 
 /// A receiver of matching rows, newest first within a segment. It runs under a lock that decisions wait
 /// for, so it must not call the journal.

@@ -6,7 +6,6 @@
 use std::ops::{ControlFlow, Range};
 use std::os::unix::fs::FileExt;
 
-use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_experiments::event::Event;
 
@@ -17,21 +16,12 @@ use super::head::{RecordHead, read_head};
 use super::pack::Pack;
 use super::pack::blocks::Part;
 use super::segment::Segment;
-use super::{Appended, Journal, JournalError, StoredOutcome};
+use super::{Appended, EventCursor, Journal, JournalError, StoredOutcome};
 
 /// Bytes of one read, unless a frame is larger.
 const CHUNK_BYTES: u64 = 256 << 10;
 /// Bytes after which a scan returns to its caller.
 const SCAN_BYTES_MAX: u64 = 16 << 20;
-
-/// A position between the events of a journal. The default is the start.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct EventCursor {
-    /// Number of the segment.
-    pub segment: u64,
-    /// Offset in the segment in bytes.
-    pub offset: u64,
-}
 
 /// Events in the order of the journal.
 #[derive(Debug, Clone, Default, PartialEq)]

@@ -7,10 +7,10 @@ use verdict_decisions::WindowEvent;
 
 use super::core::JournalCore;
 use super::event_part::{NewEvents, Parts};
-use super::events::{self, SeriesId};
+use super::events;
 use super::frame::KIND_WINDOW_EVENTS;
 use super::head::{RecordHead, WindowEventsHead, read_head, window_events_key};
-use super::{Appended, DecisionId, Journal, JournalError, NewWindowEvent, StoredRecord};
+use super::{Appended, DecisionId, Journal, JournalError, NewWindowEvent, SeriesId, StoredRecord};
 
 /// Maximum doubles that one call takes out.
 const DOUBLES_MAX: usize = 4_096;

@@ -13,8 +13,8 @@ use verdict_config::TimestampMs;
 use verdict_experiments::event::UnitId;
 
 use super::slots::{self, SLOT_BYTES};
-use super::{CLOCK_DIFFERENCE_MAX_MS, derive, keyed_hash, read_master};
-use crate::{JournalError, files, sealing};
+use super::{CLOCK_DIFFERENCE_MAX_MS, derive, key_name, keyed_hash, read_master};
+use crate::{JournalError, files};
 
 pub const FILE_NAME: &str = "erasures";
 /// The file of slots, within a journal's folder.
@@ -49,7 +49,7 @@ impl ErasureNote {
     ) -> Result<Self, JournalError> {
         let secret = derive(&read_master(folder)?, "hashes");
         let hash = |name: &str| keyed_hash(&secret, b"unit", &[name.as_bytes()]);
-        let (first, second) = (hash(unit), id.map(|id| hash(&sealing::key_name(id))));
+        let (first, second) = (hash(unit), id.map(|id| hash(&key_name(id))));
         let now = verdict_supervision::clock::now().0;
         let ordered_ms = ordered.map_or(now, |at| at.0);
         let tolerated = |at: i64| at.saturating_add(CLOCK_DIFFERENCE_MAX_MS);

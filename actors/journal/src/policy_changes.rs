@@ -1,0 +1,66 @@
+//! Reads and changes of the policy of an open journal.
+
+use std::sync::Arc;
+
+use super::core::JournalCore;
+use super::head::push_head;
+use super::policy::{FILE_NAME, Policy, Retention};
+use super::{Journal, JournalError, JournalRole, files};
+
+impl JournalCore {
+    pub fn retention(&self) -> Arc<Retention> {
+        self.retention.current.load_full()
+    }
+
+    /// Changes the state, also if the disk then refuses it. The next change writes it again.
+    pub fn update_retention(
+        &self,
+        change: impl FnOnce(&mut Retention),
+    ) -> Result<(), JournalError> {
+        let mut stored = self.retention.stored.lock();
+        let mut next = Retention::clone(&self.retention());
+        change(&mut next);
+        let mut bytes = Vec::new();
+        push_head(&mut bytes, &next).map_err(JournalError::Failed)?;
+        bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
+        self.retention.current.store(Arc::new(next));
+        if *stored != bytes && self.role != JournalRole::Copy {
+            files::replace_file(&self.folder, FILE_NAME, &bytes)?;
+            *stored = bytes;
+            self.note_change();
+        }
+        Ok(())
+    }
+}
+
+impl Journal {
+    /// Returns the policy, with the flows that have left the catalogue and still have records.
+    #[must_use]
+    pub fn policy(&self) -> Policy {
+        self.core().retention().policy.clone()
+    }
+
+    /// Returns the days for which a flow's records stay. The empty name gives the longest time.
+    #[must_use]
+    pub fn keep_days(&self, flow: &str) -> u32 {
+        self.core().retention().policy.keep_days(flow, self.core().options.days_max)
+    }
+
+    /// Sets the policy. Blocking if it has changed.
+    ///
+    /// # Errors
+    /// The disk fails. The policy applies nevertheless.
+    pub fn set_policy(&self, mut policy: Policy) -> Result<(), JournalError> {
+        let (core, served) = (self.core(), policy.flows.keys().cloned().collect());
+        let known = core.retention();
+        for (name, flow) in &known.policy.flows {
+            policy.flows.entry(name.clone()).or_insert_with(|| flow.clone());
+        }
+        if known.policy == policy && known.served == served {
+            return Ok(());
+        }
+        let stored = core.update_retention(|it| (it.policy, it.served) = (policy, served));
+        core.maintenance.wake();
+        stored
+    }
+}

@@ -1,0 +1,67 @@
+//! The writing of window checkpoints: when one is due, and what must be durable before it.
+
+use std::time::{Duration, Instant};
+
+use super::core::JournalCore;
+use super::windows::checkpoint::{FILE_NAME, encode};
+use super::{JournalError, JournalRole, files};
+
+/// Interval between checkpoints while only batches change the store. An origin that is gone for good
+/// cannot send again what a crash of this node loses.
+const RECEIVED_INTERVAL: Duration = Duration::from_secs(120);
+
+/// The size from which a checkpoint is followed by a rest, and the bytes that cause a second of it.
+const LARGE_BYTES: usize = 4 << 20;
+const BYTES_PER_REST_S: usize = 1 << 20;
+
+impl JournalCore {
+    /// Writes a checkpoint of the present state.
+    pub fn checkpoint_windows(&self) -> Result<(), JournalError> {
+        let mut written = self.windows.written.lock();
+        // A checkpoint that the start of a segment began would continue in place of this one.
+        self.write_checkpoint(&mut written)?;
+        {
+            let writer = self.writer.lock();
+            self.windows.begin_checkpoint(&self.keys, (writer.segment.number, writer.offset));
+        }
+        self.write_checkpoint(&mut written)
+    }
+
+    /// Writes a checkpoint if batches have arrived and the last one is old.
+    pub fn checkpoint_received_windows(&self) -> Result<(), JournalError> {
+        let (at, received) = *self.windows.written.lock();
+        let is_due = received != self.windows.store.received() && at.elapsed() >= RECEIVED_INTERVAL;
+        if is_due { self.checkpoint_windows() } else { Ok(()) }
+    }
+
+    /// Writes the checkpoint that has begun, if any.
+    pub fn finish_checkpoint(&self) -> Result<(), JournalError> {
+        self.write_checkpoint(&mut self.windows.written.lock())
+    }
+
+    fn write_checkpoint(&self, written: &mut (Instant, u64)) -> Result<(), JournalError> {
+        let Some(snapshot) = self.windows.store.finish_snapshot() else { return Ok(()) };
+        let Some(header) = self.windows.pending.lock().take() else { return Ok(()) };
+        if self.role != JournalRole::Own {
+            return Ok(());
+        }
+        let bytes = encode(header, snapshot)
+            .map_err(|detail| JournalError::Io { file: FILE_NAME.to_owned(), detail })?;
+        // After a power loss, no new frame may get a position that the checkpoint covers.
+        let segments = self.newest_first();
+        if let Some(segment) = segments.iter().find(|one| one.number == header.position.0) {
+            segment.sync().map_err(|error| {
+                // The kernel reports a failed write once, so the sync thread would not see it.
+                self.sync.fail(&format!("{}: {error}", segment.path.display()));
+                JournalError::io(&segment.path, &error)
+            })?;
+        }
+        files::replace_file(&self.folder, FILE_NAME, &bytes)?;
+        *written = (Instant::now(), header.received);
+        let rest =
+            Duration::from_secs((bytes.len() / BYTES_PER_REST_S) as u64).min(RECEIVED_INTERVAL);
+        *self.windows.rests_until.lock() = (bytes.len() >= LARGE_BYTES).then(|| written.0 + rest);
+        self.windows.checkpointed.store(header.position.0, std::sync::atomic::Ordering::Release);
+        Ok(())
+    }
+}
