@@ -27,7 +27,7 @@ use verdict_config::{
 };
 
 use crate::catalogue::{Catalogue, Object};
-use crate::command::{Change, LEARNING_SINCE};
+use crate::command::Change;
 
 pub use results::{manifest_name, plan_result};
 pub(crate) use rules::check_commit;
@@ -39,19 +39,6 @@ pub use verb::{LearningChange, Verb, WrittenVerb, is_release, written_verb};
 #[must_use]
 pub const fn is_planned(object_type: ObjectType) -> bool {
     matches!(object_type, ObjectType::LearningJob | ObjectType::Lineage | ObjectType::Validation)
-}
-
-/// Rejects the kinds of learning until the cluster has their version.
-#[must_use]
-pub fn check_version(catalogue: &Catalogue, kind: ObjectKind) -> Option<Fault> {
-    let version = catalogue.version();
-    (version < LEARNING_SINCE && kind >= ObjectKind::Learning).then(|| {
-        let message = format!(
-            "the kind {kind} needs version {LEARNING_SINCE} of the cluster, which has version \
-             {version}: upgrade every node first, and release the version if it is held"
-        );
-        Fault::new(Code::UnknownKey, "", message)
-    })
 }
 
 /// Reads a job.

@@ -29,6 +29,7 @@ pub mod experiments;
 mod fault_paths;
 pub mod guards;
 mod json;
+mod kind_version;
 pub mod learning;
 mod log;
 mod members;

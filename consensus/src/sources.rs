@@ -2,13 +2,13 @@
 
 use verdict_config::catalogue::fit_text;
 use verdict_config::definition::{SOURCE_BYTES_MAX, SourceValue};
-use verdict_config::{Code, Fault, Faults, FromText, ObjectId, ObjectKind};
+use verdict_config::{FromText, ObjectId, ObjectKind};
 
 use crate::catalogue::{Catalogue, HistoryQuery, Object};
 use crate::command::Change;
 
 /// The first cluster version that stores sources.
-pub const SOURCES_SINCE: u16 = 11;
+pub const SOURCES_SINCE: u16 = ObjectKind::Source.since();
 /// The most earlier texts among which one is chosen.
 const TEXTS_MAX: usize = 32;
 
@@ -46,14 +46,4 @@ pub fn put_source(id: &ObjectId, text: &str) -> Option<Change> {
     let source = SourceValue::id_for(id).filter(|_| text.len() <= SOURCE_BYTES_MAX)?;
     let body = serde_json::to_vec(&SourceValue { text: text.to_owned() }).ok()?;
     Some(Change::put(source.kind, source.name.as_str(), body))
-}
-
-/// Returns the fault of sources in a cluster whose members may not know the kind.
-pub(crate) fn check_version(next: &Catalogue, touched: &[ObjectId]) -> Faults {
-    let source = touched.iter().position(|id| id.kind == ObjectKind::Source);
-    let fault = |position| {
-        let message = format!("a source needs version {SOURCES_SINCE} of the cluster: upgrade it");
-        Fault::new(Code::UnknownKey, format!("changes[{position}].kind"), message)
-    };
-    source.filter(|_| next.version() < SOURCES_SINCE).map(fault).into_iter().collect()
 }

@@ -97,8 +97,7 @@ impl Validator for DefinitionValidator {
     }
 
     fn check_steps(&self, next: &Catalogue, replaced: Replaced<'_>) -> Faults {
-        let mut faults = experiments::check_rules(next, replaced);
-        faults.extend(crate::sources::check_version(next, replaced.touched));
+        let faults = experiments::check_rules(next, replaced);
         let faults = if faults.is_empty() { regions::check(next, replaced) } else { faults };
         let faults = if faults.is_empty() { rollout_steps::check(next, replaced) } else { faults };
         let faults = if faults.is_empty() { holds::check(next, replaced) } else { faults };

@@ -4,8 +4,21 @@ use super::{ObjectKind, OwnershipPlace};
 use crate::settings::Role;
 
 /// Facts about a kind. A row states the ones that differ from [`Properties::PLAIN`].
+///
+/// `title`, `since`, `tab` and `first_text` describe a whole kind. A group of names need not state
+/// them: nobody reads them there.
 #[derive(Debug, Clone, Copy)]
 pub struct Properties {
+    /// The heading above a list of the objects.
+    pub title: &'static str,
+    /// The first cluster version that has the kind. The leader rejects its objects before that.
+    pub since: u16,
+    /// The position among the tabs of the console's page of rules, if the kind has a tab.
+    pub tab: Option<u8>,
+    /// The text with which a new object begins in the console, if the console's editor opens the
+    /// kind. It is YAML if the files are, and JSON otherwise. `$NAME` stands for the object's name,
+    /// and `$FLOW` for a flow.
+    pub first_text: Option<&'static str>,
     /// The weakest role that may change the objects.
     pub role: Role,
     /// The flow that an object belongs to, for keys that are limited to flows.
@@ -44,6 +57,10 @@ impl Properties {
     /// Facts about a kind that editors change, that no file holds and that nothing is compiled
     /// from.
     pub const PLAIN: Self = Self {
+        title: "",
+        since: 0,
+        tab: None,
+        first_text: None,
         role: Role::Editor,
         flow: FlowScope::None,
         has_regions: false,
@@ -64,6 +81,12 @@ impl Properties {
     /// Facts about an object of the kind `member`: operators change it, or the cluster does.
     pub const MEMBER: Self =
         Self { role: Role::Operator, ownership: OwnershipPlace::Nowhere, ..Self::PLAIN };
+
+    /// Returns whether people write the objects as YAML.
+    #[must_use]
+    pub const fn is_yaml(&self) -> bool {
+        matches!(self.file, Some(FileSpelling { format: FileFormat::Yaml, .. }))
+    }
 }
 
 /// The flow that an object belongs to.

@@ -159,6 +159,14 @@ text_parsers!(
 // For edits that keep the fields that this program does not know.
 text_parsers!(Json, serde_json::Map<String, Json>);
 
+impl ObjectKind {
+    /// Returns the first cluster version that has the kind.
+    #[must_use]
+    pub const fn since(self) -> u16 {
+        self.object_type().properties().since
+    }
+}
+
 impl fmt::Display for ObjectKind {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(self.as_str())

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value as Json, json};
 
 use super::*;
-use crate::catalogue::{editor_schemas, read_files, write_files};
+use crate::catalogue::{editor_schemas, read_files, read_yaml, write_files};
 use crate::settings::Role;
 use crate::{Code, ObjectName};
 
@@ -59,6 +59,53 @@ fn examples_fit_their_rows() {
         let json: Json = serde_json::from_str(text).unwrap();
         assert_eq!(object_type.parse(name, &json).err(), None, "{object_type:?}");
         assert_eq!(object_type.validate_text(name, text.as_bytes()), [], "{object_type:?}");
+    }
+}
+
+#[test]
+fn first_texts_are_valid_for_their_kinds() {
+    for kind in ObjectKind::ALL {
+        let properties = kind.object_type().properties();
+        let Some(text) = properties.first_text else {
+            assert_eq!(properties.tab, None, "the tab of {kind} needs a first text");
+            continue;
+        };
+        let text = text.replace("$NAME", "first").replace("$FLOW", "payment");
+        let json: Json = if properties.is_yaml() {
+            read_yaml("first.yaml", &text).unwrap().json
+        } else {
+            serde_json::from_str(&text).unwrap()
+        };
+        assert_eq!(id(kind, "first").parse(&json).err(), None, "{kind}");
+    }
+}
+
+#[test]
+fn each_kind_has_a_title_and_a_tab_of_its_own() {
+    let mut titles = BTreeSet::from([""]);
+    let mut tabs = BTreeSet::new();
+    for kind in ObjectKind::ALL {
+        let properties = kind.object_type().properties();
+        assert!(titles.insert(properties.title), "{kind}");
+        assert!(properties.tab.is_none_or(|tab| tabs.insert(tab)), "{kind}");
+    }
+}
+
+#[test]
+fn kinds_keep_their_versions() {
+    for kind in ObjectKind::ALL {
+        let released = match kind {
+            _ if kind <= ObjectKind::Setting => 0,
+            _ if kind <= ObjectKind::Label => 7,
+            _ if kind <= ObjectKind::Automation => 8,
+            _ if kind <= ObjectKind::Validation => 9,
+            _ if kind <= ObjectKind::ChangeDraft => 11,
+            _ => {
+                assert!(kind.since() > 11, "released programs of version 11 cannot read {kind}");
+                continue;
+            }
+        };
+        assert_eq!(kind.since(), released, "{kind}");
     }
 }
 

@@ -7,18 +7,17 @@ use super::read_flag;
 use crate::catalogue::Catalogue;
 use crate::command::EXPERIMENTS_SINCE;
 
-/// Rejects a value that needs version 7, 8 or 9 until the cluster has it. A delete has an empty text.
+/// Rejects a newer kind, and a value that needs version 7 or 8, until the cluster has the version.
+/// A delete has an empty text.
 pub(super) fn check(catalogue: &Catalogue, kind: ObjectKind, text: &[u8]) -> Option<Fault> {
     let version = catalogue.version();
-    let newer = crate::learning::check_version(catalogue, kind)
+    let newer = crate::kind_version::check(catalogue, kind)
         .or_else(|| crate::rollouts::check_version(catalogue, kind, text));
     if newer.is_some() || version >= EXPERIMENTS_SINCE {
         return newer;
     }
     let member = |key| serde_json::from_slice::<Json>(text).ok()?.get(key).cloned();
     let feature = match kind {
-        ObjectKind::Metric => "a metric",
-        ObjectKind::Label => "a label",
         ObjectKind::Flow if member("label").is_some() => "the key `label`",
         ObjectKind::Flag if read_flag(text)["experiment"].is_string() => "the key of an experiment",
         // Older programs store any value and ignore it, which is right for a draft.

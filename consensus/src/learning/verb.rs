@@ -7,12 +7,11 @@ use verdict_config::{Code, Fault, FromText, ObjectKind, TimestampMs};
 
 use super::results::first_validation;
 use super::start::{start, start_rebuild};
-use super::{
-    check_version, find, put, put_job, read_job, read_lineage, resolve_version, state_fault,
-};
+use super::{find, put, put_job, read_job, read_lineage, resolve_version, state_fault};
 use crate::catalogue::Catalogue;
 use crate::command::{Change, ChangeSet, REGIONS_SINCE};
 use crate::error::ChangeRejected;
+use crate::kind_version;
 
 /// A request of a person.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -119,7 +118,7 @@ impl LearningChange {
         catalogue: &Catalogue,
         at: TimestampMs,
     ) -> Result<Vec<Change>, Fault> {
-        check_version(catalogue, ObjectKind::LearningJob).map_or(Ok(()), Err)?;
+        kind_version::check(catalogue, ObjectKind::LearningJob).map_or(Ok(()), Err)?;
         let entry = |action| JobEntry { action, reason: self.why.clone(), by: self.by.clone(), at };
         let job = match &self.verb {
             Verb::Start(model) => start(catalogue, model, entry(JobAction::Start))?,

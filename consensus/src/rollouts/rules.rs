@@ -26,13 +26,12 @@ const CLOCK_AHEAD_MS_MAX: i64 = 120_000;
 /// The highest age of a plan, in milliseconds. A promotion waits for the nodes to load its models.
 const PLAN_AGE_MS_MAX: i64 = 900_000;
 
-/// Rejects a value that needs version 8 until the cluster has it. A delete has an empty text.
+/// Rejects the start of a rollout until the cluster has version 8. A delete has an empty text.
 pub fn check_version(catalogue: &Catalogue, kind: ObjectKind, text: &[u8]) -> Option<Fault> {
     let version = catalogue.version();
     // Older programs store any rollout and ignore it, which is right for a draft.
     let starts = || serde_json::from_slice::<Json>(text).is_ok_and(|value| value["draft"] != true);
-    let is_gated = version < ROLLOUTS_SINCE
-        && (kind >= ObjectKind::RolloutState || (kind == ObjectKind::Rollout && starts()));
+    let is_gated = version < ROLLOUTS_SINCE && kind == ObjectKind::Rollout && starts();
     is_gated.then(|| {
         let message = format!(
             "the kind {kind} needs version {ROLLOUTS_SINCE} of the cluster, which has version \

@@ -14,12 +14,12 @@ use verdict_config::{Fault, FromText, ObjectKind, TimestampMs};
 use super::challenger::{edits_of, identity, named_models};
 use super::edits::Edits;
 use super::{
-    Rollout, check_version, find, hash_of_base, invalid, read_all, read_automation,
-    require_rollout, state_fault,
+    Rollout, find, hash_of_base, invalid, read_all, read_automation, require_rollout, state_fault,
 };
 use crate::catalogue::Catalogue;
 use crate::command::Change;
 use crate::digest::PartsHasher;
+use crate::kind_version;
 
 /// The most live rollouts. Each node compiles a second serving state for each.
 const LIVE_MAX: usize = 32;
@@ -34,7 +34,7 @@ const LABEL_DELAY_SINCE: u16 = 11;
 /// # Errors
 /// The rollout does not wait, or the cluster's version is too low.
 pub fn begin(catalogue: &Catalogue, key: &str, now: TimestampMs) -> Result<RolloutState, Fault> {
-    check_version(catalogue, ObjectKind::RolloutState, &[]).map_or(Ok(()), Err)?;
+    kind_version::check(catalogue, ObjectKind::RolloutState).map_or(Ok(()), Err)?;
     let rollout = require_rollout(catalogue, key)?;
     if !rollout.is_waiting() {
         return Err(state_fault(format!("{key} is a draft: use `start` first")));

@@ -5,10 +5,11 @@ use verdict_config::{Code, Fault, ObjectKind, TimestampMs};
 
 use super::gates::check_signature;
 use super::start::start;
-use super::{begin, check_version, plan, require_rollout, revision_of, state_fault, written_state};
+use super::{begin, plan, require_rollout, revision_of, state_fault, written_state};
 use crate::catalogue::Catalogue;
 use crate::command::ChangeSet;
 use crate::error::ChangeRejected;
+use crate::kind_version;
 
 /// A verb of a rollout, or an answer to one of its gates.
 #[derive(Debug, Clone)]
@@ -67,7 +68,7 @@ pub(super) fn successor(
     key: &str,
     transition: Transition,
 ) -> Result<RolloutState, Fault> {
-    check_version(catalogue, ObjectKind::RolloutState, &[]).map_or(Ok(()), Err)?;
+    kind_version::check(catalogue, ObjectKind::RolloutState).map_or(Ok(()), Err)?;
     let rollout = require_rollout(catalogue, key)?;
     let Transition { action, strategy, segment, region, answer, .. } = &transition;
     let names_way = strategy.is_some() || segment.is_some() || region.is_some();

@@ -7,7 +7,7 @@ use crate::catalogue::Catalogue;
 use crate::experiments::Replaced;
 
 /// The first cluster version with holds.
-pub const HOLDS_SINCE: u16 = 11;
+pub const HOLDS_SINCE: u16 = ObjectKind::Hold.since();
 /// The most holds. Every node reads all of them once a second.
 const HOLDS_MAX: usize = 10_000;
 
@@ -21,10 +21,7 @@ pub(super) fn check(next: &Catalogue, replaced: Replaced<'_>) -> Faults {
 }
 
 fn check_hold(next: &Catalogue, hold: &HoldDefinition, author: &str) -> Option<Fault> {
-    let (code, path, message) = if next.version() < HOLDS_SINCE {
-        let message = format!("a hold needs version {HOLDS_SINCE} of the cluster: upgrade it");
-        (Code::UnknownKey, "", message)
-    } else if hold.author != author {
+    let (code, path, message) = if hold.author != author {
         (Code::InvalidValue, "author", format!("the author is the key that sends it: {author}"))
     } else if hold.until <= next.at() {
         let message = format!("{} is not in the future: it is {}", hold.until, next.at());

@@ -1,4 +1,4 @@
-//! The version that queues, guards, drafts and sessions need.
+//! The version that the queue of a flow, and the roles and scopes of people, need.
 
 use verdict_config::definition::{FlowDefinition, KeyDefinition};
 use verdict_config::settings::Role;
@@ -19,7 +19,6 @@ pub(super) fn check(next: &Catalogue, touched: &[ObjectId]) -> Faults {
 
 fn find_newer(object: &Object) -> Option<&'static str> {
     match object.id.kind {
-        ObjectKind::Queue | ObjectKind::Guard | ObjectKind::ChangeDraft => Some("this kind"),
         ObjectKind::Flow => object.parse::<FlowDefinition>().ok()?.review.map(|_| "a queue"),
         ObjectKind::Key => {
             let key: KeyDefinition = object.parse().ok()?;

@@ -25,6 +25,8 @@ pub struct AliasDefinition {
 
 impl Kind for AliasDefinition {
     const PROPERTIES: Properties = Properties {
+        title: "Aliases",
+        first_text: Some("model: my-model\n"),
         role: Role::Releaser,
         compiled_into: CompiledInto::Flows,
         refers_to: &[ObjectKind::Model],

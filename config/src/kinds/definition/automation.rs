@@ -39,6 +39,8 @@ impl Default for AutomationPolicy {
 
 impl Kind for AutomationPolicy {
     const PROPERTIES: Properties = Properties {
+        title: "Automation",
+        since: 8,
         role: Role::Releaser,
         ownership: OwnershipPlace::Nowhere,
         restoration: Restoration::ByName,

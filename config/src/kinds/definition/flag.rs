@@ -17,6 +17,7 @@ pub struct FlagValue(pub Json);
 
 impl Kind for FlagValue {
     const PROPERTIES: Properties = Properties {
+        title: "Flags",
         has_regions: true,
         compiled_into: CompiledInto::Flags,
         refers_to: &[ObjectKind::Segment, ObjectKind::Flag, ObjectKind::Experiment],
@@ -88,6 +89,8 @@ pub struct SegmentValue(pub Json);
 
 impl Kind for SegmentValue {
     const PROPERTIES: Properties = Properties {
+        title: "Segments",
+        first_text: Some(r#"{"==":[{"var":"group"},"beta"]}"#),
         compiled_into: CompiledInto::Flags,
         creation_order: 1,
         file: Some(FileSpelling { folder: "segments", format: FileFormat::Json }),

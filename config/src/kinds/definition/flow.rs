@@ -276,6 +276,15 @@ pub struct Switches {
 
 impl Kind for FlowDefinition {
     const PROPERTIES: Properties = Properties {
+        title: "Flows and features",
+        tab: Some(2),
+        first_text: Some(concat!(
+            "flow: $NAME\n",
+            "fields:\n",
+            "  amount: { type: decimal, need: required }\n",
+            "score:\n",
+            "  levels: { medium: 300, high: 600, critical: 850 }\n"
+        )),
         flow: FlowScope::Name,
         compiled_into: CompiledInto::Flows,
         refers_to: &[

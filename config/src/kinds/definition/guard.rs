@@ -72,6 +72,10 @@ fn check_pattern(pattern: &str) -> Result<(), String> {
 
 impl Kind for GuardDefinition {
     const PROPERTIES: Properties = Properties {
+        title: "Guards",
+        since: 11,
+        tab: Some(8),
+        first_text: Some("guard: $NAME\nobjects: [rule_set]\nrole: releaser\n"),
         role: Role::Operator,
         // It comes last, so that a catalogue in several change sets can be created.
         creation_order: u8::MAX,

@@ -146,6 +146,7 @@ impl KeyDefinition {
 
 impl Kind for KeyDefinition {
     const PROPERTIES: Properties = Properties {
+        title: "Keys",
         role: Role::Operator,
         // A rollback of everything would accept revoked keys again and delete newer ones.
         restoration: Restoration::ByName,

@@ -50,6 +50,16 @@ impl LabelDefinition {
 
 impl Kind for LabelDefinition {
     const PROPERTIES: Properties = Properties {
+        title: "Labels",
+        since: 7,
+        tab: Some(5),
+        first_text: Some(concat!(
+            "label: $NAME\n",
+            "outcomes:\n",
+            "  - { outcome: chargeback, means: positive }\n",
+            "mature_after: 90d\n",
+            "silence: negative\n"
+        )),
         compiled_into: CompiledInto::UntestedFlows,
         file: Some(FileSpelling { folder: "labels", format: FileFormat::Yaml }),
         has_compared_texts: true,

@@ -68,6 +68,9 @@ impl ListEntry {
 
 impl Kind for ListDefinition {
     const PROPERTIES: Properties = Properties {
+        title: "Lists",
+        tab: Some(4),
+        first_text: Some(r#"{"entries":[]}"#),
         compiled_into: CompiledInto::Flows,
         creation_order: 1,
         file: Some(FileSpelling { folder: "lists", format: FileFormat::ListCsv }),

@@ -29,7 +29,7 @@ pub const JOIN_TOKEN_PREFIX: &str = "join-";
 pub struct MemberValue(pub Map<String, Json>);
 
 impl Kind for MemberValue {
-    const PROPERTIES: Properties = Properties::MEMBER;
+    const PROPERTIES: Properties = Properties { title: "Members", ..Properties::MEMBER };
 }
 
 /// A one-time join token. The node that issues it defines its keys.

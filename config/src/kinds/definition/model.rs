@@ -6,6 +6,7 @@ use crate::{Code, Fault, Faults};
 
 impl Kind for ModelObject {
     const PROPERTIES: Properties = Properties {
+        title: "Models",
         compiled_into: CompiledInto::Flows,
         creation_order: 1,
         file: Some(FileSpelling { folder: "models", format: FileFormat::ModelFolder }),

@@ -109,6 +109,15 @@ pub enum ReviewLabel {
 
 impl Kind for QueueDefinition {
     const PROPERTIES: Properties = Properties {
+        title: "Queues",
+        since: 11,
+        tab: Some(7),
+        first_text: Some(concat!(
+            "queue: $NAME\n",
+            "outcomes: [review]\n",
+            "due: 1d\n",
+            "reasons: { fraud: positive, legitimate: negative, unclear: unknown }\n"
+        )),
         refers_to: &[ObjectKind::List, ObjectKind::Queue],
         creation_order: 2,
         file: Some(FileSpelling { folder: "queues", format: FileFormat::Yaml }),

@@ -188,6 +188,9 @@ pub struct Expectation {
 
 impl Kind for RuleSetDefinition {
     const PROPERTIES: Properties = Properties {
+        title: "Rule sets",
+        tab: Some(1),
+        first_text: Some("rule_set: $NAME\nflow: $FLOW\nrules: []\n"),
         flow: FlowScope::Key,
         compiled_into: CompiledInto::Flows,
         refers_to: &[ObjectKind::Flow, ObjectKind::List, ObjectKind::Table],

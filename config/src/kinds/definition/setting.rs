@@ -20,6 +20,7 @@ pub struct SettingValue(pub Json);
 
 impl Kind for SettingValue {
     const PROPERTIES: Properties = Properties {
+        title: "Settings",
         file: SETTING_FILE,
         ownership: OwnershipPlace::FreeKeys,
         example: ("limit", "7"),

@@ -36,6 +36,9 @@ pub struct TableDefinition {
 
 impl Kind for TableDefinition {
     const PROPERTIES: Properties = Properties {
+        title: "Tables",
+        tab: Some(3),
+        first_text: Some(r#"{"columns":["amount","then.points"],"rows":[["> 1000","100"]]}"#),
         compiled_into: CompiledInto::Flows,
         part_name: "column",
         creation_order: 1,

@@ -26,6 +26,7 @@ const STEPS_MAX: u32 = 100;
 
 impl Kind for ExperimentDefinition {
     const PROPERTIES: Properties = Properties {
+        title: "Experiments",
         flow: FlowScope::Key,
         has_regions: true,
         compiled_into: CompiledInto::Flows,

@@ -126,6 +126,9 @@ fn invalid(path: &str, message: &str) -> Fault {
 impl Kind for LearningDefinition {
     // The cluster starts rollouts for the object, so no key with limits may write it.
     const PROPERTIES: Properties = Properties {
+        title: "Learning",
+        since: 9,
+        first_text: Some("learning: $NAME\nflow: $FLOW\nmethod: warm_start\n"),
         role: Role::Releaser,
         refers_to: &[ObjectKind::Flow, ObjectKind::Model, ObjectKind::Alias],
         creation_order: 9,

@@ -7,6 +7,14 @@ use crate::{Faults, ObjectKind};
 
 impl Kind for MetricDefinition {
     const PROPERTIES: Properties = Properties {
+        title: "Metrics",
+        since: 7,
+        tab: Some(6),
+        first_text: Some(concat!(
+            "metric: $NAME\n",
+            "type: binary\n",
+            "source: { decision: outcome, outcomes: [approve] }\n"
+        )),
         compiled_into: CompiledInto::UntestedFlows,
         refers_to: &[ObjectKind::Label],
         creation_order: 1,

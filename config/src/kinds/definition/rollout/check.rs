@@ -37,6 +37,7 @@ const CHALLENGER_TYPES: [ObjectType; 10] = [
 
 impl Kind for RolloutDefinition {
     const PROPERTIES: Properties = Properties {
+        title: "Rollouts",
         role: Role::Releaser,
         flow: FlowScope::Key,
         has_regions: true,
