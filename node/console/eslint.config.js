@@ -1,7 +1,19 @@
 import js from "@eslint/js";
 import typescript from "typescript-eslint";
 
-const globals = ["console", "process", "fetch", "URL", "setTimeout", "Buffer", "document", "window", "performance", "DataTransfer", "ClipboardEvent"];
+const globals = [
+  "console",
+  "process",
+  "fetch",
+  "URL",
+  "setTimeout",
+  "Buffer",
+  "document",
+  "window",
+  "performance",
+  "DataTransfer",
+  "ClipboardEvent",
+];
 
 export default typescript.config(
   { ignores: ["dist", "src/schema.d.ts"] },
@@ -13,7 +25,10 @@ export default typescript.config(
     rules: {
       "no-restricted-syntax": [
         "error",
-        { selector: "[name=/^(innerHTML|outerHTML|dangerouslySetInnerHTML)$/]", message: "Inputs of decisions must stay text." },
+        {
+          selector: "[name=/^(innerHTML|outerHTML|dangerouslySetInnerHTML)$/]",
+          message: "Inputs of decisions must stay text.",
+        },
       ],
     },
   },

@@ -6,7 +6,9 @@ import { settle } from "./tests/support.js";
 import { withDemo } from "./tests/demo.js";
 
 await withDemo(async ({ page, address, read }) => {
-  const { decisions } = await read("v1/decisions?flow=payment&outcome=review&label=positive&input=true&score_min=600&limit=1");
+  const { decisions } = await read(
+    "v1/decisions?flow=payment&outcome=review&label=positive&input=true&score_min=600&limit=1",
+  );
   const decision = `decisions/${decisions[0].decision_id}`;
   const take = async (view, path, fullPage) => {
     await page.goto(address.replace(/#.*/, `#/${view}`));
@@ -21,14 +23,29 @@ await withDemo(async ({ page, address, read }) => {
     await take(decision, join(images, "decision.png"));
   }
   const views = [
-    "overview", "decisions", decision, `units/${decisions[0].unit}`, "rules", "rules/rule_set/payment_fraud", "rules/table/payment_bands",
-    "models/payment-risk", "flags/risk-model", "experiments/earlier-decline", "rollouts/earlier-review", "cases/payments", "cases/payments/1", "history", "cluster", "api",
+    "overview",
+    "decisions",
+    decision,
+    `units/${decisions[0].unit}`,
+    "rules",
+    "rules/rule_set/payment_fraud",
+    "rules/table/payment_bands",
+    "models/payment-risk",
+    "flags/risk-model",
+    "experiments/earlier-decline",
+    "rollouts/earlier-review",
+    "cases/payments",
+    "cases/payments/1",
+    "history",
+    "cluster",
+    "api",
   ];
   for (const colorScheme of process.argv[2] ? ["light", "dark"] : []) {
     await page.emulateMedia({ colorScheme });
     for (const width of [1360, 380]) {
       await page.setViewportSize({ width, height: 900 });
-      for (const [number, view] of views.entries()) await take(view, join(process.argv[2], `${number}-${colorScheme}-${width}.png`), true);
+      for (const [number, view] of views.entries())
+        await take(view, join(process.argv[2], `${number}-${colorScheme}-${width}.png`), true);
     }
   }
 });

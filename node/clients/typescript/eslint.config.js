@@ -5,5 +5,8 @@ export default typescript.config(
   { ignores: ["dist", "src/schema.ts"] },
   js.configs.recommended,
   typescript.configs.recommended,
-  { files: ["tests/*"], languageOptions: { globals: { console: "readonly", process: "readonly", Buffer: "readonly" } } },
+  {
+    files: ["tests/*"],
+    languageOptions: { globals: { console: "readonly", process: "readonly", Buffer: "readonly" } },
+  },
 );

@@ -27,7 +27,10 @@ export const mayDraft = (): boolean => !!session.value?.drafts;
 
 /** A refusal of the node, or its silence with the status 0. */
 export class Failure extends Error {
-  constructor(readonly status: number, readonly problem: Partial<Api["Problem"]>) {
+  constructor(
+    readonly status: number,
+    readonly problem: Partial<Api["Problem"]>,
+  ) {
     super(problem.detail ?? `The node responded with the status ${status}.`);
   }
 
@@ -37,7 +40,9 @@ export class Failure extends Error {
 }
 
 export function failureOf(error: unknown): Failure {
-  return error instanceof Failure ? error : new Failure(400, { detail: error instanceof Error ? error.message : String(error) });
+  return error instanceof Failure
+    ? error
+    : new Failure(400, { detail: error instanceof Error ? error.message : String(error) });
 }
 
 const exact = JSON as typeof JSON & { rawJSON?: (text: string) => unknown };
@@ -47,7 +52,8 @@ export function parse(text: string): unknown {
   if (!/\d{16}/.test(text)) return JSON.parse(text);
   return JSON.parse(text, (_: string, value: unknown, context?: { source?: string }) => {
     const source = context?.source ?? "";
-    const isRounded = typeof value === "number" && /^-?[\d.]{16,}$/.test(source) && String(value) !== source.replace(/\.0+$/, "");
+    const isRounded =
+      typeof value === "number" && /^-?[\d.]{16,}$/.test(source) && String(value) !== source.replace(/\.0+$/, "");
     const isLong = isRounded && (!source.includes(".") || source.replace(/^[-0.]+|\./g, "").length > 17);
     return isLong && exact.rawJSON ? exact.rawJSON(source) : value;
   });
@@ -60,17 +66,22 @@ export function path(parts: TemplateStringsArray, ...values: (string | number)[]
 
 export function withQuery(address: string, query: Query): string {
   const pairs = Object.entries(query).filter(([, value]) => value != null && value !== "");
-  const text = pairs.map(([name, value]) => `${encodeURIComponent(name)}=${encodeURIComponent(String(value))}`).join("&");
+  const text = pairs
+    .map(([name, value]) => `${encodeURIComponent(name)}=${encodeURIComponent(String(value))}`)
+    .join("&");
   return text ? `${address}?${text}` : address;
 }
 
 export async function send(method: string, address: string, body?: string | Blob): Promise<Response> {
   const headers: Record<string, string> = { "X-CSRF-Token": session.peek()?.csrf_token ?? "" };
-  if (body !== undefined) headers["Content-Type"] = typeof body === "string" ? "application/json" : "application/octet-stream";
+  if (body !== undefined)
+    headers["Content-Type"] = typeof body === "string" ? "application/json" : "application/octet-stream";
   // Behind a load balancer the next node may lag. A person must still see their own change.
   if (written) headers["X-Verdict-Min-Revision"] = String(written);
   const signal = body instanceof Blob ? undefined : AbortSignal.timeout(TIMEOUT_MS);
-  const response = await fetch(new URL(address, ROOT), { method, headers, body, signal, cache: "no-store" }).catch(() => null);
+  const response = await fetch(new URL(address, ROOT), { method, headers, body, signal, cache: "no-store" }).catch(
+    () => null,
+  );
   if (!response?.headers.has("X-Verdict-Revision") && (!response || response.status >= 500)) {
     connection.value = "away";
     throw new Failure(0, { detail: "The node does not respond." });
@@ -80,8 +91,15 @@ export async function send(method: string, address: string, body?: string | Blob
 }
 
 export async function call<T>(method: string, address: string, body?: unknown): Promise<T> {
-  const response = await send(method, address, body instanceof Blob || body === undefined ? body : JSON.stringify(body));
-  const value = await response.text().then(parse).catch(() => null);
+  const response = await send(
+    method,
+    address,
+    body instanceof Blob || body === undefined ? body : JSON.stringify(body),
+  );
+  const value = await response
+    .text()
+    .then(parse)
+    .catch(() => null);
   if (response.status === 401) session.value = null;
   if (value === null) throw new Failure(response.ok ? 0 : response.status, {});
   if (!response.ok) throw new Failure(response.status, value as Api["Problem"]);
@@ -121,7 +139,10 @@ export function watch(): () => void {
   let timer = 0;
   const open = (): void => {
     source = new EventSource(new URL("v1/watch", ROOT));
-    source.addEventListener("change", (event) => (revision.value = Math.max(revision.peek(), Number(event.lastEventId))));
+    source.addEventListener(
+      "change",
+      (event) => (revision.value = Math.max(revision.peek(), Number(event.lastEventId))),
+    );
     source.onerror = () => {
       source.close();
       timer = setTimeout(open, 2_000);

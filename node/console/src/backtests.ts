@@ -3,7 +3,13 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { type Api, type Failure, failureOf, type Fields, get, path, pause, post } from "./api";
 
 type Job = Api["BacktestJob"];
-export interface Run { job?: Job; failure?: Failure; isRunning: boolean; start: (order: Fields) => void; cancel: () => void }
+export interface Run {
+  job?: Job;
+  failure?: Failure;
+  isRunning: boolean;
+  start: (order: Fields) => void;
+  cancel: () => void;
+}
 
 export function useBacktest(id?: string, onStart?: (id: string) => void): Run {
   const [state, setState] = useState<Omit<Run, "start" | "cancel">>({ isRunning: false });
@@ -19,7 +25,8 @@ export function useBacktest(id?: string, onStart?: (id: string) => void): Run {
         await pause(400);
         job = await get<Job>(path`v1/backtests/${job.id}`);
       }
-      if (turn.current === own) setState({ job, isRunning: false, failure: job.error ? failureOf(job.error) : undefined });
+      if (turn.current === own)
+        setState({ job, isRunning: false, failure: job.error ? failureOf(job.error) : undefined });
     } catch (error) {
       if (turn.current === own) setState({ failure: failureOf(error), isRunning: false });
     }

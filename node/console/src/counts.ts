@@ -11,7 +11,12 @@ export function refreshMs(period: Period): number {
 
 export function useCounts(filters: Query, period: Period): Loaded<Api["DecisionCounts"]> {
   const load = (): Promise<Api["DecisionCounts"]> =>
-    get("v1/decision-counts", { ...filters, scope: "cluster", since: since(period), interval: PERIODS[period].interval });
+    get("v1/decision-counts", {
+      ...filters,
+      scope: "cluster",
+      since: since(period),
+      interval: PERIODS[period].interval,
+    });
   return useLoad(load, [JSON.stringify(filters), period], { everyMs: refreshMs(period), isFixed: true });
 }
 
@@ -21,7 +26,13 @@ export function fraudShare(labels?: Record<string, Api["DecisionTally"]>): numbe
   return positive / (positive + negative);
 }
 
-export function frauds(counted: Pick<Api["Counted"], "groups"> | undefined, wasApproved: boolean, part: "count" | "amount"): number {
-  const groups = counted?.groups.filter((group) => group.label === "positive" && (group.outcome === "approve") === wasApproved);
+export function frauds(
+  counted: Pick<Api["Counted"], "groups"> | undefined,
+  wasApproved: boolean,
+  part: "count" | "amount",
+): number {
+  const groups = counted?.groups.filter(
+    (group) => group.label === "positive" && (group.outcome === "approve") === wasApproved,
+  );
   return sum(groups?.map((group) => group[part]) ?? []);
 }

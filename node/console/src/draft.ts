@@ -7,7 +7,12 @@ import type { List, Table } from "./objects";
 
 /** The YAML of an object, or the value of one that has none. */
 export type Content = string | Fields;
-export interface Original { kind: Kind; name: string; revision: number; before: Content }
+export interface Original {
+  kind: Kind;
+  name: string;
+  revision: number;
+  before: Content;
+}
 export interface Edit extends Original {
   after: Content;
   /** The saved draft from which the edit came. */
@@ -22,7 +27,8 @@ export const isKept = signal(true);
 
 export function readDraft(text: string): Edit[] {
   const edits = parse(text);
-  const isEdit = (edit?: Partial<Edit>): boolean => typeof edit?.kind === "string" && typeof edit.name === "string" && edit.after != null && edit.before != null;
+  const isEdit = (edit?: Partial<Edit>): boolean =>
+    typeof edit?.kind === "string" && typeof edit.name === "string" && edit.after != null && edit.before != null;
   if (!Array.isArray(edits) || !edits.every(isEdit)) throw new Error("This file is no draft of the console.");
   return edits as Edit[];
 }
@@ -55,7 +61,8 @@ export function setDraft(edits: Edit[]): void {
   }
 }
 
-export const findEdit = (kind: Kind, name: string): Edit | undefined => draft.value.find((edit) => edit.kind === kind && edit.name === name);
+export const findEdit = (kind: Kind, name: string): Edit | undefined =>
+  draft.value.find((edit) => edit.kind === kind && edit.name === name);
 
 /** Puts an edit into the draft. One that equals its original leaves the draft. */
 export function setEdit(original: Original, after: Content): void {
@@ -82,7 +89,12 @@ export async function editText(kind: Kind, name: string, change: (text: string) 
 }
 
 export function check(edits: Edit[]): Promise<Api["DraftCheck"]> {
-  const describe = ({ kind, name, revision, after }: Edit): Fields => ({ kind, name, revision, [typeof after === "string" ? "text" : "body"]: after });
+  const describe = ({ kind, name, revision, after }: Edit): Fields => ({
+    kind,
+    name,
+    revision,
+    [typeof after === "string" ? "text" : "body"]: after,
+  });
   return post("v1/checks", { objects: edits.map(describe) });
 }
 
@@ -90,7 +102,10 @@ export function check(edits: Edit[]): Promise<Api["DraftCheck"]> {
 export function useCheck(shown?: Original): Loaded<Api["DraftCheck"] | null> {
   const isBeside = shown && shown.revision > 0 && !findEdit(shown.kind, shown.name);
   const edits = isBeside ? [...draft.value, { ...shown, after: shown.before }] : draft.value;
-  return useLoad(async () => (edits.length ? check(edits) : null), [draft.value, shown?.revision], { delayMs: 250, keeps: true });
+  return useLoad(async () => (edits.length ? check(edits) : null), [draft.value, shown?.revision], {
+    delayMs: 250,
+    keeps: true,
+  });
 }
 
 /** Returns an object as lines, for a difference. */

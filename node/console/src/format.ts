@@ -5,9 +5,12 @@ export const NONE = "–";
 export const count = (value: Maybe): string => (value == null ? NONE : Math.round(value).toLocaleString("en"));
 export const short = (value: Maybe): string =>
   value == null ? NONE : value.toLocaleString("en", { notation: "compact", maximumSignificantDigits: 3 });
-export const precise = (value: Maybe): string => (value == null ? NONE : value.toLocaleString("en", { maximumSignificantDigits: 3 }));
-export const signed = (value: number): string => (value > 0 ? "+" : "") + (Number.isInteger(value) ? count(value) : precise(value));
-export const percent = (share: Maybe): string => (share == null || !Number.isFinite(share) ? NONE : `${(share * 100).toFixed(1)}%`);
+export const precise = (value: Maybe): string =>
+  value == null ? NONE : value.toLocaleString("en", { maximumSignificantDigits: 3 });
+export const signed = (value: number): string =>
+  (value > 0 ? "+" : "") + (Number.isInteger(value) ? count(value) : precise(value));
+export const percent = (share: Maybe): string =>
+  share == null || !Number.isFinite(share) ? NONE : `${(share * 100).toFixed(1)}%`;
 export const latency = (micros: Maybe): string => (micros == null ? NONE : `${precise(micros / 1_000)} ms`);
 export const bytes = (value: number): string => `${precise(value / 1e6)} MB`;
 export const words = (name: string): string => name.replaceAll("_", " ");
@@ -17,7 +20,11 @@ export const pretty = (value: unknown): string => JSON.stringify(value, null, 2)
 
 export function duration(ms: Maybe): string {
   if (ms == null) return NONE;
-  const units: [name: string, ms: number][] = [["d", 86_400_000], ["h", 3_600_000], ["min", 60_000]];
+  const units: [name: string, ms: number][] = [
+    ["d", 86_400_000],
+    ["h", 3_600_000],
+    ["min", 60_000],
+  ];
   const [unit, size] = units.find(([, size]) => ms >= size) ?? ["s", 1_000];
   return `${Number((ms / size).toFixed(1))} ${unit}`;
 }
@@ -28,8 +35,17 @@ export function show(value: unknown): string {
 }
 
 export function moment(at: string | number, part: "day" | "minute" | "second" = "second"): string {
-  const clock = { hour: "2-digit", minute: "2-digit", second: part === "second" ? "2-digit" : undefined, hourCycle: "h23" } as const;
-  return new Date(at).toLocaleString("en", { month: "short", day: "numeric", ...(part === "day" ? { timeZone: "UTC" } : clock) });
+  const clock = {
+    hour: "2-digit",
+    minute: "2-digit",
+    second: part === "second" ? "2-digit" : undefined,
+    hourCycle: "h23",
+  } as const;
+  return new Date(at).toLocaleString("en", {
+    month: "short",
+    day: "numeric",
+    ...(part === "day" ? { timeZone: "UTC" } : clock),
+  });
 }
 
 /** Returns a command line in which every word stays one argument. */

@@ -33,7 +33,12 @@ type Page = [address: string, title: string, list: () => VNode, one?: (props: { 
 const PAGES: Page[] = [
   ["overview", "Overview", OverviewPage],
   ["decisions", "Decisions", DecisionsPage, DecisionPage],
-  ["cases", "Cases", QueuesPage, ({ name }) => (route.value.parts.length > 2 ? <CasePage id={name} /> : <QueuePage name={name} />)],
+  [
+    "cases",
+    "Cases",
+    QueuesPage,
+    ({ name }) => (route.value.parts.length > 2 ? <CasePage id={name} /> : <QueuePage name={name} />),
+  ],
   ["units", "Units", UnitsPage, UnitPage],
   ["rules", "Rules", RulesPage, ObjectPage],
   ["change", "Change", ChangePage],
@@ -65,12 +70,21 @@ function SignIn({ failure }: { failure?: Failure }): VNode {
     <main class="door">
       <Heading title="Sign in to Verdict" />
       <Failed failure={failure} />
-      {isOffered && <Card title="With your account"><Form verb="Sign on" autofocus onSubmit={beginSignOn}><p>Your organisation's identity provider asks who you are.</p></Form></Card>}
+      {isOffered && (
+        <Card title="With your account">
+          <Form verb="Sign on" autofocus onSubmit={beginSignOn}>
+            <p>Your organisation's identity provider asks who you are.</p>
+          </Form>
+        </Card>
+      )}
       {(offer.value || offer.failure) && (
         <Card title={isOffered ? "Or with a key" : undefined}>
           <Form verb="Sign in" onSubmit={() => signIn({ key: key.trim() })}>
             <Input label="API key" type="password" value={key} onChange={setKey} required autofocus={!isOffered} />
-            <small>An operator makes one with <code>verdict admin keys api NAME --role editor</code>. The key of <code>verdict dev</code> is in <code>verdict-dev/api-key</code>.</small>
+            <small>
+              An operator makes one with <code>verdict admin keys api NAME --role editor</code>. The key of{" "}
+              <code>verdict dev</code> is in <code>verdict-dev/api-key</code>.
+            </small>
           </Form>
         </Card>
       )}
@@ -81,7 +95,10 @@ function SignIn({ failure }: { failure?: Failure }): VNode {
 function Banners(): VNode {
   const generated = session.value?.generated_percent;
   const isFilling = generated != null && generated < 100;
-  useLoad(async () => (session.value = await get<Api["Session"]>("v1/session")), [], { everyMs: isFilling ? 1_500 : 10_000, isFixed: true });
+  useLoad(async () => (session.value = await get<Api["Session"]>("v1/session")), [], {
+    everyMs: isFilling ? 1_500 : 10_000,
+    isFixed: true,
+  });
   const status = useLoad(() => get<Api["NodeStatus"]>("v1/status"), [], { isFixed: true }).value?.cluster;
   const others = status?.peers.map(({ member }) => member).filter((member) => member.node_id !== status.node_id) ?? [];
   return (
@@ -89,12 +106,31 @@ function Banners(): VNode {
       {connection.value === "away" && (
         <Note tone="bad">
           The node does not respond, and this page tries again. Your draft is safe in this browser.{" "}
-          {others.map(({ node_id, attributes }) => <><a key={node_id} href={`${location.protocol}//${attributes.http_address}/ui${location.hash}`}>Open node {node_id}</a>{" "}</>)}
+          {others.map(({ node_id, attributes }) => (
+            <>
+              <a key={node_id} href={`${location.protocol}//${attributes.http_address}/ui${location.hash}`}>
+                Open node {node_id}
+              </a>{" "}
+            </>
+          ))}
         </Note>
       )}
-      {connection.value === "stale" && <Note tone="warn">This node has lost contact with its cluster. What you see may be outdated, and changes must wait.</Note>}
-      {!isKept.value && <Note tone="warn">The draft is too large for this browser's storage. Publish or download it before you close the tab.</Note>}
-      {generated != null && <small>Demo: the payments and chargebacks here are generated.{isFilling && ` Two months of history are ${generated}% done.`}</small>}
+      {connection.value === "stale" && (
+        <Note tone="warn">
+          This node has lost contact with its cluster. What you see may be outdated, and changes must wait.
+        </Note>
+      )}
+      {!isKept.value && (
+        <Note tone="warn">
+          The draft is too large for this browser's storage. Publish or download it before you close the tab.
+        </Note>
+      )}
+      {generated != null && (
+        <small>
+          Demo: the payments and chargebacks here are generated.
+          {isFilling && ` Two months of history are ${generated}% done.`}
+        </small>
+      )}
     </>
   );
 }
@@ -102,8 +138,20 @@ function Banners(): VNode {
 function View({ page }: { page?: Page }): VNode {
   const [error] = useErrorBoundary();
   const name = route.value.parts.at(-1) ?? "";
-  if (error) return <><Heading title="This page has a bug" /><Failed failure={failureOf(error)} /></>;
-  if (!page) return <><Heading title="No such page" /><Empty>Choose a page from the menu.</Empty></>;
+  if (error)
+    return (
+      <>
+        <Heading title="This page has a bug" />
+        <Failed failure={failureOf(error)} />
+      </>
+    );
+  if (!page)
+    return (
+      <>
+        <Heading title="No such page" />
+        <Empty>Choose a page from the menu.</Empty>
+      </>
+    );
   const [, , List, One] = page;
   return One && route.value.parts.length > 1 && name ? <One name={name} /> : <List />;
 }
@@ -115,26 +163,44 @@ function Frame(): VNode {
   const view = parts.join("/");
   useEffect(() => scrollTo(0, 0), [view]);
   const [failure, setFailure] = useState<Failure>();
-  const signOut = (): void => void call("DELETE", "v1/session").then(() => (session.value = null), (error: unknown) => setFailure(failureOf(error)));
+  const signOut = (): void =>
+    void call("DELETE", "v1/session").then(
+      () => (session.value = null),
+      (error: unknown) => setFailure(failureOf(error)),
+    );
   const pages = PAGES.filter(([address]) => address !== "change" || mayDraft());
   return (
     <div class="frame">
       <header class="side">
-        <button class="skip" onClick={() => document.querySelector("main")?.focus()}>Skip to the page</button>
-        <a class="brand" href="#/"><img src={new URL("ui/icon.svg", ROOT).href} alt="" width={22} height={22} />Verdict</a>
+        <button class="skip" onClick={() => document.querySelector("main")?.focus()}>
+          Skip to the page
+        </button>
+        <a class="brand" href="#/">
+          <img src={new URL("ui/icon.svg", ROOT).href} alt="" width={22} height={22} />
+          Verdict
+        </a>
         <Palette pages={pages.map(([address, title]) => [title, link([address])])} />
         <nav aria-label="Pages">
           {pages.map(([address, title]) => (
             <a key={address} href={link([address])} aria-current={address === page?.[0] ? "page" : undefined}>
-              {title}{address === "change" && draft.value.length > 0 && <span class="badge info">{draft.value.length}</span>}
+              {title}
+              {address === "change" && draft.value.length > 0 && <span class="badge info">{draft.value.length}</span>}
             </a>
           ))}
         </nav>
-        <small>{session.value?.name} · {session.value?.role}</small>
-        <div class="row"><button onClick={switchTheme}>Theme</button><button onClick={signOut}>Sign out</button></div>
+        <small>
+          {session.value?.name} · {session.value?.role}
+        </small>
+        <div class="row">
+          <button onClick={switchTheme}>Theme</button>
+          <button onClick={signOut}>Sign out</button>
+        </div>
         {failure && <Note tone="bad">You are still signed in. {failure.message}</Note>}
       </header>
-      <main tabIndex={-1}><Banners /><View key={view} page={page} /></main>
+      <main tabIndex={-1}>
+        <Banners />
+        <View key={view} page={page} />
+      </main>
     </div>
   );
 }
@@ -148,10 +214,13 @@ function App(): VNode | null {
     const proving = token ? signIn({ token }) : isBackFromProvider() ? finishSignOn() : undefined;
     // A link that was used before still opens in the browser that used it.
     const entering = proving?.catch((error: unknown) => resume().catch(() => Promise.reject(error))) ?? resume();
-    entering.then(() => token && go("#/"), (error: unknown) => {
-      if (proving || failureOf(error).status !== 401) setFailure(failureOf(error));
-      session.value = null;
-    });
+    entering.then(
+      () => token && go("#/"),
+      (error: unknown) => {
+        if (proving || failureOf(error).status !== 401) setFailure(failureOf(error));
+        session.value = null;
+      },
+    );
   }, []);
   if (session.value === undefined) return null;
   return session.value ? <Frame /> : <SignIn failure={failure} />;

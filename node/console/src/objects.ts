@@ -1,7 +1,11 @@
 // The parts of catalogue objects that pages read. The API describes their values as free JSON.
 import { type Fields, objects, session, type Stored } from "./api";
 
-export interface Levels { medium: number; high: number; critical: number }
+export interface Levels {
+  medium: number;
+  high: number;
+  critical: number;
+}
 export interface Flow {
   description?: string;
   unit?: string;
@@ -15,8 +19,18 @@ export interface Flow {
   record?: string | { amount?: string };
   score?: { levels?: Levels; outcomes?: Record<string, string> };
 }
-export interface Rule { id: string; description?: string; when?: string; table?: { name: string }; then?: Fields }
-export interface RuleSet { flow: string; description?: string; rules: Rule[] }
+export interface Rule {
+  id: string;
+  description?: string;
+  when?: string;
+  table?: { name: string };
+  then?: Fields;
+}
+export interface RuleSet {
+  flow: string;
+  description?: string;
+  rules: Rule[];
+}
 export interface Flag {
   state: string;
   variants: Fields;
@@ -26,8 +40,13 @@ export interface Flag {
   rollout?: { variant: string; percent: number };
   metadata?: { description?: string };
 }
-export interface Table { columns: string[]; rows: string[][] }
-export interface List { entries: Record<string, string>[] }
+export interface Table {
+  columns: string[];
+  rows: string[][];
+}
+export interface List {
+  entries: Record<string, string>[];
+}
 
 /** Returns the flows that the key may read. Those with a label come first, because they have most to show. */
 export async function flows(): Promise<Stored<Flow>[]> {
@@ -43,7 +62,10 @@ export function moneyField(flow?: Flow): string {
 /** Returns why a flow's sums of money or of fraud are zero whatever happens. */
 export function blindSpots({ name, body }: Stored<Flow>): string[] {
   const notes = [];
-  if (!(moneyField(body) in body.fields)) notes.push(`No money is counted, because ${name} has no field "amount". Name its field in the flow: record: { mode: async, amount: FIELD }.`);
+  if (!(moneyField(body) in body.fields))
+    notes.push(
+      `No money is counted, because ${name} has no field "amount". Name its field in the flow: record: { mode: async, amount: FIELD }.`,
+    );
   if (!body.label) notes.push(`No fraud is counted, because ${name} names no label.`);
   return notes;
 }

@@ -2,7 +2,10 @@
 import { signal } from "@preact/signals";
 import { type Query, withQuery } from "./api";
 
-export interface Route { parts: string[]; query: Record<string, string> }
+export interface Route {
+  parts: string[];
+  query: Record<string, string>;
+}
 
 function decode(part: string): string {
   try {
@@ -33,8 +36,30 @@ export function go(address: string): void {
   location.hash = address;
 }
 
-const PAGES: Record<string, string> = { draft: "drafts", flag: "flags", model: "models", experiment: "experiments", rollout: "rollouts", rollout_state: "rollouts" };
-const EDITED = ["flow", "rule_set", "list", "table", "label", "metric", "segment", "alias", "monitor", "suite", "trigger", "learning", "queue", "guard"];
+const PAGES: Record<string, string> = {
+  draft: "drafts",
+  flag: "flags",
+  model: "models",
+  experiment: "experiments",
+  rollout: "rollouts",
+  rollout_state: "rollouts",
+};
+const EDITED = [
+  "flow",
+  "rule_set",
+  "list",
+  "table",
+  "label",
+  "metric",
+  "segment",
+  "alias",
+  "monitor",
+  "suite",
+  "trigger",
+  "learning",
+  "queue",
+  "guard",
+];
 
 /** Returns the address at which a person sees an object. */
 export function objectLink(kind: string, name: string, query: Query = {}): string {

@@ -10,12 +10,19 @@ export type Saved = Api["DraftView"] & { draft: Required<Api["ChangeDraft"]> };
 export const NAME_PATTERN = "[a-z0-9][a-z0-9._\\-]{0,63}";
 
 export function newName(changes: Change[]): string {
-  const start = changes[0]?.name.replace(/-\d{10}$/, "").toLowerCase().match(/[a-z0-9][\w.-]{0,39}/g)?.at(-1) ?? "change";
+  const start =
+    changes[0]?.name
+      .replace(/-\d{10}$/, "")
+      .toLowerCase()
+      .match(/[a-z0-9][\w.-]{0,39}/g)
+      ?.at(-1) ?? "change";
   return `${start}-${new Date().toISOString().slice(5, 19).replace(/\D/g, "")}`;
 }
 
 export const toChange = (kind: Kind, name: string, expected_revision: number, body: unknown): Change =>
-  (body == null ? { kind, name, expected_revision, op: "delete" } : { kind, name, expected_revision, op: "put", body: body as Fields });
+  body == null
+    ? { kind, name, expected_revision, op: "delete" }
+    : { kind, name, expected_revision, op: "put", body: body as Fields };
 
 /** Returns the changes that have the effect of a dry run. */
 export const changesOf = (differences: Api["ObjectDifference"][]): Change[] =>
@@ -34,15 +41,30 @@ export async function saveDraft(name: string, why: string, changes: Change[]): P
 }
 
 /** Returns the objects of a draft as the editors take them, or `null` if one has no such form. */
-export function editable({ draft: { changes } }: Saved): { kind: Kind; name: string; base: number; after: Content }[] | null {
+export function editable({
+  draft: { changes },
+}: Saved): { kind: Kind; name: string; base: number; after: Content }[] | null {
   const hasText = (id: string): boolean => changes.some(({ kind, name }) => kind === "source" && name === id);
-  if (!changes.every(({ kind, name, body }) => body != null && (kind === "source" || AS_VALUES.includes(kind) || hasText(`${kind}/${name}`)))) return null;
-  return changes.filter(({ kind, name }) => !hasText(`${kind}/${name}`)).map(({ kind, name, expected_revision, body }) => {
-    if (kind !== "source") return { kind, name, base: expected_revision, after: body as Fields };
-    const [ownKind, ownName] = name.split("/") as [Kind, string];
-    const value = changes.find((it) => it.kind === ownKind && it.name === ownName);
-    return { kind: ownKind, name: ownName, base: Math.max(expected_revision, value?.expected_revision ?? 0), after: asText(kind, body) };
-  });
+  if (
+    !changes.every(
+      ({ kind, name, body }) =>
+        body != null && (kind === "source" || AS_VALUES.includes(kind) || hasText(`${kind}/${name}`)),
+    )
+  )
+    return null;
+  return changes
+    .filter(({ kind, name }) => !hasText(`${kind}/${name}`))
+    .map(({ kind, name, expected_revision, body }) => {
+      if (kind !== "source") return { kind, name, base: expected_revision, after: body as Fields };
+      const [ownKind, ownName] = name.split("/") as [Kind, string];
+      const value = changes.find((it) => it.kind === ownKind && it.name === ownName);
+      return {
+        kind: ownKind,
+        name: ownName,
+        base: Math.max(expected_revision, value?.expected_revision ?? 0),
+        after: asText(kind, body),
+      };
+    });
 }
 
 /** Copies a draft into this browser, with the objects as they were when it was saved. */
@@ -50,7 +72,10 @@ export async function editInBrowser(saved: Saved): Promise<void> {
   const origin = { name: saved.name, why: saved.draft.why };
   const edits = (editable(saved) ?? []).map(async ({ kind, name, base, after }): Promise<Edit> => {
     const absent = { kind, name, revision: 0, before: typeof after === "string" ? "" : {} };
-    const original = saved.conflicts.length && !base ? absent : await readOriginal(kind, name, saved.conflicts.length ? base : undefined);
+    const original =
+      saved.conflicts.length && !base
+        ? absent
+        : await readOriginal(kind, name, saved.conflicts.length ? base : undefined);
     return { ...original, after, origin };
   });
   setDraft(await Promise.all(edits));

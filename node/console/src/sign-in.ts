@@ -5,7 +5,11 @@ import { type Api, noteWritten, post, ROOT, session } from "./api";
 const RETURN_ADDRESS = new URL("ui/", ROOT).href;
 const PLACE = `verdict.sign-on.${ROOT.pathname}`;
 
-interface Begun { state: string; verifier: string; fragment: string }
+interface Begun {
+  state: string;
+  verifier: string;
+  fragment: string;
+}
 
 export async function signIn(proof: { key: string } | { token: string }): Promise<void> {
   session.value = await post<Api["Session"]>("sign-in", { ...proof, path: ROOT.pathname });
@@ -28,8 +32,15 @@ export async function finishSignOn(): Promise<void> {
   if (begun?.state !== query.get("state")) throw new Error("This sign-on did not begin in this tab: sign on again.");
   location.replace(begun.fragment || "#/");
   const code = query.get("code");
-  if (!code) throw new Error(`The provider refuses the sign-on: ${query.get("error_description") ?? query.get("error") ?? "it sent no code"}`);
-  const { key, revision } = await post<Api["SignedOn"]>("sign-on/finish", { redirect_uri: RETURN_ADDRESS, verifier: begun.verifier, code });
+  if (!code)
+    throw new Error(
+      `The provider refuses the sign-on: ${query.get("error_description") ?? query.get("error") ?? "it sent no code"}`,
+    );
+  const { key, revision } = await post<Api["SignedOn"]>("sign-on/finish", {
+    redirect_uri: RETURN_ADDRESS,
+    verifier: begun.verifier,
+    code,
+  });
   noteWritten(revision);
   await signIn({ key });
 }

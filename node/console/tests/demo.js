@@ -14,7 +14,9 @@ export async function withDemo(work) {
   const node = spawn(program, ["dev", "--live", "--dir", dir], { stdio: ["ignore", "pipe", "inherit"] });
   try {
     const lines = createInterface(node.stdout);
-    const address = await new Promise((resolve) => lines.on("line", (line) => line.includes("#token=") && resolve(line.match(/http\S+/)[0])));
+    const address = await new Promise((resolve) =>
+      lines.on("line", (line) => line.includes("#token=") && resolve(line.match(/http\S+/)[0])),
+    );
     const readyMs = performance.now() - began;
     const { page } = await openTab(browser);
     await page.goto(address);

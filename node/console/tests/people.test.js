@@ -13,7 +13,8 @@ import { audit, eventually, launch, openTab, program, settle } from "./support.j
 
 const MARKUP = `<img src=x onerror="window.broken=1"><b>bold</b>`;
 const PEOPLE = { ann: ["desk"], bo: ["risk"], cy: ["risk"], dee: ["analysts"], eve: ["canteen"], flo: ["desk"] };
-const GROUPS = '[{ group = "desk", role = "reviewer" }, { group = "risk", role = "releaser" }, { group = "analysts", role = "viewer", drafts = true }]';
+const GROUPS =
+  '[{ group = "desk", role = "reviewer" }, { group = "risk", role = "releaser" }, { group = "analysts", role = "viewer", drafts = true }]';
 const RULES = `rule_set: limits
 flow: pay
 rules:
@@ -34,7 +35,8 @@ rules: [limits]
 score: { base: 200 }
 `,
   "rules/limits.yaml": RULES,
-  "labels/fraud.yaml": "label: fraud\noutcomes: [{ outcome: chargeback, means: positive }]\nmature_after: 30d\nsilence: negative\n",
+  "labels/fraud.yaml":
+    "label: fraud\noutcomes: [{ outcome: chargeback, means: positive }]\nmature_after: 30d\nsilence: negative\n",
   "lists/cards.csv": "value\nstolen\n",
   "queues/desk.yaml": "queue: desk\nlists: [cards]\n",
   "guards/rules.yaml": "guard: rules\nobjects: [rule_set]\noverride_role: releaser\n",
@@ -46,7 +48,8 @@ const callback = `http://127.0.0.1:${basePort}/callback`;
 const tabs = new Map();
 let provider, settings, cluster, node, browser;
 
-const run = (cwd, env, words) => promisify(execFile)(program, words, { cwd, env: { ...process.env, XDG_CONFIG_HOME: join(folder, "home"), ...env } });
+const run = (cwd, env, words) =>
+  promisify(execFile)(program, words, { cwd, env: { ...process.env, XDG_CONFIG_HOME: join(folder, "home"), ...env } });
 const verdict = (...words) => run(folder, {}, words);
 /** Runs a command in a folder that has no cluster, and so no key. */
 const elsewhere = (...words) => run(join(folder, "team"), {}, words);
@@ -62,10 +65,13 @@ async function api(path, sent) {
   assert.equal(status, 200, JSON.stringify(body));
   return body;
 }
-const pay = (card, amount, rest) => api("/v1/decisions/pay", { input: { card, holder: `holder of ${card}`, amount, note: MARKUP }, ...rest });
+const pay = (card, amount, rest) =>
+  api("/v1/decisions/pay", { input: { card, holder: `holder of ${card}`, amount, note: MARKUP }, ...rest });
 const rules = async () => (await api("/v1/files/rule_set/limits?consistency=linearizable")).text;
-const waitForOpen = (count) => eventually(async () => (await api("/v1/queues")).queues[0].open === count, `${count} open cases`, 30_000);
-const waitForEnd = (key) => eventually(async () => (await send(key, "/v1/session")).status === 401, "the end of the session");
+const waitForOpen = (count) =>
+  eventually(async () => (await api("/v1/queues")).queues[0].open === count, `${count} open cases`, 30_000);
+const waitForEnd = (key) =>
+  eventually(async () => (await send(key, "/v1/session")).status === 401, "the end of the session");
 const sessions = async () => (await api("/v1/objects/key?consistency=linearizable")).objects.map((it) => it.name);
 
 async function startCluster(more) {
@@ -120,11 +126,18 @@ async function confirm(page, title, fields = {}, verb = title) {
 
 /** Checks that a page passes axe-core, fits a phone, and keeps markup as text. */
 async function check(page) {
-  for (const [colorScheme, width] of [["dark", 380], ["light", 1360]]) {
+  for (const [colorScheme, width] of [
+    ["dark", 380],
+    ["light", 1360],
+  ]) {
     await page.emulateMedia({ colorScheme });
     await page.setViewportSize({ width, height: 900 });
     await page.locator(".loading").first().waitFor({ state: "detached" });
-    assert.deepEqual([...(await audit(page)), ...(await page.locator("main img, main b").all())], [], `${page.url()} in ${colorScheme}`);
+    assert.deepEqual(
+      [...(await audit(page)), ...(await page.locator("main img, main b").all())],
+      [],
+      `${page.url()} in ${colorScheme}`,
+    );
   }
 }
 
@@ -139,8 +152,17 @@ async function editLimit(account, from, to) {
 
 before(async () => {
   const secret = randomUUID();
-  provider = await startProvider({ people: PEOPLE, secret, redirects: [callback, ...[10, 20].map((offset) => `http://127.0.0.1:${basePort + offset}/ui/`)] });
-  settings = { VERDICT_SIGN_ON_ISSUER: provider.issuer, VERDICT_SIGN_ON_CLIENT_ID: "verdict", VERDICT_SIGN_ON_CLIENT_SECRET: secret, VERDICT_SIGN_ON_GROUPS: GROUPS };
+  provider = await startProvider({
+    people: PEOPLE,
+    secret,
+    redirects: [callback, ...[10, 20].map((offset) => `http://127.0.0.1:${basePort + offset}/ui/`)],
+  });
+  settings = {
+    VERDICT_SIGN_ON_ISSUER: provider.issuer,
+    VERDICT_SIGN_ON_CLIENT_ID: "verdict",
+    VERDICT_SIGN_ON_CLIENT_SECRET: secret,
+    VERDICT_SIGN_ON_GROUPS: GROUPS,
+  };
   for (const [name, text] of Object.entries(FILES)) {
     mkdirSync(dirname(join(folder, "team", name)), { recursive: true });
     writeFileSync(join(folder, "team", name), text);
@@ -170,8 +192,17 @@ test("a reviewer signs on, resolves five cases by keyboard, and the rule's preci
   const page = await as("ann", "/rules");
   await waitForOpen(6);
   assert.equal(page.url(), `${node}/ui/#/rules`);
-  const precision = (text) => page.getByRole("row", { name: /^large/ }).getByRole("cell").nth(3).getByText(text).waitFor();
-  await page.getByRole("row", { name: /^large/ }).getByRole("link", { name: "6" }).waitFor();
+  const precision = (text) =>
+    page
+      .getByRole("row", { name: /^large/ })
+      .getByRole("cell")
+      .nth(3)
+      .getByText(text)
+      .waitFor();
+  await page
+    .getByRole("row", { name: /^large/ })
+    .getByRole("link", { name: "6" })
+    .waitFor();
   await precision("–");
   await as("ann", "/cases");
   await check(page);
@@ -202,7 +233,13 @@ test("a reviewer signs on, resolves five cases by keyboard, and the rule's preci
   await page.getByLabel("Time, such as").waitFor();
   await check(page);
   await press("Tab", "Enter");
-  for (const [card, key] of [[2, "1"], [3, "2"], [4, "e"], [5, "1"], [6, "2"]]) {
+  for (const [card, key] of [
+    [2, "1"],
+    [3, "2"],
+    [4, "e"],
+    [5, "1"],
+    [6, "2"],
+  ]) {
     await shows(`card-${card}`);
     await press(key, "Enter");
   }
@@ -223,7 +260,10 @@ test("a lease grows while its reviewer works, and another reviewer sees who hold
   const { lease } = await api("/v1/cases/4");
   await page.clock.setFixedTime(Date.now() + 240_000);
   await page.keyboard.press("ArrowDown");
-  const longer = await eventually(async () => [(await api("/v1/cases/4")).lease].find((it) => it.until > lease.until), "a longer lease");
+  const longer = await eventually(
+    async () => [(await api("/v1/cases/4")).lease].find((it) => it.until > lease.until),
+    "a longer lease",
+  );
   assert.equal(longer.id, lease.id);
   const other = await as("ann", "/cases/desk/4");
   await other.keyboard.press("t");
@@ -348,7 +388,11 @@ test("a person in no group and a faulty ID token get no session", async () => {
   const known = await sessions();
   const attempts = [
     ["bo", provider.alter, /does not list/],
-    ["bo", (claims) => provider.token({ ...claims, iat: claims.iat - 7_200, exp: claims.iat - 3_600 }, "new"), /has expired/],
+    [
+      "bo",
+      (claims) => provider.token({ ...claims, iat: claims.iat - 7_200, exp: claims.iat - 3_600 }, "new"),
+      /has expired/,
+    ],
     ["bo", (claims) => provider.token({ ...claims, aud: "another" }, "new"), /another audience/],
     ["bo", (claims) => provider.token(claims), /unsigned/],
     ["eve", null, /no group/],
@@ -375,6 +419,9 @@ test("a session expires, and without the provider keys and open sessions go on w
   provider.stop();
   assert.equal((await send(null, "/sign-on", { redirect_uri: callback })).body.code, "VD0830");
   assert.equal((await pay("later", 1)).outcome, "approve");
-  const saved = await send(key, "/v1/drafts/later", { why: "a test", changes: [{ kind: "list", name: "more", op: "put", body: { entries: [] } }] });
+  const saved = await send(key, "/v1/drafts/later", {
+    why: "a test",
+    changes: [{ kind: "list", name: "more", op: "put", body: { entries: [] } }],
+  });
   assert.deepEqual(saved.body.draft?.authors, ["bo@example.com"]);
 });

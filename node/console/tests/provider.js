@@ -12,12 +12,19 @@ const encode = (value) => Buffer.from(JSON.stringify(value)).toString("base64url
 
 async function interact(provider, request, response) {
   const query = new URL(request.url, provider.issuer).searchParams;
-  if (query.has("refuses")) return provider.interactionFinished(request, response, { error: "access_denied", error_description: "<b>not today</b>" });
+  if (query.has("refuses"))
+    return provider.interactionFinished(request, response, {
+      error: "access_denied",
+      error_description: "<b>not today</b>",
+    });
   const accountId = query.get("account");
   if (!accountId) return response.setHeader("Content-Type", "text/html").end(LOGIN);
   const grant = new provider.Grant({ accountId, clientId: "verdict" });
   grant.addOIDCScope("openid email profile");
-  await provider.interactionFinished(request, response, { login: { accountId }, consent: { grantId: await grant.save() } });
+  await provider.interactionFinished(request, response, {
+    login: { accountId },
+    consent: { grantId: await grant.save() },
+  });
 }
 
 /** Starts a provider. `people` has the groups of each account. */
@@ -25,7 +32,9 @@ export async function startProvider({ people, secret, redirects }) {
   const server = createServer().listen(0, "127.0.0.1");
   await once(server, "listening");
   const issuer = `http://127.0.0.1:${server.address().port}`;
-  const keys = Object.fromEntries(["new", "old"].map((kid) => [kid, generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey]));
+  const keys = Object.fromEntries(
+    ["new", "old"].map((kid) => [kid, generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey]),
+  );
   const provider = new Provider(issuer, {
     clients: [{ client_id: "verdict", client_secret: secret, redirect_uris: redirects }],
     jwks: { keys: Object.entries(keys).map(([kid, key]) => ({ ...key.export({ format: "jwk" }), kid })) },
@@ -35,7 +44,10 @@ export async function startProvider({ people, secret, redirects }) {
     pkce: { required: () => true },
     ttl: { AccessToken: 600, Grant: 600, IdToken: 600, Interaction: 600, Session: 600 },
     renderError: (context, error) => void (context.body = error),
-    findAccount: (_, sub) => ({ accountId: sub, claims: () => ({ sub, email: `${sub}@example.com`, email_verified: true, groups: people[sub] }) }),
+    findAccount: (_, sub) => ({
+      accountId: sub,
+      claims: () => ({ sub, email: `${sub}@example.com`, email_verified: true, groups: people[sub] }),
+    }),
   });
   const control = {
     issuer,
@@ -55,11 +67,15 @@ export async function startProvider({ people, secret, redirects }) {
   };
   provider.use(async (context, next) => {
     await next();
-    if (context.path === "/jwks") context.body = { keys: context.body.keys.filter((key) => key.kid !== control.retired) };
-    if (context.body?.id_token && control.alter) context.body.id_token = control.alter(JSON.parse(Buffer.from(context.body.id_token.split(".")[1], "base64url")));
+    if (context.path === "/jwks")
+      context.body = { keys: context.body.keys.filter((key) => key.kid !== control.retired) };
+    if (context.body?.id_token && control.alter)
+      context.body.id_token = control.alter(JSON.parse(Buffer.from(context.body.id_token.split(".")[1], "base64url")));
   });
   const handle = provider.callback();
-  server.on("request", (request, response) => (request.url.startsWith("/interaction/") ? interact(provider, request, response) : handle(request, response)));
+  server.on("request", (request, response) =>
+    request.url.startsWith("/interaction/") ? interact(provider, request, response) : handle(request, response),
+  );
   return control;
 }
 
@@ -69,7 +85,10 @@ export async function visit(url, account) {
   let address = new URL(url);
   for (const { origin } = address; address.origin === origin;) {
     if (address.pathname.startsWith("/interaction/")) address.searchParams.set("account", account);
-    const response = await fetch(address, { redirect: "manual", headers: { Cookie: [...cookies.values()].join("; ") } });
+    const response = await fetch(address, {
+      redirect: "manual",
+      headers: { Cookie: [...cookies.values()].join("; ") },
+    });
     if (!response.headers.has("Location")) throw new Error(await response.text());
     for (const cookie of response.headers.getSetCookie()) cookies.set(cookie.split("=")[0], cookie.split(";")[0]);
     address = new URL(response.headers.get("Location"), address);

@@ -15,8 +15,13 @@ export async function eventually(read, what, limitMs = 120_000) {
 }
 
 export function launch() {
-  const executablePath = process.env.CHROMIUM ?? execFileSync("sh", ["-c", "command -v chromium || command -v chromium-browser"], { encoding: "utf8" }).trim();
-  return chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic", "--disable-background-networking"] });
+  const executablePath =
+    process.env.CHROMIUM ??
+    execFileSync("sh", ["-c", "command -v chromium || command -v chromium-browser"], { encoding: "utf8" }).trim();
+  return chromium.launch({
+    executablePath,
+    args: ["--disable-gpu", "--disable-quic", "--disable-background-networking"],
+  });
 }
 
 /** Opens a tab that collects script errors, violations of the policy, and requests to other hosts. */
@@ -24,7 +29,9 @@ export async function openTab(browser, options = {}) {
   const context = await browser.newContext({ viewport: { width: 1360, height: 900 }, ...options });
   // For work on the pages: the files then come from the disk, so the program needs no new build.
   if (process.env.CONSOLE_FROM_DISK) {
-    await context.route(/\/ui\/\w+\.(js|css)$/, (route) => route.fulfill({ path: new URL(`../dist/${route.request().url().split("/").at(-1)}`, import.meta.url).pathname }));
+    await context.route(/\/ui\/\w+\.(js|css)$/, (route) =>
+      route.fulfill({ path: new URL(`../dist/${route.request().url().split("/").at(-1)}`, import.meta.url).pathname }),
+    );
   }
   const page = await context.newPage();
   const troubles = [];
@@ -37,7 +44,9 @@ export async function openTab(browser, options = {}) {
 
 export async function settle(page) {
   await page.locator("h1").waitFor();
-  await page.evaluate(() => new Promise((resolve) => window.requestAnimationFrame(() => window.requestAnimationFrame(resolve))));
+  await page.evaluate(
+    () => new Promise((resolve) => window.requestAnimationFrame(() => window.requestAnimationFrame(resolve))),
+  );
   await page.locator(".loading, .badge:text('checking…')").first().waitFor({ state: "detached" });
 }
 
@@ -47,7 +56,9 @@ const axe = readFileSync(new URL("../node_modules/axe-core/axe.min.js", import.m
 export async function audit(page) {
   if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(axe);
   const { violations } = await page.evaluate(() => window.axe.run({ preload: false, resultTypes: ["violations"] }));
-  const found = violations.map(({ id, nodes }) => `${id}: ${nodes[0].html.slice(0, 160)} ${nodes[0].any[0]?.message ?? ""}`);
+  const found = violations.map(
+    ({ id, nodes }) => `${id}: ${nodes[0].html.slice(0, 160)} ${nodes[0].any[0]?.message ?? ""}`,
+  );
   const isTooWide = await page.evaluate(() => document.documentElement.scrollWidth > window.innerWidth);
   return isTooWide ? [...found, "the page is wider than its window"] : found;
 }

@@ -36,25 +36,33 @@ rules:
     when: amount > 1000 || listed("blocked", card)
     then: { points: 700 }
 `,
-  "labels/fraud.yaml": "label: fraud\noutcomes: [{ outcome: chargeback, means: positive }]\nmature_after: 1s\nsilence: negative\n",
+  "labels/fraud.yaml":
+    "label: fraud\noutcomes: [{ outcome: chargeback, means: positive }]\nmature_after: 1s\nsilence: negative\n",
   "metrics/approved.yaml": "metric: approved\ntype: binary\nsource: { decision: outcome, outcomes: [approve] }\n",
   "lists/blocked.csv": "value\nstolen\n",
   "tables/bands.csv": "amount,then.points\n> 10,5\n",
 };
 
 const folder = mkdtempSync(join(tmpdir(), "verdict-console-"));
-const verdict = (...words) => execFileSync(program, words, { cwd: folder, encoding: "utf8", stdio: ["ignore", "pipe", "pipe"] });
+const verdict = (...words) =>
+  execFileSync(program, words, { cwd: folder, encoding: "utf8", stdio: ["ignore", "pipe", "pipe"] });
 let cluster, balancer, browser, page, troubles, base, traffic, restarted;
 let isSending = true;
 
 async function api(path, body, node = cluster.nodes.at(-1)) {
   const headers = { "X-API-Key": cluster.api_key, "Content-Type": "application/json" };
-  const response = await fetch(node.http + path, { method: body ? "POST" : "GET", headers, body: JSON.stringify(body) });
+  const response = await fetch(node.http + path, {
+    method: body ? "POST" : "GET",
+    headers,
+    body: JSON.stringify(body),
+  });
   assert.ok(response.ok, await response.clone().text());
   return response.json();
 }
-const change = (why, ...changes) => api("/v1/changes", { request_id: randomUUID(), why, changes: changes.map((it) => ({ op: "put", ...it })) });
-const pay = (account, card, node) => api("/v1/decisions/pay", { input: { account, card, amount: 50, note: MARKUP } }, node);
+const change = (why, ...changes) =>
+  api("/v1/changes", { request_id: randomUUID(), why, changes: changes.map((it) => ({ op: "put", ...it })) });
+const pay = (account, card, node) =>
+  api("/v1/decisions/pay", { input: { account, card, amount: 50, note: MARKUP } }, node);
 const button = (name, within = page) => within.getByRole("button", { name, exact: true });
 const open = async (address, tab = page) => {
   await tab.goto(`${base}ui#${address}`);
@@ -105,7 +113,9 @@ before(async () => {
   for (let number = 0; number < 60; number++) await pay(`good-${number}`, `card-${number}`, cluster.nodes[number % 3]);
   for (let number = 0; number < 5; number++) {
     const { decision_id } = await pay(MARKUP, `stolen-${number}`);
-    await api("/v1/outcomes", { outcomes: [{ id: decision_id, decision_id, metric: "chargeback", value: 50, source: "bank" }] });
+    await api("/v1/outcomes", {
+      outcomes: [{ id: decision_id, decision_id, metric: "chargeback", value: 50, source: "bank" }],
+    });
   }
   balancer = createServer(balance);
   await new Promise((resolve) => balancer.listen(0, "127.0.0.1", resolve));
@@ -164,7 +174,8 @@ test("an analyst gets from a missed fraud to a rollout and back, while the node 
   restarted = spawn(program, ["node", "--config", join(cluster.nodes[0].dir, "node.toml")], { stdio: "ignore" });
   await eventually(async () => (await fetch(`${cluster.nodes[0].http}/readyz`)).ok, "the node to come back");
   traffic = (async () => {
-    for (let number = 0; isSending; number++, await pause(25)) await pay(`live-${number}`, `live-${number}`, cluster.nodes[number % 3]).catch(() => null);
+    for (let number = 0; isSending; number++, await pause(25))
+      await pay(`live-${number}`, `live-${number}`, cluster.nodes[number % 3]).catch(() => null);
   })();
 
   await button("Roll out").click();
@@ -214,9 +225,17 @@ test("a table takes a paste, a list a file, a decision becomes a test, and a fla
     cell.dispatchEvent(new ClipboardEvent("paste", { clipboardData, bubbles: true, cancelable: true }));
   });
   await open("/rules/list/blocked");
-  await page.getByLabel("CSV file").setInputFiles({ name: "mac.csv", mimeType: "text/csv", buffer: Buffer.from("value\nM\x9fller\n", "latin1") });
+  await page
+    .getByLabel("CSV file")
+    .setInputFiles({ name: "mac.csv", mimeType: "text/csv", buffer: Buffer.from("value\nM\x9fller\n", "latin1") });
   await page.getByText("The encoding of mac.csv is in doubt").waitFor();
-  await page.getByLabel("CSV file").setInputFiles({ name: "a.csv", mimeType: "text/csv", buffer: Buffer.from("value;comment\r\nM\xfcller;x\r\n", "latin1") });
+  await page
+    .getByLabel("CSV file")
+    .setInputFiles({
+      name: "a.csv",
+      mimeType: "text/csv",
+      buffer: Buffer.from("value;comment\r\nM\xfcller;x\r\n", "latin1"),
+    });
   await page.getByText("Read 1 row from a.csv").waitFor();
   await open(`/decisions/${(await pay("tested", "tested")).decision_id}`);
   await button("Make it a test").click();
@@ -229,8 +248,14 @@ test("a table takes a paste, a list a file, a decision becomes a test, and a fla
   await open("/change");
   await confirm("Publish now");
   const stored = async (id) => (await api(`/v1/objects/${id}?consistency=linearizable`)).body;
-  assert.deepEqual((await stored("table/bands")).rows, [["< 5", "1"], ["1, 2", "3"]]);
-  assert.deepEqual((await stored("list/blocked")).entries.map((it) => it.value), ["stolen", "Müller"]);
+  assert.deepEqual((await stored("table/bands")).rows, [
+    ["< 5", "1"],
+    ["1, 2", "3"],
+  ]);
+  assert.deepEqual(
+    (await stored("list/blocked")).entries.map((it) => it.value),
+    ["stolen", "Müller"],
+  );
   assert.equal((await stored("flow/pay")).tests[0].expect.outcome, "approve");
   await open("/flags/banner");
   await confirm("Kill");
@@ -240,7 +265,9 @@ test("a table takes a paste, a list a file, a decision becomes a test, and a fla
 test("a model is uploaded, and a draft becomes an experiment that starts", async () => {
   await open("/models");
   await button("Upload a model").click();
-  await page.getByLabel("A folder").setInputFiles(fileURLToPath(new URL("../../demo/models/payment-anomaly", import.meta.url)));
+  await page
+    .getByLabel("A folder")
+    .setInputFiles(fileURLToPath(new URL("../../demo/models/payment-anomaly", import.meta.url)));
   await page.getByRole("dialog").getByLabel("Name").fill("odd");
   await page.getByLabel("Reason").fill("a new model");
   await button("Add the model").click();
@@ -268,8 +295,13 @@ test("a tab that has missed a change does not roll its draft out over it", async
   await button("Roll out").click();
   await page.getByLabel("Reason").fill("too late");
   await page.getByText("The dry run passed").waitFor();
-  const { revision } = await change("theirs", { kind: "table", name: "bands", body: { columns: ["amount", "then.points"], rows: [["> 1", "9"]] } });
-  for (const node of cluster.nodes) await eventually(async () => (await api("/v1/status", undefined, node)).revision >= revision, "their change");
+  const { revision } = await change("theirs", {
+    kind: "table",
+    name: "bands",
+    body: { columns: ["amount", "then.points"], rows: [["> 1", "9"]] },
+  });
+  for (const node of cluster.nodes)
+    await eventually(async () => (await api("/v1/status", undefined, node)).revision >= revision, "their change");
   await button("Start the rollout").click();
   await page.getByRole("dialog").getByText("Somebody has changed table/bands").waitFor();
   await page.unroute("**/v1/watch");
@@ -278,18 +310,39 @@ test("a tab that has missed a change does not roll its draft out over it", async
 test("every page keeps markup as text, passes axe-core, and fits a phone", async () => {
   const { rollouts } = await api("/v1/rollouts");
   const addresses = [
-    "/overview", "/decisions", `/decisions/${(await pay(MARKUP, MARKUP)).decision_id}`, `/units/${encodeURIComponent(MARKUP)}`, "/rules",
-    "/rules/rule_set/pay_rules", "/rules/table/bands", "/change", "/models", "/models/odd", "/flags", "/flags/banner", "/experiments",
-    "/experiments/trial", "/rollouts", `/rollouts/${rollouts[0].rollout}`, "/history", "/cluster", "/api?route=check_draft",
+    "/overview",
+    "/decisions",
+    `/decisions/${(await pay(MARKUP, MARKUP)).decision_id}`,
+    `/units/${encodeURIComponent(MARKUP)}`,
+    "/rules",
+    "/rules/rule_set/pay_rules",
+    "/rules/table/bands",
+    "/change",
+    "/models",
+    "/models/odd",
+    "/flags",
+    "/flags/banner",
+    "/experiments",
+    "/experiments/trial",
+    "/rollouts",
+    `/rollouts/${rollouts[0].rollout}`,
+    "/history",
+    "/cluster",
+    "/api?route=check_draft",
   ];
   const found = [];
-  for (const [colorScheme, width] of [["light", 1360], ["dark", 380]]) {
+  for (const [colorScheme, width] of [
+    ["light", 1360],
+    ["dark", 380],
+  ]) {
     await page.emulateMedia({ colorScheme });
     await page.setViewportSize({ width, height: 900 });
     for (const address of addresses) {
       await open(address);
       found.push(...(await audit(page)).map((it) => `${colorScheme} ${address}: ${it}`));
-      found.push(...(await page.locator("main img, main b, .note.bad").allTextContents()).map((it) => `${address} shows: ${it}`));
+      found.push(
+        ...(await page.locator("main img, main b, .note.bad").allTextContents()).map((it) => `${address} shows: ${it}`),
+      );
     }
   }
   await page.keyboard.press("Control+k");
@@ -304,28 +357,54 @@ test("every page keeps markup as text, passes axe-core, and fits a phone", async
 
 test("a viewer changes nothing, a change needs its token, and a session ends with its key", async () => {
   const key = randomUUID();
-  const { revision } = await change("a reader", { kind: "key", name: "reader", body: { role: "viewer", hash: createHash("sha256").update(key).digest("hex") } });
-  for (const node of cluster.nodes) await eventually(async () => (await api("/v1/status", undefined, node)).revision >= revision, "the key");
+  const { revision } = await change("a reader", {
+    kind: "key",
+    name: "reader",
+    body: { role: "viewer", hash: createHash("sha256").update(key).digest("hex") },
+  });
+  for (const node of cluster.nodes)
+    await eventually(async () => (await api("/v1/status", undefined, node)).revision >= revision, "the key");
   const { page: tab } = await openTab(browser);
   await signIn(tab, key);
   const [cookie] = await tab.context().cookies();
-  assert.deepEqual([cookie.httpOnly, cookie.sameSite, cookie.path, cookie.value.includes(key)], [true, "Strict", "/verdict/", false]);
-  for (const address of ["/rules", "/rules/table/bands", "/flags/banner", "/experiments/trial", "/history", "/models"]) {
+  assert.deepEqual(
+    [cookie.httpOnly, cookie.sameSite, cookie.path, cookie.value.includes(key)],
+    [true, "Strict", "/verdict/", false],
+  );
+  for (const address of [
+    "/rules",
+    "/rules/table/bands",
+    "/flags/banner",
+    "/experiments/trial",
+    "/history",
+    "/models",
+  ]) {
     await open(address, tab);
     assert.deepEqual(await tab.locator("main button").allTextContents(), [], address);
   }
-  const attempt = (on, [route, body], hasToken) => on.evaluate(async ([route, body, hasToken]) => {
-    const token = hasToken ? (await (await fetch("v1/session")).json()).csrf_token : "none";
-    const headers = { "Content-Type": "application/json", "X-CSRF-Token": token };
-    return (await fetch(route, { method: "POST", headers, body: JSON.stringify({ request_id: "attempt", why: "a test", ...body }) })).status;
-  }, [route, body, hasToken]);
+  const attempt = (on, [route, body], hasToken) =>
+    on.evaluate(
+      async ([route, body, hasToken]) => {
+        const token = hasToken ? (await (await fetch("v1/session")).json()).csrf_token : "none";
+        const headers = { "Content-Type": "application/json", "X-CSRF-Token": token };
+        return (
+          await fetch(route, {
+            method: "POST",
+            headers,
+            body: JSON.stringify({ request_id: "attempt", why: "a test", ...body }),
+          })
+        ).status;
+      },
+      [route, body, hasToken],
+    );
   const calls = [
     ["v1/changes", { changes: [{ kind: "flag", name: "banner", op: "delete" }] }],
     ["v1/changes", { changes: [{ kind: "source", name: "flow/pay", op: "put", body: { text: "" } }] }],
     ["v1/rollback", { to_revision: revision - 2 }],
     ["v1/experiments/trial:stop", {}],
   ];
-  for (const call of calls) assert.deepEqual([await attempt(tab, call, true), await attempt(page, call, false)], [403, 403], call[0]);
+  for (const call of calls)
+    assert.deepEqual([await attempt(tab, call, true), await attempt(page, call, false)], [403, 403], call[0]);
   await change("the reader has left", { kind: "key", name: "reader", op: "delete" });
   await tab.getByLabel("API key").waitFor();
   await button("Sign out").click();

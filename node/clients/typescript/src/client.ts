@@ -63,17 +63,27 @@ function path(parts: TemplateStringsArray, ...values: (string | number)[]): stri
 
 function withQuery(address: string, query: Query): string {
   const pairs = Object.entries(query).filter(([, value]) => value != null);
-  const texts = pairs.map(([name, value]) => [name, value instanceof Date ? value.toISOString() : String(value)].map(encodeURIComponent).join("="));
+  const texts = pairs.map(([name, value]) =>
+    [name, value instanceof Date ? value.toISOString() : String(value)].map(encodeURIComponent).join("="),
+  );
   return texts.length ? `${address}?${texts.join("&")}` : address;
 }
 
 /** A wrong fallback would otherwise first show in an outage. */
 function checkFallback(outcome?: Api["Outcome"]): void {
-  if (outcome !== undefined && !OUTCOMES.includes(outcome)) throw new TypeError(`the fallback is one of ${OUTCOMES.join(", ")}`);
+  if (outcome !== undefined && !OUTCOMES.includes(outcome))
+    throw new TypeError(`the fallback is one of ${OUTCOMES.join(", ")}`);
 }
 
 function fallBack(outcome: Api["Outcome"], requestId: string, error: Error): Fallback {
-  return { decision_id: null, request_id: requestId, outcome, reasons: [], degraded: ["client_fallback"], error: error.message };
+  return {
+    decision_id: null,
+    request_id: requestId,
+    outcome,
+    reasons: [],
+    degraded: ["client_fallback"],
+    error: error.message,
+  };
 }
 
 const newId = (): string => crypto.randomUUID();
@@ -122,7 +132,13 @@ export class Client {
     checkFallback(fallback);
     const body = { input, request_id: requestId, unit, as_of: asOf, test };
     try {
-      return await this.#nodes.send({ method: "POST", path: path`/v1/decisions/${flow}`, body, until: performance.now() + deadlineMs, isRepeatable: true });
+      return await this.#nodes.send({
+        method: "POST",
+        path: path`/v1/decisions/${flow}`,
+        body,
+        until: performance.now() + deadlineMs,
+        isRepeatable: true,
+      });
     } catch (error) {
       if (fallback === undefined || !(error instanceof Unavailable)) throw error;
       return fallBack(fallback, requestId, error);
@@ -130,15 +146,30 @@ export class Client {
   }
 
   /** Returns a result for each request, in order. The result of a request that fails is its error. */
-  async decideBatch(flow: string, requests: readonly Api["DecisionRequest"][], options: Deadline = {}): Promise<(Api["Decision"] | Fallback | VerdictError)[]> {
+  async decideBatch(
+    flow: string,
+    requests: readonly Api["DecisionRequest"][],
+    options: Deadline = {},
+  ): Promise<(Api["Decision"] | Fallback | VerdictError)[]> {
     const { deadlineMs = this.#timeoutMs, fallback } = options;
     checkFallback(fallback);
-    const call = { method: "POST", path: path`/v1/decisions/${flow}:batch`, until: performance.now() + deadlineMs, isRepeatable: true };
+    const call = {
+      method: "POST",
+      path: path`/v1/decisions/${flow}:batch`,
+      until: performance.now() + deadlineMs,
+      isRepeatable: true,
+    };
     const results: (Api["Decision"] | Fallback | VerdictError)[] = [];
-    let waiting = requests.map((request, at) => ({ at, request: { ...request, request_id: request.request_id || newId() } }));
+    let waiting = requests.map((request, at) => ({
+      at,
+      request: { ...request, request_id: request.request_id || newId() },
+    }));
     while (waiting.length) {
       try {
-        const { items } = await this.#nodes.send<Api["BatchResponse"]>({ ...call, body: { items: waiting.map(({ request }) => request) } });
+        const { items } = await this.#nodes.send<Api["BatchResponse"]>({
+          ...call,
+          body: { items: waiting.map(({ request }) => request) },
+        });
         waiting.forEach(({ at }, place) => (results[at] = resultOf(items[place])));
       } catch (error) {
         if (!(error instanceof Unavailable) || (fallback === undefined && !results.length)) throw error;
@@ -149,13 +180,18 @@ export class Client {
       if (!waiting.length || performance.now() + PAUSE_MAX_MS >= call.until) break;
       await pause(PAUSE_MAX_MS);
     }
-    if (fallback) waiting.forEach(({ at, request }) => (results[at] = fallBack(fallback, request.request_id, results[at] as Unavailable)));
+    if (fallback)
+      waiting.forEach(
+        ({ at, request }) => (results[at] = fallBack(fallback, request.request_id, results[at] as Unavailable)),
+      );
     return results;
   }
 
   /** Reports what became of decisions. An outcome without an `id` gets one, which the retries share. */
   async reportOutcomes(outcomes: readonly ReportedOutcome[]): Promise<Api["OutcomesResponse"]> {
-    return this.#send("POST", "/v1/outcomes", { outcomes: outcomes.map((outcome) => ({ ...outcome, id: outcome.id ?? newId() })) });
+    return this.#send("POST", "/v1/outcomes", {
+      outcomes: outcomes.map((outcome) => ({ ...outcome, id: outcome.id ?? newId() })),
+    });
   }
 
   /** Returns a stored decision with its explanation and its outcomes. */
@@ -164,15 +200,23 @@ export class Client {
   }
 
   /** Returns decisions of all nodes, newest first. The filters are the parameters of `GET /v1/decisions`. */
-  async search(filters: Query = {}, { limit = 100, fields = {}, partial = false }: SearchOptions = {}): Promise<Api["FoundDecision"][]> {
+  async search(
+    filters: Query = {},
+    { limit = 100, fields = {}, partial = false }: SearchOptions = {},
+  ): Promise<Api["FoundDecision"][]> {
     const indexed = Object.entries(fields).map(([name, value]) => [`field.${name}`, value] as const);
     const query: Query = { scope: "cluster", input: true, ...filters, ...Object.fromEntries(indexed) };
     const found: Api["FoundDecision"][] = [];
     while (found.length < limit) {
-      const page = await this.#send<Api["DecisionPage"]>("GET", withQuery("/v1/decisions", { ...query, limit: Math.min(PAGE_MAX, limit - found.length) }));
+      const page = await this.#send<Api["DecisionPage"]>(
+        "GET",
+        withQuery("/v1/decisions", { ...query, limit: Math.min(PAGE_MAX, limit - found.length) }),
+      );
       const { missing, flows_left_out } = page;
       if (!partial && (missing?.length || Object.keys(flows_left_out ?? {}).length)) {
-        throw new Incomplete(`the search lacks records: ${JSON.stringify({ missing, flows_left_out })}. Pass partial: true to get the others`);
+        throw new Incomplete(
+          `the search lacks records: ${JSON.stringify({ missing, flows_left_out })}. Pass partial: true to get the others`,
+        );
       }
       found.push(...page.decisions);
       if (!page.next) break;
@@ -182,7 +226,11 @@ export class Client {
   }
 
   /** Returns what came after a cursor. Store the page's `cursor` once you have handled its items. */
-  async stream(kind: "resolutions" | "decisions" | "outcomes", cursor?: string, filters: Query = {}): Promise<Api["StreamPage"]> {
+  async stream(
+    kind: "resolutions" | "decisions" | "outcomes",
+    cursor?: string,
+    filters: Query = {},
+  ): Promise<Api["StreamPage"]> {
     return this.#send("GET", withQuery(path`/v1/streams/${kind}`, { cursor, ...filters }));
   }
 
@@ -217,8 +265,17 @@ export class Client {
   }
 
   /** Reviews a case. It fails if a decision has joined since the case was read. */
-  async resolveCase({ id, lease, decisions }: Case, reason: string, { listing }: { listing?: Api["Listing"] } = {}): Promise<Case> {
-    return this.#send("POST", path`/v1/cases/${id}:resolve`, { reason, lease: lease?.id, decisions_seen: decisions.length, list: listing });
+  async resolveCase(
+    { id, lease, decisions }: Case,
+    reason: string,
+    { listing }: { listing?: Api["Listing"] } = {},
+  ): Promise<Case> {
+    return this.#send("POST", path`/v1/cases/${id}:resolve`, {
+      reason,
+      lease: lease?.id,
+      decisions_seen: decisions.length,
+      list: listing,
+    });
   }
 
   /** Adds a note to a case. */
@@ -247,7 +304,11 @@ export class Client {
   }
 
   /** Decides the stored decisions again under changes. The options are the fields of `POST /v1/backtests`. */
-  async backtest(flow: string, changes: readonly Api["ObjectChange"][] = [], options: Api["BacktestRequest"] & { waitMs?: number } = {}): Promise<Api["BacktestJob"]> {
+  async backtest(
+    flow: string,
+    changes: readonly Api["ObjectChange"][] = [],
+    options: Api["BacktestRequest"] & { waitMs?: number } = {},
+  ): Promise<Api["BacktestJob"]> {
     const { waitMs = 3_600_000, ...request } = options;
     let job = await this.#send<Api["BacktestJob"]>("POST", "/v1/backtests", { flow, changes, ...request }, false);
     const [address, until] = [path`/v1/backtests/${job.id}`, performance.now() + waitMs];
@@ -265,7 +326,7 @@ export class Client {
 
   /** Yields the rows of a backtest that had `rows: true`. */
   async *backtestRows({ id }: Api["BacktestJob"]): AsyncGenerator<Record<string, unknown>> {
-    for (let offset: number | null = 0; offset !== null; ) {
+    for (let offset: number | null = 0; offset !== null;) {
       const page: Api["BacktestRows"] = await this.#send("GET", withQuery(path`/v1/backtests/${id}/rows`, { offset }));
       yield* page.rows;
       offset = page.next;

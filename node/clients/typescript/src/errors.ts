@@ -3,7 +3,12 @@ import type { Api } from "./json.js";
 
 /** The base of all errors. `code` and `status` are absent unless a node has responded. */
 export class VerdictError extends Error {
-  constructor(readonly detail: string, readonly code?: string, readonly status?: number, readonly faults: Api["Fault"][] = []) {
+  constructor(
+    readonly detail: string,
+    readonly code?: string,
+    readonly status?: number,
+    readonly faults: Api["Fault"][] = [],
+  ) {
     super(code ? `${code} ${detail}` : detail);
     this.name = new.target.name;
   }
@@ -72,7 +77,12 @@ const BY_STATUS: Record<number, typeof VerdictError> = {
 };
 
 /** Returns the error for the body of a refusal. */
-export function fromProblem({ detail, code, status, faults }: Partial<Api["Problem"]> & { detail: string; status: number }): VerdictError {
+export function fromProblem({
+  detail,
+  code,
+  status,
+  faults,
+}: Partial<Api["Problem"]> & { detail: string; status: number }): VerdictError {
   const Kind = BY_CODE[code ?? ""] ?? BY_STATUS[status] ?? (status >= 500 ? Unavailable : InvalidRequest);
   return new Kind(detail, code, status, faults);
 }

@@ -25,5 +25,7 @@ export function parse(text: string): unknown {
   const mark = crypto.randomUUID();
   const isLong = (token: string): boolean => /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
   const marked = text.replace(TOKEN, (token) => (isLong(token) ? `"${mark}${token}"` : token));
-  return JSON.parse(marked, (_, value: unknown) => (typeof value === "string" && value.startsWith(mark) ? BigInt(value.slice(mark.length)) : value));
+  return JSON.parse(marked, (_, value: unknown) =>
+    typeof value === "string" && value.startsWith(mark) ? BigInt(value.slice(mark.length)) : value,
+  );
 }

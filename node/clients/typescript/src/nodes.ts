@@ -36,7 +36,8 @@ export class Nodes {
   #current: number;
 
   constructor(urls: readonly string[], apiKey: string, send: typeof fetch) {
-    if (!urls.length || !urls.every((url) => /^https?:\/\/./.test(url))) throw new TypeError(`expected addresses such as http://127.0.0.1:7700, got [${urls.join(", ")}]`);
+    if (!urls.length || !urls.every((url) => /^https?:\/\/./.test(url)))
+      throw new TypeError(`expected addresses such as http://127.0.0.1:7700, got [${urls.join(", ")}]`);
     if (!/^[ -~]+$/.test(apiKey)) throw new TypeError("the API key is empty, or has a character that no key has");
     this.#urls = urls.map((url) => url.replace(/\/+$/, ""));
     this.#apiKey = apiKey;
@@ -57,7 +58,11 @@ export class Nodes {
       const now = performance.now();
       if (Math.max(now, next.due) >= until) break;
       if (next.due > now) await pause(next.due - now);
-      const result = await this.#attempt(`${this.#urls[next.node]}`, { method, path, text }, Math.min(shareMs, until - performance.now()));
+      const result = await this.#attempt(
+        `${this.#urls[next.node]}`,
+        { method, path, text },
+        Math.min(shareMs, until - performance.now()),
+      );
       if ("value" in result) {
         this.#current = next.node;
         return result.value as T;
@@ -71,7 +76,8 @@ export class Nodes {
       const isSafe = isRepeatable || result.isUnsent || UNPROCESSED.includes(error.code ?? "");
       if (!((error instanceof Unavailable || error instanceof WrongRegion) && isSafe)) break;
       if (this.#current === next.node) this.#current = (next.node + 1) % count;
-      const pauseMs = Math.min(PAUSE_MAX_MS, PAUSE_FIRST_MS * 2 ** Math.floor(failures / count)) * (0.5 + Math.random() / 2);
+      const pauseMs =
+        Math.min(PAUSE_MAX_MS, PAUSE_FIRST_MS * 2 ** Math.floor(failures / count)) * (0.5 + Math.random() / 2);
       next.due = performance.now() + Math.max(result.hasHung ? shareMs : pauseMs, result.retryAfterMs || 0);
       if (error instanceof RateExceeded) queue = queue.map(({ node }) => ({ node, due: next.due }));
       else if (error instanceof WrongRegion) queue = queue.filter((other) => other !== next);
@@ -79,7 +85,11 @@ export class Nodes {
     throw error;
   }
 
-  async #attempt(url: string, request: { method: string; path: string; text?: string }, limitMs: number): Promise<{ value: unknown } | Failure> {
+  async #attempt(
+    url: string,
+    request: { method: string; path: string; text?: string },
+    limitMs: number,
+  ): Promise<{ value: unknown } | Failure> {
     const headers: Record<string, string> = { Authorization: `Bearer ${this.#apiKey}` };
     if (request.text !== undefined) headers["Content-Type"] = "application/json";
     if (this.minRevision) headers["X-Verdict-Min-Revision"] = String(this.minRevision);
@@ -88,11 +98,21 @@ export class Nodes {
     let text: string;
     try {
       // A browser refuses a `fetch` that is called as a method.
-      response = await this.#fetch.call(undefined, url + request.path, { method: request.method, headers, body: request.text, signal, redirect: "manual" });
+      response = await this.#fetch.call(undefined, url + request.path, {
+        method: request.method,
+        headers,
+        body: request.text,
+        signal,
+        redirect: "manual",
+      });
       text = await response.text();
     } catch (thrown) {
       const code = (thrown as { cause?: { code?: string } }).cause?.code;
-      return { error: new Unavailable(`${url} did not respond: ${code ?? String(thrown)}`), isUnsent: UNSENT.includes(code ?? ""), hasHung: signal.aborted };
+      return {
+        error: new Unavailable(`${url} did not respond: ${code ?? String(thrown)}`),
+        isUnsent: UNSENT.includes(code ?? ""),
+        hasHung: signal.aborted,
+      };
     }
     const { ok, status } = response;
     const retryAfter = response.headers.get("Retry-After") ?? "";
@@ -115,5 +135,9 @@ function parseOrNothing(text: string): unknown {
 }
 
 function isProblem(value: unknown): value is Api["Problem"] {
-  return typeof value === "object" && value !== null && ["code", "status", "detail", "faults"].every((field) => field in value);
+  return (
+    typeof value === "object" &&
+    value !== null &&
+    ["code", "status", "detail", "faults"].every((field) => field in value)
+  );
 }

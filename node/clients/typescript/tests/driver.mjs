@@ -3,9 +3,14 @@ import { createInterface } from "node:readline";
 import { Client, verifyWebhook } from "verdict-client";
 
 const client = new Client(JSON.parse(process.argv[2]));
-const untagged = (_, value) => (value?.$bigint ? BigInt(value.$bigint) : value?.$bytes ? Buffer.from(value.$bytes, "hex") : value);
+const untagged = (_, value) =>
+  value?.$bigint ? BigInt(value.$bigint) : value?.$bytes ? Buffer.from(value.$bytes, "hex") : value;
 const tagged = (_, value) =>
-  typeof value === "bigint" ? { $bigint: String(value) } : value instanceof Error ? { ...value, $error: value.name, message: value.message } : value;
+  typeof value === "bigint"
+    ? { $bigint: String(value) }
+    : value instanceof Error
+      ? { ...value, $error: value.name, message: value.message }
+      : value;
 
 async function perform(name, ...values) {
   if (name === "verifyWebhook") return verifyWebhook(...values);

@@ -1,5 +1,11 @@
 // The editor of YAML. It is a file of its own, which a page loads when it needs it.
-import { acceptCompletion, autocompletion, type Completion, type CompletionContext, type CompletionResult } from "@codemirror/autocomplete";
+import {
+  acceptCompletion,
+  autocompletion,
+  type Completion,
+  type CompletionContext,
+  type CompletionResult,
+} from "@codemirror/autocomplete";
 import { defaultKeymap, history, historyKeymap } from "@codemirror/commands";
 import { yaml } from "@codemirror/lang-yaml";
 import { HighlightStyle, syntaxHighlighting } from "@codemirror/language";
@@ -12,9 +18,21 @@ import { locator, type Place } from "./yaml";
 
 export { append, readYaml, setScalar } from "./yaml";
 
-export interface Word { label: string; detail?: string; isQuoted?: boolean }
-export interface Remark extends Place { severity: "error" | "warning" }
-export interface Options { label: string; text: string; isReadOnly: boolean; words: () => Word[]; onChange: (text: string) => void }
+export interface Word {
+  label: string;
+  detail?: string;
+  isQuoted?: boolean;
+}
+export interface Remark extends Place {
+  severity: "error" | "warning";
+}
+export interface Options {
+  label: string;
+  text: string;
+  isReadOnly: boolean;
+  words: () => Word[];
+  onChange: (text: string) => void;
+}
 export interface Editor {
   setText: (text: string) => void;
   setRemarks: (remarks: Remark[]) => void;
@@ -26,12 +44,31 @@ const theme = EditorView.theme({
   "&": { height: "68vh", fontSize: "13px", backgroundColor: "var(--card)" },
   ".cm-scroller": { fontFamily: "var(--mono)", lineHeight: "1.6" },
   ".cm-content": { caretColor: "var(--text) !important" },
-  ".cm-gutters, .cm-panels": { backgroundColor: "var(--soft) !important", color: "var(--faint) !important", border: "none !important" },
-  ".cm-tooltip": { backgroundColor: "var(--card) !important", border: "1px solid var(--edge) !important", borderRadius: "6px" },
+  ".cm-gutters, .cm-panels": {
+    backgroundColor: "var(--soft) !important",
+    color: "var(--faint) !important",
+    border: "none !important",
+  },
+  ".cm-tooltip": {
+    backgroundColor: "var(--card) !important",
+    border: "1px solid var(--edge) !important",
+    borderRadius: "6px",
+  },
   ".cm-button, .cm-textfield": { background: "var(--card) !important", color: "var(--text)" },
-  ".cm-lintRange": { backgroundImage: "none !important", textDecoration: "underline wavy var(--warn)", textUnderlineOffset: "3px" },
+  ".cm-lintRange": {
+    backgroundImage: "none !important",
+    textDecoration: "underline wavy var(--warn)",
+    textUnderlineOffset: "3px",
+  },
   ".cm-lintRange-error": { textDecorationColor: "var(--bad)" },
-  ".cm-lint-marker": { content: "normal !important", width: "8px", height: "8px", marginTop: "4px", borderRadius: "50%", background: "var(--warn)" },
+  ".cm-lint-marker": {
+    content: "normal !important",
+    width: "8px",
+    height: "8px",
+    marginTop: "4px",
+    borderRadius: "50%",
+    background: "var(--warn)",
+  },
   ".cm-lint-marker-error": { background: "var(--bad)" },
 });
 const colours = HighlightStyle.define([
@@ -60,7 +97,14 @@ export function mount(host: HTMLElement, { label, text, isReadOnly, words, onCha
     parent: root,
     doc: text,
     extensions: [
-      lineNumbers(), lintGutter(), history(), search(), yaml(), syntaxHighlighting(colours), theme, EditorView.lineWrapping,
+      lineNumbers(),
+      lintGutter(),
+      history(),
+      search(),
+      yaml(),
+      syntaxHighlighting(colours),
+      theme,
+      EditorView.lineWrapping,
       autocompletion({ override: [(context) => complete(context, words())], icons: false }),
       keymap.of([{ key: "Tab", run: acceptCompletion }, ...defaultKeymap, ...historyKeymap, ...searchKeymap]),
       EditorState.readOnly.of(isReadOnly),

@@ -9,12 +9,18 @@ function find(node: unknown, path: string): Node | undefined {
   if (position && isSeq(node)) return find(node.items[Number(position[1])], rest.slice(position[0].length)) ?? node;
   for (const { key, value } of isMap(node) ? node.items : []) {
     const name = String(isScalar(key) ? key.value : "");
-    if (rest.startsWith(name) && /^($|[.[])/.test(rest.slice(name.length))) return find(value, rest.slice(name.length)) ?? node;
+    if (rest.startsWith(name) && /^($|[.[])/.test(rest.slice(name.length)))
+      return find(value, rest.slice(name.length)) ?? node;
   }
   return node;
 }
 
-export interface Place { path: string; message: string; line?: number | null; column?: number | null }
+export interface Place {
+  path: string;
+  message: string;
+  line?: number | null;
+  column?: number | null;
+}
 
 /** Returns a function that finds the characters to mark for a remark of the node. */
 export function locator(text: string): (place: Place) => [from: number, to: number] {
@@ -42,7 +48,8 @@ export function locator(text: string): (place: Place) => [from: number, to: numb
 
 function root(text: string): unknown {
   const document = parseDocument(text);
-  if (document.errors.length) throw new Error("The draft of this file is no valid YAML: correct it in the editor first.");
+  if (document.errors.length)
+    throw new Error("The draft of this file is no valid YAML: correct it in the editor first.");
   return document.contents;
 }
 
@@ -53,7 +60,8 @@ export const readYaml = (text: string): unknown => {
 
 /** Writes a value with its nested parts on one line each. */
 export function writeYaml(value: unknown): string {
-  const exact = (_: unknown, part: unknown): unknown => (part && typeof part === "object" && "rawJSON" in part ? String(part.rawJSON) : part);
+  const exact = (_: unknown, part: unknown): unknown =>
+    part && typeof part === "object" && "rawJSON" in part ? String(part.rawJSON) : part;
   const document = new Document(value, exact);
   visit(document, { Collection: (_, node, above) => void (node.flow = above.length > 1) });
   return document.toString({ lineWidth: 0 });
@@ -63,13 +71,21 @@ export function writeYaml(value: unknown): string {
 export function append(text: string, key: string, item: unknown): string {
   const top = root(text);
   const list = isMap(top) ? top.get(key, true) : undefined;
-  const lines = (indent: string): string => writeYaml(item).replace(/^(?=.)/gm, `${indent}  `).replace(`${indent}  `, `${indent}- `);
+  const lines = (indent: string): string =>
+    writeYaml(item)
+      .replace(/^(?=.)/gm, `${indent}  `)
+      .replace(`${indent}  `, `${indent}- `);
   const withEnd = (part: string): string => (part.endsWith("\n") ? part : `${part}\n`);
   const added = (part: string): string => (text.includes("\r\n") ? part.replaceAll("\n", "\r\n") : part);
   if (!isSeq(list) || !list.range) return withEnd(text) + added(`${key}:\n${lines("  ")}`);
   const [start, end] = list.range;
-  if (list.flow && !list.items.length) return text.slice(0, start).trimEnd() + added(`\n${lines("  ").trimEnd()}`) + text.slice(end);
-  if (list.flow) return `${text.slice(0, end - 1).trimEnd().replace(/,$/, "")}, ${JSON.stringify(item)}${text.slice(end - 1)}`;
+  if (list.flow && !list.items.length)
+    return text.slice(0, start).trimEnd() + added(`\n${lines("  ").trimEnd()}`) + text.slice(end);
+  if (list.flow)
+    return `${text
+      .slice(0, end - 1)
+      .trimEnd()
+      .replace(/,$/, "")}, ${JSON.stringify(item)}${text.slice(end - 1)}`;
   const indent = text.slice(text.lastIndexOf("\n", start) + 1, start);
   return withEnd(text.slice(0, end)) + added(`\n${lines(indent)}`) + text.slice(end);
 }

@@ -14,33 +14,71 @@ import { Lines } from "../ui/charts";
 import { LabelBadge } from "./decisions";
 
 type Report = Api["BacktestReport"];
-interface ResultProps { report: Report; flow: Stored<Flow>; mayEdit: boolean }
+interface ResultProps {
+  report: Report;
+  flow: Stored<Flow>;
+  mayEdit: boolean;
+}
 
 function Threshold({ report, flow, mayEdit }: ResultProps): VNode | null {
   const curve = report.curve.toSorted((left, right) => left.threshold - right.threshold);
   const [level, setLevel] = useState("high");
-  const [chosen, setChosen] = useState(Math.max(0, curve.findIndex((it) => it.threshold >= (flow.body.score?.levels?.high ?? 600))));
+  const [chosen, setChosen] = useState(
+    Math.max(
+      0,
+      curve.findIndex((it) => it.threshold >= (flow.body.score?.levels?.high ?? 600)),
+    ),
+  );
   const [failure, setFailure] = useState<Failure>();
   const point = curve[Math.min(chosen, curve.length - 1)];
   if (!point) return null;
   const use = async (): Promise<void> => {
     const editor = await loadEditor();
     const isProbability = (flow.body.score?.levels?.high ?? 1) < 1;
-    await editText("flow", flow.name, (text) => editor.setScalar(text, `score.levels.${level}`, isProbability ? Number((point.probability ?? 0).toPrecision(4)) : point.threshold));
+    await editText("flow", flow.name, (text) =>
+      editor.setScalar(
+        text,
+        `score.levels.${level}`,
+        isProbability ? Number((point.probability ?? 0).toPrecision(4)) : point.threshold,
+      ),
+    );
   };
-  const series = [{ name: "precision", colour: "challenge", values: curve.map((it) => it.precision) }, { name: "share of fraud caught", colour: "decline", values: curve.map((it) => it.recall) }];
+  const series = [
+    { name: "precision", colour: "challenge", values: curve.map((it) => it.precision) },
+    { name: "share of fraud caught", colour: "decline", values: curve.map((it) => it.recall) },
+  ];
   return (
     <div class="stack">
       <label class="field">
         <span>Threshold: stop every score from {point.threshold}</span>
-        <input type="range" min={0} max={curve.length - 1} value={chosen} aria-valuetext={String(point.threshold)} onInput={(event) => setChosen(Number(event.currentTarget.value))} />
+        <input
+          type="range"
+          min={0}
+          max={curve.length - 1}
+          value={chosen}
+          aria-valuetext={String(point.threshold)}
+          onInput={(event) => setChosen(Number(event.currentTarget.value))}
+        />
       </label>
-      <p>That stops {count(point.flagged)} decisions. It catches {count(point.caught)} frauds with {short(point.amount_caught)} in money, misses {count(point.missed)}, and raises {count(point.false_alarms)} false alarms. Outcomes that rules set by themselves are not in this curve.{report.best_threshold && ` The cost is lowest at ${report.best_threshold.threshold}.`}</p>
-      <Lines name="Precision and recall by threshold" labels={curve.map((it) => String(it.threshold))} series={series} format={percent} mark={chosen} />
+      <p>
+        That stops {count(point.flagged)} decisions. It catches {count(point.caught)} frauds with{" "}
+        {short(point.amount_caught)} in money, misses {count(point.missed)}, and raises {count(point.false_alarms)}{" "}
+        false alarms. Outcomes that rules set by themselves are not in this curve.
+        {report.best_threshold && ` The cost is lowest at ${report.best_threshold.threshold}.`}
+      </p>
+      <Lines
+        name="Precision and recall by threshold"
+        labels={curve.map((it) => String(it.threshold))}
+        series={series}
+        format={percent}
+        mark={chosen}
+      />
       {mayEdit && (
         <div class="row fields">
           <Select label="Level" value={level} onChange={setLevel} options={["medium", "high", "critical"]} />
-          <button onClick={() => void use().catch((error: unknown) => setFailure(failureOf(error)))}>Put this threshold into the draft</button>
+          <button onClick={() => void use().catch((error: unknown) => setFailure(failureOf(error)))}>
+            Put this threshold into the draft
+          </button>
         </div>
       )}
       <Failed failure={failure} />
@@ -50,27 +88,67 @@ function Threshold({ report, flow, mayEdit }: ResultProps): VNode | null {
 
 function Result({ report, flow, mayEdit }: ResultProps): VNode {
   const { base, draft } = report;
-  const compared = (name: string, of: (side: Api["BacktestSide"]) => number): [string, string, string] => [name, signed(Math.round(of(draft) - of(base))), `${count(of(base))} → ${count(of(draft))}`];
-  const move = ({ from, to }: { from: string; to: string }): VNode => <><Badge word={from} /> → <Badge word={to} /></>;
+  const compared = (name: string, of: (side: Api["BacktestSide"]) => number): [string, string, string] => [
+    name,
+    signed(Math.round(of(draft) - of(base))),
+    `${count(of(base))} → ${count(of(draft))}`,
+  ];
+  const move = ({ from, to }: { from: string; to: string }): VNode => (
+    <>
+      <Badge word={from} /> → <Badge word={to} />
+    </>
+  );
   return (
     <>
-      <Stats items={[
-        ["Decisions changed", count(report.changed), `of ${count(report.decisions)}`],
-        compared("Frauds caught", (side) => side.caught),
-        compared("False alarms", (side) => side.false_alarms),
-        compared("Money caught", (side) => side.amount_caught),
-        compared("Reviews a day", (side) => side.reviews.mean),
-      ]} />
+      <Stats
+        items={[
+          ["Decisions changed", count(report.changed), `of ${count(report.decisions)}`],
+          compared("Frauds caught", (side) => side.caught),
+          compared("False alarms", (side) => side.false_alarms),
+          compared("Money caught", (side) => side.amount_caught),
+          compared("Reviews a day", (side) => side.reviews.mean),
+        ]}
+      />
       <Notes notes={report.notes} />
-      {!!report.proof?.differing && <Note tone="warn">{count(report.proof.differing)} of {count(report.proof.replayed)} replayed decisions differ from their records even without the draft.</Note>}
+      {!!report.proof?.differing && (
+        <Note tone="warn">
+          {count(report.proof.differing)} of {count(report.proof.replayed)} replayed decisions differ from their records
+          even without the draft.
+        </Note>
+      )}
       <div class="columns">
         <div class="stack">
-          <Rows name="Changed outcomes" rows={report.changes} empty="The draft changes no outcome." columns={[
-            ["Outcome", move], ["Decisions", (it) => count(it.count), "number"], ["Fraud", (it) => count(it.positives), "number"], ["Good", (it) => count(it.negatives), "number"], ["Money", (it) => short(it.amount), "number"],
-          ]} />
-          {report.examples.length > 0 && <Rows name="Examples" rows={report.examples.slice(0, 6)} columns={[
-            ["Example", (it) => <a href={link(["decisions", it.id])}><Time at={it.as_of} /></a>], ["Outcome", move], ["Label", (it) => <LabelBadge label={it.label} />], ["Money", (it) => short(it.amount), "number"],
-          ]} />}
+          <Rows
+            name="Changed outcomes"
+            rows={report.changes}
+            empty="The draft changes no outcome."
+            columns={[
+              ["Outcome", move],
+              ["Decisions", (it) => count(it.count), "number"],
+              ["Fraud", (it) => count(it.positives), "number"],
+              ["Good", (it) => count(it.negatives), "number"],
+              ["Money", (it) => short(it.amount), "number"],
+            ]}
+          />
+          {report.examples.length > 0 && (
+            <Rows
+              name="Examples"
+              rows={report.examples.slice(0, 6)}
+              columns={[
+                [
+                  "Example",
+                  (it) => (
+                    <a href={link(["decisions", it.id])}>
+                      <Time at={it.as_of} />
+                    </a>
+                  ),
+                ],
+                ["Outcome", move],
+                ["Label", (it) => <LabelBadge label={it.label} />],
+                ["Money", (it) => short(it.amount), "number"],
+              ]}
+            />
+          )}
         </div>
         <Threshold report={report} flow={flow} mayEdit={mayEdit} />
       </div>
@@ -79,13 +157,30 @@ function Result({ report, flow, mayEdit }: ResultProps): VNode {
 }
 
 /** The backtest of some changes, or of a saved draft, which then stores the totals. */
-export function Backtest({ flow, flows, changes = [], saved }: { flow: Stored<Flow>; flows: string[]; changes?: Api["ObjectChange"][]; saved?: Api["DraftView"] }): VNode {
+export function Backtest({
+  flow,
+  flows,
+  changes = [],
+  saved,
+}: {
+  flow: Stored<Flow>;
+  flows: string[];
+  changes?: Api["ObjectChange"][];
+  saved?: Api["DraftView"];
+}): VNode {
   const period = periodOf(route.value.query.period);
-  const { job, failure, isRunning, start, cancel } = useBacktest(route.value.query.backtest, (backtest) => location.replace(here({ backtest })));
+  const { job, failure, isRunning, start, cancel } = useBacktest(route.value.query.backtest, (backtest) =>
+    location.replace(here({ backtest })),
+  );
   const [tested, setTested] = useState<string>();
   const [cost, setCost] = useState("");
   const options = cost ? { costs: { false_alarm: Number(cost) } } : undefined;
-  const order = { flow: flow.name, options, draft: saved?.name, changes: changes.filter((change) => change.kind !== "source") };
+  const order = {
+    flow: flow.name,
+    options,
+    draft: saved?.name,
+    changes: changes.filter((change) => change.kind !== "source"),
+  };
   const state = JSON.stringify([order, period, saved?.draft.content]);
   const run = (): void => {
     setTested(state);
@@ -95,7 +190,9 @@ export function Backtest({ flow, flows, changes = [], saved }: { flow: Stored<Fl
   useEffect(() => {
     setUnstored(undefined);
     if (!saved || !job?.report || !tested || !mayDraft()) return;
-    changeDraft("POST", saved.name, "/backtest", { id: job.id }).catch((error: unknown) => setUnstored(failureOf(error)));
+    changeDraft("POST", saved.name, "/backtest", { id: job.id }).catch((error: unknown) =>
+      setUnstored(failureOf(error)),
+    );
   }, [job?.report]);
   const source = saved ? ["drafts", "backtest", saved.name] : ["backtest", "--catalogue", "DIR"];
   return (
@@ -104,11 +201,29 @@ export function Backtest({ flow, flows, changes = [], saved }: { flow: Stored<Fl
         <Select label="Flow" value={flow.name} options={flows} onChange={(flow) => go(here({ flow }))} />
         <PeriodSelect period={period} />
         <Input label="Cost of a false alarm" type="number" value={cost} onChange={setCost} />
-        {isRunning ? <button onClick={cancel}>Cancel the backtest</button> : <button class="primary" disabled={!saved && !order.changes.length} onClick={run}>Run the backtest</button>}
+        {isRunning ? (
+          <button onClick={cancel}>Cancel the backtest</button>
+        ) : (
+          <button class="primary" disabled={!saved && !order.changes.length} onClick={run}>
+            Run the backtest
+          </button>
+        )}
       </div>
-      {isRunning && <label class="field"><span>Decided {count(job?.progress.done)} of {count(job?.progress.total)}. Beside live traffic a backtest takes its time.</span><progress value={job?.progress.total ? job.progress.done : undefined} max={job?.progress.total || 1} /></label>}
+      {isRunning && (
+        <label class="field">
+          <span>
+            Decided {count(job?.progress.done)} of {count(job?.progress.total)}. Beside live traffic a backtest takes
+            its time.
+          </span>
+          <progress value={job?.progress.total ? job.progress.done : undefined} max={job?.progress.total || 1} />
+        </label>
+      )}
       <Failed failure={failure ?? unstored} />
-      {job?.report && tested !== state && <Note tone="warn">This result may be of another draft, flow or period. Run the backtest again before you rely on it.</Note>}
+      {job?.report && tested !== state && (
+        <Note tone="warn">
+          This result may be of another draft, flow or period. Run the backtest again before you rely on it.
+        </Note>
+      )}
       {job?.report && <Result report={job.report} flow={flow} mayEdit={!saved && mayDraft()} />}
       <pre>{command("verdict", ...source, "--flow", flow.name, "--since", since(period).slice(0, 10))}</pre>
     </Card>

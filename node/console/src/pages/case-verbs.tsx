@@ -12,22 +12,48 @@ import { NextCase } from "./queues";
 
 type Context = Api["CaseContext"];
 const LABELS: Record<string, string> = { positive: "the label fraud", negative: "the label good", unknown: "no label" };
-const RESULTS: Record<Case["state"], string> = { open: "is open", resolved: "is resolved", second_review: "waits for a second reviewer", disputed: "is disputed, and waits for a final review" };
+const RESULTS: Record<Case["state"], string> = {
+  open: "is open",
+  resolved: "is resolved",
+  second_review: "waits for a second reviewer",
+  disputed: "is disputed, and waits for a final review",
+};
 
-function ResolveForm({ context, reason, resolve, close }: { context: Context; reason: string; resolve: (list?: Api["Listing"]) => Promise<void>; close: () => void }): VNode {
+function ResolveForm({
+  context,
+  reason,
+  resolve,
+  close,
+}: {
+  context: Context;
+  reason: string;
+  resolve: (list?: Api["Listing"]) => Promise<void>;
+  close: () => void;
+}): VNode {
   const [list, setList] = useState("");
   const [time, setTime] = useState("30d");
   const lists = (context.case.unit_hash && context.queue.lists) || [];
   return (
     <Form verb="Resolve" autofocus close={close} onSubmit={() => resolve(list ? { name: list, for: time } : undefined)}>
-      <p>This reason gives {LABELS[context.queue.reasons?.[reason] ?? ""]} to {plural(context.case.decisions.length, "decision")} of case {context.case.id}. You cannot undo a review.</p>
+      <p>
+        This reason gives {LABELS[context.queue.reasons?.[reason] ?? ""]} to{" "}
+        {plural(context.case.decisions.length, "decision")} of case {context.case.id}. You cannot undo a review.
+      </p>
       {lists.length > 0 && (
         <div class="row fields">
           <Select label="Add the unit to a list" value={list} onChange={setList} options={[["", "no"], ...lists]} />
           {list && <Input label="Time, such as 12h or 30d" value={time} onChange={setTime} required />}
         </div>
       )}
-      <small><kbd>Enter</kbd> resolves it and takes the next case. <kbd>Esc</kbd> cancels.{lists.length > 0 && <> <kbd>Shift Tab</kbd> goes to the list, and <kbd>Tab</kbd> back.</>}</small>
+      <small>
+        <kbd>Enter</kbd> resolves it and takes the next case. <kbd>Esc</kbd> cancels.
+        {lists.length > 0 && (
+          <>
+            {" "}
+            <kbd>Shift Tab</kbd> goes to the list, and <kbd>Tab</kbd> back.
+          </>
+        )}
+      </small>
     </Form>
   );
 }
@@ -39,17 +65,36 @@ export function CaseVerbs({ context, reload }: { context: Context; reload: (fail
   const fail = (error: unknown): void => reload(failureOf(error));
   // The dialog closes if the case has changed, so that the reviewer reads it before another try.
   const goOn = (step: Promise<Case>, result: (after: Case) => string): Promise<void> =>
-    step.then((after) => takeNext(found.queue, `Case ${found.id} ${result(after)}.`), (error: unknown) => (hasMoved(failureOf(error)) ? fail(error) : Promise.reject(error)));
+    step.then(
+      (after) => takeNext(found.queue, `Case ${found.id} ${result(after)}.`),
+      (error: unknown) => (hasMoved(failureOf(error)) ? fail(error) : Promise.reject(error)),
+    );
   const resolve = (reason: string, list?: Api["Listing"]): Promise<void> =>
-    goOn(finish("resolve", { reason, list, decisions_seen: found.decisions.length }), ({ state }) => RESULTS[state] + (state === "resolved" ? ` as ${words(reason)}` : ""));
-  const release = (): void => void finish("release").then(() => goWithNotice(link(["cases", found.queue]), `Case ${found.id} is back in the queue.`), fail);
-  const take = (): void => void post(path`v1/cases/${found.id}:take`, { request_id: newId() }).then(() => reload(), fail);
+    goOn(
+      finish("resolve", { reason, list, decisions_seen: found.decisions.length }),
+      ({ state }) => RESULTS[state] + (state === "resolved" ? ` as ${words(reason)}` : ""),
+    );
+  const release = (): void =>
+    void finish("release").then(
+      () => goWithNotice(link(["cases", found.queue]), `Case ${found.id} is back in the queue.`),
+      fail,
+    );
+  const take = (): void =>
+    void post(path`v1/cases/${found.id}:take`, { request_id: newId() }).then(() => reload(), fail);
   if (!isMine(found)) {
     return (
       <div class="row verbs">
-        {found.state !== "resolved" && <button aria-keyshortcuts="T" onClick={take}>Take this case<Shortcut name="T" /></button>}
+        {found.state !== "resolved" && (
+          <button aria-keyshortcuts="T" onClick={take}>
+            Take this case
+            <Shortcut name="T" />
+          </button>
+        )}
         <NextCase queue={found.queue} shortcut="N" />
-        <a class="button" aria-keyshortcuts="Q" href={link(["cases", found.queue])}>Queue<Shortcut name="Q" /></a>
+        <a class="button" aria-keyshortcuts="Q" href={link(["cases", found.queue])}>
+          Queue
+          <Shortcut name="Q" />
+        </a>
       </div>
     );
   }
@@ -57,21 +102,41 @@ export function CaseVerbs({ context, reload }: { context: Context; reload: (fail
     <div class="head verbs">
       <div class="row">
         {Object.keys(queue.reasons ?? {}).map((reason, at) => (
-          <Opens key={reason} title={`Resolve as ${words(reason)}`} look="primary" shortcut={at < 9 ? String(at + 1) : undefined}>
-            {(close) => <ResolveForm context={context} reason={reason} resolve={(list) => resolve(reason, list)} close={close} />}
+          <Opens
+            key={reason}
+            title={`Resolve as ${words(reason)}`}
+            look="primary"
+            shortcut={at < 9 ? String(at + 1) : undefined}
+          >
+            {(close) => (
+              <ResolveForm context={context} reason={reason} resolve={(list) => resolve(reason, list)} close={close} />
+            )}
           </Opens>
         ))}
       </div>
       <div class="row">
         <Opens title="Escalate" shortcut="E">
           {(close) => (
-            <Form verb="Escalate" autofocus close={close} onSubmit={() => goOn(finish("escalate"), () => "is escalated")}>
-              <p>Case {found.id} goes to {queue.escalate_to ? `the queue ${queue.escalate_to}` : "another reviewer"}, with its notes.</p>
-              <small><kbd>Enter</kbd> escalates it and takes the next case. <kbd>Esc</kbd> cancels.</small>
+            <Form
+              verb="Escalate"
+              autofocus
+              close={close}
+              onSubmit={() => goOn(finish("escalate"), () => "is escalated")}
+            >
+              <p>
+                Case {found.id} goes to {queue.escalate_to ? `the queue ${queue.escalate_to}` : "another reviewer"},
+                with its notes.
+              </p>
+              <small>
+                <kbd>Enter</kbd> escalates it and takes the next case. <kbd>Esc</kbd> cancels.
+              </small>
             </Form>
           )}
         </Opens>
-        <button aria-keyshortcuts="R" onClick={release}>Release<Shortcut name="R" /></button>
+        <button aria-keyshortcuts="R" onClick={release}>
+          Release
+          <Shortcut name="R" />
+        </button>
       </div>
     </div>
   );

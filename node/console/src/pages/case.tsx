@@ -16,61 +16,141 @@ import { SharedValues } from "./unit";
 import { Reported } from "./what-if";
 
 function Title({ id, found }: { id: string; found?: Case }): VNode {
-  const about = found && <><CaseState of={found} /> · <a href={link(["cases", found.queue])}>{found.queue}</a> · expected loss {count(found.expected_loss)} · due <Time at={found.due_at} /></>;
+  const about = found && (
+    <>
+      <CaseState of={found} /> · <a href={link(["cases", found.queue])}>{found.queue}</a> · expected loss{" "}
+      {count(found.expected_loss)} · due <Time at={found.due_at} />
+    </>
+  );
   return <Heading title={`Case ${id}`} about={about} />;
 }
 
 function Summary({ found }: { found: Case }): VNode {
   return (
     <Card title="Case">
-      <Facts items={[
-        ["opened", <><Time at={found.opened_at} /> by {found.opened_by ?? `the flow ${found.flow}`}</>],
-        ["escalated by", found.escalated_by],
-        ["decisions", <div class="row">{found.decisions.map((id) => <a key={id} href={link(["decisions", id])}><code>{id}</code></a>)}</div>],
-      ]} />
-      {found.reviews.length > 0 && <Rows name="Reviews" rows={found.reviews} columns={[
-        ["Reviewer", (it) => it.lease.reviewer],
-        ["Reason", (it) => <><Badge word={it.label} text={words(it.reason)} /> {it.list && <small>in {it.list.name} for {it.list.for}</small>}</>],
-        ["Time", (it) => <Time at={it.at} />],
-      ]} />}
+      <Facts
+        items={[
+          [
+            "opened",
+            <>
+              <Time at={found.opened_at} /> by {found.opened_by ?? `the flow ${found.flow}`}
+            </>,
+          ],
+          ["escalated by", found.escalated_by],
+          [
+            "decisions",
+            <div class="row">
+              {found.decisions.map((id) => (
+                <a key={id} href={link(["decisions", id])}>
+                  <code>{id}</code>
+                </a>
+              ))}
+            </div>,
+          ],
+        ]}
+      />
+      {found.reviews.length > 0 && (
+        <Rows
+          name="Reviews"
+          rows={found.reviews}
+          columns={[
+            ["Reviewer", (it) => it.lease.reviewer],
+            [
+              "Reason",
+              (it) => (
+                <>
+                  <Badge word={it.label} text={words(it.reason)} />{" "}
+                  {it.list && (
+                    <small>
+                      in {it.list.name} for {it.list.for}
+                    </small>
+                  )}
+                </>
+              ),
+            ],
+            ["Time", (it) => <Time at={it.at} />],
+          ]}
+        />
+      )}
     </Card>
   );
 }
 
 function History({ found, unit }: { found: Case; unit: Api["UnitView"] }): VNode {
-  const money = moneyField(useLoad(() => object<Flow>("flow", found.flow), [found.flow], { isFixed: true }).value?.body);
+  const money = moneyField(
+    useLoad(() => object<Flow>("flow", found.flow), [found.flow], { isFixed: true }).value?.body,
+  );
   return (
     <Card title="History of the unit" side={unit.next && <small>The newest {unit.decisions.length}</small>}>
-      <Rows name="History of the unit" rows={unit.decisions} columns={[
-        ["Time", (it) => <a href={link(["decisions", it.decision_id])}><Time at={it.at} /></a>],
-        ["Outcome", (it) => <><Badge word={it.outcome} /> {found.decisions.includes(it.decision_id) && <small>this case</small>}</>],
-        ["Amount", (it) => show(it.input[money] ?? NONE), "number"],
-        ["Reasons", (it) => <small>{it.reasons.slice(0, 2).join(", ")}</small>],
-      ]} />
-      {unit.outcomes.length > 0 && <><h3>Outcomes of the unit</h3><Reported name="Outcomes of the unit" outcomes={unit.outcomes} /></>}
+      <Rows
+        name="History of the unit"
+        rows={unit.decisions}
+        columns={[
+          [
+            "Time",
+            (it) => (
+              <a href={link(["decisions", it.decision_id])}>
+                <Time at={it.at} />
+              </a>
+            ),
+          ],
+          [
+            "Outcome",
+            (it) => (
+              <>
+                <Badge word={it.outcome} /> {found.decisions.includes(it.decision_id) && <small>this case</small>}
+              </>
+            ),
+          ],
+          ["Amount", (it) => show(it.input[money] ?? NONE), "number"],
+          ["Reasons", (it) => <small>{it.reasons.slice(0, 2).join(", ")}</small>],
+        ]}
+      />
+      {unit.outcomes.length > 0 && (
+        <>
+          <h3>Outcomes of the unit</h3>
+          <Reported name="Outcomes of the unit" outcomes={unit.outcomes} />
+        </>
+      )}
     </Card>
   );
 }
 
-function Evidence({ context: { case: found, decision, history, notes, similar }, reload }: { context: Api["CaseContext"]; reload: () => void }): VNode {
+function Evidence({
+  context: { case: found, decision, history, notes, similar },
+  reload,
+}: {
+  context: Api["CaseContext"];
+  reload: () => void;
+}): VNode {
   const addNote = (text: string): Promise<void> => post(path`v1/cases/${found.id}/notes`, { text }).then(reload);
   const past = (
     <>
       {history && <History found={found} unit={history} />}
       {history?.linked.some((it) => it.units.length) && <SharedValues unit={history} />}
-      <Card title="Similar cases"><CaseRows name="Similar cases" cases={similar} isResolved empty="No resolved case is similar." /></Card>
+      <Card title="Similar cases">
+        <CaseRows name="Similar cases" cases={similar} isResolved empty="No resolved case is similar." />
+      </Card>
       <Summary found={found} />
     </>
   );
   const own = <Comments noun="note" written={notes} onAdd={addNote} shortcut="W" />;
   if (decision) return <Explanation found={decision} left={past} right={own} />;
-  return <div class="columns"><div class="stack">{past}</div>{own}</div>;
+  return (
+    <div class="columns">
+      <div class="stack">{past}</div>
+      {own}
+    </div>
+  );
 }
 
 function Review({ id }: { id: string }): VNode {
   const [last, setLast] = useState<{ failure?: Failure }>({});
   // The audit records every read of a context, so no timer repeats it.
-  const loaded = useLoad(() => get<Api["CaseContext"]>(path`v1/cases/${id}/context`), [id, last], { isFixed: true, keeps: true });
+  const loaded = useLoad(() => get<Api["CaseContext"]>(path`v1/cases/${id}/context`), [id, last], {
+    isFixed: true,
+    keeps: true,
+  });
   const reload = (failure?: Failure): void => setLast({ failure });
   return (
     <>
@@ -101,4 +181,5 @@ function Outline({ id }: { id: string }): VNode {
   );
 }
 
-export const CasePage = ({ id }: { id: string }): VNode => (session.value?.reviews ? <Review id={id} /> : <Outline id={id} />);
+export const CasePage = ({ id }: { id: string }): VNode =>
+  session.value?.reviews ? <Review id={id} /> : <Outline id={id} />;

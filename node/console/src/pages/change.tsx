@@ -18,7 +18,11 @@ import { StartExperiment, StartRollout } from "./ship";
 
 /** Applies a person's edit to a newer version. Returns `null` if both changed the same place. */
 function merge(edit: Edit, theirs: Edit["before"]): Edit["after"] | null {
-  const [before, after, newer] = [asText(edit.kind, edit.before), asText(edit.kind, edit.after), asText(edit.kind, theirs)];
+  const [before, after, newer] = [
+    asText(edit.kind, edit.before),
+    asText(edit.kind, edit.after),
+    asText(edit.kind, theirs),
+  ];
   if (before === newer) return edit.after;
   if (typeof theirs !== "string") return null;
   return applyPatch(newer, structuredPatch("", "", before, after, "", "", { context: 2 })) || null;
@@ -26,18 +30,36 @@ function merge(edit: Edit, theirs: Edit["before"]): Edit["after"] | null {
 
 function Conflict({ edit }: { edit: Edit }): VNode {
   const { kind, name } = edit;
-  const loaded = useLoad(() => Promise.all([readOriginal(kind, name), get<Api["HistoryPage"]>("v1/history", { kind, name, limit: 5, bodies: false })]), [kind, name]);
+  const loaded = useLoad(
+    () =>
+      Promise.all([
+        readOriginal(kind, name),
+        get<Api["HistoryPage"]>("v1/history", { kind, name, limit: 5, bodies: false }),
+      ]),
+    [kind, name],
+  );
   return (
     <Data of={loaded}>
       {([theirs, { entries }]) => {
         const merged = merge(edit, theirs.before);
-        const authors = entries.filter((entry) => entry.revision > edit.revision).map((entry) => `${entry.author} (“${entry.why}”)`);
+        const authors = entries
+          .filter((entry) => entry.revision > edit.revision)
+          .map((entry) => `${entry.author} (“${entry.why}”)`);
         return (
           <>
-            <Note tone="warn">{authors.join(", ") || "Somebody"} changed this after you began. {merged ? "Both changes fit together." : "Your edit cannot be merged: start again from their version."}</Note>
+            <Note tone="warn">
+              {authors.join(", ") || "Somebody"} changed this after you began.{" "}
+              {merged ? "Both changes fit together." : "Your edit cannot be merged: start again from their version."}
+            </Note>
             <h3>Their change</h3>
             <Diff before={asText(kind, edit.before)} after={asText(kind, theirs.before)} />
-            {merged && <div><button class="primary" onClick={() => setEdit({ ...edit, ...theirs }, merged)}>Keep both changes</button></div>}
+            {merged && (
+              <div>
+                <button class="primary" onClick={() => setEdit({ ...edit, ...theirs }, merged)}>
+                  Keep both changes
+                </button>
+              </div>
+            )}
             <h3>Your change</h3>
           </>
         );
@@ -48,10 +70,17 @@ function Conflict({ edit }: { edit: Edit }): VNode {
 
 function OpenDraft(): VNode {
   const [failure, setFailure] = useState<Failure>();
-  const open = (file: File): void => void file.text().then((text) => setDraft(readDraft(text))).catch((error: unknown) => setFailure(failureOf(error)));
+  const open = (file: File): void =>
+    void file
+      .text()
+      .then((text) => setDraft(readDraft(text)))
+      .catch((error: unknown) => setFailure(failureOf(error)));
   return (
     <Card>
-      <Empty>The draft is empty. Edit a <a href="#/rules">rule</a>, a table, a list or a <a href="#/flags">flag</a>, and it appears here.</Empty>
+      <Empty>
+        The draft is empty. Edit a <a href="#/rules">rule</a>, a table, a list or a <a href="#/flags">flag</a>, and it
+        appears here.
+      </Empty>
       <FilePicker label="Or open a downloaded draft" onPick={([file]) => file && open(file)} />
       <Failed failure={failure} />
     </Card>
@@ -63,10 +92,24 @@ function SaveForm({ changes, close }: { changes: Api["ObjectChange"][]; close: (
   const [name, setName] = useState(() => origin?.name ?? newName(changes));
   const [why, setWhy] = useState(origin?.why ?? "");
   return (
-    <Form verb="Save as a draft" close={close} disabled={!changes.length} onSubmit={() => saveDraft(name, why, changes).then(() => setDraft([]))}>
+    <Form
+      verb="Save as a draft"
+      close={close}
+      disabled={!changes.length}
+      onSubmit={() => saveDraft(name, why, changes).then(() => setDraft([]))}
+    >
       <DraftName value={name} onChange={setName} />
-      <Input label="Reason" value={why} onChange={setWhy} required maxLength={512} placeholder="It goes into the history." />
-      <p>The draft moves from this browser to the cluster, where others can read and approve it. Nothing is published.</p>
+      <Input
+        label="Reason"
+        value={why}
+        onChange={setWhy}
+        required
+        maxLength={512}
+        placeholder="It goes into the history."
+      />
+      <p>
+        The draft moves from this browser to the cluster, where others can read and approve it. Nothing is published.
+      </p>
     </Form>
   );
 }
@@ -84,14 +127,28 @@ export function ChangePage(): VNode {
   };
   return (
     <>
-      <Heading title="Change" about={`${plural(edits.length, "object")} in your draft. It stays in this browser until you save or ship it.`}>
+      <Heading
+        title="Change"
+        about={`${plural(edits.length, "object")} in your draft. It stays in this browser until you save or ship it.`}
+      >
         {edits.length > 0 && <button onClick={() => download("draft.json", JSON.stringify(edits))}>Download</button>}
         {edits.length > 0 && mayDraft() && (
-          <Opens title="Save as a draft" look={may("editor") ? undefined : "primary"} disabled={!changes.length}>{(close) => <SaveForm changes={changes} close={close} />}</Opens>
+          <Opens title="Save as a draft" look={may("editor") ? undefined : "primary"} disabled={!changes.length}>
+            {(close) => <SaveForm changes={changes} close={close} />}
+          </Opens>
         )}
         {edits.length > 0 && may("editor") && (
           <>
-            <Action title="Publish now" disabled={!changes.length} route="v1/changes" body={{ changes }} words={["apply", "DIR"]} isShown onDone={published} onDrafted={() => setDraft([])}>
+            <Action
+              title="Publish now"
+              disabled={!changes.length}
+              route="v1/changes"
+              body={{ changes }}
+              words={["apply", "DIR"]}
+              isShown
+              onDone={published}
+              onDrafted={() => setDraft([])}
+            >
               <Note tone="warn">Every node serves the change at once, to all traffic.</Note>
             </Action>
             {flow && <StartExperiment flow={flow} changes={changes} />}
@@ -104,8 +161,26 @@ export function ChangePage(): VNode {
         <div class="aside">
           <div class="stack">
             {edits.map((edit) => (
-              <Card key={`${edit.kind}/${edit.name}`} title={`${words(edit.kind)} ${edit.name}`} side={<><a class="button" href={objectLink(edit.kind, edit.name)}>Edit</a><button class="danger" onClick={() => confirm(`Discard your edits of ${edit.name}?`) && setEdit(edit, edit.before)}>Discard</button></>}>
-                {checked.value?.conflicts.some(({ kind, name }) => kind === edit.kind && name === edit.name) && <Conflict edit={edit} />}
+              <Card
+                key={`${edit.kind}/${edit.name}`}
+                title={`${words(edit.kind)} ${edit.name}`}
+                side={
+                  <>
+                    <a class="button" href={objectLink(edit.kind, edit.name)}>
+                      Edit
+                    </a>
+                    <button
+                      class="danger"
+                      onClick={() => confirm(`Discard your edits of ${edit.name}?`) && setEdit(edit, edit.before)}
+                    >
+                      Discard
+                    </button>
+                  </>
+                }
+              >
+                {checked.value?.conflicts.some(({ kind, name }) => kind === edit.kind && name === edit.name) && (
+                  <Conflict edit={edit} />
+                )}
                 <Diff before={asText(edit.kind, edit.before)} after={asText(edit.kind, edit.after)} />
               </Card>
             ))}
@@ -113,7 +188,9 @@ export function ChangePage(): VNode {
           <Remarks checked={checked} of={edits} />
         </div>
       )}
-      {flow && (edits.length > 0 || route.value.query.backtest) && <Backtest flow={flow} flows={all.map((it) => it.name)} changes={changes} />}
+      {flow && (edits.length > 0 || route.value.query.backtest) && (
+        <Backtest flow={flow} flows={all.map((it) => it.name)} changes={changes} />
+      )}
     </>
   );
 }

@@ -18,8 +18,28 @@ interface Props {
   onSaved: (content: string) => void;
 }
 
-function Verb({ title, look, disabled, run, children }: { title: string; look?: string; disabled?: boolean; run: () => Promise<unknown>; children: Child }): VNode {
-  return <Opens title={title} look={look} disabled={disabled}>{(close) => <Form verb={title} onSubmit={run} close={close} disabled={disabled}>{children}</Form>}</Opens>;
+function Verb({
+  title,
+  look,
+  disabled,
+  run,
+  children,
+}: {
+  title: string;
+  look?: string;
+  disabled?: boolean;
+  run: () => Promise<unknown>;
+  children: Child;
+}): VNode {
+  return (
+    <Opens title={title} look={look} disabled={disabled}>
+      {(close) => (
+        <Form verb={title} onSubmit={run} close={close} disabled={disabled}>
+          {children}
+        </Form>
+      )}
+    </Opens>
+  );
 }
 
 function Publishing({ saved: { name, state, draft }, content }: Props): VNode {
@@ -29,25 +49,48 @@ function Publishing({ saved: { name, state, draft }, content }: Props): VNode {
   const isReady = state === "ready" || state === "scheduled";
   return (
     <>
-      {draft.schedule && <Verb title="Cancel the time" run={() => changeDraft("DELETE", name, "/publish")}><p>The draft keeps its approvals, and waits until somebody publishes it.</p></Verb>}
+      {draft.schedule && (
+        <Verb title="Cancel the time" run={() => changeDraft("DELETE", name, "/publish")}>
+          <p>The draft keeps its approvals, and waits until somebody publishes it.</p>
+        </Verb>
+      )}
       {state === "waiting" && (
         <Verb title="Override" look="danger" disabled={!content} run={() => publish({ emergency })}>
-          <Note tone="warn">This publishes the draft at once, without an approval. It raises an alert with your name and your reason.</Note>
+          <Note tone="warn">
+            This publishes the draft at once, without an approval. It raises an alert with your name and your reason.
+          </Note>
           <Input label="The emergency" value={emergency} onChange={setEmergency} required autofocus maxLength={2_000} />
         </Verb>
       )}
       {state !== "outdated" && (
-        <Verb title="Approve" look={isReady ? undefined : "primary"} disabled={!content} run={() => changeDraft("POST", name, "/approve", { content })}>
-          <p>You approve the content <code>{content?.slice(0, 12)}</code>, which this page shows. The approval ends if the draft or one of its objects changes.</p>
+        <Verb
+          title="Approve"
+          look={isReady ? undefined : "primary"}
+          disabled={!content}
+          run={() => changeDraft("POST", name, "/approve", { content })}
+        >
+          <p>
+            You approve the content <code>{content?.slice(0, 12)}</code>, which this page shows. The approval ends if
+            the draft or one of its objects changes.
+          </p>
         </Verb>
       )}
       {isReady && (
         <>
           <Verb title="Publish at a time" disabled={!content} run={() => publish({ at: new Date(time).toISOString() })}>
-            <Input label={`Time in ${Intl.DateTimeFormat().resolvedOptions().timeZone}`} type="datetime-local" value={time} onChange={setTime} required autofocus />
+            <Input
+              label={`Time in ${Intl.DateTimeFormat().resolvedOptions().timeZone}`}
+              type="datetime-local"
+              value={time}
+              onChange={setTime}
+              required
+              autofocus
+            />
             <p>The cluster then publishes the draft under your name, unless one of its objects has changed.</p>
           </Verb>
-          <Verb title="Publish now" look="primary" disabled={!content} run={() => publish()}><Note tone="warn">Every node serves the change at once.</Note></Verb>
+          <Verb title="Publish now" look="primary" disabled={!content} run={() => publish()}>
+            <Note tone="warn">Every node serves the change at once.</Note>
+          </Verb>
         </>
       )}
     </>
@@ -58,21 +101,33 @@ export function DraftVerbs(props: Props): VNode | null {
   const { saved, content, rebased, onSaved } = props;
   const { name, state, draft } = saved;
   if (state === "published" || !mayDraft()) return null;
-  const saveAgain = async (): Promise<void> => onSaved((await changeDraft("POST", name, "", { why: draft.why, changes: rebased })).draft.content);
+  const saveAgain = async (): Promise<void> =>
+    onSaved((await changeDraft("POST", name, "", { why: draft.why, changes: rebased })).draft.content);
   return (
     <>
       {(may("editor") || draft.authors.includes(session.value?.name ?? "")) && (
-        <Verb title="Discard" look="danger" run={() => changeDraft("DELETE", name, "").then(() => go(link(["drafts"])))}><p>This deletes the draft with its comments and approvals, for everybody.</p></Verb>
+        <Verb
+          title="Discard"
+          look="danger"
+          run={() => changeDraft("DELETE", name, "").then(() => go(link(["drafts"])))}
+        >
+          <p>This deletes the draft with its comments and approvals, for everybody.</p>
+        </Verb>
       )}
       {editable(saved) && (
         <Verb title="Edit" run={() => editInBrowser(saved)}>
           <p>This copies the draft to the page Change. Save it there under the same name.</p>
-          {edits.value.length > 0 && <Note tone="warn">You lose your edits of {plural(edits.value.length, "object")} in this browser.</Note>}
+          {edits.value.length > 0 && (
+            <Note tone="warn">You lose your edits of {plural(edits.value.length, "object")} in this browser.</Note>
+          )}
         </Verb>
       )}
       {state === "outdated" && (
         <Verb title="Save again" look="primary" disabled={!content} run={saveAgain}>
-          <Note tone="warn">The draft replaces the objects as they are now, so it undoes their newer changes.{editable(saved) && " To keep those, choose Edit."}</Note>
+          <Note tone="warn">
+            The draft replaces the objects as they are now, so it undoes their newer changes.
+            {editable(saved) && " To keep those, choose Edit."}
+          </Note>
           <p>You become an author. The draft needs a new backtest and new approvals.</p>
         </Verb>
       )}

@@ -21,13 +21,26 @@ type Compared = Change & { before: { revision: number; body: unknown } | null; a
 /** Reads the objects that a draft replaces, or that it has replaced. */
 function compare({ state, revision, draft }: Saved): Promise<Compared[]> {
   const at = state === "published" ? revision - 1 : undefined;
-  return Promise.all(draft.changes.map(async (change) => ({ ...change, at, before: await object(change.kind, change.name, at).catch(unlessMissing) })));
+  return Promise.all(
+    draft.changes.map(async (change) => ({
+      ...change,
+      at,
+      before: await object(change.kind, change.name, at).catch(unlessMissing),
+    })),
+  );
 }
 
 /** An object that a rollout will change. The rollout holds its whole value, in which no reader finds the change. */
 function Challenger({ change: { kind, name, body }, at }: { change: Change; at?: number }): VNode {
   const served = useLoad(() => object(kind, name, at).catch(unlessMissing), [kind, name, at]);
-  return <><h3>It changes {words(kind)} {name}</h3><Data of={served}>{(before) => <Diff before={asText(kind, before?.body)} after={asText(kind, body)} />}</Data></>;
+  return (
+    <>
+      <h3>
+        It changes {words(kind)} {name}
+      </h3>
+      <Data of={served}>{(before) => <Diff before={asText(kind, before?.body)} after={asText(kind, body)} />}</Data>
+    </>
+  );
 }
 
 /** A text need not agree with the value that nodes serve, so an approver sees both. */
@@ -35,43 +48,100 @@ function Difference({ change: { kind, name, body, before, at } }: { change: Comp
   const challenger = (kind === "rollout" && (body as { changes?: Change[] } | null)?.changes) || [];
   const whole = <Diff before={asText(kind, before?.body)} after={asText(kind, body)} />;
   return (
-    <Card title={kind === "source" ? `Text of ${name}` : `${words(kind)} ${name}`} side={body == null ? <Badge word="critical" text="deleted" /> : !before && <Badge word="draft" text="new" />}>
-      {challenger.map((change) => <Challenger key={`${change.kind}/${change.name}`} change={change} at={at} />)}
-      {challenger.length ? <details><summary>The whole rollout, with its steps</summary>{whole}</details> : whole}
+    <Card
+      title={kind === "source" ? `Text of ${name}` : `${words(kind)} ${name}`}
+      side={body == null ? <Badge word="critical" text="deleted" /> : !before && <Badge word="draft" text="new" />}
+    >
+      {challenger.map((change) => (
+        <Challenger key={`${change.kind}/${change.name}`} change={change} at={at} />
+      ))}
+      {challenger.length ? (
+        <details>
+          <summary>The whole rollout, with its steps</summary>
+          {whole}
+        </details>
+      ) : (
+        whole
+      )}
     </Card>
   );
 }
 
-function Standing({ saved: { state, needs, conflicts, revision, draft: { published, schedule } } }: { saved: Saved }): VNode {
+function Standing({
+  saved: {
+    state,
+    needs,
+    conflicts,
+    revision,
+    draft: { published, schedule },
+  },
+}: {
+  saved: Saved;
+}): VNode {
   if (published) {
     return (
       <Note tone={published.emergency ? "warn" : "good"}>
-        {published.by} published it on <Time at={published.at} />, as <a href={link(["history"], { revision })}>revision {revision}</a>.
+        {published.by} published it on <Time at={published.at} />, as{" "}
+        <a href={link(["history"], { revision })}>revision {revision}</a>.
         {published.emergency && ` It had no approval, because of an emergency: “${published.emergency}”`}
       </Note>
     );
   }
-  if (state === "outdated") return <Note tone="warn">Somebody has changed {conflicts.map(({ kind, name }) => `${kind}/${name}`).join(", ")} since the draft was saved, so its approvals have ended. The difference is against the objects as they are now.</Note>;
-  if (state === "waiting") return <Note>A person with the role {needs} or a stronger one must approve it. Its authors cannot.</Note>;
-  if (schedule) return <Note>The cluster publishes it on <Time at={schedule.at} />, for {schedule.by}.</Note>;
+  if (state === "outdated")
+    return (
+      <Note tone="warn">
+        Somebody has changed {conflicts.map(({ kind, name }) => `${kind}/${name}`).join(", ")} since the draft was
+        saved, so its approvals have ended. The difference is against the objects as they are now.
+      </Note>
+    );
+  if (state === "waiting")
+    return <Note>A person with the role {needs} or a stronger one must approve it. Its authors cannot.</Note>;
+  if (schedule)
+    return (
+      <Note>
+        The cluster publishes it on <Time at={schedule.at} />, for {schedule.by}.
+      </Note>
+    );
   return <Note tone="good">{needs ? "It is approved" : "No guard covers it"}, so it can be published.</Note>;
 }
 
-function Evidence({ saved: { state, draft: { authors, content, tests_passed, backtest, approvals } } }: { saved: Saved }): VNode {
-  const approvers = approvals.map((it) => <p key={it.at}>{it.by} <small>{it.role} · <Time at={it.at} />{state === "outdated" && " · ended"}</small></p>);
+function Evidence({
+  saved: {
+    state,
+    draft: { authors, content, tests_passed, backtest, approvals },
+  },
+}: {
+  saved: Saved;
+}): VNode {
+  const approvers = approvals.map((it) => (
+    <p key={it.at}>
+      {it.by}{" "}
+      <small>
+        {it.role} · <Time at={it.at} />
+        {state === "outdated" && " · ended"}
+      </small>
+    </p>
+  ));
   const move = ([without, withDraft]: number[]): string => `${count(without)} → ${count(withDraft)}`;
   return (
     <Card title="Evidence">
-      <Facts items={[
-        ["authors", authors.join(", ")],
-        ["approved by", approvers.length ? approvers : "nobody"],
-        ["content", <code title={content}>{content.slice(0, 12)}</code>],
-        ["tests", `${count(tests_passed)} passed`],
-        ["backtest", backtest ? `${count(backtest.changed)} of ${plural(backtest.decisions, "decision")} of ${backtest.flow} change` : "none"],
-        ["period", backtest?.period?.map((at) => moment(at, "day")).join(" to ")],
-        ["frauds caught", backtest && move(backtest.caught)],
-        ["false alarms", backtest && move(backtest.false_alarms)],
-      ]} />
+      <Facts
+        items={[
+          ["authors", authors.join(", ")],
+          ["approved by", approvers.length ? approvers : "nobody"],
+          ["content", <code title={content}>{content.slice(0, 12)}</code>],
+          ["tests", `${count(tests_passed)} passed`],
+          [
+            "backtest",
+            backtest
+              ? `${count(backtest.changed)} of ${plural(backtest.decisions, "decision")} of ${backtest.flow} change`
+              : "none",
+          ],
+          ["period", backtest?.period?.map((at) => moment(at, "day")).join(" to ")],
+          ["frauds caught", backtest && move(backtest.caught)],
+          ["false alarms", backtest && move(backtest.false_alarms)],
+        ]}
+      />
     </Card>
   );
 }
@@ -79,36 +149,73 @@ function Evidence({ saved: { state, draft: { authors, content, tests_passed, bac
 function Shown({ saved }: { saved: Saved }): VNode {
   const { name, state, draft } = saved;
   const isOpen = state !== "published";
-  const compared = useLoad(() => compare(saved), [draft.content, isOpen, state === "outdated"], { isFixed: state !== "outdated" });
+  const compared = useLoad(() => compare(saved), [draft.content, isOpen, state === "outdated"], {
+    isFixed: state !== "outdated",
+  });
   // The page follows the catalogue, and nobody must approve what has changed while they were reading.
   const [read, setRead] = useState(draft.content);
   const isRead = read === draft.content;
-  const rebased = compared.value?.map(({ kind, name, before, body }) => toChange(kind, name, before?.revision ?? 0, body));
+  const rebased = compared.value?.map(({ kind, name, before, body }) =>
+    toChange(kind, name, before?.revision ?? 0, body),
+  );
   const all = useLoad(flows, []).value ?? [];
   const named = draft.changes.map(({ body }) => (body as { flow?: string } | null)?.flow).find(Boolean);
   const flow = all.find((it) => it.name === (route.value.query.flow ?? named)) ?? all[0];
   const comment = (text: string): Promise<unknown> => changeDraft("POST", name, "/comments", { text });
   return (
     <>
-      <Heading title={name} about={<><span role="status"><Badge word={state} /></span> {draft.why}</>}>
-        <DraftVerbs saved={saved} content={isRead && compared.value ? read : undefined} rebased={rebased} onSaved={setRead} />
+      <Heading
+        title={name}
+        about={
+          <>
+            <span role="status">
+              <Badge word={state} />
+            </span>{" "}
+            {draft.why}
+          </>
+        }
+      >
+        <DraftVerbs
+          saved={saved}
+          content={isRead && compared.value ? read : undefined}
+          rebased={rebased}
+          onSaved={setRead}
+        />
       </Heading>
-      {!isRead && isOpen && <Note tone="warn">{draft.authors.at(-1)} has saved other content since you opened this page. <button class="link" onClick={() => setRead(draft.content)}>I have read it again</button></Note>}
+      {!isRead && isOpen && (
+        <Note tone="warn">
+          {draft.authors.at(-1)} has saved other content since you opened this page.{" "}
+          <button class="link" onClick={() => setRead(draft.content)}>
+            I have read it again
+          </button>
+        </Note>
+      )}
       {draft.failure && <Note tone="bad">The publication at the set time failed: {draft.failure}</Note>}
       <Standing saved={saved} />
       <div class="aside">
-        <div class="stack"><Data of={compared}>{(changes) => changes.map((change) => <Difference key={`${change.kind}/${change.name}`} change={change} />)}</Data></div>
+        <div class="stack">
+          <Data of={compared}>
+            {(changes) => changes.map((change) => <Difference key={`${change.kind}/${change.name}`} change={change} />)}
+          </Data>
+        </div>
         <div class="stack">
           <Evidence saved={saved} />
           <Comments noun="comment" written={draft.comments} onAdd={isOpen && mayDraft() ? comment : undefined} />
         </div>
       </div>
-      {flow && isOpen && state !== "outdated" && <Backtest flow={flow} flows={all.map((it) => it.name)} saved={saved} />}
+      {flow && isOpen && state !== "outdated" && (
+        <Backtest flow={flow} flows={all.map((it) => it.name)} saved={saved} />
+      )}
     </>
   );
 }
 
 export function DraftPage({ name }: { name: string }): VNode {
   const loaded = useLoad(() => get<Saved>(path`v1/drafts/${name}`), [name]);
-  return <>{!loaded.value && <Heading title={name} about="Draft" />}<Data of={loaded}>{(saved) => <Shown saved={saved} />}</Data></>;
+  return (
+    <>
+      {!loaded.value && <Heading title={name} about="Draft" />}
+      <Data of={loaded}>{(saved) => <Shown saved={saved} />}</Data>
+    </>
+  );
 }

@@ -15,16 +15,35 @@ function objectsOf({ draft }: Saved): string {
 function DraftRows({ title, drafts, empty }: { title: string; drafts: Saved[]; empty: string }): VNode {
   const state = ({ state, draft }: Saved): VNode => {
     const order = draft.published ?? draft.schedule;
-    return <><Badge word={state} /> {order?.emergency && <Badge word="critical" text="emergency" />} {draft.failure && <Badge word="failed" />} {order && <Time at={order.at} />}</>;
+    return (
+      <>
+        <Badge word={state} /> {order?.emergency && <Badge word="critical" text="emergency" />}{" "}
+        {draft.failure && <Badge word="failed" />} {order && <Time at={order.at} />}
+      </>
+    );
   };
   return (
     <Card title={title}>
-      <Rows name={title} rows={drafts} empty={empty} columns={[
-        ["Draft", (it) => <><a href={link(["drafts", it.name])}>{it.name}</a><br /><small>{it.draft.why}</small></>],
-        ["State", state],
-        ["Changes", objectsOf],
-        ["Authors", (it) => it.draft.authors.join(", ")],
-      ]} />
+      <Rows
+        name={title}
+        rows={drafts}
+        empty={empty}
+        columns={[
+          [
+            "Draft",
+            (it) => (
+              <>
+                <a href={link(["drafts", it.name])}>{it.name}</a>
+                <br />
+                <small>{it.draft.why}</small>
+              </>
+            ),
+          ],
+          ["State", state],
+          ["Changes", objectsOf],
+          ["Authors", (it) => it.draft.authors.join(", ")],
+        ]}
+      />
     </Card>
   );
 }
@@ -34,12 +53,18 @@ export function DraftsPage(): VNode {
   return (
     <>
       <Heading title="Drafts" about="A saved draft is a change that waits for a second person, or for its time.">
-        <a class="button" href="#/rules?tab=guard">Guards</a>
+        <a class="button" href="#/rules?tab=guard">
+          Guards
+        </a>
       </Heading>
       <Data of={all}>
         {({ drafts }) => (
           <>
-            <DraftRows title="Open" drafts={drafts.filter((it) => it.state !== "published")} empty="No draft is open. Edit something, and save it on the page Change." />
+            <DraftRows
+              title="Open"
+              drafts={drafts.filter((it) => it.state !== "published")}
+              empty="No draft is open. Edit something, and save it on the page Change."
+            />
             <DraftRows title="Published" drafts={drafts.filter((it) => it.state === "published")} empty="None yet." />
           </>
         )}

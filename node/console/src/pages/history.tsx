@@ -12,7 +12,23 @@ import { Diff } from "../ui/diff";
 import { Recall } from "./recall";
 
 type Entry = Api["HistoryEntry"];
-const KINDS = ["rule_set", "flow", "list", "table", "flag", "model", "alias", "experiment", "rollout", "rollout_state", "queue", "guard", "draft", "key", "member"];
+const KINDS = [
+  "rule_set",
+  "flow",
+  "list",
+  "table",
+  "flag",
+  "model",
+  "alias",
+  "experiment",
+  "rollout",
+  "rollout_state",
+  "queue",
+  "guard",
+  "draft",
+  "key",
+  "member",
+];
 const AS_TEXT = ["rule_set", "flow", "label", "metric", "alias", "queue", "guard"];
 /** The kinds whose changes can alter the outcome of a decision. */
 const DECIDING = ["rule_set", "flow", "list", "table", "flag", "model", "alias", "segment"];
@@ -40,28 +56,72 @@ function Changed({ entry, isOpen }: { entry: Entry; isOpen: boolean }): VNode {
   const [wasOpened, setOpened] = useState(isOpen);
   return (
     <details open={isOpen} onToggle={() => setOpened(true)}>
-      <summary>{entry.after ? (entry.before ? "Changed" : "Created") : "Deleted"} {words(entry.kind)} {entry.name}</summary>
-      {wasOpened && <div class="stack"><Difference entry={entry} /><a href={objectLink(entry.kind, entry.name)}>Open {entry.name}</a></div>}
+      <summary>
+        {entry.after ? (entry.before ? "Changed" : "Created") : "Deleted"} {words(entry.kind)} {entry.name}
+      </summary>
+      {wasOpened && (
+        <div class="stack">
+          <Difference entry={entry} />
+          <a href={objectLink(entry.kind, entry.name)}>Open {entry.name}</a>
+        </div>
+      )}
     </details>
   );
 }
 
 function Revision({ head, entries, isChosen }: { head: Entry; entries: Entry[]; isChosen: boolean }): VNode {
   const [scope, setScope] = useState("these");
-  const objects = scope === "these" ? entries.filter(({ kind }) => !/^(rollout|automation|member|key|learning_job|hold|draft)/.test(kind)).map(({ kind, name }) => ({ kind, name })) : [];
+  const objects =
+    scope === "these"
+      ? entries
+          .filter(({ kind }) => !/^(rollout|automation|member|key|learning_job|hold|draft)/.test(kind))
+          .map(({ kind, name }) => ({ kind, name }))
+      : [];
   const named = objects.flatMap(({ kind, name }) => ["--object", `${kind}/${name}`]);
   const canUndo = may("releaser") && (scope === "all" || objects.length > 0) && head.revision > 1;
   const canRecall = may("editor") && entries.some(({ kind }) => DECIDING.includes(kind));
   const undo = canUndo && (
-    <Action title="Roll back" route="v1/rollback" body={{ to_revision: head.revision - 1, objects }} words={["admin", "rollback", "--to", head.revision - 1, ...named]} onDone={(revision) => go(link(["history"], { revision }))}>
-      <Select label={`Restore, as before revision ${head.revision}`} value={scope} onChange={setScope} options={[["these", "the objects shown, also if they have changed since"], ["all", "everything"]]} />
+    <Action
+      title="Roll back"
+      route="v1/rollback"
+      body={{ to_revision: head.revision - 1, objects }}
+      words={["admin", "rollback", "--to", head.revision - 1, ...named]}
+      onDone={(revision) => go(link(["history"], { revision }))}
+    >
+      <Select
+        label={`Restore, as before revision ${head.revision}`}
+        value={scope}
+        onChange={setScope}
+        options={[
+          ["these", "the objects shown, also if they have changed since"],
+          ["all", "everything"],
+        ]}
+      />
     </Action>
   );
   return (
-    <Card title={head.why} side={<>{canRecall && <Recall revision={head.revision} />}{undo}</>}>
-      <small>Revision {head.revision} · {head.author}{head.address && ` from ${head.address}`} · <Time at={head.at} />{head.restores != null && ` · restores revision ${head.restores}`}</small>
+    <Card
+      title={head.why}
+      side={
+        <>
+          {canRecall && <Recall revision={head.revision} />}
+          {undo}
+        </>
+      }
+    >
+      <small>
+        Revision {head.revision} · {head.author}
+        {head.address && ` from ${head.address}`} · <Time at={head.at} />
+        {head.restores != null && ` · restores revision ${head.restores}`}
+      </small>
       <div>
-        {entries.slice(0, 12).map((entry) => <Changed key={`${entry.kind}/${entry.name}`} entry={entry} isOpen={isChosen && entries.length < 4 && entry.kind !== "draft"} />)}
+        {entries.slice(0, 12).map((entry) => (
+          <Changed
+            key={`${entry.kind}/${entry.name}`}
+            entry={entry}
+            isOpen={isChosen && entries.length < 4 && entry.kind !== "draft"}
+          />
+        ))}
         {entries.length > 12 && <small>and {plural(entries.length - 12, "more object")}</small>}
       </div>
     </Card>
@@ -70,11 +130,19 @@ function Revision({ head, entries, isChosen }: { head: Entry; entries: Entry[]; 
 
 /** Reads pages until one has a wanted revision, and completes the last revision of the result. */
 async function readHistory({ kind, name, cursor, revision }: Record<string, string>): Promise<Api["HistoryPage"]> {
-  const read = (cursor?: string | null): Promise<Api["HistoryPage"]> => get("v1/history", { kind, name, cursor, limit: revision ? 1_000 : 200, bodies: false });
+  const read = (cursor?: string | null): Promise<Api["HistoryPage"]> =>
+    get("v1/history", { kind, name, cursor, limit: revision ? 1_000 : 200, bodies: false });
   let page = await read(cursor);
-  for (let pages = 0; revision && pages < 20 && page.next && (page.entries.at(-1)?.revision ?? Infinity) >= Number(revision); pages++) {
+  for (
+    let pages = 0;
+    revision && pages < 20 && page.next && (page.entries.at(-1)?.revision ?? Infinity) >= Number(revision);
+    pages++
+  ) {
     const older = await read(page.next);
-    page = { entries: [...page.entries.filter((entry) => entry.revision <= Number(revision)), ...older.entries], next: older.next };
+    page = {
+      entries: [...page.entries.filter((entry) => entry.revision <= Number(revision)), ...older.entries],
+      next: older.next,
+    };
   }
   return revision ? { entries: page.entries.filter((entry) => entry.revision === Number(revision)), next: null } : page;
 }
@@ -85,15 +153,38 @@ export function HistoryPage(): VNode {
   return (
     <>
       <Heading title="History" about={query.revision ? `Revision ${query.revision}` : query.name}>
-        {(query.revision || query.name || query.cursor) && <a class="button" href="#/history">All changes</a>}
-        <Select label="Kind" value={query.kind ?? ""} options={[["", "any"], ...KINDS.map((kind): [string, string] => [kind, words(kind)]), ["source", "comments and layout"]]} onChange={(kind) => go(link(["history"], { kind }))} />
+        {(query.revision || query.name || query.cursor) && (
+          <a class="button" href="#/history">
+            All changes
+          </a>
+        )}
+        <Select
+          label="Kind"
+          value={query.kind ?? ""}
+          options={[
+            ["", "any"],
+            ...KINDS.map((kind): [string, string] => [kind, words(kind)]),
+            ["source", "comments and layout"],
+          ]}
+          onChange={(kind) => go(link(["history"], { kind }))}
+        />
       </Heading>
       <Data of={loaded}>
         {({ entries, next }) => (
           <>
-            {!entries.length && <Card><Empty>No change of an object is here. One of comments alone is under “comments and layout”.</Empty></Card>}
-            {byRevision(entries).map((it) => <Revision key={it.head.revision} {...it} isChosen={!!query.revision} />)}
-            {next && <Note tone="plain">The last revision may have more objects. <a href={here({ cursor: next })}>Older changes</a></Note>}
+            {!entries.length && (
+              <Card>
+                <Empty>No change of an object is here. One of comments alone is under “comments and layout”.</Empty>
+              </Card>
+            )}
+            {byRevision(entries).map((it) => (
+              <Revision key={it.head.revision} {...it} isChosen={!!query.revision} />
+            ))}
+            {next && (
+              <Note tone="plain">
+                The last revision may have more objects. <a href={here({ cursor: next })}>Older changes</a>
+              </Note>
+            )}
           </>
         )}
       </Data>

@@ -11,21 +11,40 @@ import { Badge, Card, Data, Facts, FilePicker, Gaps, Heading, Input, Notes, Rows
 import { Lines, Span } from "../ui/charts";
 
 type Model = Api["ModelObject"];
-const JOB_VERBS: Record<string, string[]> = { queued: ["cancel"], running: ["cancel"], held: ["cancel"], awaiting_approval: ["approve", "cancel"] };
+const JOB_VERBS: Record<string, string[]> = {
+  queued: ["cancel"],
+  running: ["cancel"],
+  held: ["cancel"],
+  awaiting_approval: ["approve", "cancel"],
+};
 
 function Upload({ close }: { close: () => void }): VNode {
   const [files, setFiles] = useState<File[]>([]);
   const [name, setName] = useState("");
-  const staged = useLoad(async () => (files.length ? post<Model>("v1/models", tar(files)) : null), [files], { isFixed: true });
+  const staged = useLoad(async () => (files.length ? post<Model>("v1/models", tar(files)) : null), [files], {
+    isFixed: true,
+  });
   return (
     <>
       <FilePicker label="A folder from verdict train or verdict model import" isFolder onPick={setFiles} />
       <Data of={staged}>
         {(body) => {
-          if (!body) return <div><button onClick={close}>Cancel</button></div>;
+          if (!body)
+            return (
+              <div>
+                <button onClick={close}>Cancel</button>
+              </div>
+            );
           const chosen = name || `${body.manifest.name}-${body.content_hash.slice(0, 6)}`;
           return (
-            <ChangeForm verb="Add the model" route="v1/changes" body={{ changes: [{ kind: "model", name: chosen, op: "put", expected_revision: 0, body }] }} words={["model", "push", "DIR", "--name", chosen]} isShown close={close}>
+            <ChangeForm
+              verb="Add the model"
+              route="v1/changes"
+              body={{ changes: [{ kind: "model", name: chosen, op: "put", expected_revision: 0, body }] }}
+              words={["model", "push", "DIR", "--name", chosen]}
+              isShown
+              close={close}
+            >
               <Input label="Name" value={name} placeholder={chosen} onChange={setName} />
               <p>The model decides nothing until a flow, a flag or an alias names it.</p>
             </ChangeForm>
@@ -39,15 +58,49 @@ function Upload({ close }: { close: () => void }): VNode {
 function Jobs({ model }: { model?: string }): VNode {
   const list = useLoad(() => get<Api["JobList"]>("v1/learning/jobs"), []);
   const verbs = (job: Api["JobSummary"]): VNode[] =>
-    (JOB_VERBS[job.phase] ?? []).map((verb) => <Action key={verb} title={`${verb} ${job.id}`} route={path`v1/learning/jobs/${job.id}:${verb}`} words={["admin", "learning", verb, job.id]} />);
-  const starts = may("releaser") && list.value?.models.map((it) => <Action key={it.model} title={`Retrain ${it.model}`} route="v1/learning/jobs" body={{ model: it.model }} words={["admin", "learning", "start", it.model]} />);
+    (JOB_VERBS[job.phase] ?? []).map((verb) => (
+      <Action
+        key={verb}
+        title={`${verb} ${job.id}`}
+        route={path`v1/learning/jobs/${job.id}:${verb}`}
+        words={["admin", "learning", verb, job.id]}
+      />
+    ));
+  const starts =
+    may("releaser") &&
+    list.value?.models.map((it) => (
+      <Action
+        key={it.model}
+        title={`Retrain ${it.model}`}
+        route="v1/learning/jobs"
+        body={{ model: it.model }}
+        words={["admin", "learning", "start", it.model]}
+      />
+    ));
   return (
     <Card title="Learning jobs" side={starts}>
       <Data of={list}>
-        {({ jobs }) => <Rows name="Learning jobs" rows={jobs.filter((job) => !model || model.startsWith(job.model))} empty="No job has run." columns={[
-          ["Job", (job) => job.id], ["Started", (job) => <Time at={job.started_at} />], ["Phase", (job) => <Badge word={job.phase} />],
-          ["Reason", (job) => <div class="row">{job.reason}{may("releaser") && verbs(job)}</div>],
-        ]} />}
+        {({ jobs }) => (
+          <Rows
+            name="Learning jobs"
+            rows={jobs.filter((job) => !model || model.startsWith(job.model))}
+            empty="No job has run."
+            columns={[
+              ["Job", (job) => job.id],
+              ["Started", (job) => <Time at={job.started_at} />],
+              ["Phase", (job) => <Badge word={job.phase} />],
+              [
+                "Reason",
+                (job) => (
+                  <div class="row">
+                    {job.reason}
+                    {may("releaser") && verbs(job)}
+                  </div>
+                ),
+              ],
+            ]}
+          />
+        )}
       </Data>
     </Card>
   );
@@ -57,14 +110,42 @@ export function ModelsPage(): VNode {
   const all = useLoad(() => Promise.all([objects<Model>("model"), objects<{ model: string }>("alias")]), []);
   return (
     <>
-      <Heading title="Models">{may("editor") && <Opens title="Upload a model" look="primary">{(close) => <Upload close={close} />}</Opens>}</Heading>
+      <Heading title="Models">
+        {may("editor") && (
+          <Opens title="Upload a model" look="primary">
+            {(close) => <Upload close={close} />}
+          </Opens>
+        )}
+      </Heading>
       <Card>
         <Data of={all}>
-          {([models, aliases]) => <Rows name="Models" rows={models} empty="No model yet. Make one with verdict train, and upload it." columns={[
-            ["Model", ({ name }) => <><a href={link(["models", name])}>{name}</a> {aliases.filter((it) => it.body.model === name).map((it) => <Badge key={it.name} word="running" text={`alias ${it.name}`} />)}</>],
-            ["Version", ({ body }) => body.manifest.version], ["Task", ({ body }) => body.manifest.task], ["Network", ({ body }) => words(body.manifest.network)],
-            ["AUC at training", ({ body }) => precise(body.manifest.metrics.auc), "number"], ["Size", ({ body }) => bytes(sum(body.files.map((it) => it.size))), "number"],
-          ]} />}
+          {([models, aliases]) => (
+            <Rows
+              name="Models"
+              rows={models}
+              empty="No model yet. Make one with verdict train, and upload it."
+              columns={[
+                [
+                  "Model",
+                  ({ name }) => (
+                    <>
+                      <a href={link(["models", name])}>{name}</a>{" "}
+                      {aliases
+                        .filter((it) => it.body.model === name)
+                        .map((it) => (
+                          <Badge key={it.name} word="running" text={`alias ${it.name}`} />
+                        ))}
+                    </>
+                  ),
+                ],
+                ["Version", ({ body }) => body.manifest.version],
+                ["Task", ({ body }) => body.manifest.task],
+                ["Network", ({ body }) => words(body.manifest.network)],
+                ["AUC at training", ({ body }) => precise(body.manifest.metrics.auc), "number"],
+                ["Size", ({ body }) => bytes(sum(body.files.map((it) => it.size))), "number"],
+              ]}
+            />
+          )}
         </Data>
       </Card>
       <Jobs />
@@ -73,31 +154,59 @@ export function ModelsPage(): VNode {
 }
 
 function Monitoring({ name }: { name: string }): VNode {
-  const loaded = useLoad(() => get<Api["ModelMonitoring"]>(path`v1/models/${name}/monitoring`, { last: "48h" }), [name], { everyMs: 30_000, isFixed: true });
+  const loaded = useLoad(
+    () => get<Api["ModelMonitoring"]>(path`v1/models/${name}/monitoring`, { last: "48h" }),
+    [name],
+    { everyMs: 30_000, isFixed: true },
+  );
   return (
     <Data of={loaded}>
       {(found) => {
         const features = found.drift?.features.toSorted((left, right) => (right.psi ?? 0) - (left.psi ?? 0)) ?? [];
         const series = [
           { name: "AUC", colour: "challenge", values: found.windows.map((it) => it.realised?.auc) },
-          { name: "average precision", colour: "decline", values: found.windows.map((it) => it.realised?.average_precision) },
+          {
+            name: "average precision",
+            colour: "decline",
+            values: found.windows.map((it) => it.realised?.average_precision),
+          },
           { name: "mean score", colour: "approve", values: found.windows.map((it) => it.scores?.mean) },
         ];
         return (
           <>
             <Gaps of={found} />
             <Notes notes={found.notes} />
-            <Stats items={[
-              ["Calls in 48 hours", count(found.requests), `${count(found.errors)} errors`], ["Latency, p99", latency(found.latency_us?.p99)],
-              ["AUC on labels", precise(found.realised?.auc), `${count(found.realised?.n ?? 0)} labelled`], ["Drifted columns", percent(found.drift?.drifted_share)],
-            ]} />
+            <Stats
+              items={[
+                ["Calls in 48 hours", count(found.requests), `${count(found.errors)} errors`],
+                ["Latency, p99", latency(found.latency_us?.p99)],
+                ["AUC on labels", precise(found.realised?.auc), `${count(found.realised?.n ?? 0)} labelled`],
+                ["Drifted columns", percent(found.drift?.drifted_share)],
+              ]}
+            />
             <div class="columns">
-              <Card title="Performance over time"><Lines name="Performance over time" labels={found.windows.map((it) => moment(it.from, "minute"))} series={series} /></Card>
+              <Card title="Performance over time">
+                <Lines
+                  name="Performance over time"
+                  labels={found.windows.map((it) => moment(it.from, "minute"))}
+                  series={series}
+                />
+              </Card>
               <Card title="Drift by column">
-                <Rows name="Drift" rows={features} empty="No drift is measured: the model has no reference profile, or no traffic." columns={[
-                  ["Column", (it) => it.name], ["Distance", (it) => <Span from={0} to={it.psi ?? 0} axis={[0, Math.max(0.3, features[0]?.psi ?? 0)]} />],
-                  ["PSI", (it) => precise(it.psi), "number"], ["Drift", (it) => <Badge word={it.severity} />],
-                ]} />
+                <Rows
+                  name="Drift"
+                  rows={features}
+                  empty="No drift is measured: the model has no reference profile, or no traffic."
+                  columns={[
+                    ["Column", (it) => it.name],
+                    [
+                      "Distance",
+                      (it) => <Span from={0} to={it.psi ?? 0} axis={[0, Math.max(0.3, features[0]?.psi ?? 0)]} />,
+                    ],
+                    ["PSI", (it) => precise(it.psi), "number"],
+                    ["Drift", (it) => <Badge word={it.severity} />],
+                  ]}
+                />
               </Card>
             </div>
           </>
@@ -112,28 +221,49 @@ export function ModelPage({ name }: { name: string }): VNode {
   const lineage = useLoad(() => get<Api["LineageReport"]>(path`v1/lineage/${name}`), [name]);
   return (
     <>
-      <Heading title={name} about="Model"><a class="button" href={link(["history"], { kind: "model", name })}>Versions in the history</a></Heading>
+      <Heading title={name} about="Model">
+        <a class="button" href={link(["history"], { kind: "model", name })}>
+          Versions in the history
+        </a>
+      </Heading>
       <Data of={model}>
         {({ body: { manifest, content_hash, owner, purpose } }) => (
           <>
             <Monitoring name={name} />
             <div class="columns">
               <Card title="Card">
-                <Facts items={[
-                  ["version", manifest.version], ["task", `${manifest.task} by ${words(manifest.network)}`], ["labels", manifest.labels.join(", ")],
-                  ["columns", manifest.columns.map((it) => it.name).join(", ")], ["owner", owner], ["purpose", purpose], ["licence", manifest.licence],
-                  ...Object.entries(manifest.metrics).map(([metric, value]): [string, string] => [`${words(metric)} at training`, precise(value)]),
-                  ["content", <code>{content_hash.slice(0, 16)}</code>],
-                ]} />
+                <Facts
+                  items={[
+                    ["version", manifest.version],
+                    ["task", `${manifest.task} by ${words(manifest.network)}`],
+                    ["labels", manifest.labels.join(", ")],
+                    ["columns", manifest.columns.map((it) => it.name).join(", ")],
+                    ["owner", owner],
+                    ["purpose", purpose],
+                    ["licence", manifest.licence],
+                    ...Object.entries(manifest.metrics).map(([metric, value]): [string, string] => [
+                      `${words(metric)} at training`,
+                      precise(value),
+                    ]),
+                    ["content", <code>{content_hash.slice(0, 16)}</code>],
+                  ]}
+                />
               </Card>
               <div class="stack">
                 <Card title="Lineage">
                   <Data of={lineage}>
                     {({ versions, notes }) => (
                       <>
-                        <Rows name="Lineage" rows={versions} columns={[
-                          ["Version", (it) => `${it.name}@${it.version}`], ["Made by", (it) => it.job ?? it.author ?? NONE], ["Approved by", (it) => it.approver ?? NONE], ["Data", (it) => <code>{it.data_hash?.slice(0, 12) ?? NONE}</code>],
-                        ]} />
+                        <Rows
+                          name="Lineage"
+                          rows={versions}
+                          columns={[
+                            ["Version", (it) => `${it.name}@${it.version}`],
+                            ["Made by", (it) => it.job ?? it.author ?? NONE],
+                            ["Approved by", (it) => it.approver ?? NONE],
+                            ["Data", (it) => <code>{it.data_hash?.slice(0, 12) ?? NONE}</code>],
+                          ]}
+                        />
                         <Notes notes={notes} />
                       </>
                     )}

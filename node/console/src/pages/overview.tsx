@@ -14,7 +14,9 @@ import { isLive } from "./rollouts";
 
 function Figures({ flow, period }: { flow: string; period: Period }): VNode {
   const counts = useCounts({ flow }, period);
-  const times = useLoad(() => get<Api["FlowMonitoring"]>(path`v1/flows/${flow}/monitoring`, { last: "1h" }), [flow], { everyMs: 30_000 }).value?.latency_us;
+  const times = useLoad(() => get<Api["FlowMonitoring"]>(path`v1/flows/${flow}/monitoring`, { last: "1h" }), [flow], {
+    everyMs: 30_000,
+  }).value?.latency_us;
   return (
     <Data of={counts}>
       {(found) => {
@@ -29,18 +31,30 @@ function Figures({ flow, period }: { flow: string; period: Period }): VNode {
         return (
           <>
             <Gaps of={found} />
-            <Stats items={[
-              ["Decisions", count(total.count), `${short(total.amount)} in money`],
-              ["Approval rate", share("approve"), `${share("decline")} declined`],
-              ["Review rate", share("review"), `${share("challenge")} challenged`],
-              ["Fraud rate", percent(fraudShare(total.labels)), "of labelled decisions"],
-              ["Money in missed fraud", short(frauds(total, true, "amount")), <a href={missed}>{plural(frauds(total, true, "count"), "missed fraud")}</a>],
-              ["Latency, p99", latency(times?.p99), "in the last hour"],
-            ]} />
+            <Stats
+              items={[
+                ["Decisions", count(total.count), `${short(total.amount)} in money`],
+                ["Approval rate", share("approve"), `${share("decline")} declined`],
+                ["Review rate", share("review"), `${share("challenge")} challenged`],
+                ["Fraud rate", percent(fraudShare(total.labels)), "of labelled decisions"],
+                [
+                  "Money in missed fraud",
+                  short(frauds(total, true, "amount")),
+                  <a href={missed}>{plural(frauds(total, true, "count"), "missed fraud")}</a>,
+                ],
+                ["Latency, p99", latency(times?.p99), "in the last hour"],
+              ]}
+            />
             <div class="columns">
-              <Card title="Decisions" side={<a href={link(["decisions"], { flow, period })}>Search</a>}><OutcomeBars counts={found} period={period} /></Card>
+              <Card title="Decisions" side={<a href={link(["decisions"], { flow, period })}>Search</a>}>
+                <OutcomeBars counts={found} period={period} />
+              </Card>
               <Card title="Money in fraud">
-                {total.labels.positive ? <Bars name="Money in fraud over time" labels={labels} series={series} /> : <Empty>No fraud is known in this period.</Empty>}
+                {total.labels.positive ? (
+                  <Bars name="Money in fraud over time" labels={labels} series={series} />
+                ) : (
+                  <Empty>No fraud is known in this period.</Empty>
+                )}
               </Card>
             </div>
           </>
@@ -51,10 +65,27 @@ function Figures({ flow, period }: { flow: string; period: Period }): VNode {
 }
 
 async function running(): Promise<[name: string, address: string, kind: string, state: string][]> {
-  const [{ rollouts }, experiments] = await Promise.all([get<Api["RolloutList"]>("v1/rollouts"), objects<{ state?: string }>("experiment")]);
+  const [{ rollouts }, experiments] = await Promise.all([
+    get<Api["RolloutList"]>("v1/rollouts"),
+    objects<{ state?: string }>("experiment"),
+  ]);
   return [
-    ...rollouts.filter(isLive).map((it): [string, string, string, string] => [it.rollout, link(["rollouts", it.rollout]), `rollout at ${it.share}%`, it.phase ?? "draft"]),
-    ...experiments.filter((it) => it.body.state === "running").map((it): [string, string, string, string] => [it.name, link(["experiments", it.name]), "experiment", "running"]),
+    ...rollouts
+      .filter(isLive)
+      .map((it): [string, string, string, string] => [
+        it.rollout,
+        link(["rollouts", it.rollout]),
+        `rollout at ${it.share}%`,
+        it.phase ?? "draft",
+      ]),
+    ...experiments
+      .filter((it) => it.body.state === "running")
+      .map((it): [string, string, string, string] => [
+        it.name,
+        link(["experiments", it.name]),
+        "experiment",
+        "running",
+      ]),
   ];
 }
 
@@ -67,19 +98,45 @@ export function OverviewPage(): VNode {
   return (
     <>
       <Heading title="Overview">
-        <Select label="Flow" value={flow ?? ""} options={all.value?.map((it) => it.name) ?? []} onChange={(flow) => go(here({ flow }))} />
+        <Select
+          label="Flow"
+          value={flow ?? ""}
+          options={all.value?.map((it) => it.name) ?? []}
+          onChange={(flow) => go(here({ flow }))}
+        />
         <PeriodSelect period={period} />
       </Heading>
       <Notes tone="warn" notes={all.value?.filter((it) => it.name === flow).flatMap(blindSpots)} />
-      <Data of={all}>{() => (flow ? <Figures flow={flow} period={period} /> : <Card><Empty>There is no flow yet. Write one under <a href="#/rules">Rules</a>.</Empty></Card>)}</Data>
+      <Data of={all}>
+        {() =>
+          flow ? (
+            <Figures flow={flow} period={period} />
+          ) : (
+            <Card>
+              <Empty>
+                There is no flow yet. Write one under <a href="#/rules">Rules</a>.
+              </Empty>
+            </Card>
+          )
+        }
+      </Data>
       <div class="columns">
         <div class="stack">
           <Alerts />
           <Card title="Running now">
             <Data of={trials}>
-              {(rows) => <Rows name="Running now" rows={rows} empty="No rollout and no experiment is running." columns={[
-                ["Name", ([name, address]) => <a href={address}>{name}</a>], ["Kind", (row) => row[2]], ["State", (row) => <Badge word={row[3]} />],
-              ]} />}
+              {(rows) => (
+                <Rows
+                  name="Running now"
+                  rows={rows}
+                  empty="No rollout and no experiment is running."
+                  columns={[
+                    ["Name", ([name, address]) => <a href={address}>{name}</a>],
+                    ["Kind", (row) => row[2]],
+                    ["State", (row) => <Badge word={row[3]} />],
+                  ]}
+                />
+              )}
             </Data>
           </Card>
         </div>
@@ -87,9 +144,17 @@ export function OverviewPage(): VNode {
           <Data of={history}>
             {({ entries }) => (
               <ul class="bare">
-                {byRevision(entries).slice(0, 5).map(({ head }) => (
-                  <li key={head.revision}><a href={link(["history"], { revision: head.revision })}>{head.why}</a><br /><small>{head.kind}/{head.name} · {head.author} · <Time at={head.at} /></small></li>
-                ))}
+                {byRevision(entries)
+                  .slice(0, 5)
+                  .map(({ head }) => (
+                    <li key={head.revision}>
+                      <a href={link(["history"], { revision: head.revision })}>{head.why}</a>
+                      <br />
+                      <small>
+                        {head.kind}/{head.name} · {head.author} · <Time at={head.at} />
+                      </small>
+                    </li>
+                  ))}
               </ul>
             )}
           </Data>

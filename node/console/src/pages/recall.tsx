@@ -27,22 +27,49 @@ function Search({ revision, close }: { revision: number; close: () => void }): V
   const { job, failure, isRunning, start, cancel } = useBacktest();
   return (
     <>
-      <p>A recall finds the decisions that would have had another outcome without revision {revision}. It changes nothing.</p>
+      <p>
+        A recall finds the decisions that would have had another outcome without revision {revision}. It changes
+        nothing.
+      </p>
       <div class="row fields">
         <Select label="Flow" value={flow} onChange={setPicked} options={all.map((it) => it.name)} />
-        {isRunning ? <button onClick={cancel}>Cancel the search</button> : <button disabled={!flow} onClick={() => start({ flow, recall: revision })}>Find the decisions</button>}
+        {isRunning ? (
+          <button onClick={cancel}>Cancel the search</button>
+        ) : (
+          <button disabled={!flow} onClick={() => start({ flow, recall: revision })}>
+            Find the decisions
+          </button>
+        )}
       </div>
-      {isRunning && <progress aria-label="Progress" value={job?.progress.total ? job.progress.done : undefined} max={job?.progress.total || 1} />}
+      {isRunning && (
+        <progress
+          aria-label="Progress"
+          value={job?.progress.total ? job.progress.done : undefined}
+          max={job?.progress.total || 1}
+        />
+      )}
       <Failed failure={failure} />
       {job?.recall && (
         <>
-          <p>It altered {count(job.recall.changed)} of {plural(job.recall.decisions, "decision")} of {job.flow}{job.recall.amount ? `, with ${short(job.recall.amount)} in money` : ""}.</p>
+          <p>
+            It altered {count(job.recall.changed)} of {plural(job.recall.decisions, "decision")} of {job.flow}
+            {job.recall.amount ? `, with ${short(job.recall.amount)} in money` : ""}.
+          </p>
           <Notes notes={job.recall.notes} />
-          {job.recall.changed > 0 && <OpenCases key={job.id} find={() => readAltered(job.id)} usual={all.find((it) => it.name === job.flow)?.body.review?.queue} close={close} />}
+          {job.recall.changed > 0 && (
+            <OpenCases
+              key={job.id}
+              find={() => readAltered(job.id)}
+              usual={all.find((it) => it.name === job.flow)?.body.review?.queue}
+              close={close}
+            />
+          )}
         </>
       )}
     </>
   );
 }
 
-export const Recall = ({ revision }: { revision: number }): VNode => <Opens title="Recall">{(close) => <Search revision={revision} close={close} />}</Opens>;
+export const Recall = ({ revision }: { revision: number }): VNode => (
+  <Opens title="Recall">{(close) => <Search revision={revision} close={close} />}</Opens>
+);

@@ -9,22 +9,47 @@ import { Badge, Card, Data, Facts, Gaps, Heading, Note, Notes, Rows, Steps, Time
 import { Span } from "../ui/charts";
 
 type Summary = Pick<Api["RolloutSummary"], "phase" | "mode">;
-export const isLive = ({ phase }: Summary): boolean => !!phase && !["completed", "rolled_back", "failed"].includes(phase);
-const State = (it: Summary): VNode => <><Badge word={it.phase ?? "draft"} /> {isLive(it) && it.mode && it.mode !== "running" && <Badge word={it.mode} />}</>;
+export const isLive = ({ phase }: Summary): boolean =>
+  !!phase && !["completed", "rolled_back", "failed"].includes(phase);
+const State = (it: Summary): VNode => (
+  <>
+    <Badge word={it.phase ?? "draft"} /> {isLive(it) && it.mode && it.mode !== "running" && <Badge word={it.mode} />}
+  </>
+);
 
 export function RolloutsPage(): VNode {
   const list = useLoad(() => get<Api["RolloutList"]>("v1/rollouts"), []);
   return (
     <>
-      <Heading title="Rollouts" about="A rollout brings a change to all traffic step by step, and withdraws it on evidence of harm." />
+      <Heading
+        title="Rollouts"
+        about="A rollout brings a change to all traffic step by step, and withdraws it on evidence of harm."
+      />
       <Data of={list}>
         {({ rollouts, frozen }) => (
           <Card>
             {frozen && <Note tone="warn">All automatic actions of the cluster are frozen.</Note>}
-            <Rows name="Rollouts" rows={rollouts} empty="No rollout yet. Edit something, and roll it out from the page Change." columns={[
-              ["Rollout", (it) => <><a href={link(["rollouts", it.rollout])}>{it.rollout}</a><br /><small>{it.description ?? it.challenger.join(", ")}</small></>],
-              ["Flow", (it) => it.flow], ["Phase", State], ["Traffic", (it) => `${it.share}%`, "number"], ["Since", (it) => (it.since ? <Time at={it.since} /> : NONE)],
-            ]} />
+            <Rows
+              name="Rollouts"
+              rows={rollouts}
+              empty="No rollout yet. Edit something, and roll it out from the page Change."
+              columns={[
+                [
+                  "Rollout",
+                  (it) => (
+                    <>
+                      <a href={link(["rollouts", it.rollout])}>{it.rollout}</a>
+                      <br />
+                      <small>{it.description ?? it.challenger.join(", ")}</small>
+                    </>
+                  ),
+                ],
+                ["Flow", (it) => it.flow],
+                ["Phase", State],
+                ["Traffic", (it) => `${it.share}%`, "number"],
+                ["Since", (it) => (it.since ? <Time at={it.since} /> : NONE)],
+              ]}
+            />
           </Card>
         )}
       </Data>
@@ -33,18 +58,31 @@ export function RolloutsPage(): VNode {
 }
 
 function verbsOf(report: Api["RolloutReport"]): [verb: string, title: string, effect: string][] {
-  const abort: [string, string, string] = ["abort", report.phase === "completed" ? "Roll back" : "Abort", "All traffic returns to what was served before this rollout."];
-  if (!isLive(report)) return report.phase === "completed" ? [abort] : [["start", "Start", "The rollout begins with its first step."]];
-  const halts: typeof abort[] = report.mode === "running"
-    ? [["pause", "Pause", "No further step is taken. Harm still ends the rollout."], ["freeze", "Freeze", "The traffic stays as it is, even if it does harm."]]
-    : [["resume", "Resume", "The steps and the guardrails go on."]];
-  const approve: typeof abort[] = report.steps.some((step) => step.approval) ? [["approve", "Approve", "The next step may begin."]] : [];
+  const abort: [string, string, string] = [
+    "abort",
+    report.phase === "completed" ? "Roll back" : "Abort",
+    "All traffic returns to what was served before this rollout.",
+  ];
+  if (!isLive(report))
+    return report.phase === "completed" ? [abort] : [["start", "Start", "The rollout begins with its first step."]];
+  const halts: (typeof abort)[] =
+    report.mode === "running"
+      ? [
+          ["pause", "Pause", "No further step is taken. Harm still ends the rollout."],
+          ["freeze", "Freeze", "The traffic stays as it is, even if it does harm."],
+        ]
+      : [["resume", "Resume", "The steps and the guardrails go on."]];
+  const approve: (typeof abort)[] = report.steps.some((step) => step.approval)
+    ? [["approve", "Approve", "The next step may begin."]]
+    : [];
   return [...halts, ...approve, ["force", "Force the next step", "The next step begins without evidence."], abort];
 }
 
 function subjectOf({ subject }: Api["GuardrailFinding"]): string {
   if (typeof subject === "string") return words(subject);
-  return "mean" in subject ? words(show(subject.mean.measure)) : `share slower than the limit for p${subject.latency.percentile}`;
+  return "mean" in subject
+    ? words(show(subject.mean.measure))
+    : `share slower than the limit for p${subject.latency.percentile}`;
 }
 
 function Report({ report }: { report: Api["RolloutReport"] }): VNode {
@@ -54,33 +92,91 @@ function Report({ report }: { report: Api["RolloutReport"] }): VNode {
     return at === report.step ? (isLive(report) ? "info" : "bad") : undefined;
   };
   const steps = report.steps.map((step, at): [string, string, Tone?] => [
-    `${step.shadow ? "Shadow" : "Canary"} ${step.share}%`, `${toneAt(at) === "good" ? "Done" : toneAt(at) === "info" ? "Now" : "Needs"}: ${count(step.samples_min)} decisions, ${step.duration_min}`, toneAt(at),
+    `${step.shadow ? "Shadow" : "Canary"} ${step.share}%`,
+    `${toneAt(at) === "good" ? "Done" : toneAt(at) === "info" ? "Now" : "Needs"}: ${count(step.samples_min)} decisions, ${step.duration_min}`,
+    toneAt(at),
   ]);
-  const objects = report.challenger.map((id) => <a key={id} href={objectLink(id.split("/")[0] ?? "", id.slice(id.indexOf("/") + 1).split(" ")[0] ?? "")}>{id} </a>);
+  const objects = report.challenger.map((id) => (
+    <a key={id} href={objectLink(id.split("/")[0] ?? "", id.slice(id.indexOf("/") + 1).split(" ")[0] ?? "")}>
+      {id}{" "}
+    </a>
+  ));
   return (
     <>
-      <Steps steps={[...steps, ["Champion", "It decides for everybody", report.phase === "completed" ? "good" : isPromoted ? "info" : undefined]]} />
+      <Steps
+        steps={[
+          ...steps,
+          [
+            "Champion",
+            "It decides for everybody",
+            report.phase === "completed" ? "good" : isPromoted ? "info" : undefined,
+          ],
+        ]}
+      />
       <Gaps of={{ missing: report.silent_nodes }} />
       <Notes notes={report.warnings} tone="warn" />
       <div class="columns">
         <div class="stack">
           <Card title={isLive(report) ? "Waiting for" : "Result"}>
-            <Facts items={[...report.waits.map((it): [string, string] => [words(it.kind), it.detail]), ["last reason", report.reason], ["changes", objects]]} />
+            <Facts
+              items={[
+                ...report.waits.map((it): [string, string] => [words(it.kind), it.detail]),
+                ["last reason", report.reason],
+                ["changes", objects],
+              ]}
+            />
           </Card>
           <Card title="Evidence">
-            {report.shadow && report.shadow.decisions > 0 && <p>In shadow, {count(report.shadow.disagreements)} of {count(report.shadow.decisions)} decisions differ.</p>}
-            <Rows name="Guardrails" rows={report.guardrails} empty="No guardrail is being tested." columns={[
-              ["Guardrail", (it) => <>{subjectOf(it)} <small>{it.claim.side === "above" ? "must not rise" : "must not fall"}{it.scope !== "all" && ` in ${show(it.scope)}`}</small></>],
-              ["Challenger", (it) => precise(it.statistic?.canary), "number"],
-              ["Control", (it) => precise(it.statistic?.control), "number"],
-              ["Full bar: harm is proven", (it) => <Span from={0} to={Math.max(0, it.statistic?.log_e ?? 0)} axis={[0, it.threshold]} marks={[it.threshold]} colour="decline" />],
-            ]} />
+            {report.shadow && report.shadow.decisions > 0 && (
+              <p>
+                In shadow, {count(report.shadow.disagreements)} of {count(report.shadow.decisions)} decisions differ.
+              </p>
+            )}
+            <Rows
+              name="Guardrails"
+              rows={report.guardrails}
+              empty="No guardrail is being tested."
+              columns={[
+                [
+                  "Guardrail",
+                  (it) => (
+                    <>
+                      {subjectOf(it)}{" "}
+                      <small>
+                        {it.claim.side === "above" ? "must not rise" : "must not fall"}
+                        {it.scope !== "all" && ` in ${show(it.scope)}`}
+                      </small>
+                    </>
+                  ),
+                ],
+                ["Challenger", (it) => precise(it.statistic?.canary), "number"],
+                ["Control", (it) => precise(it.statistic?.control), "number"],
+                [
+                  "Full bar: harm is proven",
+                  (it) => (
+                    <Span
+                      from={0}
+                      to={Math.max(0, it.statistic?.log_e ?? 0)}
+                      axis={[0, it.threshold]}
+                      marks={[it.threshold]}
+                      colour="decline"
+                    />
+                  ),
+                ],
+              ]}
+            />
           </Card>
         </div>
         <Card title="Timeline">
           <ul class="bare">
             {report.timeline.toReversed().map((event) => (
-              <li key={event.revision}><strong>{words(event.phase)}</strong> {event.reason}<br /><small><Time at={event.at} /> · {event.author} · revision {event.revision}</small></li>
+              <li key={event.revision}>
+                <strong>{words(event.phase)}</strong> {event.reason}
+                <br />
+                <small>
+                  <Time at={event.at} /> · {event.author} · revision {event.revision}
+                </small>
+              </li>
             ))}
           </ul>
         </Card>
@@ -94,10 +190,32 @@ export function RolloutPage({ name }: { name: string }): VNode {
   const report = loaded.value;
   return (
     <>
-      <Heading title={name} about={report && <><span role="status"><State {...report} /></span> Rollout on {report.flow}. {report.description}</>}>
-        {report && may("releaser") && verbsOf(report).map(([verb, title, effect]) => (
-          <Action key={verb} title={title} look={verb === "abort" ? "danger" : undefined} route={path`v1/rollouts/${name}:${verb}`} words={["admin", "rollout", verb, name]}><p>{effect}</p></Action>
-        ))}
+      <Heading
+        title={name}
+        about={
+          report && (
+            <>
+              <span role="status">
+                <State {...report} />
+              </span>{" "}
+              Rollout on {report.flow}. {report.description}
+            </>
+          )
+        }
+      >
+        {report &&
+          may("releaser") &&
+          verbsOf(report).map(([verb, title, effect]) => (
+            <Action
+              key={verb}
+              title={title}
+              look={verb === "abort" ? "danger" : undefined}
+              route={path`v1/rollouts/${name}:${verb}`}
+              words={["admin", "rollout", verb, name]}
+            >
+              <p>{effect}</p>
+            </Action>
+          ))}
       </Heading>
       <Data of={loaded}>{(report) => <Report report={report} />}</Data>
     </>

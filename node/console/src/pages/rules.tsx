@@ -9,10 +9,33 @@ import { useLoad } from "../load";
 import { blindSpots, type Flow, flows, type RuleSet } from "../objects";
 import { go, here, link, objectLink, route } from "../router";
 import { Form, Opens } from "../ui/action";
-import { Badge, Card, Data, Empty, Failed, Gaps, Heading, Input, Notes, PeriodSelect, Rows, Select, Tabs } from "../ui/basics";
+import {
+  Badge,
+  Card,
+  Data,
+  Empty,
+  Failed,
+  Gaps,
+  Heading,
+  Input,
+  Notes,
+  PeriodSelect,
+  Rows,
+  Select,
+  Tabs,
+} from "../ui/basics";
 import { NewRule } from "./new-rule";
 
-const TABS: [Kind, string][] = [["rule_set", "Rule sets"], ["flow", "Flows and features"], ["table", "Tables"], ["list", "Lists"], ["label", "Labels"], ["metric", "Metrics"], ["queue", "Queues"], ["guard", "Guards"]];
+const TABS: [Kind, string][] = [
+  ["rule_set", "Rule sets"],
+  ["flow", "Flows and features"],
+  ["table", "Tables"],
+  ["list", "Lists"],
+  ["label", "Labels"],
+  ["metric", "Metrics"],
+  ["queue", "Queues"],
+  ["guard", "Guards"],
+];
 
 function RuleTable({ flow }: { flow: Stored<Flow> }): VNode {
   const period = periodOf(route.value.query.period);
@@ -27,24 +50,66 @@ function RuleTable({ flow }: { flow: Stored<Flow> }): VNode {
       {counts.value && <Gaps of={counts.value} />}
       <Data of={sets}>
         {(found) => {
-          const rules = found.filter((set) => set.body.flow === flow.name).flatMap((set) => set.body.rules.map((rule) => {
-            const labels = counts.value?.rules?.[rule.id];
-            const total = (part: "count" | "amount"): number | undefined => counts.value && sum(Object.values(labels ?? {}).map((it) => it[part]));
-            return { ...rule, set: set.name, labels, hits: total("count"), money: total("amount") };
-          }));
-          const rows = rules.filter((rule) => [rule.id, rule.description, rule.when].join(" ").toLowerCase().includes(filter.toLowerCase()));
+          const rules = found
+            .filter((set) => set.body.flow === flow.name)
+            .flatMap((set) =>
+              set.body.rules.map((rule) => {
+                const labels = counts.value?.rules?.[rule.id];
+                const total = (part: "count" | "amount"): number | undefined =>
+                  counts.value && sum(Object.values(labels ?? {}).map((it) => it[part]));
+                return { ...rule, set: set.name, labels, hits: total("count"), money: total("amount") };
+              }),
+            );
+          const rows = rules.filter((rule) =>
+            [rule.id, rule.description, rule.when].join(" ").toLowerCase().includes(filter.toLowerCase()),
+          );
           rows.sort((left, right) => (right.hits ?? 0) - (left.hits ?? 0));
           return (
             <>
-              <Rows name="Rules" rows={rows.slice(0, 300)} empty="No rule." columns={[
-                ["Rule", (rule) => <><a href={objectLink("rule_set", rule.set, { rule: rule.id })}>{rule.id}</a><br /><small>{rule.description ?? rule.when}</small></>],
-                ["Effect", (rule) => <>{typeof rule.then?.outcome === "string" && <Badge word={rule.then.outcome} />} {rule.table ? <a href={objectLink("table", rule.table.name)}>table</a> : rule.then?.points != null && `${String(rule.then.points)} points`}</>],
-                ["Hits", (rule) => <a href={link(["decisions"], { flow: flow.name, rule: rule.id, period })}>{count(rule.hits)}</a>, "number"],
-                ["Precision", (rule) => percent(fraudShare(rule.labels)), "number"],
-                ["Money", (rule) => short(rule.money), "number"],
-                ["Money in fraud", (rule) => short(rule.labels?.positive?.amount), "number"],
-              ]} />
-              <small>{rows.length > 300 && `The first 300 of ${count(rows.length)} are shown. `}Precision is the share of fraud among the hits with a label. A decline has a label only if somebody reported one.</small>
+              <Rows
+                name="Rules"
+                rows={rows.slice(0, 300)}
+                empty="No rule."
+                columns={[
+                  [
+                    "Rule",
+                    (rule) => (
+                      <>
+                        <a href={objectLink("rule_set", rule.set, { rule: rule.id })}>{rule.id}</a>
+                        <br />
+                        <small>{rule.description ?? rule.when}</small>
+                      </>
+                    ),
+                  ],
+                  [
+                    "Effect",
+                    (rule) => (
+                      <>
+                        {typeof rule.then?.outcome === "string" && <Badge word={rule.then.outcome} />}{" "}
+                        {rule.table ? (
+                          <a href={objectLink("table", rule.table.name)}>table</a>
+                        ) : (
+                          rule.then?.points != null && `${String(rule.then.points)} points`
+                        )}
+                      </>
+                    ),
+                  ],
+                  [
+                    "Hits",
+                    (rule) => (
+                      <a href={link(["decisions"], { flow: flow.name, rule: rule.id, period })}>{count(rule.hits)}</a>
+                    ),
+                    "number",
+                  ],
+                  ["Precision", (rule) => percent(fraudShare(rule.labels)), "number"],
+                  ["Money", (rule) => short(rule.money), "number"],
+                  ["Money in fraud", (rule) => short(rule.labels?.positive?.amount), "number"],
+                ]}
+              />
+              <small>
+                {rows.length > 300 && `The first 300 of ${count(rows.length)} are shown. `}Precision is the share of
+                fraud among the hits with a label. A decline has a label only if somebody reported one.
+              </small>
             </>
           );
         }}
@@ -58,11 +123,28 @@ function Objects({ kind }: { kind: Kind }): VNode {
   return (
     <Card>
       <Data of={all}>
-        {(rows) => <Rows name="Objects" rows={rows} columns={[
-          ["Name", ({ name }) => <><a href={objectLink(kind, name)}>{name}</a> {findEdit(kind, name) && <Badge word="draft" />}</>],
-          ["Owner", (it) => it.ownership?.owner],
-          ["Last change", (it) => <a href={link(["history"], { kind, name: it.name })}>revision {it.revision}</a>, "number"],
-        ]} />}
+        {(rows) => (
+          <Rows
+            name="Objects"
+            rows={rows}
+            columns={[
+              [
+                "Name",
+                ({ name }) => (
+                  <>
+                    <a href={objectLink(kind, name)}>{name}</a> {findEdit(kind, name) && <Badge word="draft" />}
+                  </>
+                ),
+              ],
+              ["Owner", (it) => it.ownership?.owner],
+              [
+                "Last change",
+                (it) => <a href={link(["history"], { kind, name: it.name })}>revision {it.revision}</a>,
+                "number",
+              ],
+            ]}
+          />
+        )}
       </Data>
     </Card>
   );
@@ -72,7 +154,11 @@ export function NewObject({ kind, address }: { kind: Kind; address: (name: strin
   const [name, setName] = useState("");
   return (
     <Opens title={`New ${words(kind)}`} look="primary">
-      {(close) => <Form verb="Open the editor" close={close} onSubmit={() => go(address(name))}><Input label="Name" value={name} onChange={setName} required autofocus pattern="[a-z0-9][a-z0-9._\-]{0,63}" /></Form>}
+      {(close) => (
+        <Form verb="Open the editor" close={close} onSubmit={() => go(address(name))}>
+          <Input label="Name" value={name} onChange={setName} required autofocus pattern="[a-z0-9][a-z0-9._\-]{0,63}" />
+        </Form>
+      )}
     </Opens>
   );
 }
@@ -85,12 +171,36 @@ export function RulesPage(): VNode {
   return (
     <>
       <Heading title="Rules" about={!kind && flow?.body.description}>
-        {!kind && <Select label="Flow" value={flow?.name ?? ""} options={all.value?.map((it) => it.name) ?? []} onChange={(flow) => go(here({ flow }))} />}
+        {!kind && (
+          <Select
+            label="Flow"
+            value={flow?.name ?? ""}
+            options={all.value?.map((it) => it.name) ?? []}
+            onChange={(flow) => go(here({ flow }))}
+          />
+        )}
         {!kind && <PeriodSelect period={periodOf(query.period)} />}
-        {mayDraft() && (kind ? <NewObject kind={kind} address={(name) => objectLink(kind, name, { flow: flow?.name })} /> : flow && <NewRule flow={flow.name} />)}
+        {mayDraft() &&
+          (kind ? (
+            <NewObject kind={kind} address={(name) => objectLink(kind, name, { flow: flow?.name })} />
+          ) : (
+            flow && <NewRule flow={flow.name} />
+          ))}
       </Heading>
       <Tabs tabs={[["", "Rules"], ...TABS]} current={kind ?? ""} />
-      {kind ? <Objects kind={kind} /> : <Data of={all}>{() => (flow ? <RuleTable flow={flow} /> : <Empty>There is no such flow. Create one under “Flows and features”.</Empty>)}</Data>}
+      {kind ? (
+        <Objects kind={kind} />
+      ) : (
+        <Data of={all}>
+          {() =>
+            flow ? (
+              <RuleTable flow={flow} />
+            ) : (
+              <Empty>There is no such flow. Create one under “Flows and features”.</Empty>
+            )
+          }
+        </Data>
+      )}
     </>
   );
 }

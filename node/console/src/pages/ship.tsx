@@ -10,22 +10,54 @@ import { newName } from "../saved-drafts";
 import { ChangeForm, Opens } from "../ui/action";
 import { Data, Empty, Input, Note, Select } from "../ui/basics";
 
-interface Props { flow: Stored<Flow>; changes: Api["ObjectChange"][] }
+interface Props {
+  flow: Stored<Flow>;
+  changes: Api["ObjectChange"][];
+}
 type FormProps = Props & { close: () => void };
 
 const PACES: Record<string, [title: string, settings: Fields]> = {
   careful: ["Careful: shadow, then 1, 5, 25 and 50 percent", {}],
-  short: ["Short: shadow and 25 percent, ten minutes each", { steps: [{ share: 100, shadow: true, samples_min: 300 }, { share: 25, samples_min: 300 }], watch_for: "1h" }],
-  rehearsal: ["Rehearsal: seconds for each step, and only errors stop it", { guardrails: [{ measure: "error_rate" }], steps: [{ share: 100, shadow: true, samples_min: 20, duration_min: "2s" }, { share: 50, samples_min: 20, duration_min: "2s" }], watch_for: "5s" }],
+  short: [
+    "Short: shadow and 25 percent, ten minutes each",
+    {
+      steps: [
+        { share: 100, shadow: true, samples_min: 300 },
+        { share: 25, samples_min: 300 },
+      ],
+      watch_for: "1h",
+    },
+  ],
+  rehearsal: [
+    "Rehearsal: seconds for each step, and only errors stop it",
+    {
+      guardrails: [{ measure: "error_rate" }],
+      steps: [
+        { share: 100, shadow: true, samples_min: 20, duration_min: "2s" },
+        { share: 50, samples_min: 20, duration_min: "2s" },
+      ],
+      watch_for: "5s",
+    },
+  ],
 };
 
-const create = (kind: Api["ObjectKind"], name: string, body: Fields): Api["ObjectChange"] => ({ kind, name, op: "put", expected_revision: 0, body });
-const withoutTexts = (changes: Props["changes"]): Props["changes"] => changes.filter((change) => change.kind !== "source");
+const create = (kind: Api["ObjectKind"], name: string, body: Fields): Api["ObjectChange"] => ({
+  kind,
+  name,
+  op: "put",
+  expected_revision: 0,
+  body,
+});
+const withoutTexts = (changes: Props["changes"]): Props["changes"] =>
+  changes.filter((change) => change.kind !== "source");
 
 /** A challenger names no revisions, so the node cannot refuse one that lacks a change which this tab has missed. */
 async function requireCurrent(): Promise<void> {
   const [conflict] = (await check(draft.value)).conflicts;
-  if (conflict) throw new Error(`Somebody has changed ${conflict.kind}/${conflict.name} since you began: reload this page to see their change.`);
+  if (conflict)
+    throw new Error(
+      `Somebody has changed ${conflict.kind}/${conflict.name} since you began: reload this page to see their change.`,
+    );
 }
 
 function shipped(page: string, name: string): void {
@@ -38,21 +70,46 @@ function RolloutForm({ flow, changes, close }: FormProps): VNode {
   const [pace, setPace] = useState("careful");
   const [others, setOthers] = useState("");
   const challenger = withoutTexts(changes).map(({ kind, name, body }) => ({ kind, name, body: body ?? null }));
-  const rollout = { rollout: name, flow: flow.name, changes: challenger, other_flows: others.split(/[\s,]+/).filter(Boolean), ...PACES[pace]?.[1] };
+  const rollout = {
+    rollout: name,
+    flow: flow.name,
+    changes: challenger,
+    other_flows: others.split(/[\s,]+/).filter(Boolean),
+    ...PACES[pace]?.[1],
+  };
   // The texts are stored now, and apply when the promotion gives their objects this meaning.
   const body = { changes: [create("rollout", name, rollout), ...changes.filter((change) => change.kind === "source")] };
   return (
-    <ChangeForm verb="Start the rollout" route="v1/changes" body={body} words={["admin", "rollout", "create", `${name}.yaml`]} isShown guard={requireCurrent} close={close} onDone={() => shipped("rollouts", name)} onDrafted={() => setDraft([])}>
+    <ChangeForm
+      verb="Start the rollout"
+      route="v1/changes"
+      body={body}
+      words={["admin", "rollout", "create", `${name}.yaml`]}
+      isShown
+      guard={requireCurrent}
+      close={close}
+      onDone={() => shipped("rollouts", name)}
+      onDrafted={() => setDraft([])}
+    >
       <Input label="Name" value={name} onChange={setName} required />
-      <Select label="Pace" value={pace} onChange={setPace} options={Object.entries(PACES).map(([key, [title]]) => [key, title])} />
-      {challenger.some(({ kind }) => !["rule_set", "flow"].includes(kind)) && <Input label="Other flows that the change may reach" value={others} onChange={setOthers} />}
+      <Select
+        label="Pace"
+        value={pace}
+        onChange={setPace}
+        options={Object.entries(PACES).map(([key, [title]]) => [key, title])}
+      />
+      {challenger.some(({ kind }) => !["rule_set", "flow"].includes(kind)) && (
+        <Input label="Other flows that the change may reach" value={others} onChange={setOthers} />
+      )}
       <p>The cluster compares the draft with what {flow.name} serves now, and withdraws it if it does harm.</p>
     </ChangeForm>
   );
 }
 
 export const StartRollout = (props: Props): VNode => (
-  <Opens title="Roll out" look="primary" disabled={!withoutTexts(props.changes).length}>{(close) => <RolloutForm {...props} close={close} />}</Opens>
+  <Opens title="Roll out" look="primary" disabled={!withoutTexts(props.changes).length}>
+    {(close) => <RolloutForm {...props} close={close} />}
+  </Opens>
 );
 
 /** Returns an arm with the draft's effect and the rule sets that it needs, or `null` if no arm can have it. */
@@ -65,7 +122,11 @@ function armOf({ flow, changes }: Props, name: string): { arm: Fields; sets: Pro
       const copy = sets.length ? `${name}-${sets.length + 1}` : name;
       sets.push(create("rule_set", copy, { ...body, rule_set: copy }));
       arm.rules = { ...(arm.rules as Fields), [change.name]: copy };
-    } else if (change.kind === "flow" && change.name === flow.name && withoutLevels(body) === withoutLevels(flow.body)) {
+    } else if (
+      change.kind === "flow" &&
+      change.name === flow.name &&
+      withoutLevels(body) === withoutLevels(flow.body)
+    ) {
       arm.levels = body?.score?.levels;
     } else {
       return null;
@@ -78,11 +139,32 @@ function ExperimentForm({ metrics, ...props }: FormProps & { metrics: string[] }
   const [name, setName] = useState(() => newName(props.changes));
   const [metric, setMetric] = useState(metrics[0] ?? "");
   const found = armOf(props, name);
-  if (!found) return <Note tone="warn">An arm can change the rule sets and the levels of its flow. This draft changes more, so roll it out.</Note>;
-  const arms = [{ name: "control", weight: 50 }, { name: "draft", weight: 50, ...found.arm }];
-  const changes = [...found.sets, create("experiment", name, { experiment: name, flow: props.flow.name, arms, metrics: [metric] })];
+  if (!found)
+    return (
+      <Note tone="warn">
+        An arm can change the rule sets and the levels of its flow. This draft changes more, so roll it out.
+      </Note>
+    );
+  const arms = [
+    { name: "control", weight: 50 },
+    { name: "draft", weight: 50, ...found.arm },
+  ];
+  const changes = [
+    ...found.sets,
+    create("experiment", name, { experiment: name, flow: props.flow.name, arms, metrics: [metric] }),
+  ];
   return (
-    <ChangeForm verb="Create the experiment" route="v1/changes" body={{ changes }} words={["apply", "DIR"]} isShown guard={requireCurrent} close={props.close} onDone={() => shipped("experiments", name)} onDrafted={() => setDraft([])}>
+    <ChangeForm
+      verb="Create the experiment"
+      route="v1/changes"
+      body={{ changes }}
+      words={["apply", "DIR"]}
+      isShown
+      guard={requireCurrent}
+      close={props.close}
+      onDone={() => shipped("experiments", name)}
+      onDrafted={() => setDraft([])}
+    >
       <Input label="Name" value={name} onChange={setName} required />
       <Select label="Primary metric" value={metric} onChange={setMetric} options={metrics} />
       <p>Half of the units get the draft. A releaser starts the experiment on its page.</p>
@@ -92,9 +174,23 @@ function ExperimentForm({ metrics, ...props }: FormProps & { metrics: string[] }
 
 function WithMetrics(props: FormProps): VNode {
   const metrics = useLoad(() => objects("metric", false), []);
-  return <Data of={metrics}>{(all) => (all.length ? <ExperimentForm {...props} metrics={all.map((it) => it.name)} /> : <Empty>An experiment needs a metric. <a href="#/rules?tab=metric">Publish one first.</a></Empty>)}</Data>;
+  return (
+    <Data of={metrics}>
+      {(all) =>
+        all.length ? (
+          <ExperimentForm {...props} metrics={all.map((it) => it.name)} />
+        ) : (
+          <Empty>
+            An experiment needs a metric. <a href="#/rules?tab=metric">Publish one first.</a>
+          </Empty>
+        )
+      }
+    </Data>
+  );
 }
 
 export const StartExperiment = (props: Props): VNode => (
-  <Opens title="Experiment" disabled={!withoutTexts(props.changes).length}>{(close) => <WithMetrics {...props} close={close} />}</Opens>
+  <Opens title="Experiment" disabled={!withoutTexts(props.changes).length}>
+    {(close) => <WithMetrics {...props} close={close} />}
+  </Opens>
 );

@@ -15,17 +15,39 @@ import { REDACTED } from "./decisions";
 
 type Props = { found: Api["ExplainedDecision"] };
 
-export function Reported({ name = "Later outcomes", outcomes }: { name?: string; outcomes: Api["ReportedOutcome"][] }): VNode {
+export function Reported({
+  name = "Later outcomes",
+  outcomes,
+}: {
+  name?: string;
+  outcomes: Api["ReportedOutcome"][];
+}): VNode {
   return (
-    <Rows name={name} rows={outcomes} empty="Nothing has been reported." columns={[
-      ["Time", (it) => (it.at ? <Time at={it.at} /> : NONE)], ["Outcome", (it) => it.metric], ["Source", (it) => it.source ?? NONE], ["Value", (it) => show(it.value), "number"],
-    ]} />
+    <Rows
+      name={name}
+      rows={outcomes}
+      empty="Nothing has been reported."
+      columns={[
+        ["Time", (it) => (it.at ? <Time at={it.at} /> : NONE)],
+        ["Outcome", (it) => it.metric],
+        ["Source", (it) => it.source ?? NONE],
+        ["Value", (it) => show(it.value), "number"],
+      ]}
+    />
   );
 }
 
-const windowsOf = ({ found }: Props): Fields => Object.fromEntries(found.windows.map(({ name, value }) => [name, (value as unknown) === REDACTED ? null : value]));
+const windowsOf = ({ found }: Props): Fields =>
+  Object.fromEntries(found.windows.map(({ name, value }) => [name, (value as unknown) === REDACTED ? null : value]));
 const tryFlow = (found: Props["found"], rest: Fields): Promise<Api["FlowTrial"]> =>
-  post("v1/trials/flow", { flow: found.flow, input: found.input, unit: found.unit, as_of: found.as_of, windows: windowsOf({ found }), ...rest });
+  post("v1/trials/flow", {
+    flow: found.flow,
+    input: found.input,
+    unit: found.unit,
+    as_of: found.as_of,
+    windows: windowsOf({ found }),
+    ...rest,
+  });
 
 /** Reads what a person typed. The node names a text that does not fit its field. */
 function typed(text: string, type = ""): unknown {
@@ -43,62 +65,128 @@ function Trial({ found }: Props): VNode {
   const flow = useLoad(() => object<Flow>("flow", found.flow), []).value?.body;
   const recorded = windowsOf({ found });
   const edited = (values: Fields, names: string[]): [string, unknown][] =>
-    names.map((name) => [name, edits[name] === undefined ? values[name] : edits[name] ? typed(edits[name], flow?.fields[name]?.type) : null]);
+    names.map((name) => [
+      name,
+      edits[name] === undefined ? values[name] : edits[name] ? typed(edits[name], flow?.fields[name]?.type) : null,
+    ]);
   const fields = [...new Set([...Object.keys(found.input), ...Object.keys(flow?.fields ?? {})])];
   const run = async (): Promise<Api["FlowTrial"]> => {
     const checked = version === "draft" ? await check(draft.value) : undefined;
-    if (checked?.faults.length || checked?.conflicts.length) throw new Error("The draft has faults or conflicts: see the page Change.");
+    if (checked?.faults.length || checked?.conflicts.length)
+      throw new Error("The draft has faults or conflicts: see the page Change.");
     const input = Object.fromEntries(edited(found.input, fields).filter(([, value]) => value != null));
-    return tryFlow(found, { input, windows: Object.fromEntries(edited(recorded, Object.keys(recorded))), changes: checked?.changes });
+    return tryFlow(found, {
+      input,
+      windows: Object.fromEntries(edited(recorded, Object.keys(recorded))),
+      changes: checked?.changes,
+    });
   };
   const unchanged = useLoad(() => tryFlow(found, {}), []).value?.explanation;
   const trial = useLoad(run, [edits, version], { delayMs: 200, keeps: true });
-  const input = (values: Fields) => (name: string): VNode => (
-    <Input key={name} label={name} value={edits[name] ?? (values[name] == null ? "" : show(values[name]))} onChange={(text) => setEdits({ ...edits, [name]: text })} />
-  );
-  const only = (these: Api["RuleExplained"][], those: Api["RuleExplained"][]): string => these.filter((it) => !those.some(({ id }) => id === it.id)).map((it) => it.id).join(", ");
+  const input =
+    (values: Fields) =>
+    (name: string): VNode => (
+      <Input
+        key={name}
+        label={name}
+        value={edits[name] ?? (values[name] == null ? "" : show(values[name]))}
+        onChange={(text) => setEdits({ ...edits, [name]: text })}
+      />
+    );
+  const only = (these: Api["RuleExplained"][], those: Api["RuleExplained"][]): string =>
+    these
+      .filter((it) => !those.some(({ id }) => id === it.id))
+      .map((it) => it.id)
+      .join(", ");
   return (
     <>
       <div class="stack" role="status">
         <Data of={trial}>
           {({ explanation: now, ignored_windows }) => (
-            <Facts items={[
-              ["Outcome", <><Badge word={found.outcome} /> → <Badge word={now.outcome} /></>],
-              ["Score", `${found.points?.score ?? NONE} → ${now.points?.score ?? NONE}`],
-              ["Rules that now hit", only(now.hits, found.hits)],
-              ["Rules that no longer hit", only(found.hits, now.hits)],
-              ["Windows without a recorded value, taken as empty", now.windows.filter(({ name }) => !(name in recorded)).map(({ name }) => name).join(", ")],
-              ["Windows that are not read", ignored_windows.filter((name) => recorded[name] != null).join(", ")],
-            ]} />
+            <Facts
+              items={[
+                [
+                  "Outcome",
+                  <>
+                    <Badge word={found.outcome} /> → <Badge word={now.outcome} />
+                  </>,
+                ],
+                ["Score", `${found.points?.score ?? NONE} → ${now.points?.score ?? NONE}`],
+                ["Rules that now hit", only(now.hits, found.hits)],
+                ["Rules that no longer hit", only(found.hits, now.hits)],
+                [
+                  "Windows without a recorded value, taken as empty",
+                  now.windows
+                    .filter(({ name }) => !(name in recorded))
+                    .map(({ name }) => name)
+                    .join(", "),
+                ],
+                ["Windows that are not read", ignored_windows.filter((name) => recorded[name] != null).join(", ")],
+              ]}
+            />
           )}
         </Data>
       </div>
       {unchanged && (unchanged.outcome !== found.outcome || unchanged.points?.score !== found.points?.score) && (
-        <Note tone="warn">Even the unchanged input now gives {unchanged.outcome} at {unchanged.points?.score}. A later change, an experiment, a rollout, a kill switch or a hidden value can cause that.</Note>
+        <Note tone="warn">
+          Even the unchanged input now gives {unchanged.outcome} at {unchanged.points?.score}. A later change, an
+          experiment, a rollout, a kill switch or a hidden value can cause that.
+        </Note>
       )}
-      {draft.value.length > 0 && <Select label="Decide with" value={version} onChange={setVersion} options={[["served", "what is served now"], ["draft", "my draft"]]} />}
+      {draft.value.length > 0 && (
+        <Select
+          label="Decide with"
+          value={version}
+          onChange={setVersion}
+          options={[
+            ["served", "what is served now"],
+            ["draft", "my draft"],
+          ]}
+        />
+      )}
       <div class="columns narrow">{fields.map(input(found.input))}</div>
-      <details><summary>Windows keep their recorded values, also for another key</summary><div class="stack">{Object.keys(recorded).map(input(recorded))}</div></details>
-      <small>Nothing is recorded or counted. The route is <code>POST /v1/trials/flow</code>.</small>
+      <details>
+        <summary>Windows keep their recorded values, also for another key</summary>
+        <div class="stack">{Object.keys(recorded).map(input(recorded))}</div>
+      </details>
+      <small>
+        Nothing is recorded or counted. The route is <code>POST /v1/trials/flow</code>.
+      </small>
     </>
   );
 }
 
 export const WhatIf = ({ found }: Props): VNode => (
-  <Opens title="What if…">{(close) => <><Trial found={found} /><div><button onClick={close}>Close</button></div></>}</Opens>
+  <Opens title="What if…">
+    {(close) => (
+      <>
+        <Trial found={found} />
+        <div>
+          <button onClick={close}>Close</button>
+        </div>
+      </>
+    )}
+  </Opens>
 );
 
 function TestForm({ found, close }: Props & { close: () => void }): VNode {
   const [description, setDescription] = useState("");
   const [outcome, setOutcome] = useState<string>(found.outcome);
   const add = async (): Promise<void> => {
-    const [editor, flow] = await Promise.all([loadEditor(), object<{ fields: Record<string, { sensitive?: boolean; type: string }> }>("flow", found.flow)]);
+    const [editor, flow] = await Promise.all([
+      loadEditor(),
+      object<{ fields: Record<string, { sensitive?: boolean; type: string }> }>("flow", found.flow),
+    ]);
     // The catalogue keeps its history and no erasure reaches it, so personal values stay out.
     const isSensitive = (name: string): boolean => !!flow.body.fields[name]?.sensitive;
-    const standIn = (name: string): [string, unknown][] => (["symbol", "string"].includes(flow.body.fields[name]?.type ?? "") ? [[name, "x"]] : []);
-    const input = Object.fromEntries(Object.entries(found.input).flatMap((entry) => (isSensitive(entry[0]) ? standIn(entry[0]) : [entry])));
+    const standIn = (name: string): [string, unknown][] =>
+      ["symbol", "string"].includes(flow.body.fields[name]?.type ?? "") ? [[name, "x"]] : [];
+    const input = Object.fromEntries(
+      Object.entries(found.input).flatMap((entry) => (isSensitive(entry[0]) ? standIn(entry[0]) : [entry])),
+    );
     const { ignored_windows } = await tryFlow(found, { input, unit: null });
-    const isKept = ([name, value]: [string, unknown]): boolean => !ignored_windows.includes(name) && (typeof value === "number" ? value !== 0 : /^-?[\d.]+$/.test(String(value)));
+    const isKept = ([name, value]: [string, unknown]): boolean =>
+      !ignored_windows.includes(name) && (typeof value === "number" ? value !== 0 : /^-?[\d.]+$/.test(String(value)));
     const windows = Object.fromEntries(Object.entries(windowsOf({ found })).filter(isKept));
     const test = { description, input, as_of: found.as_of, windows, expect: { outcome } };
     await editText("flow", found.flow, (text) => editor.append(text, "tests", test));
@@ -108,9 +196,14 @@ function TestForm({ found, close }: Props & { close: () => void }): VNode {
     <Form verb="Add to the draft" onSubmit={add} close={close}>
       <Input label="What the test shows" value={description} onChange={setDescription} required autofocus />
       <Select label="Expected outcome" value={outcome} onChange={setOutcome} options={[...OUTCOMES]} />
-      <small>The test gets this input and its windows of numbers. Sensitive fields become "x". From then on, a change that breaks the test is refused.</small>
+      <small>
+        The test gets this input and its windows of numbers. Sensitive fields become "x". From then on, a change that
+        breaks the test is refused.
+      </small>
     </Form>
   );
 }
 
-export const AddTest = ({ found }: Props): VNode => <Opens title="Make it a test">{(close) => <TestForm found={found} close={close} />}</Opens>;
+export const AddTest = ({ found }: Props): VNode => (
+  <Opens title="Make it a test">{(close) => <TestForm found={found} close={close} />}</Opens>
+);

@@ -15,19 +15,48 @@ export function Dialog({ title, onClose, children }: { title: string; onClose: (
   useLayoutEffect(() => {
     const opener = document.activeElement;
     dialog.current?.showModal();
-    return () => void setTimeout(() => opener instanceof HTMLElement && document.activeElement === document.body && opener.focus());
+    return () =>
+      void setTimeout(
+        () => opener instanceof HTMLElement && document.activeElement === document.body && opener.focus(),
+      );
   }, []);
-  return <dialog ref={dialog} aria-label={title} onClose={onClose}><div class="stack"><h2>{title}</h2>{children}</div></dialog>;
+  return (
+    <dialog ref={dialog} aria-label={title} onClose={onClose}>
+      <div class="stack">
+        <h2>{title}</h2>
+        {children}
+      </div>
+    </dialog>
+  );
 }
 
 /** A button that opens a dialog. */
-export function Opens({ title, look, disabled, shortcut, children }: { title: string; look?: string; disabled?: boolean; shortcut?: string; children: (close: () => void) => Child }): VNode {
+export function Opens({
+  title,
+  look,
+  disabled,
+  shortcut,
+  children,
+}: {
+  title: string;
+  look?: string;
+  disabled?: boolean;
+  shortcut?: string;
+  children: (close: () => void) => Child;
+}): VNode {
   const [isOpen, setOpen] = useState(false);
   const close = (): void => setOpen(false);
   return (
     <>
-      <button type="button" class={look} disabled={disabled} aria-keyshortcuts={shortcut} onClick={() => setOpen(true)}>{title}{shortcut && <Shortcut name={shortcut} />}</button>
-      {isOpen && <Dialog title={title} onClose={close}>{children(close)}</Dialog>}
+      <button type="button" class={look} disabled={disabled} aria-keyshortcuts={shortcut} onClick={() => setOpen(true)}>
+        {title}
+        {shortcut && <Shortcut name={shortcut} />}
+      </button>
+      {isOpen && (
+        <Dialog title={title} onClose={close}>
+          {children(close)}
+        </Dialog>
+      )}
     </>
   );
 }
@@ -62,8 +91,14 @@ export function Form({ verb, onSubmit, close, disabled, autofocus, staysOpen, ch
       {children}
       <Failed failure={state.failure} />
       <div class="row">
-        <button class="primary" autofocus={autofocus} disabled={state.isBusy || disabled}>{state.isBusy ? "Working…" : verb}</button>
-        {close && <button type="button" onClick={close}>Cancel</button>}
+        <button class="primary" autofocus={autofocus} disabled={state.isBusy || disabled}>
+          {state.isBusy ? "Working…" : verb}
+        </button>
+        {close && (
+          <button type="button" onClick={close}>
+            Cancel
+          </button>
+        )}
       </div>
     </form>
   );
@@ -77,11 +112,15 @@ const DRAFTED = /^v1\/(changes|rollback|experiments)/;
 export function DraftName({ value, onChange }: { value: string; onChange: (value: string) => void }): VNode {
   const field = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => field.current?.querySelector("input")?.focus(), []);
-  const known = useLoad(() => get<Api["DraftList"]>("v1/drafts"), []).value?.drafts.find((it) => it.name === value && it.state !== "published");
+  const known = useLoad(() => get<Api["DraftList"]>("v1/drafts"), []).value?.drafts.find(
+    (it) => it.name === value && it.state !== "published",
+  );
   return (
     <div class="stack" ref={field}>
       <Input label="Name of the draft" value={value} onChange={onChange} required pattern={NAME_PATTERN} />
-      {known && <Note tone="warn">This replaces the draft of {known.draft.authors?.join(", ")}, and ends its approvals.</Note>}
+      {known && (
+        <Note tone="warn">This replaces the draft of {known.draft.authors?.join(", ")}, and ends its approvals.</Note>
+      )}
     </div>
   );
 }
@@ -100,14 +139,26 @@ export interface Change {
   onDrafted?: () => void;
 }
 
-export function ChangeForm({ route, body, words, isShown, guard, onDone, onDrafted, verb, close, children }: Change & { verb: string; close: () => void; children?: Child }): VNode {
+export function ChangeForm({
+  route,
+  body,
+  words,
+  isShown,
+  guard,
+  onDone,
+  onDrafted,
+  verb,
+  close,
+  children,
+}: Change & { verb: string; close: () => void; children?: Child }): VNode {
   const [why, setWhy] = useState("");
   const [refusal, setRefusal] = useState<Failure>();
   const [name, setName] = useState("");
   const sent = JSON.stringify(body ?? {});
   // One id for all tries, so that a change whose response got lost is not applied twice.
   const id = useMemo(newId, [sent, why]);
-  const tryOut = (): Promise<Api["DryRun"]> => post(route, { ...body, request_id: newId(), why: "a dry run", dry_run: true });
+  const tryOut = (): Promise<Api["DryRun"]> =>
+    post(route, { ...body, request_id: newId(), why: "a dry run", dry_run: true });
   const effect = useLoad(tryOut, [route, sent], { delayMs: 150, isFixed: true, keeps: true });
   const apply = async (): Promise<void> => {
     await guard?.();
@@ -122,7 +173,8 @@ export function ChangeForm({ route, body, words, isShown, guard, onDone, onDraft
     }
     close();
   };
-  const changes = (): Api["ObjectChange"][] => (body?.changes as Api["ObjectChange"][] | undefined) ?? changesOf(effect.value?.differences ?? []);
+  const changes = (): Api["ObjectChange"][] =>
+    (body?.changes as Api["ObjectChange"][] | undefined) ?? changesOf(effect.value?.differences ?? []);
   const save = async (): Promise<void> => {
     await guard?.();
     await saveDraft(name, why, changes());
@@ -131,7 +183,10 @@ export function ChangeForm({ route, body, words, isShown, guard, onDone, onDraft
   if (refusal) {
     return (
       <Form key="draft" verb="Save as a draft" onSubmit={save} close={close}>
-        <Note tone="warn"><code>{APPROVAL_MISSING} </code>{refusal.message}</Note>
+        <Note tone="warn">
+          <code>{APPROVAL_MISSING} </code>
+          {refusal.message}
+        </Note>
         <p>Nothing has changed. Save the change as a draft, which the second person can approve.</p>
         <DraftName value={name} onChange={setName} />
       </Form>
@@ -139,19 +194,36 @@ export function ChangeForm({ route, body, words, isShown, guard, onDone, onDraft
   }
   return (
     <Form verb={verb} onSubmit={apply} close={close} staysOpen disabled={!effect.value || !effect.isCurrent}>
-      <Input label="Reason" value={why} onChange={setWhy} required autofocus maxLength={512} placeholder="It goes into the history." />
+      <Input
+        label="Reason"
+        value={why}
+        onChange={setWhy}
+        required
+        autofocus
+        maxLength={512}
+        placeholder="It goes into the history."
+      />
       {children}
       <Data of={effect}>
         {({ differences, findings }) => (
           <>
-            <p class="faint">The dry run passed{differences.length ? `, and changes ${differences.map(({ kind, name }) => `${kind}/${name}`).join(", ")}` : ""}.</p>
+            <p class="faint">
+              The dry run passed
+              {differences.length
+                ? `, and changes ${differences.map(({ kind, name }) => `${kind}/${name}`).join(", ")}`
+                : ""}
+              .
+            </p>
             {!isShown && <Notes tone="warn" notes={findings.slice(0, 5).map((finding) => finding.message)} />}
-            {!isShown && differences.slice(0, 20).map(({ kind, name, before, after }) => (
-              <details key={`${kind}/${name}`} open={differences.length < 3 && !kind.startsWith("rollout_")}>
-                <summary>{kind}/{name}</summary>
-                <Diff before={asText(kind, before?.body)} after={asText(kind, after?.body)} />
-              </details>
-            ))}
+            {!isShown &&
+              differences.slice(0, 20).map(({ kind, name, before, after }) => (
+                <details key={`${kind}/${name}`} open={differences.length < 3 && !kind.startsWith("rollout_")}>
+                  <summary>
+                    {kind}/{name}
+                  </summary>
+                  <Diff before={asText(kind, before?.body)} after={asText(kind, after?.body)} />
+                </details>
+              ))}
           </>
         )}
       </Data>
@@ -161,6 +233,20 @@ export function ChangeForm({ route, body, words, isShown, guard, onDone, onDraft
   );
 }
 
-export function Action({ title, look, disabled, children, ...change }: Change & { title: string; look?: string; disabled?: boolean; children?: Child }): VNode {
-  return <Opens title={title} look={look} disabled={disabled}>{(close) => <ChangeForm {...change} verb={title} close={close}>{children}</ChangeForm>}</Opens>;
+export function Action({
+  title,
+  look,
+  disabled,
+  children,
+  ...change
+}: Change & { title: string; look?: string; disabled?: boolean; children?: Child }): VNode {
+  return (
+    <Opens title={title} look={look} disabled={disabled}>
+      {(close) => (
+        <ChangeForm {...change} verb={title} close={close}>
+          {children}
+        </ChangeForm>
+      )}
+    </Opens>
+  );
 }

@@ -16,26 +16,42 @@ const TONES: Record<Tone, string> = {
   info: "challenge running canary shadow draft medium continue scheduled second_review",
   plain: "",
 };
-export const toneOf = (word: string): Tone => (Object.keys(TONES) as Tone[]).find((tone) => TONES[tone].split(" ").includes(word)) ?? "plain";
+export const toneOf = (word: string): Tone =>
+  (Object.keys(TONES) as Tone[]).find((tone) => TONES[tone].split(" ").includes(word)) ?? "plain";
 
 export function Badge({ word, text }: { word: string; text?: string }): VNode {
   return <span class={`badge ${toneOf(word)}`}>{text ?? words(word.toLowerCase())}</span>;
 }
 
-export const Time = ({ at }: { at: string }): VNode => <time dateTime={at} title={at}>{moment(at)}</time>;
+export const Time = ({ at }: { at: string }): VNode => (
+  <time dateTime={at} title={at}>
+    {moment(at)}
+  </time>
+);
 export const Empty = ({ children }: { children: Child }): VNode => <p class="empty">{children}</p>;
 export const Note = ({ tone = "info", children }: { tone?: Tone; children: Child }): VNode => (
-  <div class={`note ${tone}`} role={tone === "bad" ? "alert" : undefined}>{children}</div>
+  <div class={`note ${tone}`} role={tone === "bad" ? "alert" : undefined}>
+    {children}
+  </div>
 );
 export const Notes = ({ notes, tone }: { notes?: string[]; tone?: Tone }): VNode => (
-  <>{notes?.map((note) => <Note key={note} tone={tone}>{note}</Note>)}</>
+  <>
+    {notes?.map((note) => (
+      <Note key={note} tone={tone}>
+        {note}
+      </Note>
+    ))}
+  </>
 );
 
 export function Heading({ title, about, children }: { title: string; about?: Child; children?: Child }): VNode {
   useEffect(() => void (document.title = `${title} · Verdict`), [title]);
   return (
     <div class="head">
-      <div><h1>{title}</h1>{about && <div class="faint">{about}</div>}</div>
+      <div>
+        <h1>{title}</h1>
+        {about && <div class="faint">{about}</div>}
+      </div>
       <div class="row fields">{children}</div>
     </div>
   );
@@ -44,7 +60,12 @@ export function Heading({ title, about, children }: { title: string; about?: Chi
 export function Card({ title, side, children }: { title?: string; side?: Child; children: Child }): VNode {
   return (
     <section class="card">
-      {title && <div class="head"><h2>{title}</h2><div class="row">{side}</div></div>}
+      {title && (
+        <div class="head">
+          <h2>{title}</h2>
+          <div class="row">{side}</div>
+        </div>
+      )}
       {children}
     </section>
   );
@@ -53,14 +74,33 @@ export function Card({ title, side, children }: { title?: string; side?: Child; 
 export function Stats({ items }: { items: [name: string, value: Child, detail?: Child][] }): VNode {
   return (
     <dl class="stats">
-      {items.map(([name, value, detail]) => <div class="card" key={name}><dt>{name}</dt><dd>{value}<small>{detail}</small></dd></div>)}
+      {items.map(([name, value, detail]) => (
+        <div class="card" key={name}>
+          <dt>{name}</dt>
+          <dd>
+            {value}
+            <small>{detail}</small>
+          </dd>
+        </div>
+      ))}
     </dl>
   );
 }
 
 export function Facts({ items }: { items: [name: string, value: Child][] }): VNode {
   const known = items.filter(([, value]) => value != null && value !== "");
-  return known.length ? <dl class="facts">{known.map(([name, value]) => <><dt>{name}</dt><dd>{value}</dd></>)}</dl> : <Empty>None.</Empty>;
+  return known.length ? (
+    <dl class="facts">
+      {known.map(([name, value]) => (
+        <>
+          <dt>{name}</dt>
+          <dd>{value}</dd>
+        </>
+      ))}
+    </dl>
+  ) : (
+    <Empty>None.</Empty>
+  );
 }
 
 export function Failed({ failure }: { failure?: Failure }): VNode | null {
@@ -68,8 +108,17 @@ export function Failed({ failure }: { failure?: Failure }): VNode | null {
   const { code, faults = [] } = failure.problem;
   return (
     <Note tone="bad">
-      {code && <code>{code} </code>}{failure.message}
-      {faults.length > 1 && <ul>{faults.map((fault) => <li key={fault.path}><code>{fault.path}</code> {fault.message}</li>)}</ul>}
+      {code && <code>{code} </code>}
+      {failure.message}
+      {faults.length > 1 && (
+        <ul>
+          {faults.map((fault) => (
+            <li key={fault.path}>
+              <code>{fault.path}</code> {fault.message}
+            </li>
+          ))}
+        </ul>
+      )}
     </Note>
   );
 }
@@ -77,12 +126,29 @@ export function Failed({ failure }: { failure?: Failure }): VNode | null {
 /** Shows data in each of its states: loading, failed, outdated or present. */
 export function Data<T>({ of, children }: { of: Loaded<T>; children: (value: T) => Child }): VNode {
   if (of.value === undefined) {
-    return of.failure ? <Failed failure={of.failure} /> : <div class="loading" role="status"><span class="hidden">Loading</span></div>;
+    return of.failure ? (
+      <Failed failure={of.failure} />
+    ) : (
+      <div class="loading" role="status">
+        <span class="hidden">Loading</span>
+      </div>
+    );
   }
-  return <>{of.failure && <Note tone="warn">This may be outdated. {of.failure.message}</Note>}{children(of.value)}</>;
+  return (
+    <>
+      {of.failure && <Note tone="warn">This may be outdated. {of.failure.message}</Note>}
+      {children(of.value)}
+    </>
+  );
 }
 
-interface Coverage { silent?: number[] | null; missing?: number[] | null; missing_nodes?: number[]; flows_left_out?: Record<string, string>; complete_since?: string | null }
+interface Coverage {
+  silent?: number[] | null;
+  missing?: number[] | null;
+  missing_nodes?: number[];
+  flows_left_out?: Record<string, string>;
+  complete_since?: string | null;
+}
 
 /** Says what a response lacks. */
 export function Gaps({ of }: { of: Coverage }): VNode {
@@ -91,7 +157,9 @@ export function Gaps({ of }: { of: Coverage }): VNode {
   const notes = [
     ...missing.map((node) => `Partial: the data of node ${node} is missing.`),
     ...copied.map((node) => `Node ${node} did not respond. Its copy was read, which may lack the last second.`),
-    ...Object.entries(of.flows_left_out ?? {}).map(([flow, why]) => `Partial: the flow ${flow} is left out, because ${why}.`),
+    ...Object.entries(of.flows_left_out ?? {}).map(
+      ([flow, why]) => `Partial: the flow ${flow} is left out, because ${why}.`,
+    ),
     ...(of.complete_since ? [`Partial: records before ${moment(of.complete_since)} have expired.`] : []),
   ];
   return <Notes notes={notes} tone="warn" />;
@@ -99,54 +167,148 @@ export function Gaps({ of }: { of: Coverage }): VNode {
 
 export type Column<T> = [title: string, cell: (row: T) => Child, align?: "number"];
 
-export function Rows<T>({ name, rows, columns, empty = "None." }: { name: string; rows: T[]; columns: Column<T>[]; empty?: Child }): VNode {
+export function Rows<T>({
+  name,
+  rows,
+  columns,
+  empty = "None.",
+}: {
+  name: string;
+  rows: T[];
+  columns: Column<T>[];
+  empty?: Child;
+}): VNode {
   if (!rows.length) return <Empty>{empty}</Empty>;
   return (
     <div class="scroll" tabIndex={0} role="group" aria-label={name}>
       <table>
-        <thead><tr>{columns.map(([title, , align]) => <th key={title} scope="col" class={align}>{title}</th>)}</tr></thead>
-        <tbody>{rows.map((row, at) => <tr key={at}>{columns.map(([title, cell, align]) => <td key={title} class={align}>{cell(row)}</td>)}</tr>)}</tbody>
+        <thead>
+          <tr>
+            {columns.map(([title, , align]) => (
+              <th key={title} scope="col" class={align}>
+                {title}
+              </th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map((row, at) => (
+            <tr key={at}>
+              {columns.map(([title, cell, align]) => (
+                <td key={title} class={align}>
+                  {cell(row)}
+                </td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
       </table>
     </div>
   );
 }
 
-interface Control { label: string; value: string; onChange: (value: string) => void }
+interface Control {
+  label: string;
+  value: string;
+  onChange: (value: string) => void;
+}
 
-export function Input({ label, value, onChange, type = "text", ...rest }: Control & { type?: "text" | "number" | "password" | "search" | "datetime-local"; required?: boolean; placeholder?: string; pattern?: string; maxLength?: number; autofocus?: boolean }): VNode {
+export function Input({
+  label,
+  value,
+  onChange,
+  type = "text",
+  ...rest
+}: Control & {
+  type?: "text" | "number" | "password" | "search" | "datetime-local";
+  required?: boolean;
+  placeholder?: string;
+  pattern?: string;
+  maxLength?: number;
+  autofocus?: boolean;
+}): VNode {
   const step = type === "number" ? "any" : undefined;
   return (
     <label class="field">
       <span>{label}</span>
-      <input {...rest} type={type as "text"} step={step} value={value} autocomplete="off" spellcheck={false} onInput={(event) => onChange(event.currentTarget.value)} />
+      <input
+        {...rest}
+        type={type as "text"}
+        step={step}
+        value={value}
+        autocomplete="off"
+        spellcheck={false}
+        onInput={(event) => onChange(event.currentTarget.value)}
+      />
     </label>
   );
 }
 
-export function Area({ label, value, onChange, rows = 6, readOnly }: Control & { rows?: number; readOnly?: boolean }): VNode {
+export function Area({
+  label,
+  value,
+  onChange,
+  rows = 6,
+  readOnly,
+}: Control & { rows?: number; readOnly?: boolean }): VNode {
   return (
     <label class="field">
       <span>{label}</span>
-      <textarea rows={rows} value={value} readOnly={readOnly} spellcheck={false} onInput={(event) => onChange(event.currentTarget.value)} />
+      <textarea
+        rows={rows}
+        value={value}
+        readOnly={readOnly}
+        spellcheck={false}
+        onInput={(event) => onChange(event.currentTarget.value)}
+      />
     </label>
   );
 }
 
-export function Select({ label, value, onChange, options, disabled }: Control & { options: (string | [value: string, title: string])[]; disabled?: boolean }): VNode {
+export function Select({
+  label,
+  value,
+  onChange,
+  options,
+  disabled,
+}: Control & { options: (string | [value: string, title: string])[]; disabled?: boolean }): VNode {
   const pairs = options.map((option) => (typeof option === "string" ? [option, option] : option));
   return (
     <label class="field">
       <span>{label}</span>
-      <select aria-label={label} value={value} disabled={disabled} onChange={(event) => onChange(event.currentTarget.value)}>
-        {pairs.map(([option, title]) => <option key={option} value={option}>{title}</option>)}
+      <select
+        aria-label={label}
+        value={value}
+        disabled={disabled}
+        onChange={(event) => onChange(event.currentTarget.value)}
+      >
+        {pairs.map(([option, title]) => (
+          <option key={option} value={option}>
+            {title}
+          </option>
+        ))}
       </select>
     </label>
   );
 }
 
-export function FilePicker({ label, onPick, isFolder }: { label: string; onPick: (files: File[]) => void; isFolder?: boolean }): VNode {
-  const pick = ({ currentTarget }: { currentTarget: HTMLInputElement }): void => onPick([...(currentTarget.files ?? [])]);
-  return <label class="field"><span>{label}</span><input type="file" ref={(input) => void (input && (input.webkitdirectory = !!isFolder))} onChange={pick} /></label>;
+export function FilePicker({
+  label,
+  onPick,
+  isFolder,
+}: {
+  label: string;
+  onPick: (files: File[]) => void;
+  isFolder?: boolean;
+}): VNode {
+  const pick = ({ currentTarget }: { currentTarget: HTMLInputElement }): void =>
+    onPick([...(currentTarget.files ?? [])]);
+  return (
+    <label class="field">
+      <span>{label}</span>
+      <input type="file" ref={(input) => void (input && (input.webkitdirectory = !!isFolder))} onChange={pick} />
+    </label>
+  );
 }
 
 export function PeriodSelect({ period }: { period: Period }): VNode {
@@ -157,17 +319,33 @@ export function PeriodSelect({ period }: { period: Period }): VNode {
 export function Tabs({ tabs, current }: { tabs: [name: string, title: string][]; current: string }): VNode {
   return (
     <nav class="tabs" aria-label="Parts of this page">
-      {tabs.map(([tab, title]) => <a key={tab} href={here({ tab })} aria-current={tab === current ? "page" : undefined}>{title}</a>)}
+      {tabs.map(([tab, title]) => (
+        <a key={tab} href={here({ tab })} aria-current={tab === current ? "page" : undefined}>
+          {title}
+        </a>
+      ))}
     </nav>
   );
 }
 
 export function Steps({ steps }: { steps: [title: string, detail: Child, tone?: Tone][] }): VNode {
-  return <ol class="steps">{steps.map(([title, detail, tone], at) => <li key={at} class={tone}><strong>{title}</strong><small>{detail}</small></li>)}</ol>;
+  return (
+    <ol class="steps">
+      {steps.map(([title, detail, tone], at) => (
+        <li key={at} class={tone}>
+          <strong>{title}</strong>
+          <small>{detail}</small>
+        </li>
+      ))}
+    </ol>
+  );
 }
 
 export function download(name: string, text: string): void {
-  const anchor = Object.assign(document.createElement("a"), { download: name, href: URL.createObjectURL(new Blob([text])) });
+  const anchor = Object.assign(document.createElement("a"), {
+    download: name,
+    href: URL.createObjectURL(new Blob([text])),
+  });
   anchor.click();
   URL.revokeObjectURL(anchor.href);
 }

@@ -22,15 +22,38 @@ export function Comments({ noun, written, onAdd, shortcut }: Props): VNode {
     // Shortcuts work only outside the input.
     if (shortcut) input()?.blur();
   };
-  const write = onAdd && shortcut && <button aria-keyshortcuts={shortcut} onClick={() => input()?.focus()}>Write<Shortcut name={shortcut} /></button>;
+  const write = onAdd && shortcut && (
+    <button aria-keyshortcuts={shortcut} onClick={() => input()?.focus()}>
+      Write
+      <Shortcut name={shortcut} />
+    </button>
+  );
   return (
     <Card title={noun === "note" ? "Notes" : "Comments"} side={write}>
       {!written.length && !onAdd && <Empty>None.</Empty>}
-      {written.length > 0 && <ul class="bare">{written.map((it, at) => <li key={at}><p class="written">{it.text}</p><small>{it.by} · <Time at={it.at} /></small></li>)}</ul>}
+      {written.length > 0 && (
+        <ul class="bare">
+          {written.map((it, at) => (
+            <li key={at}>
+              <p class="written">{it.text}</p>
+              <small>
+                {it.by} · <Time at={it.at} />
+              </small>
+            </li>
+          ))}
+        </ul>
+      )}
       {onAdd && (
         <div ref={form} onKeyDown={(event) => event.key === "Escape" && input()?.blur()}>
           <Form verb={`Add the ${noun}`} onSubmit={add}>
-            <Input label={`New ${noun}`} value={text} onChange={setText} required maxLength={2_000} placeholder={shortcut && "Enter adds it. Esc leaves this field."} />
+            <Input
+              label={`New ${noun}`}
+              value={text}
+              onChange={setText}
+              required
+              maxLength={2_000}
+              placeholder={shortcut && "Enter adds it. Esc leaves this field."}
+            />
           </Form>
         </div>
       )}

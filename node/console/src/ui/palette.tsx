@@ -13,12 +13,24 @@ const KINDS: Kind[] = ["flow", "rule_set", "model", "flag", "experiment", "rollo
 function Finder({ pages, close }: { pages: Option[]; close: () => void }): VNode {
   const [text, setText] = useState("");
   const [chosen, setChosen] = useState(0);
-  const known = useLoad(async () => (await Promise.all(KINDS.map((kind) => objects(kind, false)))).flat(), []).value ?? [];
+  const known =
+    useLoad(async () => (await Promise.all(KINDS.map((kind) => objects(kind, false)))).flat(), []).value ?? [];
   const typed = text.trim();
-  const all = [...pages, ...known.map(({ kind, name }): Option => [name, kind === "queue" ? link(["cases", name]) : objectLink(kind, name), words(kind)])];
+  const all = [
+    ...pages,
+    ...known.map(({ kind, name }): Option => [
+      name,
+      kind === "queue" ? link(["cases", name]) : objectLink(kind, name),
+      words(kind),
+    ]),
+  ];
   const found = all.filter(([title]) => title.toLowerCase().includes(typed.toLowerCase())).slice(0, 12);
   if (/^[0-9A-Z]{26}$/.test(typed)) found.unshift([typed, link(["decisions", typed]), "decision"]);
-  if (typed) found.push([typed, link(["units", typed]), "unit"], [typed, link(["decisions"], { request_id: typed, period: "90d" }), "request id"]);
+  if (typed)
+    found.push(
+      [typed, link(["units", typed]), "unit"],
+      [typed, link(["decisions"], { request_id: typed, period: "90d" }), "request id"],
+    );
   const open = (option?: Option): void => {
     close();
     if (option) go(option[1]);
@@ -36,10 +48,24 @@ function Finder({ pages, close }: { pages: Option[]; close: () => void }): VNode
   };
   return (
     <>
-      <input type="text" role="combobox" aria-label="Page, object, decision or unit" aria-expanded aria-controls="found" aria-activedescendant={`found-${chosen}`} autofocus value={text} onInput={(event) => type(event.currentTarget.value)} onKeyDown={press} />
+      <input
+        type="text"
+        role="combobox"
+        aria-label="Page, object, decision or unit"
+        aria-expanded
+        aria-controls="found"
+        aria-activedescendant={`found-${chosen}`}
+        autofocus
+        value={text}
+        onInput={(event) => type(event.currentTarget.value)}
+        onKeyDown={press}
+      />
       <ul id="found" class="options" role="listbox" aria-label="Results">
         {found.map((option, at) => (
-          <li key={at} id={`found-${at}`} role="option" aria-selected={at === chosen} onClick={() => open(option)}>{option[0]}<small>{option[2] ?? "page"}</small></li>
+          <li key={at} id={`found-${at}`} role="option" aria-selected={at === chosen} onClick={() => open(option)}>
+            {option[0]}
+            <small>{option[2] ?? "page"}</small>
+          </li>
         ))}
       </ul>
     </>
@@ -60,8 +86,14 @@ export function Palette({ pages }: { pages: Option[] }): VNode {
   const close = (): void => setOpen(false);
   return (
     <>
-      <button class="head" onClick={() => setOpen(true)}>Go to…<small>Ctrl K</small></button>
-      {isOpen && <Dialog title="Go to" onClose={close}><Finder pages={pages} close={close} /></Dialog>}
+      <button class="head" onClick={() => setOpen(true)}>
+        Go to…<small>Ctrl K</small>
+      </button>
+      {isOpen && (
+        <Dialog title="Go to" onClose={close}>
+          <Finder pages={pages} close={close} />
+        </Dialog>
+      )}
     </>
   );
 }

@@ -55,7 +55,11 @@ export function Sheet({ columns, rows, onRows, onColumns }: Props): VNode {
     const hasHeader = block[0]?.every((cell, across) => cell === columns[column + across]);
     const isTooWide = block.some((cells) => cells.slice(columns.length - column).some(Boolean));
     const note = hasHeader ? " The first line had the names of the columns, and was left out." : "";
-    setRemark(isTooWide ? "Nothing was pasted: the cells reach beyond the last column." : `Rows pasted: ${count(block.length - Number(hasHeader))}.${note}`);
+    setRemark(
+      isTooWide
+        ? "Nothing was pasted: the cells reach beyond the last column."
+        : `Rows pasted: ${count(block.length - Number(hasHeader))}.${note}`,
+    );
     if (!isTooWide) write(position, column, block.slice(Number(hasHeader)));
   };
   const move = (event: KeyboardEvent, position: number, column: number): void => {
@@ -71,17 +75,46 @@ export function Sheet({ columns, rows, onRows, onColumns }: Props): VNode {
   return (
     <>
       <div class="row fields">
-        <Input label={`Filter (${count(shown.length)} of ${count(rows.length)} rows)`} type="search" value={filter} onChange={setFilter} />
+        <Input
+          label={`Filter (${count(shown.length)} of ${count(rows.length)} rows)`}
+          type="search"
+          value={filter}
+          onChange={setFilter}
+        />
         {onRows && <button onClick={addRow}>Add row</button>}
-        {onColumns && <button onClick={() => onColumns([...columns, ""], rows.map((row) => [...row, ""]))}>Add column</button>}
+        {onColumns && (
+          <button
+            onClick={() =>
+              onColumns(
+                [...columns, ""],
+                rows.map((row) => [...row, ""]),
+              )
+            }
+          >
+            Add column
+          </button>
+        )}
         <small role="status">{remark || (onRows && "Paste from a spreadsheet into any cell.")}</small>
       </div>
-      <div class="scroll sheet" ref={box} tabIndex={0} role="group" aria-label="Cells" onScroll={(event) => setTop(event.currentTarget.scrollTop)}>
+      <div
+        class="scroll sheet"
+        ref={box}
+        tabIndex={0}
+        role="group"
+        aria-label="Cells"
+        onScroll={(event) => setTop(event.currentTarget.scrollTop)}
+      >
         <div style={{ height: `${(shown.length + 1) * ROW_PX}px` }}>
           <div class="line top">
             <span class="margin">Row</span>
             {columns.map((name, column) => (
-              <input key={column} aria-label={`Name of column ${column + 1}`} value={name} readOnly={!onColumns} onInput={(event) => onColumns?.(columns.with(column, event.currentTarget.value), rows)} />
+              <input
+                key={column}
+                aria-label={`Name of column ${column + 1}`}
+                value={name}
+                readOnly={!onColumns}
+                onInput={(event) => onColumns?.(columns.with(column, event.currentTarget.value), rows)}
+              />
             ))}
             {onRows && <span class="margin" />}
           </div>
@@ -101,7 +134,15 @@ export function Sheet({ columns, rows, onRows, onColumns }: Props): VNode {
                   onKeyDown={(event) => move(event, first + offset, column)}
                 />
               ))}
-              {onRows && <button class="margin" aria-label={`Delete row ${at + 1}`} onClick={() => onRows(rows.toSpliced(at, 1))}>×</button>}
+              {onRows && (
+                <button
+                  class="margin"
+                  aria-label={`Delete row ${at + 1}`}
+                  onClick={() => onRows(rows.toSpliced(at, 1))}
+                >
+                  ×
+                </button>
+              )}
             </div>
           ))}
         </div>

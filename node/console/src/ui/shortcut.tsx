@@ -3,8 +3,16 @@ import type { VNode } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
 
 function isCommand(event: KeyboardEvent): boolean {
-  const isTyping = event.target instanceof Element && event.target.closest("input, textarea, select, [contenteditable]");
-  return !(isTyping || event.repeat || event.ctrlKey || event.metaKey || event.altKey || document.querySelector("dialog[open]"));
+  const isTyping =
+    event.target instanceof Element && event.target.closest("input, textarea, select, [contenteditable]");
+  return !(
+    isTyping ||
+    event.repeat ||
+    event.ctrlKey ||
+    event.metaKey ||
+    event.altKey ||
+    document.querySelector("dialog[open]")
+  );
 }
 
 export function Shortcut({ name }: { name: string }): VNode {
@@ -18,5 +26,9 @@ export function Shortcut({ name }: { name: string }): VNode {
     addEventListener("keydown", press);
     return () => removeEventListener("keydown", press);
   }, [name]);
-  return <kbd ref={shown} aria-hidden>{name}</kbd>;
+  return (
+    <kbd ref={shown} aria-hidden>
+      {name}
+    </kbd>
+  );
 }
