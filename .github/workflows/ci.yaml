@@ -18,7 +18,7 @@ concurrency:
 jobs:
   run:
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 240
     # The checks install Debian's packages, and make namespaces.
     container:
       image: rust:1.95-bookworm
@@ -44,6 +44,6 @@ jobs:
         env:
           # The repository does not have the outside data.
           VERDICT_ALLOW_MISSING_DATA: "1"
-      # It builds the last release too, so it runs only once a week and on request.
+      # It builds the last releases too, so it runs only once a week and on request.
       - run: scripts/verify-upgrade
         if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
