@@ -10,7 +10,7 @@ use similar::{Algorithm, DiffTag, capture_diff_slices_deadline};
 use verdict_admin::{ChangeRequest, ObjectChange, Request};
 use verdict_api::{ChangeResponse, Object, ObjectDifference, ObjectFinding, Operation};
 use verdict_config::ObjectKind;
-use verdict_consensus::{EXPERIMENTS_SINCE, Op, ROLLOUTS_SINCE};
+use verdict_consensus::Op;
 
 use crate::client::{Client, Response, Sent, read_part, unreadable};
 use crate::output::{BAD, FAINT, GOOD, Output, WARN};
@@ -289,17 +289,9 @@ pub fn show_object(
 /// Returns the kinds that the cluster can have. An older program rejects a request for a newer kind.
 pub fn kinds_of_cluster(client: &mut dyn Client) -> Result<Vec<ObjectKind>, Failure> {
     let version = client.call(&Request::Status {})?.json["cluster"]["version"].as_u64();
-    let mut kinds = ObjectKind::ALL.to_vec();
-    if version.is_some_and(|version| version < u64::from(EXPERIMENTS_SINCE)) {
-        kinds.retain(|kind| !matches!(kind, ObjectKind::Metric | ObjectKind::Label));
-    }
-    if version.is_some_and(|version| version < u64::from(ROLLOUTS_SINCE)) {
-        kinds.retain(|kind| *kind < ObjectKind::RolloutState);
-    }
-    if version.is_some_and(|version| version < u64::from(verdict_consensus::HOLDS_SINCE)) {
-        kinds.retain(|kind| *kind < ObjectKind::Hold);
-    }
-    Ok(kinds)
+    let exists =
+        |kind: &ObjectKind| version.is_none_or(|version| version >= u64::from(kind.since()));
+    Ok(ObjectKind::ALL.into_iter().filter(exists).collect())
 }
 
 /// Returns the objects of a kind.
