@@ -65,6 +65,7 @@ mod flag_events;
 mod forwarding;
 mod incoming;
 mod infer;
+mod kinds;
 mod leader;
 mod limits;
 mod majority;

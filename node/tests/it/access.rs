@@ -66,6 +66,7 @@ const MATRIX: &[(&str, &str, Access)] = &[
     ("get", "/v1/lineage/{key}", WholeScope(Viewer)),
     ("get", "/v1/lineage", WholeScope(Operator)),
     ("post", "/v1/validations", WholeScope(Releaser)),
+    ("get", "/v1/kinds", role(Viewer)),
     ("get", "/v1/objects/{kind}", role(Viewer)),
     ("get", "/v1/objects/{kind}/{name}", role(Viewer)),
     ("post", "/v1/models", role(Editor)),

@@ -26,6 +26,28 @@ fn publish(node: &Node, id: &str, changes: &Json) -> Json {
 }
 
 #[test]
+fn an_editor_can_begin_an_object_from_the_list_of_kinds() {
+    let node = Node::start(&[]);
+    let list = node.get("/v1/kinds").json();
+    let kinds = list["kinds"].as_array().unwrap();
+    assert_eq!(kinds.len(), verdict_config::ObjectKind::ALL.len());
+    let find = |name: &str| kinds.iter().find(|kind| kind["kind"] == name).unwrap();
+    assert_eq!(find("guard")["title"], "Guards");
+    assert_eq!(find("guard")["since"], 11);
+    assert_eq!(find("guard")["alters_decisions"], false);
+    assert_eq!(find("list")["format"], "json");
+    assert_eq!(find("list")["alters_decisions"], true);
+    assert_eq!(find("hold")["can_be_restored"], false);
+
+    assert_eq!(find("flow")["format"], "yaml");
+    let text = find("flow")["first_text"].as_str().unwrap().replace("$NAME", "pay");
+    let checked = check(&node, &text, &json!(0));
+    assert_eq!(checked["faults"], json!([]));
+    publish(&node, "first", &checked["changes"]);
+    assert_eq!(node.get("/v1/files/flow/pay").json()["text"], text);
+}
+
+#[test]
 fn a_watched_folder_and_an_editor_share_comments_in_both_directions() {
     let node = Node::start(&[("flows/pay.yaml", FLOW)]);
     let path = node.folder.join("catalogue/flows/pay.yaml");

@@ -75,6 +75,7 @@ pub(super) fn table() -> RouteTable {
         .add(&api::GET_LINEAGE, learning::get_lineage)
         .add(&api::UNIT_LINEAGE, learning::unit_lineage)
         .add(&api::VALIDATE_MODEL, learning::post_validation)
+        .add(&api::LIST_KINDS, super::kinds::list)
         .add(&api::LIST_OBJECTS, objects::list)
         .add(&api::GET_OBJECT, objects::get)
         .add(&api::LIST_FILES, super::files::list)
