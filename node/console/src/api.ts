@@ -1,5 +1,6 @@
 // Calls of the node's public API. Addresses are relative, so the console works below a path prefix.
 import { signal } from "@preact/signals";
+import type { BodyAndParameters, Method, OnlyParameters, Path, Result } from "./routes";
 import type { components } from "./schema";
 
 export type Api = components["schemas"];
@@ -59,17 +60,23 @@ export function parse(text: string): unknown {
   });
 }
 
-/** Encodes the values in a path, so that a name stays one segment. */
-export function path(parts: TemplateStringsArray, ...values: (string | number)[]): string {
-  return String.raw({ raw: parts }, ...values.map(encodeURIComponent));
-}
-
 export function withQuery(address: string, query: Query): string {
   const pairs = Object.entries(query).filter(([, value]) => value != null && value !== "");
   const text = pairs
     .map(([name, value]) => `${encodeURIComponent(name)}=${encodeURIComponent(String(value))}`)
     .join("&");
   return text ? `${address}?${text}` : address;
+}
+
+/** Returns the relative address of a call. Each value in the path stays one segment, and the others form the query. */
+function addressOf(path: string, parameters: object = {}): string {
+  const query: Query = { ...parameters };
+  const take = (_: string, name: string): string => {
+    const segment = encodeURIComponent(String(query[name]));
+    delete query[name];
+    return segment;
+  };
+  return withQuery(path.slice(1).replace(/{(\w+)}/g, take), query);
 }
 
 export async function send(method: string, address: string, body?: string | Blob): Promise<Response> {
@@ -90,10 +97,11 @@ export async function send(method: string, address: string, body?: string | Blob
   return response;
 }
 
-export async function call<T>(method: string, address: string, body?: unknown): Promise<T> {
+/** Calls a route without a check of its types. Pages use `get`, `post` and `remove`. */
+export async function call<T>(method: Method, path: string, parameters?: object, body?: unknown): Promise<T> {
   const response = await send(
-    method,
-    address,
+    method.toUpperCase(),
+    addressOf(path, parameters),
     body instanceof Blob || body === undefined ? body : JSON.stringify(body),
   );
   const value = await response
@@ -106,8 +114,27 @@ export async function call<T>(method: string, address: string, body?: unknown): 
   return value as T;
 }
 
-export const get = <T>(address: string, query: Query = {}): Promise<T> => call<T>("GET", withQuery(address, query));
-export const post = <T>(address: string, body: unknown): Promise<T> => call<T>("POST", address, body);
+export function get<P extends Path<"get">>(
+  path: P,
+  ...[parameters]: OnlyParameters<"get", P>
+): Promise<Result<"get", P>> {
+  return call("get", path, parameters);
+}
+
+export function post<P extends Path<"post">>(
+  path: P,
+  ...[body, parameters]: BodyAndParameters<P>
+): Promise<Result<"post", P>> {
+  return call("post", path, parameters, body ?? {});
+}
+
+export function remove<P extends Path<"delete">>(
+  path: P,
+  ...[parameters]: OnlyParameters<"delete", P>
+): Promise<Result<"delete", P>> {
+  return call("delete", path, parameters);
+}
+
 export const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 export const newId = (): string => `console-${crypto.getRandomValues(new Uint32Array(4)).join("-")}`;
 
@@ -119,13 +146,13 @@ export function noteWritten(applied: number): void {
 export type Stored<T> = Omit<Api["Object"], "body"> & { body: T };
 
 export async function objects<T = null>(kind: Kind, bodies = true): Promise<Stored<T>[]> {
-  return (await get<{ objects: Stored<T>[] }>(path`v1/objects/${kind}`, { bodies })).objects;
+  return (await get("/v1/objects/{kind}", { kind, bodies })).objects as Stored<T>[];
 }
 
 export const object = <T>(kind: Kind, name: string, at?: number): Promise<Stored<T>> =>
-  get(path`v1/objects/${kind}/${name}`, { revision: at });
+  get("/v1/objects/{kind}/{name}", { kind, name, revision: at }) as Promise<Stored<T>>;
 export const file = (kind: Kind, name: string, at?: number): Promise<Api["ObjectFile"]> =>
-  get(path`v1/files/${kind}/${name}`, { revision: at });
+  get("/v1/files/{kind}/{name}", { kind, name, revision: at });
 
 /** Turns the refusal of something that does not exist into `null`. */
 export function unlessMissing(error: unknown): null {
@@ -138,7 +165,7 @@ export function watch(): () => void {
   let source: EventSource;
   let timer = 0;
   const open = (): void => {
-    source = new EventSource(new URL("v1/watch", ROOT));
+    source = new EventSource(new URL(addressOf("/v1/watch" satisfies Path<"get">), ROOT));
     source.addEventListener(
       "change",
       (event) => (revision.value = Math.max(revision.peek(), Number(event.lastEventId))),
@@ -147,7 +174,7 @@ export function watch(): () => void {
       source.close();
       timer = setTimeout(open, 2_000);
       // A stream does not say why it ended.
-      get("v1/session").catch(() => undefined);
+      get("/v1/session").catch(() => undefined);
     };
     source.onopen = () => void (connection.peek() === "away" && (connection.value = "live"));
   };

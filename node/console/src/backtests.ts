@@ -1,13 +1,13 @@
 // A backtest job, followed until it ends.
 import { useEffect, useRef, useState } from "preact/hooks";
-import { type Api, type Failure, failureOf, type Fields, get, path, pause, post } from "./api";
+import { type Api, type Failure, failureOf, get, pause, post } from "./api";
 
 type Job = Api["BacktestJob"];
 export interface Run {
   job?: Job;
   failure?: Failure;
   isRunning: boolean;
-  start: (order: Fields) => void;
+  start: (order: Api["BacktestRequest"]) => void;
   cancel: () => void;
 }
 
@@ -23,7 +23,7 @@ export function useBacktest(id?: string, onStart?: (id: string) => void): Run {
       while (turn.current === own && ["queued", "running"].includes(job.state)) {
         setState({ job, isRunning: true });
         await pause(400);
-        job = await get<Job>(path`v1/backtests/${job.id}`);
+        job = await get("/v1/backtests/{key}", { key: job.id });
       }
       if (turn.current === own)
         setState({ job, isRunning: false, failure: job.error ? failureOf(job.error) : undefined });
@@ -32,12 +32,12 @@ export function useBacktest(id?: string, onStart?: (id: string) => void): Run {
     }
   };
   useEffect(() => {
-    if (id) void follow(get(path`v1/backtests/${id}`));
+    if (id) void follow(get("/v1/backtests/{key}", { key: id }));
     return () => void turn.current++;
   }, []);
   return {
     ...state,
-    start: (order) => void follow(post("v1/backtests", order)),
-    cancel: () => void (state.job && follow(post(path`v1/backtests/${state.job.id}:cancel`, {}))),
+    start: (order) => void follow(post("/v1/backtests", order)),
+    cancel: () => void (state.job && follow(post("/v1/backtests/{key}", undefined, { key: `${state.job.id}:cancel` }))),
   };
 }

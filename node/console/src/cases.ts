@@ -1,7 +1,7 @@
 // A reviewer's way through a queue: taking the next case, and keeping its lease.
 import { signal } from "@preact/signals";
 import { useLayoutEffect, useRef } from "preact/hooks";
-import { type Api, type Failure, failureOf, newId, path, post, session } from "./api";
+import { type Api, type Failure, failureOf, newId, post, session } from "./api";
 import { go, link } from "./router";
 
 export type Case = Api["Case"];
@@ -28,7 +28,7 @@ let requestId = newId();
 /** Takes the next case and shows it. Without one, it shows the queue. */
 export async function takeNext(queue: string, before = ""): Promise<void> {
   try {
-    const next = await post<Api["NextCase"]>("v1/cases:next", { queue, request_id: requestId });
+    const next = await post("/v1/cases:next", { queue, request_id: requestId });
     requestId = newId();
     if (next.case) goWithNotice(caseLink(next.case), before);
     else goWithNotice(link(["cases", queue]), `${before} No case waits for you.`);
@@ -42,7 +42,10 @@ export async function takeNext(queue: string, before = ""): Promise<void> {
 const toMs = (duration: string): number => parseInt(duration) * (UNITS_MS[duration.replace(/^\d+/, "")] ?? 0);
 
 /** Ends the lease by a verb of the case. */
-export type Finish = (verb: "resolve" | "escalate" | "release", body?: object) => Promise<Case>;
+export interface Finish {
+  (verb: "resolve", body: Api["ResolveRequest"]): Promise<Case>;
+  (verb: "escalate" | "release"): Promise<Case>;
+}
 
 /** Extends the person's lease while they use the page. A person who walks away loses it. */
 export function useLease({ case: found, queue }: Api["CaseContext"], onLost: (failure: Failure) => void): Finish {
@@ -56,7 +59,7 @@ export function useLease({ case: found, queue }: Api["CaseContext"], onLost: (fa
     const extend = (): void => {
       if (held.isEnding || Date.now() < dueAt) return;
       dueAt = Date.now() + thirdMs;
-      held.extending = post<Case>(path`v1/cases/${found.id}:take`, {}).then(
+      held.extending = post("/v1/cases/{key}:take", {}, { key: found.id }).then(
         (taken) => void (held.id = taken.lease?.id),
         (error: unknown) => void (failureOf(error).isPassing || onLost(failureOf(error))),
       );
@@ -64,12 +67,12 @@ export function useLease({ case: found, queue }: Api["CaseContext"], onLost: (fa
     for (const name of ACTIVITY) addEventListener(name, extend, { passive: true });
     return () => ACTIVITY.forEach((name) => removeEventListener(name, extend));
   }, [found]);
-  return async (verb, body) => {
+  return async (verb: "resolve" | "escalate" | "release", body?: Api["ResolveRequest"]) => {
     // An extension that arrives after the verb would take the case again.
     held.isEnding = true;
     await held.extending;
     try {
-      return await post<Case>(path`v1/cases/${found.id}:${verb}`, { ...body, lease: held.id });
+      return await post(`/v1/cases/{key}:${verb}`, { ...body, lease: held.id }, { key: found.id });
     } catch (error) {
       held.isEnding = false;
       throw error;

@@ -1,7 +1,8 @@
 // Counts of the cluster's decisions.
-import { type Api, get, type Query, session } from "./api";
+import { type Api, get, session } from "./api";
 import { type Period, PERIODS, since, sum } from "./format";
 import { type Loaded, useLoad } from "./load";
+import type { Parameters } from "./routes";
 
 /** Returns how often a page asks again. A long period costs the nodes more, and changes less. */
 export function refreshMs(period: Period): number {
@@ -9,9 +10,12 @@ export function refreshMs(period: Period): number {
   return isFilling ? 2_000 : PERIODS[period].interval === "1d" ? 15_000 : 5_000;
 }
 
-export function useCounts(filters: Query, period: Period): Loaded<Api["DecisionCounts"]> {
+export function useCounts(
+  filters: Parameters<"get", "/v1/decision-counts">,
+  period: Period,
+): Loaded<Api["DecisionCounts"]> {
   const load = (): Promise<Api["DecisionCounts"]> =>
-    get("v1/decision-counts", {
+    get("/v1/decision-counts", {
       ...filters,
       scope: "cluster",
       since: since(period),

@@ -89,13 +89,13 @@ export async function editText(kind: Kind, name: string, change: (text: string) 
 }
 
 export function check(edits: Edit[]): Promise<Api["DraftCheck"]> {
-  const describe = ({ kind, name, revision, after }: Edit): Fields => ({
+  const describe = ({ kind, name, revision, after }: Edit): Api["DraftObject"] => ({
     kind,
     name,
     revision,
-    [typeof after === "string" ? "text" : "body"]: after,
+    ...(typeof after === "string" ? { text: after } : { body: after }),
   });
-  return post("v1/checks", { objects: edits.map(describe) });
+  return post("/v1/checks", { objects: edits.map(describe) });
 }
 
 /** Checks the draft while a person types. An object that is only shown gets its findings too. */

@@ -2,7 +2,7 @@
 import "./style.css";
 import { render, type VNode } from "preact";
 import { useEffect, useErrorBoundary, useState } from "preact/hooks";
-import { type Api, call, connection, type Failure, failureOf, get, mayDraft, ROOT, session, watch } from "./api";
+import { connection, type Failure, failureOf, get, mayDraft, remove, ROOT, session, watch } from "./api";
 import { draft, isKept } from "./draft";
 import { useLoad } from "./load";
 import { ApiPage } from "./pages/api";
@@ -64,7 +64,7 @@ function switchTheme(): void {
 
 function SignIn({ failure }: { failure?: Failure }): VNode {
   const [key, setKey] = useState("");
-  const offer = useLoad(() => get<Api["SignOnOffer"]>("sign-on"), [], { isFixed: true });
+  const offer = useLoad(() => get("/sign-on"), [], { isFixed: true });
   const isOffered = offer.value?.offered;
   return (
     <main class="door">
@@ -95,11 +95,11 @@ function SignIn({ failure }: { failure?: Failure }): VNode {
 function Banners(): VNode {
   const generated = session.value?.generated_percent;
   const isFilling = generated != null && generated < 100;
-  useLoad(async () => (session.value = await get<Api["Session"]>("v1/session")), [], {
+  useLoad(async () => (session.value = await get("/v1/session")), [], {
     everyMs: isFilling ? 1_500 : 10_000,
     isFixed: true,
   });
-  const status = useLoad(() => get<Api["NodeStatus"]>("v1/status"), [], { isFixed: true }).value?.cluster;
+  const status = useLoad(() => get("/v1/status"), [], { isFixed: true }).value?.cluster;
   const others = status?.peers.map(({ member }) => member).filter((member) => member.node_id !== status.node_id) ?? [];
   return (
     <>
@@ -164,7 +164,7 @@ function Frame(): VNode {
   useEffect(() => scrollTo(0, 0), [view]);
   const [failure, setFailure] = useState<Failure>();
   const signOut = (): void =>
-    void call("DELETE", "v1/session").then(
+    void remove("/v1/session").then(
       () => (session.value = null),
       (error: unknown) => setFailure(failureOf(error)),
     );
@@ -210,7 +210,7 @@ function App(): VNode | null {
   const [failure, setFailure] = useState<Failure>();
   useEffect(() => {
     if (token) history.replaceState(null, "", "#/");
-    const resume = async (): Promise<unknown> => (session.value = await get<Api["Session"]>("v1/session"));
+    const resume = async (): Promise<unknown> => (session.value = await get("/v1/session"));
     const proving = token ? signIn({ token }) : isBackFromProvider() ? finishSignOn() : undefined;
     // A link that was used before still opens in the browser that used it.
     const entering = proving?.catch((error: unknown) => resume().catch(() => Promise.reject(error))) ?? resume();

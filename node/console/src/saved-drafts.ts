@@ -1,5 +1,5 @@
 // Saved drafts: named change sets in the cluster, which other people can read and approve.
-import { type Api, call, type Fields, type Kind, noteWritten, path } from "./api";
+import { type Api, type Fields, type Kind, noteWritten, post } from "./api";
 import { AS_VALUES, asText, type Content, type Edit, readOriginal, setDraft } from "./draft";
 import { go, link } from "./router";
 
@@ -28,15 +28,15 @@ export const toChange = (kind: Kind, name: string, expected_revision: number, bo
 export const changesOf = (differences: Api["ObjectDifference"][]): Change[] =>
   differences.map(({ kind, name, before, after }) => toChange(kind, name, before?.revision ?? 0, after?.body));
 
-export async function changeDraft(method: string, name: string, part: string, body?: Fields): Promise<Saved> {
-  const saved = await call<Saved>(method, path`v1/drafts/${name}` + part, body);
+/** Takes the response to a change of a draft, so that later calls see that change. */
+export function noteSaved(saved: Api["DraftView"]): Saved {
   noteWritten(saved.revision);
-  return saved;
+  return saved as Saved;
 }
 
 /** Saves a draft, and shows its page. */
 export async function saveDraft(name: string, why: string, changes: Change[]): Promise<void> {
-  await changeDraft("POST", name, "", { why, changes });
+  await post("/v1/drafts/{key}", { why, changes }, { key: name }).then(noteSaved);
   go(link(["drafts", name]));
 }
 

@@ -1,5 +1,5 @@
 // The ways to a session: a key, a one-time token, or a sign-on at the identity provider.
-import { type Api, noteWritten, post, ROOT, session } from "./api";
+import { noteWritten, post, ROOT, session } from "./api";
 
 /** The node serves the console at `ui` too, but the provider needs to know only this address. */
 const RETURN_ADDRESS = new URL("ui/", ROOT).href;
@@ -12,11 +12,11 @@ interface Begun {
 }
 
 export async function signIn(proof: { key: string } | { token: string }): Promise<void> {
-  session.value = await post<Api["Session"]>("sign-in", { ...proof, path: ROOT.pathname });
+  session.value = await post("/sign-in", { ...proof, path: ROOT.pathname });
 }
 
 export async function beginSignOn(): Promise<void> {
-  const { url, state, verifier } = await post<Api["SignOnBegun"]>("sign-on", { redirect_uri: RETURN_ADDRESS });
+  const { url, state, verifier } = await post("/sign-on", { redirect_uri: RETURN_ADDRESS });
   sessionStorage.setItem(PLACE, JSON.stringify({ state, verifier, fragment: location.hash } satisfies Begun));
   location.assign(url);
 }
@@ -36,7 +36,7 @@ export async function finishSignOn(): Promise<void> {
     throw new Error(
       `The provider refuses the sign-on: ${query.get("error_description") ?? query.get("error") ?? "it sent no code"}`,
     );
-  const { key, revision } = await post<Api["SignedOn"]>("sign-on/finish", {
+  const { key, revision } = await post("/sign-on/finish", {
     redirect_uri: RETURN_ADDRESS,
     verifier: begun.verifier,
     code,

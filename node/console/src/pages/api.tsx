@@ -166,7 +166,7 @@ function Detail({ document, route }: { document: Document; route: Route }): VNod
 }
 
 export function ApiPage(): VNode {
-  const loaded = useLoad(() => get<Document>("openapi.json"), [], { isFixed: true });
+  const loaded = useLoad(() => get("/openapi.json") as Promise<unknown> as Promise<Document>, [], { isFixed: true });
   const [filter, setFilter] = useState("");
   return (
     <>

@@ -1,14 +1,14 @@
 // The backtest of a draft on the cluster's records, with a slider for the threshold.
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { type Api, type Failure, failureOf, mayDraft, type Stored } from "../api";
+import { type Api, type Failure, failureOf, mayDraft, post, type Stored } from "../api";
 import { useBacktest } from "../backtests";
 import { editText } from "../draft";
 import { loadEditor } from "../editor/load";
 import { command, count, percent, periodOf, short, signed, since } from "../format";
 import type { Flow } from "../objects";
 import { go, here, link, route } from "../router";
-import { changeDraft } from "../saved-drafts";
+import { noteSaved } from "../saved-drafts";
 import { Badge, Card, Failed, Input, Note, Notes, PeriodSelect, Rows, Select, Stats, Time } from "../ui/basics";
 import { Lines } from "../ui/charts";
 import { LabelBadge } from "./decisions";
@@ -190,9 +190,9 @@ export function Backtest({
   useEffect(() => {
     setUnstored(undefined);
     if (!saved || !job?.report || !tested || !mayDraft()) return;
-    changeDraft("POST", saved.name, "/backtest", { id: job.id }).catch((error: unknown) =>
-      setUnstored(failureOf(error)),
-    );
+    post("/v1/drafts/{key}/backtest", { id: job.id }, { key: saved.name })
+      .then(noteSaved)
+      .catch((error: unknown) => setUnstored(failureOf(error)));
   }, [job?.report]);
   const source = saved ? ["drafts", "backtest", saved.name] : ["backtest", "--catalogue", "DIR"];
   return (

@@ -1,7 +1,7 @@
 // What a reviewer does with a case. Each verb has a key, and Enter confirms those that are final.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, type Failure, failureOf, newId, path, post } from "../api";
+import { type Api, type Failure, failureOf, newId, post } from "../api";
 import { type Case, goWithNotice, hasMoved, isMine, takeNext, useLease } from "../cases";
 import { plural, words } from "../format";
 import { link } from "../router";
@@ -80,7 +80,7 @@ export function CaseVerbs({ context, reload }: { context: Context; reload: (fail
       fail,
     );
   const take = (): void =>
-    void post(path`v1/cases/${found.id}:take`, { request_id: newId() }).then(() => reload(), fail);
+    void post("/v1/cases/{key}:take", { request_id: newId() }, { key: found.id }).then(() => reload(), fail);
   if (!isMine(found)) {
     return (
       <div class="row verbs">

@@ -1,7 +1,7 @@
 // One case, with all that its reviewer needs on one page.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, type Failure, get, object, path, post, session } from "../api";
+import { type Api, type Failure, get, object, post, session } from "../api";
 import type { Case } from "../cases";
 import { count, NONE, show, words } from "../format";
 import { useLoad } from "../load";
@@ -123,7 +123,8 @@ function Evidence({
   context: Api["CaseContext"];
   reload: () => void;
 }): VNode {
-  const addNote = (text: string): Promise<void> => post(path`v1/cases/${found.id}/notes`, { text }).then(reload);
+  const addNote = (text: string): Promise<void> =>
+    post("/v1/cases/{key}/notes", { text }, { key: found.id }).then(reload);
   const past = (
     <>
       {history && <History found={found} unit={history} />}
@@ -147,7 +148,7 @@ function Evidence({
 function Review({ id }: { id: string }): VNode {
   const [last, setLast] = useState<{ failure?: Failure }>({});
   // The audit records every read of a context, so no timer repeats it.
-  const loaded = useLoad(() => get<Api["CaseContext"]>(path`v1/cases/${id}/context`), [id, last], {
+  const loaded = useLoad(() => get("/v1/cases/{key}/context", { key: id }), [id, last], {
     isFixed: true,
     keeps: true,
   });
@@ -171,7 +172,7 @@ function Review({ id }: { id: string }): VNode {
 }
 
 function Outline({ id }: { id: string }): VNode {
-  const loaded = useLoad(() => get<Case>(path`v1/cases/${id}`), [id], { everyMs: 5_000 });
+  const loaded = useLoad(() => get("/v1/cases/{key}", { key: id }), [id], { everyMs: 5_000 });
   return (
     <>
       <Title id={id} found={loaded.value} />

@@ -31,11 +31,7 @@ function merge(edit: Edit, theirs: Edit["before"]): Edit["after"] | null {
 function Conflict({ edit }: { edit: Edit }): VNode {
   const { kind, name } = edit;
   const loaded = useLoad(
-    () =>
-      Promise.all([
-        readOriginal(kind, name),
-        get<Api["HistoryPage"]>("v1/history", { kind, name, limit: 5, bodies: false }),
-      ]),
+    () => Promise.all([readOriginal(kind, name), get("/v1/history", { kind, name, limit: 5, bodies: false })]),
     [kind, name],
   );
   return (
@@ -142,7 +138,7 @@ export function ChangePage(): VNode {
             <Action
               title="Publish now"
               disabled={!changes.length}
-              route="v1/changes"
+              route="/v1/changes"
               body={{ changes }}
               words={["apply", "DIR"]}
               isShown

@@ -13,7 +13,7 @@ interface Key {
 }
 
 export function Alerts(): VNode {
-  const loaded = useLoad(() => get<Api["AlertList"]>("v1/alerts"), [], { everyMs: 15_000, isFixed: true });
+  const loaded = useLoad(() => get("/v1/alerts"), [], { everyMs: 15_000, isFixed: true });
   return (
     <Card title="Alerts">
       <Data of={loaded}>
@@ -50,7 +50,7 @@ const flatten = (actor: Api["Actor"], above = ""): Api["Actor"][] =>
   ]);
 
 function Members(): VNode {
-  const loaded = useLoad(() => get<Api["MembersResponse"]>("v1/admin/members"), [], { everyMs: 5_000 });
+  const loaded = useLoad(() => get("/v1/admin/members"), [], { everyMs: 5_000 });
   return (
     <Card title="Members">
       <Data of={loaded}>
@@ -85,7 +85,7 @@ function Members(): VNode {
 }
 
 export function ClusterPage(): VNode {
-  const status = useLoad(() => get<Api["NodeStatus"]>("v1/status"), [], { everyMs: 5_000 });
+  const status = useLoad(() => get("/v1/status"), [], { everyMs: 5_000 });
   const keys = useLoad(() => objects<Key>("key"), []);
   return (
     <>

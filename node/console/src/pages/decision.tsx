@@ -1,7 +1,7 @@
 // One decision: its way through the flow, and what became of it.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, get, mayDraft, path } from "../api";
+import { type Api, get, mayDraft } from "../api";
 import { useBacktest } from "../backtests";
 import { command, latency, NONE, plural, show, signed, sum, words } from "../format";
 import { useLoad } from "../load";
@@ -284,7 +284,7 @@ export function Explanation({ found, left, right }: { found: Explained; left?: C
 }
 
 export function DecisionPage({ name }: { name: string }): VNode {
-  const loaded = useLoad(() => get<Explained>(path`v1/decisions/${name}`), [name], { everyMs: 30_000, isFixed: true });
+  const loaded = useLoad(() => get("/v1/decisions/{key}", { key: name }), [name], { everyMs: 30_000, isFixed: true });
   const found = loaded.value;
   return (
     <>

@@ -1,17 +1,19 @@
 // The search for decisions, with a time series and the most frequent values.
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { type Api, get, may, type Query } from "../api";
+import { type Api, get, may } from "../api";
 import { refreshMs, useCounts } from "../counts";
 import { command, count, NONE, periodOf, plural, short, show, since } from "../format";
 import { useLoad } from "../load";
 import { flows, moneyField } from "../objects";
 import { go, here, link, route } from "../router";
+import type { Parameters } from "../routes";
 import { Opens } from "../ui/action";
 import { Badge, Card, Data, Empty, Gaps, Heading, Input, PeriodSelect, Rows, Select, Time } from "../ui/basics";
 import { OutcomeBars, OUTCOMES, Span } from "../ui/charts";
 import { type Chosen, IDS_MAX, OpenCases } from "./open-cases";
 
+type Search = Parameters<"get", "/v1/decisions">;
 type Found = Api["FoundDecision"];
 const FILTERS = [
   "flow",
@@ -35,16 +37,16 @@ export const LabelBadge = ({ label }: { label?: string | null }): VNode =>
 export const UnitLink = ({ unit }: { unit?: string | null }): VNode =>
   unit && unit !== REDACTED ? <a href={link(["units", unit])}>{unit}</a> : <>{unit ?? NONE}</>;
 
-function search(query: Query): Promise<Api["DecisionPage"]> {
-  return get("v1/decisions", { ...query, scope: "cluster", input: true });
+function search(query: Search): Promise<Api["DecisionPage"]> {
+  return get("/v1/decisions", { ...query, scope: "cluster", input: true });
 }
 
 /** Reads the pages of a search, until it ends or has too many decisions for cases. */
-async function findAll(query: Query): Promise<Chosen> {
+async function findAll(query: Search): Promise<Chosen> {
   const chosen: Chosen = { ids: [] };
   let cursor: string | null | undefined;
   do {
-    const page = await get<Api["DecisionPage"]>("v1/decisions", { ...query, scope: "cluster", limit: IDS_MAX, cursor });
+    const page = await get("/v1/decisions", { ...query, scope: "cluster", limit: IDS_MAX, cursor });
     chosen.ids.push(...page.decisions.map((it) => it.decision_id));
     if (!chosen.coverage?.missing?.length) chosen.coverage = page;
     cursor = page.next;

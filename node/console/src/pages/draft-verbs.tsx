@@ -1,11 +1,11 @@
 // What people do with a saved draft. An approval and a publication name the content that was read.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, type Fields, may, mayDraft, session } from "../api";
+import { type Api, may, mayDraft, post, remove, session } from "../api";
 import { draft as edits } from "../draft";
 import { plural } from "../format";
 import { go, link } from "../router";
-import { changeDraft, editable, editInBrowser, type Saved } from "../saved-drafts";
+import { editable, editInBrowser, noteSaved, type Saved } from "../saved-drafts";
 import { Form, Opens } from "../ui/action";
 import { type Child, Input, Note } from "../ui/basics";
 
@@ -45,12 +45,13 @@ function Verb({
 function Publishing({ saved: { name, state, draft }, content }: Props): VNode {
   const [time, setTime] = useState("");
   const [emergency, setEmergency] = useState("");
-  const publish = (order?: Fields): Promise<unknown> => changeDraft("POST", name, "/publish", { content, ...order });
+  const publish = (order?: Partial<Api["PublishDraft"]>): Promise<unknown> =>
+    post("/v1/drafts/{key}/publish", { content, ...order }, { key: name }).then(noteSaved);
   const isReady = state === "ready" || state === "scheduled";
   return (
     <>
       {draft.schedule && (
-        <Verb title="Cancel the time" run={() => changeDraft("DELETE", name, "/publish")}>
+        <Verb title="Cancel the time" run={() => remove("/v1/drafts/{key}/publish", { key: name }).then(noteSaved)}>
           <p>The draft keeps its approvals, and waits until somebody publishes it.</p>
         </Verb>
       )}
@@ -67,7 +68,7 @@ function Publishing({ saved: { name, state, draft }, content }: Props): VNode {
           title="Approve"
           look={isReady ? undefined : "primary"}
           disabled={!content}
-          run={() => changeDraft("POST", name, "/approve", { content })}
+          run={() => post("/v1/drafts/{key}/approve", { content }, { key: name }).then(noteSaved)}
         >
           <p>
             You approve the content <code>{content?.slice(0, 12)}</code>, which this page shows. The approval ends if
@@ -102,14 +103,21 @@ export function DraftVerbs(props: Props): VNode | null {
   const { name, state, draft } = saved;
   if (state === "published" || !mayDraft()) return null;
   const saveAgain = async (): Promise<void> =>
-    onSaved((await changeDraft("POST", name, "", { why: draft.why, changes: rebased })).draft.content);
+    onSaved(
+      (await post("/v1/drafts/{key}", { why: draft.why, changes: rebased }, { key: name }).then(noteSaved)).draft
+        .content,
+    );
   return (
     <>
       {(may("editor") || draft.authors.includes(session.value?.name ?? "")) && (
         <Verb
           title="Discard"
           look="danger"
-          run={() => changeDraft("DELETE", name, "").then(() => go(link(["drafts"])))}
+          run={() =>
+            remove("/v1/drafts/{key}", { key: name })
+              .then(noteSaved)
+              .then(() => go(link(["drafts"])))
+          }
         >
           <p>This deletes the draft with its comments and approvals, for everybody.</p>
         </Verb>

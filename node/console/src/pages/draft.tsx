@@ -1,13 +1,13 @@
 // One saved draft: its difference, the evidence for it, and what people have said.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, get, mayDraft, object, path, unlessMissing } from "../api";
+import { type Api, get, mayDraft, object, post, unlessMissing } from "../api";
 import { asText } from "../draft";
 import { count, moment, plural, words } from "../format";
 import { useLoad } from "../load";
 import { flows } from "../objects";
 import { link, route } from "../router";
-import { changeDraft, type Saved, toChange } from "../saved-drafts";
+import { noteSaved, type Saved, toChange } from "../saved-drafts";
 import { Badge, Card, Data, Facts, Heading, Note, Time } from "../ui/basics";
 import { Comments } from "../ui/comments";
 import { Diff } from "../ui/diff";
@@ -161,7 +161,8 @@ function Shown({ saved }: { saved: Saved }): VNode {
   const all = useLoad(flows, []).value ?? [];
   const named = draft.changes.map(({ body }) => (body as { flow?: string } | null)?.flow).find(Boolean);
   const flow = all.find((it) => it.name === (route.value.query.flow ?? named)) ?? all[0];
-  const comment = (text: string): Promise<unknown> => changeDraft("POST", name, "/comments", { text });
+  const comment = (text: string): Promise<unknown> =>
+    post("/v1/drafts/{key}/comments", { text }, { key: name }).then(noteSaved);
   return (
     <>
       <Heading
@@ -211,7 +212,7 @@ function Shown({ saved }: { saved: Saved }): VNode {
 }
 
 export function DraftPage({ name }: { name: string }): VNode {
-  const loaded = useLoad(() => get<Saved>(path`v1/drafts/${name}`), [name]);
+  const loaded = useLoad(() => get("/v1/drafts/{key}", { key: name }) as Promise<Saved>, [name]);
   return (
     <>
       {!loaded.value && <Heading title={name} about="Draft" />}

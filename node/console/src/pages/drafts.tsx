@@ -49,7 +49,7 @@ function DraftRows({ title, drafts, empty }: { title: string; drafts: Saved[]; e
 }
 
 export function DraftsPage(): VNode {
-  const all = useLoad(() => get<{ drafts: Saved[] }>("v1/drafts"), []);
+  const all = useLoad(() => get("/v1/drafts") as Promise<{ drafts: Saved[] }>, []);
   return (
     <>
       <Heading title="Drafts" about="A saved draft is a change that waits for a second person, or for its time.">

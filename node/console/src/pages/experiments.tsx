@@ -1,6 +1,6 @@
 // Experiments: the advice, each metric on one axis, and the verbs of their life cycle.
 import type { VNode } from "preact";
-import { type Api, get, may, object, objects, path } from "../api";
+import { type Api, get, may, object, objects } from "../api";
 import { count, moment, NONE, percent, precise, words } from "../format";
 import { useLoad } from "../load";
 import { link } from "../router";
@@ -115,7 +115,7 @@ function Metrics({ result }: { result: Api["ExperimentResult"] }): VNode {
 }
 
 function Result({ name }: { name: string }): VNode {
-  const loaded = useLoad(() => get<Api["ExperimentResult"]>(path`v1/experiments/${name}/results`), [name], {
+  const loaded = useLoad(() => get("/v1/experiments/{key}/results", { key: name }), [name], {
     everyMs: 10_000,
   });
   return (
@@ -201,7 +201,8 @@ export function ExperimentPage({ name }: { name: string }): VNode {
               <Action
                 key={verb}
                 title={verb.replace(/^./, (first) => first.toUpperCase())}
-                route={path`v1/experiments/${name}:${verb}`}
+                route="/v1/experiments/{key}"
+                parameters={{ key: `${name}:${verb}` }}
                 words={["admin", "experiment", verb, name]}
               />
             ))}
@@ -209,7 +210,8 @@ export function ExperimentPage({ name }: { name: string }): VNode {
               <Action
                 key={arm}
                 title={`Ship ${arm}`}
-                route={path`v1/experiments/${name}:ship`}
+                route="/v1/experiments/{key}"
+                parameters={{ key: `${name}:ship` }}
                 body={{ arm }}
                 words={["admin", "experiment", "ship", name, "--arm", arm]}
               />

@@ -191,12 +191,16 @@ function Editing({ original }: { original: Original }): VNode {
   const flag = (edit?.after ?? (original.revision ? original.before : NEW_FLAG)) as Flag;
   const checked = useCheck(original);
   const [context, setContext] = useState<unknown>({ targetingKey: "user-1" });
-  const changes = edit || !original.revision ? [{ kind, name, op: "put", body: flag }] : [];
+  const changes: Api["ObjectChange"][] = edit || !original.revision ? [{ kind, name, op: "put", body: flag }] : [];
   type Evaluated = Partial<Api["FlagEvaluation"] & Api["EvaluationFailure"]>;
-  const trial = useLoad(() => post<Evaluated>("v1/trials/flag", { flag: name, context, changes }), [context, edit], {
-    delayMs: 200,
-    keeps: true,
-  });
+  const trial = useLoad<Evaluated>(
+    () => post("/v1/trials/flag", { flag: name, context: context as Fields, changes }),
+    [context, edit],
+    {
+      delayMs: 200,
+      keeps: true,
+    },
+  );
   return (
     <div class="aside">
       <Settings flag={flag} onEdit={mayDraft() ? (after) => setEdit(edit ?? original, { ...after }) : undefined} />
@@ -228,20 +232,20 @@ function Kill({ original: { kind, name, revision, before } }: { original: Origin
   const [variant, setVariant] = useState(
     variants.find((it) => flag.variants[it] === false) ?? flag.defaultVariant ?? variants[0] ?? "",
   );
-  const body = {
+  const body: { changes: Api["ObjectChange"][] } = {
     changes: [
       { kind, name, op: "put", expected_revision: revision, body: { ...flag, off: flag.off ? undefined : variant } },
     ],
   };
   if (flag.off)
     return (
-      <Action title="Lift the kill" route="v1/changes" body={body} words={["admin", "flag", "kill", name, "--undo"]} />
+      <Action title="Lift the kill" route="/v1/changes" body={body} words={["admin", "flag", "kill", name, "--undo"]} />
     );
   return (
     <Action
       title="Kill"
       look="danger"
-      route="v1/changes"
+      route="/v1/changes"
       body={body}
       words={["admin", "flag", "kill", name, "--variant", variant]}
     >

@@ -1,7 +1,7 @@
 // The history: who changed what and why, and the way back.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, file, get, may, object } from "../api";
+import { type Api, file, get, type Kind, may, object } from "../api";
 import { asText } from "../draft";
 import { plural, words } from "../format";
 import { useLoad } from "../load";
@@ -83,7 +83,7 @@ function Revision({ head, entries, isChosen }: { head: Entry; entries: Entry[]; 
   const undo = canUndo && (
     <Action
       title="Roll back"
-      route="v1/rollback"
+      route="/v1/rollback"
       body={{ to_revision: head.revision - 1, objects }}
       words={["admin", "rollback", "--to", head.revision - 1, ...named]}
       onDone={(revision) => go(link(["history"], { revision }))}
@@ -131,7 +131,7 @@ function Revision({ head, entries, isChosen }: { head: Entry; entries: Entry[]; 
 /** Reads pages until one has a wanted revision, and completes the last revision of the result. */
 async function readHistory({ kind, name, cursor, revision }: Record<string, string>): Promise<Api["HistoryPage"]> {
   const read = (cursor?: string | null): Promise<Api["HistoryPage"]> =>
-    get("v1/history", { kind, name, cursor, limit: revision ? 1_000 : 200, bodies: false });
+    get("/v1/history", { kind: kind as Kind | undefined, name, cursor, limit: revision ? 1_000 : 200, bodies: false });
   let page = await read(cursor);
   for (
     let pages = 0;

@@ -1,7 +1,7 @@
 // Models: their versions, cards, lineage, performance and drift, and the learning jobs.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, get, may, object, objects, path, post } from "../api";
+import { type Api, get, may, object, objects, post } from "../api";
 import { bytes, count, latency, moment, NONE, percent, precise, sum, words } from "../format";
 import { useLoad } from "../load";
 import { link } from "../router";
@@ -10,7 +10,6 @@ import { Action, ChangeForm, Opens } from "../ui/action";
 import { Badge, Card, Data, Facts, FilePicker, Gaps, Heading, Input, Notes, Rows, Stats, Time } from "../ui/basics";
 import { Lines, Span } from "../ui/charts";
 
-type Model = Api["ModelObject"];
 const JOB_VERBS: Record<string, string[]> = {
   queued: ["cancel"],
   running: ["cancel"],
@@ -21,7 +20,7 @@ const JOB_VERBS: Record<string, string[]> = {
 function Upload({ close }: { close: () => void }): VNode {
   const [files, setFiles] = useState<File[]>([]);
   const [name, setName] = useState("");
-  const staged = useLoad(async () => (files.length ? post<Model>("v1/models", tar(files)) : null), [files], {
+  const staged = useLoad(async () => (files.length ? post("/v1/models", tar(files)) : null), [files], {
     isFixed: true,
   });
   return (
@@ -39,7 +38,7 @@ function Upload({ close }: { close: () => void }): VNode {
           return (
             <ChangeForm
               verb="Add the model"
-              route="v1/changes"
+              route="/v1/changes"
               body={{ changes: [{ kind: "model", name: chosen, op: "put", expected_revision: 0, body }] }}
               words={["model", "push", "DIR", "--name", chosen]}
               isShown
@@ -56,13 +55,14 @@ function Upload({ close }: { close: () => void }): VNode {
 }
 
 function Jobs({ model }: { model?: string }): VNode {
-  const list = useLoad(() => get<Api["JobList"]>("v1/learning/jobs"), []);
+  const list = useLoad(() => get("/v1/learning/jobs"), []);
   const verbs = (job: Api["JobSummary"]): VNode[] =>
     (JOB_VERBS[job.phase] ?? []).map((verb) => (
       <Action
         key={verb}
         title={`${verb} ${job.id}`}
-        route={path`v1/learning/jobs/${job.id}:${verb}`}
+        route="/v1/learning/jobs/{key}"
+        parameters={{ key: `${job.id}:${verb}` }}
         words={["admin", "learning", verb, job.id]}
       />
     ));
@@ -72,7 +72,7 @@ function Jobs({ model }: { model?: string }): VNode {
       <Action
         key={it.model}
         title={`Retrain ${it.model}`}
-        route="v1/learning/jobs"
+        route="/v1/learning/jobs"
         body={{ model: it.model }}
         words={["admin", "learning", "start", it.model]}
       />
@@ -154,11 +154,10 @@ export function ModelsPage(): VNode {
 }
 
 function Monitoring({ name }: { name: string }): VNode {
-  const loaded = useLoad(
-    () => get<Api["ModelMonitoring"]>(path`v1/models/${name}/monitoring`, { last: "48h" }),
-    [name],
-    { everyMs: 30_000, isFixed: true },
-  );
+  const loaded = useLoad(() => get("/v1/models/{name}/monitoring", { name, last: "48h" }), [name], {
+    everyMs: 30_000,
+    isFixed: true,
+  });
   return (
     <Data of={loaded}>
       {(found) => {
@@ -218,7 +217,7 @@ function Monitoring({ name }: { name: string }): VNode {
 
 export function ModelPage({ name }: { name: string }): VNode {
   const model = useLoad(() => object<Model>("model", name), [name]);
-  const lineage = useLoad(() => get<Api["LineageReport"]>(path`v1/lineage/${name}`), [name]);
+  const lineage = useLoad(() => get("/v1/lineage/{key}", { key: name }), [name]);
   return (
     <>
       <Heading title={name} about="Model">

@@ -1,7 +1,7 @@
 // The form that opens cases for the decisions of a search or of a recall.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, get, path, post } from "../api";
+import { type Api, get, post } from "../api";
 import { goWithNotice } from "../cases";
 import { count, plural } from "../format";
 import { useLoad } from "../load";
@@ -25,7 +25,7 @@ export function OpenCases({
   usual?: string;
   close: () => void;
 }): VNode {
-  const loaded = useLoad(() => Promise.all([find(), get<Api["QueueList"]>("v1/queues")]), [], { isFixed: true });
+  const loaded = useLoad(() => Promise.all([find(), get("/v1/queues")]), [], { isFixed: true });
   const [picked, setPicked] = useState(usual);
   return (
     <Data of={loaded}>
@@ -46,9 +46,13 @@ export function OpenCases({
             </Note>
           );
         const open = async (): Promise<void> => {
-          const { cases, known, not_found } = await post<Api["OpenedCases"]>(path`v1/queues/${queue}/cases`, {
-            decision_ids: ids,
-          });
+          const { cases, known, not_found } = await post(
+            "/v1/queues/{key}/cases",
+            {
+              decision_ids: ids,
+            },
+            { key: queue },
+          );
           const left = [
             known.length && `${count(known.length)} with a case already`,
             not_found.length && `${count(not_found.length)} not found`,

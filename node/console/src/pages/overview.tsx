@@ -1,6 +1,6 @@
 // The overview: how one flow is doing, and what is going on in the cluster.
 import type { VNode } from "preact";
-import { type Api, get, objects, path } from "../api";
+import { get, objects } from "../api";
 import { frauds, fraudShare, useCounts } from "../counts";
 import { count, latency, percent, type Period, periodOf, plural, short } from "../format";
 import { useLoad } from "../load";
@@ -14,7 +14,7 @@ import { isLive } from "./rollouts";
 
 function Figures({ flow, period }: { flow: string; period: Period }): VNode {
   const counts = useCounts({ flow }, period);
-  const times = useLoad(() => get<Api["FlowMonitoring"]>(path`v1/flows/${flow}/monitoring`, { last: "1h" }), [flow], {
+  const times = useLoad(() => get("/v1/flows/{name}/monitoring", { name: flow, last: "1h" }), [flow], {
     everyMs: 30_000,
   }).value?.latency_us;
   return (
@@ -66,7 +66,7 @@ function Figures({ flow, period }: { flow: string; period: Period }): VNode {
 
 async function running(): Promise<[name: string, address: string, kind: string, state: string][]> {
   const [{ rollouts }, experiments] = await Promise.all([
-    get<Api["RolloutList"]>("v1/rollouts"),
+    get("/v1/rollouts"),
     objects<{ state?: string }>("experiment"),
   ]);
   return [
@@ -92,7 +92,7 @@ async function running(): Promise<[name: string, address: string, kind: string, 
 export function OverviewPage(): VNode {
   const all = useLoad(flows, []);
   const trials = useLoad(running, []);
-  const history = useLoad(() => get<Api["HistoryPage"]>("v1/history", { limit: 60, bodies: false }), []);
+  const history = useLoad(() => get("/v1/history", { limit: 60, bodies: false }), []);
   const period = periodOf(route.value.query.period);
   const flow = route.value.query.flow ?? all.value?.[0]?.name;
   return (

@@ -1,7 +1,7 @@
 // Queues: their backlogs, their cases, and the work of their reviewers.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, get, path, session } from "../api";
+import { type Api, get, session } from "../api";
 import { type Case, caseLink, isMine, notice, takeNext } from "../cases";
 import { count, duration, NONE, percent, periodOf, since, words } from "../format";
 import { useLoad } from "../load";
@@ -78,7 +78,7 @@ export function CaseRows({
 }
 
 export function QueuesPage(): VNode {
-  const all = useLoad(() => get<Api["QueueList"]>("v1/queues"), [], REFRESH);
+  const all = useLoad(() => get("/v1/queues"), [], REFRESH);
   const none = (
     <>
       No queue yet. <a href="#/rules?tab=queue">Create one</a>, and name it under "review" in a flow.
@@ -124,7 +124,7 @@ export function QueuesPage(): VNode {
 
 function Cases({ queue, isResolved }: { queue: string; isResolved: boolean }): VNode {
   const listed = useLoad(
-    () => get<Api["CaseList"]>("v1/cases", { queue, state: isResolved ? "resolved" : "open", limit: LISTED }),
+    () => get("/v1/cases", { queue, state: isResolved ? "resolved" : "open", limit: LISTED }),
     [queue, isResolved],
     REFRESH,
   );
@@ -183,11 +183,9 @@ function Reviewers({ report }: { report: Api["QueueReport"] }): VNode {
 export function QueuePage({ name }: { name: string }): VNode {
   const { tab = "" } = route.value.query;
   const period = periodOf(route.value.query.period);
-  const loaded = useLoad(
-    () => get<Api["QueueReport"]>(path`v1/queues/${name}`, { since: since(period) }),
-    [name, period],
-    { everyMs: 15_000 },
-  );
+  const loaded = useLoad(() => get("/v1/queues/{key}", { key: name, since: since(period) }), [name, period], {
+    everyMs: 15_000,
+  });
   const times = (title: string, ms?: number[] | null): [string, string, string] => [
     title,
     duration(ms?.[0]),

@@ -1,7 +1,7 @@
 // The recall of a revision: the decisions that it altered, which can become cases.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, get, path } from "../api";
+import { type Api, get } from "../api";
 import { useBacktest } from "../backtests";
 import { count, plural, short } from "../format";
 import { useLoad } from "../load";
@@ -13,7 +13,7 @@ import { type Chosen, IDS_MAX, OpenCases } from "./open-cases";
 async function readAltered(job: string): Promise<Chosen> {
   const ids: string[] = [];
   for (let offset: number | null | undefined = 0; offset != null && ids.length <= IDS_MAX;) {
-    const page: Api["BacktestRows"] = await get(path`v1/backtests/${job}/rows`, { offset });
+    const page: Api["BacktestRows"] = await get("/v1/backtests/{key}/rows", { key: job, offset });
     ids.push(...page.rows.map((row) => String(row.decision_id)));
     offset = page.next;
   }

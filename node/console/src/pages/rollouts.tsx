@@ -1,6 +1,6 @@
 // Rollouts: their steps, their evidence, and the verbs that steer them.
 import type { VNode } from "preact";
-import { type Api, get, may, path } from "../api";
+import { type Api, get, may } from "../api";
 import { count, NONE, precise, show, words } from "../format";
 import { useLoad } from "../load";
 import { link, objectLink } from "../router";
@@ -18,7 +18,7 @@ const State = (it: Summary): VNode => (
 );
 
 export function RolloutsPage(): VNode {
-  const list = useLoad(() => get<Api["RolloutList"]>("v1/rollouts"), []);
+  const list = useLoad(() => get("/v1/rollouts"), []);
   return (
     <>
       <Heading
@@ -186,7 +186,7 @@ function Report({ report }: { report: Api["RolloutReport"] }): VNode {
 }
 
 export function RolloutPage({ name }: { name: string }): VNode {
-  const loaded = useLoad(() => get<Api["RolloutReport"]>(path`v1/rollouts/${name}`), [name], { everyMs: 3_000 });
+  const loaded = useLoad(() => get("/v1/rollouts/{key}", { key: name }), [name], { everyMs: 3_000 });
   const report = loaded.value;
   return (
     <>
@@ -210,7 +210,8 @@ export function RolloutPage({ name }: { name: string }): VNode {
               key={verb}
               title={title}
               look={verb === "abort" ? "danger" : undefined}
-              route={path`v1/rollouts/${name}:${verb}`}
+              route="/v1/rollouts/{key}"
+              parameters={{ key: `${name}:${verb}` }}
               words={["admin", "rollout", verb, name]}
             >
               <p>{effect}</p>

@@ -82,7 +82,7 @@ function RolloutForm({ flow, changes, close }: FormProps): VNode {
   return (
     <ChangeForm
       verb="Start the rollout"
-      route="v1/changes"
+      route="/v1/changes"
       body={body}
       words={["admin", "rollout", "create", `${name}.yaml`]}
       isShown
@@ -156,7 +156,7 @@ function ExperimentForm({ metrics, ...props }: FormProps & { metrics: string[] }
   return (
     <ChangeForm
       verb="Create the experiment"
-      route="v1/changes"
+      route="/v1/changes"
       body={{ changes }}
       words={["apply", "DIR"]}
       isShown

@@ -1,7 +1,7 @@
 // One card or customer: its decisions, windows and outcomes, and the units that share a value with it.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type Api, get, mayDraft, path } from "../api";
+import { type Api, get, mayDraft } from "../api";
 import { command, NONE, show } from "../format";
 import { useLoad } from "../load";
 import { flows, moneyField } from "../objects";
@@ -70,13 +70,9 @@ export function SharedValues({ unit }: { unit: Api["UnitView"] }): VNode {
 export function UnitPage({ name }: { name: string }): VNode {
   const { cursor } = route.value.query;
   const options = { everyMs: 15_000, isFixed: true };
-  const view = useLoad(
-    () => get<Api["UnitView"]>(path`v1/units/${name}`, { cursor, limit: 50 }),
-    [name, cursor],
-    options,
-  );
+  const view = useLoad(() => get("/v1/units/{key}", { key: name, cursor, limit: 50 }), [name, cursor], options);
   const labelled = useLoad(
-    () => get<Api["DecisionPage"]>("v1/decisions", { unit: name, cursor, limit: 50, scope: "cluster", input: true }),
+    () => get("/v1/decisions", { unit: name, cursor, limit: 50, scope: "cluster", input: true }),
     [name, cursor],
     options,
   ).value;

@@ -39,8 +39,8 @@ export function Reported({
 
 const windowsOf = ({ found }: Props): Fields =>
   Object.fromEntries(found.windows.map(({ name, value }) => [name, (value as unknown) === REDACTED ? null : value]));
-const tryFlow = (found: Props["found"], rest: Fields): Promise<Api["FlowTrial"]> =>
-  post("v1/trials/flow", {
+const tryFlow = (found: Props["found"], rest: Partial<Api["FlowTrialRequest"]>): Promise<Api["FlowTrial"]> =>
+  post("/v1/trials/flow", {
     flow: found.flow,
     input: found.input,
     unit: found.unit,

@@ -1,10 +1,11 @@
 // Dialogs. Every change passes one that shows its effect and its command, and asks for a reason.
 import type { VNode } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { type Api, type Failure, failureOf, type Fields, get, newId, noteWritten, post } from "../api";
+import { type Api, call, type Failure, failureOf, type Fields, get, newId, noteWritten } from "../api";
 import { asText } from "../draft";
 import { command } from "../format";
 import { useLoad } from "../load";
+import type { Body, Parameters } from "../routes";
 import { changesOf, NAME_PATTERN, newName, saveDraft } from "../saved-drafts";
 import { type Child, Data, Failed, Input, Note, Notes } from "./basics";
 import { Diff } from "./diff";
@@ -106,13 +107,13 @@ export function Form({ verb, onSubmit, close, disabled, autofocus, staysOpen, ch
 
 const APPROVAL_MISSING = "VD0616";
 /** The routes whose changes a draft can hold. */
-const DRAFTED = /^v1\/(changes|rollback|experiments)/;
+const DRAFTED = /^\/v1\/(changes|rollback|experiments)/;
 
 /** The input for the name of a saved draft. It warns before a person replaces another draft. */
 export function DraftName({ value, onChange }: { value: string; onChange: (value: string) => void }): VNode {
   const field = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => field.current?.querySelector("input")?.focus(), []);
-  const known = useLoad(() => get<Api["DraftList"]>("v1/drafts"), []).value?.drafts.find(
+  const known = useLoad(() => get("/v1/drafts"), []).value?.drafts.find(
     (it) => it.name === value && it.state !== "published",
   );
   return (
@@ -125,9 +126,28 @@ export function DraftName({ value, onChange }: { value: string; onChange: (value
   );
 }
 
-export interface Change {
-  route: string;
-  body?: Fields;
+/** The routes that take a reason and a dry run. */
+type ChangePath =
+  | "/v1/changes"
+  | "/v1/rollback"
+  | "/v1/experiments/{key}"
+  | "/v1/rollouts/{key}"
+  | "/v1/learning/jobs"
+  | "/v1/learning/jobs/{key}";
+/** The fields that the form adds to a body. */
+type Filled = "request_id" | "why" | "dry_run";
+/** A prop that is absent if its value has no field, and optional if all fields are. */
+type Prop<Name extends string, T> = [keyof T] extends [never]
+  ? { [N in Name]?: never }
+  : Partial<T> extends T
+    ? { [N in Name]?: T }
+    : { [N in Name]: T };
+type Call<P extends ChangePath> = { route: P } & Prop<"parameters", Parameters<"post", P>> &
+  Prop<"body", Omit<Body<P>, Filled>>;
+
+export type Change = { [P in ChangePath]: Call<P> }[ChangePath] & ChangeOptions;
+
+interface ChangeOptions {
   /** The words after `verdict` of the command that does the same. */
   words: (string | number)[];
   /** Whether the page shows the difference already. */
@@ -141,6 +161,7 @@ export interface Change {
 
 export function ChangeForm({
   route,
+  parameters,
   body,
   words,
   isShown,
@@ -157,13 +178,14 @@ export function ChangeForm({
   const sent = JSON.stringify(body ?? {});
   // One id for all tries, so that a change whose response got lost is not applied twice.
   const id = useMemo(newId, [sent, why]);
-  const tryOut = (): Promise<Api["DryRun"]> =>
-    post(route, { ...body, request_id: newId(), why: "a dry run", dry_run: true });
-  const effect = useLoad(tryOut, [route, sent], { delayMs: 150, isFixed: true, keeps: true });
+  // The type of the props has checked the route against its body and its parameters.
+  const submit = <T,>(fields: Fields): Promise<T> => call("post", route, parameters, { ...body, ...fields });
+  const tryOut = (): Promise<Api["DryRun"]> => submit({ request_id: newId(), why: "a dry run", dry_run: true });
+  const effect = useLoad(tryOut, [route, parameters?.key, sent], { delayMs: 150, isFixed: true, keeps: true });
   const apply = async (): Promise<void> => {
     await guard?.();
     try {
-      const { revision } = await post<Api["Applied"]>(route, { ...body, request_id: id, why });
+      const { revision } = await submit<Api["Applied"]>({ request_id: id, why });
       onDone?.(revision);
       noteWritten(revision);
     } catch (error) {
@@ -174,7 +196,7 @@ export function ChangeForm({
     close();
   };
   const changes = (): Api["ObjectChange"][] =>
-    (body?.changes as Api["ObjectChange"][] | undefined) ?? changesOf(effect.value?.differences ?? []);
+    route === "/v1/changes" ? body.changes : changesOf(effect.value?.differences ?? []);
   const save = async (): Promise<void> => {
     await guard?.();
     await saveDraft(name, why, changes());
