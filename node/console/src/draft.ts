@@ -2,6 +2,7 @@
 import { effect, signal } from "@preact/signals";
 import { type Api, type Fields, file, type Kind, object, parse, post, session, unlessMissing } from "./api";
 import { pretty } from "./format";
+import { isEditedAsValue } from "./kinds";
 import { type Loaded, useLoad } from "./load";
 import type { List, Table } from "./objects";
 
@@ -18,8 +19,6 @@ export interface Edit extends Original {
   /** The saved draft from which the edit came. */
   origin?: { name: string; why: string };
 }
-
-export const AS_VALUES: Kind[] = ["list", "table", "flag", "segment"];
 
 export const draft = signal<Edit[]>([]);
 /** Whether the browser has room for the draft. */
@@ -73,7 +72,7 @@ export function setEdit(original: Original, after: Content): void {
 
 /** Reads an object from the node. One that does not exist has the revision 0. */
 export async function readOriginal(kind: Kind, name: string, at?: number): Promise<Original> {
-  if (AS_VALUES.includes(kind)) {
+  if (isEditedAsValue(kind)) {
     const found = await object<Fields>(kind, name, at).catch(unlessMissing);
     return { kind, name, revision: found?.revision ?? 0, before: found?.body ?? {} };
   }

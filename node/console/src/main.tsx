@@ -4,6 +4,7 @@ import { render, type VNode } from "preact";
 import { useEffect, useErrorBoundary, useState } from "preact/hooks";
 import { connection, type Failure, failureOf, get, mayDraft, remove, ROOT, session, watch } from "./api";
 import { draft, isKept } from "./draft";
+import { kinds, loadKinds } from "./kinds";
 import { useLoad } from "./load";
 import { ApiPage } from "./pages/api";
 import { CasePage } from "./pages/case";
@@ -26,7 +27,7 @@ import { UnitPage, UnitsPage } from "./pages/unit";
 import { go, link, route } from "./router";
 import { beginSignOn, finishSignOn, isBackFromProvider, signIn } from "./sign-in";
 import { Form } from "./ui/action";
-import { Card, Empty, Failed, Heading, Input, Note } from "./ui/basics";
+import { Card, Data, Empty, Failed, Heading, Input, Note } from "./ui/basics";
 import { Palette } from "./ui/palette";
 
 type Page = [address: string, title: string, list: () => VNode, one?: (props: { name: string }) => VNode];
@@ -158,6 +159,8 @@ function View({ page }: { page?: Page }): VNode {
 
 function Frame(): VNode {
   useEffect(watch, []);
+  // During an upgrade, a load balancer may first choose a node that lacks the route.
+  const known = useLoad(loadKinds, [], { everyMs: kinds.value.length ? undefined : 2_000, isFixed: true });
   const { parts } = route.value;
   const page = PAGES.find(([address]) => address === (parts[0] || "overview"));
   const view = parts.join("/");
@@ -199,7 +202,7 @@ function Frame(): VNode {
       </header>
       <main tabIndex={-1}>
         <Banners />
-        <View key={view} page={page} />
+        <Data of={known}>{() => <View key={view} page={page} />}</Data>
       </main>
     </div>
   );

@@ -1,6 +1,7 @@
 // Addresses of views. They are in the fragment, so no proxy logs the unit or the filter in one.
 import { signal } from "@preact/signals";
-import { type Query, withQuery } from "./api";
+import { type Kind, type Query, withQuery } from "./api";
+import { hasEditor } from "./kinds";
 
 export interface Route {
   parts: string[];
@@ -36,34 +37,18 @@ export function go(address: string): void {
   location.hash = address;
 }
 
-const PAGES: Record<string, string> = {
-  draft: "drafts",
-  flag: "flags",
+/** The kinds that have pages of their own, with the addresses of these. */
+export const OWN_PAGES: Partial<Record<Kind, string>> = {
   model: "models",
+  flag: "flags",
   experiment: "experiments",
   rollout: "rollouts",
-  rollout_state: "rollouts",
+  draft: "drafts",
 };
-const EDITED = [
-  "flow",
-  "rule_set",
-  "list",
-  "table",
-  "label",
-  "metric",
-  "segment",
-  "alias",
-  "monitor",
-  "suite",
-  "trigger",
-  "learning",
-  "queue",
-  "guard",
-];
 
 /** Returns the address at which a person sees an object. */
 export function objectLink(kind: string, name: string, query: Query = {}): string {
-  const page = PAGES[kind];
+  const page = OWN_PAGES[kind === "rollout_state" ? "rollout" : (kind as Kind)];
   if (page) return link([page, name]);
-  return EDITED.includes(kind) ? link(["rules", kind, name], query) : link(["history"], { kind, name });
+  return hasEditor(kind) ? link(["rules", kind, name], query) : link(["history"], { kind, name });
 }

@@ -1,6 +1,7 @@
 // Saved drafts: named change sets in the cluster, which other people can read and approve.
 import { type Api, type Fields, type Kind, noteWritten, post } from "./api";
-import { AS_VALUES, asText, type Content, type Edit, readOriginal, setDraft } from "./draft";
+import { asText, type Content, type Edit, readOriginal, setDraft } from "./draft";
+import { isEditedAsValue } from "./kinds";
 import { go, link } from "./router";
 
 type Change = Api["ObjectChange"];
@@ -48,7 +49,7 @@ export function editable({
   if (
     !changes.every(
       ({ kind, name, body }) =>
-        body != null && (kind === "source" || AS_VALUES.includes(kind) || hasText(`${kind}/${name}`)),
+        body != null && (kind === "source" || isEditedAsValue(kind) || hasText(`${kind}/${name}`)),
     )
   )
     return null;

@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 import { type Api, file, get, type Kind, may, object } from "../api";
 import { asText } from "../draft";
 import { plural, words } from "../format";
+import { findKind, isEditedAsText, kinds } from "../kinds";
 import { useLoad } from "../load";
 import { go, here, link, objectLink, route } from "../router";
 import { Action } from "../ui/action";
@@ -12,26 +13,12 @@ import { Diff } from "../ui/diff";
 import { Recall } from "./recall";
 
 type Entry = Api["HistoryEntry"];
-const KINDS = [
-  "rule_set",
-  "flow",
-  "list",
-  "table",
-  "flag",
-  "model",
-  "alias",
-  "experiment",
-  "rollout",
-  "rollout_state",
-  "queue",
-  "guard",
-  "draft",
-  "key",
-  "member",
-];
-const AS_TEXT = ["rule_set", "flow", "label", "metric", "alias", "queue", "guard"];
-/** The kinds whose changes can alter the outcome of a decision. */
-const DECIDING = ["rule_set", "flow", "list", "table", "flag", "model", "alias", "segment"];
+
+/** Returns whether the rollback of a revision includes a kind. It leaves access and automatic actions as they are. */
+function isRolledBack(kind: string): boolean {
+  const isSpared = kind === "key" || kind === "member" || kind === "automation";
+  return !isSpared && !!findKind(kind)?.can_be_restored;
+}
 
 export function byRevision(entries: Entry[]): { head: Entry; entries: Entry[] }[] {
   const heads = entries.filter((entry, at) => entries[at - 1]?.revision !== entry.revision);
@@ -41,7 +28,7 @@ export function byRevision(entries: Entry[]): { head: Entry; entries: Entry[] }[
 async function textsOf({ kind, name, revision, before, after }: Entry): Promise<[string, string]> {
   const read = async (exists: unknown, at: number): Promise<string> => {
     if (!exists) return "";
-    if (AS_TEXT.includes(kind)) return (await file(kind, name, at)).text;
+    if (isEditedAsText(kind)) return (await file(kind, name, at)).text;
     return asText(kind, (await object(kind, name, at)).body);
   };
   return Promise.all([read(before, revision - 1), read(after, revision)]);
@@ -72,14 +59,10 @@ function Changed({ entry, isOpen }: { entry: Entry; isOpen: boolean }): VNode {
 function Revision({ head, entries, isChosen }: { head: Entry; entries: Entry[]; isChosen: boolean }): VNode {
   const [scope, setScope] = useState("these");
   const objects =
-    scope === "these"
-      ? entries
-          .filter(({ kind }) => !/^(rollout|automation|member|key|learning_job|hold|draft)/.test(kind))
-          .map(({ kind, name }) => ({ kind, name }))
-      : [];
+    scope === "these" ? entries.filter(({ kind }) => isRolledBack(kind)).map(({ kind, name }) => ({ kind, name })) : [];
   const named = objects.flatMap(({ kind, name }) => ["--object", `${kind}/${name}`]);
   const canUndo = may("releaser") && (scope === "all" || objects.length > 0) && head.revision > 1;
-  const canRecall = may("editor") && entries.some(({ kind }) => DECIDING.includes(kind));
+  const canRecall = may("editor") && entries.some(({ kind }) => findKind(kind)?.alters_decisions);
   const undo = canUndo && (
     <Action
       title="Roll back"
@@ -161,11 +144,7 @@ export function HistoryPage(): VNode {
         <Select
           label="Kind"
           value={query.kind ?? ""}
-          options={[
-            ["", "any"],
-            ...KINDS.map((kind): [string, string] => [kind, words(kind)]),
-            ["source", "comments and layout"],
-          ]}
+          options={[["", "any"], ...kinds.value.map(({ kind, title }): [string, string] => [kind, title])]}
           onChange={(kind) => go(link(["history"], { kind }))}
         />
       </Heading>
@@ -174,7 +153,7 @@ export function HistoryPage(): VNode {
           <>
             {!entries.length && (
               <Card>
-                <Empty>No change of an object is here. One of comments alone is under “comments and layout”.</Empty>
+                <Empty>No change of an object is here. One of comments alone is under “Comments and layout”.</Empty>
               </Card>
             )}
             {byRevision(entries).map((it) => (

@@ -1,11 +1,12 @@
 // The editor of one object: YAML as text, and tables and lists as a grid. Edits go into the draft.
 import type { VNode } from "preact";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
-import { type Api, type Failure, failureOf, type Kind, mayDraft } from "../api";
+import { type Api, type Failure, failureOf, type Fields, type Kind, mayDraft, parse } from "../api";
 import { check, type Content, draft, findEdit, type Original, readOriginal, setEdit, useCheck } from "../draft";
 import type { Editor, Remark, Word } from "../editor/editor";
 import { loadEditor, vocabulary } from "../editor/load";
 import { plural, words } from "../format";
+import { findKind } from "../kinds";
 import { type Loaded, useLoad } from "../load";
 import type { List, Table } from "../objects";
 import { link, objectLink, route } from "../router";
@@ -21,18 +22,10 @@ interface Props {
 const LIST_COLUMNS = ["value", "expires", "country", "identifier", "aliases", "comment"];
 
 function template({ kind, name }: Original): Content {
+  const { first_text, format } = findKind(kind) ?? {};
   const flow = route.value.query.flow ?? "FLOW";
-  const texts: Partial<Record<Kind, Content>> = {
-    rule_set: `rule_set: ${name}\nflow: ${flow}\nrules: []\n`,
-    flow: `flow: ${name}\nfields:\n  amount: { type: decimal, need: required }\nscore:\n  levels: { medium: 300, high: 600, critical: 850 }\n`,
-    label: `label: ${name}\noutcomes:\n  - { outcome: chargeback, means: positive }\nmature_after: 90d\nsilence: negative\n`,
-    metric: `metric: ${name}\ntype: binary\nsource: { decision: outcome, outcomes: [approve] }\n`,
-    queue: `queue: ${name}\noutcomes: [review]\ndue: 1d\nreasons: { fraud: positive, legitimate: negative, unclear: unknown }\n`,
-    guard: `guard: ${name}\nobjects: [rule_set]\nrole: releaser\n`,
-    list: { entries: [] },
-    table: { columns: ["amount", "then.points"], rows: [["> 1000", "100"]] },
-  };
-  return texts[kind] ?? `${kind}: ${name}\n`;
+  const text = (first_text ?? "").replace(/\$NAME|\$FLOW/g, (place) => (place === "$NAME" ? name : flow));
+  return text && format === "json" ? (parse(text) as Fields) : text;
 }
 
 const contentOf = (original: Original): Content =>

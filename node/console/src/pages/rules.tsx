@@ -5,6 +5,7 @@ import { type Kind, mayDraft, objects, type Stored } from "../api";
 import { fraudShare, useCounts } from "../counts";
 import { findEdit } from "../draft";
 import { count, percent, periodOf, short, sum, words } from "../format";
+import { kindsWithTab } from "../kinds";
 import { useLoad } from "../load";
 import { blindSpots, type Flow, flows, type RuleSet } from "../objects";
 import { go, here, link, objectLink, route } from "../router";
@@ -25,17 +26,6 @@ import {
   Tabs,
 } from "../ui/basics";
 import { NewRule } from "./new-rule";
-
-const TABS: [Kind, string][] = [
-  ["rule_set", "Rule sets"],
-  ["flow", "Flows and features"],
-  ["table", "Tables"],
-  ["list", "Lists"],
-  ["label", "Labels"],
-  ["metric", "Metrics"],
-  ["queue", "Queues"],
-  ["guard", "Guards"],
-];
 
 function RuleTable({ flow }: { flow: Stored<Flow> }): VNode {
   const period = periodOf(route.value.query.period);
@@ -167,7 +157,8 @@ export function RulesPage(): VNode {
   const { query } = route.value;
   const all = useLoad(flows, []);
   const flow = all.value?.find((it) => !query.flow || it.name === query.flow);
-  const kind = TABS.find(([name]) => name === query.tab)?.[0];
+  const tabs = kindsWithTab().map(({ kind, title }): [Kind, string] => [kind, title]);
+  const kind = tabs.find(([name]) => name === query.tab)?.[0];
   return (
     <>
       <Heading title="Rules" about={!kind && flow?.body.description}>
@@ -187,7 +178,7 @@ export function RulesPage(): VNode {
             flow && <NewRule flow={flow.name} />
           ))}
       </Heading>
-      <Tabs tabs={[["", "Rules"], ...TABS]} current={kind ?? ""} />
+      <Tabs tabs={[["", "Rules"], ...tabs]} current={kind ?? ""} />
       {kind ? (
         <Objects kind={kind} />
       ) : (

@@ -1,20 +1,25 @@
 // The command palette: any page, object, decision or unit by typing.
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { type Kind, objects } from "../api";
+import { type Kind, objects, type Stored } from "../api";
 import { words } from "../format";
+import { kinds, kindsWithTab } from "../kinds";
 import { useLoad } from "../load";
-import { go, link, objectLink } from "../router";
+import { go, link, objectLink, OWN_PAGES } from "../router";
 import { Dialog } from "./action";
 
 type Option = [title: string, address: string, kind?: string];
-const KINDS: Kind[] = ["flow", "rule_set", "model", "flag", "experiment", "rollout", "table", "list", "queue", "draft"];
+
+/** Reads the names of the objects that have a tab or a page. */
+async function readObjects(): Promise<Stored<null>[]> {
+  const shown = [...kindsWithTab().map(({ kind }) => kind), ...(Object.keys(OWN_PAGES) as Kind[])];
+  return (await Promise.all(shown.map((kind) => objects(kind, false)))).flat();
+}
 
 function Finder({ pages, close }: { pages: Option[]; close: () => void }): VNode {
   const [text, setText] = useState("");
   const [chosen, setChosen] = useState(0);
-  const known =
-    useLoad(async () => (await Promise.all(KINDS.map((kind) => objects(kind, false)))).flat(), []).value ?? [];
+  const known = useLoad(readObjects, [kinds.value]).value ?? [];
   const typed = text.trim();
   const all = [
     ...pages,
