@@ -77,7 +77,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("sets", "actors config consensus decisions experiments journal learning rules supervision"),
     (
         "cli",
-        "actors admin api cluster compiler config consensus decisions disk drift engines \
+        "actors admin api backoff cluster compiler config consensus decisions disk drift engines \
          experiments history history-files html monitoring outbound records rollouts rules stats \
          suites supervision tables training",
     ),

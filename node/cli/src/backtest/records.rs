@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use serde_json::{Map, Value as Json};
 use verdict_api::{self as api, BacktestParameters, BacktestRequest, BacktestRowParameters};
+use verdict_backoff::BackOff;
 use verdict_config::TimestampMs;
 use verdict_history::{BacktestJob, BacktestProgress, BacktestRows, BacktestState};
 
@@ -114,7 +115,8 @@ pub(crate) fn run_job(
     let mut job =
         call_with_retries(client, &api::START_BACKTEST.call(&()).body(request))?.read()?;
     let status = api::GET_BACKTEST.call(&BacktestParameters { key: job.id.clone() });
-    let (mut meter, mut pause) = (Meter::new(output, "backtest"), POLL_INTERVAL_MIN);
+    let mut meter = Meter::new(output, "backtest");
+    let mut pauses = BackOff::new(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX);
     while !job.state.has_ended() {
         let BacktestProgress { records, done, total } = job.progress;
         let detail = match job.state {
@@ -122,8 +124,7 @@ pub(crate) fn run_job(
             _ => format!("{} has read {records} records", job.id),
         };
         meter.update(done, total.max(1), &detail);
-        std::thread::sleep(pause);
-        pause = (pause * 2).min(POLL_INTERVAL_MAX);
+        std::thread::sleep(pauses.next_pause());
         job = call_with_retries(client, &status)?.read()?;
     }
     match (job.state, &job.error) {
