@@ -148,7 +148,7 @@ function Evidence({
 function Review({ id }: { id: string }): VNode {
   const [last, setLast] = useState<{ failure?: Failure }>({});
   // The audit records every read of a context, so no timer repeats it.
-  const loaded = useLoad(() => get("/v1/cases/{key}/context", { key: id }), [id, last], {
+  const loaded = useLoad(() => get("/v1/cases/{key}/context", { key: Number(id) }), [id, last], {
     isFixed: true,
     keeps: true,
   });
@@ -172,7 +172,7 @@ function Review({ id }: { id: string }): VNode {
 }
 
 function Outline({ id }: { id: string }): VNode {
-  const loaded = useLoad(() => get("/v1/cases/{key}", { key: id }), [id], { everyMs: 5_000 });
+  const loaded = useLoad(() => get("/v1/cases/{key}", { key: Number(id) }), [id], { everyMs: 5_000 });
   return (
     <>
       <Title id={id} found={loaded.value} />

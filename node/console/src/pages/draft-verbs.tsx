@@ -42,7 +42,7 @@ function Verb({
   );
 }
 
-function Publishing({ saved: { name, state, draft }, content }: Props): VNode {
+function Publishing({ saved: { name, state, draft }, content = "" }: Props): VNode {
   const [time, setTime] = useState("");
   const [emergency, setEmergency] = useState("");
   const publish = (order?: Partial<Api["PublishDraft"]>): Promise<unknown> =>
@@ -104,7 +104,7 @@ export function DraftVerbs(props: Props): VNode | null {
   if (state === "published" || !mayDraft()) return null;
   const saveAgain = async (): Promise<void> =>
     onSaved(
-      (await post("/v1/drafts/{key}", { why: draft.why, changes: rebased }, { key: name }).then(noteSaved)).draft
+      (await post("/v1/drafts/{key}", { why: draft.why, changes: rebased ?? [] }, { key: name }).then(noteSaved)).draft
         .content,
     );
   return (

@@ -191,7 +191,8 @@ function Editing({ original }: { original: Original }): VNode {
   const flag = (edit?.after ?? (original.revision ? original.before : NEW_FLAG)) as Flag;
   const checked = useCheck(original);
   const [context, setContext] = useState<unknown>({ targetingKey: "user-1" });
-  const changes: Api["ObjectChange"][] = edit || !original.revision ? [{ kind, name, op: "put", body: flag }] : [];
+  const changes: Api["ObjectChange"][] =
+    edit || !original.revision ? [{ kind, name, op: "put", body: { ...flag } }] : [];
   type Evaluated = Partial<Api["FlagEvaluation"] & Api["EvaluationFailure"]>;
   const trial = useLoad<Evaluated>(
     () => post("/v1/trials/flag", { flag: name, context: context as Fields, changes }),

@@ -10,6 +10,7 @@ import { Action, ChangeForm, Opens } from "../ui/action";
 import { Badge, Card, Data, Facts, FilePicker, Gaps, Heading, Input, Notes, Rows, Stats, Time } from "../ui/basics";
 import { Lines, Span } from "../ui/charts";
 
+type Model = Api["ModelObject"];
 const JOB_VERBS: Record<string, string[]> = {
   queued: ["cancel"],
   running: ["cancel"],
