@@ -1,4 +1,4 @@
-//! Messages of every topic, as release 39e9d03b wrote them. Nodes of two releases exchange them
+//! Messages of every topic, as earlier releases wrote them. Nodes of two releases exchange them
 //! during an upgrade.
 
 use std::collections::BTreeSet;
@@ -7,11 +7,10 @@ use verdict_cluster::wire;
 
 use super::tests::start_node;
 
-#[tokio::test(flavor = "multi_thread")]
-async fn messages_of_every_topic_of_an_older_release_are_encoded_unchanged() {
+/// Checks that each recorded message is encoded unchanged. Returns the number of their topics.
+async fn check_recorded(recorded: &str) -> usize {
     let folder = tempfile::tempdir().unwrap();
     let (_, _runtime, registry) = start_node(folder.path()).await;
-    let recorded = include_str!("../../../tests/fixtures/39e9d03b/topics.txt");
     let mut topics = BTreeSet::new();
     for line in recorded.lines() {
         let [topic, version, name, text] = line.split(' ').collect::<Vec<_>>()[..] else {
@@ -26,5 +25,13 @@ async fn messages_of_every_topic_of_an_older_release_are_encoded_unchanged() {
         assert_eq!(hex::encode(&again), text, "{topic} {name}: {}", again.escape_ascii());
         topics.insert(topic);
     }
-    assert_eq!(topics.len(), 20);
+    topics.len()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn messages_of_every_topic_of_an_older_release_are_encoded_unchanged() {
+    let recorded = include_str!("../../../tests/fixtures/39e9d03b/topics.txt");
+    assert_eq!(check_recorded(recorded).await, 20);
+    let recorded = include_str!("../../../tests/fixtures/c3f7ba82/topics.txt");
+    assert_eq!(check_recorded(recorded).await, 32);
 }
