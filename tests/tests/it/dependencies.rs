@@ -165,7 +165,7 @@ struct Dependency {
     is_runtime: bool,
 }
 
-/// Reads the crates of this workspace from cargo.
+/// Reads the crates of this workspace from cargo, without the fuzz targets, which belong to no layer.
 pub fn packages() -> Vec<Package> {
     let output = Command::new(env!("CARGO"))
         .args(["metadata", "--format-version", "1", "--no-deps", "--offline"])
@@ -189,7 +189,8 @@ pub fn packages() -> Vec<Package> {
             .map(dependency)
             .collect(),
     };
-    metadata["packages"].as_array().expect("packages").iter().map(package).collect()
+    let packages = metadata["packages"].as_array().expect("packages").iter().map(package);
+    packages.filter(|package| package.name != "verdict-fuzz").collect()
 }
 
 #[test]
