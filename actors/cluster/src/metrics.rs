@@ -102,6 +102,10 @@ pub fn describe() {
         ("verdict_rows_withheld_total", "Reads of exposures that a flow kept in its regions."),
         ("verdict_region_refusals_total", "Requests of members for data of other regions."),
         ("verdict_rows_single_copies_total", "Batches of outcomes that reached no second node."),
+        ("verdict_learning_jobs_total", "Learning jobs that ended, by phase."),
+        ("verdict_learning_restarts_total", "Processes of learning jobs that were killed."),
+        ("verdict_retraining_triggers_total", "Triggers of retraining that fired, by trigger."),
+        ("verdict_admin_refusals_total", "Requests that the admin port refused, by code."),
     ] {
         describe_counter!(name, Unit::Count, help);
     }
