@@ -1,4 +1,4 @@
-//! What a cluster does by itself to its models and rules: rollouts, learning jobs and monitoring.
+//! The automation of a cluster: rollouts, learning jobs and monitoring.
 
 mod duties;
 mod handle;

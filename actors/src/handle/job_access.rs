@@ -1,4 +1,4 @@
-//! What jobs in higher crates, such as backtests and training sets, need of a node.
+//! The parts of a node that jobs in higher crates need, such as backtests and training sets.
 //!
 //! They read records, labels and imported events by the same functions as the node's own windows and
 //! monitors, so that all agree. The reads block: run them by [`JobAccess::blocking`].
