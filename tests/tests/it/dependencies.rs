@@ -102,8 +102,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("test-support", ""),
     (
         "tests",
-        "actors admin cluster compiler config consensus decisions experiment-runs harness node \
-         records rules supervision",
+        "actors admin cluster compiler config consensus decisions harness node rules supervision",
     ),
 ];
 

@@ -165,7 +165,10 @@ fn a_circle_within_a_module_is_found_also_by_its_own_items() {
     let write = |name: &str, text: &str| std::fs::write(source.path().join(name), text).unwrap();
     std::fs::create_dir(source.path().join("web")).unwrap();
     write("lib.rs", "mod web;");
-    write("web.rs", "mod a; mod b; mod c; mod d; use c::C; use d::D; use std::fmt; struct Shared;");
+    write(
+        "web.rs",
+        "mod a; mod b; mod c; mod d; use c::C; use d::D; use std::fmt;\nstruct Shared;",
+    );
     write("web/a.rs", "use crate::web::b::B;");
     write("web/b.rs", "use super::a::A;");
     write("web/c.rs", "use super::{D, Shared};");
