@@ -72,6 +72,8 @@ mod inventory;
 mod large_objects;
 #[path = "it/learning.rs"]
 mod learning;
+#[path = "it/losses.rs"]
+mod losses;
 #[path = "it/messages.rs"]
 mod messages;
 #[path = "it/model_serving.rs"]

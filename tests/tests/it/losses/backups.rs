@@ -1,0 +1,1 @@
+//! Tests of backups that are checked, and of the store.

@@ -1,0 +1,1 @@
+//! Tests of erasure beside copies, restores and open fields.

@@ -1,0 +1,1 @@
+//! Tests of named losses, and of lost volumes.
