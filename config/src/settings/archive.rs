@@ -19,6 +19,14 @@ pub struct ArchiveSettings {
     pub access_key: Option<SecretText>,
     /// Its secret, or `file:PATH`. If absent, `AWS_SECRET_ACCESS_KEY`.
     pub secret_key: Option<SecretText>,
+    /// A file with a token that the node exchanges for short-lived credentials, in place of an access
+    /// key. If empty, `AWS_WEB_IDENTITY_TOKEN_FILE`.
+    pub web_identity_token_file: String,
+    /// The role that the token assumes. If empty, `AWS_ROLE_ARN`.
+    pub role_arn: String,
+    /// The address of the service that takes the token. If empty, `AWS_ENDPOINT_URL_STS`, or else the
+    /// store's endpoint, or else Amazon's own.
+    pub sts_endpoint: String,
     /// A PEM file with the certificate authority of the server, in place of the public ones.
     pub ca_file: String,
     /// Timeout of one request. A transfer gets one more second for every 256 KiB.
@@ -37,6 +45,9 @@ impl Default for ArchiveSettings {
             region: String::new(),
             access_key: None,
             secret_key: None,
+            web_identity_token_file: String::new(),
+            role_arn: String::new(),
+            sts_endpoint: String::new(),
             ca_file: String::new(),
             timeout_ms: 10_000,
             interval_ms: 1_000,
@@ -74,11 +85,16 @@ impl ArchiveSettings {
             if self.access_key.is_some() != self.secret_key.is_some() {
                 report("archive.secret_key", "give both access_key and secret_key, or neither");
             }
+            if self.access_key.is_some() && !self.web_identity_token_file.is_empty() {
+                report("archive.web_identity_token_file", "give this file or access_key, not both");
+            }
         } else if self.url.contains("://") {
             let message = "write a folder or s3://BUCKET/PREFIX; a server goes in archive.endpoint";
             report("archive.url", message);
         } else if !self.endpoint.is_empty() || self.access_key.is_some() {
             report("archive.url", "an endpoint or an access key needs s3://BUCKET/PREFIX here");
+        } else if !self.web_identity_token_file.is_empty() {
+            report("archive.url", "a web identity needs s3://BUCKET/PREFIX here");
         }
     }
 }
