@@ -112,6 +112,14 @@ impl Store {
         Ok(objects)
     }
 
+    /// Returns whether the store has a complete backup of any cluster.
+    ///
+    /// # Errors
+    /// The store fails.
+    pub fn has_backups(&self) -> Result<bool, StoreError> {
+        Ok(self.list("backups/")?.iter().any(|object| object.name.ends_with("/manifest.json")))
+    }
+
     /// Deletes an object. An absent one is no error.
     ///
     /// # Errors
