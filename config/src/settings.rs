@@ -361,6 +361,8 @@ impl Settings {
             ("cluster.snapshot_entries", self.cluster.snapshot_entries, 10, 10_000_000),
             ("cluster.entries_kept", self.cluster.entries_kept, 1, 10_000_000),
             ("cluster.clock_bound_s", self.cluster.clock_bound_s, 60, 3_153_600_000),
+            ("cluster.clock_skew_s", self.cluster.clock_skew_s, 1, 3_153_600_000),
+            ("cluster.disk_stall_s", self.cluster.disk_stall_s, 1, 86_400),
             ("cluster.blob_replicas", self.cluster.blob_replicas as u64, 1, 255),
             ("cluster.activation_wait_ms", self.cluster.activation_wait_ms, 100, 600_000),
             ("journal.request_id_hours", u64::from(journal.request_id_hours), 1, 24 * 30),

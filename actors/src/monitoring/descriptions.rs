@@ -68,6 +68,7 @@ const GAUGES: &[(&str, Unit, &str)] = &[
     ("verdict_labels_beyond_retention", Unit::Count, "Flows whose records expire while immature."),
     ("verdict_log_bytes", Unit::Bytes, "Size of the log of changes on the disk."),
     ("verdict_log_failed", Unit::Count, "1 once the disk refused a write to the log."),
+    ("verdict_node_unfit", Unit::Count, "By cause: 1 while decisions are marked, 2 refused."),
     ("verdict_log_waiting", Unit::Count, "Change sets that wait for the log."),
     ("verdict_member_running", Unit::Count, "1 while a supervised member runs."),
     ("verdict_model_resident_bytes", Unit::Bytes, "Memory of the models that are loaded."),

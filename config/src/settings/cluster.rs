@@ -81,6 +81,11 @@ pub struct ClusterSettings {
     /// operator have confirmed the clock. For a node that is the only voter the limit is at least
     /// 60 days.
     pub clock_bound_s: u64,
+    /// Maximum difference between the node's clock and those of most other voters, in seconds.
+    /// Beyond it, the node leaves the service.
+    pub clock_skew_s: u64,
+    /// Maximum duration of one sync, in seconds. Beyond it, the node leaves the service.
+    pub disk_stall_s: u64,
     /// Maximum time that a change waits until every live node has loaded the models that it
     /// activates.
     pub activation_wait_ms: u64,
@@ -108,6 +113,8 @@ impl Default for ClusterSettings {
             entries_kept: 1_000,
             blob_replicas: 3,
             clock_bound_s: 3_600,
+            clock_skew_s: 30,
+            disk_stall_s: 20,
             activation_wait_ms: 30_000,
         }
     }

@@ -312,6 +312,11 @@ fn by_errors(messages: &mut Messages) {
         RuntimeError::ReplayUnavailable("revision 41 is no longer retained".to_owned()),
         RuntimeError::DeadlineExceeded,
         RuntimeError::Draining,
+        RuntimeError::OutOfService(verdict_actors::Unfit {
+            cause: verdict_actors::Cause::StalledDisk,
+            detail: "its disk has finished no sync for 15 s".to_owned(),
+            has_left: true,
+        }),
         RuntimeError::NotReady(vec![(2, "the model risk is being fetched".to_owned())]),
     ];
     let mut put = |code: Code, text: String| {
