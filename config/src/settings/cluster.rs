@@ -27,6 +27,9 @@ pub enum NetworkProfile {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ClusterSettings {
+    /// Id of the running cluster, as `verdict admin members` shows it. If it is set, a node without
+    /// state founds no cluster: it waits until it can join. Set it after the first start.
+    pub id: String,
     /// Listen address for other nodes, always with mutual TLS. If empty, the HTTP address with the
     /// next port.
     pub peer_address: String,
@@ -94,6 +97,7 @@ pub struct ClusterSettings {
 impl Default for ClusterSettings {
     fn default() -> Self {
         Self {
+            id: String::new(),
             peer_address: String::new(),
             peer_advertise: String::new(),
             http_advertise: String::new(),
