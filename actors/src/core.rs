@@ -21,6 +21,7 @@ use verdict_supervision::spawn::Spawner;
 use verdict_supervision::supervisor::{SupervisorMessage, TreeEntry};
 
 use crate::error::RuntimeError;
+use crate::fitness::Fitness;
 use crate::journals::KeptJournals;
 use crate::monitoring::counts::Monitoring;
 use crate::monitoring::monitor::Monitor;
@@ -99,6 +100,7 @@ pub(crate) struct SharedCore {
     pub staging: Staging,
     pub peers: Option<Arc<dyn ReadyPeers>>,
     pub gate: Gate,
+    pub fitness: Fitness,
     pub monitoring: Monitoring,
     pub monitor: Arc<Monitor>,
     pub subscribers: Subscribers,

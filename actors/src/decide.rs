@@ -32,6 +32,7 @@ use std::time::Instant;
 use futures::FutureExt;
 use tracing::Instrument;
 use verdict_config::definition::RecordMode;
+use verdict_consensus::NAMED_LOSSES_SINCE;
 use verdict_decisions::decision::{DECIDED_AGAIN, WINDOWS_INEXACT};
 use verdict_decisions::{
     BeginOptions, CompletedDecision, DecideRequest, Features, ModelCall, RulesError, RulesFailure,
@@ -363,12 +364,18 @@ impl<'a> Decision<'a> {
     ) -> Result<SerializedDecision, RuntimeError> {
         let started = Instant::now();
         let took_us = self.timing.microseconds_until(started);
+        let cluster_version = self.core.log.catalogue().version();
+        let mut marks = self.core.fitness.marks();
+        if cluster_version >= NAMED_LOSSES_SINCE {
+            decided.decision.degraded.append(&mut marks);
+        }
         let options = RecordOptions {
             took_us,
             unit_events: &self.unit_events(id, &decided, features, took_us),
-            stale: self.core.is_stale_at(self.state.revision),
+            // An older program would replay a decision with these marks as different.
+            stale: self.core.is_stale_at(self.state.revision) || !marks.is_empty(),
             lease: self.served.lease.get().map(Arc::as_ref),
-            cluster_version: self.core.log.catalogue().version(),
+            cluster_version,
         };
         let (recorded, appended) = {
             let plan = self.core.filling.plan();

@@ -5,6 +5,8 @@ use verdict_config::{Code, Faults};
 use verdict_consensus::{ChangeRejected, ProposeError, ReadError};
 use verdict_decisions::RequestRejected;
 
+use crate::fitness::Unfit;
+
 /// An error of the runtime. Every variant has a stable code, and `is_retryable` returns whether the
 /// same request may succeed later.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -48,6 +50,9 @@ pub enum RuntimeError {
     /// The node is shutting down.
     #[error("the node is shutting down")]
     Draining,
+    /// The node cannot be trusted with decisions.
+    #[error("this node is out of service: {}", .0.detail)]
+    OutOfService(Unfit),
     /// The journal has no such decision. Retention may have dropped it.
     #[error("there is no decision {0:?}")]
     DecisionNotFound(String),
@@ -131,6 +136,7 @@ impl RuntimeError {
             Self::DeadlineExceeded => Code::DeadlineExceeded,
             Self::RevisionNotReached { .. } => Code::RevisionNotReached,
             Self::Draining => Code::Draining,
+            Self::OutOfService(unfit) => unfit.cause.code(),
             Self::DecisionNotFound(_) => Code::DecisionNotFound,
             Self::UnitErased => Code::UnitErased,
             Self::ReplayUnavailable(_) => Code::ReplayUnavailable,
@@ -155,6 +161,7 @@ impl RuntimeError {
             | Self::FirstDecisionAway { .. }
             | Self::RevisionNotReached { .. }
             | Self::NotReady(_)
+            | Self::OutOfService(_)
             | Self::Draining => true,
             Self::Change(error) => error.is_retryable(),
             Self::Journal { retryable, .. } => *retryable,

@@ -15,6 +15,7 @@ pub mod backtests;
 mod core;
 mod decide;
 mod error;
+mod fitness;
 mod handle;
 pub mod holds;
 pub mod journals;
@@ -37,6 +38,7 @@ pub mod windows;
 
 pub use decide::Timing;
 pub use error::{RuntimeError, StartError};
+pub use fitness::{Cause, Unfit};
 pub use handle::{
     Changes, CopyProgress, DecideOptions, EventImport, EventMark, EventPage, EventQuery,
     Experiments, Explained, ExposurePage, Handle, Health, HomesOfDecisions, IdMatch, IdQuery,

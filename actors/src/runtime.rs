@@ -22,6 +22,7 @@ use verdict_supervision::supervisor::{Supervisor, TreeEntry};
 
 use crate::core::{CoreOptions, RuntimeCore, SharedCore};
 use crate::error::StartError;
+use crate::fitness::Fitness;
 use crate::handle::{Handle, apply_policy, filling_child, retention_child};
 use crate::journals::{Copying, KeptJournals};
 use crate::monitoring::counts::Monitoring;
@@ -284,6 +285,7 @@ impl Runtime {
             log: options.log,
             blobs,
             gate: Gate::default(),
+            fitness: Fitness::default(),
             monitoring: Monitoring::default(),
             monitor,
             subscribers: Subscribers::default(),

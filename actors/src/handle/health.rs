@@ -12,6 +12,7 @@ use verdict_inference::InferenceStatus;
 use verdict_journal::JournalStatus;
 use verdict_supervision::supervisor::TreeNode;
 
+use crate::fitness::{Cause, Unfit};
 use crate::handle::parts::Health;
 use crate::monitoring::counts::FlowCounts;
 use crate::serving::PublisherStatus;
@@ -54,7 +55,7 @@ pub struct RuntimeStatus {
 
 impl Health<'_> {
     /// Returns whether the node is ready for requests. It is not while it drains, while the log or
-    /// journal accepts no writes, or while a catalogue cannot be served.
+    /// journal accepts no writes, while a catalogue cannot be served, or while it is out of service.
     #[must_use]
     pub fn readiness(self) -> Readiness {
         let mut reasons = Vec::new();
@@ -89,6 +90,15 @@ impl Health<'_> {
         if let Some(waits_for) = log.missing_blob {
             reasons.push(format!("what was agreed cannot be applied yet: {waits_for}"));
         }
+        let mut marked = Vec::new();
+        for Unfit { cause, detail, has_left } in self.causes() {
+            match cause {
+                // The status of the log has named these above.
+                Cause::Retired | Cause::LogStopped => {}
+                _ if has_left => reasons.push(format!("{} {detail}", cause.code())),
+                _ => marked.push(detail),
+            }
+        }
         let publisher = self.core.serving.status();
         if let Some(fault) = publisher.faults.first() {
             reasons.push(format!(
@@ -103,8 +113,39 @@ impl Health<'_> {
             )
         });
         let loss = self.core.recording.journal.loss();
-        let details = log.forwarding.into_iter().chain(loss).chain(restarted).collect();
+        let details =
+            marked.into_iter().chain(log.forwarding).chain(loss).chain(restarted).collect();
         Readiness { ready: reasons.is_empty(), reasons, details }
+    }
+
+    /// Takes the node out of service until [`Self::end_cause`]: it is not ready and refuses
+    /// decisions. `detail` says what the node found and what helps, without a full stop at the end.
+    pub fn leave_service(self, cause: Cause, detail: String) {
+        self.core.fitness.set(Unfit { cause, detail, has_left: true });
+    }
+
+    /// Lets the node decide despite a stalled disk or a wrong clock, with a mark on each decision.
+    pub fn mark_decisions(self, cause: Cause, detail: String) {
+        self.core.fitness.set(Unfit { cause, detail, has_left: false });
+    }
+
+    /// Ends a cause, if it holds.
+    pub fn end_cause(self, cause: Cause) {
+        self.core.fitness.clear(cause);
+    }
+
+    /// Returns the causes for which the node refuses or marks decisions.
+    #[must_use]
+    pub fn causes(self) -> Vec<Unfit> {
+        self.core.fitness.causes()
+    }
+
+    /// Returns whether duties must not store this node's time or act on it: the clock differs from
+    /// those of its peers or from the log, or has jumped.
+    #[must_use]
+    pub fn is_clock_in_doubt(self) -> bool {
+        let differs = self.causes().iter().any(|unfit| unfit.cause == Cause::WrongClock);
+        differs || !self.core.log.trusts_clock()
     }
 
     /// Returns why the log or the journal accepts no writes until the next restart, if so.

@@ -36,6 +36,11 @@ pub const DECIDED_AGAIN: &str = "decided_again";
 /// home.
 pub const WINDOWS_INEXACT: &str = "windows_inexact";
 
+/// The entry in `degraded` of a node whose disk finishes no sync.
+pub const DISK_STALLED: &str = "disk_stalled";
+/// The entry in `degraded` of a node whose clock has jumped or differs from those of its peers.
+pub const CLOCK_IN_DOUBT: &str = "clock_in_doubt";
+
 /// Codes of one label, each with the name of its scheme.
 pub type CodePairs = Arc<Members<Arc<str>>>;
 

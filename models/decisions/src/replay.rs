@@ -17,7 +17,10 @@ use verdict_config::model::ModelScores;
 use verdict_config::{Code, Faults};
 use verdict_rules::Scratch;
 
-use crate::decision::{CHALLENGER_PREFIX, DECIDED_AGAIN, Decision, Detail, WINDOWS_INEXACT};
+use crate::decision::{
+    CHALLENGER_PREFIX, CLOCK_IN_DOUBT, DECIDED_AGAIN, DISK_STALLED, Decision, Detail,
+    WINDOWS_INEXACT,
+};
 use crate::flow::CompiledFlow;
 use crate::record::{DecisionRecord, StoredCall};
 use crate::session::{DecisionInputs, ModelCall, Session, Windows};
@@ -216,9 +219,9 @@ pub fn replay(
     decision.took_us = recorded["took_us"].as_u64().unwrap_or(0);
     decision.stale = recorded["stale"].as_bool().unwrap_or(false);
     let degraded = recorded["degraded"].as_array().into_iter().flatten().filter_map(Json::as_str);
-    let of_node = degraded.filter(|entry| {
-        entry.starts_with(CHALLENGER_PREFIX) || [DECIDED_AGAIN, WINDOWS_INEXACT].contains(entry)
-    });
+    let marks = [DECIDED_AGAIN, WINDOWS_INEXACT, DISK_STALLED, CLOCK_IN_DOUBT];
+    let of_node =
+        degraded.filter(|entry| entry.starts_with(CHALLENGER_PREFIX) || marks.contains(entry));
     decision.degraded.extend(of_node.map(Arc::from));
     let text =
         serde_json::to_vec(&decision).map_err(|error| ReplayError::Corrupted(error.to_string()))?;

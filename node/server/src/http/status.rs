@@ -109,6 +109,7 @@ pub const fn status(code: Code) -> StatusCode {
         | Code::NotReady
         | Code::NotAVoter
         | Code::NodeRemoved
+        | Code::OutOfService
         | Code::ClockDoubtful
         | Code::LeaderUnknown
         | Code::PeerTopicUnknown

@@ -1,0 +1,125 @@
+//! The causes for which a node cannot be trusted with decisions.
+//!
+//! Duties find the causes and store them here. Readiness, alerts and decisions read them. A decision
+//! on a node without a cause reads one atomic flag.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use verdict_config::Code;
+use verdict_decisions::decision::{CLOCK_IN_DOUBT, DISK_STALLED};
+
+use crate::error::RuntimeError;
+
+/// Why a node cannot be trusted. Nodes send it to each other, so new variants go at the end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Cause {
+    /// The node is no member any more.
+    Retired,
+    /// Raft has stopped on this node.
+    LogStopped,
+    /// An earlier process has this node's identity.
+    Cloned,
+    /// The node belongs to another cluster than its peers.
+    OtherCluster,
+    /// The disk finishes no sync.
+    StalledDisk,
+    /// The clock differs from those of the other nodes.
+    WrongClock,
+}
+
+impl Cause {
+    /// Returns the cause as a stable word.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Retired => "retired",
+            Self::LogStopped => "log_stopped",
+            Self::Cloned => "cloned",
+            Self::OtherCluster => "other_cluster",
+            Self::StalledDisk => DISK_STALLED,
+            Self::WrongClock => CLOCK_IN_DOUBT,
+        }
+    }
+
+    /// Returns the code of a decision that the node refuses for this cause.
+    #[must_use]
+    pub const fn code(self) -> Code {
+        if matches!(self, Self::Retired) { Code::NodeRemoved } else { Code::OutOfService }
+    }
+}
+
+/// A cause that holds now.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unfit {
+    /// The cause.
+    pub cause: Cause,
+    /// What the node found and what helps, without a full stop at the end.
+    pub detail: String,
+    /// Whether the node refuses decisions. Otherwise it marks them.
+    pub has_left: bool,
+}
+
+/// The causes of one node.
+#[derive(Default)]
+pub(crate) struct Fitness {
+    has_cause: AtomicBool,
+    causes: Mutex<BTreeMap<Cause, Unfit>>,
+}
+
+impl Fitness {
+    /// Stores a cause, and logs it if it is new or has another effect.
+    pub(crate) fn set(&self, unfit: Unfit) {
+        let mut causes = self.causes.lock();
+        let before = causes.insert(unfit.cause, unfit.clone());
+        self.has_cause.store(true, Ordering::Release);
+        drop(causes);
+        if before.is_some_and(|before| before.has_left == unfit.has_left) {
+            return;
+        }
+        let (code, cause, detail) = (unfit.cause.code(), unfit.cause.as_str(), unfit.detail);
+        let gauge = metrics::gauge!("verdict_node_unfit", "cause" => cause);
+        if unfit.has_left {
+            gauge.set(2.0);
+            tracing::error!(%code, cause, detail, "this node leaves the service");
+        } else {
+            gauge.set(1.0);
+            tracing::warn!(cause, detail, "this node marks its decisions");
+        }
+    }
+
+    pub(crate) fn clear(&self, cause: Cause) {
+        let mut causes = self.causes.lock();
+        let before = causes.remove(&cause);
+        self.has_cause.store(!causes.is_empty(), Ordering::Release);
+        drop(causes);
+        if before.is_some() {
+            metrics::gauge!("verdict_node_unfit", "cause" => cause.as_str()).set(0.0);
+            tracing::info!(cause = cause.as_str(), "a cause against this node has ended");
+        }
+    }
+
+    pub(crate) fn causes(&self) -> Vec<Unfit> {
+        if !self.has_cause.load(Ordering::Acquire) {
+            return Vec::new();
+        }
+        self.causes.lock().values().cloned().collect()
+    }
+
+    /// Returns the error of a decision if the node has left the service.
+    pub(crate) fn check(&self) -> Result<(), RuntimeError> {
+        let left = self.causes().into_iter().find(|unfit| unfit.has_left);
+        left.map_or(Ok(()), |unfit| Err(RuntimeError::OutOfService(unfit)))
+    }
+
+    /// Returns the entries that a decision gets in `degraded`.
+    pub(crate) fn marks(&self) -> Vec<Arc<str>> {
+        let causes = self.causes().into_iter().map(|unfit| unfit.cause);
+        let marking =
+            causes.filter(|cause| matches!(cause, Cause::StalledDisk | Cause::WrongClock));
+        marking.map(|cause| cause.as_str().into()).collect()
+    }
+}
