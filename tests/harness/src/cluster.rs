@@ -23,6 +23,7 @@ mod addresses;
 mod members;
 mod mesh;
 mod regions;
+mod stalls;
 mod successors;
 
 pub use mesh::Mesh;
@@ -272,6 +273,7 @@ impl Cluster {
     fn spawn_by(&self, id: u64, mut command: Command) -> Result<()> {
         command.envs(self.layout.lock().variables.clone());
         command.env(CLOCK_FILE, self.dir(id).join("clock"));
+        command.env(stalls::STALL_FILE, self.dir(id).join("stall"));
         self.node(id)?.spawn(command)
     }
 
