@@ -312,7 +312,7 @@ impl Settings {
     }
 
     /// Returns the numeric settings with their minimum and maximum values.
-    fn ranges(&self) -> [(&'static str, u64, u64, u64); 38] {
+    fn ranges(&self) -> [(&'static str, u64, u64, u64); 40] {
         let (http, rules) = (&self.http, &self.rules);
         let (inference, journal) = (&self.inference, &self.journal);
         [
