@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use verdict_windows::Scope;
+
 use super::core::JournalCore;
 use super::windows::checkpoint::{FILE_NAME, encode};
 use super::{JournalError, JournalRole, files};
@@ -9,6 +11,9 @@ use super::{JournalError, JournalRole, files};
 /// Interval between checkpoints while only batches change the store. An origin that is gone for good
 /// cannot send again what a crash of this node loses.
 const RECEIVED_INTERVAL: Duration = Duration::from_secs(120);
+
+/// Interval between two searches for ended series.
+const ENDED_INTERVAL: Duration = Duration::from_secs(3_600);
 
 /// The size from which a checkpoint is followed by a rest, and the bytes that cause a second of it.
 const LARGE_BYTES: usize = 4 << 20;
@@ -27,11 +32,22 @@ impl JournalCore {
         self.write_checkpoint(&mut written)
     }
 
-    /// Writes a checkpoint if batches have arrived and the last one is old.
+    /// Writes a checkpoint if series have ended, or if batches have arrived and the last one is old.
     pub fn checkpoint_received_windows(&self) -> Result<(), JournalError> {
         let (at, received) = *self.windows.written.lock();
         let is_due = received != self.windows.store.received() && at.elapsed() >= RECEIVED_INTERVAL;
-        if is_due { self.checkpoint_windows() } else { Ok(()) }
+        let may_search = self.windows.searched.lock().elapsed() >= ENDED_INTERVAL;
+        let have_ended = may_search && self.forget_ended_windows();
+        if is_due || have_ended { self.checkpoint_windows() } else { Ok(()) }
+    }
+
+    /// Drops ended series, whose values may be of erased units. Returns whether there were any.
+    pub fn forget_ended_windows(&self) -> bool {
+        *self.windows.searched.lock() = Instant::now();
+        let retention = self.retention();
+        let served: Vec<Scope> = retention.served.iter().map(|flow| Scope::of_flow(flow)).collect();
+        let is_served = |scope| served.is_empty() || served.contains(&scope);
+        (self.may_expire)() && self.windows.store.forget_ended(self.now(), is_served) > 0
     }
 
     /// Writes the checkpoint that has begun, if any.

@@ -49,6 +49,8 @@ pub struct Windows {
     pub pending: Mutex<Option<checkpoint::Header>>,
     /// Time and received batches of the last checkpoint. Locked while one is written.
     pub written: Mutex<(Instant, u64)>,
+    /// Time of the last search for ended series.
+    pub searched: Mutex<Instant>,
     /// Lock for frames of events without a decision, so that each id is stored once.
     pub frame_turn: Mutex<()>,
 }

@@ -4,6 +4,7 @@
 //! batches and snapshots see whole changes in one order. The journal writes one record at a time
 //! anyway, and a page of a batch is small.
 
+mod ending;
 mod exchange;
 mod own;
 mod relay;
@@ -172,7 +173,7 @@ impl WindowStore {
         }
     }
 
-    /// Drops the series whose window has ended. Otherwise they stay until the store is full.
+    /// Drops the series whose window has ended, for a caller whose events come in the order of time.
     pub fn drop_ended(&self, now: TimestampMs) {
         let state = &mut *self.state.lock();
         for shard in &self.shards {

@@ -8,6 +8,8 @@ mod batches;
 mod convergence;
 #[path = "it/doubles.rs"]
 mod doubles;
+#[path = "it/ending.rs"]
+mod ending;
 #[path = "it/snapshots.rs"]
 mod snapshots;
 #[path = "it/support.rs"]

@@ -100,6 +100,7 @@ impl Windows {
             counted_from: 0,
             pending,
             written,
+            searched: Mutex::new(Instant::now()),
             frame_turn,
         };
         Ok(Loaded { windows, from, damage })
