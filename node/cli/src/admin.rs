@@ -241,7 +241,7 @@ fn send(command: &AdminCommand, client: &mut dyn Client, output: &Output) -> Com
         C::Drafts(command) => drafts::run(command, client, output),
         C::Evidence(_) => Err(crate::Failure::new("this command opens its own connection")),
         C::Status => operations::status(client, output),
-        C::Doctor => crate::doctor::check_node(client).show(output),
+        C::Doctor => crate::doctor::check_node_and_alerts(client).show(output),
         C::Debug(arguments) => debug::run(arguments, client, output),
         C::Log(log) => history::log(log, client, output),
         C::History(asked) => history::history(asked, client, output),

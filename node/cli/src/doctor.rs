@@ -7,7 +7,8 @@ mod machine;
 
 use serde::Serialize;
 use verdict_admin::Request;
-use verdict_api::{BACKUPS, MEMBERS, MembersParameters, MembersResponse, NodeStatus};
+use verdict_api::{ALERTS, BACKUPS, MEMBERS, MembersParameters, MembersResponse, NodeStatus};
+use verdict_config::settings::AlertSeverity;
 use verdict_config::time::HOUR_MS;
 use verdict_config::{Code, TimestampMs};
 use verdict_supervision::clock::now;
@@ -160,6 +161,31 @@ pub fn check_node(client: &mut dyn Client) -> Report {
         report.add("peers", Level::Failure, "the node does not list its members", remedy);
     }
     report
+}
+
+/// Checks a node, and adds the alerts that fire. Their texts may quote people, so no bundle has them.
+pub fn check_node_and_alerts(client: &mut dyn Client) -> Report {
+    let mut report = check_node(client);
+    check_alerts(client, &mut report);
+    report
+}
+
+fn check_alerts(client: &mut dyn Client, report: &mut Report) {
+    let Ok(list) = call_route(client, ALERTS.call(&())).and_then(|reply| reply.read()) else {
+        let remedy = "Run `verdict admin alerts` for the cause.";
+        return report.add("alerts", Level::Skipped, "they cannot be listed", remedy);
+    };
+    if list.alerts.is_empty() {
+        report.pass("alerts", "none fires");
+    }
+    for alert in list.alerts {
+        let level = match alert.severity {
+            AlertSeverity::Critical if alert.silenced_by.is_none() => Level::Failure,
+            _ => Level::Warning,
+        };
+        let found = format!("{} of {}: {}", alert.name, alert.subject, alert.summary);
+        report.add("alerts", level, &found, &format!("Follow the runbook under {}.", alert.name));
+    }
 }
 
 fn check_status(status: &NodeStatus, report: &mut Report) {

@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Args;
 use verdict_cli::connect::Target;
-use verdict_cli::doctor::{Level, Report, check_machine, check_node};
+use verdict_cli::doctor::{Level, Report, check_machine, check_node_and_alerts};
 use verdict_cli::output::Output;
 use verdict_cli::{CommandResult, Failure, settings};
 use verdict_config::TimestampMs;
@@ -18,7 +18,7 @@ use verdict_server::machine::{self, NodeFacts};
 use crate::process;
 
 pub const HELP: &str =
-    "It checks limits, disk, clock, certificates, peers and backups, and changes \
+    "It checks limits, disk, clock, certificates, peers, backups and alerts, and changes \
 nothing. A failure gives the exit status 3, and a warning 0. With an operator's key file, use \
 `verdict admin doctor`.
 
@@ -47,7 +47,7 @@ pub struct DoctorArgs {
 /// Checks a node or its settings.
 pub fn doctor(arguments: &DoctorArgs, output: &Output) -> CommandResult {
     let Some(config) = &arguments.config else {
-        return check_node(&mut arguments.target.connect()?).show(output);
+        return check_node_and_alerts(&mut arguments.target.connect()?).show(output);
     };
     let (settings, faults) = match settings::load_file(config, &arguments.assignments) {
         Ok(settings) => (Some(settings.clone()), process::check_settings(&settings)),
