@@ -254,6 +254,10 @@ impl JournalCore {
         head.request = head.request.map(|(request, body)| (low(request), low(body)));
         head.key.iter_mut().for_each(|key| key.unit = 0);
         head.windows = events::strip(&head.windows).unwrap_or(head.windows);
+        let erased =
+            self.tombstones.may_cover(head.at_ms).then(|| self.erased_open_part(frame, open));
+        let erased = erased.flatten();
+        let open = erased.as_deref().unwrap_or(open);
         let template = OpenRecord::stored_flow(open).map(|it| self.flows.template(ContentHash(it)));
         let full = template.and_then(|template| OpenRecord::expand(open, &template.ok()?).ok());
         // A record has no sender, so its plain part is the end of the payload.

@@ -1,5 +1,7 @@
 //! Erasure of a unit: its key, and its events.
 
+mod open_unit;
+
 use std::sync::Arc;
 
 use verdict_config::TimestampMs;
@@ -12,7 +14,7 @@ use super::frame::KIND_ERASURE;
 use super::head::ErasureHead;
 use super::keys::{CLOCK_DIFFERENCE_MAX_MS, notes};
 use super::tombstones::Tombstone;
-use super::{Appended, Journal, JournalError, JournalRole};
+use super::{Appended, ErasureNote, Journal, JournalError, JournalRole};
 
 impl JournalCore {
     fn append_erasure(&self, unit: &str, events: &[Event]) -> Result<Appended, JournalError> {
@@ -20,6 +22,10 @@ impl JournalCore {
         let events = NewEvents { received_ms: head.at_ms, events };
         let position = self.write(KIND_ERASURE, events, &head, |_| {}, |_, _| {})?;
         Ok(Appended { position })
+    }
+
+    fn erased_until_ms(&self, id: UnitId, note: &ErasureNote) -> i64 {
+        note.until_ms.max(self.tombstones.until_ms(id).unwrap_or(i64::MIN))
     }
 
     /// Makes tombstones of the erasures that were noted in the folder. Those of a copy stay in memory,
@@ -30,20 +36,30 @@ impl JournalCore {
             return Ok(());
         }
         self.keys.forget_cached();
-        for note in notes::read(&self.folder)? {
+        let notes = notes::read(&self.folder)?;
+        let is_copy = self.role == JournalRole::Copy;
+        // Searches skip these units. A copy may have the owner's tombstone before its new indexes.
+        self.update_retention(|retention| {
+            for (id, note) in notes.iter().filter_map(|note| Some((note.id?, note))) {
+                if is_copy || !self.tombstones.has_order(id, note.ordered_ms) {
+                    let known = retention.unscrubbed.entry(id).or_insert(i64::MIN);
+                    *known = self.erased_until_ms(id, note).max(*known);
+                }
+            }
+        })?;
+        for note in &notes {
             let is_new = |id: &UnitId| !self.tombstones.has_order(*id, note.ordered_ms);
             let Some(id) = note.id.filter(is_new) else { continue };
-            let until_ms = note.until_ms.max(self.tombstones.until_ms(id).unwrap_or(i64::MIN));
+            let until_ms = self.erased_until_ms(id, note);
             let (ordered_ms, segment) = (note.ordered_ms, self.newest());
             let tombstone = Tombstone { ordered_ms, until_ms, segment };
-            if self.role == JournalRole::Copy {
+            if is_copy {
                 self.tombstones.remember(id, tombstone);
             } else {
-                self.update_retention(|it| _ = it.unscrubbed.insert(id, until_ms))?;
                 self.tombstones.add(id, tombstone)?;
             }
         }
-        if self.role == JournalRole::Copy {
+        if is_copy {
             return Ok(());
         }
         std::fs::remove_file(&path).map_err(|error| JournalError::io(&path, &error))

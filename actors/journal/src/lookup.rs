@@ -63,7 +63,7 @@ impl JournalCore {
                     .ok_or_else(|| damaged("the sensitive part does not open with its key"))?,
             },
         };
-        Ok(StoredRecord {
+        Ok(self.without_erased_unit(StoredRecord {
             id,
             at: TimestampMs(head.at_ms),
             flow: head.flow.into_owned(),
@@ -72,7 +72,7 @@ impl JournalCore {
             open: open.to_vec(),
             sensitive,
             events: self.tombstones.filter(events),
-        })
+        }))
     }
 
     pub fn contains(&self, id: DecisionId) -> Result<bool, JournalError> {

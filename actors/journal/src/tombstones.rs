@@ -80,6 +80,11 @@ impl Tombstones {
         self.units.read().get(&unit).is_some_and(|tombstone| received_ms <= tombstone.until_ms)
     }
 
+    /// Returns whether any erasure can cover what this node received at a time.
+    pub fn may_cover(&self, received_ms: i64) -> bool {
+        self.by_time.read().last().is_some_and(|(latest_ms, _)| received_ms <= *latest_ms)
+    }
+
     /// Returns the last time of receipt that is erased of a unit.
     pub fn until_ms(&self, unit: UnitId) -> Option<i64> {
         self.units.read().get(&unit).map(|tombstone| tombstone.until_ms)

@@ -1,0 +1,89 @@
+//! Erasure of a unit that no key protects, because it is not in a sensitive field.
+//!
+//! Every read takes the unit out of a record that a tombstone covers, and compaction stores the result.
+
+use serde_json::{Map, Value as Json};
+use verdict_decisions::decision::REDACTED;
+use verdict_decisions::record::StoredValue;
+use verdict_decisions::{DecisionRecord, OpenRecord};
+use verdict_experiments::event::UnitId;
+
+use crate::core::JournalCore;
+use crate::pack::blocks::Frame;
+use crate::{Sensitive, StoredRecord};
+
+impl JournalCore {
+    /// Returns a record as readers may see it.
+    pub fn without_erased_unit(&self, stored: StoredRecord) -> StoredRecord {
+        let is_decision = !stored.is_exposure() && !stored.is_import();
+        if !is_decision || !self.tombstones.may_cover(stored.at.0) {
+            return stored;
+        }
+        // An erasure would have destroyed the key.
+        if matches!(stored.sensitive, Sensitive::Plain(_)) {
+            return stored;
+        }
+        let Some(DecisionRecord { mut open, .. }) = self.decode(&stored) else { return stored };
+        let key = self.retention().policy.unit_key;
+        let is_erased = |unit: &str| {
+            key.is_some_and(|key| self.tombstones.covers(UnitId::new(&key, unit), stored.at.0))
+        };
+        let Some(unit) = open.unit.take_if(|unit| is_erased(unit)) else {
+            // A compaction has taken the unit out of a record that had no key.
+            let sensitive = if open.has_sensitive { Sensitive::Erased } else { stored.sensitive };
+            return StoredRecord { sensitive, ..stored };
+        };
+        remove_unit(&mut open, &unit);
+        let open = DecisionRecord { open, sensitive: None }.encode_open().unwrap_or_default();
+        StoredRecord { open, sensitive: Sensitive::Erased, ..stored }
+    }
+
+    /// Returns the open part that a compaction stores for a record, if an erasure has changed it.
+    pub fn erased_open_part(&self, frame: &Frame, open: &[u8]) -> Option<Vec<u8>> {
+        let damaged = |detail: &str| crate::JournalError::corrupted(&self.folder, 0, detail);
+        let read = self.read_record(frame.kind, &frame.payload, &damaged).ok()?;
+        Some(read.open).filter(|read| read != open && !read.is_empty())
+    }
+}
+
+fn remove_unit(record: &mut OpenRecord, unit: &str) {
+    record.has_sensitive = true;
+    let mut input: Map<String, Json> = serde_json::from_slice(&record.input).unwrap_or_default();
+    input.retain(|_, value| !is_unit(value, unit));
+    record.input = Json::Object(input).to_string().into_bytes();
+    for value in &mut record.windows {
+        value.take_if(|value| matches!(value, StoredValue::Text(text) if **text == *unit));
+    }
+    let mut answer: Json = serde_json::from_slice(&record.answer).unwrap_or_default();
+    if redact_evidence(&mut answer, unit, false) {
+        record.answer = answer.to_string().into_bytes();
+    }
+}
+
+fn is_unit(value: &Json, unit: &str) -> bool {
+    match value {
+        Json::String(text) => text == unit,
+        Json::Number(number) => number.as_i64().is_some_and(|number| unit.parse() == Ok(number)),
+        _ => false,
+    }
+}
+
+/// Hides the unit in the evidence of a response. Returns whether it was there.
+fn redact_evidence(value: &mut Json, unit: &str, is_evidence: bool) -> bool {
+    let mut found = false;
+    match value {
+        Json::Object(members) => {
+            for (name, member) in members {
+                found |= redact_evidence(member, unit, is_evidence || name == "evidence");
+            }
+        }
+        Json::Array(items) => {
+            for item in items {
+                found |= redact_evidence(item, unit, is_evidence);
+            }
+        }
+        _ if is_evidence && is_unit(value, unit) => (*value, found) = (REDACTED.into(), true),
+        _ => {}
+    }
+    found
+}
