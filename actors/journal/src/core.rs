@@ -346,6 +346,7 @@ impl JournalCore {
         for thread in self.threads.lock().drain(..) {
             let _ = thread.join();
         }
+        self.forget_ended_windows();
         if let Err(error) = self.checkpoint_windows() {
             // The next start counts windows from the previous checkpoint and the records after it.
             tracing::warn!(
