@@ -25,8 +25,8 @@ pub struct AuditFilter {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct AuditPage {
     /// Entries as in the history, with `position`, `part`, `previous` and `hash`. An access has the
-    /// `kind` `access`, its subject as `name`, and the `op` `sensitive_read`, `export`, `backup` or
-    /// `erasure`.
+    /// `kind` `access`, its subject as `name`, and the `op` `sensitive_read`, `export`, `backup`,
+    /// `erasure` or `loss_accepted`.
     pub entries: Vec<Json>,
     /// Cursor of the next page; `null` on the last page.
     pub next: Option<String>,

@@ -59,6 +59,11 @@ pub enum Access {
         /// The unit by its keyed hash.
         subject: String,
     },
+    /// An operator's acceptance of lost records.
+    LossAccepted {
+        /// The loss, and the operator's reason.
+        subject: String,
+    },
 }
 
 /// Records the access of a person. It needs no leader: the access waits on this node's disk.
@@ -98,6 +103,7 @@ async fn record(
         Access::Export { subject } => ("export", subject, true),
         Access::Backup { subject } => ("backup", subject, false),
         Access::Erasure { subject } => ("erasure", subject, false),
+        Access::LossAccepted { subject } => ("loss_accepted", subject, false),
     };
     let (store, Author { name, address, .. }) = (&cluster.inner.audit, author);
     let repeated = format!("{name:?} {address:?} {op} {subject}");

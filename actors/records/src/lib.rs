@@ -10,6 +10,7 @@ mod erasure;
 pub mod erasures;
 mod handle;
 mod legacy;
+pub mod losses;
 pub mod outbox;
 pub mod outcomes;
 pub mod recovery;
@@ -45,6 +46,7 @@ pub const TABLES: Tables<Records> = Tables {
         row::<copies::CopyRequest>(),
         row::<decisions::DecisionRequest>(),
         row::<erasures::ErasureRequest>(),
+        row::<losses::LossRequest>(),
         row::<outcomes::IdRequest>(),
         row::<outcomes::OutcomeRequest>(),
         row::<search::SearchRequest>(),

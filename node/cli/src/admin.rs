@@ -24,6 +24,7 @@ mod inventory;
 mod keys;
 pub(crate) mod learning;
 mod lists;
+mod losses;
 mod members;
 pub(crate) mod models;
 pub mod monitor;
@@ -113,6 +114,12 @@ enum AdminCommand {
     /// List, silence and test alerts.
     #[command(subcommand)]
     Alerts(alerts::AlertsCommand),
+    /// List the records that the cluster has lost, or accept their loss.
+    #[command(after_help = "Example: verdict admin losses")]
+    Losses {
+        #[command(subcommand)]
+        command: Option<losses::LossesCommand>,
+    },
     /// Show which models need retraining, and the records of their triggers.
     #[command(after_help = "Example: verdict admin triggers")]
     Triggers,
@@ -258,6 +265,7 @@ fn send(command: &AdminCommand, client: &mut dyn Client, output: &Output) -> Com
         C::Model(command) => models::run(command, client, output),
         C::Triggers => triggers::run(client, output),
         C::Alerts(command) => alerts::run(command, client, output),
+        C::Losses { command } => losses::run(command.as_ref(), client, output),
         C::Monitor(arguments) => monitor::run(arguments, client, output),
         C::Snooze(command) => snooze::run(command, client, output),
         C::Rollback(rollback) => history::rollback(rollback, client, output),

@@ -35,7 +35,7 @@ const ADMIN: &[Group] = &[
     ("release and undo changes", &["experiment", "rollout", "learning", "freeze", "rollback"]),
     ("audit changes", &["log", "history", "diff", "inventory", "evidence"]),
     ("manage access", &["keys", "authority", "refusals"]),
-    ("manage nodes", &["members", "version", "drain", "clock", "backup", "restore"]),
+    ("manage nodes", &["members", "version", "drain", "clock", "backup", "restore", "losses"]),
     ("find a problem", &["debug", "loglevel", "actors", "blobs"]),
 ];
 

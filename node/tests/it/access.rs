@@ -82,6 +82,8 @@ const MATRIX: &[(&str, &str, Access)] = &[
     ("get", "/v1/admin/backup", WholeScope(Operator)),
     ("get", "/v1/admin/backups", WholeScope(Operator)),
     ("post", "/v1/admin/backups", WholeScope(Operator)),
+    ("get", "/v1/admin/losses", WholeScope(Operator)),
+    ("post", "/v1/admin/losses/accept", WholeScope(Operator)),
     ("post", "/v1/admin/tokens", WholeScope(Operator)),
     ("get", "/v1/admin/diff", role(Viewer)),
     ("post", "/v1/admin/recount", WholeScope(Viewer)),

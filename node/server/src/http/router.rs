@@ -113,6 +113,8 @@ pub(super) fn table() -> RouteTable {
         .add(&api::BACKUP, admin::backup)
         .add(&api::BACKUPS, admin::backups)
         .add(&api::START_BACKUP, admin::post_backup)
+        .add(&api::LOSSES, admin::losses)
+        .add(&api::ACCEPT_LOSSES, admin::post_loss_acceptance)
         .add(&api::DIFFERENCES, admin::diff)
         .add(&api::RECOUNT, rollouts::recounts::post)
         .add(&api::KEY_WINDOWS, super::windows::post)
