@@ -145,7 +145,8 @@ pub struct SearchCoverage {
     /// The members that did not respond. Only with `scope=cluster`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silent: Option<Vec<u64>>,
-    /// The members whose records are missing, because no whole copy stands in. Only with `scope=cluster`.
+    /// The nodes whose records are missing: no whole copy stands in, or they are lost and no operator
+    /// has accepted that. With `scope=node` it is absent unless records are lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing: Option<Vec<u64>>,
     /// The flows that lack the index of a field or stay in other regions, each with the reason.

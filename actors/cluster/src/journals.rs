@@ -33,6 +33,9 @@ pub struct Listing {
     pub troubles: Vec<(String, String)>,
 }
 
+/// The listing of each member; `None` for one that did not respond.
+pub type Listings = BTreeMap<u64, Option<Listing>>;
+
 impl Listing {
     fn of(runtime: &Handle) -> Self {
         Self { journals: runtime.journals().list(), troubles: runtime.journals().troubles() }
@@ -86,7 +89,7 @@ pub struct Sources {
 impl Sources {
     /// Chooses the sources among the listings of all members.
     #[must_use]
-    pub fn of(listings: &BTreeMap<u64, Option<Listing>>) -> Self {
+    pub fn of(listings: &Listings) -> Self {
         let mut all: Vec<(u64, &JournalInfo)> = Vec::new();
         for (member, listing) in listings {
             all.extend(listing.iter().flat_map(|it| &it.journals).map(|info| (*member, info)));
@@ -119,10 +122,7 @@ impl Sources {
 }
 
 /// Asks all members for their journals. Below [`JOURNALS_SINCE`] the others count as silent.
-pub async fn listings(
-    cluster: Option<&Cluster>,
-    runtime: &Handle,
-) -> BTreeMap<u64, Option<Listing>> {
+pub async fn listings(cluster: Option<&Cluster>, runtime: &Handle) -> Listings {
     let own = Listing::of(runtime);
     let own_id = own.journals.first().map_or(0, |journal| journal.owner);
     let mut listings = BTreeMap::from([(own_id, Some(own))]);

@@ -22,6 +22,8 @@ pub struct Records {
     pub(crate) experiments: Experiments,
     pub(crate) backups: Arc<Backups>,
     pub(crate) erasures: Arc<AtomicU64>,
+    /// Held while the leader changes the list of losses.
+    pub(crate) ledger_turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Records {
@@ -31,7 +33,12 @@ impl Records {
     /// The settings of a store are invalid.
     pub fn open(experiments: Experiments, settings: &Settings) -> Result<Self, StartError> {
         let backups = Backups::open(settings).map_err(|fault| settings_error(&fault))?;
-        Ok(Self { experiments, backups: Arc::new(backups), erasures: Arc::default() })
+        Ok(Self {
+            experiments,
+            backups: Arc::new(backups),
+            erasures: Arc::default(),
+            ledger_turn: Arc::default(),
+        })
     }
 
     /// Returns the number of erasures that this node has performed since its start.

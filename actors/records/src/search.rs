@@ -74,7 +74,7 @@ impl Records {
 pub struct Gaps {
     /// The members that did not respond.
     pub silent: BTreeSet<u64>,
-    /// The members whose records are missing or incomplete, because no copy stands in for them.
+    /// The members whose records are missing or incomplete: no copy stands in, or records are lost.
     pub missing: BTreeSet<u64>,
 }
 
@@ -86,7 +86,7 @@ pub struct Searcher<'a> {
     grant: Grant,
     /// The signed order. It is empty if no other member is asked.
     sealed: Result<Vec<u8>, ClusterError>,
-    sources: Vec<Source>,
+    sources: Sources,
     /// The members that the searches so far did not cover.
     pub gaps: Gaps,
 }
@@ -99,7 +99,7 @@ impl<'a> Searcher<'a> {
         caller: &Caller,
         scope: SearchScope,
     ) -> Self {
-        let Sources { found, silent, uncovered } = match scope {
+        let sources = match scope {
             SearchScope::Cluster => sources(cluster.map(Feature::cluster), runtime).await,
             SearchScope::Node => {
                 let member = cluster.map_or(0, |cluster| cluster.node_id());
@@ -113,13 +113,28 @@ impl<'a> Searcher<'a> {
                 Sources { found: owned.collect(), ..Sources::default() }
             }
         };
+        let Sources { found, silent, uncovered } = &sources;
         let sealed = match cluster.filter(|own| found.iter().any(|it| it.member != own.node_id())) {
             Some(cluster) => cluster.order_records(runtime, caller).await,
             None => Ok(Vec::new()),
         };
-        let gaps =
-            Gaps { silent: BTreeSet::from_iter(silent), missing: BTreeSet::from_iter(uncovered) };
-        Self { cluster, runtime, scope, grant: caller.grant(), sealed, sources: found, gaps }
+        let gaps = Gaps {
+            silent: silent.iter().copied().collect(),
+            missing: uncovered.iter().copied().collect(),
+        };
+        Self { cluster, runtime, scope, grant: caller.grant(), sealed, sources, gaps }
+    }
+
+    /// Adds the nodes that have lost decisions of the search's period to the gaps.
+    fn note_losses(&mut self, search: &Search) {
+        let Some(cluster) = self.cluster else { return };
+        let (since, until) = (search.query.since, search.query.until);
+        let mut nodes = cluster.nodes_with_losses(&self.sources, since, until);
+        if self.scope == SearchScope::Node {
+            let found = &self.sources.found;
+            nodes.retain(|node| found.iter().any(|it| u64::from(it.journal.node()) == *node));
+        }
+        self.gaps.missing.extend(nodes);
     }
 
     /// Returns a page of the decisions that a search finds.
@@ -129,7 +144,9 @@ impl<'a> Searcher<'a> {
     pub async fn page(&mut self, search: &Search, view: View) -> Result<Lines, ClusterError> {
         let (cursor, limit) = (search.query.cursor.as_deref(), search.query.limit);
         cursor.map(str::parse::<Rank>).transpose().map_err(RuntimeError::from)?;
-        let mut shares: Vec<(Source, usize)> = self.sources.iter().map(|it| (*it, limit)).collect();
+        self.note_losses(search);
+        let mut shares: Vec<(Source, usize)> =
+            self.sources.found.iter().map(|it| (*it, limit)).collect();
         let mut pages = Vec::new();
         // The indexes first show which records the page has, so that no journal reads others.
         if shares.len() > 1 && matches!(view, View::Input | View::Record) {
@@ -178,7 +195,8 @@ impl<'a> Searcher<'a> {
         search: &Search,
         interval_ms: i64,
     ) -> Result<Counts, ClusterError> {
-        let (sources, mut total) = (self.sources.clone(), Counts::default());
+        self.note_losses(search);
+        let (sources, mut total) = (self.sources.found.clone(), Counts::default());
         let counting: Vec<_> =
             sources.iter().map(|source| self.count_at(*source, search, interval_ms)).collect();
         let responses = join_all(counting).await;

@@ -31,7 +31,9 @@ impl LeaderDuty for WatchRecords {
             return Ok(Next::Period);
         }
         let (known, mut firing) = (cluster.firing_alerts(Self::NAME), Vec::new());
-        for (member, listing) in listings(Some(cluster), &self.0).await {
+        let listings = listings(Some(cluster), &self.0).await;
+        let watched = cluster.watch_losses(&listings).await;
+        for (member, listing) in listings {
             let subject = format!("node/{member}");
             let of_member = known.iter().filter(|alert| alert.subject == subject).cloned();
             let Some(listing) = listing else {
@@ -47,6 +49,6 @@ impl LeaderDuty for WatchRecords {
         if !(firing.is_empty() && known.is_empty()) {
             cluster.set_alerts(Self::NAME, firing).await?;
         }
-        Ok(Next::Period)
+        watched.map(|()| Next::Period)
     }
 }

@@ -214,9 +214,10 @@ impl Asked {
 
     fn coverage(&self, gaps: Gaps, left_out: LeftOut) -> api::SearchCoverage {
         let is_cluster = self.scope == SearchScope::Cluster;
+        let names_missing = is_cluster || !gaps.missing.is_empty();
         api::SearchCoverage {
             silent: is_cluster.then(|| gaps.silent.into_iter().collect()),
-            missing: is_cluster.then(|| gaps.missing.into_iter().collect()),
+            missing: names_missing.then(|| gaps.missing.into_iter().collect()),
             flows_left_out: left_out.flows,
             complete_since: left_out.before,
         }

@@ -1,0 +1,212 @@
+//! Named losses: the replicated list of records that the cluster no longer has, and the topic `losses`.
+//!
+//! Any member reports a loss. Searches and the alert `records_lost` name it until an operator accepts it.
+
+pub(crate) mod ledger;
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use verdict_actors::Handle;
+use verdict_alerts::{Alert, AlertSeverity};
+use verdict_api::{LossAcceptance, LossList};
+use verdict_cluster::ClusterError;
+use verdict_cluster::audit::{Access, record_access};
+use verdict_cluster::journals::{Listings, Sources};
+use verdict_cluster::keys::Caller;
+use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_config::{Code, TimestampMs};
+use verdict_consensus::{Log, NAMED_LOSSES_SINCE, ProposeError};
+use verdict_supervision::clock::now;
+
+use crate::Records;
+use crate::handle::Incoming;
+pub use ledger::Loss;
+use ledger::{CHECKPOINT, Ledger};
+
+const ALERT_SCOPE: &str = "losses";
+
+/// The changes of the list, which the leader makes. The response is the list after the change.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum LossRequest {
+    Report(Loss),
+    Accept { ids: Vec<String>, by: String },
+}
+
+impl OlderForm for LossRequest {}
+
+impl Topic for LossRequest {
+    type Feature = Records;
+    const NAME: &'static str = "losses";
+    const VERSION: u16 = 1;
+    const SINCE: u16 = NAMED_LOSSES_SINCE;
+    type Response = LossList;
+
+    fn senders(&self) -> Senders {
+        match self {
+            Self::Report(_) => Senders::Members,
+            // A learner must not hide a loss.
+            Self::Accept { .. } => Senders::Voters,
+        }
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<LossList, ClusterError> {
+        self.serve(incoming.cluster).await
+    }
+}
+
+impl LossRequest {
+    async fn send(self, cluster: &Records) -> Result<LossList, ClusterError> {
+        if !cluster.names_losses() {
+            let detail = format!(
+                "the list of losses needs version {NAMED_LOSSES_SINCE} of the cluster: upgrade every \
+                 node, and release the version if it is held"
+            );
+            return Err(ClusterError::new(Code::RouteNotFound, detail, false));
+        }
+        match cluster.log().leader() {
+            Some(leader) if leader == cluster.node_id() => self.serve(cluster).await,
+            Some(leader) => cluster.request(leader, &self).await,
+            None => Err(ProposeError::NoLeader.into()),
+        }
+    }
+
+    async fn serve(self, cluster: &Records) -> Result<LossList, ClusterError> {
+        let change = |ledger: &mut Ledger| match self {
+            Self::Report(loss) => {
+                ledger.add(loss, now());
+                Ok(())
+            }
+            Self::Accept { ids, by } => ledger.accept(&ids, &by).map_err(|id| {
+                let detail = format!("No loss has the id {id:.40}: run `verdict admin losses`.");
+                ClusterError::new(Code::ObjectNotFound, detail, false)
+            }),
+        };
+        cluster.change_ledger(change).await.map(|ledger| ledger.list())
+    }
+}
+
+impl Records {
+    /// Returns whether the cluster's version has the list of losses.
+    #[must_use]
+    pub fn names_losses(&self) -> bool {
+        self.log().command_version() >= NAMED_LOSSES_SINCE
+    }
+
+    pub(crate) fn ledger(&self) -> Ledger {
+        Ledger::read(&self.log().checkpoints())
+    }
+
+    /// Adds a loss to the list. For one that is listed, it sends nothing, so a duty may repeat the call.
+    ///
+    /// # Errors
+    /// There is no leader, or the cluster's version has no list. The caller tries again later.
+    pub async fn report_loss(&self, loss: Loss) -> Result<(), ClusterError> {
+        if self.ledger().has(&loss) {
+            return Ok(());
+        }
+        LossRequest::Report(loss).send(self).await.map(drop)
+    }
+
+    /// Returns the losses as this node has them.
+    #[must_use]
+    pub fn list_losses(&self) -> LossList {
+        self.ledger().list()
+    }
+
+    /// Accepts losses for an operator, and enters each in the audit.
+    ///
+    /// # Errors
+    /// An id is unknown, there is no leader, or this node is no voter.
+    pub async fn accept_losses(
+        &self,
+        runtime: &Handle,
+        caller: &Caller,
+        acceptance: LossAcceptance,
+    ) -> Result<LossList, ClusterError> {
+        let LossAcceptance { ids, why } = acceptance;
+        let request = LossRequest::Accept { ids: ids.clone(), by: caller.name.clone() };
+        let list = request.send(self).await?;
+        let why = why.map(|why| format!(": {why}")).unwrap_or_default();
+        for loss in list.losses.iter().filter(|loss| ids.contains(&loss.id)) {
+            let subject = format!("loss/{} ({} of node {}){why}", loss.id, loss.part, loss.node_id);
+            record_access(Some(self), runtime, caller, Access::LossAccepted { subject }).await?;
+        }
+        Ok(list)
+    }
+
+    /// Returns the nodes that have lost decisions of a period, or whose journals no source has.
+    #[must_use]
+    pub fn nodes_with_losses(
+        &self,
+        sources: &Sources,
+        since: Option<TimestampMs>,
+        until: Option<TimestampMs>,
+    ) -> BTreeSet<u64> {
+        let ledger = self.ledger();
+        let lost = ledger.open().filter(|loss| loss.overlaps(since, until)).map(|loss| loss.node);
+        // The leader names these only once every member responds.
+        let absent =
+            ledger.journals.iter().filter(|id| sources.found.iter().all(|it| it.journal != **id));
+        lost.chain(absent.map(|id| u64::from(id.node()))).collect()
+    }
+
+    /// Notes which journals exist, names those that are gone, and sets the alerts. Only for the leader.
+    pub(crate) async fn watch_losses(&self, listings: &Listings) -> Result<(), ClusterError> {
+        if !self.names_losses() {
+            return Ok(());
+        }
+        let sources = Sources::of(listings);
+        let found: BTreeSet<_> = sources.found.iter().map(|source| source.journal).collect();
+        let change = |ledger: &mut Ledger| {
+            ledger.note_journals(&found);
+            if sources.silent.is_empty() {
+                ledger.name_absent_journals(&found, now());
+            }
+            Ok(())
+        };
+        let firing = alerts_of(&self.change_ledger(change).await?);
+        if firing != self.firing_alerts(ALERT_SCOPE) {
+            self.set_alerts(ALERT_SCOPE, firing).await?;
+        }
+        Ok(())
+    }
+
+    async fn change_ledger(
+        &self,
+        change: impl FnOnce(&mut Ledger) -> Result<(), ClusterError>,
+    ) -> Result<Ledger, ClusterError> {
+        let (log, _turn) = (self.log(), self.ledger_turn.lock().await);
+        let term = self.term().or_else(|| log.leading_term()).ok_or(ProposeError::NoLeader)?;
+        let checkpoints = log.checkpoints();
+        let before = Ledger::read(&checkpoints);
+        let mut ledger = before.clone();
+        change(&mut ledger)?;
+        if ledger != before {
+            let stored = checkpoints.get(CHECKPOINT).cloned();
+            let value = Some(ledger.encode());
+            log.write_checkpoint(term, CHECKPOINT.to_owned(), stored.as_deref(), value).await?;
+        }
+        Ok(ledger)
+    }
+}
+
+/// Returns one alert for each node with an open loss. It describes the first certain loss.
+fn alerts_of(ledger: &Ledger) -> Vec<Alert> {
+    let mut losses: Vec<&Loss> = ledger.open().collect();
+    losses.sort_by_key(|loss| (loss.node, !loss.is_certain));
+    losses.dedup_by_key(|loss| loss.node);
+    let alert_of = |loss: &Loss| {
+        let (severity, state) = match loss.is_certain {
+            true => (AlertSeverity::Critical, "lost"),
+            false => (AlertSeverity::Warning, "possibly lost"),
+        };
+        let summary = format!(
+            "{state}: {}, because {}. `verdict admin losses` lists all losses, and `verdict admin \
+             losses accept` ends this alert",
+            loss.part, loss.cause
+        );
+        Alert::new("records_lost", format!("node/{}", loss.node), severity, summary)
+    };
+    losses.into_iter().map(alert_of).collect()
+}

@@ -1,0 +1,227 @@
+//! The list of losses, with the journals that must exist. It is one checkpoint, so backups have it.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use verdict_api::{LossList, LossReport};
+use verdict_config::TimestampMs;
+use verdict_config::model::sha256_hex;
+use verdict_consensus::Checkpoints;
+use verdict_journal::JournalId;
+
+pub(crate) const CHECKPOINT: &str = "losses";
+/// The part of a journal that no member has.
+const WHOLE: &str = "the whole journal";
+/// The entries from which accepted ones go, and new losses of a node share one entry.
+const ENTRIES_MAX: usize = 256;
+/// The entries with those that are shared.
+const ALL_ENTRIES_MAX: usize = 1_024;
+const JOURNALS_MAX: usize = 4_096;
+const TEXT_CHARS_MAX: usize = 240;
+const ID_CHARS: usize = 12;
+
+/// Records that the cluster no longer has. Node, journal and part identify the loss.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Loss {
+    /// The node that made the decisions.
+    pub node: u64,
+    /// Their journal, if it is known.
+    pub journal: Option<JournalId>,
+    /// What is lost, such as `segment 7`.
+    pub part: String,
+    /// What happened, as a clause after "because". Alerts have it, so it holds no input of a decision.
+    pub cause: String,
+    /// Whether the records are known to have existed.
+    pub is_certain: bool,
+    /// The earliest time of the records, if it is known.
+    pub since: Option<TimestampMs>,
+    /// Their latest time, if it is known.
+    pub until: Option<TimestampMs>,
+}
+
+impl Loss {
+    /// Creates the certain loss of a part of a journal, whose times are unknown.
+    #[must_use]
+    pub fn new(journal: JournalId, part: impl Into<String>, cause: impl Into<String>) -> Self {
+        Self {
+            node: journal.node().into(),
+            journal: Some(journal),
+            part: part.into(),
+            cause: cause.into(),
+            is_certain: true,
+            since: None,
+            until: None,
+        }
+    }
+
+    fn id(&self) -> String {
+        let journal = self.journal.map(|id| id.to_string()).unwrap_or_default();
+        let mut id = sha256_hex(format!("{} {journal} {}", self.node, self.part).as_bytes());
+        id.truncate(ID_CHARS);
+        id
+    }
+
+    /// Returns whether a period may have had some of the records.
+    pub(crate) fn overlaps(&self, since: Option<TimestampMs>, until: Option<TimestampMs>) -> bool {
+        let ends_before = self.until.zip(since).is_some_and(|(end, start)| end < start);
+        let begins_after = self.since.zip(until).is_some_and(|(start, end)| start >= end);
+        !ends_before && !begins_after
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Entry {
+    id: String,
+    loss: Loss,
+    found_at: TimestampMs,
+    /// An accepted loss stays listed, so that a repeated report does not open it again.
+    accepted_by: Option<String>,
+}
+
+/// The content of the checkpoint.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Ledger {
+    /// The journals that a member has listed, and that are not named as lost.
+    pub journals: BTreeSet<JournalId>,
+    entries: Vec<Entry>,
+}
+
+fn shorten(text: &str) -> String {
+    text.chars().filter(|it| !it.is_control()).take(TEXT_CHARS_MAX).collect()
+}
+
+impl Ledger {
+    pub fn read(checkpoints: &Checkpoints) -> Self {
+        let Some(stored) = checkpoints.get(CHECKPOINT) else { return Self::default() };
+        serde_json::from_slice(stored).unwrap_or_else(|error| {
+            tracing::error!(%error, "the list of losses is unreadable and starts anew");
+            Self::default()
+        })
+    }
+
+    pub fn encode(&self) -> Vec<u8> {
+        serde_json::to_vec(self).unwrap_or_default()
+    }
+
+    /// Returns the losses that no operator has accepted.
+    pub fn open(&self) -> impl Iterator<Item = &Loss> {
+        self.entries.iter().filter(|it| it.accepted_by.is_none()).map(|it| &it.loss)
+    }
+
+    pub fn has(&self, loss: &Loss) -> bool {
+        let id = loss.id();
+        self.entries.iter().any(|entry| entry.id == id)
+    }
+
+    pub fn add(&mut self, mut loss: Loss, now: TimestampMs) {
+        if self.has(&loss) {
+            return;
+        }
+        while self.entries.len() >= ENTRIES_MAX
+            && let Some(oldest) = self.entries.iter().position(|it| it.accepted_by.is_some())
+        {
+            self.entries.remove(oldest);
+        }
+        if self.entries.len() >= ENTRIES_MAX {
+            let part = "further records".to_owned();
+            loss = Loss { journal: None, part, is_certain: true, since: None, until: None, ..loss };
+        }
+        if !self.has(&loss) && self.entries.len() < ALL_ENTRIES_MAX {
+            let id = loss.id();
+            let loss = Loss { part: shorten(&loss.part), cause: shorten(&loss.cause), ..loss };
+            self.entries.push(Entry { id, loss, found_at: now, accepted_by: None });
+        }
+    }
+
+    /// Accepts losses. The error is an id that the list lacks.
+    pub fn accept(&mut self, ids: &[String], by: &str) -> Result<(), String> {
+        for id in ids {
+            let entry = self.entries.iter_mut().find(|entry| entry.id == *id);
+            entry.ok_or_else(|| id.clone())?.accepted_by.get_or_insert_with(|| shorten(by));
+        }
+        Ok(())
+    }
+
+    /// Notes the journals that members have. One that has come back is no longer lost.
+    pub fn note_journals(&mut self, found: &BTreeSet<JournalId>) {
+        let is_back =
+            |loss: &Loss| loss.part == WHOLE && loss.journal.is_some_and(|id| found.contains(&id));
+        self.entries.retain(|entry| !is_back(&entry.loss));
+        for id in found {
+            if self.journals.len() < JOURNALS_MAX {
+                self.journals.insert(*id);
+            }
+        }
+    }
+
+    /// Names each known journal as lost that is not among those of all members.
+    pub fn name_absent_journals(&mut self, found: &BTreeSet<JournalId>, now: TimestampMs) {
+        let absent: Vec<JournalId> = self.journals.difference(found).copied().collect();
+        for id in absent {
+            self.journals.remove(&id);
+            let loss = Loss::new(id, WHOLE, "no member has the journal or a copy of it");
+            self.add(Loss { until: Some(now), ..loss }, now);
+        }
+    }
+
+    pub fn list(&self) -> LossList {
+        let describe = |Entry { id, loss, found_at, accepted_by }: Entry| LossReport {
+            id,
+            node_id: loss.node,
+            journal: loss.journal.map(|id| id.to_string()),
+            part: loss.part,
+            certain: loss.is_certain,
+            since: loss.since,
+            until: loss.until,
+            cause: loss.cause,
+            found_at,
+            accepted_by,
+        };
+        LossList { losses: self.entries.iter().cloned().map(describe).collect() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: TimestampMs = TimestampMs(1_000);
+
+    #[test]
+    fn a_journal_is_lost_from_its_absence_until_its_return() {
+        let mut ledger = Ledger::default();
+        let both = BTreeSet::from([JournalId(1), JournalId(2)]);
+        let one = BTreeSet::from([JournalId(1)]);
+        ledger.note_journals(&both);
+        ledger.name_absent_journals(&one, NOW);
+        let [loss] = ledger.open().collect::<Vec<_>>()[..] else { panic!("{ledger:?}") };
+        assert_eq!(loss.node, 2);
+        assert!(loss.overlaps(None, None) && loss.overlaps(Some(NOW), None));
+        assert!(!loss.overlaps(Some(TimestampMs(1_001)), None));
+        ledger.note_journals(&both);
+        assert_eq!((ledger.open().count(), &ledger.journals), (0, &both));
+    }
+
+    #[test]
+    fn a_repeated_report_does_not_open_an_accepted_loss() {
+        let (mut ledger, loss) =
+            (Ledger::default(), Loss::new(JournalId(1), "segment 7", "a test"));
+        ledger.add(loss.clone(), NOW);
+        assert_eq!(ledger.accept(&["other".to_owned()], "alice"), Err("other".to_owned()));
+        ledger.accept(&[loss.id()], "alice").unwrap();
+        ledger.add(loss, NOW);
+        assert_eq!((ledger.open().count(), ledger.entries.len()), (0, 1));
+    }
+
+    #[test]
+    fn a_full_list_still_names_each_node() {
+        let mut ledger = Ledger::default();
+        for number in 0..2 * ENTRIES_MAX {
+            ledger.add(Loss::new(JournalId(1), format!("segment {number}"), "a test"), NOW);
+        }
+        ledger.add(Loss::new(JournalId(2), "segment 1", "a test"), NOW);
+        assert_eq!(ledger.entries.len(), ENTRIES_MAX + 2);
+        assert!(ledger.open().any(|loss| loss.node == 2));
+    }
+}

@@ -1,0 +1,76 @@
+//! The command `verdict admin losses`.
+
+use clap::Subcommand;
+use verdict_api::{ACCEPT_LOSSES, LOSSES, LossAcceptance, LossList, LossReport};
+
+use crate::CommandResult;
+use crate::client::{Client, call_route};
+use crate::output::{BAD, FAINT, Output, WARN};
+
+/// Commands for lost records.
+#[derive(Debug, Subcommand)]
+pub enum LossesCommand {
+    /// Accept losses: searches and alerts no longer name them, and their backups may be deleted.
+    #[command(
+        after_help = "Example: verdict admin losses accept 3fa85f6457b2 --why \"incident 7\""
+    )]
+    Accept {
+        /// Ids of losses; default: all that are open.
+        #[arg(value_name = "ID")]
+        ids: Vec<String>,
+        /// Reason for the audit.
+        #[arg(long)]
+        why: Option<String>,
+        /// Only show the losses that would be accepted.
+        #[arg(long)]
+        dry_run: bool,
+    },
+}
+
+/// Lists the losses, or accepts some.
+pub fn run(
+    command: Option<&LossesCommand>,
+    client: &mut dyn Client,
+    output: &Output,
+) -> CommandResult {
+    let listed = call_route(client, LOSSES.call(&()))?;
+    let Some(LossesCommand::Accept { ids, why, dry_run }) = command else {
+        return listed.show(output, |list| show(&list, output));
+    };
+    let mut chosen = listed.read()?;
+    chosen.losses.retain(|it| it.accepted_by.is_none() && (ids.is_empty() || ids.contains(&it.id)));
+    let open = chosen.losses.iter().map(|loss| loss.id.clone());
+    let ids: Vec<String> = if ids.is_empty() { open.collect() } else { ids.clone() };
+    if *dry_run || ids.is_empty() {
+        if output.is_json() {
+            output.json(&chosen);
+        } else {
+            output.print(format!("{} losses are open. Nothing has changed.", chosen.losses.len()));
+            chosen.losses.iter().for_each(|loss| show_loss(loss, output));
+        }
+        return Ok(crate::EXIT_OK);
+    }
+    let acceptance = LossAcceptance { ids, why: why.clone() };
+    let accepted = call_route(client, ACCEPT_LOSSES.call(&()).body(&acceptance))?;
+    accepted.show(output, |list| show(&list, output))
+}
+
+fn show(list: &LossList, output: &Output) {
+    if list.losses.is_empty() {
+        output.print("No loss of records is known.");
+    }
+    list.losses.iter().for_each(|loss| show_loss(loss, output));
+}
+
+fn show_loss(loss: &LossReport, output: &Output) {
+    let state = match &loss.accepted_by {
+        Some(operator) => output.styled(FAINT, &format!("accepted by {operator}")),
+        None if loss.certain => output.styled(BAD, "lost"),
+        None => output.styled(WARN, "possibly lost"),
+    };
+    let journal = loss.journal.as_ref().map(|id| format!(", journal {id}")).unwrap_or_default();
+    let since = loss.since.map(|at| format!(", from {at}")).unwrap_or_default();
+    let until = loss.until.map(|at| format!(", until {at}")).unwrap_or_default();
+    output.print(format!("{}  {state}: {} of node {}{journal}", loss.id, loss.part, loss.node_id));
+    output.print(format!("  because {}{since}{until}", loss.cause));
+}

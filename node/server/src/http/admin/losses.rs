@@ -1,0 +1,35 @@
+//! The routes `/v1/admin/losses`: the records that the cluster has lost.
+
+use axum::extract::State;
+use verdict_api::{self as api, LossAcceptance};
+
+use super::super::problem::Problem;
+use super::super::{Handled, Incoming, SharedServices, body, caller, json};
+use super::{BODY_BYTES_MAX, features, problem};
+
+/// The most losses that one request accepts.
+const IDS_MAX: usize = 1_024;
+
+/// Lists the losses.
+pub(in crate::http) async fn losses(
+    State(services): SharedServices,
+    request: Incoming,
+) -> Handled<api::LossList> {
+    request.check_query()?;
+    json(&features(&services)?.records.list_losses())
+}
+
+/// Accepts losses.
+pub(in crate::http) async fn post_loss_acceptance(
+    State(services): SharedServices,
+    request: Incoming<(), LossAcceptance>,
+) -> Handled<api::LossList> {
+    let caller = caller(&request)?;
+    request.check_query()?;
+    let wanted: LossAcceptance = body::json(request, BODY_BYTES_MAX, &services.http).await?;
+    if !(1..=IDS_MAX).contains(&wanted.ids.len()) {
+        return Err(Problem::parameter("ids", "expected 1 to 1024 ids of losses"));
+    }
+    let records = &features(&services)?.records;
+    json(&records.accept_losses(&services.runtime, &caller, wanted).await.map_err(problem)?)
+}
