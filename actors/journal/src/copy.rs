@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 pub use folder::CopyFolder;
 pub use link::{CopyLink, LinkProgress};
 
+use super::checks::segment_of;
 use super::frame::{FILE_HEAD_BYTES, Frames, HEADER_BYTES, Step};
 use super::{FileKind, JournalError, files, policy};
 
@@ -138,12 +139,6 @@ fn kind_of(name: &str) -> Option<FileKind> {
         _ => return None,
     };
     hashes.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-').then_some(kind)
-}
-
-/// Returns the number of the segment to which a file belongs.
-fn segment_of(name: &str) -> Option<u64> {
-    let number: u32 = name.strip_prefix("segment-")?.get(..10)?.parse().ok()?;
-    Some(number.into())
 }
 
 #[cfg(test)]

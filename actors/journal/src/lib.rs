@@ -20,6 +20,7 @@
 //! window series by number, searches by the rows they scan.
 
 mod bloom;
+mod checks;
 mod columns;
 mod compaction;
 mod copy;
@@ -97,6 +98,7 @@ use verdict_rules::window::WindowReading;
 use verdict_supervision::spawn;
 use verdict_windows::Query;
 
+pub use checks::is_intact;
 pub use copy::{CopyFolder, CopyLink, Holdings, LinkProgress, Piece, Push};
 pub use counts::TimedOutcome;
 pub use entries::{CompactedSegment, SegmentEntry};

@@ -256,6 +256,20 @@ fn read_head(file: &File, version: u32) -> Option<[u8; HEAD_BYTES]> {
     (whole && known).then_some(head)
 }
 
+/// Returns whether the head and all sections of an index file match their checksums.
+pub fn is_intact(file: &[u8]) -> bool {
+    let Some(head) = file.get(..HEAD_BYTES).and_then(super::checks::strip_checksum) else {
+        return false;
+    };
+    let mut fields = Fields(&head[head.len() - SECTIONS * 16..]);
+    (0..SECTIONS).all(|_| {
+        let start = u64::from_le_bytes(fields.take()) as usize;
+        let length = u32::from_le_bytes(fields.take()) as usize;
+        let section = file.get(start..).and_then(|rest| rest.get(..length));
+        section.map(crc32fast::hash) == Some(u32::from_le_bytes(fields.take()))
+    })
+}
+
 impl Sidecar {
     /// Returns the length that the segment had when its sidecar was written.
     pub fn described_bytes(folder: &Path, number: u64) -> Option<u64> {
