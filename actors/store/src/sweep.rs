@@ -2,29 +2,43 @@
 //!
 //! An object that this process saw leave the journal goes soon. Any other one may be the work of a
 //! later state of the journal, which a restore or a damaged disk has lost. A person gets time to notice.
+//! The waits count the time for which the node runs, so a wrong clock shortens none of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use verdict_config::time::DAY_MS;
 use verdict_journal::{JournalError, files};
+use verdict_supervision::clock::now;
 
 /// The file in the journal's folder, so that a restart does not start the wait again.
 const FILE_NAME: &str = "archive.due";
-const UNKNOWN_WAIT_MS: i64 = 30 * DAY_MS;
+/// The entry of that file with the time at which it was written. The others have their due times.
+const WRITTEN_AT: &str = "";
+const UNKNOWN_WAIT: Duration = Duration::from_secs(30 * 86_400);
+/// The most waiting that a restart repeats.
+const WRITE_INTERVAL: Duration = Duration::from_secs(300);
 
 pub(crate) struct Sweep {
     /// The objects that the journal listed at the last look.
     listed: BTreeSet<String>,
-    due_ms: BTreeMap<String, i64>,
+    due: BTreeMap<String, Instant>,
+    written: Instant,
 }
 
 impl Sweep {
     /// Reads the times. A file that cannot be read only makes objects wait longer.
     pub fn open(folder: &Path) -> Self {
         let bytes = files::read_if_present(folder, FILE_NAME).ok().flatten().unwrap_or_default();
-        Self { listed: BTreeSet::new(), due_ms: serde_json::from_slice(&bytes).unwrap_or_default() }
+        let mut due_ms: BTreeMap<String, i64> = serde_json::from_slice(&bytes).unwrap_or_default();
+        let written_ms = due_ms.remove(WRITTEN_AT).unwrap_or_else(|| now().0);
+        let written = Instant::now();
+        let with_instant = |(name, at_ms): (String, i64)| {
+            let left_ms = at_ms.saturating_sub(written_ms).max(0).unsigned_abs();
+            (name, written + Duration::from_millis(left_ms).min(UNKNOWN_WAIT))
+        };
+        let due = due_ms.into_iter().map(with_instant).collect();
+        Self { listed: BTreeSet::new(), due, written }
     }
 
     /// Compares the store with the journal, and returns the objects that are due.
@@ -35,24 +49,28 @@ impl Sweep {
         listed: BTreeSet<String>,
         grace: Duration,
     ) -> Result<Vec<String>, JournalError> {
-        let now_ms = verdict_supervision::clock::now().0;
+        let instant = Instant::now();
         let with_time = |name: String| {
-            let was_listed = self.listed.contains(&name);
-            let wait_ms = if was_listed { grace.as_millis() as i64 } else { UNKNOWN_WAIT_MS };
-            let due_ms = self.due_ms.get(&name).copied().unwrap_or(now_ms + wait_ms);
-            (name, due_ms)
+            let wait = if self.listed.contains(&name) { grace } else { UNKNOWN_WAIT };
+            let due = self.due.get(&name).copied().unwrap_or(instant + wait);
+            (name, due)
         };
         let unlisted = stored.into_iter().filter(|name| !listed.contains(name));
-        let due_ms: BTreeMap<String, i64> = unlisted.map(with_time).collect();
-        if due_ms != self.due_ms {
-            files::replace_file(
-                folder,
-                FILE_NAME,
-                &serde_json::to_vec(&due_ms).unwrap_or_default(),
-            )?;
+        let due: BTreeMap<String, Instant> = unlisted.map(with_time).collect();
+        let has_waited = due.values().any(|at| *at > self.written);
+        if due != self.due || (has_waited && self.written.elapsed() > WRITE_INTERVAL) {
+            let now_ms = now().0;
+            let mut due_ms = BTreeMap::from([(WRITTEN_AT, now_ms)]);
+            for (name, at) in &due {
+                let left = at.saturating_duration_since(instant);
+                due_ms.insert(name.as_str(), now_ms + left.as_millis() as i64);
+            }
+            let bytes = serde_json::to_vec(&due_ms).unwrap_or_default();
+            files::replace_file(folder, FILE_NAME, &bytes)?;
+            self.written = instant;
         }
-        (self.listed, self.due_ms) = (listed, due_ms);
-        Ok(self.due_ms.iter().filter(|(_, at)| **at <= now_ms).map(|it| it.0.clone()).collect())
+        (self.listed, self.due) = (listed, due);
+        Ok(self.due.iter().filter(|(_, at)| **at <= instant).map(|it| it.0.clone()).collect())
     }
 
     /// Notes objects that the journal lists, before a store that is down ends the pass.
