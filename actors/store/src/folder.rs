@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use verdict_disk::{Access, Durability, PendingFile, sync_folder, write_atomically};
 
-use crate::object::{Backend, Content, Object, StoreError};
+use crate::object::{Backend, Content, Object, Output, StoreError};
 
 const MARKER: &str = ".verdict-store";
 /// The folder of files that are being written. Readers of Parquet skip names with a dot.
@@ -74,8 +74,8 @@ impl Folder {
         let (pending, mut file) = PendingFile::create(&temporary, Access::Owner)?;
         match content {
             Content::Bytes(bytes) => file.write_all(bytes)?,
-            Content::File(source, bytes) => {
-                if io::copy(&mut source.take(bytes), &mut file)? < bytes {
+            Content::File { bytes, .. } => {
+                if io::copy(&mut content.reader()?, &mut file)? < bytes {
                     return Err(ErrorKind::UnexpectedEof.into());
                 }
             }
@@ -134,7 +134,7 @@ impl Backend for Folder {
         &self,
         name: &str,
         range: Option<Range<u64>>,
-        output: &mut dyn Write,
+        output: &mut dyn Output,
     ) -> Result<(), StoreError> {
         let opened = self.check_marker().and_then(|_| if_present(File::open(self.root.join(name))));
         let opened = opened.map_err(|error| self.failed(error))?;

@@ -12,6 +12,8 @@
 
 mod archiver;
 mod bucket;
+mod credentials;
+mod failure;
 mod folder;
 mod journals;
 mod object;

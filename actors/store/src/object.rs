@@ -1,7 +1,7 @@
 //! The interface of both kinds of stores.
 
 use std::fs::File;
-use std::io::Write;
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
 
 /// An object in a store.
@@ -37,10 +37,53 @@ impl From<verdict_journal::JournalError> for StoreError {
 }
 
 /// The content of a new object.
+#[derive(Clone, Copy)]
 pub(crate) enum Content<'a> {
     Bytes(&'a [u8]),
-    /// The first bytes of a file.
-    File(&'a File, u64),
+    /// A piece of a file.
+    File {
+        file: &'a File,
+        start: u64,
+        bytes: u64,
+    },
+}
+
+impl<'a> Content<'a> {
+    pub fn bytes(self) -> u64 {
+        match self {
+            Self::Bytes(bytes) => bytes.len() as u64,
+            Self::File { bytes, .. } => bytes,
+        }
+    }
+
+    /// Returns a reader from its beginning.
+    pub fn reader(self) -> io::Result<Box<dyn Read + 'a>> {
+        match self {
+            Self::Bytes(bytes) => Ok(Box::new(bytes)),
+            Self::File { mut file, start, bytes } => {
+                file.seek(SeekFrom::Start(start))?;
+                Ok(Box::new(file.take(bytes)))
+            }
+        }
+    }
+}
+
+/// The target of a download, which may have to begin again.
+pub(crate) trait Output: Write {
+    fn restart(&mut self) -> io::Result<()>;
+}
+
+impl Output for Vec<u8> {
+    fn restart(&mut self) -> io::Result<()> {
+        self.clear();
+        Ok(())
+    }
+}
+
+impl Output for File {
+    fn restart(&mut self) -> io::Result<()> {
+        self.set_len(0).and_then(|()| self.rewind())
+    }
 }
 
 /// A folder or a bucket. [`crate::Store`] has checked the names.
@@ -50,7 +93,7 @@ pub(crate) trait Backend: Send + Sync {
         &self,
         name: &str,
         range: Option<Range<u64>>,
-        output: &mut dyn Write,
+        output: &mut dyn Output,
     ) -> Result<(), StoreError>;
     fn list(&self, prefix: &str) -> Result<Vec<Object>, StoreError>;
     fn delete(&self, name: &str) -> Result<(), StoreError>;

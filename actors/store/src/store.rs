@@ -74,7 +74,7 @@ impl Store {
         let failed = |error| StoreError::at(path.display(), error);
         let file = File::open(path).map_err(failed)?;
         let bytes = file.metadata().map_err(failed)?.len();
-        self.backend.put(checked(name)?, Content::File(&file, bytes))
+        self.backend.put(checked(name)?, Content::File { file: &file, start: 0, bytes })
     }
 
     /// Reads an object, or a range of it. A range ends early at the end of the object.
