@@ -1,7 +1,7 @@
 //! Reasons that a node does not start.
 
 use verdict_cli::catalogue_dir::FolderError;
-use verdict_cluster::start::StartError as ClusterStartError;
+use verdict_cluster::start::{StartError as ClusterStartError, with_advice};
 use verdict_config::{Code, Faults};
 use verdict_server::listener::ServerError;
 
@@ -38,11 +38,12 @@ impl From<ClusterStartError> for NodeError {
             }
             ClusterStartError::State { code, message } => Self::Runtime { code, message },
             ClusterStartError::Process(message) => Self::Process(message),
+            ClusterStartError::Restored => Self::Process(error.to_string()),
         }
     }
 }
 
 /// Returns the error of a state folder, with the code's advice.
 pub(crate) fn state_error(code: Code, error: &dyn std::fmt::Display) -> NodeError {
-    NodeError::Runtime { code, message: format!("{error}. {}", code.advice()) }
+    NodeError::Runtime { code, message: with_advice(code, error) }
 }

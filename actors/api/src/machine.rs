@@ -19,6 +19,9 @@ pub struct Machine {
     pub disk: Option<Disk>,
     /// The certificates in use.
     pub certificates: Vec<CertificateValidity>,
+    /// Whether the setting `cluster.id` keeps this node from founding a cluster.
+    #[serde(default)]
+    pub has_cluster_id: bool,
 }
 
 /// The memory of a process.

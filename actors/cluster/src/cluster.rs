@@ -20,6 +20,7 @@ use verdict_consensus::{
 use crate::ClusterError;
 use crate::alerts::Alerts;
 use crate::audit_store::AuditStore;
+use crate::membership::clones::Presence;
 use crate::membership::greeting::Peers;
 use crate::membership::provided_certificates::ProvidedCertificatePaths;
 use crate::proof::ForwardedRequestAuthoriser;
@@ -50,6 +51,9 @@ pub(crate) struct Inner {
     pub(crate) certificate_days: u16,
     /// The peers of the settings, if the cluster forms by itself.
     pub(crate) peers: Option<Arc<Peers>>,
+    pub(crate) presence: Arc<Presence>,
+    /// Whether `cluster.id` is set.
+    pub(crate) has_id_setting: bool,
     pub(crate) folder: PathBuf,
     pub(crate) attributes: NodeAttributes,
     pub(crate) outbox: Arc<Outbox>,
@@ -93,6 +97,8 @@ pub(crate) struct ClusterParts {
     pub(crate) provided_certificates: Option<ProvidedCertificatePaths>,
     pub(crate) certificate_days: u16,
     pub(crate) peers: Option<Arc<Peers>>,
+    pub(crate) presence: Arc<Presence>,
+    pub(crate) has_id_setting: bool,
     /// Folder of the identity.
     pub(crate) folder: PathBuf,
     pub(crate) identity: StoredIdentity,
@@ -115,6 +121,8 @@ impl Cluster {
             provided_certificates,
             certificate_days: parts.certificate_days,
             peers: parts.peers,
+            presence: parts.presence,
+            has_id_setting: parts.has_id_setting,
             folder,
             attributes: parts.attributes,
             outbox: Arc::new(parts.outbox),
@@ -233,6 +241,12 @@ impl Cluster {
     /// Returns the cluster's id.
     pub fn cluster_id(&self) -> String {
         self.inner.identity.lock().cluster_id.clone()
+    }
+
+    /// Returns whether `cluster.id` is set.
+    #[must_use]
+    pub fn has_id_setting(&self) -> bool {
+        self.inner.has_id_setting
     }
 
     /// Returns whether the operator provides the certificates between nodes.

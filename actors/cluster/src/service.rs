@@ -104,6 +104,9 @@ impl PeerService for ClusterService {
 
     fn join(&self, caller: JoiningNode, request: Vec<u8>) -> ServiceFuture<'_> {
         Box::pin(async move {
+            if let Some(response) = self.cluster.answer_process(&caller, &request).await {
+                return response;
+            }
             let response = match (JoinRequest::decode(&request), RenewalRequest::decode(&request)) {
                 (Ok(request), _) => self.cluster.admit(request, caller, &self.tasks).await,
                 (_, Ok(request)) => self.cluster.answer_renewal(request),

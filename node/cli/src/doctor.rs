@@ -93,10 +93,16 @@ impl Report {
         Ok(if self.failures == 0 { EXIT_OK } else { EXIT_FAULTS })
     }
 
-    /// Adds the finding that no store for backups is set.
-    pub fn add_no_store(&mut self) {
+    /// Adds the finding that no store for backups is set, and what follows without `cluster.id`.
+    pub fn add_no_store(&mut self, has_cluster_id: bool) {
         let remedy = "Set archive.url to a bucket, or to a folder on another disk.";
         self.add("backups", Level::Warning, "no store for backups is set", remedy);
+        if !has_cluster_id {
+            let found = "if all nodes lose their state, they found an empty cluster";
+            let remedy =
+                "Set cluster.id to the id that `verdict admin members` shows, or set a store.";
+            self.add("founding", Level::Warning, found, remedy);
+        }
     }
 
     /// Adds the finding about the newest backup. One may be late by another interval.
@@ -155,7 +161,7 @@ pub fn check_node(client: &mut dyn Client) -> Report {
     }
     if let Some(members) = &members {
         check_members(members, status.stale, &mut report);
-        check_backups(client, &members.cluster.cluster_id, &mut report);
+        check_backups(client, members, &mut report);
     } else {
         let remedy = "Run `verdict admin members` for the cause.";
         report.add("peers", Level::Failure, "the node does not list its members", remedy);
@@ -245,8 +251,16 @@ fn check_clock(ahead_ms: i64, report: &mut Report) {
 
 fn check_members(response: &MembersResponse, is_stale: bool, report: &mut Report) {
     let (cluster, before) = (&response.cluster, report.findings.len());
+    let is_silent = |id: u64| {
+        response.members.iter().any(|it| it.node_id == id && it.homes.window_slots.is_none())
+    };
+    let voters = cluster.peers.iter().filter(|peer| peer.member.voter).count();
+    let silent = cluster.peers.iter().map(|peer| &peer.member);
+    let silent = silent.filter(|member| member.voter && is_silent(member.node_id)).count();
+    let has_majority = silent * 2 < voters;
     if is_stale || cluster.leader.is_none() {
-        let remedy = "Start a majority of the voters, and open the peer port between them.";
+        let remedy = "Start a majority of the voters, and open the peer port between them. If their \
+                      state is lost, stop this node and run `verdict recover`.";
         report.add("peers", Level::Failure, "the node has no contact with a leader", remedy);
     }
     for peer in cluster.peers.iter().filter(|peer| peer.member.node_id != cluster.node_id) {
@@ -254,10 +268,11 @@ fn check_members(response: &MembersResponse, is_stale: bool, report: &mut Report
         let Some(summary) = response.members.iter().find(|it| it.node_id == id) else { continue };
         if summary.homes.window_slots.is_none() {
             let level = if peer.member.voter { Level::Failure } else { Level::Warning };
-            let remedy = format!(
-                "Start it, and open its peer port. If it is lost, run `verdict admin members \
-                 replace {id}`."
-            );
+            let help = match has_majority {
+                true => format!("it is lost, run `verdict admin members replace {id}`"),
+                false => "a majority is lost, stop this node and run `verdict recover`".to_owned(),
+            };
+            let remedy = format!("Start it, and open its peer port. If {help}.");
             report.add(
                 "peers",
                 level,
@@ -269,7 +284,6 @@ fn check_members(response: &MembersResponse, is_stale: bool, report: &mut Report
             report.add("peers", Level::Warning, &found, "Check its disk and its network.");
         }
     }
-    let voters = cluster.peers.iter().filter(|peer| peer.member.voter).count();
     if voters == 2 {
         let found = "the loss of one of the two voters stops all changes";
         report.add("peers", Level::Warning, found, "Add a third voter.");
@@ -280,13 +294,15 @@ fn check_members(response: &MembersResponse, is_stale: bool, report: &mut Report
     }
 }
 
-fn check_backups(client: &mut dyn Client, cluster_id: &str, report: &mut Report) {
+fn check_backups(client: &mut dyn Client, members: &MembersResponse, report: &mut Report) {
+    let cluster_id = members.cluster.cluster_id.as_str();
+    let has_cluster_id = members.machine.as_ref().is_some_and(|machine| machine.has_cluster_id);
     let remedy = "Run `verdict backup --list` for the cause, and check the store of archive.url.";
     let list = match call_route(client, BACKUPS.call(&())).and_then(|response| response.read()) {
         Ok(list) => list,
         Err(failure) => {
             return match code_of(&failure) {
-                Some(Code::RouteNotFound) => report.add_no_store(),
+                Some(Code::RouteNotFound) => report.add_no_store(has_cluster_id),
                 Some(Code::Forbidden | Code::OutOfScope) => {
                     let found = "this key may not list backups";
                     report.add("backups", Level::Skipped, found, "Use the key of an operator.");

@@ -23,6 +23,8 @@ pub struct NodeFacts<'a> {
     pub chain: &'a [Vec<u8>],
     /// The trusted certificate authorities, DER. The first one signs.
     pub authorities: &'a [Vec<u8>],
+    /// Whether `cluster.id` is set.
+    pub has_cluster_id: bool,
 }
 
 /// Reads the facts, except for the memory, which only a running node has. It blocks.
@@ -52,6 +54,7 @@ pub fn read(node: NodeFacts<'_>) -> Machine {
         memory: None,
         disk,
         certificates: chains.into_iter().filter_map(describe).collect(),
+        has_cluster_id: node.has_cluster_id,
     }
 }
 

@@ -87,8 +87,9 @@ fn check_here(settings: &Settings, report: &mut Report) {
         bytes => bytes,
     };
     let (http, chain, authorities) = (&settings.http, &chain[..], &authorities[..]);
-    let machine =
-        machine::read(NodeFacts { data_dir, http, journal_bytes_max, chain, authorities });
+    let has_cluster_id = !cluster.id.is_empty();
+    let facts = NodeFacts { data_dir, http, journal_bytes_max, chain, authorities, has_cluster_id };
+    let machine = machine::read(facts);
     check_clock(data_dir, machine.now, report);
     check_machine(&machine, report);
 }
@@ -152,7 +153,7 @@ fn check_peers(settings: &Settings, report: &mut Report) {
 fn check_store(settings: &Settings, report: &mut Report) {
     let store = match verdict_store::Store::open(&settings.archive) {
         Ok(Some(store)) => store,
-        Ok(None) => return report.add_no_store(),
+        Ok(None) => return report.add_no_store(!settings.cluster.id.is_empty()),
         // The check of the settings has reported it.
         Err(_) => return,
     };

@@ -53,6 +53,7 @@ pub(in crate::http) async fn members(
 
 async fn read_machine(services: &Arc<Services>, cluster: &Cluster) -> HandlerResult<api::Machine> {
     let (services, identity) = (Arc::clone(services), cluster.tls_identity());
+    let has_cluster_id = cluster.has_id_setting();
     let reading = spawn::blocking("members", move || {
         let metrics = services.prometheus.render();
         let limit = find_number(&metrics, "verdict_memory_limit_bytes ");
@@ -65,6 +66,7 @@ async fn read_machine(services: &Arc<Services>, cluster: &Cluster) -> HandlerRes
             journal_bytes_max: services.runtime.journals().current().status().bytes_max,
             chain: &identity.chain,
             authorities: &identity.authorities,
+            has_cluster_id,
         });
         api::Machine { memory, ..machine }
     });
