@@ -175,7 +175,13 @@ impl Cluster {
     /// # Errors
     /// Those of [`Self::remove`], or no other voter takes over leadership.
     pub async fn drain(&self, node_id: u64, origin: &ChangeOrigin) -> Result<(), ClusterError> {
-        self.member(node_id)?;
+        if let Err(absent) = self.member(node_id) {
+            // A client repeats its request if the response was lost with the member.
+            if !self.log().is_removed(node_id) {
+                self.log().linearizable().await?;
+            }
+            return if self.log().is_removed(node_id) { Ok(()) } else { Err(absent) };
+        }
         let draining = async {
             loop {
                 if self.log().leader() == Some(node_id) {
