@@ -26,10 +26,11 @@ use verdict_blobs::BlobSource;
 use verdict_cluster::blobs::ClusterBlobs;
 use verdict_cluster::catch_up::catch_up;
 use verdict_cluster::keys::{CatalogueKeys, KeyEntry, KeyRing};
+use verdict_cluster::membership::clones;
 use verdict_cluster::membership::enrolment::{self, FirstOperator};
-use verdict_cluster::membership::forming::Obstacle;
+use verdict_cluster::membership::forming::{check_for_split, keep_checking_for_split};
 use verdict_cluster::service::ClusterService;
-use verdict_cluster::start::{self, OpenedNode};
+use verdict_cluster::start::{self, OpenedNode, StartError, Waiting};
 use verdict_cluster::windows::exact;
 use verdict_cluster::windows::exchange::wait_for_windows;
 use verdict_cluster::{Agent, Cluster};
@@ -130,10 +131,12 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
     let operators = admin::bind(&settings, server.address()).await?;
     let admin_address = operators.as_ref().and_then(|listener| listener.local_addr().ok());
     let addresses = (server.address(), admin_address);
+    let mut waiting = Waiting { obstacle: server.obstacle().clone(), store: None };
     if !is_development {
+        waiting.store = checks::ask_store(&settings)?;
         server.accept_during(start::require_no_other_cluster(&settings, server.address())).await?;
     }
-    let joining = join_cluster(&settings, addresses, &keys, &tasks, &stop, server.obstacle());
+    let joining = join_cluster(&settings, addresses, &keys, &tasks, &stop, &waiting);
     let Some(member) = server.accept_during(joining).await? else { return Ok(()) };
     let Member { cluster, runtime, .. } = &member;
     if let Some(certificate) = certificate {
@@ -245,15 +248,21 @@ async fn join_cluster(
     keys: &KeyRing,
     tasks: &TaskTracker,
     stop: &CancellationToken,
-    obstacle: &Obstacle,
+    waiting: &Waiting,
 ) -> Result<Option<Member>, NodeError> {
-    let blobs = open_blobs(settings)?;
     // Wrong settings must not use up a token.
     let provider = Provider::open(&settings.sign_on).map_err(|it| start::settings_error(&it))?;
-    // The next start continues an interrupted join.
-    let opening = start::open(settings, addresses.0, addresses.1, &blobs, keys, obstacle);
-    let Some(opened) = stop.run_until_cancelled(opening).await else { return Ok(None) };
-    let OpenedNode { cluster, listener, joined, compiled } = opened?;
+    let (blobs, opened) = loop {
+        let blobs = open_blobs(settings)?;
+        // The next start continues an interrupted join.
+        let opening = start::open(settings, addresses.0, addresses.1, &blobs, keys, waiting);
+        match stop.run_until_cancelled(opening).await {
+            None => return Ok(None),
+            Some(Err(StartError::Restored)) => tracing::info!("the state folder was restored"),
+            Some(opened) => break (blobs, opened?),
+        }
+    };
+    let OpenedNode { cluster, listener, joined, compiled } = opened;
     let features = features::open(&cluster, provider, settings).await?;
     let log: Arc<dyn Log> = Arc::clone(cluster.log()) as Arc<dyn Log>;
     let cluster_blobs =
@@ -264,16 +273,25 @@ async fn join_cluster(
     let runtime = start_runtime(settings, parts, cluster.node_id()).await?;
     let leave = CancellationToken::new();
     let registry = features::registry(&cluster, &features);
-    let duties = registry.branch(&Agent::new(cluster.clone(), runtime.clone(), leave.clone()));
+    let agent = Agent::new(cluster.clone(), runtime.clone(), leave.clone());
+    let duties = registry.branch(&agent);
     if let Some(listener) = listener {
         let service =
             ClusterService::new(cluster.clone(), registry, runtime.clone(), tasks.clone());
         let (service, threads) = (Arc::new(service), cluster.log().threads());
         supervise(&runtime, listener.child(service, threads, leave.clone())).await?;
     }
+    let is_original = clones::check_at_start(&agent).await;
+    supervise(&runtime, repeat("clone_check", &agent, clones::keep_checking)).await?;
+    if !is_original {
+        return Ok(Some(Member { cluster, features, runtime, leave }));
+    }
     supervise(&runtime, duties).await?;
-    catch_up(&cluster, &runtime, joined, stop).await;
-    stop.run_until_cancelled(cluster.wait_until_formed(obstacle)).await;
+    // A node that has just joined has seen its peers, and does not know its own cluster yet.
+    let checking = async { joined || check_for_split(&agent).await };
+    tokio::join!(catch_up(&cluster, &runtime, joined, stop), checking);
+    stop.run_until_cancelled(cluster.wait_until_formed(&waiting.obstacle)).await;
+    supervise(&runtime, repeat("split_check", &agent, keep_checking_for_split)).await?;
     if joined {
         // A node that has just joined has made no decisions, so it has nothing to erase.
         cluster.allow_reads();
@@ -282,6 +300,15 @@ async fn join_cluster(
     }
     wait_for_windows(&cluster, &runtime, stop).await;
     Ok(Some(Member { cluster, features, runtime, leave }))
+}
+
+/// Returns a child that, unlike a duty, goes on when a clone leaves its cluster.
+fn repeat<T>(name: &'static str, agent: &Agent, work: fn(Agent) -> T) -> ChildSpec
+where
+    T: Future<Output = ()> + Send + 'static,
+{
+    let agent = agent.clone();
+    ChildSpec::background(name, move || work(agent.clone()))
 }
 
 /// Adds a child to the root of the supervision tree.

@@ -2,6 +2,7 @@
 
 pub mod audit;
 pub mod certificate_authority;
+pub mod clones;
 pub mod enrolment;
 pub mod forming;
 pub(crate) mod greeting;

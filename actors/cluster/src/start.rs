@@ -1,9 +1,11 @@
 //! Start of the cluster part of a node: from a state folder to an open log and a bound listener.
 
 mod checks;
+mod earlier_cluster;
 mod new_node;
 
 pub use checks::{check_settings, require_no_other_cluster};
+pub use earlier_cluster::HasBackups;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -35,6 +37,7 @@ use crate::alerts::Alerts;
 use crate::audit_store::AuditStore;
 use crate::cluster::ClusterParts;
 use crate::keys::KeyRing;
+use crate::membership::clones::{GuardedTransport, Presence};
 use crate::membership::forming::{Obstacle, find_place};
 use crate::membership::greeting::Peers;
 use crate::membership::join;
@@ -42,7 +45,7 @@ use crate::membership::provided_certificates::ProvidedCertificatePaths;
 use crate::proof::ForwardedRequestAuthoriser;
 use crate::{Cluster, ClusterError};
 
-use new_node::{NewNode, create_identity};
+use new_node::NewNode;
 
 /// Time for which a member waits for the names of `cluster.peers`. Then it keeps its last address.
 const PLACE_WAIT: Duration = Duration::from_secs(10);
@@ -73,6 +76,18 @@ pub enum StartError {
     /// An error of the process itself.
     #[error("{0}")]
     Process(String),
+    /// `verdict restore` has filled the state folder while the node waited.
+    #[error("the state folder has changed while the node waited: start the node again")]
+    Restored,
+}
+
+/// What a node needs while it waits for its cluster.
+#[derive(Default)]
+pub struct Waiting {
+    /// Where it shows the cause.
+    pub obstacle: Obstacle,
+    /// Its store. It founds no cluster while that has backups or fails.
+    pub store: Option<HasBackups>,
 }
 
 /// An opened node of a cluster whose peer listener does not run yet.
@@ -157,8 +172,9 @@ pub async fn open(
     admin: Option<SocketAddr>,
     blobs: &BlobStore,
     keys: &KeyRing,
-    obstacle: &Obstacle,
+    waiting: &Waiting,
 ) -> Result<OpenedNode, StartError> {
+    let (obstacle, store) = (&waiting.obstacle, waiting.store.as_ref());
     let data_dir = PathBuf::from(&settings.node.data_dir);
     check_state_folder(&data_dir).map_err(|error| log_error(&error))?;
     checks::check_secrets(settings).first().map_or(Ok(()), |it| Err(settings_error(it)))?;
@@ -174,8 +190,10 @@ pub async fn open(
     let stored_identity = StoredIdentity::load(&folder).map_err(|error| log_error(&error))?;
     let last_run = last_run_time(&data_dir);
     let has_run = stored_identity.as_ref().is_some_and(|stored_identity| stored_identity.complete);
-    checks::prepare_journal(&data_dir, has_run)?;
     let stored_identity = stored_identity.filter(|stored_identity| stored_identity.node_id != 0);
+    if stored_identity.is_some() {
+        checks::prepare_journal(&data_dir, has_run)?;
+    }
     let peers = Peers::open(&settings.cluster).map_err(|it| settings_error(&it))?.map(Arc::new);
     let mut is_placed = true;
     if let Some(bound) = bound.filter(|_| peers.is_some()) {
@@ -185,17 +203,20 @@ pub async fn open(
         is_placed = tokio::time::timeout(wait, finding).await.is_ok();
     }
     let is_alone = settings.cluster.join.is_empty() && peers.is_none();
+    let node = NewNode {
+        settings,
+        folder: &folder,
+        attributes: &attributes,
+        provided: provided.as_ref(),
+        store,
+    };
     let (stored_identity, joined) = match (stored_identity, &listener) {
         (Some(stored_identity), _) => (stored_identity, false),
-        (None, _) if is_alone => (create_identity(settings, &folder, provided.as_ref())?, false),
-        (None, Ok(listener)) => {
-            let (attributes, provided) = (&attributes, provided.as_ref());
-            let node = NewNode { settings, folder: &folder, attributes, provided };
-            match &peers {
-                Some(peers) => node.form(peers, listener, obstacle).await?,
-                None => (node.join_by_setting().await?, true),
-            }
-        }
+        (None, _) if is_alone => (node.found(obstacle).await?, false),
+        (None, Ok(listener)) => match &peers {
+            Some(peers) => node.form(peers, listener, obstacle).await?,
+            None => (node.join_by_setting().await?, true),
+        },
         // An unreachable node would use up the token and remain among the members.
         (None, Err(_)) => return Err(listener.err().unwrap_or(StartError::Process(String::new()))),
     };
@@ -217,7 +238,11 @@ pub async fn open(
         ..PeerClientsOptions::default()
     };
     let clients = Arc::new(PeerClients::new(identity.clone(), reaching));
-    let transport: Arc<dyn PeerTransport> = Arc::clone(&clients) as Arc<dyn PeerTransport>;
+    let presence = Presence::new(stored_identity.node_id, has_run);
+    let transport = Arc::new(GuardedTransport {
+        clients: Arc::clone(&clients),
+        presence: Arc::clone(&presence),
+    });
     let raft_dir = data_dir.join("raft");
     let authoriser = Arc::new(ForwardedRequestAuthoriser::new(
         keys.clone(),
@@ -237,6 +262,7 @@ pub async fn open(
     if let Some(known) = members.get(stored_identity.node_id).filter(|_| !is_placed) {
         attributes = known.attributes.clone();
     }
+    presence.set_address(&attributes.peer_address);
     let is_single = members.members.len() < 2 && peers.is_none();
     let greeting = peers.as_ref().map(|peers| Arc::clone(&peers.identity));
     let listener = match listener {
@@ -255,6 +281,8 @@ pub async fn open(
         provided_certificates: files,
         certificate_days: settings.cluster.certificate_days,
         peers,
+        presence,
+        has_id_setting: !settings.cluster.id.is_empty(),
         folder,
         identity: stored_identity,
         attributes,
@@ -422,7 +450,21 @@ impl LogOpening {
 }
 
 fn state_error(code: Code, error: &dyn std::fmt::Display) -> StartError {
-    StartError::State { code, message: format!("{error}. {}", code.advice()) }
+    StartError::State { code, message: with_advice(code, error) }
+}
+
+/// Describes why a node cannot use its state folder, and what helps.
+#[must_use]
+pub fn with_advice(code: Code, error: &dyn std::fmt::Display) -> String {
+    let text = error.to_string();
+    let denials =
+        ["Permission denied", "not permitted", "this user may not", "Read-only", "is read-only"];
+    if code == Code::StorageFailed && denials.iter().any(|denial| text.contains(denial)) {
+        return format!(
+            "{text}. Make the node's user the owner of node.data_dir, on a writable disk."
+        );
+    }
+    format!("{text}. {}", code.advice())
 }
 
 /// Returns the error for a failure of the cluster.

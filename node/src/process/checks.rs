@@ -1,7 +1,9 @@
 //! Checks of the settings against this machine, by the functions that a start uses.
 
 use std::path::Path;
+use std::sync::Arc;
 
+use verdict_cluster::start::HasBackups;
 use verdict_config::settings::Settings;
 use verdict_config::{Code, Fault, Faults};
 use verdict_server::listener::tls::HttpCertificate;
@@ -9,6 +11,7 @@ use verdict_server::logging;
 use verdict_server::telemetry::Telemetry;
 
 use super::key_files::read_folder_key;
+use crate::node_error::NodeError;
 
 fn invalid(path: &str, error: impl ToString) -> Fault {
     Fault::new(Code::SettingsInvalid, path, error.to_string())
@@ -18,6 +21,14 @@ fn invalid(path: &str, error: impl ToString) -> Fault {
 pub(super) fn select_device(settings: &Settings) -> Result<(), Fault> {
     let selected = verdict_engines::Backend::select(settings.inference.device);
     selected.map_err(|reason| invalid("inference.device", reason))
+}
+
+/// Returns the call that asks the store for backups, if the settings name a store.
+pub(super) fn ask_store(settings: &Settings) -> Result<Option<HasBackups>, NodeError> {
+    let store = verdict_store::Store::open(&settings.archive);
+    let store = store.map_err(|fault| NodeError::Settings(vec![fault]))?;
+    let Some(store) = store else { return Ok(None) };
+    Ok(Some(Arc::new(move || store.has_backups().map_err(|error| error.to_string()))))
 }
 
 /// Returns the faults in valid settings, and in the files that they name, that would stop a start.

@@ -12,7 +12,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Publishes this node's attributes if the members have others.
 pub(super) struct PublishAddresses {
-    /// Whether the peers were greeted in this run. That also shows a peer of another cluster.
+    /// Whether the peers were greeted in this run.
     has_greeted: bool,
 }
 

@@ -11,6 +11,7 @@
 mod admission;
 mod empty_node;
 mod place;
+mod split;
 
 use std::time::Duration;
 
@@ -19,11 +20,19 @@ use verdict_config::Code;
 
 pub(crate) use empty_node::{EmptyNode, Entry};
 pub(crate) use place::find_place;
+pub(super) use split::Sightings;
+pub use split::{check_for_split, keep_checking_for_split};
 
 /// The pause between two looks at the peers.
 const PAUSE: Duration = Duration::from_millis(250);
 /// The file beside the identity that exists until a node has its place in the cluster.
 const FORMING_FILE: &str = "forming.json";
+/// The cause for an empty node whose cluster can admit nobody.
+const NO_MAJORITY: &str = "the cluster has no leader with a majority: start a majority of its \
+    voters. If their state is lost, stop a survivor and run `verdict recover` on it";
+
+/// A sign of an earlier cluster. A node that has one joins, and helps nobody to found.
+pub(crate) type Objection = watch::Sender<Option<String>>;
 
 /// The reason that a node which starts is not ready, for `/readyz`.
 pub type Obstacle = watch::Sender<Option<String>>;

@@ -13,6 +13,7 @@ use verdict_consensus::peers::{
     GREETING_CLUSTER, GREETING_NODE, PeerClients, PeerIdentity, identity_of_secret,
 };
 
+use crate::membership::forming::Sightings;
 use crate::secrets::read_secret;
 
 /// The timeout of a name's lookup, and of a greeting.
@@ -32,6 +33,12 @@ pub(super) struct Card {
     pub(super) member: Option<(String, u64)>,
     /// The peer address of a member's leader.
     pub(super) leader: Option<String>,
+    /// The number of members in a member's cluster.
+    #[serde(default)]
+    pub(super) members: usize,
+    /// The revision of a member's catalogue.
+    #[serde(default)]
+    pub(super) revision: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,6 +64,7 @@ pub(crate) struct Peers {
     entries: Vec<String>,
     pub(super) expect: usize,
     pub(crate) identity: Arc<PeerIdentity>,
+    pub(super) sightings: Sightings,
 }
 
 impl Peers {
@@ -66,7 +74,8 @@ impl Peers {
         let identity = identity_of_secret(&read_secret("cluster.secret", secret.expose())?)
             .map_err(|error| Fault::new(error.code(), "cluster.secret", error.to_string()))?;
         let (entries, expect) = (settings.peers.clone(), settings.expected());
-        Ok(Some(Self { entries, expect, identity: Arc::new(identity) }))
+        let (identity, sightings) = (Arc::new(identity), Sightings::default());
+        Ok(Some(Self { entries, expect, identity, sightings }))
     }
 
     pub(super) async fn greet(&self, address: &str, own: &Card, ask: Ask) -> Result<Reply, String> {

@@ -29,7 +29,7 @@ const HELLO_BYTES_MAX: usize = 4 << 10;
 
 /// Returns whether the state folder belongs to a member. An unreadable identity stops the start
 /// later, with its own error.
-fn has_identity(settings: &Settings) -> bool {
+pub(super) fn has_identity(settings: &Settings) -> bool {
     let stored = StoredIdentity::load(&Path::new(&settings.node.data_dir).join("identity"));
     stored.map_or(true, |stored| stored.is_some_and(|identity| identity.node_id != 0))
 }

@@ -9,6 +9,7 @@ use verdict_consensus::NodeAttributes;
 use verdict_consensus::peers::{CertificateAuthority, NodeKey, StoredIdentity};
 use verdict_supervision::clock::system_now;
 
+use super::earlier_cluster::{HasBackups, first_objection, watch_during};
 use super::{StartError, checks, cluster_error, log_error, settings_error};
 use crate::ClusterError;
 use crate::membership::forming::{EmptyNode, Entry, Obstacle, report};
@@ -27,13 +28,37 @@ pub(super) struct NewNode<'a> {
     pub(super) folder: &'a Path,
     pub(super) attributes: &'a NodeAttributes,
     pub(super) provided: Option<&'a ProvidedCertificates>,
+    pub(super) store: Option<&'a HasBackups>,
 }
 
 impl NewNode<'_> {
+    /// Founds a cluster alone, once there is no sign of an earlier one.
+    pub(super) async fn found(&self, obstacle: &Obstacle) -> Result<StoredIdentity, StartError> {
+        let objection = first_objection();
+        let mut signs = objection.subscribe();
+        let waiting = async {
+            loop {
+                let Some(sign) = signs.borrow_and_update().clone() else { return };
+                report(obstacle, &format!("this node founds no cluster, because {sign}"));
+                let _ = signs.changed().await;
+            }
+        };
+        watch_during(self.settings, self.store, &objection, waiting).await?;
+        obstacle.send_replace(None);
+        self.prepare_journal()?;
+        create_identity(self.settings, self.folder, self.provided)
+    }
+
+    /// A node that still waits has no journal, so that `verdict restore` accepts its state folder.
+    fn prepare_journal(&self) -> Result<(), StartError> {
+        checks::prepare_journal(Path::new(&self.settings.node.data_dir), false)
+    }
+
     /// Joins with the token of `cluster.join`.
     pub(super) async fn join_by_setting(&self) -> Result<StoredIdentity, StartError> {
         let token = read_text("cluster.join", &self.settings.cluster.join);
         let token = token.map_err(|fault| settings_error(&fault))?;
+        self.prepare_journal()?;
         self.join(&token).await.map_err(|error| cluster_error(&error))
     }
 
@@ -49,13 +74,14 @@ impl NewNode<'_> {
         listener: &std::net::TcpListener,
         obstacle: &Obstacle,
     ) -> Result<(StoredIdentity, bool), StartError> {
-        let objection = checks::key_file_sign(self.settings);
-        let objection =
-            objection.map(|sign| format!("{sign}: restore that, or move the file away"));
-        let node = EmptyNode::new(Arc::clone(peers), self.folder, self.attributes, objection)
-            .map_err(StartError::Process)?;
+        let objection = first_objection();
+        let node =
+            EmptyNode::new(Arc::clone(peers), self.folder, self.attributes, objection.clone());
+        let node = node.map_err(StartError::Process)?;
         loop {
-            let entry = node.find_entry(listener, obstacle).await;
+            let seeking = node.find_entry(listener, obstacle);
+            let entry = watch_during(self.settings, self.store, &objection, seeking).await?;
+            self.prepare_journal()?;
             match entry.map_err(|error| StartError::Process(error.to_string()))? {
                 Entry::Found => {
                     tracing::info!("all expected peers are empty: this node founds the cluster");
@@ -76,7 +102,7 @@ impl NewNode<'_> {
 
 /// Creates the identity of a cluster's first node: id, certificate authority and key. The log's
 /// folder is created afterwards.
-pub(super) fn create_identity(
+fn create_identity(
     settings: &Settings,
     folder: &Path,
     provided: Option<&ProvidedCertificates>,

@@ -208,6 +208,7 @@ fn show_members(MembersResponse { cluster, members, .. }: &MembersResponse, outp
     });
     let head = ["node", "role", "region", "zone", "lag", "windows lag", "homes", "http", "admin"];
     output.table(&head, rows.collect());
+    output.print(format!("The id of the cluster is {}.", cluster.cluster_id));
 }
 
 fn describe_homes(homes: &MemberHomes) -> String {

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use verdict_config::Code;
 use verdict_consensus::permissions::node_author;
 use verdict_consensus::{Author, Log, Member};
 
-use super::{FORMING_FILE, Obstacle, PAUSE, report};
+use super::{FORMING_FILE, NO_MAJORITY, Obstacle, PAUSE, empty_node, report};
 use crate::membership::audit::ChangeOrigin;
 use crate::membership::greeting::{Ask, Card, Reply};
 use crate::membership::members::TokenOptions;
@@ -20,8 +21,14 @@ const SILENCE_MIN_MS: u64 = 2_000;
 const TOKEN_VALIDITY: Duration = Duration::from_secs(60);
 
 impl Cluster {
-    fn card(&self) -> Card {
-        let (own, leader) = (self.attributes(), self.log().leader());
+    /// Returns the leader, unless it has lost its majority: Raft lets such a leader keep its role.
+    fn working_leader(&self) -> Option<u64> {
+        let silence_max = Duration::from_millis(SILENCE_MIN_MS);
+        self.log().leader().filter(|_| self.log().time_since_contact() < silence_max)
+    }
+
+    pub(super) fn card(&self) -> Card {
+        let (own, leader) = (self.attributes(), self.working_leader());
         let leader = match leader.map(|id| self.member(id)) {
             Some(Ok(leader)) if leader.node_id == self.node_id() => Some(own.peer_address.clone()),
             Some(Ok(leader)) => Some(leader.attributes.peer_address),
@@ -34,6 +41,8 @@ impl Cluster {
             attempt: 0,
             member,
             leader,
+            members: self.log().members().members.len(),
+            revision: self.log().catalogue().revision(),
         }
     }
 
@@ -42,9 +51,17 @@ impl Cluster {
         let Ok((card, ask)) = serde_json::from_slice::<(Card, Ask)>(request) else {
             return Vec::new();
         };
+        if !self.inner.presence.is_serving() {
+            // The caller would take the address of a clone for that of the member.
+            return Vec::new();
+        }
         self.note_address(&card);
+        let advise = |error: ClusterError| match error.code {
+            Code::NoLeader | Code::OutcomeUnknown => NO_MAJORITY.to_owned(),
+            _ => error.detail,
+        };
         let granted = match ask {
-            Ask::Token => self.token_for(&card).await.map_err(|error| error.detail),
+            Ask::Token => self.token_for(&card).await.map_err(advise),
             Ask::Card | Ask::Pledge => Err("a peer has a cluster already".to_owned()),
         };
         serde_json::to_vec(&Reply { card: self.card(), granted }).unwrap_or_default()
@@ -53,12 +70,9 @@ impl Cluster {
     fn note_address(&self, card: &Card) {
         let Some((cluster_id, node_id)) = &card.member else { return };
         if *cluster_id != self.cluster_id() {
-            tracing::error!(
-                peer = card.address,
-                cluster_id,
-                "a peer is in another cluster, and serves other rules: stop the nodes of one cluster, \
-                 and start them with empty state folders"
-            );
+            if let Some(peers) = &self.inner.peers {
+                peers.sightings.note(cluster_id);
+            }
         } else if let Ok(known) = self.member(*node_id) {
             self.clients().note_move(*node_id, &known.attributes.peer_address, &card.address);
         }
@@ -90,7 +104,8 @@ impl Cluster {
                 || peer.heard_ms.is_some_and(|ms| ms < SILENCE_MIN_MS)
         }) {
             return Err(ClusterError::refused(format!(
-                "node {} has the name {} and still answers: stop it, or set another node.name",
+                "node {} has the name {} and answered a moment ago. If it has stopped, this node \
+                 takes its place. Otherwise stop it, or set another node.name",
                 live.member.node_id, card.name
             )));
         }
@@ -123,8 +138,11 @@ impl Cluster {
         let (Some(peers), file) = (&self.inner.peers, self.inner.folder.join(FORMING_FILE)) else {
             return;
         };
+        // A node that comes later must not wait for members that were removed.
+        let is_founder = empty_node::load(&self.inner.folder).is_some();
+        let expect = if is_founder { peers.expect } else { 0 };
         while file.exists() && !self.log().is_removed(self.node_id()) {
-            let Some(cause) = self.missing_for_place(peers.expect) else { break };
+            let Some(cause) = self.missing_for_place(expect) else { break };
             report(obstacle, &cause);
             tokio::time::sleep(PAUSE / 5).await;
         }
@@ -145,7 +163,7 @@ impl Cluster {
             Some(format!("this node takes the place of node {old}"))
         } else if members.changing || ((is_to_vote || own.voter) && self.authority().is_none()) {
             Some("this node becomes a voter".to_owned())
-        } else if voters < expect && node_id <= expect as u64 {
+        } else if voters < expect {
             Some(format!("{voters} of the {expect} expected peers have joined"))
         } else {
             None

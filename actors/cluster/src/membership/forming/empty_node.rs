@@ -7,12 +7,13 @@ use std::sync::Arc;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
+use verdict_config::error_messages::plain_io_error;
 use verdict_consensus::peers::{
     JoiningNode, PeerListener, PeerServerOptions, PeerService, ServiceFuture,
 };
 use verdict_consensus::{NodeAttributes, PeerChannel, write_whole};
 
-use super::{FORMING_FILE, Obstacle, PAUSE, report};
+use super::{FORMING_FILE, NO_MAJORITY, Objection, Obstacle, PAUSE, report};
 use crate::membership::greeting::{Ask, Card, Peers, Reply};
 
 /// The way into a cluster.
@@ -28,8 +29,7 @@ type Pledge = Option<(String, u64)>;
 pub(crate) struct EmptyNode {
     peers: Arc<Peers>,
     folder: PathBuf,
-    /// A sign of an earlier cluster. The node then joins, and helps nobody to found.
-    objection: Option<String>,
+    objection: Objection,
     card: Mutex<Card>,
     pledge: Mutex<Pledge>,
 }
@@ -40,11 +40,12 @@ impl EmptyNode {
         peers: Arc<Peers>,
         folder: &Path,
         attributes: &NodeAttributes,
-        objection: Option<String>,
+        objection: Objection,
     ) -> Result<Arc<Self>, String> {
-        let stored = std::fs::read(folder.join(FORMING_FILE)).unwrap_or_default();
-        let pledge: Pledge = serde_json::from_slice(&stored).unwrap_or_default();
-        std::fs::create_dir_all(folder).map_err(|error| error.to_string())?;
+        let pledge = load(folder);
+        std::fs::create_dir_all(folder).map_err(|error| {
+            format!("{} cannot be created: {}", folder.display(), plain_io_error(&error))
+        })?;
         store(folder, &pledge)?;
         let (name, address) = (attributes.name.clone(), attributes.peer_address.clone());
         let attempt = u64::from(rand::random::<u32>() >> 1) << 32;
@@ -92,6 +93,9 @@ impl EmptyNode {
             // Only a look that began after the pledge shows that the attempt is over.
             self.pledge.lock().take_if(|now| Some(&*now) == pledged.as_ref());
         }
+        if let Err(refusal) = self.check_objection() {
+            return Err([vec![refusal], failures].concat().join("; "));
+        }
         let empty = choose_founders(&own, &cards, self.peers.expect)
             .map_err(|cause| [vec![cause], failures].concat().join("; "))?;
         let pledges = empty.iter().map(|address| self.peers.greet(address, &own, Ask::Pledge));
@@ -108,9 +112,7 @@ impl EmptyNode {
             let clusters = clusters.join(" and ");
             return Err(format!("the peers are of the clusters {clusters}: stop those of one"));
         }
-        let mut cause = "the cluster has no leader: start a majority of its voters, or run \
-            `verdict recover` on a survivor"
-            .to_owned();
+        let mut cause = NO_MAJORITY.to_owned();
         for leader in BTreeSet::from_iter(cards.iter().filter_map(|(_, it)| it.leader.as_ref())) {
             match self.peers.greet(leader, own, Ask::Token).await.and_then(|it| it.granted) {
                 Ok(token) => return Ok(token),
@@ -120,11 +122,14 @@ impl EmptyNode {
         Err(cause)
     }
 
+    fn check_objection(&self) -> Result<(), String> {
+        let Some(objection) = self.objection.borrow().clone() else { return Ok(()) };
+        Err(format!("{} founds no cluster, because {objection}", self.card.lock().name))
+    }
+
     fn give_pledge(&self, founder: Card) -> Result<String, String> {
+        self.check_objection()?;
         let name = self.card.lock().name.clone();
-        if let Some(objection) = &self.objection {
-            return Err(format!("{name} founds no cluster, because {objection}"));
-        }
         let mut pledge = self.pledge.lock();
         // A request that was delayed must not replace a later one of the same run.
         let binds = |(other, attempt): &&(String, u64)| {
@@ -142,6 +147,12 @@ impl EmptyNode {
         *pledge = wanted;
         Ok(String::new())
     }
+}
+
+/// Reads the pledge. A node that has one took part in founding its cluster.
+pub(super) fn load(folder: &Path) -> Pledge {
+    let stored = std::fs::read(folder.join(FORMING_FILE)).unwrap_or_default();
+    serde_json::from_slice(&stored).unwrap_or_default()
 }
 
 fn store(folder: &Path, pledge: &Pledge) -> Result<(), String> {
