@@ -12,6 +12,8 @@
 //! with its own seed.
 
 pub mod automation;
+pub mod backups;
+pub mod cases;
 pub mod catalogue;
 pub mod episode;
 pub mod fault_runner;
@@ -22,5 +24,7 @@ pub mod oracle;
 pub mod records;
 pub mod regions;
 pub mod schedule;
+pub mod services;
+pub mod windows;
 
 pub use verdict_harness::{cluster, http, links};

@@ -78,8 +78,7 @@ fn fault(name: &str) -> Result<Fault, String> {
 fn main() -> Result<ExitCode> {
     let arguments = Arguments::parse();
     if arguments.list {
-        let kinds: &[Fault] =
-            if arguments.topology.is_some() { &Fault::REGIONS } else { &Fault::ALL };
+        let kinds = Fault::of_topology(arguments.topology.is_some());
         kinds.iter().for_each(|fault| println!("{}", fault.name()));
         return Ok(ExitCode::SUCCESS);
     }

@@ -17,7 +17,7 @@ pub const SETTINGS: u64 = 6;
 /// Cards in decisions.
 pub const CARDS: u64 = 12;
 
-fn put(kind: &str, name: impl Into<String>, body: Json) -> Json {
+pub(super) fn put(kind: &str, name: impl Into<String>, body: Json) -> Json {
     json!({ "kind": kind, "name": name.into(), "op": "put", "body": body })
 }
 

@@ -9,11 +9,14 @@ use anyhow::{Context, Result, bail, ensure};
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
+use verdict_harness::layout::Layout;
 use verdict_harness::setup::Setup;
+use verdict_harness::topology::Place;
 
 use super::automation::{self, Automation};
+use super::backups::{self, Backup};
 use super::catalogue;
-use super::cluster::Cluster;
+use super::cluster::{Cluster, STALE_AFTER_MS};
 use super::fault_runner::{FaultRunner, disk};
 use super::history::{Kind, Record, Recorder};
 use super::http::ApiRequest;
@@ -22,6 +25,7 @@ use super::oracle::{self, CheckResult, Losses};
 use super::records;
 use super::regions::{self, Payers};
 use super::schedule::{Fault, schedule, setup};
+use super::services::Services;
 
 /// Nodes in a cluster.
 const NODES: u64 = 3;
@@ -35,6 +39,11 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 const LOSS_TIME: Duration = Duration::from_secs(8);
 /// Faults that an episode has even if a busy machine needs longer than its length for them.
 const FAULTS_MIN: usize = 2;
+
+/// Settings of the nodes at one site. A segment closes every few seconds, so that faults meet
+/// compactions. The oracle needs the value of every revision, so the history is as long as it can be.
+const SETTINGS: &str = "[journal]\nsegment_seconds = 2\n\
+    [audit]\nrollback_entries = 200000\nrollback_bytes = 268435456\n";
 
 /// Checks that every episode must have made.
 const CHECKED_ALWAYS: [&str; 9] = [
@@ -50,8 +59,17 @@ const CHECKED_ALWAYS: [&str; 9] = [
 ];
 
 /// Further checks that every episode at one site must have made.
-const CHECKED_AT_ONE_SITE: [&str; 4] =
-    ["acknowledged outcomes", "compacted segments", "decisions found", "keys in two places"];
+const CHECKED_AT_ONE_SITE: [&str; 9] = [
+    "acknowledged outcomes",
+    "compacted segments",
+    "decisions found",
+    "decisions in cases",
+    "keys in two places",
+    "restored decisions",
+    "streamed items",
+    "verified backups",
+    "windows against records",
+];
 
 /// Further checks that every episode in regions must have made.
 const CHECKED_IN_REGIONS: [&str; 7] = [
@@ -116,14 +134,17 @@ impl Episode {
     /// Errors of the harness, such as a cluster that never starts. Later problems are in the
     /// verdict.
     pub async fn run(&self, mut report_progress: impl FnMut(String)) -> Result<EpisodeResult> {
-        let faults = self.select_faults()?;
+        let (losses, faults): (Vec<Fault>, Vec<Fault>) =
+            self.select_faults()?.into_iter().partition(|fault| fault.loses_records());
         std::fs::create_dir_all(&self.folder)?;
-        let cluster = self.start_cluster().await?;
+        let services = Services::start().await?;
+        let cluster = self.start_cluster(&services).await?;
         let nodes = cluster.ids().len() as u64;
         let shared = ClientContext {
             cluster: Arc::new(cluster),
             recorder: Recorder::default(),
             knowledge: Arc::default(),
+            services: Arc::new(services),
         };
         report_progress(format!(
             "{nodes} nodes run, with a snapshot every {} entries",
@@ -147,7 +168,12 @@ impl Episode {
             load.add_customers(&shared, self.seed, !faults.iter().any(|it| it.moves_clocks()));
         }
         let faulting = self.run_faults(&faults, &shared, &mut runner, &mut report_progress);
-        let (stopped, automated) = self.automate_during(&shared, faulting).await?;
+        let (mut stopped, automated) = self.automate_during(&shared, faulting).await?;
+        // The load still runs, and its last erasures follow this backup.
+        let mut backup = None;
+        if stopped.is_ok() && !self.in_regions {
+            stopped = backups::make_after_repair(&shared).await.map(|made| backup = Some(made));
+        }
         if let Some(payers) = payers {
             payers.stop().await;
         }
@@ -158,16 +184,13 @@ impl Episode {
         report_progress("the last look".to_owned());
         // If the cluster did not converge, that is recorded. The oracle still checks the records.
         if stopped.is_ok() && runner.converge("the last look").await.is_ok() {
-            if !self.in_regions {
-                records::record_kept(&shared, oracle::is_kept).await.context("the records")?;
-            }
-            let explained = if self.in_regions { EXPLAINED_IN_REGIONS_MAX } else { EXPLAINED_MAX };
-            let settled = record_final_state(&shared, &mut load, explained).await;
-            settled.context("the last look")?;
-            if self.in_regions {
-                regions::record_ending(&shared, oracle::is_merged).await?;
-            } else {
-                runner.backup_destroy_restore(&self.program, &self.folder).await?;
+            self.record_ending(&shared, &mut load, &mut runner, backup).await?;
+            for step in schedule(self.seed, &losses).take(losses.len()) {
+                report_progress(step.fault.name().to_owned());
+                stopped = runner.run_loss(step).await.context(step.fault.name());
+                if stopped.is_err() {
+                    break;
+                }
             }
         }
         drop(load);
@@ -195,6 +218,26 @@ impl Episode {
         Ok(EpisodeResult { faults: faults_of(&records), checks, corrupted, history })
     }
 
+    /// Records what the cluster has after the last repair, and what its backups restore.
+    async fn record_ending(
+        &self,
+        shared: &ClientContext,
+        load: &mut Load,
+        runner: &mut FaultRunner,
+        backup: Option<Backup>,
+    ) -> Result<()> {
+        if !self.in_regions {
+            records::record_kept(shared, oracle::is_kept).await.context("the records")?;
+        }
+        let explained = if self.in_regions { EXPLAINED_IN_REGIONS_MAX } else { EXPLAINED_MAX };
+        record_final_state(shared, load, explained).await.context("the last look")?;
+        let Some(backup) = backup else {
+            return regions::record_ending(shared, oracle::is_merged).await;
+        };
+        runner.backup_destroy_restore(&self.program, &self.folder).await?;
+        backups::record_restores(shared, &self.folder, backup, oracle::is_restored).await
+    }
+
     /// Returns the result of the faults, and that of the automation beside them.
     async fn automate_during(
         &self,
@@ -215,14 +258,19 @@ impl Episode {
         })
     }
 
-    /// Starts nodes that close a segment every few seconds, so that faults meet compactions.
-    async fn start_cluster(&self) -> Result<Cluster> {
+    async fn start_cluster(&self, services: &Services) -> Result<Cluster> {
         if self.in_regions {
             let layout = regions::layout(self.seed).with("VERDICT_JOURNAL_SEGMENT_SECONDS", "5");
             return Cluster::start_in(&self.program, &self.folder, layout).await;
         }
-        let setup = Setup { sections: "[journal]\nsegment_seconds = 2\n", ..setup(self.seed) };
-        Cluster::start_with(&self.program, &self.folder, NODES, self.seed, setup).await
+        let sections = [SETTINGS, backups::SETTINGS, &services.settings()].concat();
+        let layout = Layout {
+            seed: self.seed,
+            setup: Setup { sections: sections.leak(), ..setup(self.seed) },
+            stale_after_ms: STALE_AFTER_MS,
+            ..Layout::near(&[Place::voter("local", "local"); NODES as usize])
+        };
+        Cluster::start_in(&self.program, &self.folder, layout.with_stalls(&self.folder)?).await
     }
 
     /// Returns the faults to use.
@@ -232,6 +280,7 @@ impl Episode {
         if self.only.is_empty() {
             return Ok(kinds.iter().copied().filter(can).collect());
         }
+        let kinds = Fault::of_topology(self.in_regions);
         if let Some(fault) = self.only.iter().find(|fault| !kinds.contains(fault)) {
             bail!("{}: this topology has no such fault, --list names them", fault.name());
         }
@@ -249,6 +298,11 @@ impl Episode {
         runner: &mut FaultRunner,
         report_progress: &mut impl FnMut(String),
     ) -> Result<()> {
+        if kinds.is_empty() {
+            // The last checks need records.
+            tokio::time::sleep(LOSS_TIME).await;
+            return Ok(());
+        }
         // The loss of a node shows most after all other faults, so every episode ends with one.
         let has_loss = kinds.contains(&Fault::Replace);
         let last = schedule(self.seed, &[Fault::Replace]).take(usize::from(has_loss));

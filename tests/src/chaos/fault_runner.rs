@@ -3,8 +3,12 @@
 mod clocks;
 mod converge;
 pub mod disk;
+mod losses;
 mod regions;
 mod restore;
+mod segments;
+mod store;
+mod volumes;
 
 use std::time::Duration;
 
@@ -17,6 +21,7 @@ use super::journals;
 use super::links::{Corruption, Mode};
 use super::load::{Client, ClientContext, Load};
 use super::schedule::{Fault, Step};
+use super::services::StoreMode;
 
 /// Timeout until a repaired cluster serves on every node, accepts changes and is not stale.
 pub const CONVERGE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -81,8 +86,7 @@ impl FaultRunner {
         let at_us = self.shared.recorder.now_us();
         self.shared.recorder.add(Record::Healed { name: name.to_owned(), at_us });
         performed.with_context(|| name.to_owned())?;
-        self.converge(name).await?;
-        self.set_clocks_right()
+        self.converge(name).await
     }
 
     fn record_fault(&self, step: Step, isolated: &[u64]) {
@@ -96,6 +100,8 @@ impl FaultRunner {
     fn heal(&self) -> Result<()> {
         self.cluster().links.heal();
         for id in self.cluster().ids() {
+            self.cluster().set_clock(id, 0)?;
+            self.cluster().set_stalled(id, false)?;
             if self.cluster().is_limited(id) {
                 self.cluster().kill(id);
             }
@@ -119,13 +125,7 @@ impl FaultRunner {
                 self.kill_all();
                 return Ok(());
             }
-            Fault::ColdStartAlone => {
-                self.kill_all();
-                self.cluster().spawn(roles.follower)?;
-                // The node counts as isolated once it responds.
-                self.cluster().wait_ready(roles.follower).await?;
-                self.record_fault(step, &[roles.follower]);
-            }
+            Fault::ColdStartAlone => self.start_alone(step, roles.follower).await?,
             Fault::PauseLeader | Fault::PauseFollower => {
                 let paused =
                     if step.fault == Fault::PauseLeader { roles.leader } else { roles.follower };
@@ -176,15 +176,40 @@ impl FaultRunner {
             Fault::CutRegion | Fault::CutLeaderRegion => self.cut_region(step, roles)?,
             Fault::KillRegion => self.kill_region(step, roles)?,
             Fault::Churn => return self.churn(step, roles).await,
-            Fault::Overload => {
-                self.record_fault(step, &[]);
-                let mut burst = Load::start(&self.shared, self.seed ^ step.choice, 10);
-                tokio::time::sleep(hold).await;
-                burst.stop().await;
-                return Ok(());
+            Fault::Overload => return self.overload(step).await,
+            Fault::DamagedJournal | Fault::DamagedCopy => {
+                return self.damage_segment(step, roles).await;
             }
+            Fault::DamagedStore => return self.damage_store(step).await,
+            Fault::StoreSlow => return self.fail_store(step, StoreMode::Slow).await,
+            Fault::StoreRefuses => return self.fail_store(step, StoreMode::Refusing).await,
+            Fault::StoreAway => return self.fail_store(step, StoreMode::Away).await,
+            Fault::StalledDisk => self.stall_disk(step, roles).await?,
+            Fault::ClonedVolume => return self.clone_volume(step).await,
+            Fault::VolumesInTurn => return self.lose_volumes_in_turn(step).await,
+            Fault::SlowHolder => return self.slow_holder(step, roles).await,
+            Fault::EraseWhileAway => return self.erase_while_away(step, roles).await,
+            Fault::ClockBlip => return self.clock_blip(step, roles).await,
+            Fault::OldVolume | Fault::LostSegment => return self.run_loss(step).await,
         }
         tokio::time::sleep(hold).await;
+        Ok(())
+    }
+
+    async fn start_alone(&self, step: Step, node: u64) -> Result<()> {
+        self.kill_all();
+        self.cluster().spawn(node)?;
+        // The node counts as isolated once it responds.
+        self.cluster().wait_ready(node).await?;
+        self.record_fault(step, &[node]);
+        Ok(())
+    }
+
+    async fn overload(&self, step: Step) -> Result<()> {
+        self.record_fault(step, &[]);
+        let mut burst = Load::start(&self.shared, self.seed ^ step.choice, 10);
+        tokio::time::sleep(Duration::from_millis(step.hold_ms)).await;
+        burst.stop().await;
         Ok(())
     }
 
@@ -266,6 +291,7 @@ impl FaultRunner {
         let id = self.cluster().join(roles.follower, false).await?;
         journals::wait_copied(self.cluster()).await?;
         tokio::time::sleep(Duration::from_millis(step.hold_ms)).await;
+        self.record_copy_lag(id).await;
         self.destroy(id, self.shared.recorder.now_us()).await
     }
 
@@ -305,6 +331,7 @@ impl FaultRunner {
         restarted?;
         let id = joined?;
         journals::wait_copied(self.cluster()).await?;
+        self.record_copy_lag(id).await;
         self.destroy(id, self.shared.recorder.now_us()).await
     }
 
@@ -313,6 +340,7 @@ impl FaultRunner {
         journals::wait_copied(self.cluster()).await?;
         // From here on the copy must keep up by itself.
         tokio::time::sleep(Duration::from_millis(step.hold_ms)).await;
+        self.record_copy_lag(roles.follower).await;
         let at_us = self.shared.recorder.now_us();
         self.cluster().kill(roles.follower);
         self.replace_follower(roles, at_us).await
@@ -325,10 +353,7 @@ impl FaultRunner {
         tokio::time::sleep(Duration::from_millis(step.hold_ms)).await;
         let roles = self.roles(step.choice).await?;
         let node = if step.choice.is_multiple_of(3) { roles.leader } else { roles.follower };
-        self.shared.recorder.add(Record::Destroyed { node, at_us: self.shared.recorder.now_us() });
-        self.cluster().remove_node(node);
-        std::fs::remove_dir_all(self.cluster().dir(node).join("data"))?;
-        self.cluster().start_successor(node).await.map(drop)
+        self.replace_volume(node).await
     }
 
     async fn lose_address(&self, step: Step) -> Result<()> {

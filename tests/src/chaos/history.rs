@@ -11,8 +11,10 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::records::{Kept, Visit};
+use super::backups::{Backup, Verified};
+use super::records::{Kept, Sought, Visit};
 use super::regions::{Ending, Payment, Report};
+use super::windows::Charge;
 
 /// Kind of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -112,6 +114,22 @@ impl Call {
     }
 }
 
+/// The places that name a loss of records.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Naming {
+    /// Whether a search has `missing`.
+    pub by_search: bool,
+    /// Whether the alert fires.
+    pub by_alert: bool,
+    /// Whether `doctor` prints it.
+    pub by_doctor: bool,
+}
+
+impl Naming {
+    /// A loss that all of them name.
+    pub const EVERYWHERE: Self = Self { by_search: true, by_alert: true, by_doctor: true };
+}
+
 /// One event of the history.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
@@ -133,8 +151,64 @@ pub enum Record {
         /// The last time at which it was a running member, in microseconds.
         at_us: u64,
     },
+    /// A node reported the lag of its copy, shortly before its loss.
+    CopyLag {
+        /// The node.
+        node: u64,
+        /// Time of the request, in microseconds.
+        at_us: u64,
+        /// The lag.
+        lag_ms: u64,
+    },
     /// The records of the whole cluster at the end.
-    Kept(Kept),
+    Kept(Box<Kept>),
+    /// A payment at one site, with its window.
+    Charge(Charge),
+    /// A node acknowledged a resolution.
+    Resolved {
+        /// The case in the response.
+        case: Json,
+    },
+    /// A search for an erased unit while its node was away.
+    Sought(Sought),
+    /// A backup to the store reported success.
+    BackedUp(Backup),
+    /// The check of a backup at the end.
+    Verified(Verified),
+    /// A cluster restored from the store.
+    RestoredFromStore {
+        /// Its backup.
+        backup: Backup,
+        /// Its records, or the reason why there are none.
+        kept: Result<Box<Kept>, String>,
+    },
+    /// The leader checked a backup that had a damaged object.
+    DamagedInStore {
+        /// The object.
+        object: String,
+        /// Whether the check found a fault, or the object was repaired.
+        is_reported: bool,
+    },
+    /// The end of a fault that may lose records.
+    Lost {
+        /// The fault's name.
+        fault: String,
+        /// The acknowledged decisions that a search lacks.
+        count: usize,
+        /// What names the loss.
+        before: Naming,
+        /// What still names it after an operator has accepted it.
+        accepted: Naming,
+    },
+    /// A node had to leave the service.
+    Distrusted {
+        /// The fault's name.
+        fault: String,
+        /// The node.
+        node: u64,
+        /// What the node did in place of that; `None` if it left.
+        failure: Option<String>,
+    },
     /// An event that a watcher received.
     Watched {
         /// Name of the watcher.

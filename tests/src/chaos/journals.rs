@@ -1,6 +1,6 @@
 //! The journals in the folders of a cluster, read without the program's code.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -12,8 +12,10 @@ use super::cluster::{Cluster, POLL_INTERVAL};
 use super::fault_runner::CONVERGE_TIMEOUT;
 use super::http::ApiRequest;
 
-/// Time that a copy may be behind its journal.
+/// Time that a copy may be behind its journal, unless its node reports a longer lag.
 pub const COPY_LAG: Duration = Duration::from_secs(1);
+/// Time that a copy may be behind its journal at most, while the node reaches a member.
+pub const COPY_LAG_MAX: Duration = Duration::from_secs(10);
 /// A segment of at most this size has no frame.
 const EMPTY_BYTES: u64 = 32;
 /// The size of a slot in `keys/units`. Its first byte is 1 while it has a key.
@@ -38,7 +40,9 @@ fn folders(cluster: &Cluster) -> Vec<Folder> {
     for node in cluster.ids() {
         let data = cluster.dir(node).join("data");
         let owned = entries(&data.join("inherited")).chain([data.join("journal")]);
-        let copies = entries(&data.join("copies")).map(|path| (path, true));
+        // A copy that is set aside has a dot in its name, and nothing reads it.
+        let copies = entries(&data.join("copies")).filter(|path| path.extension().is_none());
+        let copies = copies.map(|path| (path, true));
         for (path, is_copy) in owned.map(|path| (path, false)).chain(copies) {
             let master = std::fs::read(path.join("keys/master")).ok();
             found.extend(master.map(|master| Folder { node, path, is_copy, master }));
@@ -70,6 +74,55 @@ fn segments(folder: &Path) -> BTreeMap<u64, u64> {
 pub fn count_compacted(cluster: &Cluster, node: u64) -> usize {
     let sizes = segments(&cluster.dir(node).join("data/journal")).into_values();
     sizes.filter(|bytes| *bytes == u64::MAX).count()
+}
+
+/// A compacted segment of a journal, in every folder that has it.
+pub struct Segment {
+    master: Vec<u8>,
+    number: u64,
+}
+
+/// Returns the compacted segments of a node's own journal.
+#[must_use]
+pub fn compacted_segments(cluster: &Cluster, node: u64) -> Vec<Segment> {
+    let folder = cluster.dir(node).join("data/journal");
+    let master = std::fs::read(folder.join("keys/master")).unwrap_or_default();
+    let compacted = segments(&folder).into_iter().filter(|(_, bytes)| *bytes == u64::MAX);
+    compacted.map(|(number, _)| Segment { master: master.clone(), number }).collect()
+}
+
+impl Segment {
+    /// Returns its files, each with its node.
+    #[must_use]
+    pub fn files(&self, cluster: &Cluster) -> Vec<(u64, PathBuf)> {
+        let prefix = format!("segment-{:010}", self.number);
+        let is_own = |path: &PathBuf| {
+            path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(&prefix))
+        };
+        let mut found = Vec::new();
+        for folder in folders(cluster).into_iter().filter(|it| it.master == self.master) {
+            found.extend(entries(&folder.path).filter(is_own).map(|path| (folder.node, path)));
+        }
+        found
+    }
+
+    /// Returns the files with its records, without the indexes.
+    #[must_use]
+    pub fn blocks(&self, cluster: &Cluster) -> Vec<(u64, PathBuf)> {
+        let mut files = self.files(cluster);
+        files.retain(|(_, path)| path.extension().is_some_and(|extension| extension == "vp"));
+        files
+    }
+
+    /// Returns whether two nodes have its records, and all that have them have the same bytes.
+    #[must_use]
+    pub fn is_whole_twice(&self, cluster: &Cluster) -> bool {
+        let blocks = self.blocks(cluster);
+        let nodes: BTreeSet<u64> = blocks.iter().map(|(node, _)| *node).collect();
+        let contents: BTreeSet<_> =
+            blocks.iter().map(|(_, path)| std::fs::read(path).ok()).collect();
+        nodes.len() >= 2 && contents.len() == 1
+    }
 }
 
 /// Waits until the loss of any one disk would lose nothing: every journal has an owner and a whole copy

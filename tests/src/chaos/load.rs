@@ -4,11 +4,14 @@
 //! results. Clients share only what they need for sensible requests ([`Knowledge`]).
 
 mod changes;
+mod charging;
 mod customers;
+mod following;
 mod reading;
 mod watching;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -21,9 +24,12 @@ use serde_json::Value as Json;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use super::backups;
+use super::cases::{STREAMS, Stream};
 use super::cluster::Cluster;
 use super::history::{Call, Kind, Record, Recorder, Reply};
 use super::http::{ApiRequest, ApiResponse, RequestError};
+use super::services::Services;
 
 /// Codes of rejections after which the change may have been applied nevertheless.
 const UNKNOWN_CODES: [&str; 5] = ["VD0607", "VD0609", "VD0704", "VD0805", "VD0901"];
@@ -41,6 +47,8 @@ pub struct Knowledge {
     revision: AtomicU64,
     /// Nodes that get no more payments. A payment holds the lock until its response.
     pub leaving: tokio::sync::RwLock<BTreeSet<u64>>,
+    /// What the readers of the streams have got, by the stream's name.
+    pub streams: Mutex<BTreeMap<String, Stream>>,
 }
 
 impl Knowledge {
@@ -60,6 +68,8 @@ pub struct ClientContext {
     pub recorder: Recorder,
     /// State shared by the clients.
     pub knowledge: Arc<Knowledge>,
+    /// The store and the receiver of webhooks.
+    pub services: Arc<Services>,
 }
 
 impl ClientContext {
@@ -115,6 +125,14 @@ impl Client {
     async fn pause(&mut self, most_ms: u64) {
         let ms = self.rng.random_range(most_ms / 2..=most_ms);
         tokio::time::sleep(Duration::from_millis(ms)).await;
+    }
+
+    /// Requests a backup now and then. During a fault it may fail.
+    async fn back_up(mut self) -> Infallible {
+        loop {
+            self.pause(80_000).await;
+            backups::make(&self.shared).await.ok();
+        }
     }
 
     /// Makes one call and records it.
@@ -184,6 +202,8 @@ pub struct Load {
     stop: watch::Sender<bool>,
     clients: JoinSet<()>,
     watchers: JoinSet<()>,
+    /// Clients that go on after the stop, and end with the watchers.
+    followers: JoinSet<Infallible>,
     goal: watch::Sender<u64>,
 }
 
@@ -203,7 +223,8 @@ impl Load {
     pub fn start(shared: &ClientContext, seed: u64, scale: u64) -> Self {
         let (stop, stopped) = watch::channel(false);
         let (goal, _) = watch::channel(u64::MAX);
-        let mut load = Self { stop, clients: JoinSet::new(), watchers: JoinSet::new(), goal };
+        let (clients, watchers, followers) = (JoinSet::new(), JoinSet::new(), JoinSet::new());
+        let mut load = Self { stop, clients, watchers, followers, goal };
         let stopped = Stop(stopped);
         for number in 0..3 * scale {
             let client = |kind: &str, salt: u64| {
@@ -231,9 +252,17 @@ impl Load {
     }
 
     /// Adds a client whose decisions get an outcome or, with `may_erase`, sometimes an erasure.
+    /// Further clients review its cases, read its streams, pay into a window, and make backups.
     pub fn add_customers(&mut self, shared: &ClientContext, seed: u64, may_erase: bool) {
         let client = shared.client("customer", seed ^ (12 << 32));
-        self.clients.spawn(client.visit(may_erase, Stop(self.stop.subscribe())));
+        let stopped = Stop(self.stop.subscribe());
+        self.clients.spawn(client.visit(may_erase, stopped.clone()));
+        self.clients.spawn(shared.client("reviewer", seed ^ (13 << 32)).review(stopped.clone()));
+        self.clients.spawn(shared.client("payer", seed ^ (14 << 32)).charge(stopped));
+        self.followers.spawn(shared.client("backups", seed ^ (15 << 32)).back_up());
+        for (number, name) in (0_u64..).zip(STREAMS) {
+            self.followers.spawn(shared.client(name, seed ^ (16 << 32) ^ number).read_stream(name));
+        }
     }
 
     /// Stops the clients except the watchers, and waits for them.
@@ -248,5 +277,6 @@ impl Load {
         let all = async { while self.watchers.join_next().await.is_some() {} };
         let _ = tokio::time::timeout(within, all).await;
         self.watchers.shutdown().await;
+        self.followers.shutdown().await;
     }
 }

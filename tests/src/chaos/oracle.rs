@@ -17,22 +17,35 @@
 //! - 16: a region that is cut off decides on, and its decisions and outcomes merge afterwards
 //! - 17: no single disk loses a decision or an acknowledged outcome
 //! - 18: an erased unit is in no folder, and no copy has its key
+//! - 20: each `review` decision is in one case, and each resolution has its effects
+//! - 21: each stream has every item, or reports a gap
+//! - 22: a window equals the records that it counts, or the decision is marked
+//! - 23: every backup that reported success restores, with all that it claimed
+//! - 24: an erased unit is found by no search and in no case
+//! - 25: whatever is lost is named until an operator accepts it
+//! - 26: a node that cannot be trusted leaves the service
 
+mod alarms;
+mod backups;
+mod cases;
 mod decisions;
+mod erasures;
 mod observations;
 mod rebuild;
 mod records;
 mod regions;
 mod states;
 mod watches;
+mod windows;
 mod writes;
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use super::backups::Backup;
 use super::history::{Call, Record};
-use super::records::Kept;
+use super::records::{Kept, Visit};
 use super::regions::Ending;
 use rebuild::Rebuilt;
 pub use records::Losses;
@@ -86,6 +99,14 @@ fn calls(records: &[Record]) -> Vec<&Call> {
     calls
 }
 
+/// Returns the customers of a history.
+pub fn visits(records: &[Record]) -> impl Iterator<Item = &Visit> {
+    records.iter().filter_map(|record| match record {
+        Record::Visit(visit) => Some(visit),
+        _ => None,
+    })
+}
+
 /// Checks a history.
 #[must_use]
 pub fn check(records: &[Record]) -> CheckResult {
@@ -106,19 +127,41 @@ pub fn check(records: &[Record]) -> CheckResult {
     watches::check(records, &rebuilt, &mut checks);
     states::check(&calls, records, &rebuilt, &mut checks);
     regions::check(records, &mut checks);
+    backups::check(records, &mut checks);
+    alarms::check(records, &mut checks);
     for record in records {
-        if let Record::Kept(kept) = record {
-            records::check(records, kept, &mut checks);
+        match record {
+            Record::Kept(kept) => {
+                check_kept(records, kept, &mut checks);
+                windows::check(records, kept, &mut checks);
+            }
+            Record::Sought(sought) => erasures::check_sought(sought, &mut checks),
+            _ => {}
         }
     }
     checks
+}
+
+/// Checks what may need a moment to arrive after the last repair.
+fn check_kept(records: &[Record], kept: &Kept, checks: &mut CheckResult) {
+    records::check(records, kept, checks);
+    cases::check(records, kept, checks);
+    erasures::check(records, kept, checks);
+}
+
+/// Returns whether a restored cluster has all that its backup claimed, and nothing that was erased.
+#[must_use]
+pub fn is_restored(records: &[Record], backup: &Backup, kept: &Kept) -> bool {
+    let mut checks = CheckResult::default();
+    backups::check_restored(records, backup, kept, &mut checks);
+    checks.violations.is_empty()
 }
 
 /// Returns whether a cluster has all records of a history, and nothing of its erased units.
 #[must_use]
 pub fn is_kept(records: &[Record], kept: &Kept) -> bool {
     let mut checks = CheckResult::default();
-    records::check(records, kept, &mut checks);
+    check_kept(records, kept, &mut checks);
     checks.violations.is_empty()
 }
 
@@ -130,5 +173,7 @@ pub fn is_merged(records: &[Record], ending: &Ending) -> bool {
     checks.violations.is_empty()
 }
 
+#[cfg(test)]
+mod promise_tests;
 #[cfg(test)]
 mod tests;

@@ -11,19 +11,24 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
+use super::cases::{self, Followed};
+use super::catalogue::put;
 use super::cluster::{Cluster, POLL_INTERVAL};
 use super::history::{Kind, Record};
 use super::http::ApiRequest;
 use super::journals;
 use super::load::ClientContext;
-use super::oracle::Losses;
+use super::oracle::{Losses, visits};
+use super::windows;
 
 /// The flow of the customers.
 pub const FLOW: &str = "visit";
 /// The start of the sensitive values of each unit that is to be erased.
 pub const ERASABLE: &str = "unmistakably-erasable";
 /// Time in which the last outcomes, erasures and copies must have arrived.
-const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(40);
+pub const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(40);
+/// The newest erased units for which the last look searches.
+const SOUGHT_MAX: usize = 12;
 
 /// What follows a customer's decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,10 +62,34 @@ impl Visit {
     pub fn unit(&self) -> &str {
         self.input["card"].as_str().unwrap_or_default()
     }
+
+    /// Returns the id of the decision.
+    #[must_use]
+    pub fn id(&self) -> &str {
+        self.decision["decision_id"].as_str().unwrap_or_default()
+    }
+
+    /// Returns whether a node has acknowledged the erasure of the unit.
+    #[must_use]
+    pub fn is_erased(&self) -> bool {
+        self.sequel == Sequel::Erasure && self.acknowledged_us.is_some()
+    }
+}
+
+/// A search for an erased unit.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sought {
+    /// The node that searched.
+    pub node: u64,
+    /// The parameter with its value.
+    pub filter: String,
+    /// The number of decisions.
+    pub found: usize,
 }
 
 /// The records of a cluster, as its nodes and its folders show them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Kept {
     /// The ids that a search of the cluster lists.
     pub listed: Vec<String>,
@@ -74,21 +103,56 @@ pub struct Kept {
     pub revealing: Vec<PathBuf>,
     /// The number of compacted segments.
     pub compacted: usize,
+    /// The open and the resolved cases.
+    pub cases: Vec<Json>,
+    /// The searches for erased units.
+    pub sought: Vec<Sought>,
+    /// The inputs in the records of the flow with the window.
+    pub charged: Vec<Json>,
+    /// What has reached the streams, the webhook and the list.
+    pub followed: Followed,
 }
 
-/// Creates the customers' flow.
+/// Returns the input of a customer. `is_doubtful` makes the decision `review`.
+#[must_use]
+pub fn input(mark: &str, number: u64, is_doubtful: bool) -> Json {
+    let (card, holder) = (format!("{mark}-card-{number}"), format!("{mark}-holder-{number}"));
+    json!({ "card": card, "holder": holder, "amount": u8::from(is_doubtful) })
+}
+
+/// Returns whether an input is of a unit that a client may erase.
+#[must_use]
+pub fn is_erasable(input: &Json) -> bool {
+    input["card"].as_str().is_some_and(|card| card.starts_with(ERASABLE))
+}
+
+/// Creates the flows of an episode at one site.
 ///
 /// # Errors
 /// The cluster does not take the change.
 pub async fn prepare(shared: &ClientContext, seed: u64) -> Result<()> {
-    let flow = json!({ "flow": FLOW, "unit": "card", "fields": {
+    let flow = json!({ "flow": FLOW, "unit": "card", "rules": [FLOW], "label": cases::LABEL,
+        "review": { "queue": cases::QUEUE }, "fields": {
         "card": { "type": "string", "sensitive": true },
         "holder": { "type": "string", "sensitive": true, "indexed": true },
+        "amount": { "type": "int" },
     } });
-    let change = json!({ "kind": "flow", "name": FLOW, "op": "put", "body": flow });
-    let body = json!({ "request_id": "customers", "why": "load", "changes": [change] });
+    let changes = [vec![put("flow", FLOW, flow)], cases::objects(), windows::objects()].concat();
+    let body = json!({ "request_id": "customers", "why": "load", "changes": changes });
     let mut client = shared.client("customers", seed);
     client.settle(Kind::Change, &body, 20).await.map(drop).context("the flow is not taken")
+}
+
+/// Sends a request that must succeed, and returns its body.
+///
+/// # Errors
+/// The node refuses it, or does not respond.
+pub async fn fetch(cluster: &Cluster, node: u64, request: ApiRequest<'_>) -> Result<Json> {
+    let path = request.path;
+    let response = cluster.ask(node, request.within(Duration::from_secs(30))).await;
+    let response = response.map_err(|error| anyhow!("node {node}, {path}: {error:?}"))?;
+    ensure!(response.status / 100 == 2, "node {node}, {path}: {}", response.body);
+    Ok(response.body)
 }
 
 /// Reads all pages of `/v1/decisions` or `/v1/records` for the whole cluster.
@@ -96,16 +160,49 @@ pub async fn prepare(shared: &ClientContext, seed: u64) -> Result<()> {
 /// # Errors
 /// The node does not return a page.
 pub async fn read_all(cluster: &Cluster, node: u64, list: &str, filter: &str) -> Result<Vec<Json>> {
-    let (mut items, mut cursor) = (Vec::new(), String::new());
+    Ok(search(cluster, node, list, filter).await?.0)
+}
+
+/// Returns the items of all pages, and whether a page has `missing`.
+async fn search(
+    cluster: &Cluster,
+    node: u64,
+    list: &str,
+    filter: &str,
+) -> Result<(Vec<Json>, bool)> {
+    let (mut items, mut cursor, mut has_missing) = (Vec::new(), String::new(), false);
     loop {
         let path = format!("/v1/{list}?scope=cluster&limit=1000{filter}{cursor}");
-        let page = cluster.ask(node, ApiRequest::get(&path).within(Duration::from_secs(30))).await;
-        let mut page = page.map_err(|error| anyhow!("node {node}, {path}: {error:?}"))?;
-        ensure!(page.status == 200, "node {node}, {path}: {}", page.body);
-        items.append(page.body[list].as_array_mut().context("a list")?);
-        let Some(next) = page.body["next"].as_str() else { return Ok(items) };
+        let mut page = fetch(cluster, node, ApiRequest::get(&path)).await?;
+        items.append(page[list].as_array_mut().context("a list")?);
+        has_missing |= !page["missing"][0].is_null();
+        let Some(next) = page["next"].as_str() else { return Ok((items, has_missing)) };
         cursor = format!("&cursor={next}");
     }
+}
+
+/// Returns the ids that a search of the cluster lists, and whether it has `missing`.
+///
+/// # Errors
+/// The node does not return a page.
+pub async fn list_decisions(cluster: &Cluster, node: u64) -> Result<(Vec<String>, bool)> {
+    let (listed, has_missing) = search(cluster, node, "decisions", "").await?;
+    let ids = listed.iter().filter_map(|found| found["decision_id"].as_str());
+    Ok((ids.map(str::to_owned).collect(), has_missing))
+}
+
+/// Searches for a customer by the unit, and by the indexed field.
+///
+/// # Errors
+/// The node does not return a page.
+pub async fn seek(cluster: &Cluster, node: u64, input: &Json) -> Result<Vec<Sought>> {
+    let mut sought = Vec::new();
+    for (parameter, field) in [("unit", "card"), ("field.holder", "holder")] {
+        let filter = format!("{parameter}={}", input[field].as_str().unwrap_or_default());
+        let found = read_all(cluster, node, "decisions", &format!("&flow={FLOW}&{filter}")).await?;
+        sought.push(Sought { node, filter, found: found.len() });
+    }
+    Ok(sought)
 }
 
 /// Records what the cluster keeps once `is_kept` accepts it, or after a timeout.
@@ -118,21 +215,39 @@ pub async fn record_kept(
 ) -> Result<()> {
     let (records, until) = (shared.recorder.records(), Instant::now() + ARRIVAL_TIMEOUT);
     loop {
-        let kept = read_kept(&shared.cluster, &records).await;
-        if kept.as_ref().is_ok_and(|kept| is_kept(&records, kept)) || Instant::now() >= until {
-            shared.recorder.add(Record::Kept(kept?));
+        // A slow look may have begun long before the timeout.
+        let is_last = Instant::now() >= until;
+        let kept = read_ending(shared, &records).await;
+        if is_last || kept.as_ref().is_ok_and(|kept| is_kept(&records, kept)) {
+            shared.recorder.add(Record::Kept(Box::new(kept?)));
             return Ok(());
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn read_kept(cluster: &Cluster, records: &[Record]) -> Result<Kept> {
+/// Reads the decisions, the customers' records and the cases, and searches for the last erased units.
+///
+/// # Errors
+/// A node does not return them.
+pub async fn read_kept(cluster: &Cluster, records: &[Record]) -> Result<Kept> {
     let ids = cluster.ids();
     let (oldest, newest) = ids.first().zip(ids.last()).context("a node")?;
-    let listed = read_all(cluster, *newest, "decisions", "").await?;
-    let listed = listed.iter().filter_map(|found| found["decision_id"].as_str());
+    let (listed, _) = list_decisions(cluster, *newest).await?;
     let exported = read_all(cluster, *oldest, "records", &format!("&flow={FLOW}")).await?;
+    let erased: Vec<&Visit> = visits(records).filter(|visit| visit.is_erased()).collect();
+    let mut sought = Vec::new();
+    for (visit, node) in erased.into_iter().rev().take(SOUGHT_MAX).zip(ids.iter().cycle()) {
+        sought.extend(seek(cluster, *node, &visit.input).await?);
+    }
+    let cases = cases::read_cases(cluster, *newest).await?;
+    Ok(Kept { listed, exported, cases, sought, ..Kept::default() })
+}
+
+/// Reads all that the oracle checks of the episode's own cluster.
+async fn read_ending(shared: &ClientContext, records: &[Record]) -> Result<Kept> {
+    let (cluster, ids) = (&*shared.cluster, shared.cluster.ids());
+    let kept = read_kept(cluster, records).await?;
     let mut replays = BTreeMap::new();
     let last = Losses::of(records).last_decisions(records);
     for (id, node) in last.into_iter().zip(ids.iter().cycle()) {
@@ -140,17 +255,18 @@ async fn read_kept(cluster: &Cluster, records: &[Record]) -> Result<Kept> {
         let replay = cluster.ask(*node, ApiRequest::post(&path, &json!({}))).await;
         replays.insert(id.to_owned(), replay.map_err(|error| anyhow!("{path}: {error:?}"))?.body);
     }
-    let units = records.iter().filter_map(|record| match record {
-        Record::Visit(visit) => Some(visit.unit()),
-        _ => None,
-    });
+    let filter = format!("&flow={}", windows::FLOW);
+    let charged = read_all(cluster, *ids.first().context("a node")?, "records", &filter).await?;
+    let followed = cases::read_followed(shared, &kept.cases, &kept.exported).await?;
+    let units: Vec<&str> = visits(records).map(Visit::unit).collect();
     let revealing = ids.iter().flat_map(|id| journals::files_with(&cluster.dir(*id), ERASABLE));
     Ok(Kept {
-        listed: listed.map(str::to_owned).collect(),
-        exported,
         replays,
-        keys: journals::count_keys(cluster, &units.collect::<Vec<_>>()),
+        keys: journals::count_keys(cluster, &units),
         revealing: revealing.collect(),
         compacted: ids.iter().map(|id| journals::count_compacted(cluster, *id)).sum(),
+        charged: charged.into_iter().map(|mut record| record["input"].take()).collect(),
+        followed,
+        ..kept
     })
 }

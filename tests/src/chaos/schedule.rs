@@ -80,6 +80,34 @@ pub enum Fault {
     Swallow,
     /// On the same connections, the header of one TLS record gets a longer length.
     LongerRecord,
+    /// A compacted segment of a journal gets a flipped bit, or vanishes.
+    DamagedJournal,
+    /// The same happens in the copy of a journal.
+    DamagedCopy,
+    /// The same happens to an object of a backup.
+    DamagedStore,
+    /// The store responds late during a backup.
+    StoreSlow,
+    /// The store refuses most requests during a backup.
+    StoreRefuses,
+    /// The store closes every connection during a backup.
+    StoreAway,
+    /// The disk of a node finishes no sync.
+    StalledDisk,
+    /// A clone of a follower's volume starts beside the follower.
+    ClonedVolume,
+    /// A node loses its volume, and its holder does as soon as all nodes are ready.
+    VolumesInTurn,
+    /// The link from a node to its holder is slow, and then the node is lost with its folder.
+    SlowHolder,
+    /// A unit is erased while the node with its record is down.
+    EraseWhileAway,
+    /// A clock is hours or days off for a few seconds, first in one direction and then in the other.
+    ClockBlip,
+    /// A node starts from an earlier copy of its volume.
+    OldVolume,
+    /// A segment vanishes from its journal, its copy and the store.
+    LostSegment,
     /// A region without the leader is cut off.
     CutRegion,
     /// The leader's region is cut off.
@@ -142,6 +170,24 @@ impl Fault {
         Self::LoseAddress,
     ];
 
+    /// The kinds at one site that an episode has only if they are named.
+    pub const ON_REQUEST: [Self; 14] = [
+        Self::DamagedJournal,
+        Self::DamagedCopy,
+        Self::DamagedStore,
+        Self::StoreSlow,
+        Self::StoreRefuses,
+        Self::StoreAway,
+        Self::StalledDisk,
+        Self::ClonedVolume,
+        Self::VolumesInTurn,
+        Self::SlowHolder,
+        Self::EraseWhileAway,
+        Self::ClockBlip,
+        Self::OldVolume,
+        Self::LostSegment,
+    ];
+
     /// Returns the fault's name.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -181,6 +227,20 @@ impl Fault {
             Self::FlippedBit => "flipped-bit",
             Self::Swallow => "swallow",
             Self::LongerRecord => "longer-record",
+            Self::DamagedJournal => "damaged-journal",
+            Self::DamagedCopy => "damaged-copy",
+            Self::DamagedStore => "damaged-store",
+            Self::StoreSlow => "store-slow",
+            Self::StoreRefuses => "store-refuses",
+            Self::StoreAway => "store-away",
+            Self::StalledDisk => "stalled-disk",
+            Self::ClonedVolume => "cloned-volume",
+            Self::VolumesInTurn => "volumes-in-turn",
+            Self::SlowHolder => "slow-holder",
+            Self::EraseWhileAway => "erase-while-away",
+            Self::ClockBlip => "clock-blip",
+            Self::OldVolume => "old-volume",
+            Self::LostSegment => "lost-segment",
             Self::CutRegion => "cut-region",
             Self::CutLeaderRegion => "cut-leader-region",
             Self::KillRegion => "kill-region",
@@ -191,13 +251,29 @@ impl Fault {
     /// Returns whether the fault moves clocks, which needs a program with an adjustable clock.
     #[must_use]
     pub const fn moves_clocks(self) -> bool {
-        matches!(self, Self::ClockLeader | Self::ClockFollower)
+        matches!(self, Self::ClockLeader | Self::ClockFollower | Self::ClockBlip)
+    }
+
+    /// Returns whether the fault may lose records for good. It then comes after all other checks.
+    #[must_use]
+    pub const fn loses_records(self) -> bool {
+        matches!(self, Self::OldVolume | Self::LostSegment)
+    }
+
+    /// Returns all kinds of a topology.
+    #[must_use]
+    pub fn of_topology(in_regions: bool) -> Vec<Self> {
+        if in_regions {
+            Self::REGIONS.to_vec()
+        } else {
+            [&Self::ALL[..], &Self::ON_REQUEST].concat()
+        }
     }
 
     /// Returns the fault with this name.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().chain(Self::REGIONS).find(|fault| fault.name() == name)
+        Self::of_topology(false).into_iter().chain(Self::REGIONS).find(|fault| fault.name() == name)
     }
 }
 

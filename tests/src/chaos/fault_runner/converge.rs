@@ -37,7 +37,7 @@ impl FaultRunner {
         anyhow::bail!("after {name}: {failure}")
     }
 
-    fn record_convergence(&self, name: &str, begun: Instant, failure: Option<String>) {
+    pub(super) fn record_convergence(&self, name: &str, begun: Instant, failure: Option<String>) {
         let took_ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.shared.recorder.add(Record::Converged { name: name.to_owned(), took_ms, failure });
     }

@@ -196,6 +196,7 @@ impl FaultRunner {
     pub(super) async fn flipped_bit(&self, step: Step, roles: &Roles) -> Result<()> {
         self.record_fault(step, &[]);
         journals::wait_copied(self.cluster()).await?;
+        self.record_copy_lag(roles.follower).await;
         let (one, at_us) = (roles.follower, self.shared.recorder.now_us());
         self.cluster().kill(one);
         let (length, path) = largest_file(&self.cluster().dir(one).join("data/raft"))?;

@@ -9,6 +9,7 @@ use serde_json::Value as Json;
 use verdict_actors::serving::ServingState;
 use verdict_compiler::{CatalogueObjects, CompileOptions, compile};
 use verdict_config::{TimestampMs, Value};
+use verdict_decisions::decision::{CLOCK_IN_DOUBT, DISK_STALLED};
 use verdict_decisions::{BeginOptions, DecideRequest};
 use verdict_rules::{RuleLimits, Scratch};
 
@@ -48,6 +49,11 @@ pub fn check(calls: &[&Call], records: &[Record], rebuilt: &Rebuilt, checks: &mu
         if *status != 200 {
             // The decision was acknowledged, so its record must exist.
             checks.add(3, format!("decision {id} cannot be read back: {status} {body}"));
+            continue;
+        }
+        // Invariant 1 has reported why the later revisions of the log were not computed.
+        let revision = answer["revision"].as_u64().unwrap_or(0);
+        if revision > rebuilt.newest() && rebuilt.entries.contains_key(&revision) {
             continue;
         }
         checks.count("decisions replayed", 1);
@@ -179,7 +185,11 @@ impl Replayer<'_> {
         }
         session.run_rules(&mut self.scratch);
         anyhow::ensure!(session.model_calls().is_empty(), "a model is asked for");
-        let decided = session.conclude(&mut self.scratch);
+        let mut decided = session.conclude(&mut self.scratch);
+        // The node adds these marks, and they change nothing else.
+        let marks = [DISK_STALLED, CLOCK_IN_DOUBT].into_iter();
+        let marks = marks.filter(|mark| verdict_harness::tally::is_marked(answer, mark));
+        decided.decision.degraded.extend(marks.map(Arc::from));
         // Convert through text, so that both values have the same representation.
         Ok(serde_json::from_slice(&serde_json::to_vec(&decided.decision)?)?)
     }

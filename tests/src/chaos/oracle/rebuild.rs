@@ -49,7 +49,7 @@ pub fn rebuild(entries: &[Json], calls: &[&Call], checks: &mut CheckResult) -> R
     }
     let sent = calls.iter().filter(|call| matches!(call.kind, Kind::Change | Kind::Rollback));
     let sent: HashMap<&str, &Call> = sent.map(|call| (call.request_id(), *call)).collect();
-    let mut catalogue = Catalogue::default();
+    let (mut catalogue, mut has_failed) = (Catalogue::default(), false);
     rebuilt.catalogues.insert(0, Arc::new(catalogue.clone()));
     for (revision, entries) in &rebuilt.entries {
         let request_id = entries[0]["request_id"].as_str().unwrap_or_default();
@@ -59,11 +59,16 @@ pub fn rebuild(entries: &[Json], calls: &[&Call], checks: &mut CheckResult) -> R
             checks.add(INVARIANT, violation);
             // Apply the revision anyway, to find further violations.
         }
+        // The later requests are still in the log, so they must not count as lost.
+        if has_failed {
+            continue;
+        }
         match apply_revision(&catalogue, *revision, entries, sent.get(request_id).copied()) {
             Ok(computed) => catalogue = computed,
             Err(error) => {
                 checks.add(INVARIANT, format!("revision {revision} ({request_id}): {error:#}"));
-                break;
+                has_failed = true;
+                continue;
             }
         }
         rebuilt.catalogues.insert(*revision, Arc::new(catalogue.clone()));
@@ -89,7 +94,8 @@ fn apply_revision(
             ChangeSet { restores: Some(restores(&call.request)?), ..set }
         }
         // A change by a node itself: tokens, joins, membership audit entries, and steps of a
-        // rotation, an experiment, a job or a rollout. All but the first two set an expected revision.
+        // rotation, an experiment, a job or a rollout, and entries of lists from resolutions. All but
+        // the first two set an expected revision.
         None => {
             let mut names = entries.iter().filter_map(|entry| entry["name"].as_str());
             let expects_revisions = names.any(|name| {
@@ -97,7 +103,8 @@ fn apply_revision(
                     || [ROTATION_NAME, AUTHORITY_NAME].contains(&name)
             });
             let is_step = |kind: &&str| head["kind"] == *kind;
-            let is_step = ["experiment", "learning_job", "rollout_state"].iter().any(is_step);
+            let is_step =
+                ["experiment", "learning_job", "rollout_state", "list"].iter().any(is_step);
             reported_set(entries, expects_revisions || is_step)?
         }
     };
@@ -155,6 +162,8 @@ fn reported_set(entries: &[Json], expects_revisions: bool) -> Result<ChangeSet> 
     let changes = entries.iter().map(|entry| {
         let object = object_id(entry)?;
         let op: Op = serde_json::from_value(entry["op"].clone())?;
+        let is_dropped = op == Op::Put && entry["after"]["body"].is_null();
+        ensure!(!is_dropped, "the history has dropped its value: shorten the episode");
         let body = (op == Op::Put).then(|| serde_json::to_vec(&entry["after"]["body"]));
         let before = entry["before"]["revision"].as_u64().unwrap_or(0);
         Ok(Change {

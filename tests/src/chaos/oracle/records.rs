@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use serde_json::Value as Json;
 
 use super::{CheckResult, calls};
+use crate::chaos::cases::RESOLUTION;
 use crate::chaos::history::{Kind, Record};
-use crate::chaos::journals::COPY_LAG;
+use crate::chaos::journals::{COPY_LAG, COPY_LAG_MAX};
 use crate::chaos::records::{Kept, Sequel, Visit};
 
 /// The newest surviving decisions of a destroyed node that are explained and replayed.
@@ -22,9 +23,20 @@ struct Loss {
 /// The destroyed nodes of a history.
 pub struct Losses(BTreeMap<u64, Loss>);
 
+/// Returns the time up to which a node has last reported its records as copied.
+fn reported_copied_us(records: &[Record], reporter: u64) -> Option<u64> {
+    records.iter().rev().find_map(|record| match record {
+        &Record::CopyLag { node, at_us, lag_ms } if node == reporter => {
+            Some(at_us.saturating_sub(lag_ms.saturating_mul(1_000)))
+        }
+        _ => None,
+    })
+}
+
 impl Losses {
     /// Finds the destroyed nodes. A node's last second ends with the sending of the last change that it
-    /// acknowledged: until then it could reach another member, and the machine did not stall.
+    /// acknowledged: until then it could reach another member, and the machine did not stall. If the
+    /// node reported a longer lag of its copy, that counts, up to [`COPY_LAG_MAX`].
     #[must_use]
     pub fn of(records: &[Record]) -> Self {
         let mut changes = calls(records);
@@ -33,7 +45,10 @@ impl Losses {
             let &Record::Destroyed { node, at_us } = record else { return None };
             let last = changes.iter().rfind(|call| call.node == node && call.end_us < at_us);
             let reached_us = last.map_or(0, |call| call.begin_us);
-            let copied_us = reached_us.saturating_sub(COPY_LAG.as_micros() as u64);
+            let [usual_us, oldest_us] = [COPY_LAG, COPY_LAG_MAX]
+                .map(|lag| reached_us.saturating_sub(lag.as_micros() as u64));
+            let copied_us = reported_copied_us(records, node).unwrap_or(usual_us);
+            let copied_us = copied_us.clamp(oldest_us, usual_us);
             Some((node, Loss { at_us, copied_us }))
         };
         Self(records.iter().filter_map(loss).collect())
@@ -45,7 +60,11 @@ impl Losses {
         self.0.contains_key(&node)
     }
 
-    fn must_survive(&self, node: u64, answered_us: u64) -> bool {
+    pub(super) fn has_any_before(&self, at_us: u64) -> bool {
+        self.0.values().any(|loss| loss.at_us < at_us)
+    }
+
+    pub(super) fn must_survive(&self, node: u64, answered_us: u64) -> bool {
         self.0.get(&node).is_none_or(|loss| answered_us < loss.copied_us)
     }
 
@@ -127,7 +146,8 @@ fn check_decision(visit: &Visit, found: Option<&Json>, losses: &Losses, checks: 
 
 fn check_kept(visit: &Visit, record: &Json, keys: usize, checks: &mut CheckResult) {
     let id = &visit.decision["decision_id"];
-    let observed = record["observed"].as_array().map_or(0, Vec::len);
+    let observed = record["observed"].as_array().into_iter().flatten();
+    let observed = observed.filter(|outcome| outcome["metric"] != RESOLUTION).count();
     let least = usize::from(visit.acknowledged_us.is_some());
     checks.count("acknowledged outcomes", least);
     if !(least..=1).contains(&observed) {

@@ -499,3 +499,18 @@ fn no_convergence_and_no_restore_are_caught() {
     model.records.push(Record::Restored { least: 2, entries, failure: None });
     assert_eq!(found(&model.checks()), [1]);
 }
+
+#[test]
+fn a_value_that_the_history_has_dropped_makes_no_later_change_look_lost() {
+    let mut model = Model::new();
+    let old = model.change("a", catalogue::epoch(7));
+    model.change("b", catalogue::epoch(8));
+    let back = model.rollback("c", old);
+    model.change("d", catalogue::epoch(9));
+    for entry in model.entries.iter_mut().filter(|entry| entry["revision"] == back) {
+        entry["after"]["body"] = Json::Null;
+    }
+    let checks = model.checks();
+    assert_eq!(checks.violations.len(), 1, "{checks:?}");
+    assert!(checks.violations[0].what.contains("has dropped its value"), "{checks:?}");
+}

@@ -85,3 +85,19 @@ fn each_trace_of_an_erased_unit_is_caught() {
     ];
     assert_eq!(forgeries.map(violated), [[18]; 4]);
 }
+
+#[test]
+fn a_destroyed_node_may_lose_the_lag_that_it_reported_up_to_a_bound() {
+    let surviving = |lag_ms: u64| {
+        let records = [
+            call(Kind::Decision, "oldest", 9_000),
+            call(Kind::Decision, "old", 17_000),
+            call(Kind::Decision, "last second", 19_500),
+            call(Kind::Change, "change", 19_900),
+            Record::CopyLag { node: 3, at_us: 19_950_000, lag_ms },
+            Record::Destroyed { node: 3, at_us: 20_000_000 },
+        ];
+        Losses::of(&records).surviving_decisions(&records).len()
+    };
+    assert_eq!([0, 2_500, 3_600, 60_000].map(surviving), [2, 2, 1, 1]);
+}

@@ -1,0 +1,66 @@
+//! Invariant 22: a window equals the records that it counts, or the decision is marked.
+
+use std::collections::{BTreeMap, HashSet};
+use std::ops::Range;
+
+use serde_json::Value as Json;
+
+use super::{CheckResult, Losses};
+use crate::chaos::history::Record;
+use crate::chaos::records::Kept;
+use crate::chaos::schedule::Fault;
+use crate::chaos::windows::{COUNTED_US, Charge, input};
+
+const WINDOWS: u8 = 22;
+
+/// Returns the periods in which a clock was wrong. A node needs a moment to detect that.
+fn wrong_times(records: &[Record]) -> Vec<Range<u64>> {
+    let moves_clocks = |name: &str| Fault::named(name).is_some_and(Fault::moves_clocks);
+    let (mut periods, mut begun_us) = (Vec::new(), 0);
+    for record in records {
+        match record {
+            Record::Fault { at_us, .. } => begun_us = *at_us,
+            Record::Healed { name, at_us } if moves_clocks(name) => periods.push(begun_us..*at_us),
+            _ => {}
+        }
+    }
+    periods
+}
+
+pub fn check(records: &[Record], kept: &Kept, checks: &mut CheckResult) {
+    let mut cards: BTreeMap<u64, Vec<&Charge>> = BTreeMap::new();
+    for record in records {
+        if let Record::Charge(charge) = record {
+            cards.entry(charge.card).or_default().push(charge);
+        }
+    }
+    let (losses, wrong_times) = (Losses::of(records), wrong_times(records));
+    let recorded: HashSet<&Json> = kept.charged.iter().collect();
+    let has_right_time = |charge: &Charge| {
+        !wrong_times.iter().any(|it| it.start < charge.end_us && charge.begin_us < it.end)
+    };
+    for charges in cards.values() {
+        let has_record = |charge: &&Charge| recorded.contains(&input(charge.card, charge.position));
+        let may_count: Vec<bool> =
+            charges.iter().map(|charge| has_record(charge) || losses.has(charge.node)).collect();
+        for read in charges.iter().filter(|read| has_right_time(read)) {
+            let Some(sum) = read.sum.filter(|sum| !sum.is_marked) else { continue };
+            checks.count("windows against records", 1);
+            // The lag is in whole milliseconds.
+            let complete_us = read.begin_us.saturating_sub((sum.lag_ms + 1) * 1_000);
+            for (charge, may_count) in charges.iter().zip(&may_count) {
+                let is_due = charge.sum.is_some()
+                    && charge.end_us < complete_us
+                    && read.end_us < charge.begin_us + COUNTED_US
+                    && has_right_time(charge);
+                let most = u64::from(*may_count && charge.position != read.position);
+                let least = u64::from(is_due).min(most);
+                let times = (sum.value >> (2 * charge.position)) & 3;
+                if !(least..=most).contains(&times) {
+                    let what = format!("counts {charge:?} {times} times, in place of {most}");
+                    checks.add(WINDOWS, format!("{read:?} has no mark, and {what}"));
+                }
+            }
+        }
+    }
+}

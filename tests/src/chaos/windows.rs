@@ -1,0 +1,61 @@
+//! Payments at one site, whose responses show which records a window has counted.
+//!
+//! As in [`regions`](super::regions), the n-th payment of a card has the amount 4^n. The window is
+//! short, because the loss of a node marks every decision until the window has passed.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value as Json, json};
+
+use super::catalogue::put;
+
+/// The flow of the payments.
+pub const FLOW: &str = "charge";
+/// Payments of a card. Their sum fits into 60 bits.
+pub const POSITIONS: u8 = 30;
+/// The age up to which a payment is in the window, whatever its buckets are.
+pub const COUNTED_US: u64 = 40_000_000;
+
+/// The window in a response.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sum {
+    /// The sum of the earlier amounts.
+    pub value: u64,
+    /// `windows.lag_ms`.
+    pub lag_ms: u64,
+    /// Whether `degraded` has a mark.
+    pub is_marked: bool,
+}
+
+/// A payment. No client repeats one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Charge {
+    /// The number of the card.
+    pub card: u64,
+    /// The position among the card's payments.
+    pub position: u8,
+    /// The node that received it.
+    pub node: u64,
+    /// Time of sending, in microseconds.
+    pub begin_us: u64,
+    /// Time of the response.
+    pub end_us: u64,
+    /// The window, if the node has decided.
+    pub sum: Option<Sum>,
+}
+
+/// Returns the input of a payment.
+#[must_use]
+pub fn input(card: u64, position: u8) -> Json {
+    json!({ "card": format!("card-{card}"), "amount": 1_u64 << (2 * position) })
+}
+
+/// Returns the flow and its rule.
+#[must_use]
+pub fn objects() -> Vec<Json> {
+    let rule = json!({ "id": "seen", "when": "window_sum(\"1m\", card, amount) >= 0",
+        "then": { "points": 1, "reason": "SEEN" } });
+    let flow = json!({ "flow": FLOW, "unit": "card", "rules": [FLOW],
+        "fields": { "card": { "type": "string" }, "amount": { "type": "int" } } });
+    let rules = json!({ "rule_set": FLOW, "flow": FLOW, "rules": [rule] });
+    vec![put("flow", FLOW, flow), put("rule_set", FLOW, rules)]
+}
