@@ -183,6 +183,8 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
     supervise(runtime, maintain_metrics(prometheus)).await?;
 
     server.accept_during(exact::take_homes(runtime)).await;
+    let copying = Box::pin(member.features.records.wait_as_replacement(runtime, server.obstacle()));
+    server.accept_during(stop.run_until_cancelled(copying)).await;
     gateway.set_console(console);
     if let Some(live) = live {
         supervise(runtime, live.child(runtime.clone())).await?;

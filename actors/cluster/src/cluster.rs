@@ -24,6 +24,7 @@ use crate::membership::clones::Presence;
 use crate::membership::greeting::Peers;
 use crate::membership::provided_certificates::ProvidedCertificatePaths;
 use crate::proof::ForwardedRequestAuthoriser;
+use crate::sightings::Sightings;
 
 /// Timeout for requests between members, apart from those of the log.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -65,6 +66,7 @@ pub(crate) struct Inner {
     pub(crate) authoriser: Arc<ForwardedRequestAuthoriser>,
     /// Whether this node has fetched its pending erasures.
     pub(crate) may_read: AtomicBool,
+    pub(crate) sightings: Sightings,
 }
 
 impl std::fmt::Debug for Cluster {
@@ -131,6 +133,7 @@ impl Cluster {
             windows: crate::windows::links::Exchange::new(),
             authoriser: parts.authoriser,
             may_read: AtomicBool::new(false),
+            sightings: Sightings::default(),
         };
         Self { inner: Arc::new(inner), term: None }
     }

@@ -38,6 +38,7 @@ pub mod registry;
 pub mod request_ids;
 pub mod secrets;
 pub mod service;
+pub mod sightings;
 pub mod start;
 pub mod test_node;
 pub mod topic;

@@ -142,7 +142,7 @@ fn rank_holders(
 }
 
 /// Returns the members to which this node's records may go now, the best holder first.
-fn permitted_holders(cluster: &Records, runtime: &Handle) -> Vec<u64> {
+pub(crate) fn permitted_holders(cluster: &Records, runtime: &Handle) -> Vec<u64> {
     let (members, placement) = (cluster.log().members().members, cluster.placement());
     let sites = members.iter().filter_map(|member| {
         let (node, zone) = (member.node_id, member.attributes.zone.as_str());

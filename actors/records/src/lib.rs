@@ -13,6 +13,7 @@ mod legacy;
 pub mod losses;
 pub mod outbox;
 pub mod outcomes;
+mod protection;
 pub mod recovery;
 pub mod search;
 pub mod streams;
@@ -49,6 +50,7 @@ pub const TABLES: Tables<Records> = Tables {
         row::<losses::LossRequest>(),
         row::<outcomes::IdRequest>(),
         row::<outcomes::OutcomeRequest>(),
+        row::<protection::ProtectionRequest>(),
         row::<search::SearchRequest>(),
         row::<streams::StreamRequest>(),
         row::<units::UnitRequest>(),

@@ -45,6 +45,9 @@ pub struct BackupInfo {
     /// The position before which the audit's entries are in files, and not in the state.
     #[serde(skip)]
     pub audit_stored: u64,
+    /// The members of the cluster.
+    #[serde(skip)]
+    pub members: Vec<NodeId>,
 }
 
 fn info(state: &ReplicatedState, bytes: &[u8]) -> BackupInfo {
@@ -56,6 +59,7 @@ fn info(state: &ReplicatedState, bytes: &[u8]) -> BackupInfo {
         sha256: ContentHash::of(bytes),
         state_hash: state.catalogue.state_hash(),
         audit_stored: state.catalogue.audit().map_or(0, |chain| chain.stored()),
+        members: state.members.membership().nodes().map(|(id, _)| *id).collect(),
     }
 }
 
@@ -169,7 +173,8 @@ pub struct SurvivorReport {
 /// Begins a new cluster with the state of the only surviving node, when the majority of the old
 /// cluster is permanently lost. The node must be stopped. Changes that the others had acknowledged
 /// and this node never received are lost. Therefore an operator must decide, and the old folder
-/// stays unchanged. `amend` adapts the checkpoints to the new cluster.
+/// stays unchanged. `amend` adapts the checkpoints to the new cluster, and gets the members that it
+/// leaves behind.
 ///
 /// # Errors
 /// The errors of opening the log and of creating the new folder.
@@ -178,7 +183,7 @@ pub fn recover_survivor(
     to: &Path,
     cluster_id: &str,
     options: &RaftLogOptions,
-    amend: impl FnOnce(&Catalogue, &mut Checkpoints),
+    amend: impl FnOnce(&Catalogue, &mut Checkpoints, &[NodeId]),
 ) -> Result<SurvivorReport, LogError> {
     let (_locked, identity) = open_folder(from)?;
     let store_path = from.join("store");
@@ -229,7 +234,7 @@ pub fn recover_survivor(
         left_behind: members.nodes().map(|(id, _)| *id).filter(|id| *id != node_id).collect(),
     };
     let identity = FolderIdentity { cluster_id: cluster_id.to_owned(), node_id };
-    amend(&state.catalogue, &mut state.cluster.checkpoints);
+    amend(&state.catalogue, &mut state.cluster.checkpoints, &report.left_behind);
     create_new_cluster(state, to, &identity, attributes)?;
     let SurvivorReport { revision, log_index, uncertain_entries, .. } = &report;
     tracing::warn!(

@@ -213,9 +213,9 @@ async fn the_only_survivor_begins_a_new_cluster() {
     assert_eq!(survivor.catalogue().revision(), 20);
     survivor.drain().await;
     let (from, to) = (cluster.folder(2), cluster.dir.path().join("again"));
-    let same = recover_survivor(&from, &to, "test", &options(), |_, _| {}).unwrap_err();
+    let same = recover_survivor(&from, &to, "test", &options(), |_, _, _| {}).unwrap_err();
     assert_eq!(same.code(), Code::StateForeign);
-    let report = recover_survivor(&from, &to, "again", &options(), |_, _| {}).unwrap();
+    let report = recover_survivor(&from, &to, "again", &options(), |_, _, _| {}).unwrap();
     assert_eq!((report.revision, report.left_behind), (20, vec![1, 3]));
     let log = open_alone(&to, options()).unwrap();
     assert_eq!(log.catalogue().state_hash(), hash);

@@ -57,7 +57,7 @@ async fn the_previous_snapshot_and_the_log_replace_a_corrupted_snapshot() {
     // This node may be the only survivor, and it has the complete state.
     let recovered = dir.path().join("recovered");
     let report =
-        recover_survivor(&folder, &recovered, "another", &few_entries(), |_, _| {}).unwrap();
+        recover_survivor(&folder, &recovered, "another", &few_entries(), |_, _, _| {}).unwrap();
     assert_eq!(report.revision, 120);
     let again = open_alone(&recovered, few_entries()).unwrap();
     assert_eq!(again.catalogue().revision(), 120);

@@ -152,6 +152,13 @@ enum AdminCommand {
         #[arg(long)]
         dry_run: bool,
     },
+    /// Check that no record, vote or window depends on one member alone. Exits with 3 otherwise.
+    #[command(after_help = "Example: verdict admin safe-to-stop 2")]
+    SafeToStop {
+        /// Id, name or peer address of the member.
+        #[arg(value_name = "NODE")]
+        member: String,
+    },
     /// Back up the cluster to its store or to a file, or verify a backup.
     #[command(after_help = "Example: verdict admin backup verdict-2026-11-24.tar")]
     Backup(recovery::BackupArgs),
@@ -266,6 +273,7 @@ fn send(command: &AdminCommand, client: &mut dyn Client, output: &Output) -> Com
         C::Triggers => triggers::run(client, output),
         C::Alerts(command) => alerts::run(command, client, output),
         C::Losses { command } => losses::run(command.as_ref(), client, output),
+        C::SafeToStop { member } => losses::safe_to_stop(member, client, output),
         C::Monitor(arguments) => monitor::run(arguments, client, output),
         C::Snooze(command) => snooze::run(command, client, output),
         C::Rollback(rollback) => history::rollback(rollback, client, output),

@@ -35,7 +35,10 @@ const ADMIN: &[Group] = &[
     ("release and undo changes", &["experiment", "rollout", "learning", "freeze", "rollback"]),
     ("audit changes", &["log", "history", "diff", "inventory", "evidence"]),
     ("manage access", &["keys", "authority", "refusals"]),
-    ("manage nodes", &["members", "version", "drain", "clock", "backup", "restore", "losses"]),
+    (
+        "manage nodes",
+        &["members", "version", "safe-to-stop", "drain", "clock", "backup", "restore", "losses"],
+    ),
     ("find a problem", &["debug", "loglevel", "actors", "blobs"]),
 ];
 

@@ -84,6 +84,7 @@ const MATRIX: &[(&str, &str, Access)] = &[
     ("post", "/v1/admin/backups", WholeScope(Operator)),
     ("get", "/v1/admin/losses", WholeScope(Operator)),
     ("post", "/v1/admin/losses/accept", WholeScope(Operator)),
+    ("get", "/v1/admin/safe-to-stop", WholeScope(Operator)),
     ("post", "/v1/admin/tokens", WholeScope(Operator)),
     ("get", "/v1/admin/diff", role(Viewer)),
     ("post", "/v1/admin/recount", WholeScope(Viewer)),

@@ -120,6 +120,7 @@ async fn follow_owner(
     for member in others.map(|(member, _)| *member).collect::<Vec<_>>() {
         fetch_missing(agent, &copy, member).await?;
     }
+    cluster.report_lost_end(&copy).await?;
     let (id, is_complete) = (copy.id, copy.is_complete);
     runtime.journals().inherit(copy).await.inspect_err(|error| {
         tracing::warn!(%id, %error, "the records of a member that is gone cannot be taken over");

@@ -115,6 +115,7 @@ pub(super) fn table() -> RouteTable {
         .add(&api::START_BACKUP, admin::post_backup)
         .add(&api::LOSSES, admin::losses)
         .add(&api::ACCEPT_LOSSES, admin::post_loss_acceptance)
+        .add(&api::SAFE_TO_STOP, admin::safe_to_stop)
         .add(&api::DIFFERENCES, admin::diff)
         .add(&api::RECOUNT, rollouts::recounts::post)
         .add(&api::KEY_WINDOWS, super::windows::post)

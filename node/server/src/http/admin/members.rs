@@ -13,7 +13,6 @@ use verdict_cluster::{Cluster, ClusterError};
 use verdict_config::Code;
 use verdict_config::definition::MembershipState;
 use verdict_consensus::{Log, Member, MemberCommand, MemberPlan, PlannedMember};
-use verdict_experiment_runs::Experiments;
 use verdict_supervision::spawn;
 
 use super::super::changes::require_reason;
@@ -21,6 +20,7 @@ use super::super::keys::Caller;
 use super::super::problem::{HandlerResult, Problem};
 use super::super::{Handled, Incoming, Services, SharedServices, body, caller, json, node_status};
 use super::{BODY_BYTES_MAX, cluster, features, problem};
+use crate::features::Features;
 use crate::machine::{self, NodeFacts};
 use crate::metrics::process::find_number;
 
@@ -140,15 +140,15 @@ pub(in crate::http) async fn post_member(
     let wanted: api::MemberRequest =
         body::json_or_default(request, BODY_BYTES_MAX, &services.http).await?;
     wanted.why.as_deref().map_or(Ok(()), require_reason)?;
-    let cluster = features(&services)?.experiments.clone();
+    let features = features(&services)?.clone();
     if wanted.dry_run || asks_dry_run {
-        let plan = plan_change(&cluster, node_id, action).await.map_err(problem)?;
+        let plan = plan_change(&features.experiments, node_id, action).await.map_err(problem)?;
         return json(&api::MemberResponse::DryRun(plan));
     }
     let origin = change_origin(&caller, wanted, &member_change_reason(verb, node_id));
     let runtime = services.runtime.clone();
     // The change is completed even if the client disconnects.
-    let work = async move { change_member(&cluster, &runtime, node_id, action, &origin).await };
+    let work = async move { change_member(&features, &runtime, node_id, action, &origin).await };
     let replacement = services
         .tasks
         .spawn(work)
@@ -186,21 +186,25 @@ fn change_origin(caller: &Caller, wanted: api::MemberRequest, default_why: &str)
 
 /// Makes the change. Returns the token for a replacement.
 async fn change_member(
-    cluster: &Experiments,
+    features: &Features,
     runtime: &Handle,
     node_id: u64,
     action: MemberAction,
     origin: &ChangeOrigin,
 ) -> Result<Option<IssuedToken>, ClusterError> {
+    let Features { experiments: cluster, records, .. } = features;
     match action {
         MemberAction::Promote => cluster.promote(node_id, origin).await?,
         MemberAction::Remove => {
             cluster.try_to_secure_rows_of(runtime, node_id).await;
+            // A removal does not depend on the member. The heir names what its copy lacks.
+            drop(records.secure_journals_of(runtime, node_id).await);
             cluster.remove(node_id, origin).await?;
         }
         MemberAction::Drain => {
             cluster.move_homes_of(runtime, node_id).await;
             cluster.secure_rows_of(runtime, node_id).await?;
+            records.secure_journals_of(runtime, node_id).await?;
             cluster.drain(node_id, origin).await?;
         }
         MemberAction::Replace => return cluster.replace(node_id, origin).await.map(Some),
