@@ -7,9 +7,11 @@ use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
 use verdict_actors::journals::{JOURNALS_SINCE, JournalInfo};
+use verdict_config::error_messages::plain_io_error;
 use verdict_consensus::Log;
 use verdict_journal::{JournalId, JournalRole};
 
+use crate::sightings::{Contact, Sighting};
 use crate::topic::{Incoming, OlderForm, Senders, Topic};
 use crate::{Cluster, ClusterError, wire};
 
@@ -140,14 +142,52 @@ pub async fn sources(cluster: Option<&Cluster>, runtime: &Handle) -> Sources {
     Sources::of(&listings(cluster, runtime).await)
 }
 
+/// Returns whether a request failed because nothing listens at the member's address.
+fn is_refused(error: &ClusterError) -> bool {
+    error.detail.ends_with(&plain_io_error(&std::io::ErrorKind::ConnectionRefused.into()))
+}
+
 impl Cluster {
     pub(crate) fn seems_away(&self, node_id: u64) -> bool {
         self.inner.windows.links.lock().get(&node_id).is_some_and(|link| link.is_unreachable)
     }
 
-    pub(crate) async fn listing_of(&self, node_id: u64) -> Option<Listing> {
+    /// Asks another member for its journals, and notes what it has, or how the request fails.
+    pub async fn listing_of(&self, node_id: u64) -> Option<Listing> {
         let limit = if self.seems_away(node_id) { SUSPECT_TIMEOUT } else { LIST_TIMEOUT };
-        tokio::time::timeout(limit, self.request(node_id, &JournalRequest::List)).await.ok()?.ok()
+        let asked = tokio::time::timeout(limit, self.request(node_id, &JournalRequest::List)).await;
+        let contact = match asked {
+            Ok(Ok(listing)) => {
+                self.inner.sightings.note_listing(node_id, &listing.journals);
+                return Some(listing);
+            }
+            Ok(Err(error)) if is_refused(&error) => Contact::Ended,
+            Ok(Err(_)) => Contact::Unclear,
+            Err(_) => Contact::CutOff,
+        };
+        self.inner.sightings.note_failure(node_id, contact);
+        None
+    }
+
+    /// Returns the last listing of a journal by another member that wrote it, since this node's start.
+    #[must_use]
+    pub fn sighting_of(&self, id: JournalId) -> Option<Sighting> {
+        self.inner.sightings.get(id)
+    }
+
+    /// Returns whether another member is known to have the window counts of a member.
+    #[must_use]
+    pub fn has_shared_windows(&self, runtime: &Handle, node_id: u64) -> bool {
+        if runtime.serving().flows.values().all(|served| served.flow.windows().is_empty()) {
+            return true;
+        }
+        if node_id == self.node_id() {
+            let links = self.inner.windows.links.lock();
+            return links.values().any(|link| link.is_served && !link.is_unreachable);
+        }
+        let peers = runtime.windows().window_peers();
+        let lag_max = Duration::from_millis(peers.settings().partial_after_ms);
+        peers.lag_of(node_id).is_some_and(|lag| lag < lag_max)
     }
 
     /// Sends a request to another member, which handles it with one of its journals in place of its own.

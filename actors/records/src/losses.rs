@@ -2,6 +2,7 @@
 //!
 //! Any member reports a loss. Searches and the alert `records_lost` name it until an operator accepts it.
 
+mod ends;
 pub(crate) mod ledger;
 
 use std::collections::BTreeSet;
@@ -17,6 +18,7 @@ use verdict_cluster::keys::Caller;
 use verdict_cluster::topic::{OlderForm, Senders, Topic};
 use verdict_config::{Code, TimestampMs};
 use verdict_consensus::{Log, NAMED_LOSSES_SINCE, ProposeError};
+use verdict_journal::JournalId;
 use verdict_supervision::clock::now;
 
 use crate::Records;
@@ -106,6 +108,13 @@ impl Records {
             return Ok(());
         }
         LossRequest::Report(loss).send(self).await.map(drop)
+    }
+
+    /// Returns journals, each with a time. Rotation keeps the newest backup with the journal that began
+    /// before that time, because it may have records that the cluster has lost.
+    #[must_use]
+    pub fn journals_to_keep(&self) -> Vec<(JournalId, TimestampMs)> {
+        self.ledger().journals_to_keep()
     }
 
     /// Returns the losses as this node has them.

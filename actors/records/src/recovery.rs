@@ -6,7 +6,9 @@
 //! file. Only a backup in the store has journals and rows. Restore and recovery create a new cluster
 //! with its own certificate authority, so that it rejects returning nodes of the old cluster.
 
+mod journals;
 mod rows;
+mod survivor;
 
 use std::fs::File;
 use std::io::{BufReader, Read, Write};
@@ -21,16 +23,18 @@ use verdict_config::error_messages::{plain_io_error, plain_json_error_at};
 use verdict_config::settings::Settings;
 use verdict_consensus::peers::{CertificateAuthority, NodeKey, StoredIdentity};
 use verdict_consensus::{
-    BackupInfo, FolderIdentity, Log, NodeAttributes, RaftLogOptions, SurvivorReport, read_backup,
-    recover_survivor, restore_backup, rollouts,
+    BackupInfo, FolderIdentity, Log, NodeAttributes, read_backup, restore_backup, rollouts,
 };
 use verdict_journal::{files, note_lost_events};
 use verdict_supervision::clock::now;
 use verdict_supervision::spawn;
 
 use crate::Records;
+use crate::losses::ledger::{Ledger, OldMember};
 
+pub use journals::TakenJournal;
 pub use rows::{ExperimentRows, RowsReport};
+pub use survivor::{Recovered, recover, recover_journal};
 
 /// Maximum size of `backup.json` in bytes.
 const INFO_BYTES_MAX: u64 = 1 << 20;
@@ -249,6 +253,11 @@ pub(crate) fn begin_cluster(
     let mut rows = RowsReport::default();
     restore_backup(state, &raft, &identity, attributes, |catalogue, checkpoints| {
         rows = RowsReport::record_restore(catalogue, checkpoints, has_rows, now());
+        // Only a backup in the store has rows and journals.
+        let describe = |&node: &u64| OldMember { node, has_journal: has_rows, whole_until: None };
+        let members: Vec<OldMember> = info.members.iter().map(describe).collect();
+        let cause = "`restore` began a new cluster from a backup";
+        Ledger::note_new_cluster(checkpoints, &info.cluster_id, &members, cause, now());
     })
     .map_err(error_message)?;
     record_restore_time(&raft, info.revision)?;
@@ -433,47 +442,6 @@ fn clean_up_interrupted_recovery(raft: &Path, recovered: &Path) -> std::io::Resu
     } else {
         std::fs::rename(recovered, raft)
     }
-}
-
-/// Creates a new cluster from this node's state when all other nodes are permanently lost. The old
-/// log folder is kept next to the new one.
-///
-/// # Errors
-/// A description of the error: the node is running, the state is corrupted, or the disk.
-pub fn recover(settings: &Settings) -> Result<(SurvivorReport, RowsReport, PathBuf), String> {
-    let data_dir = PathBuf::from(&settings.node.data_dir);
-    let (identity_dir, raft) = (data_dir.join("identity"), data_dir.join("raft"));
-    let stored_identity = StoredIdentity::load(&identity_dir).map_err(error_message)?;
-    let stored_identity = stored_identity.ok_or_else(|| no_state_message(&data_dir))?;
-    let next =
-        new_cluster_identity(settings, stored_identity.node_id, &stored_identity.cluster_id)?;
-    let recovered = data_dir.join("raft.recovered");
-    clean_up_interrupted_recovery(&raft, &recovered).map_err(error_message)?;
-    let mut options = RaftLogOptions::new(now);
-    let bodies = BlobStore::open(data_dir.join("blobs")).map_err(error_message)?;
-    options.blobs = Some(std::sync::Arc::new(bodies));
-    let mut rows = RowsReport::default();
-    let report = recover_survivor(
-        &raft,
-        &recovered,
-        &next.cluster_id,
-        &options,
-        |catalogue, checkpoints| {
-            rows = RowsReport::of_survivor(
-                catalogue,
-                checkpoints,
-                &verdict_experiment_runs::home::held_shards(&data_dir),
-            );
-        },
-    )
-    .map_err(error_message)?;
-    record_restore_time(&recovered, report.revision)?;
-    note_lost_events(&data_dir.join("journal")).map_err(error_message)?;
-    let before = data_dir.join(format!("raft.before-{}", next.cluster_id));
-    std::fs::rename(&raft, &before).map_err(error_message)?;
-    std::fs::rename(&recovered, &raft).map_err(error_message)?;
-    next.save(&identity_dir).map_err(error_message)?;
-    Ok((report, rows, before))
 }
 
 #[cfg(test)]

@@ -7,21 +7,22 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde::{Deserialize, Serialize};
 use verdict_admin::Request;
-use verdict_consensus::{BackupInfo, SurvivorReport};
+use verdict_consensus::BackupInfo;
 use verdict_disk::{Access, PendingFile};
 
 use super::client::{Client, WrittenFile};
 use super::{CommandResult, EXIT_OK, Failure};
 use crate::output::{GOOD, Output, WARN};
-use verdict_records::recovery::{self, BackupSource, RowsReport};
+use verdict_records::recovery::{self, BackupSource, Recovered, RowsReport, TakenJournal};
 
 /// The text below the options of `recover`.
 pub const RECOVER_HELP: &str =
     "The node must not run. What the others had acknowledged and this node \
-never got is lost. The old folder stays beside the new one; the other nodes must join again, with \
+never got is lost. Journals that the node lacks come from the backups in the store. The old folder stays beside the new one; the other nodes must join again, with \
 empty folders.
 
 Example: verdict recover --config node.toml --accept-loss
+         verdict recover --config node.toml --journal 5f0c1a9be3d20002
          verdict recover --config node.toml --trust-leader 4";
 
 /// The text below the options of `backup`.
@@ -89,6 +90,13 @@ pub struct RecoverArgs {
     /// Confirm the loss of data.
     #[arg(long)]
     accept_loss: bool,
+    /// Take no journals from the backups, for a store that cannot be reached.
+    #[arg(long, requires = "accept_loss")]
+    without_store: bool,
+    /// Only add this journal from the backups to the node, instead of creating a new cluster. For one
+    /// that `verdict admin losses` names as lost in whole.
+    #[arg(long, value_name = "ID", conflicts_with_all = ["accept_loss", "trust_leader"])]
+    journal: Option<String>,
     /// Follow this node as the leader from the next start on, instead of creating a new cluster.
     /// For a node that was away while all voters it knows were replaced.
     #[arg(long, value_name = "NODE", conflicts_with = "accept_loss")]
@@ -208,13 +216,6 @@ pub fn recover(arguments: &RecoverArgs, output: &Output) -> CommandResult {
     struct TrustedLeader {
         trusted_leader: u64,
     }
-    /// The new cluster, and the folder of the old one.
-    #[derive(Serialize)]
-    struct Recovered<'a> {
-        report: &'a SurvivorReport,
-        rows: &'a RowsReport,
-        before: &'a Path,
-    }
     let settings = crate::settings::load_file(&arguments.config, &[])?;
     if let Some(leader) = arguments.trust_leader {
         recovery::trust_leader(&settings, leader).map_err(Failure::new)?;
@@ -228,16 +229,26 @@ pub fn recover(arguments: &RecoverArgs, output: &Output) -> CommandResult {
         }
         return Ok(EXIT_OK);
     }
+    if let Some(id) = &arguments.journal {
+        let taken = recovery::recover_journal(&settings, id).map_err(Failure::new)?;
+        if output.is_json() {
+            output.json(&taken);
+        } else {
+            show_journal(&taken, output);
+        }
+        return Ok(EXIT_OK);
+    }
     if !arguments.accept_loss {
         let text = "changes that only the lost nodes had will be gone, and every other node must join \
                     again: say --accept-loss if that is what you want";
         return Err(Failure::new(text));
     }
-    let (report, rows, before) = recovery::recover(&settings).map_err(Failure::new)?;
+    let recovered = recovery::recover(&settings, !arguments.without_store).map_err(Failure::new)?;
     if output.is_json() {
-        output.json(&Recovered { report: &report, rows: &rows, before: &before });
+        output.json(&recovered);
         return Ok(EXIT_OK);
     }
+    let Recovered { report, rows, before, journals } = recovered;
     output.print(format!(
         "{} at revision {}. Left behind: {} nodes. {} entries were not known to be committed and \
          are kept. The folder of before: {}",
@@ -248,7 +259,25 @@ pub fn recover(arguments: &RecoverArgs, output: &Output) -> CommandResult {
         before.display(),
     ));
     output.print(rows.to_string());
+    journals.iter().for_each(|taken| show_journal(taken, output));
+    output.print("Once the node runs, `verdict admin losses` names the records that are lost.");
     Ok(EXIT_OK)
+}
+
+fn show_journal(taken: &TakenJournal, output: &Output) {
+    let TakenJournal { journal, node_id, backup, at, records, left_out, newer_fault } = taken;
+    if let Some(fault) = newer_fault {
+        output.warn(format!("the journal {journal} comes from an older backup: {fault}"));
+    }
+    match left_out {
+        Some(reason) => output.warn(format!(
+            "the journal {journal} stays in the store, because {reason}: add it to a node there with \
+             `verdict recover --journal {journal}`"
+        )),
+        None => output.print(format!(
+            "Took the journal {journal} of node {node_id} from backup {backup} of {at}: {records} records."
+        )),
+    }
 }
 
 #[cfg(test)]

@@ -65,6 +65,7 @@ async fn complete(
         cluster.step_down().await;
         return Ok(());
     }
+    cluster.secure_journals_of(runtime, old).await?;
     cluster.experiments.try_to_secure_rows_of(runtime, old).await;
     let what = format!("node {new} takes the place of node {old}");
     let origin = origin_from_token(&leader.catalogue, new, &what);

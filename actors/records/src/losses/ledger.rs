@@ -78,6 +78,15 @@ struct Entry {
     accepted_by: Option<String>,
 }
 
+/// A member that a new cluster leaves behind.
+pub(crate) struct OldMember {
+    pub node: u64,
+    /// Whether the new cluster has its journal, from a copy or a backup.
+    pub has_journal: bool,
+    /// The time before which that journal is known to be whole.
+    pub whole_until: Option<TimestampMs>,
+}
+
 /// The content of the checkpoint.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -163,6 +172,46 @@ impl Ledger {
             let loss = Loss::new(id, WHOLE, "no member has the journal or a copy of it");
             self.add(Loss { until: Some(now), ..loss }, now);
         }
+    }
+
+    /// Names what a new cluster lacks of the members of the old one.
+    pub fn note_new_cluster(
+        checkpoints: &mut Checkpoints,
+        old_cluster: &str,
+        members: &[OldMember],
+        cause: &str,
+        now: TimestampMs,
+    ) {
+        let mut ledger = Self::read(checkpoints);
+        for &OldMember { node, has_journal, whole_until } in members {
+            // The leader names a known journal with its id.
+            if !has_journal && ledger.journals.iter().any(|id| u64::from(id.node()) == node) {
+                continue;
+            }
+            let extent = if has_journal { "the newest" } else { "all" };
+            let loss = Loss {
+                node,
+                journal: None,
+                part: format!("{extent} records in the cluster {old_cluster}"),
+                cause: cause.to_owned(),
+                is_certain: !has_journal,
+                since: whole_until,
+                until: Some(now),
+            };
+            ledger.add(loss, now);
+        }
+        if let Err(error) = checkpoints.set(CHECKPOINT, Some(ledger.encode().into())) {
+            tracing::warn!(error, "the list of losses lacks the records of the old cluster");
+        }
+    }
+
+    /// Returns the journals whose backups may have records that the cluster lacks. Of each, the newest
+    /// backup that began before the time must stay.
+    pub fn journals_to_keep(&self) -> Vec<(JournalId, TimestampMs)> {
+        let open = self.entries.iter().filter(|it| it.accepted_by.is_none() && it.loss.is_certain);
+        let lost = open.filter_map(|entry| Some((entry.loss.journal?, entry.found_at)));
+        // A known journal may be gone before the leader has named it.
+        self.journals.iter().map(|id| (*id, TimestampMs::FOR_EVER)).chain(lost).collect()
     }
 
     pub fn list(&self) -> LossList {

@@ -1,11 +1,13 @@
-//! The command `verdict admin losses`.
+//! The commands `verdict admin losses` and `verdict admin safe-to-stop`.
 
 use clap::Subcommand;
-use verdict_api::{ACCEPT_LOSSES, LOSSES, LossAcceptance, LossList, LossReport};
+use verdict_api::{
+    ACCEPT_LOSSES, LOSSES, LossAcceptance, LossList, LossReport, SAFE_TO_STOP, StopParameters,
+};
 
-use crate::CommandResult;
 use crate::client::{Client, call_route};
-use crate::output::{BAD, FAINT, Output, WARN};
+use crate::output::{BAD, FAINT, GOOD, Output, WARN};
+use crate::{CommandResult, EXIT_FAULTS, EXIT_OK};
 
 /// Commands for lost records.
 #[derive(Debug, Subcommand)]
@@ -48,7 +50,7 @@ pub fn run(
             output.print(format!("{} losses are open. Nothing has changed.", chosen.losses.len()));
             chosen.losses.iter().for_each(|loss| show_loss(loss, output));
         }
-        return Ok(crate::EXIT_OK);
+        return Ok(EXIT_OK);
     }
     let acceptance = LossAcceptance { ids, why: why.clone() };
     let accepted = call_route(client, ACCEPT_LOSSES.call(&()).body(&acceptance))?;
@@ -73,4 +75,18 @@ fn show_loss(loss: &LossReport, output: &Output) {
     let until = loss.until.map(|at| format!(", until {at}")).unwrap_or_default();
     output.print(format!("{}  {state}: {} of node {}{journal}", loss.id, loss.part, loss.node_id));
     output.print(format!("  because {}{since}{until}", loss.cause));
+}
+
+/// Shows whether a member can stop. The exit status is 3 if something depends on it alone.
+pub fn safe_to_stop(node: &str, client: &mut dyn Client, output: &Output) -> CommandResult {
+    let parameters = StopParameters { node: Some(node.to_owned()) };
+    let safety = call_route(client, SAFE_TO_STOP.call(&parameters))?.read()?;
+    if output.is_json() {
+        output.json(&safety);
+    } else {
+        let (style, text) = if safety.safe { (GOOD, "can stop") } else { (BAD, "must not stop") };
+        output.print(format!("Node {} {}.", safety.node_id, output.styled(style, text)));
+        safety.reasons.iter().for_each(|reason| output.print(format!("  {reason}")));
+    }
+    Ok(if safety.safe { EXIT_OK } else { EXIT_FAULTS })
 }

@@ -1,4 +1,4 @@
-//! The routes `/v1/admin/losses`: the records that the cluster has lost.
+//! The routes `/v1/admin/losses` and `/v1/admin/safe-to-stop`: records that are lost, or would be.
 
 use axum::extract::State;
 use verdict_api::{self as api, LossAcceptance};
@@ -32,4 +32,14 @@ pub(in crate::http) async fn post_loss_acceptance(
     }
     let records = &features(&services)?.records;
     json(&records.accept_losses(&services.runtime, &caller, wanted).await.map_err(problem)?)
+}
+
+/// Checks what depends on one member alone.
+pub(in crate::http) async fn safe_to_stop(
+    State(services): SharedServices,
+    request: Incoming<api::StopParameters>,
+) -> Handled<api::StopSafety> {
+    let node = request.parameters()?.node;
+    let records = &features(&services)?.records;
+    json(&records.check_stop(&services.runtime, node.as_deref()).await.map_err(problem)?)
 }

@@ -1,0 +1,75 @@
+//! What this node last saw of each journal at its owner, and how the contact ended.
+//!
+//! A copy cannot show what it lacks at its end. The heir of a journal learns here whether the owner had
+//! more, or may have gone on deciding.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use verdict_actors::journals::JournalInfo;
+use verdict_config::TimestampMs;
+use verdict_journal::{JournalId, JournalRole, Place};
+use verdict_supervision::clock::now;
+
+const JOURNALS_MAX: usize = 4_096;
+/// Time after which an owner whose requests fail for unclear reasons counts as cut off.
+const UNCLEAR_MAX: Duration = Duration::from_secs(10);
+
+/// The result of the requests to an owner since it last listed a journal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Contact {
+    /// None has failed.
+    Responding,
+    /// They fail, as when a connection breaks.
+    Unclear,
+    /// Nothing listens at its address, so its process has ended.
+    Ended,
+    /// It does not respond in time, and may still run.
+    CutOff,
+}
+
+/// The last listing of a journal by its owner.
+#[derive(Debug, Clone, Copy)]
+pub struct Sighting {
+    /// The member that wrote the journal.
+    pub owner: u64,
+    /// The place after its newest frame.
+    pub end: Place,
+    /// The time of the listing.
+    pub at: TimestampMs,
+    /// What has happened since.
+    pub contact: Contact,
+    listed: Instant,
+}
+
+/// The sightings of the other members' journals.
+#[derive(Default)]
+pub(crate) struct Sightings(Mutex<BTreeMap<JournalId, Sighting>>);
+
+impl Sightings {
+    pub fn get(&self, id: JournalId) -> Option<Sighting> {
+        self.0.lock().get(&id).copied()
+    }
+
+    pub fn note_listing(&self, owner: u64, journals: &[JournalInfo]) {
+        let mut known = self.0.lock();
+        let (at, listed, contact) = (now(), Instant::now(), Contact::Responding);
+        for info in journals.iter().filter(|info| info.role != JournalRole::Copy) {
+            if known.len() < JOURNALS_MAX || known.contains_key(&info.id) {
+                known.insert(info.id, Sighting { owner, end: info.end, at, contact, listed });
+            }
+        }
+    }
+
+    /// Notes a failed request. The first clear result stays: a node that ends later has run until then.
+    pub fn note_failure(&self, owner: u64, contact: Contact) {
+        for sighting in self.0.lock().values_mut().filter(|it| it.owner == owner) {
+            if matches!(sighting.contact, Contact::Responding | Contact::Unclear) {
+                let is_long = sighting.listed.elapsed() > UNCLEAR_MAX;
+                sighting.contact = if is_long { Contact::CutOff } else { contact };
+            }
+        }
+    }
+}
