@@ -15,6 +15,10 @@ CHART = DEPLOY / "chart"
 NAMESPACE = "payments"
 EVERYTHING = {
     "replicas": 5,
+    "image": {"digest": "sha256:" + "0" * 64},
+    "ipv6": True,
+    "serviceAccount": {"create": True, "annotations": {"eks.amazonaws.com/role-arn": "role"}},
+    "spread": {"zones": "DoNotSchedule"},
     "tls": {"existingSecret": "certificate"},
     "backup": {"url": "s3://records/verdict", "existingSecret": "store"},
     "ingress": {"enabled": True, "host": "verdict.example", "tlsSecret": "public"},
@@ -26,6 +30,7 @@ REFUSED = {
     "founders=2": "founders",
     "replicas=2": "3 founders must run",
     "founders=1": "would found a second cluster",
+    "image.digest=latest": "digest",
     "backup.url=records": "url",
     "ingress.enabled=true": "Set ingress.host",
     "recovery.command=restore,recovery.pod=3": "must be a founder",
@@ -59,7 +64,7 @@ def start_kubernetes(stack: contextlib.ExitStack) -> None:
     }
     Path(os.environ["KUBECONFIG"]).write_text(json.dumps(config))
     # In memory, so that a busy disk causes no timeout.
-    start(stack, "etcd --data-dir=/run/etcd")
+    start(stack, f"etcd --data-dir=/run/etcd-{token}")
     start(
         stack,
         f"kube-apiserver --etcd-servers=http://127.0.0.1:2379 --advertise-address={BRIDGE} --bind-address=127.0.0.1"
@@ -68,7 +73,8 @@ def start_kubernetes(stack: contextlib.ExitStack) -> None:
         " --service-account-signing-key-file=server.key --service-cluster-ip-range=10.96.0.0/16",
     )
     wait("the API server is ready", lambda: run("kubectl", "get", "--raw=/readyz"))
-    controllers = "--controllers=statefulset,serviceaccount,disruption,job --leader-elect=false --secure-port=0"
+    running = "statefulset,serviceaccount,disruption,job,garbagecollector,pvc-protection"
+    controllers = f"--controllers={running} --leader-elect=false --secure-port=0"
     start(stack, f"kube-controller-manager --kubeconfig={os.environ['KUBECONFIG']} {controllers}")
     labels = {"pod-security.kubernetes.io/enforce": "restricted"}
     create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE, "labels": labels}})
@@ -117,7 +123,14 @@ def check_everything() -> None:
     await_pods("app.kubernetes.io/name=verdict", 5)
     # The added pods have the new template.
     require("HTTPS" in json.dumps(get("pod/verdict-4")["spec"]), "the probes use TLS")
+    pod = get("pod/verdict-4")["spec"]
+    require(pod["containers"][0]["image"].endswith("@sha256:" + "0" * 64), "the digest pins the image")
+    require(get("serviceaccount", pod["serviceAccountName"])["metadata"]["annotations"], "the pods have the account")
+    domains = {rule["whenUnsatisfiable"]: rule.get("minDomains") for rule in pod["topologySpreadConstraints"]}
+    require(domains == {"DoNotSchedule": 3, "ScheduleAnyway": None}, "a required spread needs three zones")
     settings = tomllib.loads(get("configmap/verdict")["data"]["node.toml"])
+    addresses = [settings["http"]["address"], settings["cluster"]["peer_address"], settings["admin"]["address"]]
+    require(all(address.startswith("[::]:") for address in addresses), "all ports listen on IPv6")
     require(repr(settings["inference"]["models_bytes_max"]) == str(1 << 32), "an integer stays one")
     require(settings["node"]["learning"] is False and settings["node"]["data_dir"], "settings are merged")
     require(len(settings["cluster"]["peers"]) == settings["cluster"]["expect"] == 3, "only the founders are peers")

@@ -5,6 +5,8 @@ image:
   repository: localhost/verdict
   # If empty, the chart's appVersion.
   tag: ""
+  # sha256:HEX. It decides which image runs, whatever the tag says.
+  digest: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
@@ -13,6 +15,15 @@ replicas: 3
 # The first pods, which found the cluster together. Later pods find the cluster through them.
 founders: 3
 clusterDomain: cluster.local
+# Whether the nodes listen on IPv6 as well as IPv4. A cluster with IPv6 alone needs it.
+ipv6: false
+
+# The account of the pods, for example for short-lived credentials of the store. If `name` is empty, the namespace's default.
+serviceAccount:
+  name: ""
+  # Whether the chart makes the account, with these annotations.
+  create: false
+  annotations: {}
 
 # A Secret with cluster-secret, operator-secret, api-key and metrics-key, each of at least 32 characters.
 # If empty, the first install makes one. Name one if a tool renders the chart without the cluster, as Argo CD does.
@@ -27,6 +38,7 @@ tls:
 settings: {}
 
 storage:
+  # To change it later, follow "Growing the volumes" in docs/deploy/kubernetes.md.
   size: 20Gi
   # If empty, the default class.
   className: ""
@@ -48,8 +60,15 @@ backup:
   existingClaim: ""
   intervalSeconds: 86400
   keep: 7
+  # Another bucket at the same endpoint, for the keys of backups. Without it, the store alone reveals every sensitive field.
+  keys:
+    # s3://BUCKET/PREFIX
+    url: ""
+    # A Secret with access-key and secret-key.
+    existingSecret: ""
 
 # A Job that begins a new cluster on one pod's volume, while no node runs (docs/deploy/disaster.md).
+# Give these values to `helm template` only: a release that has them runs no node, also after a rollback to it.
 recovery:
   # "restore" reads a backup. "recover" continues from the volume's own state.
   command: ""
@@ -82,10 +101,11 @@ monitoring:
   # With TLS. If empty, Prometheus expects ca.crt in the Secret, and the name SERVICE.NAMESPACE.svc in the certificate.
   tlsConfig: {}
 
-# ScheduleAnyway prefers different zones and machines. DoNotSchedule requires them.
+# ScheduleAnyway prefers different zones and machines. DoNotSchedule requires an even spread over at least `minDomains` of them.
 spread:
   zones: ScheduleAnyway
   machines: ScheduleAnyway
+  minDomains: 3
 
 # Set the three ids to null where the platform assigns them, as OpenShift does.
 podSecurityContext:

@@ -18,6 +18,11 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- .Values.existingSecret | default (include "verdict.name" .) -}}
 {{- end -}}
 
+{{/* The name of the pods' account, or nothing for the default one. `--reuse-values` may bring values without that key. */}}
+{{- define "verdict.account" -}}
+{{- with .Values.serviceAccount }}{{ .name | default (ternary (include "verdict.name" $) "" .create) }}{{ end -}}
+{{- end -}}
+
 {{- define "verdict.scheme" -}}
 {{- if .Values.tls.existingSecret }}https{{ else }}http{{ end -}}
 {{- end -}}

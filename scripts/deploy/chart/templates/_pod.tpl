@@ -1,6 +1,9 @@
 {{/* The fields of a pod that the nodes and the recovery Job share. The list of volumes comes last, so that a caller can add one. */}}
 {{- define "verdict.pod" -}}
 automountServiceAccountToken: false
+{{- with include "verdict.account" . }}
+serviceAccountName: {{ . | quote }}
+{{- end }}
 enableServiceLinks: false
 securityContext: {{ toJson .Values.podSecurityContext }}
 {{- with .Values.image.pullSecrets }}
@@ -42,6 +45,9 @@ tls: {{ . | quote }}
 {{- with .Values.backup.existingSecret }}
 store: {{ . | quote }}
 {{- end }}
+{{- with (.Values.backup.keys).existingSecret }}
+key-store: {{ . | quote }}
+{{- end }}
 {{- end -}}
 
 {{/* The fields of the container that they share. The argument is a list: the chart's context, and the variable POD. */}}
@@ -49,7 +55,7 @@ store: {{ . | quote }}
 {{- $pod := last . -}}
 {{- with first . -}}
 name: verdict
-image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ with .Values.image.digest }}@{{ . }}{{ end }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 resources: {{ toJson .Values.resources }}

@@ -1,11 +1,12 @@
 {{/* The chart's own settings, as YAML. They do not depend on `replicas`, so scaling restarts no pod. */}}
 {{- define "verdict.defaults" -}}
+{{- $any := ternary "[::]" "0.0.0.0" (.Values.ipv6 | default false) -}}
 node:
   data_dir: /var/lib/verdict/data
   drain_delay_ms: 5000
   drain_timeout_ms: 30000
 http:
-  address: 0.0.0.0:7700
+  address: "{{ $any }}:7700"
   metrics_key: file:/run/verdict/secrets/metrics-key
   {{- if .Values.tls.existingSecret }}
   tls_certificate: /run/verdict/tls/tls.crt
@@ -14,7 +15,7 @@ http:
   plain: true
   {{- end }}
 cluster:
-  peer_address: 0.0.0.0:7701
+  peer_address: "{{ $any }}:7701"
   expect: {{ .Values.founders }}
   secret: file:/run/verdict/secrets/cluster-secret
   peers:
@@ -22,7 +23,7 @@ cluster:
     - {{ include "verdict.name" $ }}-{{ . }}.{{ include "verdict.domain" $ }}:7701
     {{- end }}
 admin:
-  address: 0.0.0.0:7702
+  address: "{{ $any }}:7702"
   first_key: file:/run/verdict/secrets/operator-secret
   first_key_file: /var/lib/verdict/operator.key
 log:
@@ -40,6 +41,16 @@ archive:
 backup:
   interval_seconds: {{ int64 .intervalSeconds }}
   keep: {{ .keep }}
+  {{- if (.keys).url }}
+  keys:
+    url: {{ .keys.url | quote }}
+    endpoint: {{ .endpoint | quote }}
+    region: {{ .region | quote }}
+    {{- if .keys.existingSecret }}
+    access_key: file:/run/verdict/key-store/access-key
+    secret_key: file:/run/verdict/key-store/secret-key
+    {{- end }}
+  {{- end }}
 {{- end }}
 {{- end }}
 {{- end -}}

@@ -21,6 +21,11 @@ kind: Job
 metadata:
   name: {{ include "verdict.name" $ }}-recovery
   labels: {{- include "verdict.labels" $ | nindent 4 }}
+  {{- if eq .command "recover" }}
+  annotations:
+    # `helm rollback` runs no such hook, so it cannot accept a loss again. `restore` refuses a volume with state.
+    helm.sh/hook: post-install,post-upgrade
+  {{- end }}
 spec:
   backoffLimit: 0
   # The pod has none of the nodes' labels, so no Service sends it requests.

@@ -33,6 +33,10 @@ spec:
         - topologyKey: {{ $key }}
           whenUnsatisfiable: {{ $rule }}
           maxSkew: 1
+          {{- if eq $rule "DoNotSchedule" }}
+          # Otherwise a single zone or machine with all pods counts as an even spread.
+          minDomains: {{ $.Values.spread.minDomains | default 3 }}
+          {{- end }}
           labelSelector:
             matchLabels: {{- include "verdict.selector" $ | nindent 14 }}
         {{- end }}
