@@ -129,6 +129,8 @@ fn every_change_of_the_members_is_shown_before_and_in_every_log_after() {
     let shown = operator.dry(&["members", "retire", "4"]);
     assert_eq!(side(&shown["after"]).0, ["1 voter", "2 voter", "5 voter"], "{shown}");
     operator.run(&["members", "retire", "4", "--why", "the lease ends"]);
+    // A client repeats the request if its response is lost.
+    operator.run(&["members", "retire", "4"]);
     assert_eq!(operator.members(), [(1, true), (2, true), (5, true)]);
 
     // Over HTTP, twice with the same request id.

@@ -1,5 +1,7 @@
 //! Tests of clusters that form and heal by themselves.
 
+mod one_cluster;
+
 use std::io::Read;
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
@@ -51,10 +53,14 @@ impl Machine {
     }
 
     fn configure_peers(&self, peers: &[Machine], secret: &str) {
+        self.configure_peers_and(peers, secret, "");
+    }
+
+    fn configure_peers_and(&self, peers: &[Machine], secret: &str, more: &str) {
         let peers = json!(peers.iter().map(|peer| &peer.addresses[1]).collect::<Vec<_>>());
         write_files(&self.folder, &[("secret", &format!("{secret}\n"))]);
         let file = self.folder.join("secret");
-        self.configure(&format!("peers = {peers}\nsecret = 'file:{}'", file.display()));
+        self.configure(&format!("peers = {peers}\nsecret = 'file:{}'\n{more}", file.display()));
     }
 
     fn start(&self) -> Node {
@@ -63,16 +69,48 @@ impl Machine {
         node
     }
 
+    /// Starts the process, and waits for nothing.
+    fn launch(&self) -> launcher::Node {
+        let node = launcher::Node::new(1, &self.folder, &self.addresses[0], KEY);
+        node.spawn(Command::new(VERDICT)).unwrap();
+        node
+    }
+
+    /// Returns the status and the body of a response.
+    fn get(&self, path: &str) -> Option<String> {
+        let config = ureq::Agent::config_builder().http_status_as_error(false);
+        let agent = config.timeout_global(Some(Duration::from_secs(10))).build().new_agent();
+        let request = agent.get(format!("http://{}{path}", self.addresses[0]));
+        let mut response = request.header("X-API-Key", KEY).call().ok()?;
+        Some(format!("{} {}", response.status(), response.body_mut().read_to_string().ok()?))
+    }
+
+    /// Waits until the response of `/readyz` has all these parts.
+    #[track_caller]
+    fn wait_for_readiness(&self, parts: &[&str]) {
+        let holds = |seen: &String| parts.iter().all(|part| seen.contains(part));
+        eventually(|| self.get("/readyz"), |seen| seen.as_ref().is_some_and(holds));
+    }
+
     /// Waits until `/readyz` is 503 with a cause.
+    #[track_caller]
     fn wait_for_cause(&self, cause: &str) {
-        let agent = ureq::Agent::config_builder().http_status_as_error(false).build().new_agent();
-        let look = || {
-            let mut response =
-                agent.get(format!("http://{}/readyz", self.addresses[0])).call().ok()?;
-            Some(format!("{} {}", response.status(), response.body_mut().read_to_string().ok()?))
-        };
-        let holds = |seen: &String| ["503", "VD0625", cause].iter().all(|it| seen.contains(it));
-        eventually(look, |seen| seen.as_ref().is_some_and(holds));
+        self.wait_for_readiness(&["503", "VD0625", cause]);
+    }
+
+    /// Returns whether the doctor passes, and its text.
+    fn doctor(&self) -> (bool, String) {
+        let output = run(&self.folder, KEY, &["doctor", "--url", &self.addresses[0]]);
+        (output.status.success(), String::from_utf8(output.stdout).unwrap())
+    }
+
+    fn lose_state(&self) {
+        std::fs::remove_dir_all(self.folder.join("data")).unwrap();
+    }
+
+    fn copy_state_to(&self, other: &Machine) {
+        let [from, to] = [self, other].map(|machine| machine.folder.join("data"));
+        assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
     }
 
     fn identity_folder(&self) -> PathBuf {
@@ -127,8 +165,7 @@ fn nodes_wait_with_the_cause_until_all_expected_peers_have_the_secret() {
         all[0].wait_for_cause("2 of the 3 expected peers answer");
 
         all[2].configure_peers(&all, &SECRET.replace('4', "5"));
-        let stranger = launcher::Node::new(3, &all[2].folder, &all[2].addresses[0], KEY);
-        stranger.spawn(Command::new(VERDICT)).unwrap();
+        let stranger = all[2].launch();
         all[0].wait_for_cause(&format!("{} has another cluster.secret", all[2].addresses[1]));
         all[2].wait_for_cause("1 of the 3");
         drop(stranger);
@@ -185,18 +222,6 @@ fn members_that_all_have_new_addresses_find_each_other() {
         member["node_id"].as_u64() <= Some(3) && after.iter().any(|it| *address == it.addresses[1])
     };
     eventually(|| members(&nodes[0]), |members| members.len() == 3 && members.iter().all(is_new));
-}
-
-#[test]
-fn nodes_that_had_each_founded_a_cluster_before_they_got_peers_report_it() {
-    let root = tempfile::tempdir().unwrap();
-    let all: [Machine; 2] = machines(root.path());
-    all.iter().for_each(|machine| machine.configure(""));
-    drop(start_all(&all));
-    all.iter().for_each(|machine| machine.configure_peers(&all, SECRET));
-    let nodes = [all[0].start(), all[1].start()];
-    let logs = || nodes.iter().map(|node| node.log()).collect::<String>();
-    eventually(logs, |logs| logs.contains("a peer is in another cluster"));
 }
 
 #[test]
