@@ -16,7 +16,7 @@ use super::frame::{KIND_OUTCOME_COPY, WITH_EVENTS};
 use super::head::{CopyHead, read_head};
 use super::index::{COPY_BODY, OutcomeRow};
 use super::places::PlacePage;
-use super::{DecisionId, Journal, JournalError, Place, Sender, StoredOutcome};
+use super::{DecisionId, Journal, JournalError, Place, Sender};
 
 /// The most outcomes of one decision or unit that count. The oldest ones do.
 const TARGET_OUTCOMES_MAX: usize = 10_000;
@@ -84,7 +84,7 @@ struct Body {
 }
 
 /// Returns whether a client sent the row's frame. Only then the body is a hash.
-fn is_reported(row: &OutcomeRow) -> bool {
+pub(super) fn is_reported(row: &OutcomeRow) -> bool {
     row.body > COPY_BODY
 }
 
@@ -100,24 +100,6 @@ impl Journal {
             (is_reported(&row) && id.node() == self.core().node)
                 .then_some(LabelTarget::Decision(id))
         }))
-    }
-
-    /// Returns the first outcomes that clients sent in a range, without erased and unreadable ones.
-    pub fn reported_in(
-        &self,
-        range: &Range<Place>,
-        limit: usize,
-    ) -> Result<PlacePage<StoredOutcome>, JournalError> {
-        let mut page = self.outcome_rows(range)?.select(|row| is_reported(&row).then_some(()));
-        let (next, mut rows) = (page.rows.get(limit).map_or(page.next, |row| row.0), Vec::new());
-        page.rows.truncate(limit);
-        for (place, ()) in page.rows {
-            let Some((kind, payload)) = self.frame_at(place)? else { continue };
-            let parts = Parts::split(kind, &payload).ok();
-            let stored = parts.and_then(|parts| self.core().read_outcome(&parts).ok()?);
-            rows.extend(stored.map(|stored| (place, stored)));
-        }
-        Ok(PlacePage { rows, next })
     }
 
     /// Returns the outcomes of a target with their repeats, and the number of unreadable ones.

@@ -25,7 +25,12 @@ pub struct PlacePage<T> {
 
 impl<T: Copy> PlacePage<T> {
     /// Takes a page from the rows of a segment.
-    fn of(segment: u64, rows: &[T], offset: fn(&T) -> u32, range: &Range<Place>) -> Self {
+    pub(super) fn of(
+        segment: u64,
+        rows: &[T],
+        offset: fn(&T) -> u32,
+        range: &Range<Place>,
+    ) -> Self {
         let place = |row: &T| Place::new(segment, offset(row));
         let first = rows.partition_point(|row| place(row) < range.start);
         let mut rest = rows.iter().skip(first).map(|row| (place(row), *row));

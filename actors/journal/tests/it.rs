@@ -13,6 +13,8 @@ mod damage;
 mod erasure;
 #[path = "it/events.rs"]
 mod events;
+#[path = "it/follow.rs"]
+mod follow;
 #[path = "it/kill.rs"]
 mod kill;
 #[path = "it/outcomes.rs"]

@@ -10,6 +10,7 @@ use verdict_config::settings::Settings;
 use verdict_experiment_runs::Experiments;
 
 use crate::backups::shared::Backups;
+use crate::lags::Lags;
 
 pub(crate) type Agent = verdict_cluster::duty::Agent<Records>;
 pub(crate) type Leader = verdict_cluster::duty::Leader<Records>;
@@ -22,6 +23,7 @@ pub struct Records {
     pub(crate) experiments: Experiments,
     pub(crate) backups: Arc<Backups>,
     pub(crate) erasures: Arc<AtomicU64>,
+    pub(crate) lags: Arc<Lags>,
     /// Held while the leader changes the list of losses.
     pub(crate) ledger_turn: Arc<tokio::sync::Mutex<()>>,
 }
@@ -37,6 +39,7 @@ impl Records {
             experiments,
             backups: Arc::new(backups),
             erasures: Arc::default(),
+            lags: Arc::default(),
             ledger_turn: Arc::default(),
         })
     }

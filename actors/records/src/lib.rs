@@ -8,7 +8,9 @@ pub mod decisions;
 mod duties;
 mod erasure;
 pub mod erasures;
+pub mod followers;
 mod handle;
+mod lags;
 mod legacy;
 pub mod losses;
 pub mod outbox;
@@ -35,6 +37,7 @@ pub const TABLES: Tables<Records> = Tables {
         always::<copies::PushCopies>(),
         always::<copies::KeepCopies>(),
         always::<duties::archive::KeepArchive>(),
+        always::<followers::WatchFollowers>(),
         leading::<duties::replacements::CompleteReplacements>(),
         leading::<duties::records::WatchRecords>(),
         leading::<backups::jobs::RunBackups>(),
@@ -52,6 +55,7 @@ pub const TABLES: Tables<Records> = Tables {
         row::<outcomes::OutcomeRequest>(),
         row::<protection::ProtectionRequest>(),
         row::<search::SearchRequest>(),
+        row::<streams::CursorRequest>(),
         row::<streams::StreamRequest>(),
         row::<units::UnitRequest>(),
     ],

@@ -13,6 +13,7 @@ const COUNTERS: &[(&str, &str)] = &[
         "Requests of canary units that got the champion, by reason.",
     ),
     ("verdict_canary_trips_total", "Trips of the circuit breakers of challengers."),
+    ("verdict_cases_expired_total", "Unresolved cases that ended because their records expired."),
     ("verdict_circuit_opened_total", "Circuit breakers of models that opened."),
     ("verdict_decision_errors_total", "Requests for a decision that were refused, by code."),
     ("verdict_decision_retries_total", "Requests answered with the decision of their request_id."),
@@ -54,6 +55,7 @@ const COUNTERS: &[(&str, &str)] = &[
 const GAUGES: &[(&str, Unit, &str)] = &[
     ("verdict_archive_pending_bytes", Unit::Bytes, "Journal bytes that wait for the archive."),
     ("verdict_archive_trouble", Unit::Count, "1 while an alert about the archive fires."),
+    ("verdict_follower_lag_seconds", Unit::Seconds, "Time since a follower last had no work left."),
     ("verdict_journal_bytes", Unit::Bytes, "Size of the journal on the disk."),
     (
         "verdict_journal_days_held",
