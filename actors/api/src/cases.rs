@@ -178,6 +178,9 @@ pub struct QueueReport {
     pub reviewers: Vec<ReviewerReport>,
     /// The members whose outcomes could not be read.
     pub silent: Vec<u64>,
+    /// The oldest 1,000 decisions that should have a case in the queue, and were skipped.
+    #[serde(default)]
+    pub skipped: Vec<String>,
 }
 
 /// The work of one reviewer.

@@ -30,7 +30,7 @@ pub struct StreamPage {
     pub cursor: String,
     /// Whether the next page can follow at once.
     pub more: bool,
-    /// Whether items after the given cursor have expired.
+    /// Whether items after the given cursor have expired, or may be among records that are lost.
     pub has_gap: bool,
     /// The members whose items come later, because they did not respond.
     pub silent: Vec<u64>,

@@ -1,5 +1,6 @@
 //! The book of cases: their checkpoints, and the indexes that the leader derives from them. Pure.
 
+pub(crate) mod aside;
 pub(crate) mod work;
 
 use std::collections::BTreeMap;
@@ -11,7 +12,10 @@ use serde::{Deserialize, Serialize};
 use verdict_api::{Case, CaseState};
 use verdict_config::TimestampMs;
 use verdict_consensus::{CASE_PREFIX, CheckpointWrites, OrderedMap};
-use verdict_journal::{DecisionId, Place};
+use verdict_journal::{Cursor, DecisionId, Place};
+use verdict_records::followers::Cursors;
+
+use self::aside::Aside;
 
 const HEAD: &str = "case/head";
 const INTAKE: &str = "case/intake";
@@ -22,6 +26,8 @@ pub(crate) struct Cases {
     pub book: Arc<Mutex<Book>>,
     /// Held during a change, so that changes do not conflict with each other.
     pub writing: tokio::sync::Mutex<()>,
+    /// For each flow, the time before which a journal may have dropped its records.
+    pub expired_before: Mutex<BTreeMap<String, i64>>,
 }
 
 /// The counters and cursors of all cases. Every write replaces it, and so fences the others.
@@ -45,12 +51,38 @@ pub(crate) struct Head {
 }
 
 /// How far the decisions of a flow have been read for its queue.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Intake {
     pub revision: u64,
     pub since_ms: i64,
-    /// The next place in each journal.
+    /// The cursors as programs below cluster version 12 read them. These drop the other fields.
     pub places: BTreeMap<u64, Place>,
+    #[serde(default)]
+    pub cursors: Cursors,
+    #[serde(default)]
+    pub recount: Option<Recount>,
+}
+
+/// A second reading of a flow's decisions, which finds those that an older program has skipped.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Recount {
+    /// The time at which this program took over, and the places that the older one had reached.
+    pub until_ms: i64,
+    pub ends: BTreeMap<u64, Place>,
+    pub cursors: Cursors,
+    /// Whether it has reached the end of the journals.
+    pub is_current: bool,
+}
+
+impl Intake {
+    /// Goes on from the places of an older program, if that wrote the intake last.
+    pub fn take_over(&mut self, now: TimestampMs) {
+        if self.cursors.is_empty() && !self.places.is_empty() {
+            self.cursors = self.places.iter().map(|(id, it)| (*id, Cursor::at(*it))).collect();
+            let ends = self.places.clone();
+            self.recount = Some(Recount { until_ms: now.0, ends, ..Recount::default() });
+        }
+    }
 }
 
 /// The indexes, each with its group and its rank.
@@ -187,6 +219,9 @@ impl Book {
         self.reindex(self.case(id).as_ref(), None);
         self.stored.remove(&name_of(id));
         self.writes.insert(name_of(id), None);
+        for kind in [Aside::Outcomes, Aside::Lists] {
+            self.clear_aside(kind, &id.to_string());
+        }
     }
 
     /// Returns the intake of each flow.

@@ -12,6 +12,7 @@ pub(crate) mod delivery;
 pub(crate) mod intake;
 mod reports;
 pub(crate) mod requests;
+pub(crate) mod upkeep;
 
 use std::sync::Arc;
 

@@ -19,9 +19,14 @@ pub use identity_provider::Provider;
 pub const TABLES: Tables<People> = Tables {
     duties: &[
         leading::<cases::intake::KeepCases>(),
+        leading::<cases::upkeep::TidyCases>(),
         leading::<cases::delivery::DeliverResolutions>(),
         leading::<drafts::publication::PublishDrafts>(),
     ],
-    topics: &[row::<cases::intake::SelectRequest>(), row::<leader_calls::LeaderRequest>()],
+    topics: &[
+        row::<cases::intake::FollowRequest>(),
+        row::<cases::intake::SelectRequest>(),
+        row::<leader_calls::LeaderRequest>(),
+    ],
     older: None,
 };

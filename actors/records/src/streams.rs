@@ -1,11 +1,8 @@
 //! The streams of decisions and outcomes: the topic `streams`.
 //!
-//! A cursor has a place in each journal. So items of one node come in order, and a silent node delays
+//! A stream's cursor has one for each journal. So items of one node come in order, and a silent node delays
 //! only its own.
 
-use std::collections::BTreeMap;
-
-use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use verdict_actors::Handle;
@@ -13,15 +10,17 @@ use verdict_actors::backtests::Grant;
 use verdict_actors::search::{Followed, Reader, StreamKind};
 use verdict_api::{StreamPage, StreamParameters};
 use verdict_cluster::ClusterError;
-use verdict_cluster::journals::{Source, Sources, sources};
+use verdict_cluster::journals::Source;
 use verdict_cluster::keys::Caller;
 use verdict_cluster::reading::open_journal;
 use verdict_cluster::topic::{Senders, Topic};
 use verdict_config::Code;
+use verdict_consensus::NAMED_LOSSES_SINCE;
 use verdict_consensus::guards::PEOPLE_SINCE;
-use verdict_journal::{Place, SearchQuery};
+use verdict_journal::{Cursor, Place, Progress, SearchQuery};
 
 use crate::Records;
+use crate::followers::Cursors;
 use crate::handle::Incoming;
 
 /// Returns the error for a cursor that no stream has given.
@@ -38,13 +37,32 @@ const fn prefix_of(kind: StreamKind) -> &'static str {
     }
 }
 
-/// Reads the prefix, then `JOURNAL.PLACE-JOURNAL.PLACE`.
-fn read_cursor(kind: StreamKind, text: &str) -> Option<BTreeMap<u64, Place>> {
-    let number = |text| u64::from_str_radix(text, 16).ok();
-    let read = |pair| {
-        str::split_once(pair, '.').and_then(|it| Some((number(it.0)?, Place(number(it.1)?))))
-    };
-    text.strip_prefix(prefix_of(kind))?.split('-').map(read).collect()
+/// The cursor of a stream. Its text is the prefix, `JOURNAL.CURSOR-JOURNAL.CURSOR`, and `_LOSS`.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Token {
+    cursors: Cursors,
+    /// The time of the newest named loss of which the reader has been told; 0 without one.
+    loss_ms: u64,
+}
+
+impl Token {
+    fn parse(kind: StreamKind, text: &str) -> Option<Self> {
+        let number = |text: &str| u64::from_str_radix(text, 16).ok();
+        let text = text.strip_prefix(prefix_of(kind))?;
+        let (pairs, loss) = text.split_once('_').unwrap_or((text, "0"));
+        let read = |pair: &str| {
+            let (journal, cursor) = pair.split_once('.')?;
+            Some((number(journal)?, Cursor::parse(cursor)?))
+        };
+        let cursors = pairs.split('-').map(read).collect::<Option<Cursors>>()?;
+        Some(Self { cursors, loss_ms: number(loss)? })
+    }
+
+    fn text(&self, kind: StreamKind) -> String {
+        let pairs = self.cursors.iter().map(|(journal, cursor)| format!("{journal:x}.{cursor}"));
+        let text = prefix_of(kind).to_owned() + &pairs.collect::<Vec<_>>().join("-");
+        if self.loss_ms == 0 { text } else { format!("{text}_{:x}", self.loss_ms) }
+    }
 }
 
 /// A page of one journal, with the order that permits it.
@@ -56,15 +74,39 @@ pub(crate) struct StreamRequest {
     query: SearchQuery,
 }
 
-impl StreamRequest {
+/// The same from a cursor. The response has the next one.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct CursorRequest(StreamRequest, Cursor);
+
+impl CursorRequest {
     async fn answer(
         self,
         runtime: &Handle,
         grant: Grant,
         region: Option<String>,
-    ) -> Result<Followed, ClusterError> {
+    ) -> Result<(Followed, Cursor), ClusterError> {
+        let Self(StreamRequest { kind, query, .. }, from) = self;
         let reader = Reader { flows: grant.flows, sees_sensitive: grant.sees_sensitive, region };
-        Ok(runtime.records().follow((self.kind, self.from), self.query, reader).await?)
+        Ok(runtime.records().follow((kind, from), query, reader).await?)
+    }
+}
+
+impl Topic for CursorRequest {
+    type Feature = Records;
+    const NAME: &'static str = "streams";
+    const VERSION: u16 = 2;
+    const SINCE: u16 = NAMED_LOSSES_SINCE;
+    const FOR_ANY_JOURNAL: bool = true;
+    type Response = (Followed, Cursor);
+
+    fn senders(&self) -> Senders {
+        Senders::Members
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
+        let Incoming { from, cluster, runtime } = incoming;
+        let grant = cluster.read_grant(from, &self.0.sealed)?;
+        self.answer(runtime, grant, cluster.foreign_region(from)).await
     }
 }
 
@@ -81,9 +123,8 @@ impl Topic for StreamRequest {
     }
 
     async fn handle(self, incoming: Incoming<'_>) -> Result<Followed, ClusterError> {
-        let Incoming { from, cluster, runtime } = incoming;
-        let grant = cluster.read_grant(from, &self.sealed)?;
-        self.answer(runtime, grant, cluster.foreign_region(from)).await
+        let from = Cursor::at(self.from);
+        Ok(CursorRequest(self, from).handle(incoming).await?.0)
     }
 }
 
@@ -101,49 +142,85 @@ impl Records {
     ) -> Result<StreamPage, ClusterError> {
         flow.iter().try_for_each(|flow| caller.require_flow(flow))?;
         let is_now = cursor.as_deref() == Some("now");
-        let places = cursor
-            .filter(|_| !is_now)
-            .map(|text| read_cursor(kind, &text).ok_or_else(invalid_cursor));
-        let mut places = places.transpose()?.unwrap_or_default();
-        let Sources { found, uncovered, .. } = sources(Some(self), runtime).await;
-        let sealed = match found.iter().any(|it| it.member != self.node_id()) {
+        let given = cursor.filter(|_| !is_now);
+        let given = given.map(|text| Token::parse(kind, &text).ok_or_else(invalid_cursor));
+        let given = given.transpose()?;
+        // The reader may not have got the records of a loss before they were lost.
+        let losses = self.list_losses().losses;
+        let loss_ms = losses.iter().map(|it| it.found_at.0.unsigned_abs()).max().unwrap_or(0);
+        let has_loss = given.as_ref().is_some_and(|token| token.loss_ms < loss_ms);
+        let mut token = given.unwrap_or_default();
+        token.loss_ms = token.loss_ms.max(loss_ms);
+
+        let journals = self.readable_journals(runtime).await;
+        let sealed = match journals.sources.iter().any(|it| it.0.member != self.node_id()) {
             true => self.order_records(runtime, caller).await?,
             false => Vec::new(),
         };
-        let limit = (limit.unwrap_or(100) as usize).div_ceil(found.len().max(1));
-        let ask = |source: &Source| {
-            let start = Place(if is_now { u64::MAX } else { 0 });
-            let from = places.get(&source.journal.0).copied().unwrap_or(start);
+        let limit = (limit.unwrap_or(100) as usize).div_ceil(journals.sources.len().max(1));
+        let has_cursors = journals.has_cursors;
+        let ask = |source: Source, from: Option<Cursor>| {
+            let from = from.unwrap_or(if is_now { Cursor::END } else { Cursor::default() });
             let query = SearchQuery { flow: flow.clone(), limit, ..SearchQuery::default() };
-            let (source, request) =
-                (*source, StreamRequest { sealed: sealed.clone(), kind, from, query });
-            async move {
-                if source.member != self.node_id() {
-                    return self.request_at(source, &request).await;
-                }
-                let opened = open_journal(Some(self), runtime, source.journal).await?;
-                request.answer(&opened, caller.grant(), None).await
-            }
+            let older =
+                StreamRequest { sealed: sealed.clone(), kind, from: from.to_place(), query };
+            self.read_page(runtime, caller, (source, has_cursors), CursorRequest(older, from))
         };
-        let complete: Vec<Source> = found.into_iter().filter(|it| it.is_complete).collect();
-        let asking: Vec<_> = complete.iter().map(ask).collect();
-        let mut page = StreamPage { silent: uncovered, ..StreamPage::default() };
-        for (source, response) in complete.iter().zip(join_all(asking).await) {
-            let Ok(Followed { items, next, more, has_gap, left_out }) = response else {
-                page.silent.push(source.owner);
-                continue;
-            };
-            places.insert(source.journal.0, next);
-            page.items.extend(items.into_iter().flat_map(RawValue::from_string));
-            page.flows_left_out.extend(left_out.flows);
-            (page.more, page.has_gap) = (page.more || more, page.has_gap || has_gap);
-        }
-        if let Some(node) = page.silent.first().filter(|_| is_now || places.is_empty()) {
+        let round = journals.read(&mut token.cursors, ask).await;
+        if let Some(node) = round.silent.first().filter(|_| is_now || token.cursors.is_empty()) {
             let detail = format!("A new cursor needs node {node}, which does not respond.");
             return Err(ClusterError::new(Code::PeerUnreachable, detail, true));
         }
-        let pairs = places.iter().map(|(journal, place)| format!("{journal:x}.{:x}", place.0));
-        let cursor = prefix_of(kind).to_owned() + &pairs.collect::<Vec<_>>().join("-");
-        Ok(StreamPage { cursor, ..page })
+        let mut page = StreamPage {
+            cursor: token.text(kind),
+            more: round.more,
+            has_gap: round.has_gap || has_loss,
+            silent: round.silent,
+            ..StreamPage::default()
+        };
+        for (_, Followed { items, left_out, .. }) in round.pages {
+            page.items.extend(items.into_iter().flat_map(RawValue::from_string));
+            page.flows_left_out.extend(left_out.flows);
+        }
+        Ok(page)
+    }
+
+    async fn read_page(
+        &self,
+        runtime: &Handle,
+        caller: &Caller,
+        (source, has_cursors): (Source, bool),
+        request: CursorRequest,
+    ) -> Result<(Followed, Progress), ClusterError> {
+        let (page, next) = if source.member == self.node_id() {
+            let opened = open_journal(Some(self), runtime, source.journal).await?;
+            request.answer(&opened, caller.grant(), None).await?
+        } else if has_cursors {
+            self.request_at(source, &request).await?
+        } else {
+            let page = self.request_at(source, &request.0).await?;
+            let next = Cursor::at(page.next);
+            (page, next)
+        };
+        let progress = Progress { next, more: page.more, has_gap: page.has_gap };
+        Ok((page, progress))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cursors_of_older_programs_and_of_this_one_keep_their_text() {
+        let parse = |text| Token::parse(StreamKind::Decisions, text);
+        let older = "d_a10001.300000a40-b20002.100000018";
+        assert_eq!(parse(older).unwrap().cursors[&0xa1_0001], Cursor::at(Place::new(3, 0xa40)));
+        for text in [older, "d_a10001.300000a41.9f.6b49d200.4.1_1a3"] {
+            assert_eq!(parse(text).unwrap().text(StreamKind::Decisions), text);
+        }
+        for text in ["", "d_", "o_1.1", "d_1", "d_1.1.1", "d_1.1_", "d_1.1.1.1.1.100000000"] {
+            assert_eq!(parse(text), None, "{text}");
+        }
     }
 }

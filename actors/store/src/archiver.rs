@@ -47,6 +47,8 @@ pub struct Archiver {
     known: Option<Known>,
     sweep: Sweep,
     pending_bytes: u64,
+    /// The error of each file whose last upload failed.
+    refused: BTreeMap<String, StoreError>,
 }
 
 impl Archiver {
@@ -55,7 +57,15 @@ impl Archiver {
     #[must_use]
     pub fn new(store: Store, journal: Journal, grace: Duration) -> Self {
         let sweep = Sweep::open(journal.folder());
-        Self { store, journal, grace, known: None, sweep, pending_bytes: 0 }
+        Self {
+            store,
+            journal,
+            grace,
+            known: None,
+            sweep,
+            pending_bytes: 0,
+            refused: BTreeMap::new(),
+        }
     }
 
     /// Returns the bytes that waited for their upload at the last pass.
@@ -88,10 +98,11 @@ impl Archiver {
         };
         // After an error the store is listed again, because a request may have failed half-way.
         let steps = [
-            self.upload(&mut known, &files)?,
+            self.upload(&mut known, &files),
             self.write_tables(&mut known, &segments)?,
             self.evict(&mut known, &files, &segments)?,
-            self.delete_unlisted(&mut known, &files, &segments)?,
+            // The store may have only the file that a refused one replaces.
+            self.refused.is_empty() && self.delete_unlisted(&mut known, &files, &segments)?,
         ];
         let is_lost = |file: &&JournalFile| file.kind == FileKind::Evicted && !known.has(file);
         let lost = files.iter().find(is_lost).map(|file| {
@@ -102,6 +113,10 @@ impl Archiver {
         let gap = lost.or(unreadable.map(|error| format!("a segment gives no Parquet: {error}")));
         self.known = Some(known);
         self.count_pending(&files);
+        if let Some(error) = self.refused.values().next() {
+            self.known = None;
+            return Err(error.clone());
+        }
         Ok(ArchiveProgress {
             has_more: steps.contains(&true),
             gap,
@@ -137,24 +152,31 @@ impl Archiver {
     }
 
     /// Uploads what the store lacks. Like every step, it returns whether it has left work.
-    fn upload(&self, known: &mut Known, files: &[JournalFile]) -> Result<bool, StoreError> {
+    /// A file that the store has refused comes last, so that it holds up no other.
+    fn upload(&mut self, known: &mut Known, files: &[JournalFile]) -> bool {
         let started = Instant::now();
-        for file in files.iter().filter(|file| file.kind == FileKind::Fixed) {
-            if known.has(file) {
-                continue;
-            } else if started.elapsed() > STEP_TIME {
-                return Ok(true);
+        let is_due = |file: &&JournalFile| file.kind == FileKind::Fixed && !known.has(file);
+        let mut due: Vec<&JournalFile> = files.iter().filter(is_due).collect();
+        self.refused.retain(|name, _| due.iter().any(|file| file.name == *name));
+        due.sort_by_key(|file| self.refused.contains_key(&file.name));
+        for file in due {
+            if started.elapsed() > STEP_TIME {
+                return true;
             }
             let path = self.journal.folder().join(&file.name);
             match self.store.put_file(&journal_object(self.journal.id(), &file.name), &path) {
                 // Upkeep has replaced the file.
                 Err(_) if !path.exists() => continue,
-                stored => stored?,
-            }
+                Err(error) => {
+                    self.refused.insert(file.name.clone(), error);
+                    continue;
+                }
+                Ok(_) => self.refused.remove(&file.name),
+            };
             known.files.insert(file.name.clone(), file.bytes);
             metrics::counter!("verdict_archive_uploaded_bytes_total").increment(file.bytes);
         }
-        Ok(false)
+        false
     }
 
     /// Writes the tables of the oldest segment that lacks them.

@@ -109,7 +109,7 @@ enum CaseCommand {
     /// Return a case that you have taken to its queue.
     #[command(after_help = "Example: verdict cases release 17")]
     Release(CaseNumber),
-    /// Open cases for the decisions of a search or of a recall.
+    /// Open cases for the decisions of a search or of a recall, or for those that were skipped.
     #[command(after_help = opening::HELP)]
     Open(Box<opening::OpenArgs>),
 }
@@ -226,7 +226,7 @@ pub fn stream(arguments: &StreamArgs, client: &mut HttpClient, output: &Output) 
             .map_err(|error| Failure::new(crate::error_text::io(&error)))?;
         cursor_file.iter().try_for_each(|file| data::write_bytes(file, page.cursor.as_bytes()))?;
         if page.has_gap {
-            output.warn("items after the cursor have expired, and are missing");
+            output.warn("items after the cursor have expired or are lost, and may be missing");
             status = EXIT_FAULTS;
         }
         if !page.more {

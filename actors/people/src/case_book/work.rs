@@ -9,6 +9,7 @@ use verdict_config::definition::{QueueDefinition, QueueOrder};
 use verdict_config::{Code, TimestampMs};
 use verdict_journal::DecisionId;
 
+use super::aside::Aside;
 use super::{Book, Index, decision_key};
 
 /// The most decisions of a case. Further ones of the unit open another.
@@ -49,6 +50,7 @@ impl Book {
         let mut result = OpenedCases::default();
         for Reviewable { id, flow, unit_hash, expected_loss, pattern, .. } in decisions {
             let id = DecisionId(id);
+            self.clear_aside(Aside::Decisions, &id.to_string());
             if self.contains(&decision_key(id)) {
                 result.known.push(id.to_string());
                 continue;

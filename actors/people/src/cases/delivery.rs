@@ -1,10 +1,11 @@
 //! The duty that passes resolutions on: as outcomes, as entries of lists, and to webhooks.
 //!
-//! Each receiver has its own cursor and loop, so it gets them in order, and delays no other.
+//! Each receiver has its own cursor and loop, so it gets them in order, and delays no other. A
+//! resolution that outcomes or lists refuse is set aside. A webhook is retried for ever.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::{BoxFuture, FutureExt, join_all};
 use serde_json::json;
@@ -14,6 +15,7 @@ use verdict_api::Case;
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
 use verdict_config::definition::{ListDefinition, ListEntry, RESOLUTION_OUTCOME, ReviewLabel};
+use verdict_config::time::DAY_MS;
 use verdict_config::{Code, ObjectKind, TimestampMs};
 use verdict_consensus::{Author, Change, ChangeSet, ContentHash, Log};
 use verdict_journal::DecisionId;
@@ -23,7 +25,8 @@ use verdict_supervision::clock;
 
 use super::{compute, intake};
 use crate::People;
-use crate::case_book::Head;
+use crate::case_book::aside::Aside;
+use crate::case_book::{Book, Head};
 use crate::handle::{Agent, Leader};
 
 /// The author of changes of lists. It is no duty, because a freeze does not stop people.
@@ -31,6 +34,10 @@ const AUTHOR: &str = "service:cases";
 /// The most resolutions between two writes of a cursor. A new leader may repeat as many.
 const BATCH_MAX: usize = 64;
 const RETRY: Duration = Duration::from_millis(250);
+/// The time after which a resolution that is set aside is tried again without a new revision.
+const ASIDE_RETRY: Duration = Duration::from_secs(60);
+/// The age from which it is given up.
+const ASIDE_MS_MAX: i64 = 7 * DAY_MS;
 
 /// Delivers resolutions for as long as the term lasts.
 pub(crate) struct DeliverResolutions(Handle);
@@ -43,6 +50,14 @@ enum Receiver<'a> {
 }
 
 impl Receiver<'_> {
+    fn name(self) -> String {
+        match self {
+            Self::Outcomes => "outcomes".to_owned(),
+            Self::Lists => "lists".to_owned(),
+            Self::Webhook(webhook) => format!("webhook/{}", webhook.name()),
+        }
+    }
+
     fn cursor(self, head: &mut Head) -> &mut u64 {
         match self {
             Self::Outcomes => &mut head.recorded,
@@ -98,11 +113,14 @@ async fn deliver(cluster: &People, runtime: &Handle, receiver: Receiver<'_>) {
         if matches!(receiver, Receiver::Webhook(_)) { cluster.alerts().retry } else { RETRY };
     // `done` outlives a failed write, so a leader without a majority repeats nothing.
     let (mut pauses, mut done) = (RetryPauses::new(first), 0);
+    let (name, mut tried) = (receiver.name(), Tried::new());
     loop {
-        match deliver_batch(cluster, runtime, receiver, &mut done).await {
+        cluster.records.note_behind(&name);
+        match deliver_batch(cluster, runtime, receiver, (&mut done, &mut tried)).await {
             Ok(is_full) => {
                 pauses.reset();
                 if !is_full {
+                    cluster.records.note_current(&name);
                     tokio::time::sleep(DeliverResolutions::PERIOD).await;
                 }
             }
@@ -119,16 +137,19 @@ async fn deliver_batch(
     cluster: &People,
     runtime: &Handle,
     receiver: Receiver<'_>,
-    done: &mut u64,
+    (done, tried): (&mut u64, &mut Tried),
 ) -> Result<bool, Failed> {
     let mut book = cluster.book().await?;
     let stored = *receiver.cursor(&mut book.head);
     *done = stored.max(*done);
     let cases: Vec<Case> = book.resolved_after(*done).take(BATCH_MAX).collect();
     let sent = match receiver {
-        _ if cases.is_empty() => Ok(()),
-        Receiver::Outcomes => record_outcomes(cluster, runtime, &cases).await.map_err(Failed::from),
-        Receiver::Lists => extend_lists(cluster, runtime, &cases).await.map_err(Failed::from),
+        Receiver::Outcomes => {
+            Applying { cluster, runtime, kind: Aside::Outcomes }.run(&book, &cases, tried).await
+        }
+        Receiver::Lists => {
+            Applying { cluster, runtime, kind: Aside::Lists }.run(&book, &cases, tried).await
+        }
         Receiver::Webhook(webhook) => send(webhook, &cases, done).await,
     };
     if sent.is_ok() {
@@ -142,6 +163,83 @@ async fn deliver_batch(
         advancing.await?;
     }
     sent.map(|()| cases.len() == BATCH_MAX)
+}
+
+/// The revision and the time of the last attempt for each case that is set aside.
+type Tried = BTreeMap<u64, (u64, Instant)>;
+
+/// Returns whether the same attempt would fail again until somebody removes the cause.
+const fn is_final(error: &ClusterError) -> bool {
+    is_refusal(error) || !error.retryable
+}
+
+/// The way of resolutions into outcomes or into lists.
+#[derive(Clone, Copy)]
+struct Applying<'a> {
+    cluster: &'a People,
+    runtime: &'a Handle,
+    kind: Aside,
+}
+
+impl Applying<'_> {
+    /// Applies new resolutions, and then one of those that are set aside.
+    async fn run(self, book: &Book, cases: &[Case], tried: &mut Tried) -> Result<(), Failed> {
+        match self.apply(cases).await {
+            Err(error) if is_final(&error) => {
+                for case in cases {
+                    self.apply_or_set_aside(case).await?;
+                }
+            }
+            applied => applied?,
+        }
+        let revision = self.cluster.log().catalogue().revision();
+        let Some(case) = self.next_due(book, tried, revision) else { return Ok(()) };
+        tried.insert(case.id, (revision, Instant::now()));
+        if let Err(error) = self.apply_or_set_aside(&case).await {
+            tracing::debug!(case = case.id, %error, "a resolution stays set aside");
+        }
+        Ok(())
+    }
+
+    /// Returns the case that has waited longest for another attempt, if that is due.
+    fn next_due(self, book: &Book, tried: &mut Tried, revision: u64) -> Option<Case> {
+        tried.retain(|id, _| book.aside_note(self.kind, &id.to_string()).is_some());
+        let ids = book.aside(self.kind).filter_map(|(id, _)| id.parse::<u64>().ok());
+        let is_due = |id: &u64| {
+            tried.get(id).is_none_or(|(seen, at)| *seen != revision || at.elapsed() > ASIDE_RETRY)
+        };
+        book.case(ids.filter(is_due).min_by_key(|id| tried.get(id).map(|it| it.1))?)
+    }
+
+    async fn apply(self, cases: &[Case]) -> Result<(), ClusterError> {
+        match self.kind {
+            _ if cases.is_empty() => Ok(()),
+            Aside::Lists => extend_lists(self.cluster, self.runtime, cases).await,
+            _ => record_outcomes(self.cluster, self.runtime, cases).await,
+        }
+    }
+
+    async fn apply_or_set_aside(self, case: &Case) -> Result<(), ClusterError> {
+        let refusal = match self.apply(std::slice::from_ref(case)).await {
+            Err(error) if !is_final(&error) => return Err(error),
+            applied => applied.err(),
+        };
+        if let Some(error) = &refusal {
+            let receiver = self.kind.name();
+            tracing::warn!(case = case.id, receiver, %error, "a resolution is refused");
+        }
+        let key = case.id.to_string();
+        let is_old = case.reviews.last().is_some_and(|it| clock::now().0 - it.at.0 > ASIDE_MS_MAX);
+        let noting = self.cluster.change_book(|book| {
+            let is_given_up = is_old && book.aside_note(self.kind, &key).is_some();
+            match refusal.filter(|_| !is_given_up && book.case(case.id).is_some()) {
+                Some(error) => book.set_aside(self.kind, &key, error.code.as_str()),
+                None => book.clear_aside(self.kind, &key),
+            }
+            Ok(())
+        });
+        noting.await
+    }
 }
 
 async fn send(webhook: &Arc<Webhook>, cases: &[Case], done: &mut u64) -> Result<(), Failed> {
@@ -212,13 +310,16 @@ async fn extend_lists(
         let agreeing = case.reviews.iter().filter(|review| review.label == last.label);
         for list in agreeing.filter_map(|review| review.list.as_ref()) {
             let until = TimestampMs(last.at.0.saturating_add(list.duration.0));
-            by_list.entry(&list.name).or_default().push((case, until));
+            if until > clock::now() {
+                by_list.entry(&list.name).or_default().push((case, until));
+            }
         }
     }
+    let mut result = Ok(());
     for (name, listed) in by_list {
-        extend_list(cluster, runtime, name, &listed).await?;
+        result = result.and(extend_list(cluster, runtime, name, &listed).await);
     }
-    Ok(())
+    result
 }
 
 async fn extend_list(
@@ -232,8 +333,8 @@ async fn extend_list(
     let Some((revision, mut list)) =
         object.and_then(|it| Some((it.revision, it.parse::<ListDefinition>().ok()?)))
     else {
-        tracing::warn!(list = name, "resolutions name a list that has been deleted");
-        return Ok(());
+        let detail = format!("the list {name} has been deleted");
+        return Err(ClusterError::new(Code::ObjectNotFound, detail, false));
     };
     let known = list.entries.iter().find_map(|entry| ListEntry::hash_key(&entry.value));
     let key = known.map_or_else(|| hex::encode(rand::random::<[u8; 16]>()), str::to_owned);
@@ -247,12 +348,8 @@ async fn extend_list(
         let ids = ids_of(case);
         let own = found.iter().find(|decision| ids.contains(&DecisionId(decision.id)));
         let Some(value) = own.and_then(|decision| decision.list_entry.clone()) else {
-            tracing::warn!(
-                case = case.id,
-                list = name,
-                "a unit is not listed, because its records are gone"
-            );
-            continue;
+            let detail = format!("the unit is not listed in {name}, because its records are gone");
+            return Err(ClusterError::new(Code::DecisionNotFound, detail, false));
         };
         let lasts =
             |entry: &ListEntry| entry.value == value && entry.expires.is_none_or(|it| it >= *until);

@@ -1,4 +1,4 @@
-//! The way from journals into cases, and the leader's upkeep of the book.
+//! The way from journals into cases.
 //!
 //! The leader reads each journal from a cursor, and commits the cursor together with the cases. So a
 //! decision costs nothing for its case, and no failure loses or repeats one.
@@ -10,8 +10,7 @@ use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use verdict_actors::Handle;
-use verdict_actors::reviews::{Reviewable, Selected, Selection};
-use verdict_alerts::{Alert, AlertSeverity};
+use verdict_actors::reviews::{Reviewable, Selected, Selection, Wanted, WantedPage};
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
 use verdict_cluster::journals::{Source, sources};
@@ -19,27 +18,23 @@ use verdict_cluster::reading::{AskPart, Part};
 use verdict_cluster::topic::{OlderForm, Senders, Topic};
 use verdict_config::definition::{FlowDefinition, QueueDefinition};
 use verdict_config::time::HOUR_MS;
-use verdict_config::{Code, ObjectId, ObjectKind, TimestampMs};
+use verdict_config::{Code, ObjectId, ObjectKind};
 use verdict_consensus::guards::PEOPLE_SINCE;
-use verdict_consensus::{CHECKPOINTS_BYTES_MAX, Catalogue};
-use verdict_experiments::event::UnitId;
-use verdict_journal::DecisionId;
+use verdict_consensus::{CHECKPOINTS_BYTES_MAX, Catalogue, NAMED_LOSSES_SINCE};
+use verdict_journal::{Cursor, DecisionId, Progress};
+use verdict_records::followers::{CASES, Readable};
 use verdict_supervision::clock;
 
-use super::{compute, queue_of};
+use super::queue_of;
+use super::upkeep::drop_erased;
 use crate::People;
-use crate::case_book::{Book, Index, Intake};
+use crate::case_book::{Book, Intake};
 use crate::handle::{Agent, Incoming, Leader};
 
 /// The bytes from which no case opens. The rest is for the reviews of the open ones.
-const OPEN_BYTES_MAX: usize = CHECKPOINTS_BYTES_MAX / 2;
-/// The bytes from which the oldest resolved cases are dropped.
-const KEPT_BYTES_MAX: usize = OPEN_BYTES_MAX / 4 * 3;
-/// The most cases that one write drops or erases.
-const REMOVED_MAX: usize = 2_000;
+pub(super) const OPEN_BYTES_MAX: usize = CHECKPOINTS_BYTES_MAX / 2;
 /// The time after which a cursor is committed without a new case.
 const SAVE_INTERVAL: Duration = Duration::from_secs(60);
-const ALERT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The leader's question to a journal. Its response has no input, so it needs no person's proof.
 #[derive(Serialize, Deserialize)]
@@ -60,11 +55,38 @@ impl Topic for SelectRequest {
     }
 
     async fn handle(self, incoming: Incoming<'_>) -> Result<Selected, ClusterError> {
-        if !incoming.cluster.may_read() {
-            return Err(ClusterError::new(Code::PeerUnreachable, "The node is starting.", true));
-        }
+        check_started(incoming.cluster)?;
         Ok(incoming.runtime.records().select(self.0).await?)
     }
+}
+
+/// The question for the wanted decisions after a cursor.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct FollowRequest(Wanted, Option<Cursor>);
+
+impl OlderForm for FollowRequest {}
+
+impl Topic for FollowRequest {
+    type Feature = People;
+    const NAME: &'static str = "cases";
+    const VERSION: u16 = 2;
+    const SINCE: u16 = NAMED_LOSSES_SINCE;
+    const FOR_ANY_JOURNAL: bool = true;
+    type Response = (WantedPage, Progress);
+
+    fn senders(&self) -> Senders {
+        Senders::Voters
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
+        check_started(incoming.cluster)?;
+        Ok(incoming.runtime.records().follow_wanted(self.0, self.1).await?)
+    }
+}
+
+fn check_started(cluster: &People) -> Result<(), ClusterError> {
+    let starting = || ClusterError::new(Code::PeerUnreachable, "The node is starting.", true);
+    cluster.may_read().then_some(()).ok_or_else(starting)
 }
 
 /// Decisions that were looked up, with the members that may have further ones.
@@ -130,7 +152,7 @@ fn queued_flows(catalogue: &Catalogue) -> BTreeMap<String, (u64, QueueDefinition
     queues.flat_map(|queue| catalogue.referrers_of(&queue.id)).filter_map(read).collect()
 }
 
-/// The duty that opens cases, drops erased and old ones, and raises the alerts of queues.
+/// The duty that opens cases.
 pub(crate) struct KeepCases {
     runtime: Handle,
     term: Option<Term>,
@@ -141,10 +163,8 @@ struct Term {
     number: u64,
     /// The cursors, which may be ahead of the committed ones where no case lies between.
     intake: BTreeMap<String, Intake>,
-    saved: Instant,
-    alerted: Option<Instant>,
-    /// The number of erasures that the book has followed.
-    erasures: Option<u64>,
+    /// The time of the last commit; `None` if the next one is due.
+    saved: Option<Instant>,
 }
 
 impl LeaderDuty for KeepCases {
@@ -161,157 +181,181 @@ impl LeaderDuty for KeepCases {
         if flows.is_empty() && cluster.log().checkpoints().cases().0.is_empty() {
             return Ok(Next::Change);
         }
+        cluster.records.note_behind(CASES);
         let book = cluster.book().await?;
-        // After an error the cursors must return to the committed ones.
-        let mut term =
-            self.term.take().filter(|it| it.number == leader.term).unwrap_or_else(|| {
-                let (intake, saved) = (book.intake(), Instant::now());
-                Term { number: leader.term, intake, saved, alerted: None, erasures: None }
-            });
-        let has_more =
-            check_room(&book).is_ok() && term.open_cases(cluster, &self.runtime, &flows).await?;
-        term.erase(cluster, &self.runtime).await?;
-        if book.bytes > KEPT_BYTES_MAX {
-            cluster.change_book(drop_oldest).await?;
+        if check_room(&book).is_err() {
+            return Ok(Next::Period);
         }
-        if term.alerted.is_none_or(|at| at.elapsed() >= ALERT_INTERVAL) {
-            cluster.set_alerts("cases", find_alerts(&book)).await?;
-            term.alerted = Some(Instant::now());
+        // After an error the cursors must return to the committed ones.
+        let known = self.term.take().filter(|it| it.number == leader.term);
+        let mut term = known.unwrap_or_else(|| {
+            let mut intake = book.intake();
+            intake.values_mut().for_each(|intake| intake.take_over(clock::now()));
+            Term { number: leader.term, intake, saved: None }
+        });
+        let left = term.open_cases(cluster, &self.runtime, &flows).await?;
+        if left == Left::Nothing {
+            cluster.records.note_current(CASES);
         }
         self.term = Some(term);
-        Ok(if has_more { Next::After(Duration::ZERO) } else { Next::Period })
+        Ok(if left == Left::More { Next::After(Duration::ZERO) } else { Next::Period })
+    }
+}
+
+/// What a reading has left in the journals.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Left {
+    #[default]
+    Nothing,
+    /// The decisions of journals that did not respond.
+    Silent,
+    /// Decisions that can be read at once.
+    More,
+}
+
+/// The decisions of one reading of a flow.
+#[derive(Default)]
+struct Taken {
+    found: Vec<Reviewable>,
+    /// The decisions to set aside, unless they have a case.
+    skipped: Vec<u128>,
+    left: Left,
+}
+
+impl Taken {
+    /// Adds a page. Its decisions before `skipped_before_ms` were an older program's to open.
+    fn add(&mut self, page: WantedPage, skipped_before_ms: Option<i64>) {
+        self.skipped.extend(page.unreadable);
+        for decision in page.found {
+            match skipped_before_ms.is_some_and(|it| DecisionId(decision.id).at().0 < it) {
+                true => self.skipped.push(decision.id),
+                false => self.found.push(decision),
+            }
+        }
+    }
+
+    fn note_left(&mut self, more: bool, silent: &[u64]) {
+        let waiting = if silent.is_empty() { Left::Nothing } else { Left::Silent };
+        self.left = self.left.max(if more { Left::More } else { waiting });
+    }
+}
+
+/// The journals of one run, with the way to them.
+struct Reading<'a> {
+    cluster: &'a People,
+    runtime: &'a Handle,
+    journals: Readable,
+}
+
+impl Reading<'_> {
+    async fn ask(
+        &self,
+        source: Source,
+        request: FollowRequest,
+    ) -> Result<(WantedPage, Progress), ClusterError> {
+        let (cluster, part) = (self.cluster, Part::Other(source));
+        if self.journals.has_cursors {
+            return cluster.ask_part(self.runtime, part, request).await;
+        }
+        let older = SelectRequest(Selection::Following(request.0, request.1.map(Cursor::to_place)));
+        let Selected { found, next, more } = cluster.ask_part(self.runtime, part, older).await?;
+        let progress = Progress { next: Cursor::at(next), more, has_gap: false };
+        Ok((WantedPage { found, ..WantedPage::default() }, progress))
+    }
+
+    /// Reads a page of a flow in each journal, and moves the cursors.
+    async fn take(&self, wanted: &Wanted, intake: &mut Intake) -> Taken {
+        let ask = |source: Source, from: Option<Cursor>| {
+            self.ask(source, FollowRequest(wanted.clone(), from))
+        };
+        let mut taken = Taken::default();
+        if let Some(recount) = &mut intake.recount {
+            let round = self.journals.read(&mut recount.cursors, ask).await;
+            taken.note_left(round.more, &round.silent);
+            for (_, page) in round.pages {
+                taken.add(page, Some(recount.until_ms));
+            }
+        }
+        let round = self.journals.read(&mut intake.cursors, ask).await;
+        taken.note_left(round.more, &round.silent);
+        if round.has_gap {
+            let flow = &wanted.flow;
+            tracing::warn!(flow, "a journal has dropped or lost records that may lack their cases");
+        }
+        if let Some(newest) = round.pages.iter().map(|(_, page)| page.expired_before_ms).max() {
+            self.cluster.cases.expired_before.lock().insert(wanted.flow.clone(), newest);
+        }
+        intake.places = intake.cursors.iter().map(|(id, it)| (*id, it.to_place())).collect();
+        for (journal, page) in round.pages {
+            // A cursor goes back if the older program had left it beyond the journal's end.
+            let place = intake.places.get(&journal);
+            let recount = intake.recount.as_ref().filter(|it| place <= it.ends.get(&journal));
+            taken.add(page, recount.map(|recount| recount.until_ms));
+        }
+        if let Some(recount) = &mut intake.recount {
+            recount.is_current |= taken.left != Left::More;
+        }
+        // Until every member runs this program, one may still skip decisions.
+        intake.recount.take_if(|_| self.journals.has_cursors && taken.left == Left::Nothing);
+        taken
     }
 }
 
 impl Term {
-    /// Reads a page of each flow in each journal. Returns whether one has more.
+    /// Reads a page of each flow in each journal, and opens the cases.
     async fn open_cases(
         &mut self,
         cluster: &People,
         runtime: &Handle,
         flows: &BTreeMap<String, (u64, QueueDefinition)>,
-    ) -> Result<bool, ClusterError> {
-        let mut is_due =
-            !self.intake.keys().eq(flows.keys()) || self.saved.elapsed() > SAVE_INTERVAL;
+    ) -> Result<Left, ClusterError> {
+        if !self.intake.keys().eq(flows.keys()) {
+            self.saved = None;
+        }
         self.intake.retain(|flow, _| flows.contains_key(flow));
         // The hour allows for clocks. The revision says exactly which decisions count.
         let since_ms = clock::now().0 - HOUR_MS;
         for (flow, &(revision, _)) in flows {
-            let new = || Intake { revision, since_ms, places: BTreeMap::new() };
+            let new = || Intake { revision, since_ms, ..Intake::default() };
             self.intake.entry(flow.clone()).or_insert_with(new);
         }
-        let mut has_more = false;
-        let journals =
-            if flows.is_empty() { Vec::new() } else { sources(Some(cluster), runtime).await.found };
+        let journals = match flows.is_empty() {
+            true => Readable::default(),
+            false => cluster.records.readable_journals(runtime).await,
+        };
+        let (reading, mut left) = (Reading { cluster, runtime, journals }, Left::Nothing);
         for (flow, (_, queue)) in flows {
             let Some(intake) = self.intake.get_mut(flow) else { continue };
-            let ask = |source: &Source| {
-                let request = SelectRequest(Selection::Following {
-                    flow: flow.clone(),
-                    outcomes: queue.outcomes.clone(),
-                    revision: intake.revision,
-                    since_ms: intake.since_ms,
-                    from: intake.places.get(&source.journal.0).copied(),
-                });
-                cluster.ask_part(runtime, Part::Other(*source), request)
-            };
-            let (asking, mut found): (Vec<_>, _) = (journals.iter().map(ask).collect(), Vec::new());
-            for (source, page) in journals.iter().zip(join_all(asking).await) {
-                // A copy that still gets its older records would move the cursor past them.
-                let Some(page) = page.ok().filter(|_| source.is_complete) else { continue };
-                intake.places.insert(source.journal.0, page.next);
-                has_more |= page.more;
-                found.extend(page.found);
+            let (outcomes, revision) = (queue.outcomes.clone(), intake.revision);
+            let wanted =
+                Wanted { flow: flow.clone(), outcomes, revision, since_ms: intake.since_ms };
+            let before = intake.recount.as_ref().map(|it| it.is_current);
+            let mut taken = reading.take(&wanted, intake).await;
+            left = left.max(taken.left);
+            let has_counted = before != intake.recount.as_ref().map(|it| it.is_current);
+            if taken.found.is_empty() && taken.skipped.is_empty() && !has_counted {
+                continue;
             }
-            found.sort_by_key(|decision| decision.id);
-            if std::mem::take(&mut is_due) || !found.is_empty() {
-                let opening = cluster.change_book(|book| {
-                    book.set_intake(&self.intake);
-                    Ok(book.open(queue, found, (None, clock::now())))
-                });
-                opening.await?;
-                self.saved = Instant::now();
-            }
+            taken.found.sort_by_key(|decision| decision.id);
+            let opening = cluster.change_book(|book| {
+                book.set_intake(&self.intake);
+                for id in &taken.skipped {
+                    book.skip(DecisionId(*id), &queue.queue, flow);
+                }
+                drop_erased(runtime, &mut taken.found);
+                Ok(book.open(queue, taken.found, (None, clock::now())))
+            });
+            opening.await?;
+            self.saved = Some(Instant::now());
         }
-        if is_due {
+        if self.saved.is_none_or(|at| at.elapsed() > SAVE_INTERVAL) {
             let saving = cluster.change_book(|book| {
                 book.set_intake(&self.intake);
                 Ok(())
             });
             saving.await?;
+            self.saved = Some(Instant::now());
         }
-        Ok(has_more)
+        Ok(left)
     }
-
-    /// Removes the cases of erased units, after each erasure and at the start of a term.
-    async fn erase(&mut self, cluster: &People, runtime: &Handle) -> Result<(), ClusterError> {
-        let erasures = Some(cluster.records.erasures_performed());
-        if self.erasures == erasures {
-            return Ok(());
-        }
-        let (book, journal) = (cluster.book().await?, runtime.journals().current());
-        let finding = compute(move || {
-            let erased = book.all(Index::Unit).filter_map(|(_, hash, first_ms, id)| {
-                let unit = UnitId(hex::decode(&**hash).ok()?.try_into().ok()?);
-                journal.is_erased(unit, TimestampMs(*first_ms)).then_some((*id, unit))
-            });
-            erased.take(REMOVED_MAX).collect::<Vec<_>>()
-        });
-        let (erased, journal) = (finding.await?, runtime.journals().current());
-        self.erasures = erasures.filter(|_| erased.len() < REMOVED_MAX);
-        let erasing = cluster.change_book(|book| {
-            erased
-                .into_iter()
-                .for_each(|(id, unit)| book.erase(id, |at| journal.is_erased(unit, at)));
-            Ok(())
-        });
-        erasing.await
-    }
-}
-
-/// Drops the oldest resolved cases that have reached their outcomes, lists and webhooks.
-fn drop_oldest(book: &mut Book) -> Result<(), ClusterError> {
-    let cursors = book.head.delivered.values().chain([&book.head.recorded, &book.head.listed]);
-    let done = cursors.min().copied().unwrap_or_default().cast_signed();
-    let oldest = book.ascending((Index::Stream, ""), 0).take(REMOVED_MAX);
-    let oldest: Vec<_> = oldest.filter(|it| it.0 <= done).map(|it| (it.0, it.1)).collect();
-    for (sequence, id) in oldest {
-        book.remove(id);
-        book.head.dropped = sequence.cast_unsigned();
-    }
-    Ok(())
-}
-
-fn find_alerts(book: &Book) -> Vec<Alert> {
-    let (now, mut alerts) = (clock::now(), Vec::new());
-    if let Err(full) = check_room(book) {
-        alerts.push(Alert::new("cases_full", "cases", AlertSeverity::Critical, full.detail));
-    }
-    let is_overdue =
-        |lane| book.ascending((Index::Due, lane), i64::MIN).next().is_some_and(|it| it.0 <= now.0);
-    let overdue: BTreeSet<&str> =
-        book.lanes(Index::Due).into_iter().filter(|it| is_overdue(it.2)).map(|it| it.0).collect();
-    alerts.extend(overdue.iter().map(|it| {
-        Alert::new(
-            "cases_overdue",
-            format!("queue/{it}"),
-            AlertSeverity::Warning,
-            "cases are overdue",
-        )
-    }));
-    let webhooks =
-        book.head.delivered.iter().map(|(name, done)| (format!("webhook/{name}"), *done));
-    let own = [("outcomes".to_owned(), book.head.recorded), ("lists".to_owned(), book.head.listed)];
-    for (subject, done) in webhooks.chain(own) {
-        let next = book.ascending((Index::Stream, ""), done.cast_signed() + 1).next();
-        if next.is_some_and(|(at_ms, ..)| now.0 - at_ms > HOUR_MS / 12) {
-            alerts.push(Alert::new(
-                "resolutions_waiting",
-                subject,
-                AlertSeverity::Warning,
-                "resolutions have waited for over five minutes",
-            ));
-        }
-    }
-    alerts
 }

@@ -9,6 +9,7 @@ use verdict_consensus::Log;
 use verdict_journal::DecisionId;
 use verdict_supervision::clock;
 
+use super::requests::IDS_MAX;
 use super::{compute, intake, queue_of};
 use crate::case_book::{Book, Index};
 use crate::leader_calls::{Answer, Asked, reply};
@@ -99,6 +100,8 @@ impl Asked<'_> {
         let queue = self.queue(&book)?;
         let [open, resolved] =
             [Index::Due, Index::Resolved].map(|it| self.lanes(&book, it, &queue.queue));
+        let own = book.skipped().filter(|it| it.queue == queue.queue && self.may_read(&it.flow));
+        let skipped = own.take(IDS_MAX).map(|it| it.id.to_string()).collect();
         let reading = compute(move || {
             // A sequence is the time of its resolution.
             let (since, until) = (since.map_or(0, |it| it.0), until.map_or(i64::MAX, |it| it.0));
@@ -116,6 +119,6 @@ impl Asked<'_> {
         let intake::Found { decisions, silent } =
             intake::look_up(self.cluster, self.runtime, ids, None).await;
         let reported = decisions.iter().filter_map(|it| Some((it.id, it.is_reported_positive?)));
-        reply(&QueueReport { backlog, silent, ..count_work(&cases, &reported.collect()) })
+        reply(&QueueReport { backlog, silent, skipped, ..count_work(&cases, &reported.collect()) })
     }
 }

@@ -12,12 +12,13 @@ use verdict_consensus::{ContentHash, Log};
 use verdict_journal::DecisionId;
 use verdict_supervision::clock;
 
-use super::{compute, intake, queue_of};
+use super::{compute, intake, queue_of, upkeep};
+use crate::case_book::aside::Aside;
 use crate::case_book::work::{Reviewer, order_of};
 use crate::case_book::{Book, Index};
 use crate::leader_calls::{Answer, Asked, reply};
 
-const IDS_MAX: usize = 1_000;
+pub(super) const IDS_MAX: usize = 1_000;
 const SIMILAR_MAX: usize = 10;
 /// The most resolutions that one page of the stream looks at.
 const SCANNED_MAX: usize = 2_000;
@@ -36,7 +37,7 @@ fn shown(mut case: Case) -> Case {
 }
 
 impl Asked<'_> {
-    fn may_read(&self, flow: &str) -> bool {
+    pub(super) fn may_read(&self, flow: &str) -> bool {
         self.caller.require_flow(flow).is_ok()
     }
 
@@ -173,10 +174,19 @@ impl Asked<'_> {
             found.iter().map(|it| DecisionId(it.id).to_string()).collect();
         let opening = self.cluster.change_book(|book| {
             intake::check_room(book)?;
+            upkeep::drop_erased(self.runtime, &mut found);
+            // A skipped decision whose record is gone can get no case.
+            for id in &decision_ids {
+                let lane = book.aside_note(Aside::Decisions, id).unwrap_or_default();
+                if lane.split_once('/').is_some_and(|(_, flow)| self.may_read(flow)) {
+                    book.clear_aside(Aside::Decisions, id);
+                }
+            }
             Ok(book.open(&queue, found, (Some(&self.caller.name), clock::now())))
         });
+        let opened = opening.await?;
         let not_found = decision_ids.into_iter().filter(|id| !known.contains(id)).collect();
-        reply(&api::OpenedCases { not_found, ..opening.await? })
+        reply(&api::OpenedCases { not_found, ..opened })
     }
 
     pub(crate) async fn get_case(&self) -> Answer {

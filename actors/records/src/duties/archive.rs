@@ -10,6 +10,7 @@ use verdict_journal::JournalId;
 use verdict_store::{ArchiveProgress, Archiver, StoreError};
 use verdict_supervision::spawn;
 
+use crate::followers::ARCHIVE;
 use crate::handle::Agent;
 
 /// Time for which an object outlasts its file, for readers and copies that lag behind.
@@ -80,6 +81,7 @@ impl Duty for KeepArchive {
             self.report(agent, None);
             return Ok(Next::Change);
         };
+        agent.cluster.note_behind(ARCHIVE);
         let interval = Duration::from_millis(store.settings().interval_ms);
         let (state, owned) = (agent.runtime.serving(), agent.runtime.journals().owned());
         let region = agent.runtime.regions().region_in(&state).unwrap_or_default().to_owned();
@@ -111,9 +113,13 @@ impl Duty for KeepArchive {
         }
         self.failures = if error.is_some() { self.failures.saturating_add(1) } else { 0 };
         self.report(agent, error.as_ref());
+        let has_more = self.journals.values().any(|it| it.progress.has_more);
+        if error.is_none() && !has_more {
+            agent.cluster.note_current(ARCHIVE);
+        }
         Ok(Next::After(match self.failures {
             // A backlog gets at most half of one core, beside the decisions.
-            0 if self.journals.values().any(|it| it.progress.has_more) => started.elapsed(),
+            0 if has_more => started.elapsed(),
             failures => interval * (1 << failures.min(4)),
         }))
     }

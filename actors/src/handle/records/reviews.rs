@@ -2,12 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
+use verdict_config::Code;
 use verdict_config::definition::{Outcome, RESOLUTION_OUTCOME};
 use verdict_consensus::ContentHash;
 use verdict_decisions::DecisionRecord;
 use verdict_experiments::event::{TextHash, UnitId};
 use verdict_experiments::label::Label;
-use verdict_journal::{DecisionId, Place};
+use verdict_journal::{Cursor, DecisionId, FollowedItem, Items, Place, Progress};
 use verdict_rules::lists::CodeList;
 
 use crate::core::RuntimeCore;
@@ -15,28 +16,40 @@ use crate::error::RuntimeError;
 use crate::handle::parts::Records;
 use crate::labels::{OutcomeReader, Subject, label_of};
 
-/// The most decisions of a page, and the most pages of an index that are read for one.
+/// The most decisions of a page.
 const FOUND_MAX: usize = 500;
-const INDEX_PAGES_MAX: usize = 32;
 /// The amount of a decision that has none, so that its expected loss is its risk in percent.
 const AMOUNT_DEFAULT: f64 = 100.0;
+
+/// The decisions of a flow that need a person.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Wanted {
+    /// The flow.
+    pub flow: String,
+    /// The outcomes that open a case.
+    pub outcomes: Vec<Outcome>,
+    /// The first revision with the queue.
+    pub revision: u64,
+    /// A time before that revision.
+    pub since_ms: i64,
+}
+
+/// A page of the [`Wanted`] decisions of one journal.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct WantedPage {
+    /// The decisions. Tests and those of erased units are left out.
+    pub found: Vec<Reviewable>,
+    /// The ids of those whose records cannot be read.
+    pub unreadable: Vec<u128>,
+    /// The time before which the journal may have dropped the flow's records.
+    pub expired_before_ms: i64,
+}
 
 /// A question about the decisions of one journal.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Selection {
-    /// The next decisions of a flow that need a person.
-    Following {
-        /// The flow.
-        flow: String,
-        /// The outcomes that open a case.
-        outcomes: Vec<Outcome>,
-        /// The first revision with the queue.
-        revision: u64,
-        /// A time before that revision.
-        since_ms: i64,
-        /// The end of the previous page.
-        from: Option<Place>,
-    },
+    /// The wanted decisions after the end of the previous page, below cluster version 12.
+    Following(Wanted, Option<Place>),
     /// Decisions by their ids.
     Named {
         /// The ids.
@@ -77,55 +90,100 @@ pub struct Selected {
 }
 
 impl Records<'_> {
-    /// Selects decisions. The page is durable, so its end stays valid after a power loss.
+    /// Selects decisions.
     ///
     /// # Errors
     /// An error of the journal.
     pub async fn select(self, selection: Selection) -> Result<Selected, RuntimeError> {
-        let selected = self.handle.blocking("cases", move |core| select(core, &selection)).await?;
-        self.core.recording.journal.sync_all_written().await?;
-        Ok(selected)
+        match selection {
+            Selection::Following(wanted, from) => {
+                let (page, progress) = self.follow_wanted(wanted, from.map(Cursor::at)).await?;
+                for id in page.unreadable {
+                    tracing::warn!(id = %DecisionId(id), "a corrupted record gets no case");
+                }
+                let Progress { next, more, .. } = progress;
+                Ok(Selected { found: page.found, next: next.to_place(), more })
+            }
+            Selection::Named { ids, list_key } => {
+                let read = move |core: &RuntimeCore| read_named(core, &ids, list_key.as_deref());
+                let found = self.handle.blocking("cases", read).await?;
+                self.core.recording.journal.sync_all_written().await?;
+                Ok(Selected { found, ..Selected::default() })
+            }
+        }
+    }
+
+    /// Reads the next wanted decisions. They are durable, so no power loss leaves a case without them.
+    ///
+    /// # Errors
+    /// An error of the journal.
+    pub async fn follow_wanted(
+        self,
+        wanted: Wanted,
+        from: Option<Cursor>,
+    ) -> Result<(WantedPage, Progress), RuntimeError> {
+        let end = self.core.recording.journal.sync_to_end().await?;
+        let read = move |core: &RuntimeCore| read_wanted(core, &wanted, from, end);
+        self.handle.blocking("cases", read).await
     }
 }
 
-fn select(core: &RuntimeCore, selection: &Selection) -> Result<Selected, RuntimeError> {
-    let (journal, mut page) = (&core.recording.journal, Selected::default());
-    match selection {
-        Selection::Following { flow, outcomes, revision, since_ms, from } => {
-            let end = journal.places().end;
-            page.next = from.unwrap_or_else(|| journal.place_before(*since_ms));
-            let needs_person = |number: u8| {
-                Outcome::ALL.get(usize::from(number)).is_some_and(|it| outcomes.contains(it))
-            };
-            for _ in 0..INDEX_PAGES_MAX {
-                if page.next >= end || page.found.len() >= FOUND_MAX {
-                    break;
-                }
-                let rows = journal.decisions_in(flow, &(page.next..end))?;
-                page.next = rows.next;
-                for (place, row) in rows.rows.iter().filter(|(_, row)| needs_person(row.outcome)) {
-                    if page.found.len() >= FOUND_MAX {
-                        page.next = *place;
-                        break;
-                    }
-                    let found = read(core, DecisionId(row.id))?;
-                    let found = found.filter(|(record, _)| record.open.revision >= *revision);
-                    page.found.extend(found.map(|(_, reviewable)| reviewable));
-                }
-            }
-            page.more = page.next < end;
+/// Returns whether no retry would read a record, so that it must not hold up the others.
+fn is_unreadable(error: &RuntimeError) -> bool {
+    !error.is_retryable() && error.code() != Code::StorageFailed
+}
+
+fn read_wanted(
+    core: &RuntimeCore,
+    wanted: &Wanted,
+    from: Option<Cursor>,
+    end: Place,
+) -> Result<(WantedPage, Progress), RuntimeError> {
+    let journal = &core.recording.journal;
+    let expired_before_ms = journal.expired_before(&wanted.flow);
+    let mut page = WantedPage { expired_before_ms, ..WantedPage::default() };
+    let mut take = |item: FollowedItem| -> Result<bool, RuntimeError> {
+        let outcome = Outcome::ALL.get(usize::from(item.outcome));
+        if !outcome.is_some_and(|it| wanted.outcomes.contains(it)) {
+            return Ok(true);
         }
-        Selection::Named { ids, list_key } => {
-            for id in ids {
-                let Some((record, mut found)) = read(core, DecisionId(*id))? else { continue };
-                let entry = list_key.as_ref().zip(record.unit());
-                found.list_entry = entry.map(|(key, unit)| CodeList::hashed_entry(key, unit));
-                found.is_reported_positive = read_reported_label(core, DecisionId(*id), &record)?;
+        if page.found.len() + page.unreadable.len() >= FOUND_MAX {
+            return Ok(false);
+        }
+        match read(core, DecisionId(item.id)) {
+            Ok(Some((record, found))) if record.open.revision >= wanted.revision => {
                 page.found.push(found);
             }
+            Ok(_) => {}
+            Err(error) if is_unreadable(&error) => page.unreadable.push(item.id),
+            Err(error) => return Err(error),
         }
+        Ok(true)
+    };
+    let from = from.unwrap_or_else(|| Cursor::at(journal.place_before(wanted.since_ms)));
+    let flows = [wanted.flow.as_str()];
+    let progress = journal.follow(Items::Records(&flows), (from, end), &mut take)?;
+    Ok((page, progress))
+}
+
+fn read_named(
+    core: &RuntimeCore,
+    ids: &[u128],
+    list_key: Option<&str>,
+) -> Result<Vec<Reviewable>, RuntimeError> {
+    let mut all = Vec::new();
+    for id in ids.iter().copied().map(DecisionId) {
+        let (record, mut found) = match read(core, id) {
+            Ok(Some(read)) => read,
+            Err(error) if !is_unreadable(&error) => return Err(error),
+            Ok(None) | Err(_) => continue,
+        };
+        let entry = list_key.zip(record.unit());
+        found.list_entry = entry.map(|(key, unit)| CodeList::hashed_entry(key, unit));
+        found.is_reported_positive = read_reported_label(core, id, &record)?;
+        all.push(found);
     }
-    Ok(page)
+    Ok(all)
 }
 
 fn unit_of(core: &RuntimeCore, record: &DecisionRecord) -> Option<UnitId> {
@@ -136,15 +194,9 @@ fn read(
     core: &RuntimeCore,
     id: DecisionId,
 ) -> Result<Option<(DecisionRecord, Reviewable)>, RuntimeError> {
-    use verdict_config::Code::{DecisionNotFound, StateDamaged};
     let (stored, record) = match core.recording.read(&id.to_string()) {
-        Ok(found) => found,
-        // No retry would repair the record, and an error would hold up all later cases.
-        Err(error) if matches!(error.code(), DecisionNotFound | StateDamaged) => {
-            tracing::debug!(%id, %error, "a decision gets no case");
-            return Ok(None);
-        }
-        Err(error) => return Err(error),
+        Err(error) if error.code() == Code::DecisionNotFound => return Ok(None),
+        found => found?,
     };
     let unit = unit_of(core, &record);
     let is_erased = unit.is_some_and(|unit| core.recording.journal.is_erased(unit, stored.at));

@@ -2,7 +2,8 @@
 
 use clap::Args;
 use verdict_api::{
-    BacktestRequest, OPEN_CASES, OpenCases, OpenedCases, QueueParameters, SearchParameters,
+    BacktestRequest, GET_QUEUE, OPEN_CASES, OpenCases, OpenedCases, QueueParameters,
+    ReportParameters, SearchParameters,
 };
 
 use super::QueueName;
@@ -16,7 +17,8 @@ pub(super) const HELP: &str = "It ends with status 3 if decisions are missing.
 
 Examples:
   verdict cases open payments --flow payment --field device_id=dev-4
-  verdict cases open payments --flow payment --recall 42";
+  verdict cases open payments --flow payment --recall 42
+  verdict cases open payments --skipped";
 
 const IDS_MAX: usize = 1_000;
 
@@ -30,6 +32,9 @@ pub(super) struct OpenArgs {
     /// In place of a search: the decisions of --flow that this revision altered.
     #[arg(long, value_name = "REVISION", requires = "flow")]
     recall: Option<u64>,
+    /// In place of a search: all decisions that the alert cases_skipped counts.
+    #[arg(long, conflicts_with_all = ["recall", "limit"])]
+    skipped: bool,
     /// Open nothing if more decisions match.
     #[arg(long, value_name = "COUNT", default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     limit: u64,
@@ -70,30 +75,81 @@ fn find(
     Ok((ids, true))
 }
 
-pub(super) fn run(arguments: &OpenArgs, client: &mut HttpClient, output: &Output) -> CommandResult {
+/// Opens cases for some decisions, and adds the result to `all`.
+fn open(
+    queue: &str,
+    decision_ids: Vec<String>,
+    all: &mut OpenedCases,
+    client: &mut HttpClient,
+) -> Result<(), Failure> {
+    let call = OPEN_CASES.call(&QueueParameters { key: queue.to_owned() });
+    let opened = call_route(client, call.body(&OpenCases { decision_ids }))?.read()?;
+    all.cases.extend(opened.cases);
+    all.known.extend(opened.known);
+    all.not_found.extend(opened.not_found);
+    Ok(())
+}
+
+/// Opens the cases of a queue's skipped decisions. Returns the number of these.
+fn open_skipped(
+    arguments: &OpenArgs,
+    all: &mut OpenedCases,
+    client: &mut HttpClient,
+) -> Result<usize, Failure> {
+    if arguments.filters != FilterArgs::default() {
+        return Err(Failure::new("--skipped takes no filter"));
+    }
+    let (queue, mut count, mut previous) = (&arguments.name.queue, 0, Vec::<String>::new());
+    // A period without resolutions spares the node their report.
+    let since = Some(verdict_supervision::clock::now());
+    let parameters = ReportParameters { key: queue.clone(), since, until: None };
+    loop {
+        let skipped = call_route(client, GET_QUEUE.call(&parameters))?.read()?.skipped;
+        if skipped.is_empty() {
+            return Ok(count);
+        } else if skipped == previous {
+            return Err(Failure::new("the decisions stay set aside: see the log of the leader"));
+        }
+        count += skipped.len();
+        open(queue, skipped.clone(), all, client)?;
+        previous = skipped;
+    }
+}
+
+/// Opens the cases of a search or a recall. Returns the number of decisions, and whether that is all.
+fn open_found(
+    arguments: &OpenArgs,
+    all: &mut OpenedCases,
+    client: &mut HttpClient,
+    output: &Output,
+) -> Result<(usize, bool), Failure> {
     let ((ids, is_whole), limit) = (find(arguments, client, output)?, arguments.limit);
     if ids.len() as u64 > limit {
         return Err(Failure::new(format!(
             "more than {limit} decisions match: narrow the search, or raise --limit"
         )));
     }
-    let (mut all, bar) = (OpenedCases::default(), output.progress(ids.len() as u64, "opening"));
+    let bar = output.progress(ids.len() as u64, "opening");
     for part in ids.chunks(IDS_MAX) {
-        let call = OPEN_CASES.call(&QueueParameters { key: arguments.name.queue.clone() });
-        let opened =
-            call_route(client, call.body(&OpenCases { decision_ids: part.to_vec() }))?.read()?;
-        all.cases.extend(opened.cases);
-        all.known.extend(opened.known);
-        all.not_found.extend(opened.not_found);
+        open(&arguments.name.queue, part.to_vec(), all, client)?;
         bar.inc(part.len() as u64);
     }
     bar.finish_and_clear();
+    Ok((ids.len(), is_whole))
+}
+
+pub(super) fn run(arguments: &OpenArgs, client: &mut HttpClient, output: &Output) -> CommandResult {
+    let mut all = OpenedCases::default();
+    let (count, is_whole) = match arguments.skipped {
+        true => (open_skipped(arguments, &mut all, client)?, true),
+        false => open_found(arguments, &mut all, client, output)?,
+    };
     all.cases.sort_unstable();
     all.cases.dedup();
     if output.is_json() {
         output.json(&all);
     }
-    let counts = [ids.len(), all.cases.len(), all.known.len(), all.not_found.len()];
+    let counts = [count, all.cases.len(), all.known.len(), all.not_found.len()];
     let head = ["decisions", "cases opened or joined", "in a case already", "erased or absent"];
     output.table(&head, vec![counts.map(|count| count.to_string()).into()]);
     Ok(if is_whole && all.not_found.is_empty() { EXIT_OK } else { EXIT_FAULTS })

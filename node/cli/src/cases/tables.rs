@@ -22,7 +22,14 @@ pub(super) fn backlogs(queues: &[Backlog], output: &Output) {
 }
 
 pub(super) fn report(report: QueueReport, output: &Output) {
-    let QueueReport { backlog, resolved, late, waited_ms, handled_ms, reviewers, silent } = report;
+    let QueueReport { backlog, resolved, late, waited_ms, handled_ms, reviewers, silent, skipped } =
+        report;
+    if !skipped.is_empty() {
+        let queue = &backlog.definition.queue;
+        output.warn(format!(
+            "decisions lack their cases: run `verdict cases open {queue} --skipped`"
+        ));
+    }
     backlogs(&[backlog], output);
     output.print(format!("\nResolved: {resolved}. Of these, late: {late}."));
     for (what, times) in

@@ -40,6 +40,33 @@ fn review(
 }
 
 #[test]
+fn a_skipped_decision_stays_aside_until_it_has_a_case() {
+    let [known, skipped, dropped] = [9, 8, 5].map(|at| DecisionId::new(TimestampMs(at), 1, 0));
+    let mut book = book_of(vec![decision(known.0, "a", 1)]);
+    book.head.dropped = 5;
+    for id in [known, skipped, dropped] {
+        book.skip(id, "desk", "payment");
+    }
+    book.set_aside(Aside::Lists, "1", "VD0000");
+    assert_eq!(book.skipped().map(|it| it.id).collect::<Vec<_>>(), [skipped]);
+    book.open(&queue(), vec![decision(skipped.0, "b", 1)], (None, TimestampMs(0)));
+    book.remove(1);
+    assert_eq!((book.skipped().count(), book.aside(Aside::Lists).count()), (0, 0));
+}
+
+#[test]
+fn only_the_intake_of_an_older_program_is_recounted() {
+    let older = r#"{"revision":4,"since_ms":7,"places":{"65537":8589934616}}"#;
+    let mut intake: crate::case_book::Intake = serde_json::from_str(older).unwrap();
+    intake.take_over(TimestampMs(9));
+    assert_eq!(intake.cursors[&65_537].to_place(), intake.places[&65_537]);
+    let recount = intake.recount.take().unwrap();
+    assert_eq!((recount.until_ms, &recount.ends), (9, &intake.places));
+    intake.take_over(TimestampMs(10));
+    assert_eq!(intake.recount, None);
+}
+
+#[test]
 fn decisions_of_a_unit_join_its_case_once_and_raise_its_rank() {
     let mut book = book_of(vec![decision(1, "a", 30), decision(2, "b", 50), decision(3, "a", 30)]);
     let again = book.open(&queue(), vec![decision(3, "a", 30)], (None, TimestampMs(0)));

@@ -5,7 +5,10 @@ use serde_json::Value as Json;
 use verdict_config::TimestampMs;
 use verdict_config::definition::NOTE_OUTCOME;
 use verdict_decisions::decision::REDACTED;
-use verdict_journal::{DecisionId, Hit, Place, Rank, SearchQuery, StoredOutcome};
+use verdict_journal::{
+    Cursor, DecisionId, FollowedItem, Hit, Items, JournalError, Place, Progress, Rank, SearchQuery,
+    StoredOutcome,
+};
 
 use super::{LeftOut, PAGE_BYTES, Reader, Writer, restrict};
 use crate::core::RuntimeCore;
@@ -31,64 +34,59 @@ pub struct Followed {
     pub next: Place,
     /// Whether the journal goes on.
     pub more: bool,
-    /// Whether retention has dropped records after the start.
+    /// Whether items after the start are gone.
     pub has_gap: bool,
     /// The flows that the reader does not get.
     pub left_out: LeftOut,
 }
 
 impl Records<'_> {
-    /// Reads a page from a place on. It is durable, so its end stays valid after a power loss.
+    /// Reads a page from a cursor on, and returns it with the next cursor. Its items are durable.
     ///
     /// # Errors
     /// An error of the journal.
     pub async fn follow(
         self,
-        (kind, from): (StreamKind, Place),
+        (kind, from): (StreamKind, Cursor),
         mut query: SearchQuery,
         reader: Reader,
-    ) -> Result<Followed, RuntimeError> {
+    ) -> Result<(Followed, Cursor), RuntimeError> {
         let _admitted = self.handle.admit()?;
+        let end = self.core.recording.journal.sync_to_end().await?;
         let read = move |core: &RuntimeCore| {
             let left_out = restrict(core, &mut query, &reader);
-            let kept = core.recording.journal.places();
-            // A copy may end before the cursor. What its heir appends must not be skipped.
-            let range = from.min(kept.end)..kept.end;
-            let (items, next) = match kind {
-                StreamKind::Decisions => read_decisions(core, &query, &reader, range)?,
-                StreamKind::Outcomes => read_outcomes(core, &query, &reader, range)?,
+            let (items, Progress { next, more, has_gap }) = match kind {
+                StreamKind::Decisions => read_decisions(core, &query, &reader, (from, end))?,
+                StreamKind::Outcomes => read_outcomes(core, &query, &reader, (from, end))?,
             };
-            let has_gap = from != Place::default() && from < kept.start;
-            Ok(Followed { items, next, more: next < kept.end, has_gap, left_out })
+            Ok((Followed { items, next: next.to_place(), more, has_gap, left_out }, next))
         };
-        let page = self.handle.blocking("stream", read).await?;
-        self.core.recording.journal.sync_all_written().await?;
-        Ok(page)
+        self.handle.blocking("stream", read).await
     }
 }
 
-type Page = Result<(Vec<String>, Place), RuntimeError>;
+type Page = Result<(Vec<String>, Progress), RuntimeError>;
 
 fn read_decisions(
     core: &RuntimeCore,
     query: &SearchQuery,
     reader: &Reader,
-    range: std::ops::Range<Place>,
+    range: (Cursor, Place),
 ) -> Page {
     let (journal, policy) = (&core.recording.journal, core.recording.journal.policy());
     let flows = policy.flows.keys().map(String::as_str).filter(|flow| query.has_flow(flow));
-    let page = journal.records_in(&flows.collect::<Vec<_>>(), &range)?;
+    let flows: Vec<&str> = flows.collect();
     let (mut writer, mut items, mut bytes) =
-        (Writer::new(core, reader.sees_sensitive), Vec::new(), 0);
-    for (place, row) in page.rows {
+        (Writer::new(core, reader.sees_sensitive), Vec::<String>::new(), 0);
+    let mut take = |item: FollowedItem| -> Result<bool, RuntimeError> {
         if items.len() >= query.limit || bytes > PAGE_BYTES {
-            return Ok((items, place));
+            return Ok(false);
         }
-        let id = DecisionId(row.id);
+        let id = DecisionId(item.id);
         let (json, _) = writer.record_or_error(&Hit {
-            rank: Rank { at_ms: row.at_ms, node: id.node(), place },
+            rank: Rank { at_ms: item.at_ms, node: id.node(), place: item.place },
             id,
-            at: TimestampMs(row.at_ms),
+            at: TimestampMs(item.at_ms),
             // The writer takes the rest from the record.
             flow: String::new(),
             outcome: verdict_config::definition::Outcome::Review,
@@ -97,21 +95,36 @@ fn read_decisions(
         });
         bytes += json.len();
         items.push(json);
-    }
-    Ok((items, page.next))
+        Ok(true)
+    };
+    let progress = journal.follow(Items::Records(&flows), range, &mut take)?;
+    Ok((items, progress))
 }
 
 fn read_outcomes(
     core: &RuntimeCore,
     query: &SearchQuery,
     reader: &Reader,
-    range: std::ops::Range<Place>,
+    range: (Cursor, Place),
 ) -> Page {
     let journal = &core.recording.journal;
-    let (page, mut items) = (journal.reported_in(&range, query.limit)?, Vec::new());
+    let (mut stored, mut has_unreadable) = (Vec::<StoredOutcome>::new(), false);
+    let mut take = |item: FollowedItem| -> Result<bool, RuntimeError> {
+        if stored.len() >= query.limit {
+            return Ok(false);
+        }
+        match journal.reported_at(item.place) {
+            Err(JournalError::Corrupted { .. }) => has_unreadable = true,
+            outcome => stored.extend(outcome?),
+        }
+        Ok(true)
+    };
+    let mut progress = journal.follow(Items::Outcomes, range, &mut take)?;
+    progress.has_gap |= has_unreadable;
+    let mut items = Vec::new();
     let has_all = query.flow.is_none() && reader.flows.is_none();
     let is_near = reader.region.as_ref().is_none_or(|it| journal.policy().allows_region(it));
-    for (_, StoredOutcome { body, received_at, sender, .. }) in page.rows {
+    for StoredOutcome { body, received_at, sender, .. } in stored {
         let mut outcome: Json = serde_json::from_slice(&body).map_err(RuntimeError::internal)?;
         let id = outcome["decision_id"].as_str().and_then(|id| id.parse().ok());
         let record = id.and_then(|id| journal.get(id).ok()?);
@@ -129,5 +142,5 @@ fn read_outcomes(
         outcome["received_at"] = received_at.to_string().into();
         items.push(outcome.to_string());
     }
-    Ok((items, page.next))
+    Ok((items, progress))
 }

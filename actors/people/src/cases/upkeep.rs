@@ -1,0 +1,304 @@
+//! The leader's upkeep of the book: erased, expired and old cases, and the alerts.
+//!
+//! It is a duty of its own, so that a journal which does not respond delays none of these.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use tokio::time::Instant;
+use verdict_actors::Handle;
+use verdict_actors::reviews::Reviewable;
+use verdict_alerts::{Alert, AlertSeverity};
+use verdict_cluster::ClusterError;
+use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
+use verdict_config::TimestampMs;
+use verdict_config::time::HOUR_MS;
+use verdict_experiments::event::UnitId;
+use verdict_journal::{DecisionId, Journal};
+use verdict_supervision::clock;
+
+use super::compute;
+use super::intake::{OPEN_BYTES_MAX, check_room, look_up};
+use crate::People;
+use crate::case_book::aside::Aside;
+use crate::case_book::{Book, Index};
+use crate::handle::{Agent, Leader};
+
+/// The bytes from which the oldest resolved cases are dropped.
+const KEPT_BYTES_MAX: usize = OPEN_BYTES_MAX / 4 * 3;
+/// The most cases that one write drops or erases.
+const REMOVED_MAX: usize = 2_000;
+/// The most cases whose records one run looks up.
+const EXPIRING_MAX: usize = 500;
+/// The least time between two searches for expired cases, and the timeout of their lookup.
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(5);
+/// The pause after a search in multiples of its time, because it reads every open case.
+const EXPIRY_PAUSE_FACTOR: u32 = 100;
+const ALERT_INTERVAL: Duration = Duration::from_secs(5);
+const ALERT_SCOPE: &str = "cases";
+/// The most cases that the text of an alert names.
+const NAMED_MAX: usize = 10;
+
+/// The duty that removes erased, expired and old cases, and raises the alerts of queues.
+pub(crate) struct TidyCases {
+    runtime: Handle,
+    /// The term, the number of erasures and the number of journals that the book has followed.
+    erased: Option<(u64, u64, usize)>,
+    alert_at: Instant,
+    expire_at: Instant,
+    /// The old cases that still had a record in this pass, as under a hold.
+    kept: usize,
+}
+
+impl LeaderDuty for TidyCases {
+    type Feature = People;
+    const NAME: &'static str = "case_upkeep";
+    const PERIOD: Duration = Duration::from_millis(500);
+
+    fn new(agent: &Agent) -> Self {
+        let (runtime, now) = (agent.runtime.clone(), Instant::now());
+        Self { runtime, erased: None, alert_at: now, expire_at: now, kept: 0 }
+    }
+
+    async fn run(&mut self, leader: &Leader) -> DutyResult {
+        let cluster = &leader.cluster;
+        let bytes = cluster.log().checkpoints().cases().1;
+        if bytes == 0 {
+            return Ok(Next::Change);
+        }
+        self.erase(leader).await?;
+        if bytes > KEPT_BYTES_MAX {
+            cluster.change_book(drop_oldest).await?;
+        }
+        if self.alert_at <= Instant::now() {
+            set_alerts(cluster).await?;
+            self.alert_at = Instant::now() + ALERT_INTERVAL;
+        }
+        if self.expire_at <= Instant::now() {
+            self.expire(cluster).await?;
+        }
+        Ok(Next::Period)
+    }
+}
+
+/// Returns whether an erasure covers a unit at a time. After a restore, only the inherited journals
+/// have the erasures.
+fn is_erased(journals: &[Journal], unit_hash: &str, at: TimestampMs) -> bool {
+    let unit = hex::decode(unit_hash).ok().and_then(|bytes| bytes.try_into().ok()).map(UnitId);
+    unit.is_some_and(|unit| journals.iter().any(|journal| journal.is_erased(unit, at)))
+}
+
+/// Removes the decisions of erased units, which a node that has yet to erase them may have sent.
+pub(super) fn drop_erased(runtime: &Handle, decisions: &mut Vec<Reviewable>) {
+    let journals = runtime.journals().owned();
+    decisions.retain(|decision| {
+        let at = DecisionId(decision.id).at();
+        !decision.unit_hash.as_ref().is_some_and(|unit| is_erased(&journals, unit, at))
+    });
+}
+
+/// An unresolved case or a skipped decision, whose records may have expired.
+struct Expiring {
+    case: Option<u64>,
+    decisions: Vec<DecisionId>,
+}
+
+impl TidyCases {
+    /// Removes the cases of erased units, after each erasure and at the start of a term.
+    async fn erase(&mut self, leader: &Leader) -> Result<(), ClusterError> {
+        let cluster = &leader.cluster;
+        let erasures = cluster.records.erasures_performed();
+        let journals = self.runtime.journals().owned();
+        let state = Some((leader.term, erasures, journals.len()));
+        if self.erased == state {
+            return Ok(());
+        }
+        // A change that began before the erasure may still add a case of the unit.
+        drop(cluster.cases.writing.lock().await);
+        let (book, read) = (cluster.book().await?, journals.clone());
+        let finding = compute(move || {
+            let units = book.all(Index::Unit);
+            let erased = units.filter(|key| is_erased(&read, &key.1, TimestampMs(key.2)));
+            erased.take(REMOVED_MAX).cloned().collect::<Vec<_>>()
+        });
+        let erased = finding.await?;
+        let erasing = cluster.change_book(|book| {
+            for (_, unit, _, id) in &erased {
+                book.erase(*id, |at| is_erased(&journals, unit, at));
+            }
+            Ok(())
+        });
+        erasing.await?;
+        self.erased = state.filter(|_| erased.len() < REMOVED_MAX);
+        Ok(())
+    }
+
+    /// Removes the unresolved cases and skipped decisions whose records retention has dropped.
+    async fn expire(&mut self, cluster: &People) -> Result<(), ClusterError> {
+        let (book, journal) = (cluster.book().await?, self.runtime.journals().current());
+        let (reported, kept) = (cluster.cases.expired_before.lock().clone(), self.kept);
+        let finding = compute(move || {
+            let started = Instant::now();
+            (find_expiring(&book, &journal, &reported, kept), started.elapsed())
+        });
+        let (mut expiring, spent) = finding.await?;
+        let is_last = expiring.len() < EXPIRING_MAX;
+        self.expire_at = Instant::now() + EXPIRY_INTERVAL.max(spent * EXPIRY_PAUSE_FACTOR);
+        self.kept = 0;
+        if expiring.is_empty() {
+            return Ok(());
+        }
+        let ids = expiring.iter().flat_map(|it| &it.decisions).copied().collect();
+        let looking = look_up(cluster, &self.runtime, ids, None);
+        let Ok(found) = tokio::time::timeout(EXPIRY_INTERVAL, looking).await else { return Ok(()) };
+        let present: BTreeSet<u128> = found.complete()?.iter().map(|it| it.id).collect();
+        let count = expiring.len();
+        expiring.retain(|it| it.decisions.iter().all(|id| !present.contains(&id.0)));
+        let removed = cluster.change_book(|book| Ok(remove_expired(book, &expiring))).await?;
+        if removed > 0 {
+            metrics::counter!("verdict_cases_expired_total").increment(removed);
+            tracing::warn!(
+                removed,
+                "cases end without a resolution, because their records expired"
+            );
+        }
+        if !is_last {
+            (self.kept, self.expire_at) = (kept + count - expiring.len(), Instant::now());
+        }
+        Ok(())
+    }
+}
+
+/// Returns what is old enough to have lost its records. A newer case without records stays, because
+/// a recovery may bring them back.
+fn find_expiring(
+    book: &Book,
+    journal: &Journal,
+    reported: &BTreeMap<String, i64>,
+    kept: usize,
+) -> Vec<Expiring> {
+    let mut bounds: BTreeMap<String, i64> = BTreeMap::new();
+    let cases = book.all(Index::Due).filter_map(|key| book.case(key.3)).map(|case| {
+        let decisions = case.decisions.iter().flat_map(|id| id.parse()).collect();
+        (case.flow, Expiring { case: Some(case.id), decisions })
+    });
+    let skipped =
+        book.skipped().map(|it| (it.flow, Expiring { case: None, decisions: vec![it.id] }));
+    let old = cases.chain(skipped).filter_map(|(flow, expiring)| {
+        let bound = *bounds.entry(flow).or_insert_with_key(|flow| {
+            journal.expired_before(flow).max(reported.get(flow).copied().unwrap_or(i64::MIN))
+        });
+        expiring.decisions.iter().all(|id| id.at().0 < bound).then_some(expiring)
+    });
+    old.skip(kept).take(EXPIRING_MAX).collect()
+}
+
+/// Returns the number of removed cases. One that is resolved or has grown meanwhile stays.
+fn remove_expired(book: &mut Book, expired: &[Expiring]) -> u64 {
+    let mut removed = 0;
+    for Expiring { case, decisions } in expired {
+        decisions.iter().for_each(|id| book.clear_aside(Aside::Decisions, &id.to_string()));
+        let Some(case) = case.and_then(|id| book.case(id)) else { continue };
+        if case.sequence.is_none() && case.decisions.len() == decisions.len() {
+            book.remove(case.id);
+            removed += 1;
+        }
+    }
+    removed
+}
+
+async fn set_alerts(cluster: &People) -> Result<(), ClusterError> {
+    let book = cluster.book().await?;
+    let mut alerts = compute(move || find_alerts(&book)).await?;
+    // An alert keeps its first text. So one whose numbers have changed ends, and then fires again.
+    let firing = cluster.firing_alerts(ALERT_SCOPE);
+    alerts
+        .retain(|alert| firing.iter().all(|it| !it.is_same(alert) || it.summary == alert.summary));
+    cluster.set_alerts(ALERT_SCOPE, alerts).await
+}
+
+fn aside_alerts(book: &Book) -> Vec<Alert> {
+    let (mut alerts, mut counts) = (Vec::new(), BTreeMap::<String, u64>::new());
+    let intake = book.intake();
+    for skipped in book.skipped() {
+        let recount = intake.get(&skipped.flow).and_then(|it| it.recount.as_ref());
+        if recount.is_none_or(|recount| recount.is_current) {
+            *counts.entry(skipped.queue).or_default() += 1;
+        }
+    }
+    for (queue, count) in counts {
+        let summary = format!(
+            "{count} decision(s) have no case, because an older program skipped them or their \
+             records were corrupted: run `verdict cases open {queue} --skipped`"
+        );
+        let subject = format!("queue/{queue}");
+        alerts.push(Alert::new("cases_skipped", subject, AlertSeverity::Warning, summary));
+    }
+    for kind in [Aside::Outcomes, Aside::Lists] {
+        let refused = book.aside(kind).take(NAMED_MAX);
+        let named: Vec<String> = refused.map(|(id, code)| format!("case {id} ({code})")).collect();
+        if named.is_empty() {
+            continue;
+        }
+        let summary = format!(
+            "resolutions are set aside, because their {} refuse them: {}. The leader's log has the \
+             cause, such as a test that the entry would fail. Mend it, and the leader tries again",
+            kind.name(),
+            named.join(", ")
+        );
+        alerts.push(Alert::new(
+            "resolutions_refused",
+            kind.name(),
+            AlertSeverity::Warning,
+            summary,
+        ));
+    }
+    alerts
+}
+
+/// Drops the oldest resolved cases that have reached their outcomes, lists and webhooks.
+fn drop_oldest(book: &mut Book) -> Result<(), ClusterError> {
+    let cursors = book.head.delivered.values().chain([&book.head.recorded, &book.head.listed]);
+    let done = cursors.min().copied().unwrap_or_default().cast_signed();
+    let oldest = book.ascending((Index::Stream, ""), 0).take(REMOVED_MAX);
+    let oldest: Vec<_> = oldest.filter(|it| it.0 <= done).map(|it| (it.0, it.1)).collect();
+    for (sequence, id) in oldest {
+        book.remove(id);
+        book.head.dropped = sequence.cast_unsigned();
+    }
+    Ok(())
+}
+
+fn find_alerts(book: &Book) -> Vec<Alert> {
+    let (now, mut alerts) = (clock::now(), aside_alerts(book));
+    if let Err(full) = check_room(book) {
+        alerts.push(Alert::new("cases_full", "cases", AlertSeverity::Critical, full.detail));
+    }
+    let is_overdue =
+        |lane| book.ascending((Index::Due, lane), i64::MIN).next().is_some_and(|it| it.0 <= now.0);
+    let overdue: BTreeSet<&str> =
+        book.lanes(Index::Due).into_iter().filter(|it| is_overdue(it.2)).map(|it| it.0).collect();
+    alerts.extend(overdue.iter().map(|it| {
+        Alert::new(
+            "cases_overdue",
+            format!("queue/{it}"),
+            AlertSeverity::Warning,
+            "cases are overdue",
+        )
+    }));
+    let webhooks =
+        book.head.delivered.iter().map(|(name, done)| (format!("webhook/{name}"), *done));
+    let own = [("outcomes".to_owned(), book.head.recorded), ("lists".to_owned(), book.head.listed)];
+    for (subject, done) in webhooks.chain(own) {
+        let next = book.ascending((Index::Stream, ""), done.cast_signed() + 1).next();
+        if next.is_some_and(|(at_ms, ..)| now.0 - at_ms > HOUR_MS / 12) {
+            alerts.push(Alert::new(
+                "resolutions_waiting",
+                subject,
+                AlertSeverity::Warning,
+                "resolutions have waited for over five minutes",
+            ));
+        }
+    }
+    alerts
+}
