@@ -101,6 +101,25 @@ tests:
     alert_rule_test:
       - { alertname: VerdictStorageFailed, eval_time: 1h, exp_alerts: [] }
 
+  - name: NodeUnfit fires
+    interval: 1m
+    input_series:
+      - { series: 'verdict_node_unfit{job="verdict",instance="a",cause="retired"}', values: 0x58 2 2 }
+    alert_rule_test:
+      - alertname: VerdictNodeUnfit
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: { severity: critical, job: verdict, instance: a, cause: retired }
+            exp_annotations:
+              summary: The node cannot be trusted with decisions. Its /readyz has the cause.
+              runbook: docs/runbook.md#verdictnodeunfit
+  - name: NodeUnfit does not fire
+    interval: 1m
+    input_series:
+      - { series: 'verdict_node_unfit{job="verdict",instance="a",cause="retiring"}', values: 0x58 2 0 }
+    alert_rule_test:
+      - { alertname: VerdictNodeUnfit, eval_time: 1h, exp_alerts: [] }
+
   - name: CopyBehind fires
     interval: 1m
     input_series:

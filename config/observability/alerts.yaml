@@ -30,6 +30,13 @@ groups:
         annotations:
           summary: A write to the disk failed. Repair the disk and restart the node.
           runbook: docs/runbook.md#verdictstoragefailed
+      - alert: VerdictNodeUnfit
+        expr: verdict_node_unfit > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The node cannot be trusted with decisions. Its /readyz has the cause.
+          runbook: docs/runbook.md#verdictnodeunfit
       - alert: VerdictDiskLow
         expr: verdict_disk_free_bytes / verdict_disk_size_bytes < 0.1
         for: 5m

@@ -135,6 +135,8 @@ pub(crate) struct SyncMetrics {
     pub syncs: u64,
     pub sync_us_last: u64,
     pub sync_us_max: u64,
+    /// Whether the thread waits for the disk.
+    pub is_waiting: bool,
 }
 
 /// The engine with its sync thread.
@@ -245,6 +247,7 @@ struct Syncer {
 impl Syncer {
     fn run(mut self, receiver: &Receiver<Barrier>) {
         loop {
+            self.metrics.lock().is_waiting = false;
             let first = match self.dirty_since {
                 None => receiver.recv().map_err(|_| RecvTimeoutError::Disconnected),
                 Some(since) => {
@@ -252,6 +255,7 @@ impl Syncer {
                     receiver.recv_timeout(left.min(MARK_IDLE))
                 }
             };
+            self.metrics.lock().is_waiting = true;
             match first {
                 Ok(first) => self.sync_group(first, receiver),
                 Err(RecvTimeoutError::Timeout) => self.write_mark(),

@@ -301,6 +301,7 @@ async fn join_cluster(
         fetch_erasures(&features.records, &runtime).await;
     }
     wait_for_windows(&cluster, &runtime, stop).await;
+    verdict_cluster::fitness::check_at_start(&cluster, &runtime).await;
     Ok(Some(Member { cluster, features, runtime, leave }))
 }
 

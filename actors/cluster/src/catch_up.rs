@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 use verdict_actors::Handle;
-use verdict_consensus::Log;
+use verdict_consensus::{Log, ReadError};
 
 use crate::Cluster;
 
@@ -26,6 +26,8 @@ pub async fn catch_up(cluster: &Cluster, runtime: &Handle, joined: bool, stop: &
                     let revision = catalogue.revision();
                     return runtime.wait_for_revision(revision, limit).await.is_ok();
                 }
+                // A log that has stopped stays so, and the probes must show that at once.
+                Err(ReadError::Closed(_)) => return false,
                 Err(error) => tracing::debug!(%error, "the cluster is not reached yet"),
             }
             tokio::time::sleep(CATCH_UP_RETRY_INTERVAL).await;

@@ -23,6 +23,7 @@ pub(crate) const DUTIES: &[DutyRow<Cluster>] = &[
     always::<trusted_authorities::FollowAuthorities>(),
     always::<certificate_files::ReloadCertificates>(),
     always::<renewal::RenewCertificate>(),
+    always::<crate::fitness::WatchFitness>(),
     always::<addresses::PublishAddresses>(),
     always::<crate::audit::upkeep::ReportAccesses>(),
     always::<crate::audit::upkeep::KeepAudit>(),
@@ -39,5 +40,6 @@ pub(crate) const DUTIES: &[DutyRow<Cluster>] = &[
     leading::<promotions::PromoteLearners>(),
     leading::<dead_members::RemoveDeadMembers>(),
     leading::<preferred_region::PreferRegion>(),
+    leading::<crate::fitness::RaiseAlerts>(),
     leading::<webhooks::DeliverAlerts>(),
 ];

@@ -23,6 +23,7 @@ mod duties;
 pub mod duty;
 mod error;
 mod feature;
+pub mod fitness;
 pub mod holds;
 pub mod journals;
 pub mod keys;

@@ -3,6 +3,7 @@
 use crate::Cluster;
 use crate::audit::AuditRequest;
 use crate::blobs::BlobRequest;
+use crate::fitness::FitnessRequest;
 use crate::journals::JournalRequest;
 use crate::membership::certificate_authority::CertificateRequest;
 use crate::membership::enrolment::OperatorRequest;
@@ -20,6 +21,7 @@ pub(crate) const TOPICS: &[TopicRow<Cluster>] = &[
     row::<CertificateRequest>(),
     row::<OperatorRequest>(),
     row::<ExactRequest>(),
+    row::<FitnessRequest>(),
     row::<ImportRequest>(),
     row::<JournalRequest>(),
     row::<MemberRequest>(),

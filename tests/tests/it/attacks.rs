@@ -398,7 +398,8 @@ fn a_node_whose_clock_is_wrong_does_not_lead_while_others_agree() {
     let ahead = cluster.folder.path().join("clock");
     std::fs::write(&ahead, (2_i64 * 365 * 86_400_000).to_string()).unwrap();
     cluster.spawn_with(leader, &[(CLOCK_FILE, &ahead)]);
-    cluster.wait_ready(leader);
+    let readiness = || cluster.get(leader, "/readyz", 0).map(|it| (it.status, it.body.to_string()));
+    eventually(readiness, |it| matches!(it, Some((503, body)) if body.contains("its clock is")));
     // The node with the wrong clock does not lead, and another one does.
     let after = cluster.set_flag(other, "after", "c");
     let leads = cluster.leader(other);

@@ -316,6 +316,7 @@ fn by_errors(messages: &mut Messages) {
             cause: verdict_actors::Cause::StalledDisk,
             detail: "its disk has finished no sync for 15 s".to_owned(),
             has_left: true,
+            since_ms: 0,
         }),
         RuntimeError::NotReady(vec![(2, "the model risk is being fetched".to_owned())]),
     ];

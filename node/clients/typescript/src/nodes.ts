@@ -5,7 +5,7 @@ import { type Api, parse, stringify } from "./json.js";
 const PAUSE_FIRST_MS = 50;
 export const PAUSE_MAX_MS = 1_000;
 /** Refusals that come before a request has any effect: behind, busy, draining, another region, beyond the rate. */
-const UNPROCESSED = ["VD0809", "VD0804", "VD0811", "VD0825", "VD0826"];
+const UNPROCESSED = ["VD0809", "VD0804", "VD0811", "VD0825", "VD0826", "VD0620", "VD0626"];
 const UNSENT = ["ECONNREFUSED", "ENOTFOUND", "EAI_AGAIN", "EHOSTUNREACH", "ENETUNREACH", "UND_ERR_CONNECT_TIMEOUT"];
 const REVISION_FOREIGN = "VD0615";
 

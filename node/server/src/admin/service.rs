@@ -119,6 +119,7 @@ impl AdminService for NodeAdmin {
     }
 
     fn now(&self) -> TimestampMs {
-        verdict_supervision::clock::now()
+        // An operator who has just corrected the clock must be able to confirm it.
+        verdict_supervision::clock::shown()
     }
 }

@@ -6,6 +6,7 @@ use verdict_api::{
     AlertList, AlertReport, AlertTargetReport, AlertTest, SilenceReport, TestedTarget,
 };
 use verdict_cluster::alerts::silences;
+use verdict_cluster::fitness::alerts_of;
 use verdict_config::TimestampMs;
 use verdict_config::definition::SilenceDefinition;
 use verdict_consensus::Log;
@@ -19,11 +20,21 @@ pub(super) async fn list(State(services): SharedServices, request: Incoming) -> 
     let (state, now) = (cluster.alerts().state(cluster.log()), verdict_supervision::clock::now());
     let mut silences = silences(&cluster.log().catalogue());
     silences.retain(|(_, silence)| now < silence.until);
-    let firing = state.firing.iter().map(|known| {
-        let Alert { name, subject, .. } = &known.alert;
+    let known = state.firing.iter().map(|known| (known.alert.clone(), known.since));
+    let mut firing: Vec<(Alert, TimestampMs)> = known.collect();
+    // A node that is retired, or alone with a stalled disk, gets no alert into the log.
+    for unfit in services.runtime.health().causes() {
+        for alert in alerts_of(cluster.node_id(), std::slice::from_ref(&unfit)) {
+            if !firing.iter().any(|(known, _)| known.is_same(&alert)) {
+                firing.push((alert, TimestampMs(unfit.since_ms)));
+            }
+        }
+    }
+    let firing = firing.iter().map(|(alert, since)| {
+        let Alert { name, subject, .. } = alert;
         let silence = silences.iter().find(|(_, silence)| silence.covers(name, subject, now));
         let silenced_by = silence.map(|(name, _)| name.clone());
-        AlertReport { silenced_by, ..report(&known.alert, known.since) }
+        AlertReport { silenced_by, ..report(alert, *since) }
     });
     let resolved = (state.notifications.iter().rev())
         .filter(|sent| sent.status == AlertStatus::Resolved)

@@ -18,8 +18,9 @@ from verdict import errors
 from verdict._json import dumps
 
 PAUSE_FIRST_S, PAUSE_MAX_S = 0.05, 1.0
-# Refusals that come before a request has any effect: behind, busy, draining, another region, beyond the rate.
-UNPROCESSED = {"VD0809", "VD0804", "VD0811", "VD0825", "VD0826"}
+# Refusals that come before a request has any effect: behind, busy, draining, another region, beyond the rate,
+# removed, out of service.
+UNPROCESSED = {"VD0809", "VD0804", "VD0811", "VD0825", "VD0826", "VD0620", "VD0626"}
 REVISION_FOREIGN = "VD0615"
 
 

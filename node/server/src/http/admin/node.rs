@@ -51,12 +51,16 @@ pub(in crate::http) async fn post_clock(
     let dry_run = request.parameters()?.dry_run.unwrap_or(false);
     let log = cluster(&services)?.log();
     let doubt = log.clock_doubt();
-    if !dry_run && log.confirm_clock() {
-        tracing::warn!(by = caller.name, "the clock of this node was confirmed");
+    let has_jumped = clock::check().jump_ms != 0;
+    if !dry_run {
+        clock::accept_jump();
+        if log.confirm_clock() || has_jumped {
+            tracing::warn!(by = caller.name, "the clock of this node was confirmed");
+        }
     }
     json(&api::ClockStatus {
-        now: clock::now(),
-        doubted: doubt.is_some(),
+        now: clock::shown(),
+        doubted: doubt.is_some() || has_jumped,
         doubt: doubt.map(node_status::clock_doubt),
         dry_run,
     })
@@ -78,11 +82,12 @@ pub(in crate::http) async fn post_time(
     changes::require_reason(&why)?;
     let log = services.runtime.log();
     let catalogue = log.linearizable().await.map_err(|error| problem_of(&error.into()))?;
-    let (from, to) = (catalogue.at(), clock::now());
+    let (from, to) = (catalogue.at(), clock::shown());
     let mut done = catalogue.changes_of_request(&request_id);
     let is_ahead = from > to || !done.is_empty();
     let mut revision = None;
     if !dry_run && is_ahead {
+        clock::accept_jump();
         if done.is_empty() {
             let reset = serde_json::to_string(&TimeReset { from, to }).unwrap_or_default();
             let mut members = catalogue.of_kind(ObjectKind::Member);
