@@ -53,6 +53,9 @@ type Meta = SnapshotMeta<NodeId, NodeAttributes>;
 /// The part of the state machine that other modules read.
 pub struct SharedState {
     folder: PathBuf,
+    /// Held while snapshot files are written or deleted. Two writers of one snapshot, such as two
+    /// deliveries of it, would take each other's temporary file.
+    writing: Mutex<()>,
     state: Mutex<ReplicatedState>,
     /// The speculative apply of the entry that this node proposed as leader.
     speculative: Mutex<Option<SpeculativeApply>>,
@@ -302,6 +305,7 @@ impl SharedState {
         bytes: &[u8],
     ) -> Result<(), LogError> {
         let index = state.last_applied.map_or(0, |id| id.index);
+        let _writing = self.writing.lock();
         if index > *self.applied.borrow() {
             snapshot_file::write(&self.folder, index, bytes)?;
         }
@@ -315,6 +319,7 @@ impl SharedState {
         bytes: &[u8],
     ) -> Result<(Meta, SnapshotFile), LogError> {
         let index = state.last_applied.map_or(0, |id| id.index);
+        let _writing = self.writing.lock();
         let file = snapshot_file::write(&self.folder, index, bytes)?;
         let snapshot = (snapshot_meta(state, &fingerprint(bytes)), file);
         {
@@ -387,6 +392,7 @@ pub fn open(
     let snapshot_bytes = current.as_ref().map_or(0, |(_, file)| file.bytes);
     let shared = Arc::new(SharedState {
         folder: folder.to_owned(),
+        writing: Mutex::new(()),
         catalogues: watch::channel(Arc::clone(&state.catalogue)).0,
         applied: watch::channel(index.unwrap_or(0)).0,
         memberships: watch::channel(state.members.log_id().map_or(0, |id| id.index)).0,
@@ -497,6 +503,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             }
             shared.write_snapshot(&state, &bytes)?;
             // The log before the snapshot is purged, so no older snapshot could replace it.
+            let _writing = shared.writing.lock();
             snapshot_file::write_copy(&shared.folder, applied_index(&state), &bytes)?;
             Ok(state)
         };

@@ -315,6 +315,10 @@ impl Topic for CertificateRequest {
                 CertificateResponse::Certificate { der }
             }
             Self::CaRotationState => {
+                // A promotion asks this first, and must not make a voter of a node without a log.
+                if let Some(failure) = cluster.log().status().failed {
+                    return Err(ClusterError::new(Code::OutOfService, failure, true));
+                }
                 CertificateResponse::CaRotationState(cluster.authority_state())
             }
         })

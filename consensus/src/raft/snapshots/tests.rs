@@ -200,3 +200,20 @@ fn a_log_with_only_corrupted_snapshots_does_not_start_empty() {
     }
     assert_eq!(start(&folder(&[]), None).unwrap(), (0, 0));
 }
+
+#[test]
+fn several_deliveries_of_one_snapshot_are_stored_at_once() {
+    let folder = folder(&[]);
+    let (_, shared) = state_machine::open(folder.path(), Catalogue::default(), None).unwrap();
+    let (state, bytes) = (state(7), bytes_of(7));
+    let start = std::sync::Barrier::new(4);
+    std::thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(|| {
+                start.wait();
+                (0..5).for_each(|_| shared.write_received_snapshot(&state, &bytes).unwrap());
+            });
+        }
+    });
+    assert_eq!(fs::read(folder.path().join(snapshot(7))).unwrap(), bytes);
+}
