@@ -1,6 +1,6 @@
 //! Duty of every member: to renew its certificate.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::duty::{Agent, Duty, DutyResult, Next};
 
@@ -8,7 +8,10 @@ use crate::duty::{Agent, Duty, DutyResult, Next};
 const PAUSE: Duration = Duration::from_secs(3_600);
 
 /// Renews the certificate that the cluster's own CA has signed.
-pub(super) struct RenewCertificate;
+#[derive(Default)]
+pub(super) struct RenewCertificate {
+    renewed_at: Option<Instant>,
+}
 
 impl Duty for RenewCertificate {
     type Feature = crate::Cluster;
@@ -16,12 +19,15 @@ impl Duty for RenewCertificate {
     const PERIOD: Duration = Duration::from_secs(2);
 
     fn new(_: &Agent) -> Self {
-        Self
+        Self::default()
     }
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         let cluster = &agent.cluster;
-        let is_renewed = !cluster.has_provided_certificates() && cluster.renew_if_due().await?;
-        Ok(if is_renewed { Next::After(PAUSE) } else { Next::Period })
+        let is_paused = self.renewed_at.is_some_and(|at| at.elapsed() < PAUSE);
+        if !cluster.has_provided_certificates() && cluster.renew_if_due(is_paused).await? {
+            self.renewed_at = Some(Instant::now());
+        }
+        Ok(Next::Period)
     }
 }

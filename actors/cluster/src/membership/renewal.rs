@@ -11,7 +11,7 @@ use verdict_consensus::peers::{
     Admitted, JoinResponse, JoiningTls, LONG_VALIDITY, PeerClients, RenewalRequest, StoredIdentity,
     check_chain_of_node, is_key_of, is_signed_by, node_of_certificate,
 };
-use verdict_supervision::clock::system_now;
+use verdict_supervision::clock::{self, system_now};
 
 use crate::cluster::REQUEST_TIMEOUT;
 use crate::{Cluster, ClusterError};
@@ -45,13 +45,18 @@ impl Cluster {
     }
 
     /// Renews this node's certificate if that is due. Returns whether it did.
-    pub(crate) async fn renew_if_due(&self) -> Result<bool, ClusterError> {
+    ///
+    /// During a pause or after a jump of the clock, it only replaces a certificate that is not valid
+    /// now. That includes one that a wrong clock has dated in the future.
+    pub(crate) async fn renew_if_due(&self, is_paused: bool) -> Result<bool, ClusterError> {
         let (old, now) = (self.inner.identity.lock().clone(), system_now());
         // A node that has just joined does not know the version yet.
         let days = validity(self.inner.certificate_days, RENEWAL_SINCE);
-        let is_long = self.certificate_validity() == LONG_VALIDITY
-            && check_chain_of_node(&old.chain, &old.authorities, now).is_ok();
-        if is_long || !is_due(&old, days, now) {
+        let is_long = self.certificate_validity() == LONG_VALIDITY;
+        let is_valid =
+            |chain: &[Vec<u8>]| check_chain_of_node(chain, &old.authorities, now).is_ok();
+        let waits = is_long || is_paused || clock::check().jump_ms != 0;
+        if (waits && is_valid(&old.chain)) || !is_due(&old, days, now) {
             return Ok(false);
         }
         let public_key = self.public_key()?;
@@ -59,6 +64,9 @@ impl Cluster {
             Some(signed) => vec![signed?],
             None => self.request_renewal(&old, public_key).await?,
         };
+        if !is_valid(&chain) {
+            return Err(ClusterError::refused("the new certificate is not valid now"));
+        }
         self.change_identity(|identity| {
             let signs_both = |authority: &Vec<u8>| {
                 let authority = std::slice::from_ref(authority);
@@ -94,7 +102,13 @@ impl Cluster {
             let asking =
                 PeerClients::request_to_join(&address, id, voter.node_id, &tls, request, timeout);
             match asking.await.map(|response| JoinResponse::decode(&response)) {
-                Ok(Ok(JoinResponse::Admitted(admitted))) => return Ok(admitted.chain),
+                Ok(Ok(JoinResponse::Admitted(Admitted { chain, .. }))) => {
+                    // The clock of this voter may be wrong.
+                    match check_chain_of_node(&chain, &own.authorities, system_now()) {
+                        Ok(()) => return Ok(chain),
+                        Err(error) => last = refused(&error),
+                    }
+                }
                 Ok(Ok(JoinResponse::Refused { detail, .. })) => last = refused(&detail),
                 Ok(_) => last = refused(&"a voter answers with something else"),
                 Err(error) => last = error.into(),
@@ -122,5 +136,29 @@ impl Cluster {
                 JoinResponse::Refused { detail, retryable: true }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_node::start_node;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_certificate_from_a_clock_that_ran_ahead_is_replaced_during_a_pause() {
+        let folder = tempfile::tempdir().unwrap();
+        let (cluster, runtime) = start_node(folder.path()).await.unwrap();
+        let (authority, key) = (cluster.authority().unwrap(), cluster.public_key().unwrap());
+        let ahead = TimestampMs(system_now().0 + 20 * 86_400_000);
+        let early =
+            authority.issue_for(cluster.node_id(), &key, ahead, validity(30, RENEWAL_SINCE));
+        let chain = vec![early.unwrap()];
+        cluster.change_identity(|old| Some(StoredIdentity { chain, ..old.clone() })).unwrap();
+
+        assert!(cluster.renew_if_due(true).await.unwrap());
+        let identity = cluster.tls_identity();
+        check_chain_of_node(&identity.chain, &identity.authorities, system_now()).unwrap();
+        assert!(!cluster.renew_if_due(true).await.unwrap());
+        assert!(runtime.drain(Duration::from_secs(20)).await);
     }
 }
