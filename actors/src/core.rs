@@ -21,7 +21,7 @@ use verdict_supervision::spawn::Spawner;
 use verdict_supervision::supervisor::{SupervisorMessage, TreeEntry};
 
 use crate::error::RuntimeError;
-use crate::fitness::Fitness;
+use crate::fitness::{Fitness, FitnessLimits};
 use crate::journals::KeptJournals;
 use crate::monitoring::counts::Monitoring;
 use crate::monitoring::monitor::Monitor;
@@ -48,6 +48,7 @@ pub(crate) struct CoreOptions {
     pub breaker: BreakerOptions,
     pub revision_wait: Duration,
     pub stale_after: Duration,
+    pub fitness: FitnessLimits,
     pub batch_concurrency: usize,
     pub activation_wait: Duration,
     pub blob_replicas: usize,

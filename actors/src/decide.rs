@@ -365,7 +365,8 @@ impl<'a> Decision<'a> {
         let started = Instant::now();
         let took_us = self.timing.microseconds_until(started);
         let cluster_version = self.core.log.catalogue().version();
-        let mut marks = self.core.fitness.marks();
+        // The node may have left the service since the request began.
+        let mut marks = self.core.fitness.marks()?;
         if cluster_version >= NAMED_LOSSES_SINCE {
             decided.decision.degraded.append(&mut marks);
         }

@@ -6,11 +6,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use verdict_config::Code;
 use verdict_decisions::decision::{CLOCK_IN_DOUBT, DISK_STALLED};
+use verdict_supervision::clock;
 
 use crate::error::RuntimeError;
 
@@ -29,6 +31,8 @@ pub enum Cause {
     StalledDisk,
     /// The clock differs from those of the other nodes.
     WrongClock,
+    /// An operator is retiring the node.
+    Retiring,
 }
 
 impl Cause {
@@ -42,6 +46,7 @@ impl Cause {
             Self::OtherCluster => "other_cluster",
             Self::StalledDisk => DISK_STALLED,
             Self::WrongClock => CLOCK_IN_DOUBT,
+            Self::Retiring => "retiring",
         }
     }
 
@@ -59,8 +64,19 @@ pub struct Unfit {
     pub cause: Cause,
     /// What the node found and what helps, without a full stop at the end.
     pub detail: String,
-    /// Whether the node refuses decisions. Otherwise it marks them.
+    /// Whether the node refuses decisions. Otherwise it marks them for a disk or a clock.
     pub has_left: bool,
+    /// The beginning, in milliseconds since the epoch.
+    pub since_ms: i64,
+}
+
+/// The limits beyond which a node leaves the service.
+#[derive(Debug, Clone, Copy)]
+pub struct FitnessLimits {
+    /// The largest difference between two clocks, and the largest jump of one.
+    pub clock_skew: Duration,
+    /// The longest time without a finished sync, while data waits for one.
+    pub disk_stall: Duration,
 }
 
 /// The causes of one node.
@@ -72,9 +88,12 @@ pub(crate) struct Fitness {
 
 impl Fitness {
     /// Stores a cause, and logs it if it is new or has another effect.
-    pub(crate) fn set(&self, unfit: Unfit) {
+    pub(crate) fn set(&self, cause: Cause, detail: String, has_left: bool) {
+        let now = clock::now();
         let mut causes = self.causes.lock();
-        let before = causes.insert(unfit.cause, unfit.clone());
+        let since_ms = causes.get(&cause).map_or(now.0, |known| known.since_ms);
+        let unfit = Unfit { cause, detail, has_left, since_ms };
+        let before = causes.insert(cause, unfit.clone());
         self.has_cause.store(true, Ordering::Release);
         drop(causes);
         if before.is_some_and(|before| before.has_left == unfit.has_left) {
@@ -87,7 +106,7 @@ impl Fitness {
             tracing::error!(%code, cause, detail, "this node leaves the service");
         } else {
             gauge.set(1.0);
-            tracing::warn!(cause, detail, "this node marks its decisions");
+            tracing::warn!(cause, detail, "this node has a fault, and goes on deciding");
         }
     }
 
@@ -115,11 +134,19 @@ impl Fitness {
         left.map_or(Ok(()), |unfit| Err(RuntimeError::OutOfService(unfit)))
     }
 
-    /// Returns the entries that a decision gets in `degraded`.
-    pub(crate) fn marks(&self) -> Vec<Arc<str>> {
-        let causes = self.causes().into_iter().map(|unfit| unfit.cause);
-        let marking =
-            causes.filter(|cause| matches!(cause, Cause::StalledDisk | Cause::WrongClock));
-        marking.map(|cause| cause.as_str().into()).collect()
+    /// Returns the entries that a decision gets in `degraded`, or the error of [`Self::check`].
+    pub(crate) fn marks(&self) -> Result<Vec<Arc<str>>, RuntimeError> {
+        self.check()?;
+        let causes = self.causes();
+        let holds = |cause| causes.iter().any(|unfit| unfit.cause == cause);
+        let mut marks = Vec::new();
+        if holds(Cause::StalledDisk) {
+            marks.push(DISK_STALLED.into());
+        }
+        // A decision can see a jump before the duty does.
+        if holds(Cause::WrongClock) || clock::has_jumped() {
+            marks.push(CLOCK_IN_DOUBT.into());
+        }
+        Ok(marks)
     }
 }

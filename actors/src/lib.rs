@@ -38,7 +38,7 @@ pub mod windows;
 
 pub use decide::Timing;
 pub use error::{RuntimeError, StartError};
-pub use fitness::{Cause, Unfit};
+pub use fitness::{Cause, FitnessLimits, Unfit};
 pub use handle::{
     Changes, CopyProgress, DecideOptions, EventImport, EventMark, EventPage, EventQuery,
     Experiments, Explained, ExposurePage, Handle, Health, HomesOfDecisions, IdMatch, IdQuery,

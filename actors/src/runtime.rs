@@ -22,7 +22,7 @@ use verdict_supervision::supervisor::{Supervisor, TreeEntry};
 
 use crate::core::{CoreOptions, RuntimeCore, SharedCore};
 use crate::error::StartError;
-use crate::fitness::Fitness;
+use crate::fitness::{Fitness, FitnessLimits};
 use crate::handle::{Handle, apply_policy, filling_child, retention_child};
 use crate::journals::{Copying, KeptJournals};
 use crate::monitoring::counts::Monitoring;
@@ -81,6 +81,8 @@ pub struct RuntimeOptions {
     pub revision_wait: Duration,
     /// Time without contact to the cluster after which responses are marked stale.
     pub stale_after: Duration,
+    /// The limits beyond which the node leaves the service.
+    pub fitness: FitnessLimits,
     /// Maximum items of a batch that are decided concurrently.
     pub batch_concurrency: usize,
     /// Source of models; the state folder's blob store if absent.
@@ -179,6 +181,12 @@ impl RuntimeOptions {
             monitoring: settings.monitoring.clone(),
             revision_wait: Duration::from_secs(5),
             stale_after: Duration::from_millis(settings.cluster.stale_after_ms),
+            fitness: FitnessLimits {
+                clock_skew: Duration::from_secs(settings.cluster.clock_skew_s),
+                // Records wait for the interval before their sync begins.
+                disk_stall: Duration::from_secs(settings.cluster.disk_stall_s)
+                    + Duration::from_millis(journal.sync_interval_ms),
+            },
             batch_concurrency: 64,
             loader: None,
             compiled: LastCompiled::default(),
@@ -268,6 +276,7 @@ impl Runtime {
                 breaker: options.inference.breaker,
                 revision_wait: options.revision_wait,
                 stale_after: options.stale_after,
+                fitness: options.fitness,
                 batch_concurrency: options.batch_concurrency.clamp(1, 1_024),
                 activation_wait: options.activation_wait,
                 blob_replicas: options.blob_replicas.max(1),

@@ -12,7 +12,8 @@ use verdict_inference::InferenceStatus;
 use verdict_journal::JournalStatus;
 use verdict_supervision::supervisor::TreeNode;
 
-use crate::fitness::{Cause, Unfit};
+use crate::error::RuntimeError;
+use crate::fitness::{Cause, FitnessLimits, Unfit};
 use crate::handle::parts::Health;
 use crate::monitoring::counts::FlowCounts;
 use crate::serving::PublisherStatus;
@@ -91,7 +92,7 @@ impl Health<'_> {
             reasons.push(format!("what was agreed cannot be applied yet: {waits_for}"));
         }
         let mut marked = Vec::new();
-        for Unfit { cause, detail, has_left } in self.causes() {
+        for Unfit { cause, detail, has_left, .. } in self.causes() {
             match cause {
                 // The status of the log has named these above.
                 Cause::Retired | Cause::LogStopped => {}
@@ -121,12 +122,13 @@ impl Health<'_> {
     /// Takes the node out of service until [`Self::end_cause`]: it is not ready and refuses
     /// decisions. `detail` says what the node found and what helps, without a full stop at the end.
     pub fn leave_service(self, cause: Cause, detail: String) {
-        self.core.fitness.set(Unfit { cause, detail, has_left: true });
+        self.core.fitness.set(cause, detail, true);
     }
 
-    /// Lets the node decide despite a stalled disk or a wrong clock, with a mark on each decision.
+    /// Reports a cause for which the node stays in service. For a stalled disk or a wrong clock it
+    /// marks each decision.
     pub fn mark_decisions(self, cause: Cause, detail: String) {
-        self.core.fitness.set(Unfit { cause, detail, has_left: false });
+        self.core.fitness.set(cause, detail, false);
     }
 
     /// Ends a cause, if it holds.
@@ -140,12 +142,33 @@ impl Health<'_> {
         self.core.fitness.causes()
     }
 
+    /// Checks that the node has not left the service.
+    ///
+    /// # Errors
+    /// [`RuntimeError::OutOfService`], with the cause.
+    pub fn check_in_service(self) -> Result<(), RuntimeError> {
+        self.core.fitness.check()
+    }
+
+    /// Returns the limits beyond which the node leaves the service.
+    #[must_use]
+    pub fn limits(self) -> FitnessLimits {
+        self.core.options.fitness
+    }
+
+    /// Returns the number of the journal's finished syncs, while records wait for the next one.
+    #[must_use]
+    pub fn pending_sync(self) -> Option<u64> {
+        let journal = self.core.recording.journal.status();
+        (journal.unsynced_bytes > 0 && journal.failed.is_none()).then_some(journal.syncs)
+    }
+
     /// Returns whether duties must not store this node's time or act on it: the clock differs from
     /// those of its peers or from the log, or has jumped.
     #[must_use]
     pub fn is_clock_in_doubt(self) -> bool {
         let differs = self.causes().iter().any(|unfit| unfit.cause == Cause::WrongClock);
-        differs || !self.core.log.trusts_clock()
+        differs || verdict_supervision::clock::has_jumped() || !self.core.log.trusts_clock()
     }
 
     /// Returns why the log or the journal accepts no writes until the next restart, if so.

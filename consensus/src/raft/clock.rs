@@ -17,7 +17,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -122,6 +122,8 @@ pub struct LeaderClock {
     previous_run: Option<(TimestampMs, u64)>,
     /// The revision of the last time reset that this node has processed.
     followed_reset: AtomicU64,
+    /// Whether a healthy majority shows another time. Nothing else makes the clock trusted then.
+    is_disputed: AtomicBool,
 }
 
 impl LeaderClock {
@@ -142,6 +144,7 @@ impl LeaderClock {
             decision: Mutex::new(decision),
             previous_run: noted,
             followed_reset: AtomicU64::new(0),
+            is_disputed: AtomicBool::new(false),
         }
     }
 
@@ -172,6 +175,10 @@ impl LeaderClock {
     pub fn is_doubted(&self) -> bool {
         let decision = self.decision.lock();
         decision.trust == Trust::Doubted && decision.since.elapsed() >= DOUBT_DELAY
+    }
+
+    pub fn is_disputed(&self) -> bool {
+        self.is_disputed.load(Ordering::SeqCst)
     }
 
     pub fn is_trusted(&self) -> bool {
@@ -273,7 +280,15 @@ impl RaftCore {
         self.decide(&mut self.clock.decision.lock(), Trust::Evident);
     }
 
+    /// Trusts or doubts the clock after a comparison with the clocks of most voters.
+    pub fn judge_clock(&self, is_right: bool) {
+        let mut decision = self.clock.decision.lock();
+        self.clock.is_disputed.store(!is_right, Ordering::SeqCst);
+        self.decide(&mut decision, Trust::Evident);
+    }
+
     fn decide(&self, decision: &mut ClockDecision, trust: Trust) {
+        let trust = if self.clock.is_disputed() { Trust::Doubted } else { trust };
         let now = Instant::now();
         if trust != decision.trust {
             decision.since = now;
@@ -346,7 +361,7 @@ impl RaftCore {
     /// Asks the other voters for their time, and trusts this clock if most of them agree.
     pub async fn verify_clock(&self) {
         self.verify_clock_locally();
-        if self.clock.is_trusted() {
+        if self.clock.is_trusted() || self.clock.is_disputed() {
             return;
         }
         let mut requests = JoinSet::new();

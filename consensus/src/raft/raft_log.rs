@@ -193,6 +193,25 @@ impl RaftLog {
         doubted
     }
 
+    /// Trusts or doubts this node's clock after a comparison with those of most voters. A node
+    /// whose clock is wrong gives up the lead, and lets nothing expire.
+    pub fn judge_clock(&self, is_right: bool) {
+        self.core.judge_clock(is_right);
+    }
+
+    /// Returns whether the last call of [`Self::judge_clock`] found the clock wrong.
+    #[must_use]
+    pub fn is_clock_disputed(&self) -> bool {
+        self.core.clock.is_disputed()
+    }
+
+    /// Returns the number of finished syncs, while the log waits for its disk.
+    #[must_use]
+    pub fn pending_sync(&self) -> Option<u64> {
+        let metrics = self.core.store.durable().metrics();
+        metrics.is_waiting.then_some(metrics.syncs)
+    }
+
     /// Returns a watch of the members.
     #[must_use]
     pub fn watch_members(&self) -> MembersWatch {

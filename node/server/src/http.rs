@@ -126,6 +126,8 @@ const MODEL_UPLOAD_TIMEOUT: Duration = Duration::from_secs(600);
 /// Header on every response of a node that has lost contact with its cluster.
 const STALE_HEADER: &str = "x-verdict-stale";
 const REQUEST_ID_HEADER: &str = "x-request-id";
+/// The operations that a node out of service refuses beside decisions, because it could lose them.
+const RECORDING: [&str; 2] = ["report_outcomes", "import_events"];
 
 /// Returns the API's OpenAPI description as JSON.
 #[must_use]
@@ -308,7 +310,10 @@ impl Gateway {
         if let Some(origin) = origin {
             self.origins.cors().decorate(headers, &origin, found.is_public());
         }
-        if self.services.draining.is_cancelled() && !http2 {
+        // Behind a load balancer, the client's next connection then reaches another node.
+        let is_leaving = self.services.draining.is_cancelled()
+            || self.services.runtime.health().check_in_service().is_err();
+        if is_leaving && !http2 {
             headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
         self.services.metrics.count(found.label(), response.status().as_u16(), started.elapsed());
@@ -376,6 +381,11 @@ impl Gateway {
     ) -> HandlerResult<Response<Body>> {
         let endpoint = found.endpoint(&request)?;
         check_access(endpoint.route, caller.as_ref(), &request)?;
+        if let Err(error) = self.services.runtime.health().check_in_service()
+            && RECORDING.contains(&endpoint.route.operation)
+        {
+            return Err(problem_of(&error));
+        }
         let context = RequestContext { caller, reader: Arc::clone(&endpoint.reader) };
         request.extensions_mut().insert(context);
         let deadline = self.deadline(endpoint.route);

@@ -45,12 +45,19 @@ fn an_erasure_reaches_every_node_whatever_its_clock_shows() {
     let mut cluster = Cluster::up(3, &[]);
     let clock = with_clock(&mut cluster, 2, 0);
     // The decision is recorded while the clock is a month ahead, and erased after the correction.
+    // Beside a healthy majority the node would refuse it, so another node is away meanwhile.
+    cluster.signal(1, "-TERM");
     std::fs::write(&clock, (30 * DAY_MS).to_string()).unwrap();
+    assert_eq!(cluster.post(2, "/v1/admin/clock", &Json::Null, 0).expect("an answer").status, 200);
     let (corrected, pending) = (decide(&cluster, 2, "acc-1"), decide(&cluster, 2, "acc-2"));
+    cluster.restart(1);
     // Erased while the clock is still wrong: the node cannot tell whether its key is newer.
     let result = erase(&cluster, 0, "acc-2");
     assert_eq!((result.status, &result.body["pending"]), (202, &json!([cluster.nodes[2].id])));
+    let is_ready = || cluster.get(2, "/readyz", 0).is_some_and(|it| it.status == 200);
+    eventually(is_ready, |is_ready| !is_ready);
     std::fs::write(&clock, "0").unwrap();
+    eventually(is_ready, |is_ready| *is_ready);
     let result = erase(&cluster, 0, "acc-1");
     assert_eq!((result.status, &result.body["found"]), (200, &json!(true)), "{}", result.body);
     assert_eq!(replay(&cluster, 2, &corrected), Some(410));

@@ -1,0 +1,153 @@
+//! The checks by which a node leaves the service, and what members report to each other for them.
+//!
+//! ```text
+//!  each second:  removed? log stopped? ──────────────────────────> leave
+//!                disk stalled? clock jumped or differs? ─> ask the voters
+//!                                                            ├─ a healthy majority ─> leave
+//!                                                            └─ none ───────────────> mark decisions
+//! ```
+//!
+//! The leader asks every member for its causes, and raises the alerts.
+
+mod alerts;
+mod judgement;
+mod watch;
+
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+use verdict_actors::{Cause, Handle, Unfit};
+use verdict_config::TimestampMs;
+use verdict_consensus::{Log, MemberCommand, NAMED_LOSSES_SINCE, PeerChannel};
+use verdict_supervision::clock::{self, CheckedTime};
+
+use crate::topic::{Incoming, OlderForm, Senders, Topic};
+use crate::{Cluster, ClusterError};
+
+pub(crate) use alerts::RaiseAlerts;
+pub use alerts::alerts_of;
+pub(crate) use watch::WatchFitness;
+pub use watch::check_at_start;
+
+/// The longest wait for a member's report.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The longest wait for a member to leave the service and to complete its copy.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// A request about the service of a member.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum FitnessRequest {
+    /// Asks for the member's report.
+    Report,
+    /// Takes the member out of service, because it is about to be removed.
+    Leave,
+    /// Ends [`Self::Leave`], because the removal has failed.
+    Stay,
+}
+
+/// The state of a member, as it reports it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Report {
+    /// Its time, in milliseconds since the epoch.
+    now_ms: i64,
+    /// The jump of its clock that it has not accepted.
+    jump_ms: i64,
+    is_ready: bool,
+    causes: Vec<Unfit>,
+}
+
+impl OlderForm for FitnessRequest {}
+
+impl Topic for FitnessRequest {
+    type Feature = Cluster;
+    const NAME: &'static str = "fitness";
+    const VERSION: u16 = 1;
+    const SINCE: u16 = NAMED_LOSSES_SINCE;
+    const CHANNEL: PeerChannel = PeerChannel::Exact;
+    type Response = Report;
+
+    fn senders(&self) -> Senders {
+        match self {
+            Self::Report => Senders::Members,
+            Self::Leave | Self::Stay => Senders::Voters,
+        }
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<Report, ClusterError> {
+        Ok(self.perform(incoming.runtime).await)
+    }
+}
+
+impl FitnessRequest {
+    async fn perform(self, runtime: &Handle) -> Report {
+        let health = runtime.health();
+        match self {
+            Self::Report => {}
+            Self::Leave => {
+                health.leave_service(Cause::Retiring, "an operator is retiring it".to_owned());
+                let journals = runtime.journals();
+                journals.copying().wait(&journals.current()).await;
+            }
+            Self::Stay => health.end_cause(Cause::Retiring),
+        }
+        let CheckedTime { now, jump_ms } = clock::check();
+        let (is_ready, causes) = (health.readiness().ready, health.causes());
+        Report { now_ms: now.0, jump_ms, is_ready, causes }
+    }
+}
+
+impl Cluster {
+    /// Sends a request to a member, which may be this node. Returns `None` without a response.
+    async fn request_fitness(
+        &self,
+        runtime: &Handle,
+        node_id: u64,
+        request: FitnessRequest,
+    ) -> Option<Report> {
+        if node_id == self.node_id() {
+            return Some(request.perform(runtime).await);
+        }
+        let is_report = matches!(request, FitnessRequest::Report);
+        let limit = if is_report { REPORT_TIMEOUT } else { LEAVE_TIMEOUT };
+        timeout(limit, self.request(node_id, &request)).await.ok()?.ok()
+    }
+
+    /// Asks other voters for their time and their health.
+    async fn ask_voters(&self, runtime: &Handle, voters: &[u64]) -> Vec<judgement::Witness> {
+        let ask = |node_id: u64| async move {
+            let sent = Instant::now();
+            let TimestampMs(sent_ms) = clock::now();
+            let report = self.request_fitness(runtime, node_id, FitnessRequest::Report).await?;
+            // After a pause of this process, a late response can come before its timeout.
+            let took = Some(sent.elapsed()).filter(|took| *took <= REPORT_TIMEOUT)?;
+            Some(judgement::Witness::new(&report, sent_ms, took))
+        };
+        join_all(voters.iter().copied().map(ask)).await.into_iter().flatten().collect()
+    }
+
+    /// Runs the removal of a member that may be deciding. The member first leaves the service and
+    /// completes its copy, because no member takes its records afterwards.
+    ///
+    /// # Errors
+    /// Those of the removal. The member then returns to the service.
+    pub async fn retire(
+        &self,
+        runtime: &Handle,
+        node_id: u64,
+        removal: impl Future<Output = Result<(), ClusterError>>,
+    ) -> Result<(), ClusterError> {
+        let is_asked = self.log().command_version() >= NAMED_LOSSES_SINCE
+            && self.plan_members(MemberCommand::Remove { node_id }).await.is_ok();
+        if is_asked && self.request_fitness(runtime, node_id, FitnessRequest::Leave).await.is_none()
+        {
+            tracing::warn!(node_id, "a member did not leave the service: the removal continues");
+        }
+        let removed = removal.await;
+        if is_asked && removed.is_err() {
+            self.request_fitness(runtime, node_id, FitnessRequest::Stay).await;
+        }
+        removed
+    }
+}

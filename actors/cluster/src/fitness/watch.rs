@@ -1,0 +1,175 @@
+//! Duty of every member: to find the causes for which it leaves the service or marks its decisions.
+
+use std::time::{Duration, Instant};
+
+use verdict_actors::{Cause, Handle};
+use verdict_consensus::{Log, NAMED_LOSSES_SINCE};
+use verdict_supervision::clock;
+
+use super::judgement::{Lasting, Voters};
+use crate::Cluster;
+use crate::duty::{Agent, Duty, DutyResult, Next};
+
+/// The time between two comparisons with the voters, while nothing is in doubt.
+const COMPARISON_INTERVAL: Duration = Duration::from_secs(5);
+/// The time after which a node accepts a jump that it shares with most voters.
+const JUMP_ACCEPTED_AFTER: Duration = Duration::from_secs(60);
+/// The time after which a node returns if its retirement has not come.
+const RETIRING_MAX: Duration = Duration::from_secs(30);
+
+/// Checks this node's membership, log, disk and clock.
+#[derive(Default)]
+pub(crate) struct WatchFitness {
+    checked_at: Option<Instant>,
+    /// The last comparison, if every voter responded and it found nothing.
+    compared_at: Option<Instant>,
+    journal_sync: Lasting<u64>,
+    log_sync: Lasting<u64>,
+    /// A jump of the clock, by its direction.
+    jump: Lasting<bool>,
+    retiring: Lasting<()>,
+}
+
+impl Duty for WatchFitness {
+    type Feature = Cluster;
+    const NAME: &'static str = "fitness";
+    const PERIOD: Duration = Duration::from_secs(1);
+
+    fn new(_: &Agent) -> Self {
+        Self::default()
+    }
+
+    async fn run(&mut self, agent: &Agent) -> DutyResult {
+        self.check(&agent.cluster, &agent.runtime).await;
+        Ok(Next::Period)
+    }
+
+    async fn woken(&mut self, agent: &Agent) {
+        let mut memberships = agent.cluster.log().watch_removals();
+        memberships.mark_unchanged();
+        if memberships.changed().await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
+}
+
+/// Compares the clock of a starting node with the voters', so that it makes no decision before.
+pub async fn check_at_start(cluster: &Cluster, runtime: &Handle) {
+    // Without a leader, the start has already waited for voters that do not respond.
+    if cluster.log().leader().is_some() {
+        WatchFitness::default().check(cluster, runtime).await;
+    }
+}
+
+impl WatchFitness {
+    async fn check(&mut self, cluster: &Cluster, runtime: &Handle) {
+        let (health, log) = (runtime.health(), cluster.log());
+        let limits = health.limits();
+        let before = self.checked_at.replace(Instant::now());
+        let interval = before.map(|at| at.elapsed()).unwrap_or_default();
+        self.check_log(cluster, runtime, interval);
+
+        let of_journal = self.journal_sync.observe(health.pending_sync(), interval);
+        let of_log = self.log_sync.observe(log.pending_sync(), interval);
+        let is_stalled = of_journal.max(of_log) >= limits.disk_stall;
+        clock::limit_jumps(limits.clock_skew);
+        let is_settled = self.compared_at.is_some_and(|at| at.elapsed() < COMPARISON_INTERVAL);
+        if is_settled && !is_stalled && !clock::has_jumped() {
+            return;
+        }
+
+        let voters = ask_voters(cluster, runtime).await;
+        let disk = is_stalled.then(|| {
+            let seconds = limits.disk_stall.as_secs();
+            format!("its disk has finished no sync for {seconds} s: check the disk, or replace it")
+        });
+        let clock = self.check_clock(cluster, &voters, interval);
+        let is_complete = voters.witnesses.len() + usize::from(voters.has_self) == voters.count;
+        self.compared_at = (is_complete && disk.is_none() && clock.is_none()).then(Instant::now);
+        for (cause, detail) in [(Cause::StalledDisk, disk), (Cause::WrongClock, clock)] {
+            match detail {
+                None => health.end_cause(cause),
+                Some(detail) if voters.has_healthy_majority() => {
+                    health.leave_service(cause, detail)
+                }
+                Some(detail) => health.mark_decisions(cause, detail),
+            }
+        }
+    }
+
+    fn check_log(&mut self, cluster: &Cluster, runtime: &Handle, interval: Duration) {
+        let (health, status) = (runtime.health(), cluster.log().status());
+        if status.removed {
+            health.leave_service(Cause::Retired, "it was removed from the cluster".to_owned());
+        } else {
+            health.end_cause(Cause::Retired);
+        }
+        if let Some(failure) = status.failed {
+            let detail = format!("its log has stopped ({failure}): restart the node");
+            health.leave_service(Cause::LogStopped, detail);
+        }
+        let is_retiring = health.causes().iter().any(|unfit| unfit.cause == Cause::Retiring);
+        if self.retiring.observe(is_retiring.then_some(()), interval) >= RETIRING_MAX {
+            health.end_cause(Cause::Retiring);
+        }
+    }
+
+    /// Accepts a jump that the voters support. Returns what is wrong with the clock, if anything.
+    fn check_clock(
+        &mut self,
+        cluster: &Cluster,
+        voters: &Voters,
+        interval: Duration,
+    ) -> Option<String> {
+        let (log, jump_ms) = (cluster.log(), clock::check().jump_ms);
+        let lasted = self.jump.observe((jump_ms != 0).then_some(jump_ms > 0), interval);
+        let is_confirmed = voters.confirm(jump_ms);
+        let is_lasting = lasted >= JUMP_ACCEPTED_AFTER && voters.share_jump(jump_ms);
+        if jump_ms != 0 && (is_confirmed || is_lasting) {
+            tracing::warn!(jump_ms, is_confirmed, "this node accepts a jump of its clock");
+            clock::accept_jump();
+            if is_confirmed {
+                log.judge_clock(true);
+            }
+            return None;
+        }
+        // The log uses the node's time, which is still right after a jump.
+        match voters.difference_ms(0) {
+            Some(_) if voters.has_healthy_majority() => log.judge_clock(false),
+            None if log.is_clock_disputed() && voters.confirm(0) => log.judge_clock(true),
+            Some(_) | None => {}
+        }
+        let describe = |ahead_ms: i64| {
+            let direction = if ahead_ms > 0 { "ahead" } else { "behind" };
+            format!("{} s {direction}", ahead_ms.unsigned_abs().saturating_add(500) / 1_000)
+        };
+        match voters.difference_ms(jump_ms) {
+            Some(ahead_ms) => Some(format!(
+                "its clock is {}, compared with other voters: correct the clock",
+                describe(ahead_ms)
+            )),
+            None if jump_ms != 0 => Some(format!(
+                "its clock is {} after a jump: correct it, or run `verdict admin clock confirm`",
+                describe(jump_ms)
+            )),
+            None => log
+                .is_clock_disputed()
+                .then(|| "its clock differed from most voters': correct the clock".to_owned()),
+        }
+    }
+}
+
+/// Asks the other voters. Older programs give no report, so a node among them is on its own.
+async fn ask_voters(cluster: &Cluster, runtime: &Handle) -> Voters {
+    let skew = runtime.health().limits().clock_skew;
+    let skew_ms = u64::try_from(skew.as_millis()).unwrap_or(u64::MAX);
+    if cluster.log().command_version() < NAMED_LOSSES_SINCE {
+        return Voters { count: 1, has_self: true, witnesses: Vec::new(), skew_ms };
+    }
+    let members = cluster.log().members().members.into_iter();
+    let mut others: Vec<u64> = members.filter(|it| it.voter).map(|it| it.node_id).collect();
+    let count = others.len();
+    others.retain(|node_id| *node_id != cluster.node_id());
+    let witnesses = cluster.ask_voters(runtime, &others).await;
+    Voters { count, has_self: others.len() < count, witnesses, skew_ms }
+}
