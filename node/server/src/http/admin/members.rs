@@ -203,17 +203,12 @@ async fn change_member(
         }
         MemberAction::Drain => {
             cluster.move_homes_of(runtime, node_id).await;
-<<<<<<< Updated upstream
-            cluster.secure_rows_of(runtime, node_id).await?;
-            records.secure_journals_of(runtime, node_id).await?;
-            cluster.drain(node_id, origin).await?;
-=======
             let removal = async {
                 cluster.secure_rows_of(runtime, node_id).await?;
+                records.secure_journals_of(runtime, node_id).await?;
                 cluster.drain(node_id, origin).await
             };
             cluster.retire(runtime, node_id, removal).await?;
->>>>>>> Stashed changes
         }
         MemberAction::Replace => return cluster.replace(node_id, origin).await.map(Some),
     }
