@@ -1,8 +1,8 @@
 //! Detection of two processes with one node's identity, as after a volume was copied.
 //!
 //! ```text
-//!  process of node 2 ─┬─> the address of node 2 in its log ────────────> whoever is there
-//!                     └─> each member ─> its address of node 2 ────────> whoever is there
+//!  process of node 2 ─┬─> the address of node 2 in its log ────────────> the process there
+//!                     └─> each member ─> its address of node 2 ────────> the process there
 //! ```
 //!
 //! A process asks at its start, before it sends anything else, and again while it hears no leader.
