@@ -105,12 +105,19 @@ pub fn describe() {
         ("verdict_learning_jobs_total", "Learning jobs that ended, by phase."),
         ("verdict_learning_restarts_total", "Processes of learning jobs that were killed."),
         ("verdict_retraining_triggers_total", "Triggers of retraining that fired, by trigger."),
+        ("verdict_journal_corrupted_total", "Corrupted or missing files, in journals or copies."),
+        (
+            "verdict_journal_repaired_total",
+            "Parts of journals that a copy or the archive repaired.",
+        ),
         ("verdict_admin_refusals_total", "Requests that the admin port refused, by code."),
     ] {
         describe_counter!(name, Unit::Count, help);
     }
     let copied = "Bytes of this node's journals that a holder has taken.";
     describe_counter!("verdict_journal_copy_bytes_total", Unit::Bytes, copied);
+    let scrubbed = "Bytes of journals and copies that the scrub has checked.";
+    describe_counter!("verdict_journal_scrubbed_bytes_total", Unit::Bytes, scrubbed);
     let delivered = "What waited and was delivered, since the start.";
     describe_counter!("verdict_outbox_delivered_total", Unit::Count, delivered);
     let refused = "Outcomes that waited and were refused by their node, since the start.";

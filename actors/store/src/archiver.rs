@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use verdict_config::definition::allows_region;
-use verdict_journal::{CompactedSegment, FileKind, Journal, JournalError, JournalFile};
+use verdict_journal::{CompactedSegment, FileKind, Journal, JournalError, JournalFile, is_intact};
 
 use crate::journals::{journal_object, stored_files};
 use crate::sweep::Sweep;
@@ -164,6 +164,11 @@ impl Archiver {
                 return true;
             }
             let path = self.journal.folder().join(&file.name);
+            if std::fs::read(&path).is_ok_and(|bytes| !is_intact(&file.name, &bytes)) {
+                // The end of its repair brings another pass.
+                self.journal.suspect(&file.name);
+                continue;
+            }
             match self.store.put_file(&journal_object(self.journal.id(), &file.name), &path) {
                 // Upkeep has replaced the file.
                 Err(_) if !path.exists() => continue,
@@ -208,8 +213,7 @@ impl Archiver {
         files: &[JournalFile],
         segments: &[CompactedSegment],
     ) -> Result<bool, StoreError> {
-        let status = self.journal.status();
-        let (mut excess, started) = (status.bytes.saturating_sub(status.bytes_max), Instant::now());
+        let (mut excess, started) = (self.journal.excess_bytes(), Instant::now());
         let local = files.iter().filter(|file| file.kind == FileKind::Fixed && known.has(file));
         let local: BTreeMap<&str, u64> = local.map(|it| (it.name.as_str(), it.bytes)).collect();
         let (mut checked, mut has_more) = (BTreeSet::new(), false);
@@ -222,13 +226,18 @@ impl Archiver {
                 has_more |= excess > 0;
                 break;
             }
-            // The last copy of these records must not depend on a listing of an hour ago.
+            // The last copy of these records must be there now, and match its hash.
             let name = journal_object(self.journal.id(), &segment.blocks);
-            if self.store.list(&name)?.iter().any(|it| it.name == name && it.bytes == bytes) {
+            let stored = match self.store.get(&name, None) {
+                Err(StoreError::Absent(_)) => Vec::new(),
+                stored => stored?,
+            };
+            if is_intact(&segment.blocks, &stored) {
                 checked.insert(segment.blocks.as_str());
                 excess = excess.saturating_sub(bytes);
             } else {
                 known.files.remove(&segment.blocks);
+                has_more = true;
             }
         }
         if !checked.is_empty() {

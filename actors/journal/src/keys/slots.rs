@@ -4,6 +4,8 @@
 //! i64][0; 16]`. In memory a unit costs one map entry and four bytes per slot. Keys are read on
 //! demand.
 
+mod repair;
+
 use std::collections::HashMap;
 use std::fs::File;
 use std::os::unix::fs::FileExt;

@@ -58,6 +58,11 @@ impl Keys {
         Ok(())
     }
 
+    /// Returns whether bytes are an intact file of a window key.
+    pub fn is_window_key(&self, sealed: &[u8]) -> bool {
+        open(&self.node, sealed, CONTEXT).is_some()
+    }
+
     pub fn window_key(&self) -> Option<WindowKey> {
         self.window_key.load().as_deref().copied()
     }
