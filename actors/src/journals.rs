@@ -9,7 +9,8 @@ use std::path::PathBuf;
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 use verdict_journal::{
-    Journal, JournalError, JournalHost, JournalId, JournalOptions, JournalRole, Place, files,
+    Journal, JournalError, JournalHost, JournalId, JournalOptions, JournalRole, JournalStatus,
+    Place, files,
 };
 
 pub use copies::{Copies, CopyInfo, CopyOwner};
@@ -31,7 +32,8 @@ pub struct JournalInfo {
     pub owner: u64,
     /// The place after its newest frame.
     pub end: Place,
-    /// Whether it has every older frame. A new copy gets the newest ones first.
+    /// Whether it has every older frame. A new copy gets the newest ones first, and a segment may wait for
+    /// its repair.
     pub is_complete: bool,
 }
 
@@ -90,6 +92,27 @@ impl KeptJournals {
         journal.release_events(never);
         self.inherited.write().insert(id, journal);
         Ok(())
+    }
+
+    /// Keeps the inherited journals and the node's own together within one bound.
+    pub fn share_bound(&self) {
+        let owned = self.owned();
+        if owned.len() > 1 {
+            Journal::share_bound(&owned);
+        }
+    }
+
+    /// Returns a warning if the shared bound is about to drop inherited records, or does so.
+    pub fn short_share(&self, own: &JournalStatus) -> Option<String> {
+        let inherited = self.owned().into_iter().skip(1).map(|journal| journal.status());
+        // One segment is the active one, which stays.
+        let bytes: u64 = inherited.filter(|it| it.segments > 1).map(|it| it.bytes).sum();
+        let is_near = own.bytes + bytes > own.bytes_max / 4 * 3;
+        (bytes > 0 && is_near && self.host.archive.is_none()).then(|| {
+            "the journal shares its bound with inherited ones, and the oldest records of all are \
+             dropped at that bound: raise journal.retention_bytes, or add an archive"
+                .to_owned()
+        })
     }
 
     /// Returns the journals that this node writes, its own first.

@@ -3,6 +3,7 @@
 use verdict_consensus::ContentHash;
 
 use super::frame::{self, FILE_HEAD_BYTES, Frames, Step};
+use super::keys::Keys;
 use super::{content_hash, sidecar};
 
 /// Returns the number of the segment to which a file belongs.
@@ -12,8 +13,8 @@ pub fn segment_of(name: &str) -> Option<u64> {
 }
 
 /// Returns whether bytes are the intact content of a journal's file, whose name is its path within the
-/// journal's folder. A segment that is not compacted may end after any frame. A file without a checksum
-/// passes, and so do the keys of units, which are checked one by one.
+/// journal's folder. A segment that is not compacted may end after any frame. A file passes if it has no
+/// checksum, or only a key can check it.
 #[must_use]
 pub fn is_intact(name: &str, bytes: &[u8]) -> bool {
     let has_hash = |bytes: &[u8]| name.starts_with(&format!("flows/{}", ContentHash::of(bytes)));
@@ -26,6 +27,7 @@ pub fn is_intact(name: &str, bytes: &[u8]) -> bool {
             let (first, second) = bytes.split_at(bytes.len() / 2);
             first == second && has_hash(first)
         }
+        "keys/units" => bytes.as_chunks().0.iter().all(Keys::is_intact_slot),
         "keys/master" | "retention" => strip_checksum(bytes).is_some(),
         "format" => bytes == b"verdict journal 1\n" || bytes == b"verdict journal 2\n",
         _ => true,

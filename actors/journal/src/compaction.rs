@@ -61,15 +61,15 @@ pub struct Packer {
 }
 
 /// The flow of a frame, which is empty unless it is a record, and its time.
-struct Origin {
-    flow: String,
-    at_ms: i64,
+pub struct Origin {
+    pub flow: String,
+    pub at_ms: i64,
     /// The body and the target of its row in the index of outcomes.
     outcome: Option<(u128, u128)>,
 }
 
 impl Origin {
-    fn of(frame: &Frame) -> Result<Self, String> {
+    pub fn of(frame: &Frame) -> Result<Self, String> {
         let parts = Parts::split(frame.kind, &frame.payload)?;
         if parts.kind == KIND_RECORD {
             let (head, _) = read_head::<RecordHead>(parts.plain)?;
@@ -218,7 +218,10 @@ impl JournalCore {
         segment: &Segment,
         visit: &mut dyn FnMut(Frame) -> Result<(), JournalError>,
     ) -> Result<(), JournalError> {
-        let damaged = |at| JournalError::corrupted(&segment.path, at, "it cannot be compacted");
+        let damaged = |at| {
+            self.shelf.suspect(segment.number);
+            JournalError::corrupted(&segment.path, at, "it cannot be compacted")
+        };
         if let SegmentIndex::Packed(pack) = &*segment.index.read() {
             let file = self.shelf.read_blocks(pack.name)?;
             if file.len() as u64 != pack.summary.bytes {

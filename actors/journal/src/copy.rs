@@ -11,6 +11,8 @@
 
 mod folder;
 mod link;
+mod scrub;
+mod witness;
 
 use std::path::Path;
 
@@ -18,10 +20,11 @@ use serde::{Deserialize, Serialize};
 
 pub use folder::CopyFolder;
 pub use link::{CopyLink, LinkProgress};
+pub use witness::{Likeness, Witness};
 
 use super::checks::segment_of;
 use super::frame::{FILE_HEAD_BYTES, Frames, HEADER_BYTES, Step};
-use super::{FileKind, JournalError, files, policy};
+use super::{FileKind, JournalError, files, loss, policy};
 
 /// The most bytes of one piece.
 const PIECE_BYTES: u64 = 1 << 20;
@@ -77,6 +80,12 @@ impl Piece {
     pub fn end(&self) -> u64 {
         self.offset.saturating_add(self.bytes.len() as u64)
     }
+
+    /// Returns its bytes.
+    #[must_use]
+    pub fn into_bytes(self) -> Vec<u8> {
+        self.bytes
+    }
 }
 
 /// One message from the owner to the holder.
@@ -116,6 +125,14 @@ pub struct Holdings {
     key_blocks: Vec<u32>,
 }
 
+impl Holdings {
+    /// Returns the names of the files.
+    #[must_use]
+    pub fn into_names(self) -> Vec<String> {
+        self.files.into_iter().map(|file| file.name).collect()
+    }
+}
+
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct HeldFile {
     name: String,
@@ -124,11 +141,18 @@ struct HeldFile {
     checksum: u32,
 }
 
+/// Returns whether a copy may have a file of this name.
+pub fn is_copied(name: &str) -> bool {
+    name == super::repair::MASTER_FILE || kind_of(name).is_some()
+}
+
 /// Returns the kind of a file that a push may change, or `None` for any other name.
 fn kind_of(name: &str) -> Option<FileKind> {
     match name {
         "keys/windows" | "keys/units" => return Some(FileKind::Key),
-        "format" | "tombstones" | policy::FILE_NAME => return Some(FileKind::State),
+        "format" | "tombstones" | policy::FILE_NAME | loss::FILE_NAME => {
+            return Some(FileKind::State);
+        }
         _ => {}
     }
     let (stem, ending) = name.split_once('.').filter(|_| name.len() <= NAME_BYTES_MAX)?;

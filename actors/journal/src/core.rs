@@ -27,6 +27,7 @@ use super::pack::Shelf;
 use super::policy::RetentionFile;
 use super::recent::Recent;
 use super::release::Release;
+use super::repair::RepairsFile;
 use super::requests::InFlight;
 use super::segment::{Segment, SegmentIndex};
 use super::series_names::SeriesNames;
@@ -75,7 +76,12 @@ pub struct JournalCore {
     /// The oldest segment when keys and tombstones were last freed.
     pub collected: AtomicU64,
     /// The first loss of files that this run has detected.
-    pub loss: std::sync::OnceLock<String>,
+    pub loss: Mutex<Option<String>>,
+    pub repairs: RepairsFile,
+    /// Whether this run has gone on without a part that nothing could repair.
+    pub has_given_up: AtomicBool,
+    /// The newest segment that must leave the disk for the sake of the node's other journals.
+    pub displaced: AtomicU64,
     /// The number of changes of the journal's files.
     pub changes: AtomicU64,
     pub counts: Counts,
@@ -297,13 +303,24 @@ impl JournalCore {
         Ok(())
     }
 
+    /// Closes a corrupted segment if it is the active one, so that a repair can replace its file.
+    pub fn close_corrupted(&self, number: u64) -> Result<(), JournalError> {
+        let mut writer = self.writer.lock();
+        if writer.segment.number == number {
+            self.sync.admit()?;
+            self.require_room()?;
+            self.start_next_segment(&mut writer)?;
+        }
+        Ok(())
+    }
+
     /// Starts the next segment, and passes the full one to the maintenance thread.
     fn start_next_segment(&self, writer: &mut Writer) -> Result<(), JournalError> {
         if self.role == JournalRole::Copy {
             return Err(JournalError::Overloaded);
         }
         let number = writer.segment.number + 1;
-        let next = match self.require_room().and_then(|()| Segment::create(&self.folder, number)) {
+        let next = match self.require_room().and_then(|()| Segment::create(&self.shelf, number)) {
             Ok(next) => Arc::new(next),
             Err(JournalError::Failed(failure)) => {
                 self.sync.fail(&failure);

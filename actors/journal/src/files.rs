@@ -133,6 +133,17 @@ pub fn read_if_present(folder: &Path, name: &str) -> Result<Option<Vec<u8>>, Jou
     }
 }
 
+/// Reads a file for a check. One that is gone or has unreadable sectors counts as empty.
+pub(crate) fn read_remains(folder: &Path, name: &str) -> Result<Vec<u8>, JournalError> {
+    const EIO: i32 = 5;
+    let path = folder.join(name);
+    match fs::read(&path) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
+        Err(error) if error.raw_os_error() == Some(EIO) => Ok(Vec::new()),
+        read => read.map_err(io(&path)),
+    }
+}
+
 /// Returns the names in a folder.
 pub fn names(folder: &Path) -> Result<Vec<String>, JournalError> {
     let entries = fs::read_dir(folder).map_err(io(folder))?;

@@ -14,10 +14,11 @@
 
 mod chunks;
 mod manifest;
+mod repair;
 #[cfg(test)]
 mod tests;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -33,6 +34,8 @@ use manifest::{Manifest, ObjectEntry, file_name, parse_file_name};
 const FOLDER_NAME: &str = "flows";
 /// Maximum templates in memory for readers, 4 KiB each.
 const TEMPLATES_CACHED_MAX: usize = 64;
+/// Maximum deleted flows that are remembered.
+const DELETED_MAX: usize = 4_096;
 
 /// A flow to store.
 pub struct NewFlow<'a> {
@@ -78,6 +81,8 @@ struct Inventory {
     flows: HashMap<ContentHash, Entry>,
     leases: HashMap<ContentHash, Arc<FlowLease>>,
     chunks: ChunkReferences,
+    /// The flows that this run has deleted lately. A copy may still have them.
+    deleted: HashSet<ContentHash>,
 }
 
 /// The stored flows of one journal. Its methods block.
@@ -274,6 +279,10 @@ impl FlowStore {
 
     fn delete(&self, inventory: &mut Inventory, hash: ContentHash) -> Result<(), JournalError> {
         let Some(entry) = inventory.flows.remove(&hash) else { return Ok(()) };
+        if inventory.deleted.len() >= DELETED_MAX {
+            inventory.deleted.clear();
+        }
+        inventory.deleted.insert(hash);
         let path = self.folder.join(file_name(hash, entry.last_segment));
         let manifest = entry.compiled.and_then(|_| Manifest::read(&path, hash).ok());
         let freed = manifest.map_or(0, |manifest| inventory.chunks.remove(&self.folder, &manifest));

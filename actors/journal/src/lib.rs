@@ -64,6 +64,7 @@ mod recent;
 mod record;
 mod recovery;
 mod release;
+mod repair;
 mod requests;
 mod retention;
 mod retention_estimate;
@@ -74,6 +75,7 @@ mod search;
 mod segment;
 mod sender;
 mod series_names;
+mod share;
 mod sidecar;
 mod space;
 mod sync;
@@ -100,7 +102,7 @@ use verdict_supervision::spawn;
 use verdict_windows::Query;
 
 pub use checks::is_intact;
-pub use copy::{CopyFolder, CopyLink, Holdings, LinkProgress, Piece, Push};
+pub use copy::{CopyFolder, CopyLink, Holdings, Likeness, LinkProgress, Piece, Push, Witness};
 pub use counts::TimedOutcome;
 pub use entries::{CompactedSegment, SegmentEntry};
 pub use error::JournalError;
@@ -131,6 +133,7 @@ pub use record::{
     Appended, NewOutcome, NewRecord, NewWindowEvent, OutcomeState, OutcomeTarget, RequestGuard,
     Reservation, Sensitive, SeriesId, StoredOutcome, StoredRecord,
 };
+pub use repair::{JournalPart, RepairSource};
 pub use rollout_sample::{ArmResult, RolloutSample};
 pub use sender::Sender;
 pub use series_names::KeyWindows;
@@ -245,7 +248,10 @@ impl Journal {
             describing: Mutex::new(()),
             upkeep: Mutex::default(),
             collected: oldest.into(),
-            loss: Default::default(),
+            loss: Mutex::new(None),
+            repairs: repair::RepairsFile::open(folder),
+            has_given_up: AtomicBool::new(false),
+            displaced: 0.into(),
             changes: 0.into(),
             counts: Counts::default(),
             closed: AtomicBool::new(false),
@@ -256,6 +262,9 @@ impl Journal {
             may_expire,
         });
         recovered.loss.inspect(|loss| core.report_loss(loss));
+        if role != JournalRole::Copy {
+            core.note_start(recovered.lacking, &recovered.report.damage);
+        }
         core.store_dropped();
         core.apply_erasure_notes()?;
         if role == JournalRole::Copy {

@@ -56,7 +56,10 @@ impl JournalCore {
             None => Sensitive::None,
             Some(reference) => match self.keys.find(reference)? {
                 KeyLookup::Erased => Sensitive::Erased,
-                KeyLookup::Corrupted => return Err(damaged("the key of its unit cannot be read")),
+                KeyLookup::Corrupted => {
+                    self.shelf.suspects.lock().insert(super::JournalPart::UnitKeys);
+                    return Err(damaged("the key of its unit cannot be read"));
+                }
                 KeyLookup::Key(key) => key
                     .open(sealed, &id.0.to_le_bytes())
                     .map(Sensitive::Plain)

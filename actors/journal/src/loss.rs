@@ -3,13 +3,18 @@
 //! Segments have consecutive numbers. The file `dropped` lists the ranges of numbers that are absent
 //! for a known reason, one `FIRST LAST` in each line. Without the file, a start detects nothing.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::Path;
+use std::sync::atomic::Ordering;
 
 use super::core::JournalCore;
-use super::{Journal, JournalError, JournalRole, files, segment};
+use super::pack::Pack;
+use super::{CorruptedRange, Journal, JournalError, JournalPart, JournalRole, files, segment};
 
-const FILE_NAME: &str = "dropped";
+pub const FILE_NAME: &str = "dropped";
+/// The most lost segments that a start lists.
+const LOST_MAX: usize = 1 << 17;
 
 /// Returns the ranges from 1 on that sorted numbers leave out.
 fn find_gaps(numbers: impl Iterator<Item = u64>) -> Vec<RangeInclusive<u64>> {
@@ -20,26 +25,35 @@ fn find_gaps(numbers: impl Iterator<Item = u64>) -> Vec<RangeInclusive<u64>> {
     numbers.map(gap_before).filter(|gap| !gap.is_empty()).collect()
 }
 
-/// Describes the segments that a folder has lost. `numbers` are those that it has, and `synced` is
-/// the newest one that was durable.
-pub fn find_loss(folder: &Path, numbers: &[u64], synced: u64) -> Option<String> {
-    let text = std::fs::read_to_string(folder.join(FILE_NAME)).ok()?;
-    let Some(newest) = numbers.last() else {
-        return Some("its folder, or every segment in it, is gone".to_owned());
-    };
+/// Returns the numbers of the segments that a folder has lost. `numbers` are those that it has, and
+/// `synced` is the newest one that was durable.
+pub fn find_lost(folder: &Path, numbers: &[u64], synced: u64) -> Vec<u64> {
     let read_range = |line: &str| {
         let (first, last) = line.split_once(' ')?;
         Some(first.parse::<u64>().ok()?..=last.parse().ok()?)
     };
-    let dropped: Vec<_> = text.lines().map(read_range).collect::<Option<_>>()?;
-    let end = synced.max(*newest).saturating_add(1);
-    let first_lost =
-        find_gaps(numbers.iter().copied().chain([end])).into_iter().find_map(|gap| {
-            let known = dropped.iter().find(|range| range.contains(gap.start()));
-            let first = known.map_or(*gap.start(), |range| range.end().saturating_add(1));
-            gap.contains(&first).then_some(first)
-        })?;
-    Some(format!("segment {first_lost} is gone"))
+    let text = std::fs::read_to_string(folder.join(FILE_NAME)).ok();
+    let dropped = text.and_then(|text| text.lines().map(read_range).collect::<Option<Vec<_>>>());
+    let Some(dropped) = dropped else { return Vec::new() };
+    let end = numbers.iter().copied().fold(synced, u64::max).saturating_add(1);
+    let mut lost = Vec::new();
+    for gap in find_gaps(numbers.iter().copied().chain([end])) {
+        let mut next = *gap.start();
+        while gap.contains(&next) && lost.len() < LOST_MAX {
+            let known = dropped.iter().find(|range| range.contains(&next));
+            lost.extend(known.is_none().then_some(next));
+            next = known.map_or(next, |range| *range.end()).saturating_add(1);
+        }
+    }
+    lost
+}
+
+/// Describes the segments that a folder has lost.
+pub fn find_loss(folder: &Path, numbers: &[u64], synced: u64) -> Option<String> {
+    if numbers.is_empty() && folder.join(FILE_NAME).exists() {
+        return Some("its folder, or every segment in it, is gone".to_owned());
+    }
+    find_lost(folder, numbers, synced).first().map(|number| format!("segment {number} is gone"))
 }
 
 /// Makes the next start report that an empty folder replaces a lost one.
@@ -55,15 +69,48 @@ pub fn forget_dropped(folder: &Path) {
 impl JournalCore {
     /// Stores the present gaps as known ones. Retention calls it before it removes a file.
     pub fn store_dropped(&self) {
-        if self.role != JournalRole::Own {
+        if self.role == JournalRole::Copy {
             return;
         }
-        let gaps = find_gaps(self.segments.read().iter().map(|segment| segment.number));
+        let repairs = self.repairs();
+        let mut numbers: BTreeSet<u64> = self.segments.read().iter().map(|it| it.number).collect();
+        for part in repairs.pending.keys().chain(repairs.lost.keys()) {
+            if let JournalPart::Segment(number) = part {
+                numbers.insert(*number);
+            }
+        }
+        let gaps = find_gaps(numbers.into_iter());
         let lines = gaps.iter().map(|gap| format!("{} {}\n", gap.start(), gap.end()));
         let stored =
             files::replace_file(&self.folder, FILE_NAME, lines.collect::<String>().as_bytes());
         if stored.is_err() {
             forget_dropped(&self.folder);
+        }
+        self.note_change();
+    }
+
+    /// Puts what a start has found on the list of repairs.
+    pub fn note_start(&self, lacking: Vec<(u64, u64)>, damage: &[CorruptedRange]) {
+        let lacking =
+            lacking.into_iter().map(|(number, length)| (JournalPart::Segment(number), length));
+        let corrupted = damage.iter().filter_map(|range| {
+            let end = if range.file.ends_with(".vj") { range.offset + range.bytes } else { 0 };
+            Some((JournalPart::of(&range.file)?, end))
+        });
+        self.update_repairs(|repairs| {
+            for (part, length) in lacking.chain(corrupted) {
+                let wanted = repairs.pending.entry(part).or_default();
+                *wanted = length.max(*wanted);
+            }
+        });
+    }
+
+    /// Ends the report of a loss once all segments are repaired.
+    pub fn forget_loss(&self) {
+        let repairs = self.repairs();
+        if repairs.pending_segments().next().is_none() && !self.has_given_up.load(Ordering::Acquire)
+        {
+            *self.loss.lock() = None;
         }
     }
 
@@ -71,7 +118,9 @@ impl JournalCore {
     pub fn check_oldest_file(&self) {
         let _turn = self.upkeep.lock();
         let Some(oldest) = self.segments.read().first().cloned() else { return };
-        let name = oldest.with_pack(|pack| pack.name.index());
+        let needed =
+            |pack: &Pack| if pack.is_local() { pack.name.blocks() } else { pack.name.index() };
+        let name = oldest.with_pack(needed);
         let name = name.unwrap_or_else(|| segment::name(oldest.number));
         if self.role == JournalRole::Own && matches!(self.folder.join(name).try_exists(), Ok(false))
         {
@@ -85,7 +134,9 @@ impl JournalCore {
             "the journal has lost records: {loss}. Check the volume, and whatever cleans the state \
              folder; a backup in a store has the records until its time"
         );
-        if self.loss.set(text).is_ok() {
+        let mut known = self.loss.lock();
+        if known.is_none() {
+            *known = Some(text);
             tracing::error!(
                 folder = %self.folder.display(),
                 loss,
@@ -99,7 +150,7 @@ impl Journal {
     /// Returns a sentence about files that were gone at this start, or that have gone since.
     #[must_use]
     pub fn loss(&self) -> Option<String> {
-        self.core().loss.get().cloned()
+        self.core().loss.lock().clone()
     }
 }
 

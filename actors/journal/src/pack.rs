@@ -12,13 +12,13 @@
 pub mod blocks;
 mod rows;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -30,7 +30,7 @@ use super::index::Index;
 use super::policy::Policy;
 use super::recent::Recent;
 use super::sidecar::{self, Sidecar};
-use super::{Archive, DecisionId, JournalError, JournalId, files};
+use super::{Archive, DecisionId, JournalError, JournalId, JournalPart, files, is_intact};
 
 const INDEX_VERSION: u32 = 2;
 /// The sections of the index that differ from those of a sidecar.
@@ -45,11 +45,13 @@ const TERM_BYTES: usize = 11;
 /// Bytes of one read from the archive. Most readers go on with the next block.
 const ARCHIVE_READ_BYTES: u64 = 512 << 10;
 
-/// What the compacted segments of a journal share.
+/// What the segments of a journal share.
 pub struct Shelf {
     pub folder: PathBuf,
     pub journal: JournalId,
     pub archive: Option<Arc<dyn Archive>>,
+    /// The parts in which a read has failed since their last check.
+    pub suspects: Mutex<BTreeSet<JournalPart>>,
     tables: Recent<u64, Vec<Block>, 64>,
     records: Recent<(u64, u64), Vec<Frame>, 4>,
     others: Recent<(u64, u64), Vec<Frame>, 16>,
@@ -58,8 +60,14 @@ pub struct Shelf {
 
 impl Shelf {
     pub fn new(folder: &Path, journal: JournalId, archive: Option<Arc<dyn Archive>>) -> Self {
-        let (tables, records, others, fetched) = Default::default();
-        Self { folder: folder.to_owned(), journal, archive, tables, records, others, fetched }
+        let (suspects, tables, records, others, fetched) = Default::default();
+        let folder = folder.to_owned();
+        Self { folder, journal, archive, suspects, tables, records, others, fetched }
+    }
+
+    /// Notes that a read of a segment has failed.
+    pub fn suspect(&self, number: u64) {
+        self.suspects.lock().insert(JournalPart::Segment(number));
     }
 
     fn fetch(&self, name: &str, range: Option<Range<u64>>) -> Result<Vec<u8>, JournalError> {
@@ -145,6 +153,8 @@ pub struct Pack {
     pub summary: Summary,
     shelf: Arc<Shelf>,
     is_local: AtomicBool,
+    /// Whether this run has seen intact blocks in the archive.
+    is_archived: AtomicBool,
     requests: RwLock<Option<Bloom>>,
     /// Files to delete after the last reader.
     obsolete: RwLock<Vec<String>>,
@@ -214,12 +224,37 @@ impl Pack {
         let index = Sidecar::open_file(shelf.folder.join(name.index()), INDEX_VERSION)?;
         let (summary, _) = read_head(&index.section(SUMMARY).ok()?).ok()?;
         let is_local = shelf.folder.join(name.blocks()).exists().into();
-        let (shelf, (requests, obsolete)) = (Arc::clone(shelf), Default::default());
-        Some(Self { name, index, summary, shelf, is_local, requests, obsolete })
+        let (shelf, (is_archived, requests, obsolete)) = (Arc::clone(shelf), Default::default());
+        Some(Self { name, index, summary, shelf, is_local, is_archived, requests, obsolete })
     }
 
     pub fn is_local(&self) -> bool {
         self.is_local.load(Ordering::Acquire)
+    }
+
+    pub fn is_archived(&self) -> bool {
+        self.is_archived.load(Ordering::Acquire)
+    }
+
+    pub fn note_archived(&self) {
+        self.is_archived.store(true, Ordering::Release);
+    }
+
+    /// Returns whether the blocks are in the archive only, and cannot be read there or do not match
+    /// their hash.
+    pub fn is_corrupted_in_archive(&self) -> bool {
+        let name = self.name.blocks();
+        let is_corrupted = !self.is_local()
+            && !self.shelf.fetch(&name, None).is_ok_and(|bytes| is_intact(&name, &bytes));
+        self.is_archived.fetch_and(!is_corrupted, Ordering::AcqRel);
+        is_corrupted
+    }
+
+    /// Writes the intact file of its blocks to the disk.
+    pub fn restore(&self, bytes: &[u8]) -> Result<(), JournalError> {
+        files::replace_file(&self.shelf.folder, &self.name.blocks(), bytes)?;
+        self.is_local.store(true, Ordering::Release);
+        Ok(())
     }
 
     /// Returns the bytes of both files on the disk.
@@ -234,6 +269,7 @@ impl Pack {
 
     /// Deletes the blocks from the disk. The archive must have them.
     pub fn evict(&self) -> Result<(), JournalError> {
+        self.note_archived();
         self.is_local.store(false, Ordering::Release);
         let path = self.shelf.folder.join(self.name.blocks());
         std::fs::remove_file(&path).map_err(|error| JournalError::io(&path, &error))
@@ -248,12 +284,17 @@ impl Pack {
         }
     }
 
+    fn suspect(&self) {
+        self.shelf.suspect(self.name.number);
+    }
+
     fn corrupted(&self, at: u64, detail: &str) -> JournalError {
         JournalError::corrupted(&self.shelf.folder.join(self.name.blocks()), at, detail)
     }
 
     fn read<T: DeserializeOwned>(&self, section: usize) -> Result<T, JournalError> {
-        let bytes = blocks::decompress(&self.index.section(section)?);
+        let packed = self.index.section(section);
+        let bytes = blocks::decompress(&packed.inspect_err(|_| self.suspect())?);
         let value = bytes.and_then(|bytes| Some(read_head(&bytes).ok()?.0));
         value.ok_or_else(|| self.corrupted(0, "its index cannot be decoded"))
     }
@@ -319,12 +360,28 @@ impl Pack {
         self.shelf.tables.load(self.name.content, || self.read(BLOCKS))
     }
 
-    fn read_range(&self, range: Range<u64>) -> Result<Vec<u8>, JournalError> {
-        let (shelf, name) = (&self.shelf, self.name.blocks());
-        match files::read_range(&shelf.folder.join(&name), range.clone()) {
-            Err(_) if !self.is_local() => {}
-            read => return read,
+    /// Reads a part of a block from the disk, or from the archive if the disk has no intact one.
+    fn read_part(&self, range: Range<u64>) -> Result<Vec<Frame>, JournalError> {
+        let decode = |bytes: Vec<u8>| {
+            blocks::decode(&bytes).ok_or_else(|| {
+                self.suspect();
+                self.corrupted(range.start, "a block cannot be decompressed")
+            })
+        };
+        let path = self.shelf.folder.join(self.name.blocks());
+        let archived = || self.fetch_range(range.clone()).and_then(decode);
+        match files::read_range(&path, range.clone()).and_then(decode) {
+            Err(_) if !self.is_local() => archived(),
+            Err(error) => {
+                self.suspect();
+                archived().or(Err(error))
+            }
+            frames => frames,
         }
+    }
+
+    fn fetch_range(&self, range: Range<u64>) -> Result<Vec<u8>, JournalError> {
+        let (shelf, name) = (&self.shelf, self.name.blocks());
         let covers = |(content, known): &(u64, Range<u64>)| {
             *content == self.name.content && known.start <= range.start && range.end <= known.end
         };
@@ -351,10 +408,7 @@ impl Pack {
             return Ok(Arc::default());
         }
         let key = (self.name.content, range.start);
-        let load = || {
-            let frames = blocks::decode(&self.read_range(range)?);
-            frames.ok_or_else(|| self.corrupted(key.1, "a block cannot be decompressed"))
-        };
+        let load = || self.read_part(range);
         match part {
             Part::Records => self.shelf.records.load(key, load),
             Part::Others => self.shelf.others.load(key, load),

@@ -13,7 +13,7 @@ use super::frame::{self, FILE_HEAD_BYTES, Frames, KIND_WINDOW_EVENTS, Step};
 use super::head::{RecordHead, read_head};
 use super::index::Index;
 use super::keys::Keys;
-use super::loss::find_loss;
+use super::loss::{find_loss, find_lost};
 use super::options::{CorruptedRange, JournalRecovery};
 use super::pack::{Pack, PackName, Shelf};
 use super::policy::RetentionFile;
@@ -39,10 +39,14 @@ pub struct Recovered {
     pub report: JournalRecovery,
     /// A description of segments that are gone.
     pub loss: Option<String>,
+    /// The segments that are gone or have lost blocks, each with its least length or `u64::MAX`.
+    pub lacking: Vec<(u64, u64)>,
 }
 
 struct Recovery<'a> {
     folder: &'a Path,
+    shelf: Arc<Shelf>,
+    lacking: Vec<(u64, u64)>,
     clock: &'a Clock,
     role: JournalRole,
     windows: Windows,
@@ -78,20 +82,29 @@ pub fn recover(
     numbers.sort_unstable();
     numbers.dedup();
     let newest = numbers.last().copied().unwrap_or(0);
-    let synced = synced_length::read(folder).unwrap_or_default().0;
-    let loss = find_loss(folder, &numbers, synced).filter(|_| role == JournalRole::Own);
+    let (synced, synced_bytes) = synced_length::read(folder).unwrap_or_default();
+    let loss = find_loss(folder, &numbers, synced).filter(|_| role != JournalRole::Copy);
+    let with_length =
+        |number: u64| (number, if number == synced { synced_bytes } else { u64::MAX });
+    let lacking = find_lost(folder, &numbers, synced).into_iter().map(with_length).collect();
+    if role != JournalRole::Copy {
+        synced_length::restore_length_of_keys(folder)?;
+    }
     for orphan in files::numbered(folder, "segment", ".vx")? {
         if !plain.contains(&orphan) {
             let path = folder.join(sidecar::name(orphan));
             std::fs::remove_file(&path).map_err(|error| JournalError::io(&path, &error))?;
         }
     }
-    let (keys, keys_damaged) = Keys::open(folder, newest)?;
+    // A segment that is gone may return from a copy, and then needs its keys.
+    let (keys, keys_damaged) = Keys::open(folder, newest.max(synced))?;
     let Loaded { windows, from: windows_from, damage } = Windows::load(folder, options, &keys)?;
     let id = JournalId((keys.hash(b"journal id", &[]) as u64) << 16 | u64::from(host.node));
     let shelf = Arc::new(Shelf::new(folder, id, host.archive.clone()));
     let mut recovery = Recovery {
         folder,
+        shelf,
+        lacking,
         clock,
         role,
         windows,
@@ -113,16 +126,14 @@ pub fn recover(
     let mut packs = BTreeMap::new();
     for (number, found) in packed {
         let has_plain = plain.binary_search(&number).is_ok();
-        packs.extend(
-            recovery.open_pack(&shelf, &found, has_plain, has_evicted).map(|it| (number, it)),
-        );
+        packs.extend(recovery.open_pack(&found, has_plain, has_evicted).map(|it| (number, it)));
     }
     numbers.retain(|number| packs.contains_key(number) || plain.binary_search(number).is_ok());
     if role != JournalRole::Copy {
         remove_replaced(folder, &names, &packs);
     }
     recovery.choose_windows_start(packs.keys().next_back().copied())?;
-    Ok(Recovered { loss, ..recovery.open_segments(&numbers, packs, (shelf, retention))? })
+    Ok(Recovered { loss, ..recovery.open_segments(&numbers, packs, retention)? })
 }
 
 /// Removes the files that a compacted segment has replaced, and those of an unfinished one.
@@ -161,11 +172,11 @@ impl Recovery<'_> {
     /// Opens the newest usable one of a segment's indexes. Returns `None` if its plain file serves better.
     fn open_pack(
         &mut self,
-        shelf: &Arc<Shelf>,
         names: &[PackName],
         has_plain: bool,
         has_evicted: bool,
     ) -> Option<Pack> {
+        let shelf = &Arc::clone(&self.shelf);
         let mut intact = names.iter().filter_map(|name| Pack::open(shelf, *name));
         let (name, pack) = (*names.first()?, intact.find(|it| it.is_local() || !has_plain));
         if pack.as_ref().is_some_and(|pack| !pack.is_local() && !has_evicted) {
@@ -182,6 +193,8 @@ impl Recovery<'_> {
         };
         detail.into_iter().for_each(|it| self.report_corruption(&name.blocks(), 0, 0, None, it));
         self.report.indexes_rebuilt += u64::from(rebuilt.is_ok());
+        // The new file matches its hash, so only other blocks make the segment whole.
+        self.lacking.extend(matches!(rebuilt, Ok((_, 1..))).then_some((name.number, u64::MAX)));
         rebuilt.ok().map(|(pack, _)| pack)
     }
 
@@ -205,17 +218,17 @@ impl Recovery<'_> {
         mut self,
         numbers: &[u64],
         mut packs: BTreeMap<u64, Pack>,
-        (shelf, retention): (Arc<Shelf>, RetentionFile),
+        retention: RetentionFile,
     ) -> Result<Recovered, JournalError> {
         let mut segments = Vec::new();
         let (mut offset, mut sequence) = (FILE_HEAD_BYTES as u64, 0);
         for (position, &number) in numbers.iter().enumerate() {
             let is_newest = position + 1 == numbers.len();
             if let Some(pack) = packs.remove(&number) {
-                segments.push(Arc::new(Segment::packed(self.folder, pack)));
+                segments.push(Arc::new(Segment::packed(&self.shelf, pack)));
             } else if self.role == JournalRole::Copy {
                 let index = SegmentIndex::Live(self.scan(number)?.index);
-                segments.push(Arc::new(Segment::open(self.folder, number, index)?));
+                segments.push(Arc::new(Segment::open(&self.shelf, number, index)?));
             } else if is_newest {
                 let (segment, end) = self.open_newest(number)?;
                 segments.push(Arc::new(segment));
@@ -232,7 +245,7 @@ impl Recovery<'_> {
         }
         let next = self.newest + 1;
         if self.role == JournalRole::Copy {
-            segments.push(Arc::new(Segment::create_at(self.folder.join(OVERLAY_NAME), next)?));
+            segments.push(Arc::new(Segment::create_as(&self.shelf, OVERLAY_NAME, next)?));
         } else if segments.last().is_none_or(|last| last.with_pack(|_| ()).is_some()) {
             // Cursors may point into a segment that is gone, so its number is not used again.
             let synced = synced_length::read(self.folder).unwrap_or_default().0;
@@ -247,7 +260,7 @@ impl Recovery<'_> {
         }
         self.report.segments = segments.len() as u64;
         self.report.window_series = self.windows.store.series_count();
-        let Recovery { keys, windows, report, .. } = self;
+        let Recovery { keys, windows, report, shelf, lacking, .. } = self;
         Ok(Recovered {
             keys,
             windows,
@@ -258,11 +271,12 @@ impl Recovery<'_> {
             sequence,
             report,
             loss: None,
+            lacking,
         })
     }
 
     fn create_segment(&self, number: u64) -> Result<Segment, JournalError> {
-        let segment = Segment::create(self.folder, number)?;
+        let segment = Segment::create(&self.shelf, number)?;
         segment.sync().map_err(|error| JournalError::io(&segment.path, &error))?;
         Ok(segment)
     }
@@ -277,7 +291,7 @@ impl Recovery<'_> {
             if self.windows_from.0 <= number {
                 self.scan(number)?;
             }
-            return Segment::open(self.folder, number, SegmentIndex::Sealed(sidecar));
+            return Segment::open(&self.shelf, number, SegmentIndex::Sealed(sidecar));
         }
         let scanned = self.scan(number)?;
         if let Some(claimed) = Sidecar::described_bytes(self.folder, number).filter(|c| *c > bytes)
@@ -291,7 +305,7 @@ impl Recovery<'_> {
             Some(sidecar) => SegmentIndex::Sealed(sidecar),
             None => SegmentIndex::Live(scanned.index),
         };
-        Segment::open(self.folder, number, body)
+        Segment::open(&self.shelf, number, body)
     }
 
     /// Opens the newest segment and cuts off an incomplete write at its end. If intact frames
@@ -301,7 +315,7 @@ impl Recovery<'_> {
         let marked = synced_length::read(self.folder);
         let scanned = self.scan(number)?;
         let (end, sequence, has_gap) = (scanned.end, scanned.next_sequence, scanned.has_gap);
-        let mut segment = Segment::open(self.folder, number, SegmentIndex::Live(scanned.index))?;
+        let mut segment = Segment::open(&self.shelf, number, SegmentIndex::Live(scanned.index))?;
         if let Some((marked_number, marked_bytes)) = marked
             && marked_number == number
             && marked_bytes > end
@@ -330,7 +344,7 @@ impl Recovery<'_> {
         segment.sync().map_err(|error| JournalError::io(&segment.path, &error))?;
         if end < FILE_HEAD_BYTES as u64 {
             // The head is incomplete: the process ended while it created the segment.
-            return Ok((Segment::create(self.folder, number)?, Some((FILE_HEAD_BYTES as u64, 0))));
+            return Ok((Segment::create(&self.shelf, number)?, Some((FILE_HEAD_BYTES as u64, 0))));
         }
         Ok((segment, Some((end, sequence))))
     }

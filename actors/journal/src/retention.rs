@@ -13,14 +13,14 @@ use super::pack::Pack;
 use super::policy::Policy;
 use super::segment::{Segment, SegmentIndex};
 use super::tail::unread_range;
-use super::{Journal, JournalError, JournalRole, files, sidecar};
+use super::{Journal, JournalError, JournalPart, JournalRole, files, sidecar};
 
 /// Time after which a segment that could not be compacted is tried again.
 const RETRY_AFTER: Duration = Duration::from_secs(600);
 
 impl JournalCore {
     /// Returns the closed segments, oldest first.
-    fn closed_segments(&self) -> Vec<Arc<Segment>> {
+    pub fn closed_segments(&self) -> Vec<Arc<Segment>> {
         self.segments.read().split_last().map(|(_, closed)| closed.to_vec()).unwrap_or_default()
     }
 
@@ -50,7 +50,8 @@ impl JournalCore {
         self.flows.collect(first)?;
         let has_archive = self.shelf.archive.is_some();
         for segment in self.closed_segments() {
-            let is_too_large = bytes > self.options.bytes_max && !has_archive;
+            let is_too_large =
+                (bytes > self.options.bytes_max || self.is_displaced(&segment)) && !has_archive;
             if !policy.holds.is_empty() {
                 // Only a compaction can tell the records with a hold from the others.
                 if !is_too_large || !policy.may_compact {
@@ -113,7 +114,7 @@ impl JournalCore {
     /// Puts a compacted segment in the place of another one, or drops that one.
     pub fn replace_segment(&self, old: &Segment, pack: Option<Pack>) -> Result<(), JournalError> {
         let successor = pack.as_ref().map(|pack| pack.name);
-        let new = pack.map(|pack| Arc::new(Segment::packed(&self.folder, pack)));
+        let new = pack.map(|pack| Arc::new(Segment::packed(&self.shelf, pack)));
         {
             let mut segments = self.segments.write();
             if let Some(at) = segments.iter().position(|it| it.number == old.number) {
@@ -123,6 +124,13 @@ impl JournalCore {
         self.described.clear();
         self.note_change();
         if successor.is_none() {
+            let part = JournalPart::Segment(old.number);
+            self.update_repairs(|repairs| {
+                // The next start reports one that is dropped for its damage.
+                if repairs.pending.remove(&part).is_none() {
+                    repairs.lost.remove(&part);
+                }
+            });
             self.store_dropped();
         }
         if old.with_pack(|pack| pack.retire(successor)).is_none() {
@@ -191,7 +199,8 @@ impl JournalCore {
             let needs_work = segment.with_pack(|pack| {
                 is_due(pack, cut) || pack.is_stale(policy) || pack.index.is_damaged()
             });
-            if failures.contains_key(&segment.number) {
+            let is_corrupted = self.is_pending(&JournalPart::Segment(segment.number));
+            if is_corrupted || failures.contains_key(&segment.number) {
                 is_scrubbed &= !must_scrub;
             } else if must_scrub || needs_work != Some(false) {
                 let done =
@@ -241,9 +250,10 @@ impl JournalCore {
         })
     }
 
-    /// Returns the number of the oldest segment.
+    /// Returns the number of the oldest segment. One that waits for its repair keeps its keys and flows.
     pub fn oldest(&self) -> u64 {
-        self.segments.read().first().map_or(0, |segment| segment.number)
+        let first = self.segments.read().first().map_or(0, |segment| segment.number);
+        self.repairs().pending_segments().fold(first, u64::min)
     }
 }
 
@@ -269,7 +279,7 @@ impl Journal {
         let mut bytes = core.disk_bytes();
         for segment in core.closed_segments() {
             let evict = |pack: &Pack| {
-                if bytes > core.options.bytes_max
+                if (bytes > core.options.bytes_max || core.is_displaced(&segment))
                     && pack.is_local()
                     && is_archived(&pack.name.blocks())
                 {

@@ -2,7 +2,8 @@
 
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::RwLock;
@@ -12,7 +13,7 @@ use super::event_part::Parts;
 use super::frame::{self, HEADER_BYTES, Header};
 use super::head::{RecordHead, read_head};
 use super::index::{Index, OutcomeRow, Span};
-use super::pack::Pack;
+use super::pack::{Pack, Shelf};
 use super::sidecar::Sidecar;
 use super::{DecisionId, JournalError};
 
@@ -48,7 +49,6 @@ impl From<super::columns::Row> for KnownRequest {
     }
 }
 
-#[derive(Debug)]
 pub struct Segment {
     pub number: u64,
     pub path: PathBuf,
@@ -57,6 +57,13 @@ pub struct Segment {
     /// The offset after its last frame, also if it is compacted.
     pub bytes: AtomicU64,
     pub index: RwLock<SegmentIndex>,
+    shelf: Arc<Shelf>,
+}
+
+impl std::fmt::Debug for Segment {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "{}", self.path.display())
+    }
 }
 
 /// Returns the name of a segment's file.
@@ -66,11 +73,12 @@ pub fn name(number: u64) -> String {
 
 impl Segment {
     /// Creates a segment's file with its head. Its name is not yet durable.
-    pub fn create(folder: &Path, number: u64) -> Result<Self, JournalError> {
-        Self::create_at(folder.join(name(number)), number)
+    pub fn create(shelf: &Arc<Shelf>, number: u64) -> Result<Self, JournalError> {
+        Self::create_as(shelf, &name(number), number)
     }
 
-    pub fn create_at(path: PathBuf, number: u64) -> Result<Self, JournalError> {
+    pub fn create_as(shelf: &Arc<Shelf>, name: &str, number: u64) -> Result<Self, JournalError> {
+        let path = shelf.folder.join(name);
         // An existing file of this name has no acknowledged record: a process ended while creating
         // it.
         let make = || {
@@ -90,11 +98,15 @@ impl Segment {
         })?;
         let bytes = AtomicU64::new(frame::FILE_HEAD_BYTES as u64);
         let index = RwLock::new(SegmentIndex::Live(Index::default()));
-        Ok(Self { number, path, file: Some(file), bytes, index })
+        Ok(Self { number, path, file: Some(file), bytes, index, shelf: Arc::clone(shelf) })
     }
 
-    pub fn open(folder: &Path, number: u64, index: SegmentIndex) -> Result<Self, JournalError> {
-        let path = folder.join(name(number));
+    pub fn open(
+        shelf: &Arc<Shelf>,
+        number: u64,
+        index: SegmentIndex,
+    ) -> Result<Self, JournalError> {
+        let path = shelf.folder.join(name(number));
         let file = OpenOptions::new()
             .read(true)
             .write(true)
@@ -102,11 +114,11 @@ impl Segment {
             .map_err(|error| JournalError::io(&path, &error))?;
         let bytes = file.metadata().map_err(|error| JournalError::io(&path, &error))?.len();
         let (bytes, index) = (AtomicU64::new(bytes), RwLock::new(index));
-        Ok(Self { number, path, file: Some(file), bytes, index })
+        Ok(Self { number, path, file: Some(file), bytes, index, shelf: Arc::clone(shelf) })
     }
 
-    pub fn packed(folder: &Path, pack: Pack) -> Self {
-        let (number, path) = (pack.name.number, folder.join(pack.name.blocks()));
+    pub fn packed(shelf: &Arc<Shelf>, pack: Pack) -> Self {
+        let (number, path) = (pack.name.number, shelf.folder.join(pack.name.blocks()));
         let bytes = AtomicU64::new(pack.index.segment_bytes);
         Self {
             number,
@@ -114,6 +126,7 @@ impl Segment {
             file: None,
             bytes,
             index: RwLock::new(SegmentIndex::Packed(pack.into())),
+            shelf: Arc::clone(shelf),
         }
     }
 
@@ -231,7 +244,10 @@ impl Segment {
         let Some(file) = &self.file else {
             return self.with_pack(|pack| pack.frame(offset)).unwrap_or(Err(JournalError::Closed));
         };
-        let at = u64::from(offset);
+        self.read_frame(file, offset.into()).inspect_err(|_| self.shelf.suspect(self.number))
+    }
+
+    fn read_frame(&self, file: &File, at: u64) -> Result<(u8, Vec<u8>), JournalError> {
         let io = |error: std::io::Error| match error.kind() {
             std::io::ErrorKind::UnexpectedEof => {
                 JournalError::corrupted(&self.path, at, "the file ends within the record")

@@ -334,6 +334,10 @@ impl Sidecar {
         self.is_damaged.load(Ordering::Relaxed)
     }
 
+    pub fn note_damaged(&self) {
+        self.is_damaged.store(true, Ordering::Relaxed);
+    }
+
     /// Opens the file. Reads use it for as long as the result exists.
     pub fn hold(&self) -> Result<Arc<File>, JournalError> {
         let mut file = self.file.lock();

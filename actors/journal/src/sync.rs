@@ -184,9 +184,10 @@ impl GroupCommit {
 
     /// Runs the sync thread until the journal is closed and synced, or the disk fails.
     pub fn run(&self, folder: &Path, keys: &Keys) {
+        let mut marked_keys = 0;
         while let Some(group) = self.next_group() {
             let started = Instant::now();
-            if let Err(error) = sync_group(&group, &self.folder, folder, keys) {
+            if let Err(error) = sync_group(&group, &self.folder, folder, keys, &mut marked_keys) {
                 self.fail(&error.to_string());
                 return;
             }
@@ -245,8 +246,10 @@ fn sync_group(
     open_folder: &File,
     folder: &Path,
     keys: &Keys,
+    marked_keys: &mut u64,
 ) -> Result<(), JournalError> {
     // Sync the keys first, so that every durable record can be decrypted.
+    let key_bytes = keys.file_bytes();
     keys.sync()?;
     for segment in &group.segments {
         segment.sync().map_err(|error| JournalError::io(&segment.path, &error))?;
@@ -257,8 +260,11 @@ fn sync_group(
     // The mark in a copy would name the segment that is no part of it.
     let is_marked = |_: &_| !group.segments.iter().any(|it| it.path.ends_with(OVERLAY_NAME));
     if let Some((number, bytes)) = group.ends.filter(is_marked) {
+        let is_new = std::mem::replace(marked_keys, key_bytes) != key_bytes;
+        let mark_keys =
+            || if is_new { synced_length::write_keys(folder, key_bytes) } else { Ok(()) };
         // The records are durable. An old mark only detects less.
-        if let Err(error) = synced_length::write(folder, number, bytes) {
+        if let Err(error) = synced_length::write(folder, number, bytes).and_then(|()| mark_keys()) {
             tracing::debug!(%error, "the synced length cannot be written");
         }
     }

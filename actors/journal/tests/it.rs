@@ -21,6 +21,8 @@ mod kill;
 mod outcomes;
 #[path = "it/records.rs"]
 mod records;
+#[path = "it/repair.rs"]
+mod repair;
 #[path = "it/retention.rs"]
 mod retention;
 #[path = "it/search.rs"]

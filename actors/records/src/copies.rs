@@ -3,8 +3,14 @@
 //! The owner pushes, so it alone decides where its records go. A holder takes the pushes for a journal
 //! from one member, until that member is gone.
 
+mod comparison;
+mod lag;
 mod pushing;
+mod repair;
+mod scrub;
 mod upkeep;
+
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
@@ -12,13 +18,16 @@ use verdict_actors::journals::{CopyOwner, JOURNALS_SINCE};
 use verdict_cluster::ClusterError;
 use verdict_cluster::topic::{OlderForm, Senders, Topic};
 use verdict_config::Code;
-use verdict_consensus::Log;
-use verdict_journal::{CopyFolder, Holdings, Journal, JournalId, Piece, Place, Push};
+use verdict_consensus::{Log, NAMED_LOSSES_SINCE};
+use verdict_journal::{CopyFolder, Holdings, Journal, JournalId, Piece, Place, Push, Witness};
 use verdict_supervision::spawn;
 
 use crate::Records;
 use crate::handle::Incoming;
+pub(crate) use lag::WatchLag;
 pub(crate) use pushing::PushCopies;
+pub(crate) use repair::RepairJournals;
+pub(crate) use scrub::Scrub;
 pub(crate) use upkeep::KeepCopies;
 
 /// A request about the copy of a journal.
@@ -36,7 +45,7 @@ enum Action {
         set_aside: bool,
     },
     Push(Push),
-    /// The owner, whose journal has this end, needs the copy no longer.
+    /// The owner needs the copy no longer. The holder sets it aside if it has frames after `end`.
     Delete {
         end: Place,
     },
@@ -44,6 +53,15 @@ enum Action {
     List,
     /// The heir asks for a piece of one.
     Read {
+        name: String,
+        offset: u64,
+    },
+    /// The owner asks for the last frames. This and the next ones need cluster version 12.
+    Witnesses,
+    /// The owner asks for the files, and its link goes on.
+    Files,
+    /// The owner asks for a piece of one, for a repair.
+    Fetch {
         name: String,
         offset: u64,
     },
@@ -55,6 +73,7 @@ pub(crate) enum CopyResponse {
     Done,
     Holdings(Holdings),
     Piece(Piece),
+    Witnesses(Vec<Witness>),
 }
 
 impl OlderForm for CopyRequest {}
@@ -75,6 +94,10 @@ impl Topic for CopyRequest {
         let is_read = matches!(action, Action::List | Action::Read { .. });
         if is_read && !permitted_holders(cluster, runtime).contains(&from) {
             return Err(ClusterError::refused(format!("records may not go to node {from}")));
+        }
+        // Until then the copy may have the key of an erased unit.
+        if matches!(action, Action::Fetch { .. }) && !cluster.may_read() {
+            return Err(ClusterError::new(Code::PeerUnreachable, "the node is starting", true));
         }
         if runtime.journals().owned().iter().any(|owned| owned.id() == journal) {
             return Err(ClusterError::refused(format!("this node writes the journal {journal}")));
@@ -99,6 +122,15 @@ impl Topic for CopyRequest {
             Action::Read { name, offset } => copies
                 .read_orphan(journal, |folder| folder.read(&name, offset))
                 .map(CopyResponse::Piece),
+            Action::Witnesses => {
+                copies.read(journal, &sender, CopyFolder::witnesses).map(CopyResponse::Witnesses)
+            }
+            Action::Files => {
+                copies.read(journal, &sender, CopyFolder::holdings).map(CopyResponse::Holdings)
+            }
+            Action::Fetch { name, offset } => copies
+                .read(journal, &sender, |folder| folder.read_for_owner(&name, offset))
+                .map(CopyResponse::Piece),
         })
         .await
     }
@@ -114,6 +146,23 @@ async fn blocking<T: Send + 'static>(
 /// Returns whether an owner will never return. A member that this node's log lacks so far is not gone.
 fn is_gone(cluster: &Records, owner: &CopyOwner) -> bool {
     owner.cluster != cluster.cluster_id() || cluster.log().is_removed(owner.node)
+}
+
+/// Returns whether all members serve the requests for comparisons and repairs.
+fn can_repair(cluster: &Records) -> bool {
+    cluster.log().command_version() >= NAMED_LOSSES_SINCE
+}
+
+/// Ends a request to a member that does not respond in time.
+async fn within<T>(
+    timeout: Duration,
+    request: impl Future<Output = Result<T, ClusterError>>,
+) -> Result<T, ClusterError> {
+    let late = |_| {
+        let detail = format!("no response within {timeout:?}");
+        Err(ClusterError::new(Code::PeerUnreachable, detail, true))
+    };
+    tokio::time::timeout(timeout, request).await.unwrap_or_else(late)
 }
 
 /// A member with its place.

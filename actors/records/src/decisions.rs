@@ -3,10 +3,12 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
+use verdict_actors::journals::JournalInfo;
 use verdict_actors::placement::Placement;
 use verdict_actors::{Explained, Handle, ReplayReport};
 use verdict_api::{self as api, ExplainedDecision, ReplayedDecision};
 use verdict_cluster::ClusterError;
+use verdict_cluster::journals::{Source, listings};
 use verdict_cluster::order_format::{DecisionRead, Order};
 use verdict_cluster::orders::{invalid_proof, with_local_times};
 use verdict_cluster::reading::{AskPart, Part, candidates, open_journal};
@@ -14,7 +16,7 @@ use verdict_cluster::topic::{Senders, TOPICS_VERSION, Topic};
 use verdict_config::Code;
 use verdict_consensus::{EXPERIMENTS_SINCE, Log, Proof};
 use verdict_decisions::ExplainOptions;
-use verdict_journal::DecisionId;
+use verdict_journal::{DecisionId, JournalRole};
 
 use crate::Records;
 use crate::handle::Incoming;
@@ -111,7 +113,11 @@ impl Records {
         };
         let node = id.parse().ok().map(DecisionId::node).filter(|_| self.serves_any_journal());
         let (mut failure, node) = match (first, node) {
-            (Err(error), Some(node)) if is_away(&error) || is_absent(&error) => (error, node),
+            (Err(error), Some(node))
+                if is_away(&error) || is_absent(&error) || is_corrupted(&error) =>
+            {
+                (error, node)
+            }
             (response, _) => return response,
         };
         let away = Some(named).filter(|_| is_away(&failure));
@@ -120,14 +126,45 @@ impl Records {
             match self.read_part(runtime, proof, Part::Other(source), id, read).await {
                 Err(error) if is_absent(&error) => {}
                 // Another journal may still have the record.
+                Err(error) if is_corrupted(&error) => failure = error,
                 Err(error) if error.retryable || error.code == Code::RequestInvalid => {
                     failure = ClusterError::new(Code::PeerUnreachable, error.detail, true);
                 }
                 response => return response,
             }
         }
+        let is_lacking = |it: &Source| {
+            it.role != JournalRole::Copy && !it.is_complete && it.journal.node() == node
+        };
+        let lacking = sources.found.iter().copied().find(is_lacking);
+        if is_corrupted(&failure) || lacking.is_some() {
+            for copy in self.copies_of(runtime, node).await {
+                match self.read_part(runtime, proof, Part::Other(copy), id, read).await {
+                    Err(error) if error.code != Code::UnitErased => {}
+                    response => return response,
+                }
+            }
+        }
+        if let Some(Source { member, .. }) = lacking.filter(|_| is_absent(&failure)) {
+            let detail = format!("Node {member} waits for the repair of its journal. Try again.");
+            return Err(ClusterError::new(Code::PeerUnreachable, detail, true));
+        }
         let silent = self.silent_keeper(&sources, node).filter(|_| is_absent(&failure));
         Err(silent.map_or(failure, away_error))
+    }
+
+    /// Returns the copies of a node's journals, also of those whose owner responds.
+    async fn copies_of(&self, runtime: &Handle, node: u16) -> Vec<Source> {
+        let mut copies = Vec::new();
+        for (member, listing) in listings(Some(self), runtime).await {
+            for info in listing.into_iter().flat_map(|it| it.journals) {
+                let JournalInfo { id: journal, role, owner, is_complete, .. } = info;
+                if role == JournalRole::Copy && journal.node() == node {
+                    copies.push(Source { journal, member, role, owner, is_complete });
+                }
+            }
+        }
+        copies
     }
 
     async fn read_part(
@@ -187,6 +224,10 @@ const fn is_away(error: &ClusterError) -> bool {
 
 const fn is_absent(error: &ClusterError) -> bool {
     matches!(error.code, Code::DecisionNotFound)
+}
+
+const fn is_corrupted(error: &ClusterError) -> bool {
+    matches!(error.code, Code::StateDamaged | Code::StorageFailed)
 }
 
 fn away_error(node_id: u64) -> ClusterError {

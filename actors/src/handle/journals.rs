@@ -68,7 +68,11 @@ async fn follow_policy(core: Weak<RuntimeCore>) {
     while let Some(core) = core.upgrade() {
         let (spawner, mut revision) = (core.spawner.clone(), core.serving.watch_revision());
         revision.mark_unchanged();
-        let _ = spawner.spawn_blocking("retention", move || apply_policy(&core)).await;
+        let follow = move || {
+            apply_policy(&core);
+            core.journals.share_bound();
+        };
+        let _ = spawner.spawn_blocking("retention", follow).await;
         // A burst of changes costs one pass.
         tokio::time::sleep(POLICY_INTERVAL / 10).await;
         drop(tokio::time::timeout(POLICY_INTERVAL, revision.changed()).await);
@@ -102,7 +106,7 @@ impl Journals<'_> {
             role: journal.role(),
             owner: self.core.options.node_id.into(),
             end: journal.places().end,
-            is_complete: true,
+            is_complete: journal.is_complete(),
         };
         // In this order, a copy that is being inherited is in one of the two lists at least.
         let copies = self.core.journals.copies.list();
@@ -150,7 +154,10 @@ impl Journals<'_> {
         let cut = soon.zip(status.short_retention()).map(|(days, advice)| {
             format!("the journal reaches its bound in {days:.1} days; {advice}")
         });
-        self.set_trouble("retention_short", cut);
+        self.set_trouble(
+            "retention_short",
+            cut.or_else(|| self.core.journals.short_share(&status)),
+        );
         let troubles = self.core.journals.troubles.lock();
         troubles.iter().map(|(alert, text)| ((*alert).to_owned(), text.clone())).collect()
     }

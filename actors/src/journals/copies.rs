@@ -22,10 +22,12 @@ use crate::error::RuntimeError;
 
 /// The folder below the state folder with one copy for each id.
 const FOLDER_NAME: &str = "copies";
-/// The file with the [`CopyOwner`]. A folder without it is being made or deleted.
+/// The file with the [`CopyOwner`].
 const OWNER_FILE: &str = "owner";
 /// The part of a folder's name that marks a copy with frames that its owner lacks.
 const ASIDE_MARK: &str = ".aside-";
+/// The ending of a folder that is being deleted.
+const DELETED_ENDING: &str = "deleted";
 /// Maximum journals of which a process takes copies.
 const COPIES_MAX: usize = 1_024;
 /// Free bytes that copies leave beside two segments, so that they never stop the node's own journal.
@@ -87,9 +89,13 @@ fn rename(from: &Path, to: &Path) -> Result<(), JournalError> {
 }
 
 fn remove(folder: &Path) -> Result<(), JournalError> {
-    let _ = std::fs::remove_file(folder.join(OWNER_FILE));
-    files::sync_folder(folder)?;
-    std::fs::remove_dir_all(folder).map_err(|error| JournalError::io(folder, &error))
+    let deleted = folder.with_extension(DELETED_ENDING);
+    let _ = std::fs::remove_dir_all(&deleted);
+    if folder.exists() {
+        rename(folder, &deleted)?;
+        std::fs::remove_dir_all(&deleted).map_err(|error| JournalError::io(folder, &error))?;
+    }
+    Ok(())
 }
 
 impl Copies {
@@ -98,6 +104,9 @@ impl Copies {
         let (folder, (held, listed)) = (data_dir.join(FOLDER_NAME), Default::default());
         let copies =
             Self { folder, reserve: RESERVE_BYTES + 2 * options.segment_bytes, held, listed };
+        for name in copies.names().iter().filter(|name| name.ends_with(DELETED_ENDING)) {
+            let _ = std::fs::remove_dir_all(copies.folder.join(name));
+        }
         for id in copies.names().iter().filter_map(|name| JournalId::parse(name)) {
             if let Err(error) = copies.load(id) {
                 tracing::error!(%id, %error, "the copy of a journal cannot be read: check the disk");
@@ -108,12 +117,15 @@ impl Copies {
 
     fn load(&self, id: JournalId) -> Result<(), RuntimeError> {
         let path = self.path(id);
-        let Some(owner) = files::read_if_present(&path, OWNER_FILE)? else {
+        let (folder, owner) =
+            (CopyFolder::open(&path)?, files::read_if_present(&path, OWNER_FILE)?);
+        if owner.is_none() && folder.end() == Place::default() {
+            // A process has ended while it made the copy.
             return Ok(remove(&path)?);
-        };
-        // With a corrupted file, the copy belongs to the member that lists the journal.
-        let owner = serde_json::from_slice(&owner).unwrap_or_default();
-        let held = Held { folder: CopyFolder::open(&path)?, owner, is_orphan: false, open: None };
+        }
+        // With a corrupted or missing file, the copy belongs to the member that lists the journal.
+        let owner = serde_json::from_slice(&owner.unwrap_or_default()).unwrap_or_default();
+        let held = Held { folder, owner, is_orphan: false, open: None };
         self.held.lock().insert(id, Arc::new(Mutex::new(Some(held))));
         self.change(id, |_| Ok(()))
     }
@@ -168,11 +180,14 @@ impl Copies {
         self.listed.lock().values().cloned().collect()
     }
 
-    /// Returns the folders of copies that have frames which their owner lacks.
+    /// Returns the copies that have frames which their owner lacks, each with its folder.
     #[must_use]
-    pub fn aside(&self) -> Vec<String> {
-        let names = self.names().into_iter().filter(|name| name.contains(ASIDE_MARK));
-        names.map(|name| format!("{FOLDER_NAME}/{name}")).collect()
+    pub fn aside(&self) -> Vec<(JournalId, String)> {
+        let describe = |name: &String| {
+            let id = JournalId::parse(name.split_once(ASIDE_MARK)?.0)?;
+            Some((id, format!("{FOLDER_NAME}/{name}")))
+        };
+        self.names().iter().filter_map(describe).collect()
     }
 
     fn set_aside(&self, id: JournalId) -> Result<PathBuf, JournalError> {
@@ -217,7 +232,13 @@ impl Copies {
             }
             let aside = held.take_if(|_| set_aside).map(|_| self.set_aside(id)).transpose()?;
             let held = match held {
-                Some(held) => held,
+                Some(held) => {
+                    CopyFolder::prepare(&self.path(id), id, master)?;
+                    if !self.path(id).join(OWNER_FILE).exists() {
+                        self.write_owner(id, owner)?;
+                    }
+                    held
+                }
                 None => {
                     let mut folder = CopyFolder::create(&self.path(id), id, master)?;
                     aside.iter().try_for_each(|aside| folder.erase_as(aside))?;
@@ -242,7 +263,43 @@ impl Copies {
         })
     }
 
-    /// Deletes a copy for its owner, whose journal has this end.
+    /// Reads the folder of a copy for its owner.
+    ///
+    /// # Errors
+    /// The copy has another owner, or the disk fails.
+    pub fn read<T>(
+        &self,
+        id: JournalId,
+        owner: &CopyOwner,
+        read: impl FnOnce(&CopyFolder) -> Result<T, JournalError>,
+    ) -> Result<T, RuntimeError> {
+        self.of_owner(id, owner, |held| read(&held.folder))
+    }
+
+    /// Checks that no file of a copy is gone.
+    ///
+    /// # Errors
+    /// The copy has another owner meanwhile, or the disk fails.
+    pub fn check_presence(&self, copy: &CopyInfo) -> Result<(), RuntimeError> {
+        self.of_owner(copy.id, &copy.owner, |held| held.folder.check_presence())
+    }
+
+    /// Compares a file of a copy with its checksums. Returns its size if it is intact.
+    ///
+    /// # Errors
+    /// The copy is gone, or the disk fails.
+    pub fn check(&self, id: JournalId, name: &str) -> Result<u64, RuntimeError> {
+        // Pushes wait only for a file that seems corrupted, as one does in the middle of a push.
+        if let Some(bytes) = CopyFolder::read_intact(&self.path(id), name) {
+            return Ok(bytes);
+        }
+        self.change(id, |held| {
+            held.as_mut().ok_or_else(|| absent(id))?.folder.check(name)?;
+            Ok(0)
+        })
+    }
+
+    /// Deletes a copy for its owner, or sets it aside if it has frames after `end`.
     ///
     /// # Errors
     /// The copy has another owner, or the disk fails.

@@ -10,10 +10,13 @@ use verdict_config::TimestampMs;
 use verdict_config::time::DAY_MS;
 use verdict_experiments::event::UnitId;
 
-use super::{HeldFile, Holdings, PIECE_BYTES, Piece, Push, Target, kind_of, segment_of};
+use super::{
+    HeldFile, Holdings, PIECE_BYTES, Piece, Push, Target, Witness, is_copied, kind_of, segment_of,
+};
 use crate::keys::notes::{self, ErasedKeys, ErasureNote, UNITS_FILE, erase_in_folder};
-use crate::keys::{self, SLOT_BYTES};
-use crate::{FileKind, JournalError, JournalId, Place, files};
+use crate::keys::{self, Keys, SLOT_BYTES};
+use crate::repair::MASTER_FILE;
+use crate::{FileKind, JournalError, JournalId, Place, files, loss};
 
 /// The empty file that exists while the copy has every older frame.
 const COMPLETE_FILE: &str = "complete";
@@ -23,10 +26,14 @@ const NOTE_RETENTION_MS: i64 = 30 * DAY_MS;
 
 /// The folder of a copy. Its methods block.
 pub struct CopyFolder {
-    path: PathBuf,
+    pub(super) path: PathBuf,
+    /// The files that the owner takes for present, each with its checksum if it is small.
+    pub(super) known: BTreeMap<String, Option<u32>>,
+    /// The corrupted files of flows and segments, each with the bytes that the owner need not send.
+    pub(super) corrupted: BTreeMap<String, u64>,
     erased: ErasedKeys,
     /// The number of the next push; `None` until the owner begins.
-    turn: Option<u64>,
+    pub(super) turn: Option<u64>,
     end: Place,
     is_complete: bool,
     /// When old notes were last deleted.
@@ -39,14 +46,26 @@ impl CopyFolder {
     /// # Errors
     /// The key is not that of the journal, or the disk fails.
     pub fn create(path: &Path, id: JournalId, master: &[u8]) -> Result<Self, JournalError> {
-        if keys::journal_id(master, id.node()) != Some(id) {
+        Self::prepare(path, id, master)?;
+        Self::open(path)
+    }
+
+    /// Makes the folders and the master key of a copy, unless they are intact.
+    ///
+    /// # Errors
+    /// Those of [`Self::create`].
+    pub fn prepare(path: &Path, id: JournalId, master: &[u8]) -> Result<(), JournalError> {
+        let is_master = |bytes: &[u8]| keys::journal_id(bytes, id.node()) == Some(id);
+        if is_master(&files::read_remains(path, MASTER_FILE)?) && path.join("flows").exists() {
+            return Ok(());
+        }
+        if !is_master(master) {
             return Err(JournalError::corrupted(path, 0, "the master key is of another journal"));
         }
         files::make_folder(&path.join("keys"))?;
         files::make_folder(&path.join("flows"))?;
         files::replace_file(&path.join("keys"), "master", master)?;
-        path.ancestors().take(2).try_for_each(files::sync_folder)?;
-        Self::open(path)
+        path.ancestors().take(2).try_for_each(files::sync_folder)
     }
 
     /// Opens an existing folder.
@@ -54,10 +73,14 @@ impl CopyFolder {
     /// # Errors
     /// The disk fails.
     pub fn open(path: &Path) -> Result<Self, JournalError> {
-        let (erased, is_complete) =
-            (ErasedKeys::of(&notes::read(path)?), path.join(COMPLETE_FILE).exists());
+        let erased = ErasedKeys::of(&notes::read(path)?);
+        let names = files::names(path)?;
+        let numbers: BTreeSet<u64> = names.iter().filter_map(|name| segment_of(name)).collect();
+        let lost = loss::find_lost(path, &Vec::from_iter(numbers), 0);
+        let is_complete = lost.is_empty() && path.join(COMPLETE_FILE).exists();
         let (path, end) = (path.to_owned(), read_end(path)?);
-        Ok(Self { path, erased, turn: None, end, is_complete, pruned_ms: None })
+        let (known, corrupted) = Default::default();
+        Ok(Self { path, known, corrupted, erased, turn: None, end, is_complete, pruned_ms: None })
     }
 
     /// Returns the place after its newest frame.
@@ -80,6 +103,11 @@ impl CopyFolder {
         self.end_link()?;
         let (turn, files) = (rand::rng().next_u64(), self.holdings()?.files);
         self.turn = Some(turn);
+        self.known = files.iter().map(|file| (file.name.clone(), None)).collect();
+        self.known
+            .extend(self.path.join(UNITS_FILE).exists().then(|| (UNITS_FILE.to_owned(), None)));
+        self.end = read_end(&self.path)?;
+        self.is_complete &= self.path.join(COMPLETE_FILE).exists();
         Ok(Holdings { turn, files, key_blocks: notes::block_checksums(&self.path)? })
     }
 
@@ -93,23 +121,36 @@ impl CopyFolder {
         names.iter().filter(|name| name.ends_with(PART_ENDING)).try_for_each(|it| self.remove(it))
     }
 
-    fn names(&self) -> Result<Vec<String>, JournalError> {
+    pub(super) fn names(&self) -> Result<Vec<String>, JournalError> {
         let flows = files::names(&self.path.join("flows"))?.into_iter();
         Ok(flows.map(|name| format!("flows/{name}")).chain(files::names(&self.path)?).collect())
     }
 
-    /// Describes the files of flows and segments.
+    /// Reads its last frames.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn witnesses(&self) -> Result<Vec<Witness>, JournalError> {
+        self.describe(&BTreeMap::new())?.witnesses(&self.path)
+    }
+
+    /// Describes the files of flows and segments, as far as they are intact.
     ///
     /// # Errors
     /// The disk fails.
     pub fn holdings(&self) -> Result<Holdings, JournalError> {
+        self.describe(&self.corrupted)
+    }
+
+    fn describe(&self, corrupted: &BTreeMap<String, u64>) -> Result<Holdings, JournalError> {
         let mut held = Vec::new();
         for name in self.names()? {
             let (kind, path) = (kind_of(&name), self.path.join(&name));
             if !matches!(kind, Some(FileKind::Fixed | FileKind::Growing)) {
                 continue;
             }
-            let (bytes, mut checksum) = (length_of(&path), 0);
+            let intact = corrupted.get(&name).copied().unwrap_or(u64::MAX);
+            let (bytes, mut checksum) = (length_of(&path).min(intact), 0);
             if kind == Some(FileKind::Growing) {
                 let last = files::read_range(&path, bytes.saturating_sub(PIECE_BYTES)..bytes)?;
                 checksum = crc32fast::hash(&last);
@@ -137,6 +178,8 @@ impl CopyFolder {
         }
         self.write(push.pieces, reserve)?;
         for name in push.removed.iter().filter(|name| kind_of(name).is_some()) {
+            self.known.remove(name);
+            self.corrupted.remove(name);
             self.remove(name).and(self.remove(&format!("{name}{PART_ENDING}")))?;
         }
         if !push.removed.is_empty() {
@@ -182,19 +225,29 @@ impl CopyFolder {
         }
         let mut length = file.metadata().map_err(io)?.len();
         let is_new = length == 0;
+        let mut checksum = None;
         for piece in run {
             let is_aligned = |at: u64| at.is_multiple_of(SLOT_BYTES as u64);
             let fits = match is_slots {
                 true => {
                     piece.offset <= length && is_aligned(piece.offset) && is_aligned(piece.end())
                 }
-                false => piece.offset == length,
+                false => piece.offset == length || self.corrupted.get(&name) == Some(&piece.offset),
             };
             if !fits {
                 return Err(refuse(piece.offset));
             }
             if is_slots {
+                keep_intact_slots(&file, piece);
                 self.erased.destroy_in(&mut piece.bytes);
+            }
+            // The holder adds tombstones of its own.
+            let is_small = kind != FileKind::Fixed && name != "tombstones";
+            if is_small && piece.offset == 0 && target == Target::LastPart {
+                checksum = Some(crc32fast::hash(&piece.bytes));
+            }
+            if let Some(intact) = self.corrupted.get_mut(&name).filter(|_| target == Target::File) {
+                *intact = piece.end();
             }
             file.write_all_at(&piece.bytes, piece.offset).map_err(io)?;
             length = length.max(piece.end());
@@ -210,6 +263,10 @@ impl CopyFolder {
             files::sync_folder(whole.parent().unwrap_or(&self.path))?;
         }
         self.end = self.end.max(end_of(&name, kind, || length));
+        if target == Target::LastPart || self.corrupted.get(&name) >= Some(&length) {
+            self.corrupted.remove(&name);
+        }
+        self.known.insert(name, checksum);
         Ok(())
     }
 
@@ -221,8 +278,8 @@ impl CopyFolder {
         }
     }
 
-    fn set_complete(&mut self, is_complete: bool) -> Result<(), JournalError> {
-        match (self.is_complete, is_complete) {
+    pub(super) fn set_complete(&mut self, is_complete: bool) -> Result<(), JournalError> {
+        match (std::mem::take(&mut self.is_complete), is_complete) {
             (false, true) => files::replace_file(&self.path, COMPLETE_FILE, b"")?,
             (true, false) => self.remove(COMPLETE_FILE).and(files::sync_folder(&self.path))?,
             _ => {}
@@ -301,7 +358,34 @@ impl CopyFolder {
         if kind_of(name).and(segment_of(name)).is_none() {
             return Err(JournalError::corrupted(&self.path, 0, "the copy has no such segment"));
         }
-        Piece::read(&self.path, name, offset, length_of(&self.path.join(name)))
+        self.read_for_owner(name, offset)
+    }
+
+    /// Reads a piece of any file, for a repair of the journal. It is empty at the end.
+    ///
+    /// # Errors
+    /// The name is not that of a journal's file, or the disk fails.
+    pub fn read_for_owner(&self, name: &str, offset: u64) -> Result<Piece, JournalError> {
+        if !is_copied(name) {
+            return Err(JournalError::corrupted(&self.path, 0, "the copy has no such file"));
+        }
+        match length_of(&self.path.join(name)) {
+            length if offset < length => Piece::read(&self.path, name, offset, length),
+            _ => {
+                Ok(Piece { name: name.to_owned(), offset, target: Target::File, bytes: Vec::new() })
+            }
+        }
+    }
+}
+
+/// Puts the stored slot in the place of each corrupted one of a piece.
+fn keep_intact_slots(file: &File, piece: &mut Piece) {
+    let offsets = (piece.offset..).step_by(SLOT_BYTES);
+    for (offset, slot) in offsets.zip(piece.bytes.as_chunks_mut::<SLOT_BYTES>().0) {
+        let mut stored = [0; SLOT_BYTES];
+        if !Keys::is_intact_slot(slot) && file.read_exact_at(&mut stored, offset).is_ok() {
+            *slot = stored;
+        }
     }
 }
 

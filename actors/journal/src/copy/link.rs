@@ -2,15 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
-use std::path::Path;
 
-use super::{HeldFile, Holdings, PIECE_BYTES, Piece, Push, Target, kind_of, segment_of};
+use super::{Holdings, PIECE_BYTES, Piece, Push, Target, kind_of, segment_of};
 use crate::core::JournalCore;
-use crate::frame::FILE_HEAD_BYTES;
 use crate::keys::SLOT_BYTES;
 use crate::keys::notes::{BLOCK_BYTES, UNITS_FILE, block_checksums};
-use crate::{FileKind, Journal, JournalError, JournalFile, Place, files, segment};
+use crate::{FileKind, Journal, JournalError, JournalFile, JournalPart, Place};
+use crate::{files, is_intact, loss, segment};
 
 /// The bytes after which a push takes no further piece. Older files get one piece of them.
 const PUSH_BYTES: u64 = 4 << 20;
@@ -51,6 +49,10 @@ pub struct CopyLink {
     /// The first segment with new frames. These go first and in order, and older ones newest first.
     tail: u64,
     progress: LinkProgress,
+    /// The files that matched their checksums before their first piece.
+    checked: BTreeSet<String>,
+    /// Whether the holder takes the list of dropped segments, by which an heir detects lost ones.
+    sends_dropped: bool,
 }
 
 /// The pieces of a push, and the bytes that it may still take.
@@ -67,27 +69,31 @@ impl Load {
 }
 
 impl CopyLink {
-    /// Begins a link. Returns `None` if the holder has frames that the journal lacks. Blocking.
+    /// Begins a link to a copy that the journal continues: see [`Journal::compare`]. A holder of an older
+    /// program refuses `sends_dropped`. Blocking.
     ///
     /// # Errors
     /// The disk fails.
-    pub fn new(journal: &Journal, holdings: Holdings) -> Result<Option<Self>, JournalError> {
+    pub fn new(
+        journal: &Journal,
+        holdings: Holdings,
+        sends_dropped: bool,
+    ) -> Result<Self, JournalError> {
+        journal.check_against(&holdings)?;
         let (core, Holdings { turn, files, key_blocks }) = (journal.core(), holdings);
-        if !files.iter().all(|file| core.continues(file)) {
-            return Ok(None);
-        }
         // From here on every change is noted, so the comparison may miss it.
         core.keys.take_changes();
         let own = block_checksums(&core.folder)?;
         let differing = (0..own.len()).filter(|block| own.get(*block) != key_blocks.get(*block));
         let starts = differing.map(|block| block as u64 * BLOCK_BYTES);
-        Ok(Some(Self {
+        Ok(Self {
             turn,
             held: files.into_iter().map(|file| (file.name, file.bytes)).collect(),
             slots: starts.map(|start| start..start + BLOCK_BYTES).collect(),
             tail: core.newest(),
+            sends_dropped,
             ..Self::default()
-        }))
+        })
     }
 
     /// Returns how far the holder is after the last push.
@@ -127,15 +133,22 @@ impl CopyLink {
             load.add(piece, FILE_COST);
         }
         self.load_slots(journal.core(), &mut load)?;
-        let unfinished = self.load_files(journal.folder(), &mut load);
+        let unfinished = self.load_files(journal.core(), &mut load)?;
         let is_reached = self.small_pieces.is_empty()
             && self.slots.is_empty()
             && unfinished.iter().all(|number| number.is_some_and(|it| it < self.tail));
         if is_reached {
             self.tail = end.segment();
         }
-        // A file stays until its successor is complete.
-        let is_replaced = |name: &mut String| is_reached && !unfinished.contains(&segment_of(name));
+        // A file stays until its successor is complete, and while a repair may need it.
+        let repairs = journal.core().repairs();
+        let lacks_flow = repairs.pending.keys().any(|part| matches!(part, JournalPart::File(_)));
+        let is_replaced = |name: &mut String| {
+            let is_needed = segment_of(name).map_or(lacks_flow, |number| {
+                repairs.pending.contains_key(&JournalPart::Segment(number))
+            });
+            is_reached && !is_needed && !unfinished.contains(&segment_of(name))
+        };
         let removed: Vec<String> =
             self.surplus.extract_if(.., is_replaced).take(REMOVED_MAX).collect();
         for name in &removed {
@@ -155,12 +168,19 @@ impl CopyLink {
         listed.retain(|file| file.kind != FileKind::Evicted && kind_of(&file.name).is_some());
         let names: BTreeSet<&String> = listed.iter().map(|file| &file.name).collect();
         self.surplus = self.held.keys().filter(|name| !names.contains(name)).cloned().collect();
+        for name in &self.surplus {
+            journal.core().check_held(name, 0)?;
+        }
+        self.checked.retain(|name| names.contains(name));
         let abandoned = self.parts.extract_if(.., |name, _| !names.contains(name));
         self.surplus.extend(abandoned.map(|(name, _)| name));
         self.missing.clear();
+        if self.sends_dropped {
+            self.queue_small(journal.core(), loss::FILE_NAME.to_owned())?;
+        }
         for file in listed.into_iter().filter(|file| file.name != UNITS_FILE) {
             if matches!(file.kind, FileKind::Key | FileKind::State) {
-                self.queue_small(journal.folder(), file.name)?;
+                self.queue_small(journal.core(), file.name)?;
             } else if self.held.get(&file.name) != Some(&file.bytes) {
                 self.missing.push(file);
             }
@@ -169,8 +189,12 @@ impl CopyLink {
     }
 
     /// Queues a small file if it has changed: its new end if it has only grown, or else all of it.
-    fn queue_small(&mut self, folder: &Path, name: String) -> Result<(), JournalError> {
-        let Some(bytes) = files::read_if_present(folder, &name)? else { return Ok(()) };
+    fn queue_small(&mut self, core: &JournalCore, name: String) -> Result<(), JournalError> {
+        let Some(bytes) = files::read_if_present(&core.folder, &name)? else { return Ok(()) };
+        if !is_intact(&name, &bytes) || (name == "keys/windows" && !core.keys.is_window_key(&bytes))
+        {
+            return Ok(());
+        }
         let sent = self.small.insert(name.clone(), (bytes.len(), crc32fast::hash(&bytes)));
         let kept =
             sent.filter(|(length, sum)| bytes.get(..*length).map(crc32fast::hash) == Some(*sum));
@@ -212,7 +236,11 @@ impl CopyLink {
     }
 
     /// Loads missing files. Returns the segments that still lack one, and `None` if a flow does.
-    fn load_files(&mut self, folder: &Path, load: &mut Load) -> BTreeSet<Option<u64>> {
+    fn load_files(
+        &mut self,
+        core: &JournalCore,
+        load: &mut Load,
+    ) -> Result<BTreeSet<Option<u64>>, JournalError> {
         let (mut missing, tail) = (std::mem::take(&mut self.missing), self.tail);
         missing.sort_by_key(|file| match segment_of(&file.name) {
             None => (0, 0),
@@ -227,16 +255,37 @@ impl CopyLink {
             }
             // An index must not arrive before its blocks.
             let is_blocked = number.is_some() && unfinished.contains(&number);
-            if is_blocked || !self.load_file(folder, &file, load) {
+            let is_due = !is_blocked && load.left > 0;
+            if is_due && !self.may_send(core, &file)? {
+                // The end of the repair lists it again.
+                continue;
+            }
+            if is_blocked || !self.load_file(core, &file, load) {
                 unfinished.insert(number);
                 self.missing.push(file);
             }
         }
-        unfinished
+        Ok(unfinished)
+    }
+
+    /// Returns whether a file may go to the holder. A corrupted one waits for its repair.
+    fn may_send(&mut self, core: &JournalCore, file: &JournalFile) -> Result<bool, JournalError> {
+        let Some(part) = JournalPart::of(&file.name) else { return Ok(true) };
+        let is_checked = self.checked.contains(&file.name);
+        // Further frames overwrite nothing.
+        if is_checked && file.kind == FileKind::Growing {
+            return Ok(true);
+        }
+        if !is_checked && !file.name.ends_with(".vi") {
+            core.check(&part)?;
+        }
+        let is_intact = !core.is_pending(&part);
+        self.checked.extend(is_intact.then(|| file.name.clone()));
+        Ok(is_intact)
     }
 
     /// Loads pieces of a file while there is room. Returns whether the holder then has all of it.
-    fn load_file(&mut self, folder: &Path, file: &JournalFile, load: &mut Load) -> bool {
+    fn load_file(&mut self, core: &JournalCore, file: &JournalFile, load: &mut Load) -> bool {
         let is_growing = file.kind == FileKind::Growing;
         loop {
             let sent = if is_growing { &mut self.held } else { &mut self.parts };
@@ -247,9 +296,10 @@ impl CopyLink {
             if load.left == 0 {
                 return false;
             }
-            let Ok(piece) = Piece::read(folder, &file.name, offset, file.bytes) else {
+            let Ok(piece) = Piece::read(&core.folder, &file.name, offset, file.bytes) else {
                 // Upkeep has replaced it. A file that stays unreadable must not hold up the others.
                 self.listed = None;
+                core.shelf.suspects.lock().extend(JournalPart::of(&file.name));
                 return false;
             };
             let is_last = piece.target == Target::LastPart;
@@ -261,25 +311,5 @@ impl CopyLink {
                 return true;
             }
         }
-    }
-}
-
-impl JournalCore {
-    /// Returns whether this journal has all that a holder's file has, or has dropped it.
-    fn continues(&self, held: &HeldFile) -> bool {
-        let Some(number) = segment_of(&held.name) else { return true };
-        if kind_of(&held.name) != Some(FileKind::Growing) {
-            return number < self.newest();
-        }
-        // A segment without frames need not survive a power loss.
-        if held.bytes <= FILE_HEAD_BYTES as u64 {
-            return true;
-        }
-        let segment = self.segments.read().iter().find(|it| it.number == number).cloned();
-        let Some(segment) = segment else { return number < self.newest() };
-        let Ok(file) = segment.file() else { return held.bytes <= segment.length() };
-        let mut last = vec![0; held.bytes.min(PIECE_BYTES) as usize];
-        let start = held.bytes - last.len() as u64;
-        file.read_exact_at(&mut last, start).is_ok() && crc32fast::hash(&last) == held.checksum
     }
 }

@@ -84,6 +84,11 @@ impl ChunkReferences {
         removed
     }
 
+    /// Returns the names of the chunks' files.
+    pub fn names(&self) -> impl Iterator<Item = String> {
+        self.0.keys().copied().map(file_name)
+    }
+
     /// Returns whether a file is a chunk that no manifest names.
     pub fn is_orphan(&self, file_name: &str) -> bool {
         let hash = file_name.strip_suffix(".chunk").and_then(parse_hash);

@@ -5,44 +5,47 @@ use std::sync::Arc;
 
 use verdict_experiments::event::UnitId;
 use verdict_journal::{
-    CopyFolder, CopyLink, DecisionId, FileKind, Journal, JournalHost, JournalRole, Policy, Push,
-    Sensitive, files,
+    CopyFolder, CopyLink, DecisionId, FileKind, Journal, JournalHost, JournalRole, Likeness,
+    Policy, Push, Sensitive, files,
 };
 
 use super::support::{Bench, RecordValues};
 
-fn open(bench: &Bench) -> Journal {
+pub fn open(bench: &Bench) -> Journal {
     let (journal, _) = bench.open();
     journal.install_window_key([1; 32]).unwrap();
     journal.set_policy(Policy { may_compact: true, ..Policy::default() }).unwrap();
     journal
 }
 
-fn write(bench: &Bench, journal: &Journal, unit: &str) -> DecisionId {
+pub fn write(bench: &Bench, journal: &Journal, unit: &str) -> DecisionId {
     let (unit, sensitive, open) = (Some(unit), Some(&b"secret"[..]), &[7; 50_000][..]);
     bench.append(journal, RecordValues { unit, sensitive, open, ..Default::default() }).0
 }
 
-fn hold(journal: &Journal, path: &Path) -> CopyFolder {
+pub fn hold(journal: &Journal, path: &Path) -> CopyFolder {
     let master = std::fs::read(journal.folder().join("keys/master")).unwrap();
     CopyFolder::create(path, journal.id(), &master).unwrap()
 }
 
-fn link(journal: &Journal, folder: &mut CopyFolder) -> Option<CopyLink> {
-    CopyLink::new(journal, folder.begin().unwrap()).unwrap()
+pub fn link(journal: &Journal, folder: &mut CopyFolder) -> Option<CopyLink> {
+    let holdings = folder.begin().unwrap();
+    let continues = journal.compare(&holdings) == Likeness::Same
+        || journal.has_frames(&folder.witnesses().unwrap()).unwrap();
+    continues.then(|| CopyLink::new(journal, holdings, true).unwrap())
 }
 
 async fn next(journal: &Journal, link: &mut CopyLink) -> Push {
     link.next_push(journal, journal.sync_to_end().await.unwrap()).unwrap()
 }
 
-async fn catch_up(journal: &Journal, link: &mut CopyLink, folder: &mut CopyFolder) {
+pub async fn catch_up(journal: &Journal, link: &mut CopyLink, folder: &mut CopyFolder) {
     while !link.is_idle(journal) {
         folder.apply(next(journal, link).await, 0).unwrap();
     }
 }
 
-fn open_copy(bench: &Bench, path: &Path, role: JournalRole) -> Journal {
+pub fn open_copy(bench: &Bench, path: &Path, role: JournalRole) -> Journal {
     let now = bench.at();
     let (clock, may_expire) = (Arc::new(move || now), Arc::new(|| true));
     let host = JournalHost { node: 7, role, clock, may_expire, archive: None };

@@ -10,9 +10,10 @@ use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{Duty, DutyResult, Next};
 use verdict_config::Code;
 use verdict_consensus::Log;
-use verdict_journal::{CopyLink, Journal, JournalId, LinkProgress, Place, files};
+use verdict_journal::{CopyLink, Journal, JournalId, LinkProgress, Place};
 
-use super::{Action, CopyRequest, CopyResponse, blocking, permitted_holders};
+use super::comparison::{continues, read_master, request_holdings};
+use super::{Action, CopyRequest, blocking, can_repair, permitted_holders, within};
 use crate::handle::Agent;
 
 /// The pause between pushes while the holder lacks more. It leaves the disk to decisions.
@@ -26,17 +27,35 @@ const FAILOVER_AFTER: Duration = Duration::from_millis(600);
 /// The least time until a holder that has failed is tried again, and one whose disk has.
 const RETRY_AFTER: Duration = Duration::from_secs(3);
 const DISK_RETRY_AFTER: Duration = Duration::from_secs(60);
-/// The lag from which an alert fires. A restart of the only other member takes less.
-const ALERT_AFTER: Duration = Duration::from_secs(10);
+/// The timeout of a link's beginning if another member could hold the copy, and if none could.
+const BEGIN_TIMEOUT: Duration = Duration::from_secs(3);
+const LAST_BEGIN_TIMEOUT: Duration = Duration::from_secs(60);
+/// Pushes in a row that take over half of their timeout, after which a holder is passed over.
+const SLOW_PUSHES_MAX: u32 = 3;
 
 /// The duty that keeps the copies of this node's journals current.
 #[derive(Default)]
 pub(crate) struct PushCopies {
     holder: Option<u64>,
-    /// The link of each journal to the holder, with the time of its last push.
-    links: BTreeMap<JournalId, (CopyLink, Instant)>,
+    /// The link of each journal to the holder.
+    links: BTreeMap<JournalId, Link>,
+    /// Whether the links began with the cluster's version for repairs.
+    can_repair: bool,
     failing_since: Option<Instant>,
-    has_alert: bool,
+}
+
+#[derive(Clone, Copy)]
+struct Holder {
+    node: u64,
+    /// Whether another member may hold the copy, and has not failed.
+    has_successor: bool,
+}
+
+struct Link {
+    link: CopyLink,
+    pushed_at: Instant,
+    /// The last pushes in a row that were slow.
+    slow_pushes: u32,
 }
 
 /// The reason why a link has ended.
@@ -65,8 +84,9 @@ impl Duty for PushCopies {
         // The best one that has not failed, or else the one that failed first.
         let holder =
             permitted.iter().copied().min_by_key(|it| copying.failed.lock().get(it).copied());
-        if std::mem::replace(&mut self.holder, holder) != holder {
-            self.links.clear();
+        let repairs = can_repair(&agent.cluster);
+        if (self.holder, self.can_repair) != (holder, repairs) {
+            *self = Self { holder, can_repair: repairs, ..Self::default() };
         }
         let reach = match holder {
             _ if !is_wanted => Reach::Unwanted,
@@ -85,12 +105,11 @@ impl Duty for PushCopies {
                 state.holder.take_if(|_| !self.links.contains_key(&id));
             }
         });
-        let next = match holder {
-            Some(holder) => self.push_all(agent, holder, &journals).await,
-            None => Next::Period,
-        };
-        self.report(agent);
-        Ok(next)
+        let Some(node) = holder else { return Ok(Next::Period) };
+        let is_successor =
+            |other: &u64| *other != node && !copying.failed.lock().contains_key(other);
+        let holder = Holder { node, has_successor: permitted.iter().any(is_successor) };
+        Ok(self.push_all(agent, holder, &journals).await)
     }
 
     async fn woken(&mut self, agent: &Agent) {
@@ -99,17 +118,17 @@ impl Duty for PushCopies {
 }
 
 impl PushCopies {
-    async fn push_all(&mut self, agent: &Agent, holder: u64, journals: &[Journal]) -> Next {
+    async fn push_all(&mut self, agent: &Agent, to: Holder, journals: &[Journal]) -> Next {
         let (copying, started) = (agent.runtime.journals().copying(), Instant::now());
-        let mut pushing = Vec::new();
+        let (holder, mut pushing) = (to.node, Vec::new());
         for journal in journals {
-            pushing.push(push(agent, holder, journal, self.links.remove(&journal.id())));
+            pushing.push(push(agent, to, journal, self.links.remove(&journal.id())));
         }
         let (results, mut next, mut refusal) = (join_all(pushing).await, Next::Period, None);
         for (id, result) in journals.iter().map(Journal::id).zip(results) {
             match result {
                 Ok(link) => {
-                    let progress = link.0.progress();
+                    let progress = link.link.progress();
                     record_progress(agent, id, holder, progress, started);
                     if progress.has_more {
                         next = Next::After(BACKLOG_PAUSE);
@@ -119,6 +138,11 @@ impl PushCopies {
                 Err(Failure::Here(error)) => tracing::debug!(%id, %error, "a link to a copy ends"),
                 Err(Failure::Holder(error)) => refusal = Some(error),
             }
+        }
+        if to.has_successor && self.links.values().any(|it| it.slow_pushes >= SLOW_PUSHES_MAX) {
+            tracing::info!(holder, "a member takes the copy of this node's records too slowly");
+            copying.failed.lock().insert(holder, Instant::now() + DISK_RETRY_AFTER);
+            return Next::After(Duration::ZERO);
         }
         let Some(error) = refusal else {
             self.failing_since = None;
@@ -137,31 +161,6 @@ impl PushCopies {
         tracing::info!(holder, code = %error.code, %error, "a member takes no copy of this node's records");
         Next::After(Duration::ZERO)
     }
-
-    /// Sets the metric and the alert.
-    fn report(&mut self, agent: &Agent) {
-        let journals = agent.runtime.journals();
-        let states = journals.copying().states.borrow().clone();
-        let lag = states.lag().unwrap_or_default();
-        metrics::gauge!("verdict_journal_copy_lag_seconds").set(lag);
-        let cause = match states.reach {
-            Reach::Forbidden => {
-                "the regions of flows and experiments allow no other member: add one in this region"
-            }
-            Reach::Unreachable => {
-                "no member takes it: start the members that are away, or free space on their disks"
-            }
-            Reach::Reachable | Reach::Unwanted => {
-                "the copy is behind: check the network and the disks of both nodes"
-            }
-        };
-        let text = (lag > ALERT_AFTER)
-            .then(|| format!("new records have no second copy, because {cause}"));
-        if !std::mem::replace(&mut self.has_alert, text.is_some()) && text.is_some() {
-            tracing::warn!(cause, "new records have no second copy");
-        }
-        journals.set_trouble("copy_missing", text);
-    }
 }
 
 fn record_progress(agent: &Agent, id: JournalId, holder: u64, progress: LinkProgress, at: Instant) {
@@ -177,16 +176,16 @@ fn record_progress(agent: &Agent, id: JournalId, holder: u64, progress: LinkProg
 /// Sends the next push of a journal, unless the holder has everything. Begins a link if there is none.
 async fn push(
     agent: &Agent,
-    holder: u64,
+    holder: Holder,
     journal: &Journal,
-    link: Option<(CopyLink, Instant)>,
-) -> Result<(CopyLink, Instant), Failure> {
-    let mut link = match link {
-        Some((link, sent)) if sent.elapsed() < HEARTBEAT && link.is_idle(journal) => {
-            return Ok((link, sent));
+    link: Option<Link>,
+) -> Result<Link, Failure> {
+    let (mut link, slow_pushes) = match link {
+        Some(known) if known.pushed_at.elapsed() < HEARTBEAT && known.link.is_idle(journal) => {
+            return Ok(known);
         }
-        Some((link, _)) => link,
-        None => begin(agent, holder, journal).await?,
+        Some(known) => (known.link, known.slow_pushes),
+        None => (begin(agent, holder, journal).await?, 0),
     };
     let end = journal
         .sync_to_end()
@@ -196,40 +195,38 @@ async fn push(
     let reading = blocking(move || Ok((link.next_push(&read, end)?, link)));
     let (push, link) = reading.await.map_err(Failure::Here)?;
     // The push may have records of a flow that is newer than the choice of the holder.
-    if !permitted_holders(&agent.cluster, &agent.runtime).contains(&holder) {
+    if !permitted_holders(&agent.cluster, &agent.runtime).contains(&holder.node) {
         return Err(Failure::Here(ClusterError::refused("the holder is no longer permitted")));
     }
     let bytes = push.bytes();
     let request = CopyRequest { journal: journal.id(), action: Action::Push(push) };
     let timeout = PUSH_TIMEOUT + Duration::from_secs(bytes >> 20);
-    let sent = tokio::time::timeout(timeout, agent.cluster.request(holder, &request)).await;
-    let late = |_| {
-        Err(ClusterError::new(
-            Code::PeerUnreachable,
-            format!("no response within {timeout:?}"),
-            true,
-        ))
-    };
-    sent.unwrap_or_else(late).map_err(Failure::Holder)?;
+    let sent_at = Instant::now();
+    within(timeout, agent.cluster.request(holder.node, &request)).await.map_err(Failure::Holder)?;
     metrics::counter!("verdict_journal_copy_bytes_total").increment(bytes);
-    Ok((link, Instant::now()))
+    let slow_pushes = match sent_at.elapsed() > timeout / 2 {
+        true => slow_pushes.saturating_add(1),
+        // An empty push does not use the holder's disk.
+        false if bytes == 0 => slow_pushes,
+        false => 0,
+    };
+    Ok(Link { link, pushed_at: Instant::now(), slow_pushes })
 }
 
 /// Begins a link. If the holder has frames that this node has lost, it sets that copy aside.
-async fn begin(agent: &Agent, holder: u64, journal: &Journal) -> Result<CopyLink, Failure> {
-    let folder = journal.folder().to_owned();
-    let master = blocking(move || Ok(files::read_if_present(&folder, "keys/master")?));
-    let master = master.await.map_err(Failure::Here)?.unwrap_or_default();
-    for set_aside in [false, true] {
-        let action = Action::Begin { master: master.clone(), set_aside };
-        let request = CopyRequest { journal: journal.id(), action };
-        let response = agent.cluster.request(holder, &request).await.map_err(Failure::Holder)?;
-        let CopyResponse::Holdings(holdings) = response else { break };
-        let journal = journal.clone();
-        let link = blocking(move || Ok(CopyLink::new(&journal, holdings)?));
-        if let Some(link) = link.await.map_err(Failure::Here)? {
-            return Ok(link);
+async fn begin(agent: &Agent, holder: Holder, journal: &Journal) -> Result<CopyLink, Failure> {
+    let master = read_master(journal).await.map_err(Failure::Here)?;
+    let open = async {
+        let holdings = request_holdings(agent, holder.node, journal, master.clone(), false).await?;
+        match continues(agent, holder.node, journal, &holdings).await? {
+            true => Ok(holdings),
+            false => request_holdings(agent, holder.node, journal, master, true).await,
         }
-    }
-    Err(Failure::Holder(ClusterError::unexpected_response()))
+    };
+    // The last member gets the time that it needs.
+    let timeout = if holder.has_successor { BEGIN_TIMEOUT } else { LAST_BEGIN_TIMEOUT };
+    let holdings = within(timeout, open).await.map_err(Failure::Holder)?;
+    let (journal, sends_dropped) = (journal.clone(), can_repair(&agent.cluster));
+    let link = blocking(move || Ok(CopyLink::new(&journal, holdings, sends_dropped)?));
+    link.await.map_err(Failure::Here)
 }

@@ -9,13 +9,19 @@ use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{Duty, DutyResult, Next};
 use verdict_cluster::journals::{Listing, Sources, listings};
 use verdict_consensus::Log;
-use verdict_journal::{JournalId, JournalRole};
+use verdict_journal::{Journal, JournalId, JournalRole, Place};
 
-use super::{Action, CopyRequest, CopyResponse, blocking, is_gone, permitted_holders};
+use super::comparison::{continues, read_master, request_holdings};
+use super::{Action, CopyRequest, CopyResponse, blocking, can_repair, is_gone};
+use super::{permitted_holders, within};
 use crate::handle::Agent;
+use crate::losses::Loss;
 
 /// Time without contact to the cluster after which this node's list of members may be wrong.
-const CONTACT_MAX: Duration = Duration::from_secs(5);
+pub(super) const CONTACT_MAX: Duration = Duration::from_secs(5);
+/// The time in which a member that has failed must begin a link, and the pause if it does not.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+const PROBE_PAUSE: Duration = Duration::from_secs(15);
 
 type Listings = BTreeMap<u64, Option<Listing>>;
 
@@ -37,24 +43,21 @@ impl Duty for KeepCopies {
             return Ok(Next::Period);
         }
         // Each recorded owner is older than the listings, so its own one has the journal.
-        let copies = runtime.journals().copies();
-        let held = copies.list();
-        let aside = blocking(move || Ok(copies.aside())).await?;
-        let text = aside.first().map(|folder| {
-            format!(
-                "{folder} has records that their owner has lost, as after a start from an old \
-                 snapshot of its disk: keep the folder elsewhere, or delete it"
-            )
-        });
-        runtime.journals().set_trouble("copy_diverged", text);
+        let held = runtime.journals().copies().list();
+        let mut result = report_aside(agent).await;
         let listings = listings(Some(cluster), runtime).await;
-        runtime.journals().copying().failed.lock().retain(|member, until| {
-            listings.get(member).is_some_and(|it| it.is_none() || *until > Instant::now())
-        });
+        result = result.and(readmit_holders(agent, &listings).await);
         if cluster.log().time_since_contact() > CONTACT_MAX {
             return Ok(Next::Period);
         }
-        let mut result = delete_surplus(agent, &listings).await;
+        for journal in runtime.journals().owned() {
+            for (member, info) in keepers(&listings, journal.id()) {
+                if info.role == JournalRole::Copy {
+                    result =
+                        result.and(delete_if_surplus(agent, &listings, &journal, member).await);
+                }
+            }
+        }
         for copy in held {
             result = result.and(follow_owner(agent, &listings, copy).await);
         }
@@ -63,35 +66,111 @@ impl Duty for KeepCopies {
 }
 
 /// Returns the members that have a journal, each with what it has.
-fn keepers(listings: &Listings, id: JournalId) -> Vec<(u64, JournalInfo)> {
+pub(super) fn keepers(listings: &Listings, id: JournalId) -> Vec<(u64, JournalInfo)> {
     let find = |(member, listing): (&u64, &Option<Listing>)| {
         Some((*member, listing.as_ref()?.journals.iter().find(|it| it.id == id)?.clone()))
     };
     listings.iter().filter_map(find).collect()
 }
 
-/// Deletes the other copies of each journal whose holder has a complete one. Without a permitted holder it
-/// deletes all, because no retention would reach them.
-async fn delete_surplus(agent: &Agent, listings: &Listings) -> Result<(), ClusterError> {
-    let Agent { cluster, runtime, .. } = agent;
-    let (copying, mut result) = (runtime.journals().copying(), Ok(()));
-    for journal in runtime.journals().owned() {
-        let keepers = keepers(listings, journal.id());
-        for (member, info) in keepers.clone() {
-            let state = copying.states.borrow().journals.get(&info.id).copied();
-            let holder = state.filter(|it| it.is_complete).and_then(|it| it.holder);
-            let is_surplus = match holder {
-                Some(holder) => holder != member && keepers.iter().any(|it| it.0 == holder),
-                None => !copying.is_on || permitted_holders(cluster, runtime).is_empty(),
-            };
-            if is_surplus && info.role == JournalRole::Copy {
-                let action = Action::Delete { end: journal.places().end };
-                let request = CopyRequest { journal: info.id, action };
-                result = result.and(cluster.request(member, &request).await.map(drop));
-            }
+/// Raises the alert about copies that are set aside, and names their records as lost.
+async fn report_aside(agent: &Agent) -> Result<(), ClusterError> {
+    let (Agent { cluster, runtime, .. }, copies) = (agent, agent.runtime.journals().copies());
+    let aside = blocking(move || Ok(copies.aside())).await?;
+    let text = aside.first().map(|(_, folder)| {
+        format!(
+            "{folder} has records that their owner has lost, as after a start from an old \
+             snapshot of its disk: keep the folder elsewhere, or delete it"
+        )
+    });
+    runtime.journals().set_trouble("copy_diverged", text);
+    for (id, folder) in aside.into_iter().filter(|_| can_repair(cluster)) {
+        let part = format!("the records that only {folder} on node {} has", cluster.node_id());
+        let cause = "their node went on from an earlier state of its disk";
+        cluster.report_loss(Loss::new(id, part, cause)).await?;
+    }
+    Ok(())
+}
+
+/// Returns whether the node prefers a member to the one that holds a journal's copy now.
+fn is_preferred(agent: &Agent, journal: &Journal, member: u64) -> bool {
+    let states = &agent.runtime.journals().copying().states;
+    let holder = states.borrow().journals.get(&journal.id()).and_then(|state| state.holder);
+    let permitted = permitted_holders(&agent.cluster, &agent.runtime);
+    let mut before = permitted.into_iter().take_while(|other| Some(*other) != holder);
+    holder.is_some() && before.any(|other| other == member)
+}
+
+/// Lets members that have failed as holders be tried again. One to which the pushes would return must
+/// first show that its disk works, because a stalled one would hold them up.
+async fn readmit_holders(agent: &Agent, listings: &Listings) -> Result<(), ClusterError> {
+    let failed = &agent.runtime.journals().copying().failed;
+    failed.lock().retain(|member, _| listings.contains_key(member));
+    let (paused, own) = (failed.lock().clone(), agent.runtime.journals().current());
+    for (member, until) in paused {
+        if until > Instant::now() || listings.get(&member).is_none_or(Option::is_none) {
+            continue;
+        }
+        let is_needed = is_preferred(agent, &own, member);
+        let probe = request_holdings(agent, member, &own, read_master(&own).await?, false);
+        if is_needed && within(PROBE_TIMEOUT, probe).await.is_err() {
+            failed.lock().insert(member, Instant::now() + PROBE_PAUSE);
+        } else {
+            failed.lock().remove(&member);
         }
     }
-    result
+    Ok(())
+}
+
+/// Returns whether a member's copy is not needed, provided that the journal has its frames.
+fn is_surplus(agent: &Agent, listings: &Listings, journal: &Journal, member: u64) -> bool {
+    let copying = agent.runtime.journals().copying();
+    let state = copying.states.borrow().journals.get(&journal.id()).copied();
+    let holder = state.filter(|it| it.is_complete).and_then(|it| it.holder);
+    let is_whole = |(node, info): &(u64, JournalInfo)| Some(*node) == holder && info.is_complete;
+    let is_replaced =
+        holder != Some(member) && keepers(listings, journal.id()).iter().any(is_whole);
+    // The pushes return to it soon, and then send only what it lacks.
+    let pause = copying.failed.lock().get(&member).copied();
+    let returns = is_preferred(agent, journal, member)
+        && pause.is_none_or(|until| until < Instant::now() + PROBE_PAUSE / 2);
+    journal.corrupted_parts().is_empty() && (!copying.is_on || (is_replaced && !returns))
+}
+
+/// Deletes a member's copy if checksums show that it is surplus, or if no retention would reach it
+/// because no member is permitted. Sets it aside if it has frames that the journal lacks.
+async fn delete_if_surplus(
+    agent: &Agent,
+    listings: &Listings,
+    journal: &Journal,
+    member: u64,
+) -> Result<(), ClusterError> {
+    let Agent { cluster, runtime, .. } = agent;
+    let delete = |end: Place| CopyRequest { journal: journal.id(), action: Action::Delete { end } };
+    if permitted_holders(cluster, runtime).is_empty() {
+        return cluster.request(member, &delete(journal.places().end)).await.map(drop);
+    }
+    if !is_surplus(agent, listings, journal, member) {
+        return Ok(());
+    }
+    let master = read_master(journal).await?;
+    let holdings = request_holdings(agent, member, journal, master, false).await?;
+    if !continues(agent, member, journal, &holdings).await? {
+        return cluster.request(member, &delete(Place::default())).await.map(drop);
+    }
+    let (checked, is_last) = (journal.clone(), !runtime.journals().copying().is_on);
+    blocking(move || {
+        checked.check_against(&holdings)?;
+        for part in checked.parts().iter().filter(|_| is_last) {
+            checked.check(part)?;
+        }
+        Ok(())
+    })
+    .await?;
+    if is_surplus(agent, listings, journal, member) {
+        cluster.request(member, &delete(Place(u64::MAX))).await?;
+    }
+    Ok(())
 }
 
 /// If a copy's owner no longer writes the journal, passes the copy to the heir, or inherits it.
