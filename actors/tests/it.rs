@@ -11,6 +11,8 @@
 mod archive;
 #[path = "it/backtests.rs"]
 mod backtests;
+#[path = "it/bucket.rs"]
+mod bucket;
 #[path = "it/changes.rs"]
 mod changes;
 #[path = "it/deciding.rs"]

@@ -111,8 +111,10 @@ impl Report {
         let Some(at) = newest else {
             return self.add("backups", Level::Warning, "the store has no complete backup", remedy);
         };
-        let is_old = now().0.saturating_sub(at.0) > interval_ms.saturating_mul(2);
-        let level = if is_old { Level::Warning } else { Level::Ok };
+        // A date in the future says nothing about its age.
+        let ages_ms = -60_000..=interval_ms.saturating_mul(2);
+        let is_recent = ages_ms.contains(&now().0.saturating_sub(at.0));
+        let level = if is_recent { Level::Ok } else { Level::Warning };
         self.add("backups", level, &format!("the newest backup is of {at}"), remedy);
     }
 }

@@ -165,7 +165,8 @@ fn check_store(settings: &Settings, report: &mut Report) {
                     .ok()
                     .map(TimestampMs)
             };
-            let newest = objects.iter().filter_map(|object| made_at(&object.name)).max();
+            let dates = objects.iter().filter_map(|object| made_at(&object.name));
+            let newest = dates.max_by_key(|at| (*at <= verdict_supervision::clock::now(), *at));
             let seconds = Some(settings.backup.interval_seconds).filter(|seconds| *seconds > 0);
             report.add_backup(newest, seconds.unwrap_or(86_400).cast_signed() * 1_000);
         }

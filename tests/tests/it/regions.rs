@@ -19,4 +19,4 @@ mod proof;
 #[path = "regions/raft.rs"]
 mod raft;
 #[path = "regions/support.rs"]
-mod support;
+pub(crate) mod support;

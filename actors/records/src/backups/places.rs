@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! backups/ID/manifest.json    makes the backup complete
+//! backups/ID/verified.json    its last verification that passed; failed.json has a later failure
 //! backups/ID/...              what changes: state, open segments, windows, rows, outboxes
 //! backups/models/HASH.tar     models, which all backups share
 //! journals/JOURNAL/...        compacted segments, shared with the archive and held by pins/JOURNAL/ID
@@ -9,7 +10,6 @@
 //! erasures/JOURNAL/ID         notes of erasures
 //! ```
 
-use std::collections::BTreeSet;
 use std::io::Read;
 use std::path::{Component, Path, PathBuf};
 
@@ -41,7 +41,7 @@ pub(crate) struct Item {
     pub object: String,
     /// The size. The keys of units may have grown beyond it.
     pub bytes: u64,
-    /// `None` for the keys of units, which erasures change, and for blocks that only the archive has.
+    /// `None` for the keys of units, which erasures change.
     pub sha256: Option<String>,
     /// The key that encrypts it.
     pub key: Option<Box<Item>>,
@@ -62,6 +62,9 @@ pub(crate) struct JournalPart {
     pub files: Vec<Item>,
     /// The blocks that stay in the archive.
     pub evicted: Vec<Item>,
+    /// The files that are corrupted or absent, and whose loss an operator has accepted.
+    #[serde(default)]
+    pub damaged: Vec<String>,
 }
 
 /// What one member has written.
@@ -80,6 +83,8 @@ pub(crate) struct MemberPart {
 pub(crate) struct Manifest {
     pub format: u32,
     pub id: String,
+    /// A number above those of all earlier backups, whatever the clocks showed. If absent, its date.
+    pub order: Option<i64>,
     pub cluster_id: String,
     /// A fingerprint that a cluster shares with those that are restored from it.
     pub lineage: String,
@@ -92,6 +97,10 @@ pub(crate) struct Manifest {
 }
 
 impl Manifest {
+    pub fn position(&self) -> i64 {
+        self.order.or_else(|| Some(time_of(&self.id)?.0)).unwrap_or(0)
+    }
+
     pub fn journals(&self) -> impl Iterator<Item = &JournalPart> {
         self.members.iter().flat_map(|member| &member.journals)
     }
@@ -104,6 +113,7 @@ impl Manifest {
             revision: self.revision,
             journals: self.journals().count() as u64,
             records: self.journals().map(|journal| journal.contents.records).sum(),
+            verified_at: None,
         }
     }
 }
@@ -249,7 +259,7 @@ impl Places {
         Ok(objects.filter_map(|object| Some((journal(&object.name)?, object.name))).collect())
     }
 
-    /// Returns the ids of the complete backups, newest first.
+    /// Returns the ids of the complete backups, with the latest date first.
     pub fn complete_ids(&self) -> Step<Vec<String>> {
         let objects = self.data.list("backups/")?;
         let ids = objects.iter().rev().filter_map(|object| {
@@ -280,37 +290,8 @@ impl Places {
                 read => all.extend(read?.ok()),
             }
         }
+        all.sort_by_key(|manifest: &Manifest| std::cmp::Reverse(manifest.position()));
         Ok(all)
-    }
-
-    /// Deletes the backups before `newest` that are unfinished, or older than the last `keep` of a
-    /// lineage. Those of other clusters stay, so an empty cluster cannot push them out.
-    pub fn rotate(&self, newest: &str, lineage: &str, keep: usize) -> Step<()> {
-        let (mut kept, manifests) = (self.complete_ids()?, self.manifests()?);
-        for old in manifests.iter().filter(|it| it.lineage == lineage).skip(keep.max(1)) {
-            self.data.delete(&manifest_object(&old.id))?;
-            kept.retain(|id| *id != old.id);
-        }
-        let is_over = |id: &str| {
-            time_of(id).is_some() && id < newest && !kept.iter().any(|other| other == id)
-        };
-        for (prefix, position) in [("keys/", 1), ("backups/", 1), ("pins/", 2)] {
-            for object in self.store_of(prefix).list(prefix)? {
-                if object.name.split('/').nth(position).is_some_and(is_over) {
-                    self.store_of(prefix).delete(&object.name)?;
-                }
-            }
-        }
-        let known: Vec<&Manifest> = manifests.iter().filter(|it| kept.contains(&it.id)).collect();
-        let hashes = known.iter().flat_map(|manifest| &manifest.models);
-        let needed: BTreeSet<String> = hashes.map(|hash| model_object(hash)).collect();
-        // A manifest that cannot be read may need any model.
-        for model in self.data.list(MODELS)?.iter().filter(|_| known.len() == kept.len()) {
-            if !needed.contains(&model.name) {
-                self.data.delete(&model.name)?;
-            }
-        }
-        Ok(())
     }
 }
 
@@ -326,39 +307,5 @@ impl Item {
             );
         }
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn rotation_keeps_the_newest_backups_and_those_of_other_clusters() {
-        let (folder, mut settings) = (tempfile::tempdir().unwrap(), Settings::default());
-        settings.archive.url = folder.path().join("data").display().to_string();
-        settings.backup.keys.url = folder.path().join("vault").display().to_string();
-        let places = Places::open(&settings, None).unwrap().unwrap();
-        let ids = [1, 2, 3, 4, 5].map(|time| ulid::Ulid::from_parts(time, 0).to_string());
-        // The third backup is unfinished, and the fifth is running.
-        for (id, lineage) in ids.iter().zip(["other", "own", "", "own", ""]) {
-            let state = places.put_sealed(id, "state", b"4111-1111".to_vec()).unwrap();
-            assert_eq!(places.get(&state).unwrap(), b"4111-1111");
-            assert!(!places.data.get(&state.object, None).unwrap().starts_with(b"4111"));
-            places.data.put(&format!("pins/journal/{id}"), b"name").unwrap();
-            if !lineage.is_empty() {
-                places.data.put(&model_object(id), b"model").unwrap();
-                let manifest = serde_json::json!({
-                    "format": 1, "id": id, "cluster_id": "c", "lineage": lineage, "revision": 1,
-                    "state": state, "audit": [], "models": [id], "members": [],
-                });
-                places.data.put(&manifest_object(id), manifest.to_string().as_bytes()).unwrap();
-            }
-        }
-        places.rotate(&ids[4], "own", 1).unwrap();
-        assert_eq!(places.complete_ids().unwrap(), [ids[3].clone(), ids[0].clone()]);
-        let count = |store: &Store, prefix| store.list(prefix).unwrap().len();
-        let left = ["pins/", MODELS, "keys/"].map(|prefix| count(&places.data, prefix));
-        assert_eq!((left, count(&places.keys, "keys/")), ([3, 2, 0], 3));
     }
 }
