@@ -188,6 +188,25 @@ async fn a_store_that_is_down_or_in_another_region_gets_nothing_and_loses_nothin
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_file_that_the_store_refuses_holds_up_no_other() {
+    let bench = Bench::new().await;
+    let (journal, mut archiver) = (&bench.journal, bench.archiver());
+    let mut files = journal.files(journal.places().end).unwrap();
+    files.retain(|file| file.kind == FileKind::Fixed);
+    let objects: Vec<_> = files.iter().map(|it| journal_object(journal.id(), &it.name)).collect();
+    // A folder has the name of the first object.
+    let obstacle = format!("{}/obstacle", objects[0]);
+    bench.store.put(&obstacle, b"").unwrap();
+    archiver.run_pass("eu").unwrap_err();
+    let stored = names(&bench.store, "");
+    assert!(objects.len() > 1 && objects[1..].iter().all(|it| stored.contains(it)), "{stored:?}");
+
+    std::fs::remove_dir_all(bench.folder.path().join("store").join(&objects[0])).unwrap();
+    finish(&mut archiver);
+    assert_eq!(archiver.pending_bytes(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_archive_and_its_tables_follow_erasures_and_expiry() {
     let bench = Bench::new().await;
     let (journal, store, mut archiver) = (&bench.journal, &bench.store, bench.archiver());
