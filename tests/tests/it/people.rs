@@ -46,13 +46,13 @@ fn target_of_desk(receiver: &Remote) -> String {
 }
 
 /// A cluster whose flow `pay` has the queue `desk`, and keys for people.
-struct Team {
-    cluster: Cluster,
+pub(crate) struct Team {
+    pub cluster: Cluster,
 }
 
 impl Team {
     /// With `null` for the keys of the queue, the flow does not name it yet.
-    fn new(regions: &[&str], settings: &str, mut queue: Json) -> Self {
+    pub fn new(regions: &[&str], settings: &str, mut queue: Json) -> Self {
         let cluster = Shop::open(regions, settings).cluster;
         let fields = json!({ "card": { "type": "symbol", "sensitive": true }, "amount": { "type": "int" }, "country": { "type": "symbol" } });
         let flow = json!({ "flow": "pay", "unit": "card", "rules": ["limits"], "score": { "base": 200 },
@@ -78,7 +78,7 @@ impl Team {
     }
 
     /// Applies changes, and waits until every node serves them.
-    fn put(&self, objects: &[Json]) {
+    pub fn put(&self, objects: &[Json]) {
         let revision = change(&self.cluster, objects);
         for node in 0..self.cluster.nodes.len() {
             eventually(
@@ -89,19 +89,19 @@ impl Team {
     }
 
     /// Sends `METHOD PATH` to a node.
-    fn send(&self, node: usize, key: &str, line: &str, body: &Json) -> Option<JsonResponse> {
+    pub fn send(&self, node: usize, key: &str, line: &str, body: &Json) -> Option<JsonResponse> {
         send(&self.cluster.agent, &self.cluster.nodes[node].http, key, line, body)
     }
 
     /// Sends a request that must succeed to the last node, which is not the first leader.
-    fn ok(&self, key: &str, line: &str, body: &Json) -> Json {
+    pub fn ok(&self, key: &str, line: &str, body: &Json) -> Json {
         let response =
             self.send(self.cluster.nodes.len() - 1, key, line, body).expect("a response");
         assert_eq!(response.status, 200, "{line} by {key}: {}", response.body);
         response.body
     }
 
-    fn get(&self, key: &str, path: &str) -> Json {
+    pub fn get(&self, key: &str, path: &str) -> Json {
         self.ok(key, &format!("GET {path}"), &Json::Null)
     }
 
@@ -115,12 +115,12 @@ impl Team {
             .to_owned()
     }
 
-    fn pay(&self, node: usize, card: &str, amount: u64) -> Json {
+    pub fn pay(&self, node: usize, card: &str, amount: u64) -> Json {
         let input = json!({ "input": { "card": card, "amount": amount } });
         self.send(node, "decider", "POST /v1/decisions/pay", &input).expect("a response").body
     }
 
-    fn wait_for_open(&self, count: u64) {
+    pub fn wait_for_open(&self, count: u64) {
         eventually(|| self.get("viewer", "/v1/queues"), |list| list["queues"][0]["open"] == count);
     }
 
@@ -141,7 +141,7 @@ impl Team {
     }
 
     /// Runs a command that must succeed, and returns its output.
-    fn text(&self, key: &str, line: &str) -> String {
+    pub fn text(&self, key: &str, line: &str) -> String {
         let output = self.run(key, &line.split(' ').collect::<Vec<_>>());
         assert_eq!(output.code, Some(0), "{line}: {}{}", output.stdout, output.stderr);
         output.stdout
@@ -169,6 +169,6 @@ fn send(
 }
 
 /// Returns a field of each item of a list.
-fn each(list: &Json, field: &str) -> Json {
+pub(crate) fn each(list: &Json, field: &str) -> Json {
     list.as_array().unwrap_or_else(|| panic!("{list}")).iter().map(|it| it[field].clone()).collect()
 }
