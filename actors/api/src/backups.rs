@@ -62,6 +62,9 @@ pub struct StoredBackup {
     pub journals: u64,
     /// Their records.
     pub records: u64,
+    /// When it passed its last verification; `null` if it has had none, or has failed the last one.
+    #[serde(default)]
+    pub verified_at: Option<TimestampMs>,
 }
 
 /// The backups in the store.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use verdict_actors::Handle;
 use verdict_actors::journals::JOURNALS_SINCE;
-use verdict_api::{BackupCheck, BackupJob, BackupList, BackupRequest};
+use verdict_api::{BackupCheck, BackupJob, BackupList, BackupRequest, StoredBackup};
 use verdict_cluster::ClusterError;
 use verdict_cluster::audit::{Access, record_own_access};
 use verdict_cluster::duty::{Duty, DutyResult, LeaderDuty, Next};
@@ -17,14 +17,18 @@ use verdict_consensus::Log;
 use verdict_supervision::clock::now;
 
 use super::making::{lineage, make};
-use super::places::{Manifest, NO_STORE, Step, time_of};
+use super::newest::{Found, age_at, look};
+use super::places::{NO_STORE, Step};
 use super::restore::verify_in;
 use super::shared::blocking;
+use super::verified::Verification;
 use crate::Records;
 use crate::handle::{Agent, Incoming, Leader};
 
-/// Longest pause before a leader's first scheduled backup, and after a failed one.
+/// Longest pause before a leader's first scheduled job, and after a failed one.
 const PAUSE_MAX: Duration = Duration::from_secs(600);
+/// Time after which a backup that failed its verification gets another. The store may have been away.
+const VERIFY_AGAIN: Duration = Duration::from_secs(3_600);
 /// Time for which no scheduled job replaces the result of another, so that its caller gets it.
 const RESULT_STAYS: Duration = Duration::from_secs(2);
 /// Time between two looks at the store for the newest backup.
@@ -67,10 +71,7 @@ impl BackupJobRequest {
                 let detail = format!("The leader is {}: wait for its end.", running.step);
                 return Err(ClusterError::new(Code::Overloaded, detail, true));
             }
-            // A clock that went back must not make the new backup look like an old one.
-            let newest = cluster.backups.newest.lock().as_deref().and_then(time_of);
-            let at_ms = now().0.max(newest.map_or(0, |at| at.0 + 1));
-            let id = ulid::Ulid::from_parts(at_ms.unsigned_abs(), rand::random()).to_string();
+            let id = ulid::Ulid::from_parts(now().0.unsigned_abs(), rand::random()).to_string();
             let step = "beginning a job of backups".to_owned();
             let backup = if verify { backup } else { Some(id.clone()) };
             *job = Some(BackupJob { id, verify, backup, step, ..BackupJob::default() });
@@ -115,90 +116,133 @@ impl Records {
         if job.as_ref().is_some_and(|job| !job.done) {
             return Ok(BackupList { job, backups: None });
         }
-        let manifests = blocking(move || cluster.backups.places()?.manifests()).await;
+        let listing = blocking(move || {
+            let (places, mut backups) = (cluster.backups.places()?, Vec::new());
+            for manifest in places.manifests()? {
+                let verified_at = places.verified_at(&manifest.id)?;
+                backups.push(StoredBackup { verified_at, ..manifest.describe() });
+            }
+            Ok(backups)
+        });
         let failed = |error: String| ClusterError::new(Code::StorageFailed, error, true);
-        let manifests = manifests.map_err(|error| failed(error.to_string()))?;
-        Ok(BackupList { job, backups: Some(manifests.iter().map(Manifest::describe).collect()) })
+        let backups = listing.await.map_err(|error| failed(error.to_string()))?;
+        Ok(BackupList { job, backups: Some(backups) })
     }
 }
 
-/// Looks for the newest complete backup of this cluster.
-async fn find_newest(cluster: &Records) -> Step<()> {
-    let cluster = cluster.clone();
-    let looking = blocking(move || {
-        let (backups, mut found) = (&cluster.backups, None);
-        let (places, known) = (backups.places()?, backups.newest.lock().clone());
-        for id in places.complete_ids()? {
-            if Some(&id) == known.as_ref()
-                || places.manifest(&id)?.is_ok_and(|it| it.lineage == lineage(&cluster))
-            {
-                found = Some(id);
-                break;
-            }
-        }
-        // A backup may have ended meanwhile.
-        let mut newest = backups.newest.lock();
-        if *newest == known {
-            *newest = found;
-        }
-        Ok(())
-    });
-    looking.await
+/// Returns the age of the newest backup, if there is one and its age is known.
+fn age_of_newest(cluster: &Records) -> Option<Duration> {
+    cluster.backups.found.lock().newest.as_ref()?.age()
 }
 
-fn age_of_newest(cluster: &Records) -> Option<Duration> {
-    let at = cluster.backups.newest.lock().as_deref().and_then(time_of)?;
-    Some(Duration::from_millis(now().0.saturating_sub(at.0).max(0).unsigned_abs()))
+fn is_backup_due(cluster: &Records) -> bool {
+    let interval = Duration::from_secs(cluster.backups.settings.backup.interval_seconds);
+    !interval.is_zero() && age_of_newest(cluster).is_none_or(|age| age >= interval)
+}
+
+fn is_verification_due(cluster: &Records) -> bool {
+    let interval = Duration::from_secs(cluster.backups.settings.backup.verify_interval_seconds);
+    let Found { newest, verification } = cluster.backups.found.lock().clone();
+    let Some(newest) = newest else { return false };
+    let is_due = verification.is_none_or(|last| {
+        let interval = match last.fault {
+            None => interval,
+            Some(_) if last.backup == newest.id => interval.min(VERIFY_AGAIN),
+            Some(_) => Duration::ZERO,
+        };
+        age_at(last.at, now()).is_none_or(|age| age >= interval)
+    });
+    is_due && !interval.is_zero()
 }
 
 /// Duty of the leader: to run the job that an operator asked for, or that is due.
 pub(crate) struct RunBackups {
     runtime: Handle,
-    /// When it last tried to make a scheduled backup.
-    tried: Option<Instant>,
+    /// When it last tried a scheduled backup, and a scheduled verification.
+    tried: [Option<Instant>; 2],
     /// When its last job ended.
     ended: Option<Instant>,
 }
 
 impl RunBackups {
-    async fn is_due(&mut self, leader: &Leader) -> bool {
+    async fn scheduled_job(&mut self, leader: &Leader) -> Option<BackupRequest> {
         let cluster = &leader.cluster;
-        let interval = Duration::from_secs(cluster.backups.settings.backup.interval_seconds);
-        let is_old = || age_of_newest(cluster).is_none_or(|age| age >= interval);
+        let settings = &cluster.backups.settings.backup;
+        let intervals = [settings.interval_seconds, settings.verify_interval_seconds];
+        let intervals = intervals.into_iter().filter(|seconds| *seconds > 0);
+        let pause = intervals.map(Duration::from_secs).fold(PAUSE_MAX, Duration::min);
         // The members of a new or restored cluster need time to join.
-        let waited = self.tried.map_or(leader.since, |at| at.elapsed().min(leader.since));
-        if interval.is_zero()
-            || waited < interval.min(PAUSE_MAX)
+        if leader.since < pause
             || self.ended.is_some_and(|at| at.elapsed() < RESULT_STAYS)
-            || !is_old()
             || cluster.log().command_version() < JOURNALS_SINCE
         {
-            return false;
+            return None;
         }
-        self.tried = Some(Instant::now());
-        // With a store that fails, the job fails too and says why.
-        let _ = find_newest(cluster).await;
-        is_old()
+        // The kinds take turns, so that frequent or failing backups leave room for a verification.
+        let mut kinds = [false, true];
+        kinds.sort_by_key(|verify| self.tried[usize::from(*verify)]);
+        for verify in kinds {
+            let tried = &mut self.tried[usize::from(verify)];
+            let is_due =
+                || if verify { is_verification_due(cluster) } else { is_backup_due(cluster) };
+            if tried.is_some_and(|at| at.elapsed() < pause) || !is_due() {
+                continue;
+            }
+            *tried = Some(Instant::now());
+            // With a store that fails, the job fails too and says why.
+            let _ = look(cluster).await;
+            if is_due() {
+                return Some(BackupRequest { verify, backup: None });
+            }
+        }
+        None
     }
 
-    async fn work(&self, cluster: &Records, job: &BackupJob) -> Step<(String, Vec<BackupCheck>)> {
+    async fn work(
+        &self,
+        cluster: &Records,
+        job: &BackupJob,
+        is_scheduled: bool,
+    ) -> Step<(String, Vec<BackupCheck>)> {
         if !job.verify {
             let made = make(cluster, &self.runtime, &job.id).await;
             // Keys that were on their way during an erasure are in the store by now.
             cluster.backups.must_erase.store(true, Ordering::SeqCst);
             return made.map(|()| (job.id.clone(), Vec::new()));
         }
-        find_newest(cluster).await?;
-        let newest = cluster.backups.newest.lock().clone();
+        look(cluster).await?;
+        let newest = cluster.backups.found.lock().newest.as_ref().map(|it| it.id.clone());
         let none = "the store has no complete backup of this cluster: run `verdict backup`";
-        let (id, cluster) = (job.backup.clone().or(newest).ok_or(none)?, cluster.clone());
-        let verifying = blocking(move || {
-            let (backups, scratch) = (&cluster.backups, cluster.backups.scratch()?);
-            let progress = |step: &str| backups.set_step(step);
-            verify_in(&scratch.0, &backups.settings, Some(&id), &progress)
-        });
-        verifying.await
+        let (id, leader) = (job.backup.clone().or(newest).ok_or(none)?, cluster.clone());
+        let verified = blocking(move || verify_and_note(&leader, &id, is_scheduled)).await;
+        // After a failure, the next look finds the result.
+        let _ = look(cluster).await;
+        verified
     }
+}
+
+/// Verifies a backup, and puts the result beside it. Blocking.
+fn verify_and_note(
+    cluster: &Records,
+    id: &str,
+    is_scheduled: bool,
+) -> Step<(String, Vec<BackupCheck>)> {
+    let (backups, places) = (&cluster.backups, cluster.backups.places()?);
+    // Only an operator may let records leave their regions.
+    let region = is_scheduled.then_some(backups.settings.node.region.as_str());
+    let progress = |step: &str| backups.set_step(step);
+    let verified = backups
+        .scratch()
+        .and_then(|scratch| verify_in(&scratch.0, &backups.settings, Some(id), region, &progress));
+    let describe = |it: &BackupCheck| Some(format!("{}: {}", it.part, it.fault.as_ref()?));
+    let fault = match &verified {
+        Ok((_, checks)) => checks.iter().find_map(describe),
+        Err(error) => Some(error.to_string()),
+    };
+    if places.complete_ids()?.iter().any(|known| known == id) {
+        places.put_verification(&Verification { backup: id.to_owned(), at: now(), fault })?;
+    }
+    verified
 }
 
 impl LeaderDuty for RunBackups {
@@ -207,7 +251,7 @@ impl LeaderDuty for RunBackups {
     const PERIOD: Duration = Duration::from_millis(250);
 
     fn new(agent: &Agent) -> Self {
-        Self { runtime: agent.runtime.clone(), tried: None, ended: None }
+        Self { runtime: agent.runtime.clone(), tried: [None; 2], ended: None }
     }
 
     async fn run(&mut self, leader: &Leader) -> DutyResult {
@@ -216,20 +260,25 @@ impl LeaderDuty for RunBackups {
             return Ok(Next::After(Duration::from_secs(5)));
         }
         let mut job = backups.job.lock().clone().filter(|job| !job.done);
-        let is_scheduled = job.is_none() && self.is_due(leader).await;
-        if is_scheduled {
-            job = BackupJobRequest::Start(BackupRequest::default()).serve(cluster)?;
+        let scheduled = if job.is_none() { self.scheduled_job(leader).await } else { None };
+        let is_scheduled = scheduled.is_some();
+        if let Some(request) = scheduled {
+            job = BackupJobRequest::Start(request).serve(cluster)?;
         }
         let Some(job) = job else { return Ok(Next::Period) };
         // The term may end during the job, whose members then have other work.
         let lost = Some("the leader changed: try again".to_owned());
         let mut ending = Ending(cluster, BackupJob { done: true, error: lost, ..job.clone() });
         if is_scheduled {
-            let access = Access::Backup { subject: format!("backup {}", job.id) };
+            let subject = match job.verify {
+                true => "a verification of backup (the newest)".to_owned(),
+                false => format!("backup {}", job.id),
+            };
+            let access = Access::Backup { subject };
             let audited = record_own_access(cluster, &self.runtime, access).await;
             audited.inspect_err(|error| ending.1.error = Some(error.to_string()))?;
         }
-        match self.work(cluster, &job).await {
+        match self.work(cluster, &job, is_scheduled).await {
             Ok((backup, checks)) => {
                 tracing::info!(backup, verify = job.verify, "a job of backups is done");
                 ending.1 = BackupJob { done: true, backup: Some(backup), checks, ..job };
@@ -253,10 +302,29 @@ impl Drop for Ending<'_> {
     }
 }
 
-/// Duty of every member: the metric of the last backup's age. The leader also raises its alert.
+/// Duty of every member: the metric of the last backup's age. The leader also raises the alerts.
 pub(crate) struct WatchBackups {
     started: Instant,
     looked: Option<Instant>,
+    /// Since when a verification has been due.
+    due_since: Option<Instant>,
+}
+
+impl WatchBackups {
+    /// Describes a verification that has failed, or is late by another interval.
+    fn verification_trouble(&mut self, cluster: &Records, found: &Found) -> Option<String> {
+        let since = self.due_since.unwrap_or_else(Instant::now);
+        self.due_since = is_verification_due(cluster).then_some(since);
+        if let Some(Verification { backup, fault: Some(fault), .. }) = &found.verification {
+            let advice = "run `verdict backup`, and then `verdict backup --verify`";
+            return Some(format!("backup {backup} failed its verification ({fault}); {advice}"));
+        }
+        let interval = Duration::from_secs(cluster.backups.settings.backup.verify_interval_seconds);
+        let late = self.due_since?.elapsed();
+        (late > interval.max(PAUSE_MAX)).then(|| {
+            format!("a verification is {} s late; run `verdict backup --verify`", late.as_secs())
+        })
+    }
 }
 
 impl Duty for WatchBackups {
@@ -265,7 +333,7 @@ impl Duty for WatchBackups {
     const PERIOD: Duration = Duration::from_secs(1);
 
     fn new(_: &Agent) -> Self {
-        Self { started: Instant::now(), looked: None }
+        Self { started: Instant::now(), looked: None, due_since: None }
     }
 
     async fn run(&mut self, Agent { cluster, runtime, .. }: &Agent) -> DutyResult {
@@ -277,9 +345,13 @@ impl Duty for WatchBackups {
         if has_store && self.looked.is_none_or(|at| at.elapsed() >= pause) {
             self.looked = Some(Instant::now());
             // Without the store, the known backup goes on ageing.
-            let _ = find_newest(cluster).await;
+            let _ = look(cluster).await;
         }
-        let age = age_of_newest(cluster).unwrap_or_else(|| self.started.elapsed());
+        let found = backups.found.lock().clone();
+        let age = match &found.newest {
+            Some(newest) => newest.age().unwrap_or_else(|| newest.seen.elapsed()),
+            None => self.started.elapsed(),
+        };
         metrics::gauge!("verdict_backup_age_seconds").set(age.as_secs_f64());
         metrics::gauge!("verdict_backup_interval_seconds").set(interval.as_secs_f64());
         let is_old = !interval.is_zero() && age > 2 * interval;
@@ -289,7 +361,10 @@ impl Duty for WatchBackups {
             format!("no backup was completed for {} s; {cause}", age.as_secs())
         });
         runtime.journals().set_trouble("backup_old", text);
-        if cluster.log().leading_term().is_none() {
+        let unverified = self.verification_trouble(cluster, &found);
+        let is_leader = cluster.log().leading_term().is_some();
+        runtime.journals().set_trouble("backup_unverified", unverified.filter(|_| is_leader));
+        if !is_leader {
             runtime.journals().set_trouble("backup_keys_unerased", None);
         }
         Ok(Next::Period)

@@ -12,6 +12,7 @@ use verdict_cluster::duty::{DutyResult, LeaderDuty, Next};
 use verdict_journal::{ErasureNote, erase_in_folder};
 use verdict_supervision::clock::now;
 
+use super::newest::age_at;
 use super::notes::{FOLDER, StoredNote};
 use super::places::{Step, path_in, time_of};
 use super::shared::{Backups, blocking};
@@ -74,10 +75,15 @@ fn apply_notes(backups: &Backups, mut before: Applied) -> Step<Applied> {
     let (places, _turn) = (backups.places()?, backups.keys_turn.lock());
     let (keys, mut applied) = (places.backups_of_keys()?, Applied::default());
     let time_in = |name: &str, position| name.split('/').nth(position).and_then(time_of);
-    let oldest = keys.iter().filter_map(|(_, units)| time_in(units, 1)).fold(now(), Ord::min);
+    let dates = || keys.iter().filter_map(|(_, units)| time_in(units, 1));
+    let oldest = dates().fold(now(), Ord::min);
+    // A backup with a date in the future may be older than any note.
+    let has_wrong_date = dates().any(|date| age_at(date, now()).is_none());
     let mut new = BTreeSet::new();
     for name in places.data.list(&format!("{FOLDER}/"))?.into_iter().map(|object| object.name) {
-        if time_in(&name, 2).is_some_and(|at| at.0 < oldest.0 - NOTE_MARGIN_MS) {
+        let is_old = time_in(&name, 2).is_some_and(|at| at.0 < oldest.0 - NOTE_MARGIN_MS);
+        // The date of a note may be wrong too, so none goes before it is applied.
+        if is_old && !has_wrong_date && before.notes.contains_key(&name) {
             places.data.delete(&name)?;
         } else if let Some(note) = before.notes.remove(&name) {
             applied.notes.insert(name, note);

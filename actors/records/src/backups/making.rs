@@ -1,6 +1,6 @@
 //! The leader's work on a new backup: the state, the parts of all members, and the manifest.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::{BufWriter, Write};
 use std::time::Duration;
 
@@ -13,8 +13,10 @@ use verdict_consensus::Log;
 use verdict_journal::JournalId;
 use verdict_store::StoreError;
 
+use super::newest::look;
 use super::part::PartRequest;
-use super::places::{FORMAT, MODELS, Manifest, MemberPart, Step, manifest_object, model_object};
+use super::places::{FORMAT, Manifest, MemberPart, Step, manifest_object, model_object};
+use super::places::{hash_file, time_of};
 use super::shared::blocking;
 use crate::Records;
 use crate::recovery::PreparedBackup;
@@ -71,17 +73,20 @@ pub(crate) async fn make(cluster: &Records, runtime: &Handle, id: &str) -> Step<
     let finishing = blocking(move || {
         let places = leader.backups.places()?;
         let keys = places.keys.list(&format!("keys/{}/", manifest.id))?;
-        let mut needed = manifest.journals().flat_map(|journal| &journal.keys);
+        // A rotation by another cluster would have deleted the key of the state first.
+        let of_journals = manifest.journals().flat_map(|journal| &journal.keys);
+        let mut needed = of_journals.chain(manifest.state.key.as_deref());
         if let Some(key) = needed.find(|key| !keys.iter().any(|it| it.name == key.object)) {
             return Err(format!("{} is absent: give all nodes one backup.keys", key.object).into());
         }
         Ok(places.data.put(&manifest_object(&manifest.id), &serde_json::to_vec(&manifest)?)?)
     });
     finishing.await?;
-    *backups.newest.lock() = Some(id.to_owned());
     if let Err(error) = rotate(cluster, id).await {
         tracing::warn!(%error, "old backups are not deleted yet: check the store");
     }
+    // After a failure, the next look finds the backup.
+    let _ = look(cluster).await;
     Ok(())
 }
 
@@ -95,18 +100,25 @@ async fn rotate(cluster: &Records, id: &str) -> Step<()> {
     rotating.await
 }
 
-/// Stores the state, the audit and the new models. Returns the manifest without members.
+/// Stores the state, the audit and the models that the store lacks or has corrupted. Returns the manifest without members.
 fn write_state(cluster: &Records, id: String, mut prepared: PreparedBackup) -> Step<Manifest> {
     let backups = &cluster.backups;
     let (places, scratch) = (backups.places()?, backups.scratch()?);
-    let stored: BTreeSet<_> = places.data.list(MODELS)?.into_iter().map(|it| it.name).collect();
-    for hash in prepared.hashes.iter().filter(|hash| !stored.contains(&model_object(hash))) {
-        let path = scratch.0.join("model");
+    for hash in &prepared.hashes {
+        let (path, stored) = (scratch.0.join("model"), scratch.0.join("stored"));
         let mut file = BufWriter::new(std::fs::File::create(&path)?);
         verdict_cluster::archive::pack_folder(&mut file, &prepared.store.list(hash)?)?;
         file.flush()?;
-        places.data.put_file(&model_object(hash), &path)?;
+        let is_stored = match places.data.get_to_file(&model_object(hash), &stored) {
+            Err(StoreError::Absent(_)) => false,
+            Err(error) => return Err(error.into()),
+            Ok(()) => hash_file(&stored)? == hash_file(&path)?,
+        };
+        if !is_stored {
+            places.data.put_file(&model_object(hash), &path)?;
+        }
     }
+    let after_last = places.manifests()?.first().map(|last| last.position().saturating_add(1));
     let mut state = Vec::new();
     std::io::copy(&mut prepared.state, &mut state)?;
     let mut audit = Vec::new();
@@ -115,6 +127,7 @@ fn write_state(cluster: &Records, id: String, mut prepared: PreparedBackup) -> S
     }
     Ok(Manifest {
         format: FORMAT,
+        order: after_last.max(time_of(&id).map(|date| date.0)),
         cluster_id: prepared.info.cluster_id,
         lineage: lineage(cluster),
         revision: prepared.info.revision,

@@ -25,8 +25,9 @@ use verdict_store::StoreError;
 use verdict_supervision::clock::now;
 use verdict_windows::RestoredParts;
 
+use super::choice::{open_backup, other_verified};
 use super::notes::{FOLDER, StoredNote};
-use super::places::{Item, JournalPart, Manifest, NO_STORE, Places, Scratch, Step};
+use super::places::{Item, JournalPart, Manifest, Places, Scratch, Step};
 use super::places::{model_object, path_in, time_of};
 use crate::recovery::{self, RowsReport};
 
@@ -54,26 +55,6 @@ pub struct Restored {
     pub checks: Vec<BackupCheck>,
 }
 
-fn open_backup(settings: &Settings, id: Option<&str>) -> Step<(Places, Manifest)> {
-    let places =
-        Places::open(settings, None).map_err(|it| format!("{}: {}", it.path, it.message))?;
-    let (places, url) = (places.ok_or(NO_STORE)?, &settings.archive.url);
-    let ids = places.complete_ids()?;
-    let newest = ids.first().ok_or_else(|| format!("{url} has no complete backup"))?;
-    if let Some(id) = id.filter(|id| !ids.iter().any(|known| known == id)) {
-        return Err(format!("{url} has no complete backup {id:?}: the newest is {newest}").into());
-    }
-    if id.is_none() {
-        let all = places.manifests()?;
-        if let Some(other) = all.iter().find(|it| it.lineage != all[0].lineage) {
-            let text = format!("{url} has backups of several clusters");
-            return Err(format!("{text}: name one, such as {} or {}", all[0].id, other.id).into());
-        }
-    }
-    let manifest = places.manifest(id.unwrap_or(newest))??;
-    Ok((places, manifest))
-}
-
 fn temporary_folder() -> Step<Scratch> {
     Scratch::new(std::env::temp_dir().join(format!("verdict-restore-{}", ulid::Ulid::generate())))
 }
@@ -93,17 +74,19 @@ pub fn verify(
     id: Option<&str>,
     progress: &dyn Fn(&str),
 ) -> Step<(String, Vec<BackupCheck>)> {
-    verify_in(&temporary_folder()?.0, settings, id, progress)
+    verify_in(&temporary_folder()?.0, settings, id, None, progress)
 }
 
+/// Verifies a backup in a folder. With a `region`, it reads no journal whose records must not go there.
 pub(crate) fn verify_in(
     folder: &Path,
     settings: &Settings,
     id: Option<&str>,
+    region: Option<&str>,
     progress: &dyn Fn(&str),
 ) -> Step<(String, Vec<BackupCheck>)> {
     let (places, manifest) = &open_backup(settings, id)?;
-    let unpacking = Unpacking { places, manifest, settings, folder, is_trial: true };
+    let unpacking = Unpacking { places, manifest, settings, folder, is_trial: true, region };
     Ok((manifest.id.clone(), unpacking.run(progress)))
 }
 
@@ -132,19 +115,27 @@ pub fn restore(settings: &Settings, options: &RestoreOptions<'_>) -> Step<Restor
         if is_trial { temporary_folder() } else { Scratch::new(data_dir.join("restoring")) };
     let (scratch, state) = (scratch?, "state");
     let folder = &scratch.0;
-    let checks = Unpacking { places, manifest, settings, folder, is_trial }.run(options.progress);
+    let checks = Unpacking { places, manifest, settings, folder, is_trial, region: None }
+        .run(options.progress);
     let faults =
         checks.iter().filter_map(|it| Some(format!("{}: {}", it.part, it.fault.as_ref()?)));
     let faults: Vec<String> = faults.collect();
     if !faults.is_empty() {
         let faults = faults.join("\n  ");
-        return Err(format!("backup {} cannot be restored\n  {faults}", manifest.id).into());
+        let other = other_verified(places, manifest);
+        let other = other.map(|id| format!("\nThe last verified backup is {id}."));
+        let (id, other) = (&manifest.id, other.unwrap_or_default());
+        return Err(format!("backup {id} cannot be restored\n  {faults}{other}").into());
     }
     let info = check_backup(&folder.join(state))?;
     let rows = recovery::check_state(&folder.join(state), &info, settings, true)?;
     if !is_trial {
         let mut names = files::names(folder)?;
         names.retain(|name| name != state);
+        // A node that waits for a restore has made some folders.
+        for path in names.iter().map(|name| data_dir.join(name)).filter(|it| has_only_folders(it)) {
+            std::fs::remove_dir_all(path)?;
+        }
         if let Some(name) = names.iter().find(|name| data_dir.join(name).exists()) {
             return Err(
                 format!("{} has {name}: restore into a new folder", data_dir.display()).into()
@@ -159,6 +150,28 @@ pub fn restore(settings: &Settings, options: &RestoreOptions<'_>) -> Step<Restor
     Ok(Restored { backup: manifest.describe(), info, rows, checks })
 }
 
+/// Returns whether a path is a folder with nothing but folders below it.
+fn has_only_folders(path: &Path) -> bool {
+    let entries = std::fs::read_dir(path);
+    entries
+        .is_ok_and(|mut entries| entries.all(|it| it.is_ok_and(|it| has_only_folders(&it.path()))))
+}
+
+/// Opens a journal in which nothing expires, and which its size does not cut.
+pub(crate) fn open_journal(
+    places: &Places,
+    settings: &Settings,
+    folder: &Path,
+    node: u16,
+    role: JournalRole,
+) -> Step<(Journal, JournalRecovery)> {
+    let window_series_max = settings.journal.window_keys_max;
+    let options = JournalOptions { bytes_max: 0, window_series_max, ..Default::default() };
+    let (clock, may_expire) = (Arc::new(now), Arc::new(|| false));
+    let archive = Some(Arc::new(places.data.clone()) as _);
+    Ok(Journal::open_for(folder, options, JournalHost { node, role, clock, may_expire, archive })?)
+}
+
 /// The work of putting a backup into a folder.
 struct Unpacking<'a> {
     places: &'a Places,
@@ -167,6 +180,8 @@ struct Unpacking<'a> {
     folder: &'a Path,
     /// Whether it reads every frame, and then deletes each journal to save space.
     is_trial: bool,
+    /// The region that decides which journals it leaves out.
+    region: Option<&'a str>,
 }
 
 /// What the journals leave for the later steps.
@@ -258,30 +273,35 @@ impl Unpacking<'_> {
         Ok(format!("{} folders", self.manifest.models.len()))
     }
 
-    /// Opens a journal in which nothing expires, and which its size does not cut.
     fn open(
         &self,
         folder: &Path,
         node: u16,
         role: JournalRole,
     ) -> Step<(Journal, JournalRecovery)> {
-        let window_series_max = self.settings.journal.window_keys_max;
-        let options = JournalOptions { bytes_max: 0, window_series_max, ..Default::default() };
-        let (clock, may_expire) = (Arc::new(now), Arc::new(|| false));
-        let archive = Some(Arc::new(self.places.data.clone()) as _);
-        Ok(Journal::open_for(
-            folder,
-            options,
-            JournalHost { node, role, clock, may_expire, archive },
-        )?)
+        open_journal(self.places, self.settings, folder, node, role)
     }
 
     fn journal(&self, part: &JournalPart, carried: &mut Carried) -> Step<String> {
         let (data, id) = (&self.places.data, part.id);
+        let is_outside = |region| part.limited.iter().any(|(_, it)| !allows_region(it, region));
+        if self.region.is_some_and(is_outside) {
+            return Ok(format!(
+                "node {}: not read, because it must stay in its regions",
+                id.node()
+            ));
+        }
         let folder = &self.folder.join(INHERITED_FOLDER).join(id.to_string());
         let _removal = self.is_trial.then(|| Scratch(folder.clone()));
+        // A trial reads the blocks from the store, because the leader's disk has no room for them.
+        let mut remote = BTreeSet::new();
         for item in part.keys.iter().chain(&part.files) {
-            self.places.get_into(item, folder)?;
+            if self.is_trial && item.name.ends_with(".vp") && !part.damaged.contains(&item.name) {
+                self.places.get(item)?;
+                remote.insert(&item.name);
+            } else {
+                self.places.get_into(item, folder)?;
+            }
         }
         for item in &part.evicted {
             if data.get(&item.object, Some(item.bytes.saturating_sub(1)..item.bytes))?.is_empty() {
@@ -299,11 +319,15 @@ impl Unpacking<'_> {
         // Only its writer's role counts the frames after the checkpoint.
         let role = if part.has_windows { JournalRole::Own } else { JournalRole::Inherited };
         let (journal, report) = self.open(folder, id.node(), role)?;
-        if let Some(damage) = report.damage.first().filter(|_| self.is_trial) {
+        let is_whole = part.damaged.is_empty();
+        let damage = report.damage.iter().find(|damage| !remote.contains(&damage.file));
+        if let Some(damage) = damage.filter(|_| self.is_trial && is_whole) {
             return Err(format!("{}: {}", damage.file, damage.detail).into());
         }
-        let (found, listed) = (journal.inspect(part.end, self.is_trial)?, part.contents);
-        if journal.id() != id || found.records < listed.records || found.others < listed.others {
+        let (found, listed) = (journal.inspect(part.end, self.is_trial && is_whole), part.contents);
+        let found = if is_whole { found? } else { found.unwrap_or_default() };
+        let has_less = found.records < listed.records || found.others < listed.others;
+        if journal.id() != id || (has_less && is_whole) {
             return Err(format!("it has {found:?}, and the manifest lists {listed:?}").into());
         }
         if let Some(key) = journal.window_key().filter(|_| part.has_windows)
@@ -315,8 +339,11 @@ impl Unpacking<'_> {
         for name in files::names(folder)?.iter().filter(|name| name.starts_with("windows.")) {
             std::fs::remove_file(folder.join(name))?;
         }
-        let read = format!(" ({} erased), {} outcomes", found.erased, found.outcomes);
-        let read = if self.is_trial { &read } else { "" };
+        let read = match self.is_trial {
+            _ if !is_whole => format!(", with an accepted loss in {}", part.damaged.join(", ")),
+            true => format!(" ({} erased), {} outcomes", found.erased, found.outcomes),
+            false => String::new(),
+        };
         Ok(format!("node {}: {} records{read}", id.node(), found.records))
     }
 

@@ -8,6 +8,7 @@ use verdict_api::BackupJob;
 use verdict_config::Fault;
 use verdict_config::settings::Settings;
 
+use super::newest::{Found, Listed};
 use super::places::{NO_STORE, Places, Scratch, Step};
 
 /// The folder for unfinished work, below the state folder.
@@ -23,8 +24,9 @@ pub(crate) struct Backups {
     /// The last job that this node has had as the leader.
     pub job: Mutex<Option<BackupJob>>,
     pub part: Mutex<Option<PartTask>>,
-    /// The id of the newest complete backup of this cluster.
-    pub newest: Mutex<Option<String>>,
+    pub found: Mutex<Found>,
+    /// Held during a look at the store.
+    pub listed: Mutex<Listed>,
     /// Held while backups of keys are rewritten or deleted.
     pub keys_turn: Mutex<()>,
     /// Whether the store may have keys that a note covers.
@@ -39,9 +41,9 @@ impl Backups {
         let data_dir = Path::new(&settings.node.data_dir);
         let _ = std::fs::remove_dir_all(data_dir.join(SCRATCH));
         let places = Places::open(settings, Some(data_dir))?;
-        let (job, part, newest, keys_turn, notes_wait) = Default::default();
+        let (job, part, found, listed, keys_turn, notes_wait) = Default::default();
         let (settings, must_erase) = (settings.clone(), true.into());
-        Ok(Self { settings, places, job, part, newest, keys_turn, must_erase, notes_wait })
+        Ok(Self { settings, places, job, part, found, listed, keys_turn, must_erase, notes_wait })
     }
 
     pub fn places(&self) -> Step<&Places> {

@@ -89,12 +89,14 @@ pub(super) fn backup(
 fn show_backups(list: &BackupList, output: &Output) {
     let row = |it: &StoredBackup| {
         let numbers = [it.revision, it.journals, it.records].map(|number| number.to_string());
-        [it.id.clone(), as_text(&it.at), it.cluster_id.clone()].into_iter().chain(numbers).collect()
+        let verified = it.verified_at.map_or_else(|| "no".to_owned(), |at| as_text(&at));
+        let texts = [it.id.clone(), as_text(&it.at), it.cluster_id.clone()];
+        texts.into_iter().chain(numbers).chain([verified]).collect()
     };
     match &list.backups {
         Some(backups) if backups.is_empty() => output.print("The store has no complete backup."),
         Some(backups) => {
-            let head = ["backup", "at", "cluster", "revision", "journals", "records"];
+            let head = ["backup", "at", "cluster", "revision", "journals", "records", "verified"];
             output.table(&head, backups.iter().map(row).collect());
         }
         None => output.print("The leader makes or verifies a backup: ask again after its end."),

@@ -1,0 +1,59 @@
+//! The choice of the backup that a restore or a verification reads. Every function blocks.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use verdict_api::StoredBackup;
+use verdict_config::settings::Settings;
+
+use super::places::{Manifest, NO_STORE, Places, Step};
+
+/// Returns the stores of the settings, and the named backup or else the newest.
+pub(crate) fn open_backup(settings: &Settings, id: Option<&str>) -> Step<(Places, Manifest)> {
+    let places =
+        Places::open(settings, None).map_err(|it| format!("{}: {}", it.path, it.message))?;
+    let (places, url) = (places.ok_or(NO_STORE)?, &settings.archive.url);
+    let ids = places.complete_ids()?;
+    if let Some(id) = id.filter(|id| ids.iter().any(|known| known == id)) {
+        let manifest = places.manifest(id)??;
+        return Ok((places, manifest));
+    }
+    let all = places.manifests()?;
+    // A manifest that cannot be read may be the newest, and its error says so.
+    let is_unreadable = |id: &&String| all.iter().all(|manifest| manifest.id != **id);
+    let unreadable = ids.iter().find(is_unreadable);
+    let newest = unreadable.max(all.first().map(|manifest| &manifest.id));
+    let newest = newest.ok_or_else(|| format!("{url} has no complete backup"))?;
+    if let Some(id) = id {
+        return Err(format!("{url} has no complete backup {id:?}: the newest is {newest}").into());
+    }
+    let choices = newest_of_each_cluster(&all);
+    if choices.len() > 1 {
+        let describe = |backup: &StoredBackup| {
+            let StoredBackup { id, at, cluster_id, revision, records, .. } = backup;
+            format!("\n  {id}: {records} records, revision {revision}, {at}, cluster {cluster_id}")
+        };
+        let (first, lines) = (&choices[0].id, choices.iter().map(describe).collect::<String>());
+        let text = format!("{url} has backups of several clusters: name one, such as {first}");
+        return Err(format!("{text}. The newest of each cluster are:{lines}").into());
+    }
+    let manifest = places.manifest(newest)??;
+    Ok((places, manifest))
+}
+
+/// Returns the newest backup of each lineage, the fullest first. A cluster that was founded by mistake
+/// after a loss has the newest backup, and little in it.
+fn newest_of_each_cluster(manifests: &[Manifest]) -> Vec<StoredBackup> {
+    let mut lineages = BTreeSet::new();
+    let newest = manifests.iter().filter(|manifest| lineages.insert(manifest.lineage.as_str()));
+    let mut newest: Vec<StoredBackup> = newest.map(Manifest::describe).collect();
+    newest.sort_by_key(|backup| Reverse((backup.records, backup.revision)));
+    newest
+}
+
+/// Returns the newest backup of the same cluster that has passed its verification, apart from one.
+pub(crate) fn other_verified(places: &Places, failed: &Manifest) -> Option<String> {
+    let all = places.manifests().ok()?.into_iter();
+    let others = all.filter(|it| it.lineage == failed.lineage && it.id != failed.id);
+    others.map(|manifest| manifest.id).find(|id| matches!(places.verified_at(id), Ok(Some(_))))
+}

@@ -1,0 +1,227 @@
+//! A journal on its way into a backup. Each file must match the checksums that it carries, also one that
+//! the store already has. Every function blocks.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use verdict_config::model::sha256_hex;
+use verdict_journal::JournalPart as CheckedPart;
+use verdict_journal::{FileKind, Journal, JournalFile, JournalRole, Place, files, is_intact};
+use verdict_store::{StoreError, journal_object};
+
+use super::places::{Item, JournalPart, Places, Step, path_in};
+use super::restore::open_journal;
+use crate::Records;
+
+const CHECKPOINT: &str = "windows.checkpoint";
+/// The erasures that a copy has and its owner may have missed.
+const COPY_ERASURES: &str = "erasures";
+/// Attempts to link a journal's files while its upkeep replaces them.
+const ATTEMPTS_MAX: usize = 8;
+const UNITS: &str = "keys/units";
+/// Time for which a backup waits until the node has repaired a file from its copy or the archive.
+const REPAIR_WAIT: Duration = Duration::from_secs(20);
+const REPAIR_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Links the files of one instant into a folder, where no upkeep deletes them. Upkeep causes the
+/// absence of a file, unless this is the last attempt.
+fn link_files(journal: &Journal, folder: &Path, is_last: bool) -> Step<(Place, Vec<JournalFile>)> {
+    let link = |name: &str| -> Step<()> {
+        let (from, to) = (journal.folder().join(name), path_in(folder, name)?);
+        let _ = std::fs::remove_file(&to);
+        Ok(std::fs::hard_link(&from, &to).or_else(|_| std::fs::copy(&from, &to).map(drop))?)
+    };
+    let read_position = |folder: &Path| -> Step<Vec<u8>> {
+        let mut head = Vec::new();
+        File::open(folder.join(CHECKPOINT))?.take(48).read_to_end(&mut head)?;
+        Ok(head)
+    };
+    let is_own = journal.role() == JournalRole::Own;
+    if is_own {
+        journal.checkpoint_windows()?;
+        link(CHECKPOINT)?;
+    }
+    let mut end = journal.places().end;
+    if journal.role() == JournalRole::Copy {
+        // Its last segment is the overlay.
+        end = Place::new(end.segment(), 0);
+    }
+    let mut files = journal.files(end)?;
+    files.retain(|file| file.kind != FileKind::Growing || file.bytes > 0);
+    if journal.folder().join(COPY_ERASURES).exists() {
+        let name = COPY_ERASURES.to_owned();
+        files.push(JournalFile { name, bytes: 0, kind: FileKind::State });
+    }
+    // A compaction drops window events, and first writes a checkpoint that has them.
+    if is_own && read_position(folder)? != read_position(journal.folder())? {
+        return Err("the windows change too fast".into());
+    }
+    for file in files.iter().filter(|file| file.kind != FileKind::Evicted) {
+        if !is_last || journal.folder().join(&file.name).exists() {
+            link(&file.name)?;
+        }
+    }
+    if is_own {
+        files.push(JournalFile { name: CHECKPOINT.to_owned(), bytes: 0, kind: FileKind::State });
+    }
+    Ok((end, files))
+}
+
+/// Writes a journal. It fails for a corrupted or absent file, unless an operator has accepted the loss.
+pub(crate) fn write_journal(cluster: &Records, id: &str, journal: &Journal) -> Step<JournalPart> {
+    let mut unaccepted = None;
+    // The first attempt may find damage that the node then repairs.
+    for _ in 0..2 {
+        wait_for_repairs(journal)?;
+        let part = write_files(cluster, id, journal)?;
+        unaccepted = find_unaccepted(cluster, journal, &part.damaged);
+        if unaccepted.is_none() {
+            return Ok(part);
+        }
+    }
+    Err(damage_error(journal, unaccepted.unwrap_or_default()).into())
+}
+
+fn damage_error(journal: &Journal, part: impl std::fmt::Display) -> String {
+    let advice = "try again after the node has repaired it; if `verdict admin losses` lists it, \
+        accept that loss";
+    format!("journal {} has damage in {part}: {advice}", journal.id())
+}
+
+/// Finds the files that have vanished, which no listing shows, and waits for all repairs.
+fn wait_for_repairs(journal: &Journal) -> Step<()> {
+    if journal.role() == JournalRole::Copy {
+        return Ok(());
+    }
+    journal.check_presence()?;
+    journal.check_suspects()?;
+    for part in journal.parts().iter().filter(|part| !matches!(part, CheckedPart::Segment(_))) {
+        journal.check(part)?;
+    }
+    let started = Instant::now();
+    while let Some(part) = journal.corrupted_parts().first() {
+        if started.elapsed() > REPAIR_WAIT {
+            return Err(damage_error(journal, part).into());
+        }
+        std::thread::sleep(REPAIR_POLL_INTERVAL);
+    }
+    Ok(())
+}
+
+/// Returns a damaged file whose loss no operator has accepted.
+fn find_unaccepted(cluster: &Records, journal: &Journal, damaged: &[String]) -> Option<String> {
+    let (id, mut losses) = (journal.id().to_string(), cluster.list_losses().losses);
+    losses.retain(|loss| loss.accepted_by.is_some() && loss.journal.as_ref() == Some(&id));
+    let is_accepted = |part: CheckedPart| {
+        let part = part.to_string();
+        losses.iter().any(|loss| loss.part == part)
+    };
+    damaged.iter().find(|name| !CheckedPart::of(name).is_some_and(is_accepted)).cloned()
+}
+
+/// Writes the best content of each file, and lists those that are not intact.
+fn write_files(cluster: &Records, id: &str, journal: &Journal) -> Step<JournalPart> {
+    let (places, scratch) = (cluster.backups.places()?, cluster.backups.scratch()?);
+    let (folder, trial) = (scratch.0.join("linked"), scratch.0.join("trial"));
+    let mut linked = link_files(journal, &folder, false);
+    for attempt in 2..=ATTEMPTS_MAX {
+        linked = linked.or_else(|_| link_files(journal, &folder, attempt == ATTEMPTS_MAX));
+    }
+    let ((end, listed), journal_id) = (linked?, journal.id());
+    let shared = listed.iter().filter(|it| matches!(it.kind, FileKind::Fixed | FileKind::Evicted));
+    let pin: String = shared.flat_map(|file| [&file.name, "\n"]).collect();
+    places.data.put(&format!("pins/{journal_id}/{id}"), pin.as_bytes())?;
+    let (mut keys, mut items, mut evicted) = (Vec::new(), Vec::new(), Vec::new());
+    let mut damaged = BTreeSet::new();
+    if listed.iter().all(|file| file.name != UNITS) {
+        damaged.insert(UNITS.to_owned());
+    }
+    for JournalFile { name, bytes, kind } in listed {
+        let mut local = files::read_if_present(&folder, &name)?;
+        if let Some(content) = local.as_mut().filter(|_| kind == FileKind::Growing) {
+            content.truncate(bytes as usize);
+        }
+        let is_whole = |content: &[u8]| content.len() as u64 >= bytes || kind != FileKind::Growing;
+        let is_good = local.as_deref().is_some_and(|it| is_whole(it) && is_intact(&name, it));
+        if !is_good && kind != FileKind::Evicted {
+            journal.suspect(&name);
+        }
+        let object = match kind {
+            FileKind::Fixed | FileKind::Evicted => {
+                let object = journal_object(journal_id, &name);
+                let (item, is_stored) = share(places, &name, object, local, is_good)?;
+                let list = if kind == FileKind::Evicted { &mut evicted } else { &mut items };
+                list.extend(item);
+                damaged.extend((!is_stored).then_some(name));
+                continue;
+            }
+            FileKind::Key => format!("keys/{id}/{journal_id}/{}", name.trim_start_matches("keys/")),
+            FileKind::State | FileKind::Growing => {
+                format!("backups/{id}/journals/{journal_id}/{name}")
+            }
+        };
+        damaged.extend((!is_good).then(|| name.clone()));
+        let Some(content) = local else { continue };
+        let mut item = places.put(&name, object, &content)?;
+        if name == UNITS {
+            item.sha256 = None;
+        }
+        if kind == FileKind::Key {
+            std::fs::write(path_in(&trial, &name)?, content)?;
+            keys.push(item);
+        } else {
+            items.push(item);
+        }
+    }
+    // Only an opening checks the window key, and that the master key is there.
+    if damaged.is_empty() {
+        let (settings, node) = (&cluster.backups.settings, journal_id.node());
+        let (opened, _) = open_journal(places, settings, &trial, node, JournalRole::Inherited)?;
+        damaged.extend((opened.id() != journal_id).then(|| "keys/master".to_owned()));
+    }
+    for name in &damaged {
+        journal.suspect(name);
+    }
+    // A compaction may delete an index during the count. Expiry only lowers the count.
+    let count = || journal.inspect(end, false);
+    let contents = count().or_else(|_| count()).or_else(|_| count());
+    Ok(JournalPart {
+        id: journal_id,
+        end,
+        contents: if damaged.is_empty() { contents? } else { contents.unwrap_or_default() },
+        has_windows: journal.role() == JournalRole::Own,
+        limited: journal.limited_flows(),
+        keys,
+        files: items,
+        evicted,
+        damaged: damaged.into_iter().collect(),
+    })
+}
+
+/// Makes sure that the store has the best content of a file that backups share with the archive. Returns
+/// its entry in the manifest, and whether that content is intact.
+fn share(
+    places: &Places,
+    name: &str,
+    object: String,
+    local: Option<Vec<u8>>,
+    is_local_good: bool,
+) -> Step<(Option<Item>, bool)> {
+    let stored = match places.data.get(&object, None) {
+        Err(StoreError::Absent(_)) => None,
+        stored => Some(stored?),
+    };
+    let is_stored_good = stored.as_deref().is_some_and(|content| is_intact(name, content));
+    match (stored.filter(|_| is_stored_good || !is_local_good), local) {
+        (Some(content), _) => {
+            let (bytes, sha256) = (content.len() as u64, Some(sha256_hex(&content)));
+            let item = Item { name: name.to_owned(), object, bytes, sha256, key: None };
+            Ok((Some(item), is_stored_good))
+        }
+        (None, Some(content)) => Ok((Some(places.put(name, object, &content)?), is_local_good)),
+        (None, None) => Ok((None, false)),
+    }
+}
