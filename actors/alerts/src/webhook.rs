@@ -133,7 +133,13 @@ impl Webhook {
                 template::pagerduty(notification, sender, &current.routing_key)
             }
         };
-        self.attempt(&notification.id(sender.cluster_id), body, notification.sequence == 0, now)
+        let is_test = notification.sequence == 0;
+        if is_test && let Err(fault) = self.reopen() {
+            let detail =
+                format!("a replaced file is invalid, so that of the start applies: {fault}");
+            return Err(DeliveryError { detail, is_rejection: false, retry_after: None });
+        }
+        self.attempt(&notification.id(sender.cluster_id), body, is_test, now)
     }
 
     /// Sends another event once, in the same way. It is sent also after status 410.
@@ -144,6 +150,14 @@ impl Webhook {
         self.attempt(id, |_| body, true, now)
     }
 
+    /// Reads the files again, because a platform may have replaced them.
+    fn reopen(&self) -> Result<Self, Fault> {
+        Self::open(&self.target, &self.settings, self.allowed.clone()).inspect_err(|fault| {
+            let name = self.name();
+            tracing::warn!(name, %fault, "a webhook keeps its files of the start: correct the new one");
+        })
+    }
+
     fn attempt(
         &self,
         id: &str,
@@ -151,8 +165,7 @@ impl Webhook {
         tries_gone: bool,
         now: TimestampMs,
     ) -> Result<(), DeliveryError> {
-        // A platform may have replaced the files. If they are invalid, those of the start apply.
-        let reopened = Self::open(&self.target, &self.settings, self.allowed.clone());
+        let reopened = self.reopen();
         let current = reopened.as_ref().unwrap_or(self);
         if !tries_gone && self.gone.lock().as_ref() == Some(&current.url) {
             return Err(refusal(GONE, None));
