@@ -45,6 +45,10 @@ fn read_bounded(file: &str) -> io::Result<String> {
     Ok(text)
 }
 
+fn speaks_http(proxy: &ureq::Proxy) -> bool {
+    matches!(proxy.protocol(), ProxyProtocol::Http | ProxyProtocol::Https)
+}
+
 /// An HTTP proxy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Proxy(pub(crate) ureq::Proxy);
@@ -56,18 +60,45 @@ impl Proxy {
     /// The file cannot be read, or the text is no such URL.
     pub fn read(setting: &str, url: Option<&SecretText>) -> Result<Option<Self>, Fault> {
         let Some(url) = url else { return Ok(None) };
-        let proxy = ureq::Proxy::new(&read_secret(setting, url)?).ok();
-        match proxy.as_ref().map(ureq::Proxy::protocol) {
-            Some(ProxyProtocol::Http | ProxyProtocol::Https) => Ok(proxy.map(Self)),
-            _ => Err(invalid(setting, "write http://HOST:PORT or http://USER:PASSWORD@HOST:PORT")),
-        }
+        let proxy = ureq::Proxy::new(&read_secret(setting, url)?).ok().filter(speaks_http);
+        let advice = "write http://HOST:PORT or http://USER:PASSWORD@HOST:PORT";
+        proxy.map(|proxy| Some(Self(proxy))).ok_or_else(|| invalid(setting, advice))
     }
 
     /// Returns the proxy of variables such as `HTTPS_PROXY`, with the exceptions of `NO_PROXY`.
     /// It is for commands: a node takes its proxies from its settings.
     #[must_use]
     pub fn from_environment() -> Option<Self> {
-        ureq::Proxy::try_from_env().map(Self)
+        let found = ureq::Proxy::try_from_env().filter(speaks_http)?;
+        let mut proxy =
+            ureq::Proxy::builder(found.protocol()).host(found.host()).port(found.port());
+        if let Some(username) = found.username() {
+            proxy = proxy.username(username).password(found.password().unwrap_or_default());
+        }
+        // People write spaces after the commas, which the library takes for a part of the name.
+        let exceptions = std::env::var("NO_PROXY").or_else(|_| std::env::var("no_proxy"));
+        for host in exceptions.unwrap_or_default().split(',') {
+            proxy = proxy.no_proxy(host.trim());
+        }
+        proxy.build().ok().map(Self)
+    }
+
+    /// Returns a variable that names a proxy which [`Self::from_environment`] cannot use.
+    #[must_use]
+    pub fn unusable_variable() -> Option<&'static str> {
+        let is_unusable = |url: String| {
+            !url.is_empty() && !ureq::Proxy::new(&url).is_ok_and(|it| speaks_http(&it))
+        };
+        ["ALL_PROXY", "all_proxy", "HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy"]
+            .into_iter()
+            .find(|name| std::env::var(name).is_ok_and(is_unusable))
+    }
+
+    /// Returns the host and port of the proxy, unless a URL is one of its exceptions.
+    #[must_use]
+    pub fn address_for(&self, url: &str) -> Option<String> {
+        let is_used = url.parse().is_ok_and(|url| !self.0.is_no_proxy(&url));
+        is_used.then(|| format!("{}:{}", self.0.host(), self.0.port()))
     }
 }
 
@@ -76,6 +107,8 @@ impl Proxy {
 pub struct Authorities {
     /// The certificates as DER.
     certificates: Vec<Vec<u8>>,
+    /// The number of certificates that are cut off or cannot be read.
+    pub corrupted: usize,
 }
 
 impl Authorities {
@@ -86,7 +119,13 @@ impl Authorities {
             Ok(PemItem::Certificate(certificate)) => Some(certificate.der().to_vec()),
             _ => None,
         });
-        Self { certificates: certificates.collect() }
+        let certificates: Vec<_> = certificates.collect();
+        let begun = String::from_utf8_lossy(pem).matches("-----BEGIN CERTIFICATE").count();
+        let corrupted = begun.saturating_sub(certificates.len());
+        if corrupted > 0 {
+            tracing::warn!(corrupted, "a CA file has certificates that are cut off: replace it");
+        }
+        Self { certificates, corrupted }
     }
 
     /// Reads every certificate of a PEM file, if one is set.

@@ -9,11 +9,11 @@ use verdict_admin::Request;
 use verdict_api::{self as api, Problem, RouteCall};
 use verdict_config::Code;
 use verdict_outbound::{
-    self as outbound, Authorities, Call, CallError, Cause, ClientOptions, Method, Proxy,
+    self as outbound, Authorities, Call, CallError, Cause, ClientOptions, Method, Proxy, Uri,
 };
 
 use super::{Client, HashingWriter, Response, WrittenFile, faults_of};
-use crate::output::Output;
+use crate::output::{Colour, Output};
 use crate::{Failure, data, error_text};
 
 /// Maximum size of a response in bytes.
@@ -24,6 +24,9 @@ const PROBLEM_BYTES_MAX: u64 = 10 << 20;
 
 const REDIRECTS_MAX: u32 = 10;
 
+/// The most pauses of a second for a request beyond its key's rate.
+const RATE_PAUSES_MAX: u32 = 60;
+
 /// Bodies above this size are sent only after the node has accepted the request's head.
 const EXPECT_CONTINUE_BYTES_MIN: usize = 64 << 10;
 
@@ -32,6 +35,8 @@ pub struct HttpClient {
     client: outbound::Client,
     url: String,
     key: Option<String>,
+    /// The host and port of the proxy on the way to the node.
+    proxy: Option<String>,
 }
 
 /// A response with its status.
@@ -95,16 +100,20 @@ impl HttpClient {
     /// # Errors
     /// The file of the certificate authority cannot be read.
     pub fn new(url: String, key: Option<String>, ca: Option<&Path>) -> Result<Self, Failure> {
+        if let Some(name) = Proxy::unusable_variable() {
+            warn(&format!("{name} is ignored: write http://HOST:PORT"));
+        }
+        let proxy = Proxy::from_environment();
         let client = outbound::Client::new(&ClientOptions {
             connect_timeout: Some(Duration::from_secs(10)),
-            proxy: Proxy::from_environment(),
+            proxy: proxy.clone(),
             authorities: ca.map(read_authorities).transpose()?,
-            redirects_max: REDIRECTS_MAX,
             user_agent: None,
             ..ClientOptions::within(Duration::from_secs(600))
         });
         let url = url.trim_end_matches('/').to_owned();
-        Ok(Self { client, url, key })
+        let proxy = proxy.and_then(|proxy| proxy.address_for(&url));
+        Ok(Self { client, url, key, proxy })
     }
 
     /// Returns the URL of the node.
@@ -131,10 +140,25 @@ impl HttpClient {
         }
     }
 
+    /// Sends a request without a body. The key follows a redirect only within the host.
+    fn call_at(&self, method: &Method, call: &RouteCall) -> Result<outbound::Response, Failure> {
+        let mut url = self.address(call);
+        for _ in 0..=REDIRECTS_MAX {
+            let request = self.with_key(self.client.request(method.clone(), &url));
+            let response = request.call().map_err(|error| self.no_response(&error))?;
+            let next = redirect_of(&response).and_then(|location| within_host(&url, location));
+            match next {
+                Some(next) => url = next,
+                None => return Ok(response),
+            }
+        }
+        Err(Failure::new(format!("{} redirects more than {REDIRECTS_MAX} times", self.url)))
+    }
+
     /// Checks whether the node is ready for requests.
     #[must_use]
     pub fn is_ready(&self) -> bool {
-        let response = self.client.get(&self.address(&api::READINESS.call(&()))).call();
+        let response = self.call_at(&Method::GET, &api::READINESS.call(&()));
         response.is_ok_and(|response| response.status().as_u16() == 200)
     }
 
@@ -143,16 +167,17 @@ impl HttpClient {
     /// # Errors
     /// The node does not respond or rejects the request.
     pub fn read_stream(&self, call: &RouteCall) -> Result<impl std::io::Read + use<>, Failure> {
-        let request = self.with_key(self.client.get(&self.address(call)));
-        let mut response = request.call().map_err(|error| self.no_response(&error))?;
-        let status = response.status().as_u16();
-        if !(200..300).contains(&status) {
-            let text = response.read_text(PROBLEM_BYTES_MAX);
-            let text = text.map_err(|error| self.no_response(&error))?;
-            let json = serde_json::from_str(&text).unwrap_or_default();
-            require_success(ApiResponse { status, json })?;
+        let mut pauses = 0;
+        loop {
+            let mut response = self.call_at(&Method::GET, call)?;
+            if response.status().is_success() {
+                return Ok(response.into_reader());
+            }
+            let refusal = self.read_within(&mut response, PROBLEM_BYTES_MAX)?;
+            if !has_waited_for_rate(&refusal, &mut pauses) {
+                require_success(refusal)?;
+            }
         }
-        Ok(response.into_reader())
     }
 
     /// Calls a route and returns error responses too.
@@ -160,15 +185,21 @@ impl HttpClient {
     /// # Errors
     /// The node does not respond.
     pub fn send(&self, call: &RouteCall) -> Result<ApiResponse, Failure> {
-        let url = self.address(call);
+        let mut pauses = 0;
+        loop {
+            let response = self.send_once(call)?;
+            if !has_waited_for_rate(&response, &mut pauses) {
+                return Ok(response);
+            }
+        }
+    }
+
+    fn send_once(&self, call: &RouteCall) -> Result<ApiResponse, Failure> {
         let Some(body) = &call.body else {
-            let request = match call.method {
-                "DELETE" => self.client.request(Method::DELETE, &url),
-                _ => self.client.get(&url),
-            };
-            return self.read(self.with_key(request).call());
+            let method = if call.method == "DELETE" { Method::DELETE } else { Method::GET };
+            return self.read_within(&mut self.call_at(&method, call)?, RESPONSE_BYTES_MAX);
         };
-        let request = self.with_key(self.client.post(&url));
+        let request = self.with_key(self.client.post(&self.address(call)));
         let mut request = request.header("Content-Type", "application/json");
         if body.len() > EXPECT_CONTINUE_BYTES_MIN {
             // The node can then reject the request before the body is sent. Otherwise it would
@@ -183,26 +214,67 @@ impl HttpClient {
         &self,
         response: Result<outbound::Response, CallError>,
     ) -> Result<ApiResponse, Failure> {
-        let (status, bytes) = self.read_bytes(response)?;
-        Ok(ApiResponse { status, json: serde_json::from_slice(&bytes).unwrap_or_default() })
+        let mut response = response.map_err(|error| self.no_response(&error))?;
+        self.read_within(&mut response, RESPONSE_BYTES_MAX)
     }
 
-    fn read_bytes(
+    fn read_within(
         &self,
-        response: Result<outbound::Response, CallError>,
-    ) -> Result<(u16, Vec<u8>), Failure> {
-        let mut response = response.map_err(|error| self.no_response(&error))?;
-        let status = response.status().as_u16();
-        let body = response.read(RESPONSE_BYTES_MAX);
-        Ok((status, body.map_err(|error| self.no_response(&error))?))
+        response: &mut outbound::Response,
+        bytes_max: u64,
+    ) -> Result<ApiResponse, Failure> {
+        if let Some(location) = redirect_of(response) {
+            let advice = "the key was not sent there; name the node's own address with --url";
+            return Err(Failure::new(format!("{} redirects to {location:?}: {advice}", self.url)));
+        }
+        let bytes = response.read(bytes_max).map_err(|error| self.no_response(&error))?;
+        let json = serde_json::from_slice(&bytes).unwrap_or_default();
+        Ok(ApiResponse { status: response.status().as_u16(), json })
     }
 
     fn no_response(&self, error: &CallError) -> Failure {
+        if let (Some(proxy), Cause::Io(_) | Cause::HostNotFound) = (&self.proxy, error.cause())
+            && !error.to_string().contains("certificate")
+        {
+            let (url, reason) = (&self.url, reason(error));
+            return Failure::new(format!(
+                "no answer from {url} through the proxy {proxy}: {reason}; check it, or set NO_PROXY"
+            ));
+        }
         let is_tls = self.url.starts_with("https:");
         let advice = advice(&error.to_string(), is_tls);
         let advice = advice.map(|advice| format!("; {advice}")).unwrap_or_default();
         Failure::new(format!("no answer from {}: {}{advice}", self.url, reason(error)))
     }
+}
+
+fn warn(text: &str) {
+    Output::new(false, Colour::Never).warn(text);
+}
+
+fn redirect_of(response: &outbound::Response) -> Option<&str> {
+    response.header("location").filter(|_| response.status().is_redirection())
+}
+
+/// Returns the target of a redirect, unless it is on another host or drops TLS.
+fn within_host(from: &str, location: &str) -> Option<String> {
+    let from: Uri = from.parse().ok()?;
+    if location.starts_with('/') && !location.starts_with("//") {
+        return Some(format!("{}://{}{location}", from.scheme_str()?, from.authority()?));
+    }
+    let to: Uri = location.parse().ok()?;
+    let is_safe = to.scheme_str() == Some("https") || to.scheme() == from.scheme();
+    (is_safe && to.host() == from.host()).then(|| location.to_owned())
+}
+
+/// Pauses if a request was beyond its key's rate. Such a request had no effect.
+fn has_waited_for_rate(response: &ApiResponse, pauses: &mut u32) -> bool {
+    let waits = response.json["code"] == Code::RateExceeded.as_str() && *pauses < RATE_PAUSES_MAX;
+    if waits {
+        *pauses += 1;
+        std::thread::sleep(Duration::from_secs(1));
+    }
+    waits
 }
 
 /// Reads every certificate of the file that `--ca` names.
@@ -214,6 +286,9 @@ fn read_authorities(path: &Path) -> Result<Authorities, Failure> {
              or the authority's certificate",
             path.display()
         )));
+    }
+    if authorities.corrupted > 0 {
+        warn(&format!("a certificate of {} is cut off or corrupted", path.display()));
     }
     Ok(authorities)
 }
@@ -301,6 +376,17 @@ mod tests {
         assert!(
             advice("io: unexpected eof", true).is_some_and(|advice| advice.contains("http://"))
         );
+    }
+
+    #[test]
+    fn a_key_follows_no_redirect_to_another_host_or_out_of_tls() {
+        let next = |location| within_host("https://node:7700/v1/status", location);
+        assert_eq!(next("/a?b").as_deref(), Some("https://node:7700/a?b"));
+        assert_eq!(next("https://node/a").as_deref(), Some("https://node/a"));
+        for location in ["http://node:7700/", "https://other:7700/", "//other/", "other"] {
+            assert_eq!(next(location), None, "{location}");
+        }
+        assert!(within_host("http://node/", "https://node/").is_some());
     }
 
     #[test]

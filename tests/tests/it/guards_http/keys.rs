@@ -47,6 +47,9 @@ fn a_key_has_a_rate_and_the_scope_backups_opens_only_the_store() {
     assert_eq!(socket.get("/v1/session", VIEWER_KEY).status, 200);
     assert_eq!(read_metric(&node, "verdict_http_requests_rate_limited_total"), 1.0);
     eventually(|| socket.get("/v1/session", "slow").status, |status| *status == 200);
+    // This command makes several requests at once, and waits for its rate.
+    let doctor = crate::commands::run(&node.folder, "slow", &["doctor", "--url", &node.address]);
+    assert!(String::from_utf8_lossy(&doctor.stdout).contains("all members respond"), "{doctor:?}");
 
     socket.get("/v1/admin/backups", VIEWER_KEY).assert_problem(403, "VD0802");
     for path in ["/v1/admin/backup", "/v1/status"] {

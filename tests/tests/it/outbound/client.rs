@@ -134,3 +134,27 @@ fn a_client_with_an_allow_list_calls_only_its_target() {
     assert_eq!(target.wait_for(1)[0].body, b"a+b=c%26d");
     assert!(other.calls.lock().is_empty());
 }
+
+#[test]
+fn a_command_names_a_proxy_that_fails_or_that_it_ignores() {
+    let server = TlsServer::start();
+    let [dead, ..] = crate::process::reserve_addresses();
+    let errors = |variables: &[(&str, &str)]| {
+        let mut command = std::process::Command::new(crate::process::VERDICT);
+        command.env_clear().envs(variables.iter().copied());
+        let output = command.args(["status", "--api-key", "k", "--url", &server.url]).output();
+        String::from_utf8(output.unwrap().stderr).unwrap()
+    };
+    let proxy = ("HTTPS_PROXY", &*format!("http://{dead}"));
+    assert!(errors(&[proxy]).contains(&format!("through the proxy {dead}")));
+    assert!(errors(&[proxy, ("NO_PROXY", "a.example, 127.0.0.1")]).contains("with --ca"));
+    assert!(errors(&[("ALL_PROXY", &format!("socks5://{dead}"))]).contains("ALL_PROXY is ignored"));
+}
+
+#[test]
+fn a_certificate_that_is_cut_off_is_counted() {
+    let pem = certify("whole").0.pem();
+    let cut = Authorities::from_pem(format!("{pem}{}", &pem[..pem.len() / 2]).as_bytes());
+    assert_eq!((cut.is_empty(), cut.corrupted), (false, 1));
+    assert_eq!(Authorities::from_pem(pem.as_bytes()).corrupted, 0);
+}
