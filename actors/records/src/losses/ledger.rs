@@ -152,11 +152,17 @@ impl Ledger {
         Ok(())
     }
 
-    /// Notes the journals that members have. One that has come back is no longer lost.
+    /// Notes the journals that members have. One that has come back may still lack its end.
     pub fn note_journals(&mut self, found: &BTreeSet<JournalId>) {
-        let is_back =
-            |loss: &Loss| loss.part == WHOLE && loss.journal.is_some_and(|id| found.contains(&id));
-        self.entries.retain(|entry| !is_back(&entry.loss));
+        let is_back = |entry: &mut Entry| {
+            entry.loss.part == WHOLE && entry.loss.journal.is_some_and(|id| found.contains(&id))
+        };
+        let back: Vec<Entry> = self.entries.extract_if(.., is_back).collect();
+        for Entry { loss, found_at, .. } in back.into_iter().filter(|it| it.accepted_by.is_none()) {
+            let cause = "the journal was lost, and may have come back from a backup".to_owned();
+            let part = "the newest records".to_owned();
+            self.add(Loss { part, cause, is_certain: false, ..loss }, found_at);
+        }
         for id in found {
             if self.journals.len() < JOURNALS_MAX {
                 self.journals.insert(*id);
@@ -238,7 +244,7 @@ mod tests {
     const NOW: TimestampMs = TimestampMs(1_000);
 
     #[test]
-    fn a_journal_is_lost_from_its_absence_until_its_return() {
+    fn an_absent_journal_is_lost_and_after_its_return_only_its_end_may_be() {
         let mut ledger = Ledger::default();
         let both = BTreeSet::from([JournalId(1), JournalId(2)]);
         let one = BTreeSet::from([JournalId(1)]);
@@ -249,7 +255,8 @@ mod tests {
         assert!(loss.overlaps(None, None) && loss.overlaps(Some(NOW), None));
         assert!(!loss.overlaps(Some(TimestampMs(1_001)), None));
         ledger.note_journals(&both);
-        assert_eq!((ledger.open().count(), &ledger.journals), (0, &both));
+        let certain: Vec<bool> = ledger.open().map(|loss| loss.is_certain).collect();
+        assert_eq!((certain, ledger.journals), (vec![false], both));
     }
 
     #[test]
