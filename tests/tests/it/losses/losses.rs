@@ -1,1 +1,307 @@
 //! Tests of named losses, and of lost volumes.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+use serde_json::{Value as Json, json};
+use tempfile::TempDir;
+use verdict_harness::launcher::Node;
+
+use crate::cluster::harness::{JsonResponse, read_response};
+use crate::commands::run;
+use crate::process::{KEY, VERDICT, eventually, reserve_addresses, write_files};
+
+/// Three nodes that form and heal by a secret, with a store that keeps one backup.
+struct Site {
+    nodes: Vec<Node>,
+    root: TempDir,
+}
+
+fn names_in(folder: &Path) -> BTreeSet<String> {
+    let entries = folder.read_dir().into_iter().flatten().flatten();
+    entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()
+}
+
+fn parse(output: &Output) -> Json {
+    serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}"))
+}
+
+impl Site {
+    fn form(journal: &str) -> Self {
+        let root = tempfile::tempdir().unwrap();
+        let addresses: [[String; 3]; 3] = std::array::from_fn(|_| reserve_addresses());
+        let peers = json!(addresses.each_ref().map(|ports| &ports[1]));
+        write_files(root.path(), &[("secret", "93be07c4d1a85f62e4b7a0c35d918f2e")]);
+        let (shared, hash) =
+            (root.path().display(), verdict_config::model::sha256_hex(KEY.as_bytes()));
+        let mut nodes = Vec::new();
+        for (position, [http, ..]) in addresses.iter().enumerate() {
+            let dir = root.path().join(position.to_string());
+            let settings = format!(
+                "[node]\ndata_dir = '{shared}/{position}/data'\n[http]\naddress = '{http}'\n\
+                 [cluster]\npeers = {peers}\nsecret = 'file:{shared}/secret'\n\
+                 [admin]\nfirst_key = 'file:{shared}/secret'\n\
+                 first_key_file = '{shared}/{position}/data/operator.key'\n\
+                 [archive]\nurl = '{shared}/store'\n[backup]\nkeep = 1\n[journal]\n{journal}\n\
+                 [[keys]]\nname = 'tests'\nrole = 'operator'\nsha256 = '{hash}'\n"
+            );
+            write_files(&dir, &[("node.toml", &settings)]);
+            nodes.push(Node::new(position as u64, &dir, http, KEY));
+        }
+        let site = Self { nodes, root };
+        site.start(&[0, 1, 2]);
+        let fields = json!({ "card": { "type": "string", "sensitive": true, "indexed": true } });
+        let rule = json!({ "id": "often", "when": "window_count(\"1h\", card) > 9",
+            "then": { "outcome": "decline" } });
+        let set = json!({ "request_id": "flow", "why": "a test", "changes": [
+            { "op": "put", "kind": "flow", "name": "pay",
+              "body": { "flow": "pay", "unit": "card", "fields": fields, "rules": ["pay"] } },
+            { "op": "put", "kind": "rule_set", "name": "pay",
+              "body": { "rule_set": "pay", "flow": "pay", "rules": [rule] } },
+        ] });
+        site.post(0, "/v1/changes", &set);
+        site
+    }
+
+    fn start(&self, nodes: &[usize]) {
+        nodes.iter().for_each(|node| self.nodes[*node].spawn(Command::new(VERDICT)).unwrap());
+        nodes.iter().for_each(|node| self.nodes[*node].wait_ready().unwrap());
+    }
+
+    fn data(&self, node: usize) -> PathBuf {
+        self.nodes[node].dir.join("data")
+    }
+
+    fn destroy(&self, node: usize) {
+        self.nodes[node].kill();
+        std::fs::remove_dir_all(self.data(node)).unwrap();
+    }
+
+    fn get(&self, node: usize, path: &str) -> Json {
+        let Node { agent, http, .. } = &self.nodes[node];
+        let request = agent.get(format!("{http}{path}")).header("X-API-Key", KEY);
+        read_response(request.call()).map(|response| response.body).unwrap_or_default()
+    }
+
+    /// Repeats a request until it succeeds.
+    fn post(&self, node: usize, path: &str, body: &Json) -> Json {
+        let Node { agent, http, .. } = &self.nodes[node];
+        let send = || {
+            let request = agent.post(format!("{http}{path}")).header("X-API-Key", KEY);
+            let sent = request.content_type("application/json").send(body.to_string());
+            read_response(sent).map(|JsonResponse { status, body }| (status, body))
+        };
+        eventually(send, |seen| matches!(seen, Some((200, _)))).unwrap().1
+    }
+
+    fn decide(&self, node: usize, card: &str) -> String {
+        let decided = self.post(node, "/v1/decisions/pay", &json!({ "input": { "card": card } }));
+        decided["decision_id"].as_str().unwrap().to_owned()
+    }
+
+    fn decide_on_all(&self) -> BTreeSet<String> {
+        (0..9).map(|number| self.decide(number % 3, &format!("card-{number}"))).collect()
+    }
+
+    fn id_of(&self, node: usize) -> u64 {
+        self.get(node, "/v1/admin/members")["node_id"].as_u64().unwrap()
+    }
+
+    fn holder_of(&self, node: usize) -> usize {
+        let status = || self.get(node, "/v1/status")["runtime"]["journal"]["copy"].clone();
+        let copy = eventually(status, |copy| copy["complete"] == true && copy["holder"].is_u64());
+        (0..3).find(|other| copy["holder"] == self.id_of(*other)).unwrap()
+    }
+
+    /// Returns the decisions that a search of the cluster finds, and the nodes that it names as missing.
+    fn search(&self, node: usize, filter: &str) -> (BTreeSet<String>, Json) {
+        let page = self.get(node, &format!("/v1/decisions?scope=cluster{filter}"));
+        let decisions = page["decisions"].as_array().into_iter().flatten();
+        let ids = decisions.map(|it| it["decision_id"].as_str().unwrap().to_owned());
+        (ids.collect(), page["missing"].clone())
+    }
+
+    /// Returns the severity of each alert about lost records.
+    fn loss_alerts(&self, node: usize) -> Vec<Json> {
+        let list = self.get(node, "/v1/alerts");
+        let alerts = list["alerts"].as_array().unwrap().iter();
+        let lost = alerts.filter(|alert| alert["name"] == "records_lost");
+        lost.map(|alert| alert["severity"].clone()).collect()
+    }
+
+    fn command(&self, node: usize, arguments: &[&str]) -> Output {
+        run(&self.nodes[node].dir, KEY, &[&["--json"], arguments].concat())
+    }
+
+    /// Runs an admin command. It waits until the node has written a key file that the cluster accepts.
+    fn admin(&self, node: usize, arguments: &[&str]) -> Output {
+        let start = ["admin", "--key", "data/operator.key"];
+        let members = [&start[..], &["members"]].concat();
+        eventually(|| self.command(node, &members), |output| output.status.success());
+        self.command(node, &[&start[..], arguments].concat())
+    }
+
+    fn wait_until_safe(&self, asked: usize, node_id: u64) {
+        let check = || self.admin(asked, &["safe-to-stop", &node_id.to_string()]);
+        eventually(check, |output| output.status.success());
+    }
+
+    fn back_up(&self, node: usize) {
+        let arguments = ["backup", "--url", &self.nodes[node].http];
+        eventually(|| self.command(node, &arguments), |output| output.status.success());
+    }
+
+    fn recover(&self, node: usize, options: &[&str]) -> Output {
+        self.command(node, &[&["recover", "--config", "node.toml"], options].concat())
+    }
+}
+
+#[test]
+fn a_replacement_is_ready_only_when_each_journal_has_two_copies() {
+    let site = Site::form("");
+    let ids = site.decide_on_all();
+    (0..3).for_each(|node| site.wait_until_safe(node, site.id_of(node)));
+    let heir = site.holder_of(0);
+    let (heir_id, other) = (site.id_of(heir), 3 - heir);
+    assert_eq!(site.admin(other, &["safe-to-stop", "no-such-node"]).status.code(), Some(1));
+
+    // A file in the place of its folder keeps the holder from inheriting the journal.
+    let obstacle = site.data(heir).join("inherited");
+    std::fs::write(&obstacle, "").unwrap();
+    site.destroy(0);
+    let unsafe_now = site.admin(heir, &["safe-to-stop", &site.id_of(other).to_string()]);
+    assert_eq!(unsafe_now.status.code(), Some(3), "{unsafe_now:?}");
+    assert!(parse(&unsafe_now)["reasons"].to_string().contains("1 of 3 voters"), "{unsafe_now:?}");
+    site.nodes[0].spawn(Command::new(VERDICT)).unwrap();
+    let progress = || site.get(0, "/readyz")["details"].to_string();
+    eventually(progress, |text| text.contains("3 of 4 journals") && text.contains("no heir"));
+    let meanwhile = site.decide(other, "meanwhile");
+    let check = || site.admin(other, &["safe-to-stop", &heir_id.to_string()]);
+    let unsafe_now = check();
+    assert_eq!(unsafe_now.status.code(), Some(3), "{unsafe_now:?}");
+    assert!(parse(&unsafe_now)["reasons"].to_string().contains("the journal"), "{unsafe_now:?}");
+    assert!(progress().contains("no heir"));
+
+    std::fs::remove_file(obstacle).unwrap();
+    site.nodes[0].wait_ready().unwrap();
+    site.destroy(heir);
+    site.start(&[heir]);
+    let (found, _) = site.search(heir, "");
+    assert!(found.is_superset(&ids) && found.contains(&meanwhile), "{found:?}");
+    let losses = site.get(other, "/v1/admin/losses");
+    assert!(
+        losses["losses"].as_array().unwrap().iter().all(|it| it["certain"] == false),
+        "{losses}"
+    );
+}
+
+#[test]
+fn only_a_node_that_may_have_gone_on_deciding_leaves_a_loss() {
+    let site = Site::form("");
+    let ids = site.decide_on_all();
+    let first_id = site.id_of(0);
+    site.wait_until_safe(site.holder_of(0), first_id);
+    site.nodes[0].terminate().unwrap();
+    for node in [1, 2] {
+        eventually(|| site.search(node, ""), |found| *found == (ids.clone(), json!([])));
+    }
+    site.destroy(0);
+    site.start(&[0]);
+    assert_eq!(site.search(0, ""), (ids.clone(), json!([])));
+    assert_eq!(site.get(1, "/v1/admin/losses"), json!({ "losses": [] }));
+
+    // The other members cannot tell a paused node from one that is cut off.
+    let (paused_id, holder) = (site.id_of(1), site.holder_of(1));
+    site.nodes[1].signal("-STOP").unwrap();
+    let path = format!("/v1/admin/safe-to-stop?node={paused_id}");
+    for node in [0, 2] {
+        eventually(|| site.get(node, &path), |it| it["reasons"].to_string().contains("cut off"));
+    }
+    site.destroy(1);
+    site.start(&[1]);
+    eventually(|| site.search(holder, ""), |found| *found == (ids.clone(), json!([paused_id])));
+    assert_eq!(site.search(holder, "&until=2020-01-01").1, json!([]));
+    eventually(|| site.loss_alerts(holder), |severities| *severities == ["warning"]);
+}
+
+#[test]
+fn recover_takes_from_the_store_what_the_survivor_lacks() {
+    let site = Site::form("");
+    let mut ids = site.decide_on_all();
+    let erased = [1, 2].map(|node| site.decide(node, "erased"));
+    let lost_ids = BTreeSet::from([site.id_of(1), site.id_of(2)]);
+    (0..3).for_each(|node| site.wait_until_safe(node, site.id_of(node)));
+    site.back_up(0);
+    let request = site.nodes[0].agent.delete(format!("{}/v1/units/erased", site.nodes[0].http));
+    assert_eq!(read_response(request.header("X-API-Key", KEY).call()).unwrap().status, 200);
+    let notes = site.root.path().join("store/erasures");
+    eventually(|| names_in(&notes).len(), |journals| *journals == 3);
+    ids.insert(site.decide(0, "after the backup"));
+    site.destroy(1);
+    site.destroy(2);
+    site.nodes[0].terminate().unwrap();
+    // The survivor lacks one journal, and its copy of the other had only just begun.
+    let copies = site.data(0).join("copies");
+    for copy in names_in(&copies).iter().map(|name| copies.join(name)) {
+        let is_old = |name: &String| name == "complete" || name.starts_with("segment-");
+        for name in names_in(&copy).into_iter().filter(is_old) {
+            std::fs::remove_file(copy.join(name)).unwrap();
+        }
+    }
+
+    let (keys, hidden) = (site.root.path().join("store/keys"), site.root.path().join("hidden"));
+    std::fs::rename(&keys, &hidden).unwrap();
+    let refused = site.recover(0, &["--accept-loss"]);
+    assert!(!refused.status.success() && format!("{refused:?}").contains("--without-store"));
+    std::fs::rename(&hidden, &keys).unwrap();
+    let recovered = parse(&site.recover(0, &["--accept-loss"]));
+    assert_eq!(recovered["journals"].as_array().unwrap().len(), 2, "{recovered}");
+    site.start(&[0]);
+    site.start(&[1, 2]);
+    let is_back = |(found, missing): &(BTreeSet<String>, Json)| {
+        found.is_superset(&ids) && *missing == json!(lost_ids)
+    };
+    eventually(|| site.search(0, ""), is_back);
+    assert_eq!(site.search(0, "&field.card=erased").0, BTreeSet::new());
+    for id in erased {
+        let record = site.get(0, &format!("/v1/decisions/{id}"));
+        assert!(!record.to_string().contains("\"card\":\"erased\""), "{record}");
+    }
+    eventually(|| site.loss_alerts(0), |severities| *severities == ["warning"; 2]);
+
+    assert_eq!(site.admin(1, &["losses", "accept", "no-such-loss"]).status.code(), Some(1));
+    let accepted = parse(&site.admin(0, &["losses", "accept", "--why", "a drill"]));
+    assert!(accepted["losses"].as_array().unwrap().iter().all(|it| it["accepted_by"].is_string()));
+    eventually(|| site.search(2, "").1, |missing| *missing == json!([]));
+    eventually(|| site.loss_alerts(0), Vec::is_empty);
+    let audit = || site.get(0, "/v1/audit").to_string();
+    eventually(audit, |text| text.contains("loss_accepted") && text.contains("a drill"));
+}
+
+#[test]
+fn a_lost_journal_is_named_and_its_backup_stays_until_it_is_back() {
+    let site = Site::form("copy = false");
+    let ids = site.decide_on_all();
+    let lost_id = site.id_of(2);
+    assert_eq!(site.admin(0, &["safe-to-stop", &lost_id.to_string()]).status.code(), Some(3));
+    site.back_up(0);
+    site.destroy(2);
+    site.start(&[2]);
+    eventually(|| site.loss_alerts(0), |severities| *severities == ["critical"]);
+    let (found, missing) = site.search(0, "");
+    assert_eq!((found.len(), missing), (6, json!([lost_id])));
+    let doctor = site.admin(0, &["doctor"]);
+    assert!(!doctor.status.success() && parse(&doctor).to_string().contains("records_lost"));
+    let loss = &parse(&site.admin(0, &["losses"]))["losses"][0];
+    let options = ["--journal", loss["journal"].as_str().unwrap()];
+
+    site.back_up(0);
+    assert!(!site.recover(1, &options).status.success(), "the node runs");
+    site.nodes[1].terminate().unwrap();
+    assert!(!site.recover(1, &["--journal", "0123456789abcdef"]).status.success());
+    assert_eq!(parse(&site.recover(1, &options))["records"], 3);
+    site.start(&[1]);
+    eventually(|| site.loss_alerts(0), |severities| *severities == ["warning"]);
+    eventually(|| site.search(0, ""), |found| *found == (ids.clone(), json!([lost_id])));
+}
