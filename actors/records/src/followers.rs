@@ -29,7 +29,7 @@ const ALERTS: [(&str, &str, &str); 2] = [
         CASES,
         "cases_behind",
         "decisions have waited for their cases for over a minute: start the members that are away, \
-         and see the leader's log for a journal that cannot be read",
+         and check the disks of the others",
     ),
     (
         ARCHIVE,

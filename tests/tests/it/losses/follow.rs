@@ -147,7 +147,11 @@ fn a_restore_brings_no_erased_case_back_and_a_case_ends_with_its_records() {
     team.put(&[put("flow", "pay", &flow)]);
     let [old, held, erased] = ["old", "held", "erased"].map(|card| review(&team, 0, card));
     wait_for_cases(&team, 0, &[&old, &held, &erased]);
-    team.ok("operator", "POST /v1/holds", &json!({ "unit": "held", "reason": "a court order" }));
+    team.ok(
+        "operator",
+        "POST /v1/holds",
+        &json!({ "unit": "held", "reason": "a court order", "until": "2999-01-01T00:00:00Z" }),
+    );
     team.text("operator", "backup");
     team.ok("operator", "DELETE /v1/units/erased", &json!({}));
     eventually(|| store.path().join("erasures").read_dir().is_ok(), |has_note| *has_note);
