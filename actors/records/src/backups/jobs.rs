@@ -16,7 +16,7 @@ use verdict_config::Code;
 use verdict_consensus::Log;
 use verdict_supervision::clock::now;
 
-use super::making::{lineage, make};
+use super::making::make;
 use super::newest::{Found, age_at, look};
 use super::places::{NO_STORE, Step};
 use super::restore::verify_in;
