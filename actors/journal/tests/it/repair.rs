@@ -2,7 +2,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+use verdict_config::{ObjectId, ObjectKind, ObjectName};
+use verdict_consensus::{ContentHash, Object};
+use verdict_journal::flows::NewFlow;
 use verdict_journal::{
     CopyFolder, DecisionId, Journal, JournalPart, JournalRole, Policy, RepairSource, Sensitive,
     files, is_intact,
@@ -157,6 +161,33 @@ async fn damage_at_the_holder_is_found_and_sent_again() {
             assert!(is_intact(&name, &fs::read(pair.disk.path().join(&name)).unwrap()), "{case}");
         }
         pair.assert_copy_is_whole(case);
+    }
+}
+
+#[tokio::test]
+async fn a_stored_flow_that_is_gone_returns_from_the_copy() {
+    for ending in [".flow", ".chunk"] {
+        let (mut pair, journal) = Pair::new().await;
+        let kind = ObjectKind::List;
+        let id = ObjectId { kind, name: ObjectName::new(kind, "cards").unwrap() };
+        let objects = [Arc::new(Object::new(id, b"[1]".as_slice().into(), 7))];
+        let flow = NewFlow { compiled: objects[0].hash, template: b"t".into(), objects: &objects };
+        let lease = journal.flows().store(flow).unwrap();
+        let hash = ContentHash(lease.template.flow);
+        pair.push(&journal).await;
+        drop(journal);
+
+        fs::remove_file(last_file(&pair.bench.path().join("flows"), "", ending)).unwrap();
+        let journal = open(&pair.bench);
+        for _ in 0..2 {
+            pair.push(&journal).await;
+            pair.repair(&journal);
+        }
+        assert_eq!(journal.corrupted_parts(), [], "{ending}");
+        let copy = open_copy(&pair.bench, pair.disk.path(), JournalRole::Copy);
+        for journal in [&journal, &copy] {
+            assert_eq!(journal.flows().objects(hash).unwrap()[0].hash, objects[0].hash, "{ending}");
+        }
     }
 }
 
