@@ -185,6 +185,12 @@ async fn a_store_that_is_down_or_in_another_region_gets_nothing_and_loses_nothin
     store.delete(&journal_object(id, &bench.journal.compacted_segments()[0].blocks)).unwrap();
     assert!(finish(&mut bench.archiver()).gap.unwrap().contains("the store lacks"));
     assert_eq!(names(store, &newer), [newer.as_str()]);
+
+    // The wait has a day left, also if the clock has jumped by decades since then.
+    let waits = json!({ "": 0, newer.as_str(): DAY_MS }).to_string();
+    std::fs::write(bench.journal.folder().join("archive.due"), waits).unwrap();
+    finish(&mut bench.archiver());
+    assert_eq!(names(store, &newer), [newer.as_str()]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
