@@ -53,7 +53,7 @@ fn newest_of_each_cluster(manifests: &[Manifest]) -> Vec<StoredBackup> {
 
 /// Returns the newest backup of the same cluster that has passed its verification, apart from one.
 pub(crate) fn other_verified(places: &Places, failed: &Manifest) -> Option<String> {
-    let all = places.manifests().ok()?.into_iter();
+    let (all, results) = (places.manifests().ok()?.into_iter(), places.results().ok()?);
     let others = all.filter(|it| it.lineage == failed.lineage && it.id != failed.id);
-    others.map(|manifest| manifest.id).find(|id| matches!(places.verified_at(id), Ok(Some(_))))
+    others.map(|manifest| manifest.id).find(|id| results.has_passed(id) && !results.has_failed(id))
 }

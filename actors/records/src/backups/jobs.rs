@@ -118,8 +118,10 @@ impl Records {
         }
         let listing = blocking(move || {
             let (places, mut backups) = (cluster.backups.places()?, Vec::new());
+            let results = places.results()?;
             for manifest in places.manifests()? {
-                let verified_at = places.verified_at(&manifest.id)?;
+                let passed = results.last(&manifest.id)?.filter(|last| last.fault.is_none());
+                let verified_at = passed.map(|last| last.at);
                 backups.push(StoredBackup { verified_at, ..manifest.describe() });
             }
             Ok(backups)

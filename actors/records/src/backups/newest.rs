@@ -11,7 +11,7 @@ use verdict_supervision::clock::now;
 use super::making::lineage;
 use super::places::{Step, time_of};
 use super::shared::blocking;
-use super::verified::{Verification, result_object};
+use super::verified::Verification;
 use crate::Records;
 
 /// The most by which a date may lie ahead because clocks differ a little.
@@ -79,15 +79,9 @@ pub(crate) async fn look(cluster: &Records) -> Step<()> {
             let own = own.map(|manifest| manifest.id).collect();
             *listed = Listed { complete, own, lineage };
         }
-        let objects = places.data.list("backups/")?;
-        let has_result = |id: &&String| {
-            let names = [result_object(id, true), result_object(id, false)];
-            objects.iter().any(|object| names.contains(&object.name))
-        };
-        let verification = match listed.own.iter().find(has_result) {
-            Some(id) => places.last_verification(id)?,
-            None => None,
-        };
+        let results = places.results()?;
+        let verification = listed.own.iter().find_map(|id| results.last(id).transpose());
+        let verification = verification.transpose()?;
         let mut found = backups.found.lock();
         let newest = listed.own.first().map(|id| {
             let known = found.newest.clone().filter(|known| known.id == *id);

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use super::places::{MODELS, Manifest, Places, Step, manifest_object, model_object, time_of};
-use super::verified::result_object;
 
 impl Places {
     /// Deletes the backups of a lineage beyond the last `keep`, apart from the last verified one, and the
@@ -13,9 +12,12 @@ impl Places {
         let (mut kept, manifests) = (self.complete_ids()?, self.manifests()?);
         let own: Vec<&str> =
             manifests.iter().filter(|it| it.lineage == lineage).map(|it| it.id.as_str()).collect();
-        let protected = self.last_verified(&own)?;
+        let results = self.results()?;
+        let passed = || own.iter().copied().filter(|id| results.has_passed(id));
+        // A failure after a success may be damage, or a store that was away.
+        let protected = [passed().next(), passed().find(|id| !results.has_failed(id))];
         let mut deleted = BTreeSet::new();
-        for id in own.into_iter().skip(keep.max(1)).filter(|id| !protected.contains(id)) {
+        for id in own.into_iter().skip(keep.max(1)).filter(|id| !protected.contains(&Some(*id))) {
             self.data.delete(&manifest_object(id))?;
             kept.retain(|other| other != id);
             deleted.insert(id);
@@ -41,16 +43,6 @@ impl Places {
             }
         }
         Ok(())
-    }
-
-    /// Returns the first of some backups that has passed a verification, and the first that has not
-    /// failed one since.
-    fn last_verified<'a>(&self, ids: &[&'a str]) -> Step<Vec<&'a str>> {
-        let names: BTreeSet<String> =
-            self.data.list("backups/")?.into_iter().map(|object| object.name).collect();
-        let has_result = |id: &str, has_passed| names.contains(&result_object(id, has_passed));
-        let passed = || ids.iter().copied().filter(|id| has_result(id, true));
-        Ok(passed().next().into_iter().chain(passed().find(|id| !has_result(id, false))).collect())
     }
 }
 

@@ -1,5 +1,7 @@
 //! The results of verifications. They lie beside their backup, so that a new leader has them too.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
 use verdict_store::StoreError;
@@ -17,7 +19,7 @@ pub(crate) struct Verification {
 
 /// Returns the object with the last success, or with a failure after it. A failure of the store must
 /// not undo a success, which protects the backup from rotation.
-pub(crate) fn result_object(id: &str, has_passed: bool) -> String {
+fn result_object(id: &str, has_passed: bool) -> String {
     format!("backups/{id}/{}.json", if has_passed { "verified" } else { "failed" })
 }
 
@@ -31,19 +33,37 @@ impl Places {
         Ok(())
     }
 
-    /// Returns the last result for a backup. One that is corrupted counts as none.
-    pub fn last_verification(&self, id: &str) -> Step<Option<Verification>> {
-        for has_passed in [false, true] {
-            match self.data.get(&result_object(id, has_passed), None) {
-                Err(StoreError::Absent(_)) => {}
-                bytes => return Ok(serde_json::from_slice(&bytes?).ok()),
-            }
-        }
-        Ok(None)
+    /// Lists the results, so that a backup without one costs no request.
+    pub fn results(&self) -> Step<Results<'_>> {
+        let names = self.data.list("backups/")?.into_iter().map(|object| object.name).collect();
+        Ok(Results { places: self, names })
+    }
+}
+
+/// The results that the store had at one listing.
+pub(crate) struct Results<'a> {
+    places: &'a Places,
+    names: BTreeSet<String>,
+}
+
+impl Results<'_> {
+    pub fn has_passed(&self, id: &str) -> bool {
+        self.names.contains(&result_object(id, true))
     }
 
-    /// Returns when a backup passed its last verification.
-    pub fn verified_at(&self, id: &str) -> Step<Option<TimestampMs>> {
-        Ok(self.last_verification(id)?.filter(|it| it.fault.is_none()).map(|it| it.at))
+    /// Returns whether the last verification of a backup has failed.
+    pub fn has_failed(&self, id: &str) -> bool {
+        self.names.contains(&result_object(id, false))
+    }
+
+    /// Reads the last result for a backup. One that is corrupted counts as none.
+    pub fn last(&self, id: &str) -> Step<Option<Verification>> {
+        if !self.has_passed(id) && !self.has_failed(id) {
+            return Ok(None);
+        }
+        match self.places.data.get(&result_object(id, !self.has_failed(id)), None) {
+            Err(StoreError::Absent(_)) => Ok(None),
+            bytes => Ok(serde_json::from_slice(&bytes?).ok()),
+        }
     }
 }
