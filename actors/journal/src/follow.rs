@@ -87,6 +87,12 @@ impl Journal {
             // The owner or the heir will show whether the frames in between still exist.
             return Ok(Progress { next: from, ..Progress::default() });
         }
+        // A repair may bring back items that this read would pass.
+        let lacking = self.first_lacking(from.place);
+        let end = lacking.map_or(end, |lacking| end.min(lacking));
+        if lacking.is_some_and(|lacking| lacking <= from.place) {
+            return Ok(Progress { next: from, ..Progress::default() });
+        }
         let reading = Reading { journal: self, items, end };
         let mut progress = reading.resume(from)?;
         reading.read(&mut progress, take)?;

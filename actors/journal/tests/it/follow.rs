@@ -179,6 +179,10 @@ fn a_segment_that_is_gone_is_a_gap() {
     drop(journal);
     std::fs::remove_file(bench.path().join("segment-0000000002.vj")).unwrap();
     let (journal, _) = bench.open();
+    // The follower waits while a repair may bring the segment back.
+    let (before, gaps) = follower.ids(&journal);
+    assert_eq!((before.as_slice(), gaps), (&all[..before.len()], 0));
+    journal.give_up(&verdict_journal::JournalPart::Segment(2)).unwrap();
     let (found, gaps) = follower.ids(&journal);
     assert_eq!((found.last(), gaps), (all.last(), 1));
     let mut from_now = Follower { items: RECORDS, cursor: Cursor::END };
