@@ -20,7 +20,7 @@ use super::core::JournalCore;
 use super::head::{push_head, read_head};
 use super::keys::notes::UNITS_FILE;
 use super::segment::Segment;
-use super::{Journal, JournalError, JournalRole, files};
+use super::{Journal, JournalError, JournalRole, Place, files};
 pub use restoration::RepairSource;
 
 const FILE_NAME: &str = "repairs";
@@ -175,6 +175,17 @@ impl Journal {
     #[must_use]
     pub fn is_complete(&self) -> bool {
         self.core().repairs().pending_segments().next().is_none()
+    }
+
+    /// Returns the start of the first segment, from that of a place on, whose repair may add rows to
+    /// its index.
+    pub(crate) fn first_lacking(&self, from: Place) -> Option<Place> {
+        let repairs = self.core().repairs();
+        let mut later = repairs.pending.range(JournalPart::Segment(from.segment())..);
+        later.find_map(|(part, length)| match part {
+            JournalPart::Segment(number) if *length > 0 => Some(Place::new(*number, 0)),
+            _ => None,
+        })
     }
 
     /// Returns the first and the last time of a part's records, as far as the indexes show them.
