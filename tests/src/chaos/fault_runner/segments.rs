@@ -18,6 +18,8 @@ use crate::chaos::schedule::{Fault, Step};
 
 /// Interval between two checks that read many files or records.
 pub(super) const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+/// Time in which the scrub, which rests longer after a larger journal, must have repaired a segment.
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(180);
 /// Time in which an erasure must reach the searches of the nodes that run.
 const ERASURE_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -64,7 +66,7 @@ impl FaultRunner {
         }
         // It may fail. If it reports success, it must restore.
         backups::make(&self.shared).await.ok();
-        let until = Instant::now() + CONVERGE_TIMEOUT;
+        let until = Instant::now() + REPAIR_TIMEOUT;
         while !segment.is_whole_twice(self.cluster()) {
             ensure!(Instant::now() < until, "{} is not repaired", path.display());
             tokio::time::sleep(LOOK_INTERVAL).await;
