@@ -156,7 +156,7 @@ impl Client {
     /// Sends one attempt to any node, and records it.
     async fn send(&mut self, card: Card, position: Option<u8>) -> Option<(u64, Reading)> {
         let shared = Arc::clone(&self.shared);
-        let ClientContext { cluster, recorder, knowledge } = &shared.context;
+        let ClientContext { cluster, recorder, knowledge, .. } = &shared.context;
         let name = card_name(card);
         let body = position.map_or_else(
             || tally::probe(&name),
