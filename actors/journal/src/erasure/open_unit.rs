@@ -24,7 +24,8 @@ impl JournalCore {
             return stored;
         }
         let Some(DecisionRecord { mut open, .. }) = self.decode(&stored) else { return stored };
-        let key = self.retention().policy.unit_key;
+        let retention = self.retention();
+        let key = retention.policy.unit_key;
         let is_erased = |unit: &str| {
             key.is_some_and(|key| self.tombstones.covers(UnitId::new(&key, unit), stored.at.0))
         };
@@ -33,7 +34,8 @@ impl JournalCore {
             let sensitive = if open.has_sensitive { Sensitive::Erased } else { stored.sensitive };
             return StoredRecord { sensitive, ..stored };
         };
-        remove_unit(&mut open, &unit);
+        let flow = retention.policy.flows.get(&stored.flow);
+        remove_unit(&mut open, &unit, flow.and_then(|flow| flow.amount.as_deref()));
         let open = DecisionRecord { open, sensitive: None }.encode_open().unwrap_or_default();
         StoredRecord { open, sensitive: Sensitive::Erased, ..stored }
     }
@@ -46,43 +48,41 @@ impl JournalCore {
     }
 }
 
-fn remove_unit(record: &mut OpenRecord, unit: &str) {
+fn remove_unit(record: &mut OpenRecord, unit: &str, amount: Option<&str>) {
     record.has_sensitive = true;
     let mut input: Map<String, Json> = serde_json::from_slice(&record.input).unwrap_or_default();
-    input.retain(|_, value| !is_unit(value, unit));
+    // A number can be the unit only if no text is. The money never is.
+    let number = unit.parse::<i64>().ok().filter(|_| input.values().all(|value| *value != *unit));
+    let is_unit = |value: &Json| *value == *unit || (number.is_some() && value.as_i64() == number);
+    input.retain(|name, value| !is_unit(value) || amount == Some(name.as_str()));
+    for items in input.values_mut().filter_map(Json::as_array_mut) {
+        items.retain(|item| *item != *unit);
+    }
     record.input = Json::Object(input).to_string().into_bytes();
     for value in &mut record.windows {
         value.take_if(|value| matches!(value, StoredValue::Text(text) if **text == *unit));
     }
     let mut answer: Json = serde_json::from_slice(&record.answer).unwrap_or_default();
-    if redact_evidence(&mut answer, unit, false) {
+    if redact_evidence(&mut answer, &is_unit, false) {
         record.answer = answer.to_string().into_bytes();
     }
 }
 
-fn is_unit(value: &Json, unit: &str) -> bool {
-    match value {
-        Json::String(text) => text == unit,
-        Json::Number(number) => number.as_i64().is_some_and(|number| unit.parse() == Ok(number)),
-        _ => false,
-    }
-}
-
 /// Hides the unit in the evidence of a response. Returns whether it was there.
-fn redact_evidence(value: &mut Json, unit: &str, is_evidence: bool) -> bool {
+fn redact_evidence(value: &mut Json, is_unit: &dyn Fn(&Json) -> bool, is_evidence: bool) -> bool {
     let mut found = false;
     match value {
         Json::Object(members) => {
             for (name, member) in members {
-                found |= redact_evidence(member, unit, is_evidence || name == "evidence");
+                found |= redact_evidence(member, is_unit, is_evidence || name == "evidence");
             }
         }
         Json::Array(items) => {
             for item in items {
-                found |= redact_evidence(item, unit, is_evidence);
+                found |= redact_evidence(item, is_unit, is_evidence);
             }
         }
-        _ if is_evidence && is_unit(value, unit) => (*value, found) = (REDACTED.into(), true),
+        _ if is_evidence && is_unit(value) => (*value, found) = (REDACTED.into(), true),
         _ => {}
     }
     found
