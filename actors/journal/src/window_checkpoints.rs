@@ -46,7 +46,7 @@ impl JournalCore {
         *self.windows.searched.lock() = Instant::now();
         let retention = self.retention();
         let served: Vec<Scope> = retention.served.iter().map(|flow| Scope::of_flow(flow)).collect();
-        let is_served = |scope| served.is_empty() || served.contains(&scope);
+        let is_served = |scope| retention.policy.flows.is_empty() || served.contains(&scope);
         (self.may_expire)() && self.windows.store.forget_ended(self.now(), is_served) > 0
     }
 
