@@ -124,8 +124,10 @@ pub async fn view(
 ) -> Result<UnitView, ClusterError> {
     cursor.as_deref().map(str::parse::<Rank>).transpose().map_err(RuntimeError::from)?;
     let unit_hash = holds::unit_hash(runtime, unit)?;
-    let Sources { found, silent, uncovered: missing } =
-        sources(cluster.map(Feature::cluster), runtime).await;
+    let sources = sources(cluster.map(Feature::cluster), runtime).await;
+    let lost = cluster.map(|cluster| cluster.nodes_with_losses(&sources, None, None));
+    let Sources { found, silent, uncovered: mut missing } = sources;
+    missing.extend(lost.into_iter().flatten());
     let sealed = match cluster.filter(|own| found.iter().any(|it| it.member != own.node_id())) {
         Some(cluster) => cluster.order_records(runtime, caller).await,
         None => Ok(Vec::new()),
