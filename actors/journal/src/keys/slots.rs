@@ -197,16 +197,13 @@ impl Slots {
         if self.by_unit.len() >= UNITS_MAX {
             return Err(JournalError::Overloaded);
         }
-        let slot = match self.free.pop() {
-            Some(slot) => slot,
-            None => {
-                self.last_used.push(0);
-                u32::try_from(self.last_used.len() - 1).unwrap_or(u32::MAX)
-            }
-        };
+        let next = u32::try_from(self.last_used.len()).unwrap_or(u32::MAX);
+        let slot = self.free.pop().unwrap_or(next);
         let sealed = seal(&self.cipher, &key.key, &context(key.id, key.unit))?;
         let content = [sealed.as_slice(), &key.created_ms.to_le_bytes()].concat();
         self.write(slot, &encode_slot(STATE_LIVE, key.id, key.unit, &content))?;
+        // A slot that a full disk has refused does not count, or it would seem lost.
+        self.last_used.extend((slot == next).then_some(0));
         self.by_unit.insert(short(key.unit), slot);
         self.mark_used(slot, segment);
         Ok(slot)
