@@ -9,6 +9,7 @@ mod restoration;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
@@ -24,6 +25,8 @@ use super::{Journal, JournalError, JournalRole, Place, files};
 pub use restoration::RepairSource;
 
 const FILE_NAME: &str = "repairs";
+/// The time after a start for which followers wait for a repair.
+const FOLLOWERS_WAIT_MAX: Duration = Duration::from_secs(60);
 pub const MASTER_FILE: &str = "keys/master";
 
 /// What is checked and repaired as a whole.
@@ -103,6 +106,7 @@ impl Repairs {
 pub struct RepairsFile {
     current: ArcSwap<Repairs>,
     writing: Mutex<()>,
+    opened_at: Instant,
 }
 
 impl RepairsFile {
@@ -110,7 +114,11 @@ impl RepairsFile {
         let bytes = std::fs::read(folder.join(FILE_NAME)).unwrap_or_default();
         let stored = strip_checksum(&bytes).and_then(|body| read_head::<Repairs>(body).ok());
         let (repairs, _) = stored.unwrap_or_default();
-        Self { current: ArcSwap::from_pointee(repairs), writing: Mutex::new(()) }
+        Self {
+            current: ArcSwap::from_pointee(repairs),
+            writing: Mutex::new(()),
+            opened_at: Instant::now(),
+        }
     }
 }
 
@@ -178,8 +186,11 @@ impl Journal {
     }
 
     /// Returns the start of the first segment, from that of a place on, whose repair may add rows to
-    /// its index.
+    /// its index. A start finds these, and a repair that takes long must not hold up later rows.
     pub(crate) fn first_lacking(&self, from: Place) -> Option<Place> {
+        if self.core().repairs.opened_at.elapsed() > FOLLOWERS_WAIT_MAX {
+            return None;
+        }
         let repairs = self.core().repairs();
         let mut later = repairs.pending.range(JournalPart::Segment(from.segment())..);
         later.find_map(|(part, length)| match part {

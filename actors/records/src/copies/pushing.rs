@@ -30,8 +30,10 @@ const DISK_RETRY_AFTER: Duration = Duration::from_secs(60);
 /// The timeout of a link's beginning if another member could hold the copy, and if none could.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(3);
 const LAST_BEGIN_TIMEOUT: Duration = Duration::from_secs(60);
-/// Pushes in a row that take over half of their timeout, after which a holder is passed over.
+/// Pushes in a row that take over half of their timeout, after which a holder is passed over, and the
+/// least time for which it is.
 const SLOW_PUSHES_MAX: u32 = 3;
+const SLOW_RETRY_AFTER: Duration = Duration::from_secs(15);
 
 /// The duty that keeps the copies of this node's journals current.
 #[derive(Default)]
@@ -141,7 +143,7 @@ impl PushCopies {
         }
         if to.has_successor && self.links.values().any(|it| it.slow_pushes >= SLOW_PUSHES_MAX) {
             tracing::info!(holder, "a member takes the copy of this node's records too slowly");
-            copying.failed.lock().insert(holder, Instant::now() + DISK_RETRY_AFTER);
+            copying.failed.lock().insert(holder, Instant::now() + SLOW_RETRY_AFTER);
             return Next::After(Duration::ZERO);
         }
         let Some(error) = refusal else {
