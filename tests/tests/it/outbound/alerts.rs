@@ -105,8 +105,12 @@ fn an_incident_of_pagerduty_has_the_same_key_after_a_restore() {
     let variables = [(ALLOWED.0, ALLOWED.1.as_ref())];
     let node = Node::spawn_with(&node.folder, node.address.clone(), &variables);
     assert_eq!(send_test(&node), Json::Null);
-    let mut events: Vec<Json> = receiver.wait_for(4).iter().map(super::Call::json).collect();
-    events.retain(|event| event["payload"]["class"] == "test");
+    // The alert about the records that a restore loses goes to the same target.
+    let tests = || {
+        let events = receiver.wait_for(4).into_iter().map(|call| call.json());
+        events.filter(|event| event["payload"]["class"] == "test").collect::<Vec<Json>>()
+    };
+    let events = eventually(tests, |events| events.len() == 4);
     assert_ne!(events[0]["payload"]["source"], events[3]["payload"]["source"]);
     assert_eq!(events[0]["dedup_key"], events[3]["dedup_key"]);
 }

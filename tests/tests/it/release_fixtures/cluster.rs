@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use super::RELEASE_C3F7BA82 as RELEASE;
 use super::support::{check_replay, decide, read_json, wait_for_response};
-use crate::process::{Node, reserve_addresses};
+use crate::process::{Node, eventually, reserve_addresses};
 
 const PERSON: &str = "ann@example.com";
 /// The unit that a resolution has put on a list.
@@ -106,5 +106,11 @@ fn the_backup_in_the_archive_restores_the_same() {
     let temporary = TempDir::new().unwrap();
     let (folder, settings) = unpack(&temporary);
     std::fs::remove_dir_all(folder.join("state")).unwrap();
-    check_all(&RELEASE.restore_unpacked(&folder, 0, &settings, None), &folder);
+    let node = RELEASE.restore_unpacked(&folder, 0, &settings, None);
+    // Responses name both old members as missing, until an operator accepts that.
+    let losses = node.get("/v1/admin/losses").json()["losses"].take();
+    assert_eq!([&losses[0]["node_id"], &losses[1]["node_id"]], [1, 2], "{losses}");
+    let ids = json!({ "ids": [losses[0]["id"], losses[1]["id"]] });
+    eventually(|| node.post("/v1/admin/losses/accept", &ids), |response| response.status == 200);
+    check_all(&node, &folder);
 }
