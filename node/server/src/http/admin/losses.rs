@@ -3,6 +3,7 @@
 use axum::extract::State;
 use verdict_api::{self as api, LossAcceptance};
 
+use super::super::changes::require_reason;
 use super::super::problem::Problem;
 use super::super::{Handled, Incoming, SharedServices, body, caller, json};
 use super::{BODY_BYTES_MAX, features, problem};
@@ -30,6 +31,7 @@ pub(in crate::http) async fn post_loss_acceptance(
     if !(1..=IDS_MAX).contains(&wanted.ids.len()) {
         return Err(Problem::parameter("ids", "expected 1 to 1024 ids of losses"));
     }
+    wanted.why.as_deref().map_or(Ok(()), require_reason)?;
     let records = &features(&services)?.records;
     json(&records.accept_losses(&services.runtime, &caller, wanted).await.map_err(problem)?)
 }
