@@ -216,6 +216,10 @@ impl Cluster {
         channel: PeerChannel,
         bytes: Vec<u8>,
     ) -> Result<Vec<u8>, ClusterError> {
+        if self.inner.presence.has_left() {
+            // The members would take the request for one of the original.
+            return Err(PeerError::Unreachable("this process is a clone".to_owned()).into());
+        }
         let peer = self
             .peer(node_id)
             .ok_or_else(|| ClusterError::refused(format!("node {node_id} is no member")))?;
