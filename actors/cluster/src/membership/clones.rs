@@ -90,6 +90,11 @@ impl Presence {
         self.own.borrow().stage == Stage::Serving
     }
 
+    /// Returns whether this process has yielded to another one.
+    pub(crate) fn has_left(&self) -> bool {
+        self.own.borrow().stage == Stage::Left
+    }
+
     /// Compares this process with one of the same node, and leaves if that one is the earlier.
     fn meet(&self, other: &Process) {
         if self.own.borrow().run == other.run {
