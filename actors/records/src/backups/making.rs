@@ -45,6 +45,7 @@ pub(crate) async fn make(cluster: &Records, runtime: &Handle, id: &str) -> Step<
         let text = format!("the nodes {:?} are away without a whole copy", sources.uncovered);
         return Err(format!("{text}: start them, or remove them from the cluster").into());
     }
+    let known_losses = cluster.list_losses().losses;
     rotate(cluster, id).await?;
     backups.set_step("writing the state and the models");
     let prepared = cluster.prepare_backup(&backups.data_dir(), runtime.models().blobs()).await?;
@@ -68,6 +69,12 @@ pub(crate) async fn make(cluster: &Records, runtime: &Handle, id: &str) -> Step<
         manifest.members.extend(try_join_all(asking).await?);
     }
     manifest.members.sort_by_key(|member| member.node_id != cluster.node_id());
+    // Rotation would take this backup for one from before the loss.
+    let mut losses = cluster.list_losses().losses.into_iter().filter(|loss| loss.certain);
+    if let Some(loss) = losses.find(|loss| known_losses.iter().all(|known| known.id != loss.id)) {
+        let text = format!("node {} has lost records ({})", loss.node_id, loss.part);
+        return Err(format!("{text}: see `verdict admin losses`, and try again").into());
+    }
 
     let leader = cluster.clone();
     let finishing = blocking(move || {
@@ -95,7 +102,8 @@ async fn rotate(cluster: &Records, id: &str) -> Step<()> {
     let rotating = blocking(move || {
         let backups = &cluster.backups;
         let _turn = backups.keys_turn.lock();
-        backups.places()?.rotate(&id, &lineage(&cluster), backups.settings.backup.keep as usize)
+        let (keep, journals) = (backups.settings.backup.keep as usize, cluster.journals_to_keep());
+        backups.places()?.rotate(&id, &lineage(&cluster), keep, &journals)
     });
     rotating.await
 }

@@ -2,22 +2,36 @@
 
 use std::collections::BTreeSet;
 
+use verdict_config::TimestampMs;
+use verdict_journal::JournalId;
+
 use super::places::{MODELS, Manifest, Places, Step, manifest_object, model_object, time_of};
 
 impl Places {
     /// Deletes the backups of a lineage beyond the last `keep`, apart from the last verified one, and the
     /// unfinished ones before `newest`. Those of other clusters stay, so an empty cluster cannot push
-    /// them out.
-    pub fn rotate(&self, newest: &str, lineage: &str, keep: usize) -> Step<()> {
+    /// them out. For each of `journals`, the newest backup that has it and began before its time stays too.
+    pub fn rotate(
+        &self,
+        newest: &str,
+        lineage: &str,
+        keep: usize,
+        journals: &[(JournalId, TimestampMs)],
+    ) -> Step<()> {
         let (mut kept, manifests) = (self.complete_ids()?, self.manifests()?);
-        let own: Vec<&str> =
-            manifests.iter().filter(|it| it.lineage == lineage).map(|it| it.id.as_str()).collect();
+        let own = || manifests.iter().filter(|manifest| manifest.lineage == lineage);
+        let ids = || own().map(|manifest| manifest.id.as_str());
         let results = self.results()?;
-        let passed = || own.iter().copied().filter(|id| results.has_passed(id));
+        let passed = || ids().filter(|id| results.has_passed(id));
         // A failure after a success may be damage, or a store that was away.
-        let protected = [passed().next(), passed().find(|id| !results.has_failed(id))];
+        let mut protected = vec![passed().next(), passed().find(|id| !results.has_failed(id))];
+        for (journal, before) in journals {
+            let mut earlier = own().filter(|manifest| time_of(&manifest.id) < Some(*before));
+            let last = earlier.find(|manifest| manifest.journals().any(|part| part.id == *journal));
+            protected.push(last.map(|manifest| manifest.id.as_str()));
+        }
         let mut deleted = BTreeSet::new();
-        for id in own.into_iter().skip(keep.max(1)).filter(|id| !protected.contains(&Some(*id))) {
+        for id in ids().skip(keep.max(1)).filter(|id| !protected.contains(&Some(*id))) {
             self.data.delete(&manifest_object(id))?;
             kept.retain(|other| other != id);
             deleted.insert(id);
@@ -48,7 +62,6 @@ impl Places {
 
 #[cfg(test)]
 mod tests {
-    use verdict_config::TimestampMs;
     use verdict_config::settings::Settings;
     use verdict_store::Store;
 
@@ -91,7 +104,7 @@ mod tests {
         // The third backup is unfinished, and the fifth is running.
         let ids = [(1, "other"), (2, "own"), (3, ""), (4, "own"), (5, "")]
             .map(|(time, lineage)| put_backup(&places, time, lineage, None));
-        places.rotate(&ids[4], "own", 1).unwrap();
+        places.rotate(&ids[4], "own", 1, &[]).unwrap();
         assert_eq!(places.complete_ids().unwrap(), [ids[3].clone(), ids[0].clone()]);
         let left = ["pins/", MODELS, "keys/"].map(|prefix| count(&places.data, prefix));
         assert_eq!((left, count(&places.keys, "keys/")), ([3, 2, 0], 3));
@@ -107,7 +120,7 @@ mod tests {
             places.put_verification(&Verification { backup, at: TimestampMs(9), fault }).unwrap();
         };
         let rotate = || {
-            places.rotate(&ids[4], "own", 1).unwrap();
+            places.rotate(&ids[4], "own", 1, &[]).unwrap();
             let left = places.complete_ids().unwrap();
             (0..5).filter(|position| left.contains(&ids[*position])).collect::<Vec<usize>>()
         };
@@ -127,7 +140,7 @@ mod tests {
         let places = open_places(&folder);
         put_backup(&places, 9_000, "own", None);
         let later = put_backup(&places, 5, "own", Some(9_001));
-        places.rotate(&later, "own", 1).unwrap();
+        places.rotate(&later, "own", 1, &[]).unwrap();
         assert_eq!(places.complete_ids().unwrap(), [later]);
         assert_eq!((count(&places.data, "pins/"), count(&places.keys, "keys/")), (1, 1));
     }
