@@ -99,7 +99,14 @@ impl WatchFitness {
 
     fn check_log(&mut self, cluster: &Cluster, runtime: &Handle, interval: Duration) {
         let (health, status) = (runtime.health(), cluster.log().status());
-        if status.removed {
+        let holds = |cause| health.causes().iter().any(|unfit| unfit.cause == cause);
+        let is_retiring = holds(Cause::Retiring);
+        // Among fewer than three voters, one process at a voter's address can cause the distrust.
+        let is_certain = || {
+            let voters = cluster.log().members().members.iter().filter(|it| it.voter).count();
+            !status.distrusted || voters >= 3 || is_retiring || holds(Cause::Retired)
+        };
+        if status.removed && is_certain() {
             health.leave_service(Cause::Retired, "it was removed from the cluster".to_owned());
         } else {
             health.end_cause(Cause::Retired);
@@ -108,7 +115,6 @@ impl WatchFitness {
             let detail = format!("its log has stopped ({failure}): restart the node");
             health.leave_service(Cause::LogStopped, detail);
         }
-        let is_retiring = health.causes().iter().any(|unfit| unfit.cause == Cause::Retiring);
         if self.retiring.observe(is_retiring.then_some(()), interval) >= RETIRING_MAX {
             health.end_cause(Cause::Retiring);
         }
