@@ -39,6 +39,9 @@ pub(super) struct Card {
     /// The revision of a member's catalogue.
     #[serde(default)]
     pub(super) revision: u64,
+    /// Whether a member has left the service for another cluster.
+    #[serde(default)]
+    pub(super) has_yielded: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

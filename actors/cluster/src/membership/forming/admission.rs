@@ -43,6 +43,7 @@ impl Cluster {
             leader,
             members: self.log().members().members.len(),
             revision: self.log().catalogue().revision(),
+            has_yielded: self.inner.peers.as_ref().is_some_and(|it| it.sightings.has_yielded()),
         }
     }
 

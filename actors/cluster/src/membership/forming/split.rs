@@ -30,6 +30,10 @@ pub(in crate::membership) struct Sightings {
 }
 
 impl Sightings {
+    pub(super) fn has_yielded(&self) -> bool {
+        !self.winners.lock().is_empty()
+    }
+
     /// Notes a greeting from another cluster.
     pub(super) fn note(&self, cluster_id: &str) {
         if !self.clusters.lock().contains(cluster_id) {
@@ -57,7 +61,8 @@ fn find_winner<'a>(own: &Card, cards: &'a [(String, Card)], expect: usize) -> Op
         let outranks = card.leader.is_some() && rank(card) > rank(own);
         answering.count() * 2 > total || (own.members * 2 <= total && outranks)
     };
-    let others = cards.iter().map(|(_, card)| card);
+    // Otherwise both sides could leave, each for the other.
+    let others = cards.iter().map(|(_, card)| card).filter(|card| !card.has_yielded);
     others.filter(|card| cluster_of(card) != cluster_of(own)).find(wins).and_then(cluster_of)
 }
 
@@ -77,7 +82,7 @@ pub async fn check_for_split(agent: &Agent) -> bool {
     cards.append(&mut winners);
     let winner = find_winner(&own, &cards, peers.expect).map(str::to_owned).or(left_for);
     let of_winner = |card: &Card| winner.is_some() && cluster_of(card) == winner.as_deref();
-    winners.extend(cards.iter().filter(|(_, card)| of_winner(card)).cloned());
+    winners.extend(cards.iter().filter(|(_, card)| of_winner(card) && !card.has_yielded).cloned());
 
     let mut others: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for (address, card) in cards.iter().filter(|(_, card)| !is_own(card)) {
@@ -146,6 +151,7 @@ mod tests {
         let (used, tried, younger) = (card("b", 1, 1, 9), card("a", 1, 1, 2), card("c", 1, 1, 9));
         assert!(leaves(&tried, &[&used]) && !leaves(&used, &[&tried]));
         assert!(leaves(&younger, &[&used]) && !leaves(&used, &[&younger]));
+        assert!(!leaves(&tried, &[&Card { has_yielded: true, ..used }]));
     }
 
     #[test]
