@@ -65,8 +65,6 @@ def check_disaster() -> None:
 def check_growth() -> None:
     for claim in get("pvc")["items"]:
         set_status(f"pvc/{claim['metadata']['name']}", {"phase": "Bound"})
-    with open("values.yaml", "a") as values:
-        values.write("storage: { size: 200Gi }\n")
     *steps, restart = read_block("kubernetes.md", "Growing the volumes", "sh").splitlines()
     before = {pod["metadata"]["uid"] for pod in get("pods", f"--selector={NODES}")["items"]}
     for line in steps:
