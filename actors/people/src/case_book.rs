@@ -61,12 +61,16 @@ pub(crate) struct Intake {
     pub cursors: Cursors,
     #[serde(default)]
     pub recount: Option<Recount>,
+    /// Whether a journal has waited for a repair since the last recount began.
+    #[serde(default)]
+    pub has_seen_repair: bool,
 }
 
-/// A second reading of a flow's decisions, which finds those that an older program has skipped.
+/// A second reading of a flow's decisions, which finds those that an older program has skipped, or
+/// that a repair has brought back behind the cursor.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Recount {
-    /// The time at which this program took over, and the places that the older one had reached.
+    /// The time of its start, and the places that an older program had reached.
     pub until_ms: i64,
     pub ends: BTreeMap<u64, Place>,
     pub cursors: Cursors,
@@ -75,6 +79,20 @@ pub(crate) struct Recount {
 }
 
 impl Intake {
+    /// Returns what a new leader must know even if no case has opened.
+    pub fn stage(&self) -> (bool, Option<bool>) {
+        (self.has_seen_repair, self.recount.as_ref().map(|recount| recount.is_current))
+    }
+
+    /// Begins a recount once the repairs of all journals have ended.
+    pub fn follow_repairs(&mut self, is_repairing: bool, now: TimestampMs) {
+        if self.has_seen_repair && !is_repairing {
+            let ends = self.recount.take().map(|recount| recount.ends).unwrap_or_default();
+            self.recount = Some(Recount { until_ms: now.0, ends, ..Recount::default() });
+        }
+        self.has_seen_repair = is_repairing;
+    }
+
     /// Goes on from the places of an older program, if that wrote the intake last.
     pub fn take_over(&mut self, now: TimestampMs) {
         if self.cursors.is_empty() && !self.places.is_empty() {

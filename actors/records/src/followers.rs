@@ -49,6 +49,8 @@ pub struct Readable {
     uncovered: Vec<u64>,
     /// Whether all members know cursors. Otherwise followers send and keep only places.
     pub has_cursors: bool,
+    /// Whether a journal waits for a repair, which may add items behind a cursor.
+    pub is_repairing: bool,
 }
 
 /// One page of each journal.
@@ -111,14 +113,18 @@ impl Records {
     pub async fn readable_journals(&self, runtime: &Handle) -> Readable {
         let has_cursors = self.names_losses();
         let listings = listings(Some(self), runtime).await;
-        let Sources { found, uncovered, .. } = Sources::of(&listings);
+        let Sources { found, mut uncovered, .. } = Sources::of(&listings);
         let with_end = |source: Source| {
             let listed = &listings.get(&source.member)?.as_ref()?.journals;
             Some((source, listed.iter().find(|it| it.id == source.journal)?.end))
         };
+        let is_owned = |source: &Source| source.role != JournalRole::Copy;
+        let is_repairing = found.iter().any(|it| is_owned(it) && !it.is_complete);
+        uncovered.retain(|member| !found.iter().any(|it| is_owned(it) && it.owner == *member));
         // A copy that still gets its older records would move the cursor past them.
-        let sources = found.into_iter().filter(|it| it.is_complete).filter_map(with_end).collect();
-        Readable { sources, uncovered, has_cursors }
+        let whole = found.into_iter().filter(|it| it.is_complete || is_owned(it));
+        let sources = whole.filter_map(with_end).collect();
+        Readable { sources, uncovered, has_cursors, is_repairing }
     }
 
     /// Notes that a follower begins work. Its lag grows until [`Self::note_current`].

@@ -223,7 +223,7 @@ struct Taken {
 }
 
 impl Taken {
-    /// Adds a page. Its decisions before `skipped_before_ms` were an older program's to open.
+    /// Adds a page. Its decisions before `skipped_before_ms` should have their cases already.
     fn add(&mut self, page: WantedPage, skipped_before_ms: Option<i64>) {
         self.skipped.extend(page.unreadable);
         for decision in page.found {
@@ -269,6 +269,7 @@ impl Reading<'_> {
             self.ask(source, FollowRequest(wanted.clone(), from))
         };
         let mut taken = Taken::default();
+        intake.follow_repairs(self.journals.is_repairing, clock::now());
         if let Some(recount) = &mut intake.recount {
             let round = self.journals.read(&mut recount.cursors, ask).await;
             taken.note_left(round.more, &round.silent);
@@ -329,10 +330,10 @@ impl Term {
             let (outcomes, revision) = (queue.outcomes.clone(), intake.revision);
             let wanted =
                 Wanted { flow: flow.clone(), outcomes, revision, since_ms: intake.since_ms };
-            let before = intake.recount.as_ref().map(|it| it.is_current);
+            let before = intake.stage();
             let mut taken = reading.take(&wanted, intake).await;
             left = left.max(taken.left);
-            let has_counted = before != intake.recount.as_ref().map(|it| it.is_current);
+            let has_counted = before != intake.stage();
             if taken.found.is_empty() && taken.skipped.is_empty() && !has_counted {
                 continue;
             }

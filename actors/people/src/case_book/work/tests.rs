@@ -55,7 +55,7 @@ fn a_skipped_decision_stays_aside_until_it_has_a_case() {
 }
 
 #[test]
-fn only_the_intake_of_an_older_program_is_recounted() {
+fn a_recount_follows_an_older_program_and_the_end_of_a_repair() {
     let older = r#"{"revision":4,"since_ms":7,"places":{"65537":8589934616}}"#;
     let mut intake: crate::case_book::Intake = serde_json::from_str(older).unwrap();
     intake.take_over(TimestampMs(9));
@@ -63,7 +63,11 @@ fn only_the_intake_of_an_older_program_is_recounted() {
     let recount = intake.recount.take().unwrap();
     assert_eq!((recount.until_ms, &recount.ends), (9, &intake.places));
     intake.take_over(TimestampMs(10));
+    intake.follow_repairs(false, TimestampMs(10));
+    intake.follow_repairs(true, TimestampMs(11));
     assert_eq!(intake.recount, None);
+    intake.follow_repairs(false, TimestampMs(12));
+    assert_eq!(intake.recount.map(|recount| recount.until_ms), Some(12));
 }
 
 #[test]

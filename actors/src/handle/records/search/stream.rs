@@ -6,8 +6,8 @@ use verdict_config::TimestampMs;
 use verdict_config::definition::NOTE_OUTCOME;
 use verdict_decisions::decision::REDACTED;
 use verdict_journal::{
-    Cursor, DecisionId, FollowedItem, Hit, Items, JournalError, Place, Progress, Rank, SearchQuery,
-    StoredOutcome,
+    Cursor, DecisionId, FollowedItem, Hit, Items, JournalError, JournalPart, Place, Progress, Rank,
+    SearchQuery, StoredOutcome,
 };
 
 use super::{LeftOut, PAGE_BYTES, Reader, Writer, restrict};
@@ -59,10 +59,17 @@ impl Records<'_> {
                 StreamKind::Decisions => read_decisions(core, &query, &reader, (from, end))?,
                 StreamKind::Outcomes => read_outcomes(core, &query, &reader, (from, end))?,
             };
+            let has_gap = has_gap || has_passed_repair(core, from.to_place(), next.to_place());
             Ok((Followed { items, next: next.to_place(), more, has_gap, left_out }, next))
         };
         self.handle.blocking("stream", read).await
     }
+}
+
+/// Returns whether a page has passed a segment whose repair may add items behind the cursor.
+fn has_passed_repair(core: &RuntimeCore, from: Place, next: Place) -> bool {
+    let passed = JournalPart::Segment(from.segment())..=JournalPart::Segment(next.segment());
+    from < next && core.recording.journal.corrupted_parts().iter().any(|it| passed.contains(it))
 }
 
 type Page = Result<(Vec<String>, Progress), RuntimeError>;
