@@ -1,5 +1,6 @@
 //! Tests of clusters that form and heal by themselves.
 
+#[path = "bootstrap/one_cluster.rs"]
 mod one_cluster;
 
 use std::io::Read;
