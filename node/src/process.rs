@@ -163,7 +163,10 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
         activation_wait: Duration::from_millis(settings.cluster.activation_wait_ms),
         revision_wait: REVISION_WAIT_MAX,
     }));
-    if let Some(folder) = CatalogueFolder::from_settings(&settings, runtime, folder_key) {
+    // A clone reaches no leader, and would only wait for one.
+    let is_clone = member.leave.is_cancelled();
+    let folder = CatalogueFolder::from_settings(&settings, runtime, folder_key);
+    if let Some(folder) = folder.filter(|_| !is_clone) {
         tokio::select! {
             biased;
             watching = server.accept_during(folder.synchronise(stop.clone(), &on_event)) => {
@@ -179,10 +182,12 @@ async fn serve(start: NodeStart, on_event: EventHandler) -> Result<(), NodeError
         }
         None => None,
     };
-    server.accept_during(enrol_first_operator(&settings, &member)).await?;
     supervise(runtime, maintain_metrics(prometheus)).await?;
+    if !is_clone {
+        server.accept_during(enrol_first_operator(&settings, &member)).await?;
+        server.accept_during(exact::take_homes(runtime)).await;
+    }
 
-    server.accept_during(exact::take_homes(runtime)).await;
     let copying = Box::pin(member.features.records.wait_as_replacement(runtime, server.obstacle()));
     server.accept_during(stop.run_until_cancelled(copying)).await;
     gateway.set_console(console);
