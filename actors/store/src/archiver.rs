@@ -101,8 +101,10 @@ impl Archiver {
             self.upload(&mut known, &files),
             self.write_tables(&mut known, &segments)?,
             self.evict(&mut known, &files, &segments)?,
-            // The store may have only the file that a refused one replaces.
-            self.refused.is_empty() && self.delete_unlisted(&mut known, &files, &segments)?,
+            // The store may have only the file that a refused or corrupted one replaces.
+            self.refused.is_empty()
+                && self.journal.is_complete()
+                && self.delete_unlisted(&mut known, &files, &segments)?,
         ];
         let is_lost = |file: &&JournalFile| file.kind == FileKind::Evicted && !known.has(file);
         let lost = files.iter().find(is_lost).map(|file| {
