@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 use serde_json::Value as Json;
 
 use crate::fixture::FILES;
-use crate::process::{KEY, Node, VERDICT, VIEWER_KEY, write_files};
+use crate::process::{KEY, Node, VERDICT, VIEWER_KEY, run_alone, write_files};
 
 pub fn run(folder: &Path, key: &str, arguments: &[&str]) -> Output {
     let mut command = Command::new(VERDICT);
@@ -114,6 +114,8 @@ fn check_reports_suspicious_flags_with_their_place() {
 
 #[test]
 fn a_refused_upload_says_why_it_is_refused() {
+    // The large list must be checked within the deadline of a request.
+    run_alone();
     let node = Node::start(FILES);
     let catalogue = node.folder.join("more");
     let words: String = (0..100_000).map(|n| format!("a rather long entry number {n}\n")).collect();

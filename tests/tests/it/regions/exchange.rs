@@ -68,7 +68,7 @@ fn request(card: &str) -> Json {
 fn the_demo_stops_a_card_at_its_seventh_payment_on_three_nodes() {
     let cluster = Regions::start(Layout::near(&PLACES));
     cluster.run(1, &["apply", concat!(env!("CARGO_MANIFEST_DIR"), "/../node/demo")]);
-    cluster.wait_served(cluster.get(1, "/v1/status").revision.unwrap());
+    cluster.wait_newest_served();
     let input = json!({ "amount": 60, "currency": "EUR", "card_id": "tok", "account_id": "acc" });
     let test = json!({ "input": input, "test": true });
     let is_stopped = |id: &u64| {

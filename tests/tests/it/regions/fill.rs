@@ -123,7 +123,7 @@ fn a_challenger_has_its_windows_filled(cluster: &Regions) {
     let body = json!({"input": {"card_id": "a", "amount": 1}, "test": true});
     eventually(|| cluster.decide(2, "payment", &body), |decision| decision["outcome"] == "block");
     cluster.admin(&["rollout", "abort", "sum", "--why", "the test goes on"]);
-    cluster.wait_served(cluster.get(1, "/v1/status").revision.unwrap());
+    cluster.wait_newest_served();
 }
 
 fn outcomes_name_their_decision_by_the_clients_id(cluster: &Regions) {

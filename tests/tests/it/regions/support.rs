@@ -118,7 +118,14 @@ impl Regions {
     pub fn apply(&self, files: &[(&str, &str)]) -> u64 {
         write_files(&self.folder.path().join("catalogue"), files);
         self.run(1, &["apply", "catalogue"]);
-        let revision = self.get(1, "/v1/status").revision.unwrap();
+        self.wait_newest_served()
+    }
+
+    /// Returns the first node's newest revision once every running node serves it. A change can
+    /// return before its own node does.
+    pub fn wait_newest_served(&self) -> u64 {
+        let status = self.get(1, "/v1/status").body;
+        let revision = status["runtime"]["log"]["revision"].as_u64().unwrap();
         self.wait_served(revision);
         revision
     }
