@@ -10,7 +10,7 @@ use verdict_actors::journals::JOURNALS_SINCE;
 use verdict_cluster::journals::sources;
 use verdict_config::model::sha256_hex;
 use verdict_consensus::Log;
-use verdict_journal::JournalId;
+use verdict_journal::{JournalId, JournalRole};
 use verdict_store::StoreError;
 
 use super::newest::look;
@@ -40,7 +40,12 @@ pub(crate) async fn make(cluster: &Records, runtime: &Handle, id: &str) -> Step<
         let text = format!("a backup to the store needs version {JOURNALS_SINCE} of the cluster");
         return Err(format!("{text}: finish the upgrade, or name a FILE").into());
     }
-    let sources = sources(Some(cluster), runtime).await;
+    let mut sources = sources(Some(cluster), runtime).await;
+    // The part of an owner that responds waits for its repairs.
+    let copies = || sources.found.iter().filter(|source| source.role == JournalRole::Copy);
+    sources.uncovered.retain(|node| {
+        sources.silent.contains(node) || copies().any(|it| it.owner == *node && !it.is_complete)
+    });
     if !sources.uncovered.is_empty() {
         let text = format!("the nodes {:?} are away without a whole copy", sources.uncovered);
         return Err(format!("{text}: start them, or remove them from the cluster").into());
