@@ -168,8 +168,10 @@ fn a_restore_brings_no_erased_case_back_and_a_case_ends_with_its_records() {
     std::fs::write(&clock, (2 * verdict_config::time::DAY_MS).to_string()).unwrap();
     team.cluster.restart_with(0, &[(CLOCK_FILE, &clock)]);
     wait_for_cases(&team, 0, &[&held]);
-    let metrics = team.cluster.agent.get(format!("{}/metrics", team.cluster.nodes[0].http));
-    let request = metrics.header("X-API-Key", &team.cluster.key);
-    let metrics = request.call().unwrap().body_mut().read_to_string().unwrap();
-    assert!(metrics.contains("verdict_follower_lag_seconds{follower=\"cases\"}"), "{metrics}");
+    let url = format!("{}/metrics", team.cluster.nodes[0].http);
+    let read_metrics = || {
+        let request = team.cluster.agent.get(&url).header("X-API-Key", &team.cluster.key);
+        request.call().unwrap().body_mut().read_to_string().unwrap()
+    };
+    eventually(read_metrics, |it| it.contains("verdict_follower_lag_seconds{follower=\"cases\"}"));
 }
