@@ -53,7 +53,7 @@ pub fn objects() -> Vec<Json> {
         { "id": "doubtful", "when": "amount > 0", "then": { "outcome": "review" } },
         { "id": "listed", "when": listed, "then": { "outcome": "block" } },
     ]);
-    let label = json!({ "label": LABEL, "mature_after": "30d", "silence": "unknown",
+    let label = json!({ "label": LABEL, "mature_after": "30d", "silence": "negative",
         "outcomes": [{ "outcome": "chargeback", "means": "positive" }] });
     vec![
         put("rule_set", FLOW, json!({ "rule_set": FLOW, "flow": FLOW, "rules": rules })),
