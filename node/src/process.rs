@@ -228,6 +228,7 @@ async fn shut_down(
     features.experiments.deliver_last_events(runtime).await;
     cluster.step_down().await;
     features.records.wait_for_copies(runtime).await;
+    features.records.show_last_ends(runtime).await;
     leave.cancel();
     tasks.close();
     let wait = Duration::from_millis(settings.node.drain_timeout_ms);

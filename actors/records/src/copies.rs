@@ -112,7 +112,14 @@ impl Topic for CopyRequest {
                 }
                 copies.begin(journal, &sender, &master, set_aside).map(CopyResponse::Holdings)
             }
-            Action::Push(push) => copies.push(journal, &sender, push).map(|()| CopyResponse::Done),
+            Action::Push(push) => {
+                let is_idle = push.is_empty();
+                copies.push(journal, &sender, push)?;
+                if is_idle && let Some(copy) = copies.list().iter().find(|it| it.id == journal) {
+                    cluster.note_idle_copy(journal, copy.end);
+                }
+                Ok(CopyResponse::Done)
+            }
             Action::Delete { end } => {
                 copies.delete(journal, &sender, end).map(|()| CopyResponse::Done)
             }
