@@ -175,6 +175,11 @@ impl Cluster {
         self.inner.sightings.get(id)
     }
 
+    /// Notes that an owner had nothing to push to a copy with this end.
+    pub fn note_idle_copy(&self, id: JournalId, end: Place) {
+        self.inner.sightings.note_end(id, end);
+    }
+
     /// Returns whether another member is known to have the window counts of a member.
     #[must_use]
     pub fn has_shared_windows(&self, runtime: &Handle, node_id: u64) -> bool {

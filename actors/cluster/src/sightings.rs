@@ -63,6 +63,10 @@ impl Sightings {
         }
     }
 
+    pub fn note_end(&self, id: JournalId, end: Place) {
+        self.0.lock().entry(id).and_modify(|sighting| sighting.end = sighting.end.max(end));
+    }
+
     /// Notes a failed request. The first clear result stays: a node that ends later has run until then.
     pub fn note_failure(&self, owner: u64, contact: Contact) {
         for sighting in self.0.lock().values_mut().filter(|it| it.owner == owner) {

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use verdict_actors::Handle;
 use verdict_alerts::{Alert, AlertSeverity};
-use verdict_api::{LossAcceptance, LossList};
+use verdict_api::{LossAcceptance, LossList, LossReport};
 use verdict_cluster::ClusterError;
 use verdict_cluster::audit::{Access, record_access};
 use verdict_cluster::journals::{Listings, Sources};
@@ -174,7 +174,9 @@ impl Records {
             }
             Ok(())
         };
-        let firing = alerts_of(&self.change_ledger(change).await?);
+        let losses = self.change_ledger(change).await?.list().losses;
+        let open = losses.iter().filter(|loss| loss.accepted_by.is_none());
+        let firing: Vec<Alert> = open.map(alert_of).collect();
         if firing != self.firing_alerts(ALERT_SCOPE) {
             self.set_alerts(ALERT_SCOPE, firing).await?;
         }
@@ -200,22 +202,15 @@ impl Records {
     }
 }
 
-/// Returns one alert for each node with an open loss. It describes the first certain loss.
-fn alerts_of(ledger: &Ledger) -> Vec<Alert> {
-    let mut losses: Vec<&Loss> = ledger.open().collect();
-    losses.sort_by_key(|loss| (loss.node, !loss.is_certain));
-    losses.dedup_by_key(|loss| loss.node);
-    let alert_of = |loss: &Loss| {
-        let (severity, state) = match loss.is_certain {
-            true => (AlertSeverity::Critical, "lost"),
-            false => (AlertSeverity::Warning, "possibly lost"),
-        };
-        let summary = format!(
-            "{state}: {}, because {}. `verdict admin losses` lists all losses, and `verdict admin \
-             losses accept` ends this alert",
-            loss.part, loss.cause
-        );
-        Alert::new("records_lost", format!("node/{}", loss.node), severity, summary)
+fn alert_of(loss: &LossReport) -> Alert {
+    let LossReport { id, part, node_id, cause, .. } = loss;
+    let (severity, state) = match loss.certain {
+        true => (AlertSeverity::Critical, "lost"),
+        false => (AlertSeverity::Warning, "possibly lost"),
     };
-    losses.into_iter().map(alert_of).collect()
+    let summary = format!(
+        "{state}: {part} of node {node_id}, because {cause}. Read `verdict admin losses`, and then run \
+         `verdict admin losses accept {id}`"
+    );
+    Alert::new("records_lost", format!("loss/{id}"), severity, summary)
 }

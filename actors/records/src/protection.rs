@@ -36,13 +36,15 @@ const AWAY_AFTER: Duration = Duration::from_secs(10);
 const REMOVAL_WAIT: Duration = Duration::from_secs(3);
 /// The empty file in the state folder that says that this node has waited once.
 const WAITED_FILE: &str = "replacement-done";
+/// Time that a node which stops gives its holders to note where its journals end.
+const OBSERVATION_WAIT: Duration = Duration::from_secs(1);
 const REASONS_SHOWN: usize = 3;
 
 /// The requests about a member's copies. The response has the members that may hold them.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum ProtectionRequest {
     Holders,
-    /// A member is about to be removed: the holder of its copy notes where its journals end.
+    /// A member is about to stop or to be removed: the holder of its copy notes where its journals end.
     Observe(u64),
 }
 
@@ -152,6 +154,19 @@ impl Records {
         progress.journals += undecided.len();
         progress.waiting.append(&mut undecided);
         progress
+    }
+
+    /// Lets the holders note where this node's journals end, before it stops. Its copies then count as
+    /// whole if it never returns.
+    pub async fn show_last_ends(&self, runtime: &Handle) {
+        let states = runtime.journals().copying().states.borrow().clone();
+        let holders: BTreeSet<u64> = states.journals.values().filter_map(|it| it.holder).collect();
+        let mut observing = Vec::new();
+        for holder in holders {
+            let request = ProtectionRequest::Observe(self.node_id());
+            observing.push(self.ask_about_copies(runtime, holder, request));
+        }
+        drop(tokio::time::timeout(OBSERVATION_WAIT, join_all(observing)).await);
     }
 
     /// Waits briefly until other members have all journals that a running member writes, before its

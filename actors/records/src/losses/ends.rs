@@ -38,9 +38,8 @@ impl Records {
                 ..unknown("had written more than the copy has", None)
             }),
             Contact::CutOff => Some(unknown("was cut off, and may have gone on deciding", since)),
-            Contact::Responding if end > seen => {
-                Some(unknown("was still deciding when it left the cluster", since))
-            }
+            // A node that stops in order, or is idle, has shown its last end.
+            _ if end > seen => Some(unknown("was still deciding when its pushes ended", since)),
             Contact::Responding | Contact::Unclear | Contact::Ended => None,
         }
     }

@@ -199,9 +199,10 @@ fn a_replacement_is_ready_only_when_each_journal_has_two_copies() {
 #[test]
 fn only_a_node_that_may_have_gone_on_deciding_leaves_a_loss() {
     let site = Site::form("");
-    let ids = site.decide_on_all();
+    let mut ids = site.decide_on_all();
     let first_id = site.id_of(0);
     site.wait_until_safe(site.holder_of(0), first_id);
+    ids.insert(site.decide(0, "just before the stop"));
     site.nodes[0].terminate().unwrap();
     for node in [1, 2] {
         eventually(|| site.search(node, ""), |found| *found == (ids.clone(), json!([])));
