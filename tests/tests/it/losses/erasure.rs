@@ -54,7 +54,7 @@ fn no_search_of_a_copy_and_no_read_finds_an_erased_unit_whether_it_is_sensitive_
     let found = |cluster: &Cluster, account: &str| {
         let filters = ["unit", "flow=open&field.account", "flow=hidden&field.account"];
         filters.map(|filter| {
-            let page = read(cluster, &format!("/v1/decisions?{filter}={account}"));
+            let page = read(cluster, &format!("/v1/decisions?scope=cluster&{filter}={account}"));
             page["decisions"].as_array().map(Vec::len)
         })
     };
@@ -75,7 +75,7 @@ fn no_search_of_a_copy_and_no_read_finds_an_erased_unit_whether_it_is_sensitive_
     let check = |cluster: &Cluster| {
         assert_eq!(found(cluster, "erased-one"), [Some(0); 3]);
         assert_eq!(found(cluster, "kept-one"), [Some(1), Some(1), Some(0)]);
-        let export = read(cluster, "/v1/records?flow=open").to_string();
+        let export = read(cluster, "/v1/records?scope=cluster&flow=open").to_string();
         assert!(export.contains("kept-one") && export.contains(&ids[0]), "{export}");
         assert!(!export.contains("erased-one"), "{export}");
         for id in &ids {
