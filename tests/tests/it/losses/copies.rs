@@ -14,7 +14,7 @@ use verdict_test_support::{until, until_some};
 
 use crate::process::VERDICT;
 
-const BOUND: u64 = 3 << 20;
+const BOUND: u64 = 4 << 20;
 
 fn layout() -> Layout {
     let layout = Layout::near(&[Place::voter("local", "local"); 3]);
@@ -120,14 +120,17 @@ async fn damage_on_one_disk_is_repaired_and_damage_on_both_is_a_named_loss() {
     flip(&copied[2]);
     cluster.restart(1).await.unwrap();
     wait_for_alert(cluster, 3, "journal_corrupted").await;
-    let page = get_when(cluster, 3, "/v1/decisions?limit=1", |_| true).await;
+    let page = get_when(cluster, 3, "/v1/decisions?scope=cluster&limit=1", |_| true).await;
     assert!(page["missing"].as_array().unwrap().contains(&json!(1)), "{page}");
     cluster.restart(2).await.unwrap();
     for (path, bytes) in [&blocks, &copied].into_iter().flat_map(|paths| paths.iter().zip(&intact))
     {
         until(&format!("{}", path.display()), || fs::read(path).is_ok_and(|it| it == *bytes)).await;
     }
-    get_when(cluster, 3, "/v1/decisions?limit=1", |page| page["missing"] == json!([])).await;
+    get_when(cluster, 3, "/v1/decisions?scope=cluster&limit=1", |page| {
+        page["missing"] == json!([])
+    })
+    .await;
     for id in ids.iter().step_by(20) {
         get_when(cluster, 3, &format!("/v1/decisions/{id}"), |_| true).await;
     }
@@ -208,7 +211,7 @@ async fn an_heir_keeps_its_journals_within_one_bound() {
     let folder = tempfile::tempdir().unwrap();
     let layout = layout().with("VERDICT_JOURNAL_RETENTION_BYTES", &BOUND.to_string());
     let cluster = &start(folder.path(), layout).await;
-    let inherited = pay(cluster, 3, 600).await;
+    let inherited = pay(cluster, 3, 800).await;
     let own = pay(cluster, 1, 400).await;
     wait_for_copy(cluster, 3, 1).await;
     cluster.kill(3);
@@ -223,7 +226,7 @@ async fn an_heir_keeps_its_journals_within_one_bound() {
         journals.len() == 2 && bytes <= BOUND
     };
     until("one bound for both journals", is_within).await;
-    for id in [&own[0], &inherited[599]] {
+    for id in [&own[0], &inherited[799]] {
         get_when(cluster, 2, &format!("/v1/decisions/{id}"), |_| true).await;
     }
 }
