@@ -125,9 +125,15 @@ fn a_wrong_clock_stops_no_backups_and_the_verified_one_stays() {
     let is_ahead = |time: &Json| {
         time.as_str().is_some_and(|it| TimestampMs::parse(it).unwrap().0 > system_now().0 + DAY_MS)
     };
-    node.set_clock(1, 5 * DAY_MS).unwrap();
+    // A running node follows no jump of its clock.
+    let restart_with_clock = |ahead_ms: i64| {
+        node.stop(1);
+        node.set_clock(1, ahead_ms).unwrap();
+        node.start_again(1);
+    };
+    restart_with_clock(5 * DAY_MS);
     wait_for_backups(&node, |backups| is_ahead(&backups[0]["at"]));
-    node.set_clock(1, 0).unwrap();
+    restart_with_clock(0);
     // The list begins with the newest backup, although an older one has a later date.
     wait_for_backups(&node, |backups| {
         !is_ahead(&backups[0]["at"]) && backups.iter().any(|backup| is_ahead(&backup["at"]))
