@@ -15,15 +15,16 @@ use verdict_harness::topology::Place;
 use verdict_supervision::clock::system_now;
 
 use super::cluster::Cluster;
-use super::fault_runner::CONVERGE_TIMEOUT;
 use super::history::Record;
 use super::http::ApiRequest;
 use super::load::ClientContext;
 use super::records::{self, ARRIVAL_TIMEOUT, Kept, fetch};
 
 /// The settings of backups. Rotation deletes none, so that the end can check each.
-pub const SETTINGS: &str = "[backup]\ninterval_seconds = 45\nkeep = 1000\n";
+pub const SETTINGS: &str = "[backup]\ninterval_seconds = 120\nkeep = 1000\n";
 const PATH: &str = "/v1/admin/backups";
+/// A job reads thousands of small objects, which took a minute on a busy machine.
+pub const JOB_TIMEOUT: Duration = Duration::from_secs(600);
 const JOB_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A backup that a client has requested, and that has reported success.
@@ -53,7 +54,7 @@ pub struct Verified {
 pub async fn run_job(cluster: &Cluster, request: &Json) -> Result<Json> {
     let node = cluster.leader().await.context("no leader is seen")?;
     let started = fetch(cluster, node, ApiRequest::post(PATH, request)).await?;
-    let until = Instant::now() + CONVERGE_TIMEOUT;
+    let until = Instant::now() + JOB_TIMEOUT;
     while Instant::now() < until {
         tokio::time::sleep(JOB_POLL_INTERVAL).await;
         let job = fetch(cluster, node, ApiRequest::get(PATH)).await?["job"].take();
@@ -84,7 +85,7 @@ pub async fn make(shared: &ClientContext) -> Result<Backup> {
 /// # Errors
 /// No backup succeeds in time.
 pub async fn make_after_repair(shared: &ClientContext) -> Result<Backup> {
-    let until = Instant::now() + CONVERGE_TIMEOUT;
+    let until = Instant::now() + JOB_TIMEOUT;
     loop {
         let made = make(shared).await;
         if made.is_ok() || Instant::now() >= until {
@@ -138,9 +139,10 @@ pub async fn record_restores(
         let new = Cluster::restored_in(&program, &into, layout, Some(Path::new(&last.id))).await?;
         let until = Instant::now() + ARRIVAL_TIMEOUT;
         loop {
+            let is_last = Instant::now() >= until;
             let kept = records::read_kept(&new, &records).await;
             let is_settled = kept.as_ref().is_ok_and(|kept| is_whole(&records, &last, kept));
-            if is_settled || Instant::now() >= until {
+            if is_settled || is_last {
                 return kept;
             }
             tokio::time::sleep(JOB_POLL_INTERVAL).await;

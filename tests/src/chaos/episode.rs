@@ -166,6 +166,7 @@ impl Episode {
             records::prepare(&shared, self.seed).await?;
             // An erasure spares what seems to be hours newer than its order.
             load.add_customers(&shared, self.seed, !faults.iter().any(|it| it.moves_clocks()));
+            wait_for_customers(&shared).await?;
         }
         let faulting = self.run_faults(&faults, &shared, &mut runner, &mut report_progress);
         let (mut stopped, automated) = self.automate_during(&shared, faulting).await?;
@@ -323,6 +324,25 @@ impl Episode {
             report_progress(format!("{:<24} {took:>5.1} s", step.fault.name()));
         }
         Ok(())
+    }
+}
+
+/// Waits for a resolution and a window without a mark. On a busy machine the faults of a short episode
+/// could otherwise leave none to check.
+async fn wait_for_customers(shared: &ClientContext) -> Result<()> {
+    let is_resolved = |record: &Record| matches!(record, Record::Resolved { .. });
+    let has_window = |record: &Record| match record {
+        Record::Charge(charge) => charge.sum.is_some_and(|sum| !sum.is_marked),
+        _ => false,
+    };
+    let until = Instant::now() + SETTLE_TIMEOUT;
+    loop {
+        let records = shared.recorder.records();
+        if records.iter().any(is_resolved) && records.iter().any(has_window) {
+            return Ok(());
+        }
+        ensure!(Instant::now() < until, "no case is resolved, or every window has a mark");
+        tokio::time::sleep(4 * super::cluster::POLL_INTERVAL).await;
     }
 }
 

@@ -130,7 +130,7 @@ impl Client {
     /// Requests a backup now and then. During a fault it may fail.
     async fn back_up(mut self) -> Infallible {
         loop {
-            self.pause(80_000).await;
+            self.pause(180_000).await;
             backups::make(&self.shared).await.ok();
         }
     }

@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::{CONVERGE_TIMEOUT, FaultRunner};
+use super::FaultRunner;
 use crate::chaos::backups;
 use crate::chaos::cluster::POLL_INTERVAL;
 use crate::chaos::history::Record;
@@ -45,7 +45,7 @@ impl FaultRunner {
             state.lock().objects.insert(object.clone(), bytes.into());
         }
         let request = json!({ "verify": true, "backup": backup.id });
-        let until = Instant::now() + CONVERGE_TIMEOUT;
+        let until = Instant::now() + backups::JOB_TIMEOUT;
         let job = loop {
             // A scheduled job may run.
             let job = backups::run_job(self.cluster(), &request).await;
