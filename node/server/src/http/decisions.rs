@@ -49,7 +49,7 @@ async fn decide_one(
     flow: &str,
 ) -> Handled<api::DecideResponse> {
     let options = DecideOptions::within(runtime_timeout(services));
-    require_known_flow(&services.runtime.serving(), flow)?;
+    require_known_flow(services, &services.runtime.serving(), flow)?;
     let detail = read_detail(&request)?;
     let (parts, content) = request.into_parts();
     body::require_json(&parts.headers)?;
@@ -83,10 +83,12 @@ fn parse_one(services: &Services, bytes: &[u8]) -> HandlerResult<DecideRequest> 
     parse_body(bytes).map_err(|rejected| rejected_problem(&rejected))
 }
 
-fn require_known_flow(state: &ServingState, flow: &str) -> HandlerResult<()> {
+fn require_known_flow(services: &Services, state: &ServingState, flow: &str) -> HandlerResult<()> {
     if state.flows.contains_key(flow) {
         return Ok(());
     }
+    // On the wrong side of a split, the flow may exist on the other side.
+    services.runtime.health().check_in_service().map_err(|error| problem_of(&error))?;
     let shown: String = flow.chars().take(80).collect();
     let detail = format!("There is no flow {shown:?}. {}", Code::FlowNotFound.advice());
     Err(Problem::new(Code::FlowNotFound, detail))
@@ -105,7 +107,7 @@ async fn decide_batch(
 ) -> Handled<api::DecideResponse> {
     let options = DecideOptions::within(runtime_timeout(services));
     let state = services.runtime.serving();
-    require_known_flow(&state, flow)?;
+    require_known_flow(services, &state, flow)?;
     let detail = read_detail(&request)?;
     let (parts, content) = request.into_parts();
     let lines = is_lines(&parts.headers)?;
