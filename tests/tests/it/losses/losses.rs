@@ -266,8 +266,8 @@ fn recover_takes_from_the_store_what_the_survivor_lacks() {
     eventually(|| site.search(0, ""), is_back);
     assert_eq!(site.search(0, "&field.card=erased").0, BTreeSet::new());
     for id in erased {
-        let record = site.get(0, &format!("/v1/decisions/{id}"));
-        assert!(!record.to_string().contains("\"card\":\"erased\""), "{record}");
+        let read = || site.get(0, &format!("/v1/decisions/{id}"));
+        eventually(read, |response| response["code"] == "VD0406");
     }
     eventually(|| site.loss_alerts(0), |severities| *severities == ["warning"; 2]);
 
