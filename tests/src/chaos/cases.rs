@@ -1,4 +1,4 @@
-//! What follows the journals: the customers' cases, the effects of their resolutions, and streams.
+//! The customers' cases, the effects of their resolutions, and the streams.
 
 use std::collections::{BTreeMap, BTreeSet};
 
