@@ -594,7 +594,10 @@ export interface components {
             next: string | null;
             /** @description The members that did not respond. Only with `scope=cluster`. */
             silent?: number[] | null;
-            /** @description The members whose records are missing, because no whole copy stands in. Only with `scope=cluster`. */
+            /**
+             * @description The nodes whose records are missing: no whole copy stands in, or they are lost and no operator
+             *     has accepted that. With `scope=node` it is absent unless records are lost.
+             */
             missing?: number[] | null;
             /** @description The flows that lack the index of a field or stay in other regions, each with the reason. */
             flows_left_out?: {
@@ -1656,7 +1659,7 @@ export interface components {
             cursor: string;
             /** @description Whether the next page can follow at once. */
             more: boolean;
-            /** @description Whether items after the given cursor have expired. */
+            /** @description Whether items after the given cursor have expired, or may be among records that are lost. */
             has_gap: boolean;
             /** @description The members whose items come later, because they did not respond. */
             silent: number[];
