@@ -1,4 +1,4 @@
-//! What this node last saw of each journal at its owner, and how the contact ended.
+//! The last listing of each journal by its owner, and the way in which the contact ended.
 //!
 //! A copy cannot show what it lacks at its end. The heir of a journal learns here whether the owner had
 //! more, or may have gone on deciding.
