@@ -142,7 +142,8 @@ fn a_command_names_a_proxy_that_fails_or_that_it_ignores() {
     let errors = |variables: &[(&str, &str)]| {
         let mut command = std::process::Command::new(crate::process::VERDICT);
         command.env_clear().envs(variables.iter().copied());
-        let output = command.args(["status", "--api-key", "k", "--url", &server.url]).output();
+        let output =
+            command.args(["cases", "queues", "--api-key", "k", "--url", &server.url]).output();
         String::from_utf8(output.unwrap().stderr).unwrap()
     };
     let proxy = ("HTTPS_PROXY", &*format!("http://{dead}"));
