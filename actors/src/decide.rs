@@ -366,7 +366,7 @@ impl<'a> Decision<'a> {
         let took_us = self.timing.microseconds_until(started);
         let cluster_version = self.core.log.catalogue().version();
         // The node may have left the service since the request began.
-        let mut marks = self.core.fitness.marks()?;
+        let mut marks = self.core.fitness.marks().map_err(RuntimeError::OutOfService)?;
         if cluster_version >= NAMED_LOSSES_SINCE {
             decided.decision.degraded.append(&mut marks);
         }

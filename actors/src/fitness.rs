@@ -14,8 +14,6 @@ use verdict_config::Code;
 use verdict_decisions::decision::{CLOCK_IN_DOUBT, DISK_STALLED};
 use verdict_supervision::clock;
 
-use crate::error::RuntimeError;
-
 /// Why a node cannot be trusted. Nodes send it to each other, so new variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Cause {
@@ -128,14 +126,14 @@ impl Fitness {
         self.causes.lock().values().cloned().collect()
     }
 
-    /// Returns the error of a decision if the node has left the service.
-    pub(crate) fn check(&self) -> Result<(), RuntimeError> {
+    /// Checks that the node is in service. The error is the cause for which it has left.
+    pub(crate) fn check(&self) -> Result<(), Unfit> {
         let left = self.causes().into_iter().find(|unfit| unfit.has_left);
-        left.map_or(Ok(()), |unfit| Err(RuntimeError::OutOfService(unfit)))
+        left.map_or(Ok(()), Err)
     }
 
     /// Returns the entries that a decision gets in `degraded`, or the error of [`Self::check`].
-    pub(crate) fn marks(&self) -> Result<Vec<Arc<str>>, RuntimeError> {
+    pub(crate) fn marks(&self) -> Result<Vec<Arc<str>>, Unfit> {
         self.check()?;
         let causes = self.causes();
         let holds = |cause| causes.iter().any(|unfit| unfit.cause == cause);

@@ -104,7 +104,7 @@ impl Handle {
         options: DecideOptions,
     ) -> Result<DecisionResponse, RuntimeError> {
         let _admitted = self.admit()?;
-        self.core.fitness.check()?;
+        self.core.fitness.check().map_err(RuntimeError::OutOfService)?;
         let state = self.state_for(options).await?;
         catch_panic(decide(&self.core, &state, flow, request, options.timing)).await
     }
@@ -122,7 +122,7 @@ impl Handle {
         options: DecideOptions,
     ) -> Result<Vec<Result<DecisionResponse, RuntimeError>>, RuntimeError> {
         let _admitted = self.admit()?;
-        self.core.fitness.check()?;
+        self.core.fitness.check().map_err(RuntimeError::OutOfService)?;
         let state = self.state_for(options).await?;
         let Some(served) = state.flows.get(flow) else {
             return Err(RuntimeError::FlowNotFound(flow.chars().take(80).collect()));

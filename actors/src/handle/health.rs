@@ -147,7 +147,7 @@ impl Health<'_> {
     /// # Errors
     /// [`RuntimeError::OutOfService`], with the cause.
     pub fn check_in_service(self) -> Result<(), RuntimeError> {
-        self.core.fitness.check()
+        self.core.fitness.check().map_err(RuntimeError::OutOfService)
     }
 
     /// Returns the limits beyond which the node leaves the service.
