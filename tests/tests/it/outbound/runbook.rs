@@ -10,11 +10,12 @@ use crate::dependencies::packages;
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
 /// The places in which the sources name an alert, without white space.
-const NAMING: [&str; 4] = [
+const NAMING: [&str; 5] = [
     r#"(?:Alert::new|set_trouble)\("(\w+)""#,
     r#"\("(\w+)",(?:AlertSeverity::)?(?:Info|Warning|Critical)\b"#,
     r#"=>"(rollout_\w+)""#,
     r#"\("(archive_\w+)","#,
+    r#""(\w+_behind)","#,
 ];
 
 fn find_all(pattern: &str, text: &str) -> Vec<String> {
