@@ -176,7 +176,7 @@ impl Cluster {
     }
 
     /// Notes that an owner had nothing to push to a copy with this end.
-    pub fn note_idle_copy(&self, id: JournalId, end: Place) {
+    pub fn note_idle_copy(&self, id: JournalId, end: verdict_journal::Place) {
         self.inner.sightings.note_end(id, end);
     }
 
