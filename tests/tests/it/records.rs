@@ -60,9 +60,16 @@ fn the_journal_alone_explains_the_decisions_of_each_demo_flow() {
         let replay = node.post(&format!("{}:replay", path(response)), &json!({})).json();
         assert_eq!(replay["equal"], true, "{replay}");
     }
-    let (status, lines) = export(&node, KEY, "2020-01-01");
+    // The node's own journal is lost, if it ran long enough to note it.
+    let accept_and_export = || {
+        for loss in node.get("/v1/admin/losses").json()["losses"].as_array().unwrap() {
+            assert_eq!(loss["part"], "the whole journal", "{loss}");
+            node.post("/v1/admin/losses/accept", &json!({ "ids": [loss["id"]] }));
+        }
+        export(&node, KEY, "2020-01-01")
+    };
+    let (_, lines) = eventually(accept_and_export, |(status, _)| *status == Some(0));
     assert!(lines.iter().rev().map(|line| &line["decision"]).eq(&responses), "{lines:?}");
-    assert_eq!(status, Some(0));
 
     // Records that cannot be read are never left out in silence.
     node.kill();
