@@ -16,8 +16,8 @@ use verdict_config::Code;
 use verdict_consensus::Log;
 use verdict_supervision::clock::now;
 
-use super::making::make;
-use super::newest::{Found, age_at, look};
+use super::making::{look, make};
+use super::newest::{Found, age_at};
 use super::places::{NO_STORE, Step};
 use super::restore::verify_in;
 use super::shared::blocking;

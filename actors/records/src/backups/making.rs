@@ -12,8 +12,9 @@ use verdict_config::model::sha256_hex;
 use verdict_consensus::Log;
 use verdict_journal::{JournalId, JournalRole};
 use verdict_store::StoreError;
+use verdict_supervision::clock::now;
 
-use super::newest::look;
+use super::newest::{Found, Listed, Newest};
 use super::part::PartRequest;
 use super::places::{FORMAT, Manifest, MemberPart, Step, manifest_object, model_object};
 use super::places::{hash_file, time_of};
@@ -100,6 +101,32 @@ pub(crate) async fn make(cluster: &Records, runtime: &Handle, id: &str) -> Step<
     // After a failure, the next look finds the backup.
     let _ = look(cluster).await;
     Ok(())
+}
+
+/// Looks at the store, and notes what it finds.
+pub(crate) async fn look(cluster: &Records) -> Step<()> {
+    let cluster = cluster.clone();
+    let looking = blocking(move || {
+        let (backups, lineage) = (&cluster.backups, lineage(&cluster));
+        let (places, mut listed) = (backups.places()?, backups.listed.lock());
+        let complete = places.complete_ids()?;
+        if complete != listed.complete || lineage != listed.lineage {
+            let own = places.manifests()?.into_iter().filter(|it| it.lineage == lineage);
+            let own = own.map(|manifest| manifest.id).collect();
+            *listed = Listed { complete, own, lineage };
+        }
+        let results = places.results()?;
+        let verification = listed.own.iter().find_map(|id| results.last(id).transpose());
+        let verification = verification.transpose()?;
+        let mut found = backups.found.lock();
+        let newest = listed.own.first().map(|id| {
+            let known = found.newest.clone().filter(|known| known.id == *id);
+            known.unwrap_or_else(|| Newest::new(id, now()))
+        });
+        *found = Found { newest, verification };
+        Ok(())
+    });
+    looking.await
 }
 
 async fn rotate(cluster: &Records, id: &str) -> Step<()> {

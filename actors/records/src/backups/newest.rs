@@ -8,11 +8,8 @@ use std::time::{Duration, Instant};
 use verdict_config::TimestampMs;
 use verdict_supervision::clock::now;
 
-use super::making::lineage;
-use super::places::{Step, time_of};
-use super::shared::blocking;
+use super::places::time_of;
 use super::verified::Verification;
-use crate::Records;
 
 /// The most by which a date may lie ahead because clocks differ a little.
 const CLOCK_DIFFERENCE_MS: i64 = 60_000;
@@ -33,7 +30,7 @@ pub(crate) struct Newest {
 }
 
 impl Newest {
-    fn new(id: &str, present: TimestampMs) -> Self {
+    pub fn new(id: &str, present: TimestampMs) -> Self {
         let age_when_seen = time_of(id).and_then(|date| age_at(date, present));
         Self { id: id.to_owned(), seen: Instant::now(), age_when_seen }
     }
@@ -61,36 +58,10 @@ pub(crate) struct Found {
 /// The backups at the last look, so that the next one reads no manifest unless they have changed.
 #[derive(Default)]
 pub(crate) struct Listed {
-    complete: Vec<String>,
+    pub complete: Vec<String>,
     /// Those of this cluster, newest first.
-    own: Vec<String>,
-    lineage: String,
-}
-
-/// Looks at the store, and notes what it finds.
-pub(crate) async fn look(cluster: &Records) -> Step<()> {
-    let cluster = cluster.clone();
-    let looking = blocking(move || {
-        let (backups, lineage) = (&cluster.backups, lineage(&cluster));
-        let (places, mut listed) = (backups.places()?, backups.listed.lock());
-        let complete = places.complete_ids()?;
-        if complete != listed.complete || lineage != listed.lineage {
-            let own = places.manifests()?.into_iter().filter(|it| it.lineage == lineage);
-            let own = own.map(|manifest| manifest.id).collect();
-            *listed = Listed { complete, own, lineage };
-        }
-        let results = places.results()?;
-        let verification = listed.own.iter().find_map(|id| results.last(id).transpose());
-        let verification = verification.transpose()?;
-        let mut found = backups.found.lock();
-        let newest = listed.own.first().map(|id| {
-            let known = found.newest.clone().filter(|known| known.id == *id);
-            known.unwrap_or_else(|| Newest::new(id, now()))
-        });
-        *found = Found { newest, verification };
-        Ok(())
-    });
-    looking.await
+    pub own: Vec<String>,
+    pub lineage: String,
 }
 
 #[cfg(test)]
