@@ -21,8 +21,10 @@ async fn compact(handle: &Handle) {
     until("the compaction", || {
         journal.set_policy(Policy { may_compact: true, ..handle.journals().policy() }).unwrap();
         journal.compact().unwrap();
+        // The runtime may have set its own policy meanwhile, under which nothing is compacted.
+        let was_allowed = journal.policy().may_compact;
         let files = journal.files(journal.places().end).unwrap();
-        files.iter().filter(|file| file.kind == FileKind::Growing).count() == 1
+        was_allowed && files.iter().filter(|file| file.kind == FileKind::Growing).count() == 1
     })
     .await;
 }
