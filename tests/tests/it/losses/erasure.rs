@@ -79,8 +79,7 @@ fn no_search_of_a_copy_and_no_read_finds_an_erased_unit_whether_it_is_sensitive_
         assert!(export.contains("kept-one") && export.contains(&ids[0]), "{export}");
         assert!(!export.contains("erased-one"), "{export}");
         for id in &ids {
-            let explained = read(cluster, &format!("/v1/decisions/{id}")).to_string();
-            assert!(explained.contains(id) && !explained.contains("erased-one"), "{explained}");
+            assert_eq!(read(cluster, &format!("/v1/decisions/{id}"))["code"], "VD0406");
         }
     };
     check(&cluster);
