@@ -221,23 +221,28 @@ impl Load {
     /// Starts three writers, three deciders and one reader per `scale`.
     #[must_use]
     pub fn start(shared: &ClientContext, seed: u64, scale: u64) -> Self {
-        let (stop, stopped) = watch::channel(false);
+        let (stop, _) = watch::channel(false);
         let (goal, _) = watch::channel(u64::MAX);
         let (clients, watchers, followers) = (JoinSet::new(), JoinSet::new(), JoinSet::new());
         let mut load = Self { stop, clients, watchers, followers, goal };
-        let stopped = Stop(stopped);
+        load.add_clients(shared, seed, scale);
+        load
+    }
+
+    /// Adds the clients of [`start`](Self::start).
+    pub fn add_clients(&mut self, shared: &ClientContext, seed: u64, scale: u64) {
+        let stopped = Stop(self.stop.subscribe());
         for number in 0..3 * scale {
             let client = |kind: &str, salt: u64| {
                 shared.client(format!("{kind}{number}-{seed:x}"), seed ^ (salt << 32) ^ number)
             };
-            load.clients.spawn(client("writer", 1).write(stopped.clone()));
-            load.clients.spawn(client("decider", 2).decide(stopped.clone()));
+            self.clients.spawn(client("writer", 1).write(stopped.clone()));
+            self.clients.spawn(client("decider", 2).decide(stopped.clone()));
         }
         for number in 0..scale {
             let client = shared.client(format!("reader{number}-{seed:x}"), seed ^ 77 ^ number);
-            load.clients.spawn(client.read(stopped.clone()));
+            self.clients.spawn(client.read(stopped.clone()));
         }
-        load
     }
 
     /// Adds observers: one poller per node, and watchers that switch nodes.

@@ -155,6 +155,7 @@ async fn a_full_disk_is_reported_with_a_remedy_and_fails_health_until_the_restar
 
 /// Runs an episode with a few faults. Each must be used, and every invariant must hold.
 async fn check_episode(seed: u64, only: &[Fault]) {
+    run_alone();
     let folder = tempfile::tempdir().expect("a folder");
     let episode = Episode {
         program: VERDICT.into(),
