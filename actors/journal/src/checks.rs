@@ -3,6 +3,7 @@
 use verdict_consensus::ContentHash;
 
 use super::frame::{self, FILE_HEAD_BYTES, Frames, Step};
+use super::head::strip_checksum;
 use super::keys::Keys;
 use super::{content_hash, sidecar};
 
@@ -32,12 +33,6 @@ pub fn is_intact(name: &str, bytes: &[u8]) -> bool {
         "format" => bytes == b"verdict journal 1\n" || bytes == b"verdict journal 2\n",
         _ => true,
     }
-}
-
-/// Returns the bytes before the checksum that ends them, if it matches.
-pub fn strip_checksum(bytes: &[u8]) -> Option<&[u8]> {
-    let (body, checksum) = bytes.split_last_chunk()?;
-    (crc32fast::hash(body) == u32::from_le_bytes(*checksum)).then_some(body)
 }
 
 /// Returns the offset of the first corrupted bytes of a segment that is not compacted, or its length.

@@ -143,7 +143,7 @@ struct HeldFile {
 
 /// Returns whether a copy may have a file of this name.
 pub fn is_copied(name: &str) -> bool {
-    name == super::repair::MASTER_FILE || kind_of(name).is_some()
+    name == super::repair_list::MASTER_FILE || kind_of(name).is_some()
 }
 
 /// Returns the kind of a file that a push may change, or `None` for any other name.

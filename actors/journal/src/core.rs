@@ -27,7 +27,7 @@ use super::pack::Shelf;
 use super::policy::RetentionFile;
 use super::recent::Recent;
 use super::release::Release;
-use super::repair::RepairsFile;
+use super::repair_list::RepairsFile;
 use super::requests::InFlight;
 use super::segment::{Segment, SegmentIndex};
 use super::series_names::SeriesNames;

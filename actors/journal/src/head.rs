@@ -162,6 +162,12 @@ pub fn split_part(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     rest.split_at_checked(u32::from_le_bytes(*length) as usize)
 }
 
+/// Returns the bytes before the checksum that ends them, if it matches.
+pub fn strip_checksum(bytes: &[u8]) -> Option<&[u8]> {
+    let (body, checksum) = bytes.split_last_chunk()?;
+    (crc32fast::hash(body) == u32::from_le_bytes(*checksum)).then_some(body)
+}
+
 /// Reads a head, and returns it with the bytes after it.
 pub fn read_head<T: serde::de::DeserializeOwned>(payload: &[u8]) -> Result<(T, &[u8]), String> {
     let (head, rest) = split_part(payload).ok_or("the head is cut off")?;

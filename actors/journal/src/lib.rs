@@ -65,6 +65,7 @@ mod record;
 mod recovery;
 mod release;
 mod repair;
+mod repair_list;
 mod requests;
 mod retention;
 mod retention_estimate;
@@ -133,7 +134,8 @@ pub use record::{
     Appended, NewOutcome, NewRecord, NewWindowEvent, OutcomeState, OutcomeTarget, RequestGuard,
     Reservation, Sensitive, SeriesId, StoredOutcome, StoredRecord,
 };
-pub use repair::{JournalPart, RepairSource};
+pub use repair::RepairSource;
+pub use repair_list::JournalPart;
 pub use rollout_sample::{ArmResult, RolloutSample};
 pub use sender::Sender;
 pub use series_names::KeyWindows;
@@ -249,7 +251,7 @@ impl Journal {
             upkeep: Mutex::default(),
             collected: oldest.into(),
             loss: Mutex::new(None),
-            repairs: repair::RepairsFile::open(folder),
+            repairs: repair_list::RepairsFile::open(folder),
             has_given_up: AtomicBool::new(false),
             displaced: 0.into(),
             changes: 0.into(),

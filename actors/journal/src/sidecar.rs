@@ -258,7 +258,7 @@ fn read_head(file: &File, version: u32) -> Option<[u8; HEAD_BYTES]> {
 
 /// Returns whether the head and all sections of an index file match their checksums.
 pub fn is_intact(file: &[u8]) -> bool {
-    let Some(head) = file.get(..HEAD_BYTES).and_then(super::checks::strip_checksum) else {
+    let Some(head) = file.get(..HEAD_BYTES).and_then(super::head::strip_checksum) else {
         return false;
     };
     let mut fields = Fields(&head[head.len() - SECTIONS * 16..]);

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::keys::notes::{self, ErasedKeys, ErasureNote, UNITS_FILE, erase_in_folder};
 use crate::keys::{self, Keys, SLOT_BYTES};
-use crate::repair::MASTER_FILE;
+use crate::repair_list::MASTER_FILE;
 use crate::{FileKind, JournalError, JournalId, Place, files, loss};
 
 /// The empty file that exists while the copy has every older frame.

@@ -9,7 +9,7 @@ use std::path::Path;
 use super::{CopyFolder, kind_of};
 use crate::checks::{intact_length, is_intact};
 use crate::keys::notes::{BLOCK_BYTES, UNITS_FILE};
-use crate::repair::MASTER_FILE;
+use crate::repair_list::MASTER_FILE;
 use crate::{FileKind, JournalError, files};
 
 impl CopyFolder {

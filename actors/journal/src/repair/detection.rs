@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{JournalPart, MASTER_FILE};
 use crate::checks::is_intact;
 use crate::core::JournalCore;
 use crate::keys::SLOT_BYTES;
 use crate::pack::Pack;
+use crate::repair_list::{JournalPart, MASTER_FILE};
 use crate::segment::{self, Segment};
 use crate::{Journal, JournalError, files, policy};
 

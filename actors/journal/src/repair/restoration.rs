@@ -4,13 +4,13 @@ use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::{JournalPart, MASTER_FILE};
 use crate::checks::{gaps, is_intact};
 use crate::compaction::Packer;
 use crate::core::JournalCore;
 use crate::frame::{self, FILE_HEAD_BYTES, Frames, HEADER_BYTES, Step};
 use crate::index::Index;
 use crate::pack::{Pack, PackName};
+use crate::repair_list::{JournalPart, MASTER_FILE};
 use crate::segment::{self, Segment, SegmentIndex};
 use crate::{Journal, JournalError, files, keys, sidecar};
 
