@@ -1,0 +1,111 @@
+//! The list of a journal's corrupted or missing parts, and its file.
+//!
+//! The list is durable, because some damage shows only at the start that finds it.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Instant;
+
+use arc_swap::ArcSwap;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use super::checks::segment_of;
+use super::head::{read_head, strip_checksum};
+use super::keys::notes::UNITS_FILE;
+
+pub const FILE_NAME: &str = "repairs";
+pub const MASTER_FILE: &str = "keys/master";
+
+/// What is checked and repaired as a whole.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum JournalPart {
+    /// A segment, compacted or not.
+    Segment(u64),
+    /// The keys of units.
+    UnitKeys,
+    /// The master key or a file of flows, by its path within the journal's folder.
+    File(String),
+}
+
+impl JournalPart {
+    /// Returns the part to which a file belongs.
+    #[must_use]
+    pub fn of(name: &str) -> Option<Self> {
+        match segment_of(name) {
+            Some(number) => Some(Self::Segment(number)),
+            None if name == UNITS_FILE => Some(Self::UnitKeys),
+            None if name == MASTER_FILE || name.starts_with("flows/") => {
+                Some(Self::File(name.to_owned()))
+            }
+            None => None,
+        }
+    }
+
+    /// Returns the files that can repair it, among those of a copy or an archive.
+    #[must_use]
+    pub fn sources(&self, names: &[String]) -> Vec<String> {
+        // The name of a manifest changes after its hash.
+        let stem = |name: &str| name.split(['-', '.']).next().map(str::to_owned);
+        let names = names.iter();
+        match self {
+            Self::Segment(number) => {
+                let own = names.filter(|name| segment_of(name) == Some(*number));
+                own.filter(|name| !name.ends_with(".vi")).cloned().collect()
+            }
+            Self::UnitKeys => vec![UNITS_FILE.to_owned()],
+            Self::File(own) if own == MASTER_FILE => vec![own.clone()],
+            Self::File(own) => names.filter(|name| stem(name) == stem(own)).cloned().collect(),
+        }
+    }
+}
+
+impl std::fmt::Display for JournalPart {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Segment(number) => write!(formatter, "segment {number}"),
+            Self::UnitKeys => formatter.write_str("keys of units"),
+            Self::File(name) => formatter.write_str(name),
+        }
+    }
+}
+
+/// The parts that are not intact.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Repairs {
+    /// The parts that wait for a repair, each with the least length of its segment: `u64::MAX` if only a
+    /// source that has the whole segment can show it.
+    pub pending: BTreeMap<JournalPart, u64>,
+    /// The parts that nothing could repair, each with a checksum of its damage.
+    pub lost: BTreeMap<JournalPart, u32>,
+}
+
+impl Repairs {
+    /// Returns the numbers of the segments that wait for a repair.
+    pub fn pending_segments(&self) -> impl Iterator<Item = u64> {
+        self.pending.keys().filter_map(|part| match part {
+            JournalPart::Segment(number) => Some(*number),
+            JournalPart::UnitKeys | JournalPart::File(_) => None,
+        })
+    }
+}
+
+/// The file of [`Repairs`], and its content in memory. Readers never wait for the disk.
+pub struct RepairsFile {
+    pub current: ArcSwap<Repairs>,
+    pub writing: Mutex<()>,
+    pub opened_at: Instant,
+}
+
+impl RepairsFile {
+    pub fn open(folder: &Path) -> Self {
+        let bytes = std::fs::read(folder.join(FILE_NAME)).unwrap_or_default();
+        let stored = strip_checksum(&bytes).and_then(|body| read_head::<Repairs>(body).ok());
+        let (repairs, _) = stored.unwrap_or_default();
+        Self {
+            current: ArcSwap::from_pointee(repairs),
+            writing: Mutex::new(()),
+            opened_at: Instant::now(),
+        }
+    }
+}
