@@ -232,7 +232,7 @@ impl Reading<'_> {
             }
             next = self.cursor_at(start)?;
             // Older programs took the empty segment after a copy for its end, and nothing is lost.
-            has_gap |= from.mark != 0 || from.place.offset() as usize != FILE_HEAD_BYTES;
+            has_gap |= from.mark != 0 || from.place.offset() as usize > FILE_HEAD_BYTES;
         } else if from.mark == 0 {
             next = Cursor { reached: from.reached, ..self.cursor_at(from.place)? };
         }
