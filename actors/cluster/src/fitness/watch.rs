@@ -55,6 +55,8 @@ impl Duty for WatchFitness {
 
 /// Compares the clock of a starting node with the voters', so that it makes no decision before.
 pub async fn check_at_start(cluster: &Cluster, runtime: &Handle) {
+    // A rule of Prometheus must find the metric on a healthy node too.
+    metrics::gauge!("verdict_node_unfit", "cause" => Cause::WrongClock.as_str()).increment(0.0);
     // Without a leader, the start has already waited for voters that do not respond.
     if cluster.log().leader().is_some() {
         WatchFitness::default().check(cluster, runtime).await;
