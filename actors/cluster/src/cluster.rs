@@ -20,8 +20,8 @@ use verdict_consensus::{
 use crate::ClusterError;
 use crate::alerts::Alerts;
 use crate::audit_store::AuditStore;
-use crate::membership::clones::Presence;
 use crate::membership::greeting::Peers;
+use crate::membership::presence::Presence;
 use crate::membership::provided_certificates::ProvidedCertificatePaths;
 use crate::proof::ForwardedRequestAuthoriser;
 use crate::sightings::Sightings;
