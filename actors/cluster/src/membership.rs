@@ -10,6 +10,7 @@ pub mod join;
 pub(crate) mod member_objects;
 pub mod members;
 pub mod observation;
+pub(crate) mod presence;
 pub mod provided_certificates;
 pub(crate) mod renewal;
 pub mod rotation;

@@ -20,7 +20,6 @@ use verdict_config::Code;
 
 pub(crate) use empty_node::{EmptyNode, Entry};
 pub(crate) use place::find_place;
-pub(super) use split::Sightings;
 pub use split::{check_for_split, keep_checking_for_split};
 
 /// The pause between two looks at the peers.

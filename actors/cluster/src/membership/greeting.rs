@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
 use verdict_config::Fault;
 use verdict_config::settings::{ClusterSettings, PEERS_MAX};
 use verdict_consensus::PeerError;
@@ -13,7 +15,6 @@ use verdict_consensus::peers::{
     GREETING_CLUSTER, GREETING_NODE, PeerClients, PeerIdentity, identity_of_secret,
 };
 
-use crate::membership::forming::Sightings;
 use crate::secrets::read_secret;
 
 /// The timeout of a name's lookup, and of a greeting.
@@ -60,6 +61,29 @@ pub(super) struct Reply {
     pub(super) card: Card,
     /// What was asked for, or the reason against it.
     pub(super) granted: Result<String, String>,
+}
+
+/// What a member has seen of other clusters.
+#[derive(Default)]
+pub(super) struct Sightings {
+    /// The other clusters of the last look.
+    pub(super) clusters: Mutex<BTreeSet<String>>,
+    /// The addresses of the cluster for which this node has left the service.
+    pub(super) winners: Mutex<Vec<(String, Card)>>,
+    pub(super) new_cluster: Notify,
+}
+
+impl Sightings {
+    pub(super) fn has_yielded(&self) -> bool {
+        !self.winners.lock().is_empty()
+    }
+
+    /// Notes a greeting from another cluster.
+    pub(super) fn note(&self, cluster_id: &str) {
+        if !self.clusters.lock().contains(cluster_id) {
+            self.new_cluster.notify_one();
+        }
+    }
 }
 
 /// The peers of the settings, and the means to greet them.

@@ -7,8 +7,6 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use parking_lot::Mutex;
-use tokio::sync::Notify;
 use verdict_actors::Cause;
 
 use crate::Agent;
@@ -18,29 +16,6 @@ use crate::membership::greeting::Card;
 const PAUSE: Duration = Duration::from_secs(5);
 /// The pause while all peers are members. A node that starts sends a greeting, which ends the pause.
 const PAUSE_WHEN_WHOLE: Duration = Duration::from_secs(60);
-
-/// What a member has seen of other clusters.
-#[derive(Default)]
-pub(in crate::membership) struct Sightings {
-    /// The other clusters of the last look.
-    clusters: Mutex<BTreeSet<String>>,
-    /// The addresses of the cluster for which this node has left the service.
-    winners: Mutex<Vec<(String, Card)>>,
-    new_cluster: Notify,
-}
-
-impl Sightings {
-    pub(super) fn has_yielded(&self) -> bool {
-        !self.winners.lock().is_empty()
-    }
-
-    /// Notes a greeting from another cluster.
-    pub(super) fn note(&self, cluster_id: &str) {
-        if !self.clusters.lock().contains(cluster_id) {
-            self.new_cluster.notify_one();
-        }
-    }
-}
 
 fn cluster_of(card: &Card) -> Option<&str> {
     card.member.as_ref().map(|(cluster_id, _)| cluster_id.as_str())
