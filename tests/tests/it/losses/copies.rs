@@ -109,6 +109,10 @@ async fn damage_on_one_disk_is_repaired_and_damage_on_both_is_a_named_loss() {
     let [blocks, copied] = [&own, &copy].map(|folder| entries(folder, "", ".vp"));
     let intact: Vec<Vec<u8>> = blocks.iter().map(|path| fs::read(path).unwrap()).collect();
     let flows = || entries(&own.join("flows"), "", ".flow");
+    // On a busy machine node 3 stands in for the holder at times, and its copy would repair the owner.
+    let others = || entries(&cluster.dir(3).join("data/copies"), "", "0001");
+    wait_for_copy(cluster, 1, 2).await;
+    until("the deletion of the surplus copy", || others().is_empty()).await;
 
     // The repair waits for the holder, which then must not lose what the owner lacks.
     [1, 2].into_iter().for_each(|node| cluster.kill(node));
@@ -143,7 +147,6 @@ async fn damage_on_one_disk_is_repaired_and_damage_on_both_is_a_named_loss() {
     until("the file", || blocks[0].exists()).await;
     assert_eq!(get_when(cluster, 3, "/v1/admin/losses", |_| true).await["losses"], json!([]));
 
-    let others = || entries(&cluster.dir(3).join("data/copies"), "", "0001");
     until("the deletion of the surplus copy", || others().is_empty()).await;
     cluster.kill(1);
     [&blocks[1], &copied[1]].into_iter().for_each(|path| flip(path));
