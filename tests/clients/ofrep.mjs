@@ -59,15 +59,20 @@ check('web context', web.getStringValue('greeting', ''), 'Hi');
 
 // The web provider over the event stream, without polling; browsers have EventSource, Node has a package.
 globalThis.EventSource = EventSource;
-const asked = answers.length;
-await Web.setProviderAndWait('events', new OFREPWebProvider({ baseUrl, headers, cacheMode: 'disabled', fetchImplementation }));
+// The first provider still polls, so this one counts its own requests.
+let asked = 0;
+const countingFetch = (...args) => {
+  asked += 1;
+  return fetch(...args);
+};
+await Web.setProviderAndWait('events', new OFREPWebProvider({ baseUrl, headers, cacheMode: 'disabled', fetchImplementation: countingFetch }));
 const listening = Web.getClient('events');
 check('events first', listening.getNumberValue('retries', 0), 30);
 await setRetries(before, listening);
 // The first event may be about the change before, which the client knows already.
 await until(() => listening.getNumberValue('retries', 0) === initial);
 check('events tell the change', listening.getNumberValue('retries', 0), initial);
-check('events need no polling', answers.length - asked <= 6, true);
+check('events need no polling', asked <= 6, true);
 
 // Puts the flag's default, and waits until a client has seen it.
 async function setRetries(variant, client) {
