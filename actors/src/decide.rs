@@ -388,6 +388,7 @@ impl<'a> Decision<'a> {
             }
             self.core.recording.append(id, decided, origin, options)?
         };
+        self.core.copying.end_rest().await;
         if self.served.flow.record_mode() == RecordMode::Durable {
             self.core.recording.journal.synced(appended).await?;
             self.core.copying.wait_if_set(&self.core.recording.journal).await;

@@ -132,6 +132,8 @@ pub struct Outbox {
     limits: OutboxLimits,
     state: Mutex<OutboxState>,
     changed: Notify,
+    /// The time of the opening, if that found corrupted entries.
+    pub corrupted_at: Option<TimestampMs>,
 }
 
 impl std::fmt::Debug for Outbox {
@@ -161,7 +163,9 @@ impl Outbox {
             state.push(node_id, row);
         }
         let state = Mutex::new(state);
-        let outbox = Self { folder: folder.to_owned(), limits, state, changed: Notify::new() };
+        let corrupted_at = (found.damaged > 0).then(verdict_supervision::clock::now);
+        let (folder, changed) = (folder.to_owned(), Notify::new());
+        let outbox = Self { folder, limits, state, changed, corrupted_at };
         Ok((outbox, found.damaged))
     }
 

@@ -23,6 +23,7 @@ use verdict_config::TimestampMs;
 use verdict_consensus::{Log, MemberCommand, NAMED_LOSSES_SINCE, PeerChannel};
 use verdict_supervision::clock::{self, CheckedTime};
 
+use crate::journals::has_windows;
 use crate::topic::{Incoming, OlderForm, Senders, Topic};
 use crate::{Cluster, ClusterError};
 
@@ -35,6 +36,8 @@ pub use watch::check_at_start;
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The longest wait for a member to leave the service and to complete its copy.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(4);
+/// The longest wait of a removal for the member's last window counts.
+const LAST_COUNTS_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// A request about the service of a member.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -139,10 +142,16 @@ impl Cluster {
         removal: impl Future<Output = Result<(), ClusterError>>,
     ) -> Result<(), ClusterError> {
         let is_asked = self.log().command_version() >= NAMED_LOSSES_SINCE
+            && self.member(node_id).is_ok()
             && self.plan_members(MemberCommand::Remove { node_id }).await.is_ok();
         if is_asked && self.request_fitness(runtime, node_id, FitnessRequest::Leave).await.is_none()
         {
             tracing::warn!(node_id, "a member did not leave the service: the removal continues");
+        }
+        if is_asked && has_windows(runtime) {
+            // Then each member has its last counts, or finds it silent and marks its windows.
+            let limit_ms = runtime.windows().window_peers().settings().partial_after_ms;
+            tokio::time::sleep(Duration::from_millis(limit_ms).min(LAST_COUNTS_WAIT_MAX)).await;
         }
         let removed = removal.await;
         if is_asked && removed.is_err() {

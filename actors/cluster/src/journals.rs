@@ -142,6 +142,11 @@ pub async fn sources(cluster: Option<&Cluster>, runtime: &Handle) -> Sources {
     Sources::of(&listings(cluster, runtime).await)
 }
 
+/// Returns whether any flow has a window.
+pub(crate) fn has_windows(runtime: &Handle) -> bool {
+    runtime.serving().flows.values().any(|served| !served.flow.windows().is_empty())
+}
+
 /// Returns whether a request failed because nothing listens at the member's address.
 fn is_refused(error: &ClusterError) -> bool {
     error.detail.ends_with(&plain_io_error(&std::io::ErrorKind::ConnectionRefused.into()))
@@ -180,10 +185,15 @@ impl Cluster {
         self.inner.sightings.note_end(id, end);
     }
 
+    /// Notes whether a member will send a notice before it responds with a further decision.
+    pub fn note_rest(&self, node_id: u64, is_resting: bool) {
+        self.inner.sightings.note_rest(node_id, is_resting);
+    }
+
     /// Returns whether another member is known to have the window counts of a member.
     #[must_use]
     pub fn has_shared_windows(&self, runtime: &Handle, node_id: u64) -> bool {
-        if runtime.serving().flows.values().all(|served| served.flow.windows().is_empty()) {
+        if !has_windows(runtime) {
             return true;
         }
         if node_id == self.node_id() {

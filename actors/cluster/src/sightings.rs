@@ -41,6 +41,8 @@ pub struct Sighting {
     pub at: TimestampMs,
     /// What has happened since.
     pub contact: Contact,
+    /// Whether the owner has promised a notice before it responds with a further decision.
+    pub is_resting: bool,
     listed: Instant,
 }
 
@@ -58,13 +60,21 @@ impl Sightings {
         let (at, listed, contact) = (now(), Instant::now(), Contact::Responding);
         for info in journals.iter().filter(|info| info.role != JournalRole::Copy) {
             if known.len() < JOURNALS_MAX || known.contains_key(&info.id) {
-                known.insert(info.id, Sighting { owner, end: info.end, at, contact, listed });
+                let is_resting = known.get(&info.id).is_some_and(|it| it.is_resting);
+                let end = info.end;
+                known.insert(info.id, Sighting { owner, end, at, contact, is_resting, listed });
             }
         }
     }
 
     pub fn note_end(&self, id: JournalId, end: Place) {
         self.0.lock().entry(id).and_modify(|sighting| sighting.end = sighting.end.max(end));
+    }
+
+    pub fn note_rest(&self, owner: u64, is_resting: bool) {
+        for sighting in self.0.lock().values_mut().filter(|it| it.owner == owner) {
+            sighting.is_resting = is_resting;
+        }
     }
 
     /// Notes a failed request. The first clear result stays: a node that ends later has run until then.

@@ -5,7 +5,7 @@ use verdict_consensus::ContentHash;
 use super::frame::{self, FILE_HEAD_BYTES, Frames, Step};
 use super::head::strip_checksum;
 use super::keys::Keys;
-use super::{content_hash, sidecar};
+use super::{content_hash, sidecar, tombstones};
 
 /// Returns the number of the segment to which a file belongs.
 pub fn segment_of(name: &str) -> Option<u64> {
@@ -30,6 +30,7 @@ pub fn is_intact(name: &str, bytes: &[u8]) -> bool {
         }
         "keys/units" => bytes.as_chunks().0.iter().all(Keys::is_intact_slot),
         "keys/master" | "retention" => strip_checksum(bytes).is_some(),
+        tombstones::FILE_NAME => tombstones::is_intact(bytes),
         "format" => bytes == b"verdict journal 1\n" || bytes == b"verdict journal 2\n",
         _ => true,
     }

@@ -158,7 +158,7 @@ impl JournalCore {
         let damaged = |detail: &str| JournalError::corrupted(&self.folder, offset.into(), detail);
         if index.push_frame(kind, payload, offsets).map_err(|detail| damaged(&detail))?.is_some() {
             let facts = match self.read_record(kind, payload, &damaged) {
-                Err(JournalError::Corrupted { .. }) => Default::default(),
+                Err(JournalError::Corrupted { .. }) => self.facts_of_unreadable()?,
                 stored => self.facts_of(&stored?, marks.policy),
             };
             index.columns.set_facts(&mut index.numbers, [(offset, facts)], marks);

@@ -18,6 +18,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use folder::COMPLETE_FILE;
 pub use folder::CopyFolder;
 pub use link::{CopyLink, LinkProgress};
 pub use witness::{Likeness, Witness};

@@ -44,6 +44,7 @@ pub struct JournalCore {
     pub folder: PathBuf,
     pub options: JournalOptions,
     pub clock: Clock,
+    pub opened_at: TimestampMs,
     /// Whether records may expire by age.
     pub may_expire: MayExpire,
     pub node: u16,
@@ -73,6 +74,8 @@ pub struct JournalCore {
     pub retention: RetentionFile,
     pub shelf: Arc<Shelf>,
     pub role: JournalRole,
+    /// Whether it is a copy that lacked older frames at its opening.
+    pub has_holes: bool,
     /// The oldest segment when keys and tombstones were last freed.
     pub collected: AtomicU64,
     /// The first loss of files that this run has detected.

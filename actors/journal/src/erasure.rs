@@ -2,6 +2,7 @@
 
 mod open_unit;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use verdict_config::TimestampMs;
@@ -14,7 +15,7 @@ use super::frame::KIND_ERASURE;
 use super::head::ErasureHead;
 use super::keys::{CLOCK_DIFFERENCE_MAX_MS, notes};
 use super::tombstones::Tombstone;
-use super::{Appended, ErasureNote, Journal, JournalError, JournalRole};
+use super::{Appended, ErasureNote, Journal, JournalError, JournalRole, SearchQuery};
 
 impl JournalCore {
     fn append_erasure(&self, unit: &str, events: &[Event]) -> Result<Appended, JournalError> {
@@ -104,10 +105,25 @@ impl Journal {
         Ok(erased)
     }
 
-    /// Returns whether a unit has a key.
+    /// Returns whether a unit has a key, or a decision that names it without one. Blocking.
     #[must_use]
-    pub fn has_key(&self, unit: &str) -> bool {
-        self.core().keys.has_unit(unit)
+    pub fn has_unit(&self, unit: &str) -> bool {
+        let (has_key, unit) = (self.core().keys.has_unit(unit), Some(unit.to_owned()));
+        let mut query = SearchQuery { unit, include_test: true, limit: 1, ..Default::default() };
+        // A search that fails must not stop an erasure.
+        while !has_key && let Ok(page) = self.search(&query) {
+            if !page.hits.is_empty() || page.next.is_none() {
+                return !page.hits.is_empty();
+            }
+            query.cursor = page.next;
+        }
+        has_key
+    }
+
+    /// Returns the erased units that the indexes still have, each with the last time that is erased.
+    #[must_use]
+    pub fn unscrubbed_units(&self) -> BTreeMap<UnitId, i64> {
+        self.core().retention().unscrubbed.clone()
     }
 
     /// Returns the time for a new order to erase a unit. It is later than that of every earlier

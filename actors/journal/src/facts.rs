@@ -125,7 +125,7 @@ impl JournalCore {
     ) -> Result<Vec<(u32, Facts)>, JournalError> {
         let read = |offset| match self.record_at(segment, offset) {
             Ok(stored) => Ok((offset, self.facts_of(&stored, policy))),
-            Err(JournalError::Corrupted { .. }) => Ok((offset, Facts::default())),
+            Err(JournalError::Corrupted { .. }) => Ok((offset, self.facts_of_unreadable()?)),
             Err(error) => Err(error),
         };
         offsets.into_iter().map(read).collect()

@@ -83,7 +83,8 @@ impl Journal {
     ) -> Result<Progress, E> {
         let is_copy = self.role() == JournalRole::Copy;
         let end = if is_copy { self.copied_end() } else { end };
-        if is_copy && from.place > end && from != Cursor::END {
+        let is_ahead = from.place > end || self.core().has_holes;
+        if is_copy && is_ahead && from != Cursor::END {
             // The owner or the heir will show whether the frames in between still exist.
             return Ok(Progress { next: from, ..Progress::default() });
         }

@@ -396,8 +396,13 @@ fn parse_master(bytes: &[u8]) -> Option<[u8; 32]> {
 fn read_master(journal: &Path) -> Result<[u8; 32], JournalError> {
     let path = journal.join("keys/master");
     let bytes = std::fs::read(&path).map_err(|error| JournalError::io(&path, &error))?;
-    parse_master(&bytes)
-        .ok_or_else(|| JournalError::corrupted(&path, 0, "the master key is not whole"))
+    parse_master(&bytes).ok_or_else(|| corrupted_master(&path, "the master key is not whole"))
+}
+
+fn corrupted_master(path: &Path, cause: &str) -> JournalError {
+    let advice = "take it from copies/ID/keys/ of the member that holds this node's copy, or move \
+                  the whole journal away";
+    JournalError::corrupted(path, 0, format!("{cause}: {advice}"))
 }
 
 /// Reads or creates the master key of the journal in a folder.
@@ -406,7 +411,7 @@ fn master_key(journal: &Path) -> Result<[u8; 32], JournalError> {
     if files::read_if_present(&folder, "master")?.is_none() {
         if folder.join("units").exists() {
             let detail = "the master key is absent, but keys of units are there";
-            return Err(JournalError::corrupted(&folder.join("master"), 0, detail));
+            return Err(corrupted_master(&folder.join("master"), detail));
         }
         let mut key = [0; 32];
         rand::rng().fill_bytes(&mut key);

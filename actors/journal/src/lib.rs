@@ -228,6 +228,8 @@ impl Journal {
         };
         let core = Arc::new(JournalCore {
             folder: folder.to_owned(),
+            opened_at: clock(),
+            has_holes: role == JournalRole::Copy && !folder.join(copy::COMPLETE_FILE).exists(),
             node,
             flows,
             role,

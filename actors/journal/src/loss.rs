@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering;
 
 use super::core::JournalCore;
 use super::pack::Pack;
+use super::tombstones;
 use super::{CorruptedRange, Journal, JournalError, JournalPart, JournalRole, files, segment};
 
 pub const FILE_NAME: &str = "dropped";
@@ -94,7 +95,11 @@ impl JournalCore {
         let lacking =
             lacking.into_iter().map(|(number, length)| (JournalPart::Segment(number), length));
         let corrupted = damage.iter().filter_map(|range| {
-            let end = if range.file.ends_with(".vj") { range.offset + range.bytes } else { 0 };
+            let end = match range.file.as_str() {
+                tombstones::FILE_NAME => u64::MAX,
+                name if name.ends_with(".vj") => range.offset + range.bytes,
+                _ => 0,
+            };
             Some((JournalPart::of(&range.file)?, end))
         });
         self.update_repairs(|repairs| {

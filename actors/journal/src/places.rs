@@ -11,7 +11,7 @@ use super::frame::KIND_SAMPLE;
 use super::head::sample_key;
 use super::index::OutcomeRow;
 use super::segment::{Segment, SegmentIndex};
-use super::{DecisionId, Journal, JournalError, Place, RolloutSample, StoredRecord};
+use super::{DecisionId, Journal, JournalError, JournalPart, Place, RolloutSample, StoredRecord};
 
 /// The most rows of an index that one read returns.
 pub const PAGE_ROWS_MAX: usize = 4_096;
@@ -73,11 +73,13 @@ impl Journal {
         segments.get(first).filter(is_inside).filter(|_| !range.is_empty()).cloned()
     }
 
-    /// Returns the kind and payload of a frame; `None` if it is dropped or corrupted.
+    /// Returns the kind and payload of a frame; `None` if it is dropped, or corrupted for good.
     pub(super) fn frame_at(&self, place: Place) -> Result<Option<(u8, Vec<u8>)>, JournalError> {
         let Some(segment) = self.first_segment(&(place..place.after())) else { return Ok(None) };
         match segment.frame(place.0 as u32) {
-            Err(JournalError::Corrupted { .. }) => Ok(None),
+            Err(JournalError::Corrupted { .. }) => {
+                self.core().await_repair(&JournalPart::Segment(segment.number)).map(|()| None)
+            }
             frame => frame.map(Some),
         }
     }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use verdict_config::TimestampMs;
 
+use super::checks::segment_of;
 use super::core::JournalCore;
 use super::head::push_head;
 use super::repair_list::{FILE_NAME, JournalPart, Repairs};
@@ -75,6 +76,14 @@ impl Journal {
     #[must_use]
     pub fn corrupted_parts(&self) -> Vec<JournalPart> {
         self.core().repairs().pending.keys().cloned().collect()
+    }
+
+    /// Puts the segment of a file that a restore could not get on the list of repairs.
+    pub fn note_lacking(&self, name: &str) {
+        // An index is built again from its blocks.
+        if let Some(number) = segment_of(name).filter(|_| !name.ends_with(".vi")) {
+            self.core().note_corrupted(JournalPart::Segment(number), u64::MAX);
+        }
     }
 
     /// Returns whether no segment waits for a repair.

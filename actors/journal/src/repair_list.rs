@@ -13,9 +13,12 @@ use serde::{Deserialize, Serialize};
 use super::checks::segment_of;
 use super::head::{read_head, strip_checksum};
 use super::keys::notes::UNITS_FILE;
+use super::tombstones;
 
 pub const FILE_NAME: &str = "repairs";
 pub const MASTER_FILE: &str = "keys/master";
+/// The files that have the same name in a copy.
+const WHOLE_FILES: [&str; 2] = [MASTER_FILE, tombstones::FILE_NAME];
 
 /// What is checked and repaired as a whole.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -24,18 +27,25 @@ pub enum JournalPart {
     Segment(u64),
     /// The keys of units.
     UnitKeys,
-    /// The master key or a file of flows, by its path within the journal's folder.
+    /// The master key, the tombstones or a file of flows, by its path within the journal's folder.
     File(String),
 }
 
 impl JournalPart {
+    /// Returns the parts that an erasure changes, each with its file.
+    #[must_use]
+    pub fn of_erasures() -> [(Self, &'static str); 2] {
+        let tombstones = Self::File(tombstones::FILE_NAME.to_owned());
+        [(Self::UnitKeys, UNITS_FILE), (tombstones, tombstones::FILE_NAME)]
+    }
+
     /// Returns the part to which a file belongs.
     #[must_use]
     pub fn of(name: &str) -> Option<Self> {
         match segment_of(name) {
             Some(number) => Some(Self::Segment(number)),
             None if name == UNITS_FILE => Some(Self::UnitKeys),
-            None if name == MASTER_FILE || name.starts_with("flows/") => {
+            None if WHOLE_FILES.contains(&name) || name.starts_with("flows/") => {
                 Some(Self::File(name.to_owned()))
             }
             None => None,
@@ -54,7 +64,7 @@ impl JournalPart {
                 own.filter(|name| !name.ends_with(".vi")).cloned().collect()
             }
             Self::UnitKeys => vec![UNITS_FILE.to_owned()],
-            Self::File(own) if own == MASTER_FILE => vec![own.clone()],
+            Self::File(own) if WHOLE_FILES.contains(&own.as_str()) => vec![own.clone()],
             Self::File(own) => names.filter(|name| stem(name) == stem(own)).cloned().collect(),
         }
     }
@@ -65,6 +75,9 @@ impl std::fmt::Display for JournalPart {
         match self {
             Self::Segment(number) => write!(formatter, "segment {number}"),
             Self::UnitKeys => formatter.write_str("keys of units"),
+            Self::File(name) if name == tombstones::FILE_NAME => {
+                formatter.write_str("tombstones (repeat the erasures)")
+            }
             Self::File(name) => formatter.write_str(name),
         }
     }

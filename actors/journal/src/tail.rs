@@ -174,10 +174,15 @@ impl Journal {
         // during this scan.
         for segment in core.newest_first().iter().rev().filter(|one| one.number <= end.segment) {
             let span = segment.span();
-            if span.at_max >= period.start
-                && span.at_min < period.end
-                && core.scan_segment(segment, &mut scan, &mut visit_in_period)?.is_break()
-            {
+            if span.at_max < period.start || span.at_min >= period.end {
+                continue;
+            }
+            let skipped = scan.unreadable;
+            let flow = core.scan_segment(segment, &mut scan, &mut visit_in_period)?;
+            if scan.unreadable > skipped {
+                core.await_repair(&super::JournalPart::Segment(segment.number))?;
+            }
+            if flow.is_break() {
                 return Ok(Scan { is_end: scan.next >= end, ..scan });
             }
         }

@@ -12,7 +12,9 @@ use verdict_experiments::event::{Event, EventKind, UnitId};
 
 use super::{CorruptedRange, JournalError, files};
 
-const FILE_NAME: &str = "tombstones";
+pub const FILE_NAME: &str = "tombstones";
+/// The empty file by which a start detects that tombstones are gone.
+const MARKER_NAME: &str = "tombstones-kept";
 const ENTRY_BYTES: usize = 44;
 /// Maximum tombstones of a node.
 const TOMBSTONES_MAX: usize = 16_000_000;
@@ -47,17 +49,19 @@ pub struct Tombstones {
 impl Tombstones {
     pub fn open(folder: &Path, damage: &mut Vec<CorruptedRange>) -> Result<Self, JournalError> {
         let bytes = files::read_if_present(folder, FILE_NAME)?.unwrap_or_default();
+        let is_gone = bytes.len() < ENTRY_BYTES && folder.join(MARKER_NAME).exists();
         // An incomplete last entry was never acknowledged.
         let entries = bytes.as_chunks().0;
         let intact: Vec<_> = entries.iter().filter_map(decode).collect();
         let lost = entries.len() - intact.len();
-        if lost > 0 {
+        if lost > 0 || is_gone {
             damage.push(CorruptedRange {
                 file: FILE_NAME.to_owned(),
                 offset: 0,
                 bytes: (lost * ENTRY_BYTES) as u64,
                 records: Some(0),
-                detail: format!("{lost} erasures no longer apply to exports: repeat the erasures"),
+                detail: "erasures no longer apply to exports: unless a copy has them, repeat them"
+                    .to_owned(),
             });
         }
         let units: HashMap<UnitId, Tombstone> = intact.into_iter().collect();
@@ -126,6 +130,8 @@ impl Tombstones {
         };
         append().map_err(|error| JournalError::io(&path, &error))?;
         files::sync_folder(&self.folder)?;
+        // A full disk must not refuse the erasure for it.
+        drop(files::open_private(&self.folder.join(MARKER_NAME)));
         self.remember(unit, tombstone);
         Ok(())
     }
@@ -149,10 +155,47 @@ impl Tombstones {
         self.units.write().retain(|_, tombstone| tombstone.segment >= oldest);
         let by_time = index_by_time(&self.units.read());
         *self.by_time.write() = by_time;
+        self.rewrite()
+    }
+
+    /// Adds the tombstones of a copy's file that this one lacks. `segment` is the newest one here.
+    /// Returns their units, each with the last time that is erased. Blocking.
+    pub fn merge(&self, file: &[u8], segment: u64) -> Result<Vec<(UnitId, i64)>, JournalError> {
+        let (_writing, mut added) = (self.writing.lock(), Vec::new());
+        for (unit, tombstone) in file.as_chunks().0.iter().filter_map(decode) {
+            if !self.has_order(unit, tombstone.ordered_ms) {
+                self.remember(unit, Tombstone { segment, ..tombstone });
+                added.push((unit, tombstone.until_ms));
+            }
+        }
+        self.rewrite().map(|()| added)
+    }
+
+    /// Writes the file again if it lacks an intact entry. Returns its size. Blocking.
+    pub fn rewrite_if_corrupted(&self) -> Result<u64, JournalError> {
+        let _writing = self.writing.lock();
+        let bytes = files::read_remains(&self.folder, FILE_NAME)?;
+        let count = self.units.read().len();
+        let is_marked_wrongly = count == 0 && self.folder.join(MARKER_NAME).exists();
+        if !is_intact(&bytes) || bytes.len() < count * ENTRY_BYTES || is_marked_wrongly {
+            self.rewrite()?;
+        }
+        Ok(bytes.len() as u64)
+    }
+
+    fn rewrite(&self) -> Result<(), JournalError> {
         let bytes: Vec<u8> =
             self.units.read().iter().flat_map(|(unit, one)| encode(*unit, *one)).collect();
+        if bytes.is_empty() {
+            drop(std::fs::remove_file(self.folder.join(MARKER_NAME)));
+        }
         files::replace_file(&self.folder, FILE_NAME, &bytes)
     }
+}
+
+/// Returns whether each whole entry of a file matches its checksum.
+pub fn is_intact(file: &[u8]) -> bool {
+    file.as_chunks().0.iter().all(|entry| decode(entry).is_some())
 }
 
 fn index_by_time(units: &HashMap<UnitId, Tombstone>) -> BTreeSet<(i64, UnitId)> {

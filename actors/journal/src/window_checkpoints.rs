@@ -2,11 +2,14 @@
 
 use std::time::{Duration, Instant};
 
+use verdict_config::time::DAY_MS;
 use verdict_windows::Scope;
 
+use super::columns::Columns;
 use super::core::JournalCore;
+use super::segment::Segment;
 use super::windows::checkpoint::{FILE_NAME, encode};
-use super::{JournalError, JournalRole, files};
+use super::{IMPORT_PREFIX, JournalError, JournalRole, files};
 
 /// Interval between checkpoints while only batches change the store. An origin that is gone for good
 /// cannot send again what a crash of this node loses.
@@ -45,9 +48,26 @@ impl JournalCore {
     pub fn forget_ended_windows(&self) -> bool {
         *self.windows.searched.lock() = Instant::now();
         let retention = self.retention();
-        let served: Vec<Scope> = retention.served.iter().map(|flow| Scope::of_flow(flow)).collect();
+        let in_use = retention.served.iter().filter(|flow| !self.is_quiet(flow));
+        let served: Vec<Scope> = in_use.map(|flow| Scope::of_flow(flow)).collect();
         let is_served = |scope| retention.policy.flows.is_empty() || served.contains(&scope);
         (self.may_expire)() && self.windows.store.forget_ended(self.now(), is_served) > 0
+    }
+
+    /// Returns whether a flow has had no record for a day. Its series then end by the clock, because no
+    /// newer event would end them.
+    fn is_quiet(&self, flow: &str) -> bool {
+        let since_ms = self.now().0.saturating_sub(DAY_MS);
+        let is_flow = |name: &str| name.strip_prefix(IMPORT_PREFIX).unwrap_or(name) == flow;
+        let has_flow = |segment: &Segment| {
+            let packed =
+                segment.with_pack(|it| it.summary.flows.iter().any(|it| is_flow(&it.name)));
+            let named = |columns: &Columns| columns.names.iter().any(|name| is_flow(name));
+            packed.unwrap_or_else(|| self.with_columns(segment, named).unwrap_or(true))
+        };
+        let is_recent = |segment: &Segment| segment.span().at_max >= since_ms;
+        self.opened_at.0 < since_ms
+            && !self.newest_first().iter().any(|segment| is_recent(segment) && has_flow(segment))
     }
 
     /// Writes the checkpoint that has begun, if any.

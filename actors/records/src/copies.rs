@@ -30,6 +30,8 @@ pub(crate) use repair::RepairJournals;
 pub(crate) use scrub::Scrub;
 pub(crate) use upkeep::KeepCopies;
 
+const NOTICE_TIMEOUT: Duration = Duration::from_millis(1_500);
+
 /// A request about the copy of a journal.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct CopyRequest {
@@ -65,6 +67,8 @@ enum Action {
         name: String,
         offset: u64,
     },
+    /// Whether the owner rests. It then ends the rest before it responds with a further decision.
+    Rest(bool),
 }
 
 /// The responses of the topic `copies`.
@@ -102,10 +106,15 @@ impl Topic for CopyRequest {
         if runtime.journals().owned().iter().any(|owned| owned.id() == journal) {
             return Err(ClusterError::refused(format!("this node writes the journal {journal}")));
         }
+        // A rest counts only with a listing, which shows where the owner's journals end.
+        let rests =
+            matches!(action, Action::Rest(true)) && cluster.listing_of(from).await.is_some();
         let (copies, cluster) = (runtime.journals().copies(), cluster.clone());
         let sender = CopyOwner { node: from, cluster: cluster.cluster_id() };
         blocking(move || match action {
             Action::Begin { master, set_aside } => {
+                // A new run of the owner does not know the promise of the last one.
+                cluster.note_rest(from, false);
                 let known = copies.list().into_iter().find(|copy| copy.id == journal);
                 if let Some(copy) = known.filter(|copy| is_gone(&cluster, &copy.owner)) {
                     copies.pass_on(&copy, Some(sender.clone()))?;
@@ -138,9 +147,29 @@ impl Topic for CopyRequest {
             Action::Fetch { name, offset } => copies
                 .read(journal, &sender, |folder| folder.read_for_owner(&name, offset))
                 .map(CopyResponse::Piece),
+            Action::Rest(_) => {
+                cluster.note_rest(from, rests);
+                Ok(CopyResponse::Done)
+            }
         })
         .await
     }
+}
+
+/// Tells the holder of this node's copy that a rest begins or ends.
+pub(crate) async fn tell_rest(
+    cluster: &Records,
+    runtime: &Handle,
+    holder: u64,
+    rests: bool,
+) -> Result<(), ClusterError> {
+    if !can_repair(cluster) {
+        return Ok(());
+    }
+    let (journal, action) = (runtime.journals().current().id(), Action::Rest(rests));
+    within(NOTICE_TIMEOUT, cluster.request(holder, &CopyRequest { journal, action }))
+        .await
+        .map(drop)
 }
 
 async fn blocking<T: Send + 'static>(

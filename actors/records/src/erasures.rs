@@ -251,9 +251,9 @@ async fn erase_for_peer(
     let found = erasure.perform(incoming.cluster, incoming.runtime).await?;
     // If this node's clock is ahead, the unit's key may only seem to be newer than the order.
     // A key that was found in another journal says nothing about this one.
-    let is_left = incoming.runtime.journals().owned().iter().any(|it| it.has_key(&erasure.unit));
     let is_trusted = was_trusted && incoming.cluster.log().trusts_clock();
-    if (is_left || !found) && erasure.issued_ms.is_some() && !is_trusted {
+    let is_doubtful = erasure.issued_ms.is_some() && !is_trusted;
+    if is_doubtful && (!found || incoming.runtime.outcomes().has_unit(&erasure.unit).await?) {
         let detail = "the clock of this node is in doubt: it erases the unit once it is not";
         return Err(ClusterError::new(Code::ClockDoubtful, detail, true));
     }

@@ -24,7 +24,7 @@ use verdict_journal::{JournalRole, files};
 use verdict_supervision::spawn;
 
 use crate::Records;
-use crate::copies::permitted_holders;
+use crate::copies::{permitted_holders, tell_rest};
 use crate::handle::Incoming;
 use survey::{Progress, Survey};
 
@@ -44,8 +44,10 @@ const REASONS_SHOWN: usize = 3;
 #[derive(Serialize, Deserialize)]
 pub(crate) enum ProtectionRequest {
     Holders,
-    /// A member is about to stop or to be removed: the holder of its copy notes where its journals end.
-    Observe(u64),
+    /// The receiver is about to be removed. If it has left the service, it tells its holder that it rests.
+    ShowEnds,
+    /// The receiver checks now that no file of its copies is gone.
+    CheckCopies,
 }
 
 impl OlderForm for ProtectionRequest {}
@@ -63,8 +65,17 @@ impl Topic for ProtectionRequest {
 
     async fn handle(self, incoming: Incoming<'_>) -> Result<Vec<u64>, ClusterError> {
         let Incoming { cluster, runtime, .. } = incoming;
-        if let Self::Observe(member) = self {
-            cluster.listing_of(member).await;
+        match self {
+            Self::ShowEnds if runtime.health().check_in_service().is_err() => {
+                cluster.show_last_ends(runtime).await;
+            }
+            Self::CheckCopies => {
+                let copies = runtime.journals().copies();
+                let check =
+                    move || copies.list().iter().for_each(|it| drop(copies.check_presence(it)));
+                let _ = spawn::blocking("copies", check).await;
+            }
+            Self::Holders | Self::ShowEnds => {}
         }
         let is_on = runtime.journals().copying().is_on;
         Ok(if is_on { permitted_holders(cluster, runtime) } else { Vec::new() })
@@ -161,12 +172,9 @@ impl Records {
     pub async fn show_last_ends(&self, runtime: &Handle) {
         let states = runtime.journals().copying().states.borrow().clone();
         let holders: BTreeSet<u64> = states.journals.values().filter_map(|it| it.holder).collect();
-        let mut observing = Vec::new();
-        for holder in holders {
-            let request = ProtectionRequest::Observe(self.node_id());
-            observing.push(self.ask_about_copies(runtime, holder, request));
-        }
-        drop(tokio::time::timeout(OBSERVATION_WAIT, join_all(observing)).await);
+        runtime.journals().copying().begin_rest();
+        let telling = holders.into_iter().map(|it| tell_rest(self, runtime, it, true));
+        drop(tokio::time::timeout(OBSERVATION_WAIT, join_all(telling)).await);
     }
 
     /// Waits briefly until other members have all journals that a running member writes, before its
@@ -200,14 +208,9 @@ impl Records {
             }
             tokio::time::sleep(PAUSE).await;
         };
-        let mut observing = Vec::new();
-        for holder in survey.listings.keys().copied().filter(|holder| *holder != member) {
-            if survey.journals_at(holder).any(|it| it.owner == member) {
-                let request = ProtectionRequest::Observe(member);
-                observing.push(self.ask_about_copies(runtime, holder, request));
-            }
+        if survey.responds(member) {
+            drop(self.ask_about_copies(runtime, member, ProtectionRequest::ShowEnds).await);
         }
-        join_all(observing).await;
         result
     }
 }

@@ -66,7 +66,7 @@ impl Health<'_> {
         if let Some(failed) = self.core.recording.journal.status().failed {
             reasons.push(format!("the journal takes no more: {failed}"));
         }
-        let log = self.core.log.status();
+        let (log, mut marked) = (self.core.log.status(), Vec::new());
         if log.removed {
             let (code, advice) = (Code::NodeRemoved, Code::NodeRemoved.advice());
             let reason = match log.distrusted {
@@ -76,7 +76,10 @@ impl Health<'_> {
                 }
                 false => "this node was removed from the cluster",
             };
-            reasons.push(format!("{code} {reason}. {advice}"));
+            // Any process at the address of the only other voter can cause the distrust.
+            let has_left = self.causes().iter().any(|unfit| unfit.cause == Cause::Retired);
+            let list = if log.distrusted && !has_left { &mut marked } else { &mut reasons };
+            list.push(format!("{code} {reason}. {advice}"));
         }
         if let Some(leader) = log.unknown_leader {
             let (code, advice) = (Code::LeaderUnknown, Code::LeaderUnknown.advice());
@@ -91,7 +94,6 @@ impl Health<'_> {
         if let Some(waits_for) = log.missing_blob {
             reasons.push(format!("what was agreed cannot be applied yet: {waits_for}"));
         }
-        let mut marked = Vec::new();
         for Unfit { cause, detail, has_left, .. } in self.causes() {
             match cause {
                 // The status of the log has named these above.

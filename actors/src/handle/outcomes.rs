@@ -116,7 +116,7 @@ impl Outcomes<'_> {
     }
 
     /// Destroys the key of a unit, which makes its sensitive fields unreadable, and erases its
-    /// events. Returns, once the key is gone from the disk, whether there was one.
+    /// events. Returns, once the key is gone from the disk, whether it had a key or a decision.
     ///
     /// # Errors
     /// An error of the journal.
@@ -144,6 +144,7 @@ impl Outcomes<'_> {
         let _admitted = self.handle.admit()?;
         check_unit(unit)?;
         let journal = &self.core.recording.journal;
+        let had_unit = self.has_unit(unit).await?;
         // The key goes first, because its erasure needs no free space on the disk.
         let found = journal.erase_unit_before(unit, ordered).await?;
         let in_others = self.handle.journals().erase_in_others(unit, ordered).await;
@@ -159,7 +160,18 @@ impl Outcomes<'_> {
             });
             journal.synced(erasing.await?).await?;
         }
-        Ok(found | in_others?)
+        // An order spares what is newer.
+        Ok(found | in_others? || (had_unit && !self.has_unit(unit).await?))
+    }
+
+    /// Returns whether a journal that this node writes has a key or a decision of a unit.
+    ///
+    /// # Errors
+    /// The node stops.
+    pub async fn has_unit(self, unit: &str) -> Result<bool, RuntimeError> {
+        let (journals, unit) = (self.handle.journals().owned(), unit.to_owned());
+        let search = move |_: &_| Ok(journals.iter().any(|journal| journal.has_unit(&unit)));
+        self.handle.blocking("erasure", search).await
     }
 }
 

@@ -3,6 +3,7 @@
 //! The cluster's duty writes this state. Without a cluster nothing does, and nothing waits.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -11,6 +12,8 @@ use verdict_journal::{Journal, JournalId, JournalRole, Place};
 
 /// The longest wait for a copy. It covers the change to another holder.
 const WAIT_MAX: Duration = Duration::from_secs(3);
+/// The longest wait of a decision for the holder to learn that a rest has ended.
+const WAKE_WAIT_MAX: Duration = Duration::from_millis(25);
 
 /// Whether a member can hold this node's copies.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -69,6 +72,11 @@ pub struct Copying {
     pub wanted: Notify,
     /// The members that have failed as holders, each with the time before which it is passed over.
     pub failed: Mutex<BTreeMap<u64, Instant>>,
+    /// Whether the holder may believe that it has every decision of this node.
+    is_resting: AtomicBool,
+    /// Whether a decision has ended the rest, and the holder has not been told.
+    must_wake: AtomicBool,
+    woken: Notify,
 }
 
 impl Copying {
@@ -93,6 +101,34 @@ impl Copying {
         let last = states.borrow();
         if last.reach != Reach::Unwanted && !is_copied(&last) {
             metrics::counter!("verdict_journal_copy_waits_missed_total").increment(1);
+        }
+    }
+
+    /// Makes the next decision wait until the holder has been told of it.
+    pub fn begin_rest(&self) {
+        self.is_resting.store(true, Ordering::SeqCst);
+    }
+
+    /// Runs `tell` if a decision has ended the rest, and then lets the decisions go on.
+    pub async fn wake_holder(&self, tell: impl Future<Output = ()>) {
+        if self.must_wake.swap(false, Ordering::SeqCst) {
+            tell.await;
+            self.is_resting.store(false, Ordering::SeqCst);
+            self.woken.notify_waiters();
+        }
+    }
+
+    /// Ends a rest before the response of a decision, so that the holder can name its loss.
+    pub(crate) async fn end_rest(&self) {
+        if !self.is_resting.load(Ordering::SeqCst) {
+            return;
+        }
+        let woken = self.woken.notified();
+        self.must_wake.store(true, Ordering::SeqCst);
+        self.wanted.notify_one();
+        // The box keeps the future of every decision small.
+        if Box::pin(tokio::time::timeout(WAKE_WAIT_MAX, woken)).await.is_err() {
+            self.is_resting.store(false, Ordering::SeqCst);
         }
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use verdict_config::TimestampMs;
-use verdict_journal::frame::{self, Frames, HEADER_BYTES, Step};
+use verdict_journal::frame::{self, Frames, HEADER_BYTES, Header, Step};
 use verdict_journal::{JournalError, content_hash, files};
 
 use super::OutboxEntry;
@@ -129,6 +129,8 @@ impl OutboxFile {
         };
         drop(file);
         let file = Arc::new(files::open_private(&path)?);
+        // A shorter entry would leave the rest of a cut one, which looks like damage.
+        file.set_len(length).map_err(|error| JournalError::io(&path, &error))?;
         Ok((Self { folder: folder.to_owned(), path, file, length }, found))
     }
 
@@ -266,8 +268,12 @@ fn recover(bytes: &[u8]) -> Result<(RecoveredEntries, u64), JournalError> {
                     _ => found.damaged += 1,
                 }
             }
-            // The last write before a crash was not acknowledged.
-            Step::Gap { .. } if frames.peek().is_none() => {}
+            // A write that a crash has cut was not acknowledged. It leaves a start, or zeros.
+            Step::Gap { at, .. } if frames.peek().is_none() => {
+                let rest = bytes.get(at..).unwrap_or_default();
+                let wanted = HEADER_BYTES + Header::read(rest).map_or(0, |header| header.length);
+                found.damaged += u64::from(wanted <= rest.len() && rest.last() != Some(&0));
+            }
             Step::Gap { .. } => found.damaged += 1,
         }
     }

@@ -113,6 +113,14 @@ fn intact_entries_of_a_truncated_or_corrupted_file_are_read() {
         let (outbox, damaged) = open(folder.path());
         assert_eq!((kept(&outbox, 2).last(), damaged), (Some(&erasure("next")), 0));
     }
+    for at in [ends[3] + 1, ends[3] + 30] {
+        let mut flipped = whole.clone();
+        flipped[at] ^= 4;
+        std::fs::write(&path, &flipped).unwrap();
+        let (outbox, damaged) = open(folder.path());
+        assert_eq!((kept(&outbox, 2), damaged), (all[..4].to_vec(), 1), "flipped at {at}");
+        assert!(outbox.corrupted_at.is_some());
+    }
     let mut flipped = whole;
     flipped[ends[1] + 30] ^= 4;
     std::fs::write(&path, &flipped).unwrap();

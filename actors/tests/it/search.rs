@@ -188,6 +188,7 @@ async fn counts_and_the_filter_of_labels_equal_a_recount() {
     let good = || Search { label: Some(no), ..Search::default() };
     assert_eq!(ids(handle, good()).await.as_array().unwrap().len(), 4);
     handle.outcomes().erase_unit("c").await.unwrap();
+    assert_eq!(ids(handle, good()).await, json!([paid[5], paid[1]]));
     compact(handle).await;
     assert_eq!(ids(handle, good()).await, json!([paid[5], paid[1]]));
     let all = found(handle, Search::default(), true, View::Input).await;

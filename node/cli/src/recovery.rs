@@ -79,6 +79,9 @@ pub struct RestoreArgs {
     /// Also restore the records of flows that are limited to other regions than this node's.
     #[arg(long)]
     outside_regions: bool,
+    /// Go on without the files of journals that the store has lost. The new cluster names each loss.
+    #[arg(long)]
+    accept_loss: bool,
 }
 
 /// Arguments of `recover`.

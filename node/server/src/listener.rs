@@ -32,6 +32,7 @@ use tokio_util::task::TaskTracker;
 use verdict_cluster::membership::forming::Obstacle;
 use verdict_config::Code;
 
+use crate::http::problem::Problem;
 use crate::http::{Gateway, PeerAddress, Reserved};
 
 use activity::{Activity, Work};
@@ -51,6 +52,8 @@ const HEAD_BYTES_MAX: usize = 64 * 1024;
 const HEADERS_MAX: usize = 64;
 /// Maximum number of HTTP/2 streams that a client resets before the node has taken them.
 const EARLY_RESETS_MAX: usize = 20;
+/// Time after which a request is refused if the node waits for others, which may take hours.
+const START_WAIT: Duration = Duration::from_secs(5);
 
 /// Options of the server.
 #[derive(Debug, Clone)]
@@ -178,7 +181,7 @@ impl Server {
     }
 
     /// Accepts connections until `work` is done. Before [`Self::run`], only `/healthz` and
-    /// `/readyz` get a response, and other requests wait.
+    /// `/readyz` get a response, and other requests wait while nothing holds the start up.
     pub async fn accept_during<T>(&self, work: impl Future<Output = T>) -> T {
         tokio::pin!(work);
         loop {
@@ -312,6 +315,18 @@ struct Connection {
 }
 
 impl Connection {
+    async fn wait_for_gateway(&self) -> Result<&Arc<Gateway>, Problem> {
+        loop {
+            if let Ok(gateway) = tokio::time::timeout(START_WAIT, self.gateway.wait()).await {
+                return Ok(gateway);
+            }
+            if let Some(cause) = &*self.obstacle.borrow() {
+                let cause = cause.trim_start_matches(Code::ClusterForming.as_str()).trim_start();
+                return Err(Problem::new(Code::ClusterForming, format!("It waits: {cause}")));
+            }
+        }
+    }
+
     fn start(
         self: &Arc<Self>,
         tasks: &TaskTracker,
@@ -370,7 +385,10 @@ impl Connection {
                     Some(gateway) => gateway,
                     None => match respond_to_probe(request.uri().path(), &this.obstacle) {
                         Some(response) => return Ok(response),
-                        None => this.gateway.wait().await,
+                        None => match this.wait_for_gateway().await {
+                            Ok(gateway) => gateway,
+                            Err(problem) => return Ok(problem.into_response()),
+                        },
                     },
                 };
                 let mut response = gateway.handle(request.map(Body::new)).await;

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use verdict_actors::Cause;
+use verdict_config::TimestampMs;
 use verdict_consensus::peers::{JoiningNode, PeerClients, node_of_certificate};
 use verdict_consensus::{Log, Member, Peer};
 
@@ -30,6 +31,13 @@ const PAUSE: Duration = Duration::from_secs(3);
 const REPORT_TIME: Duration = Duration::from_secs(12);
 
 impl Cluster {
+    /// Returns the address and the start of a clone of this node that has served before it left.
+    #[must_use]
+    pub fn served_clone(&self) -> Option<(String, TimestampMs)> {
+        let twin = self.inner.presence.served_twin.lock().clone()?;
+        Some((twin.address, TimestampMs(twin.started_ms)))
+    }
+
     /// Sends the description of a process to a node. Returns the process that this node finds.
     async fn send_process(
         &self,

@@ -21,6 +21,8 @@ use crate::secrets::read_secret;
 const GREETING_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout of a request for a token, which changes the log.
 const TOKEN_TIMEOUT: Duration = Duration::from_secs(15);
+/// The end of the failure of a greeting that a node of Verdict has refused.
+pub(super) const OTHER_SECRET: &str = "has another cluster.secret, or none";
 
 /// What a node tells about itself.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -114,9 +116,7 @@ impl Peers {
         {
             Ok(bytes) => serde_json::from_slice(&bytes)
                 .map_err(|_| format!("{address} gives a response that this program cannot read")),
-            Err(PeerError::Distrusted(_)) => {
-                Err(format!("{address} has another cluster.secret, or none"))
-            }
+            Err(PeerError::Distrusted(_)) => Err(format!("{address} {OTHER_SECRET}")),
             Err(error) => Err(format!("{address}: {error}")),
         }
     }

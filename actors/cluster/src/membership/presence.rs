@@ -30,6 +30,9 @@ pub(super) struct Process {
     pub(super) address: String,
     /// The run of another process of this node that this one has met.
     pub(super) met: Option<u64>,
+    /// Whether it left the service after it had served.
+    #[serde(default)]
+    pub(super) has_served: bool,
 }
 
 impl Process {
@@ -43,6 +46,8 @@ pub(crate) struct Presence {
     pub(super) own: watch::Sender<Process>,
     /// The address of the other process, and the time of its last message.
     pub(super) twin: Mutex<Option<(String, Instant)>>,
+    /// The last other process that has yielded after it had served.
+    pub(super) served_twin: Mutex<Option<Process>>,
 }
 
 impl Presence {
@@ -51,7 +56,8 @@ impl Presence {
         let stage = if has_run { Stage::Starting } else { Stage::Serving };
         let TimestampMs(started_ms) = verdict_supervision::clock::now();
         let own = Process { stage, started_ms, run: rand::random(), node_id, ..Process::default() };
-        Arc::new(Self { own: watch::Sender::new(own), twin: Mutex::default() })
+        let (twin, served_twin) = Default::default();
+        Arc::new(Self { own: watch::Sender::new(own), twin, served_twin })
     }
 
     /// Sets the peer address of this process.
@@ -79,10 +85,14 @@ impl Presence {
             return;
         }
         *self.twin.lock() = Some((other.address.clone(), Instant::now()));
+        if other.has_served {
+            *self.served_twin.lock() = Some(other.clone());
+        }
         self.own.send_if_modified(|own| {
             own.met = Some(other.run);
             let leaves = own.stage != Stage::Left && own.yields_to(other);
             if leaves {
+                own.has_served = own.stage == Stage::Serving;
                 own.stage = Stage::Left;
             }
             leaves
@@ -127,6 +137,18 @@ mod tests {
 
     fn process(stage: Stage, started_ms: i64, run: u64) -> Process {
         Process { stage, started_ms, run, ..Process::default() }
+    }
+
+    #[test]
+    fn the_original_learns_of_a_clone_only_if_that_has_served() {
+        for has_served in [false, true] {
+            let (original, clone) = (Presence::new(2, false), Presence::new(2, !has_served));
+            original.own.send_modify(|own| own.started_ms = 0);
+            clone.meet(&original.own());
+            original.meet(&clone.own());
+            assert!(original.is_serving() && clone.has_left());
+            assert_eq!(original.served_twin.lock().is_some(), has_served);
+        }
     }
 
     #[test]

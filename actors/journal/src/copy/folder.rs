@@ -16,10 +16,10 @@ use super::{
 use crate::keys::notes::{self, ErasedKeys, ErasureNote, UNITS_FILE, erase_in_folder};
 use crate::keys::{self, Keys, SLOT_BYTES};
 use crate::repair_list::MASTER_FILE;
-use crate::{FileKind, JournalError, JournalId, Place, files, loss};
+use crate::{FileKind, JournalError, JournalId, Place, files, loss, synced_length};
 
 /// The empty file that exists while the copy has every older frame.
-const COMPLETE_FILE: &str = "complete";
+pub const COMPLETE_FILE: &str = "complete";
 const PART_ENDING: &str = ".part";
 /// Time after which an owner that pushes has performed an erasure itself.
 const NOTE_RETENTION_MS: i64 = 30 * DAY_MS;
@@ -256,6 +256,10 @@ impl CopyFolder {
             return Ok(());
         }
         file.sync_data().map_err(io)?;
+        if is_slots {
+            // By this length an heir detects that keys are gone. An old one only detects less.
+            drop(synced_length::write_keys(&self.path, length));
+        }
         if target == Target::LastPart {
             std::fs::rename(&path, &whole).map_err(io)?;
         }

@@ -191,8 +191,9 @@ impl CopyLink {
     /// Queues a small file if it has changed: its new end if it has only grown, or else all of it.
     fn queue_small(&mut self, core: &JournalCore, name: String) -> Result<(), JournalError> {
         let Some(bytes) = files::read_if_present(&core.folder, &name)? else { return Ok(()) };
-        if !is_intact(&name, &bytes) || (name == "keys/windows" && !core.keys.is_window_key(&bytes))
-        {
+        let is_pending = JournalPart::of(&name).is_some_and(|part| core.is_pending(&part));
+        let is_other_key = name == "keys/windows" && !core.keys.is_window_key(&bytes);
+        if is_pending || is_other_key || !is_intact(&name, &bytes) {
             return Ok(());
         }
         let sent = self.small.insert(name.clone(), (bytes.len(), crc32fast::hash(&bytes)));
@@ -253,8 +254,9 @@ impl CopyLink {
             if number.is_some_and(|number| number < tail) {
                 load.left = load.left.min(PIECE_BYTES);
             }
-            // An index must not arrive before its blocks.
-            let is_blocked = number.is_some() && unfinished.contains(&number);
+            // An index must not arrive before its blocks, and new frames must leave no hole.
+            let before = number.map(|number| Some(number.min(tail))..=Some(number));
+            let is_blocked = before.is_some_and(|before| unfinished.range(before).next().is_some());
             let is_due = !is_blocked && load.left > 0;
             if is_due && !self.may_send(core, &file)? {
                 // The end of the repair lists it again.
@@ -299,6 +301,7 @@ impl CopyLink {
             let Ok(piece) = Piece::read(&core.folder, &file.name, offset, file.bytes) else {
                 // Upkeep has replaced it. A file that stays unreadable must not hold up the others.
                 self.listed = None;
+                self.checked.remove(&file.name);
                 core.shelf.suspects.lock().extend(JournalPart::of(&file.name));
                 return false;
             };

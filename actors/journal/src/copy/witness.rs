@@ -73,8 +73,10 @@ impl Holdings {
         };
         let describe = |frame: &Frame| {
             let Origin { flow, at_ms, .. } = Origin::of(frame).ok()?;
+            // Any later compaction drops a frame without a time.
+            let stays = at_ms != i64::MIN;
             let place = Place::new(number, frame.offsets.start);
-            Some(Witness { place, flow, at_ms, mark: mark_of(frame) })
+            stays.then(|| Witness { place, flow, at_ms, mark: mark_of(frame) })
         };
         Ok(frames.iter().rev().filter_map(describe).take(WITNESSES_MAX).collect())
     }

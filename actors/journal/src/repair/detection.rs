@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use crate::checks::is_intact;
+use crate::columns::Facts;
 use crate::core::JournalCore;
 use crate::keys::SLOT_BYTES;
 use crate::pack::Pack;
 use crate::repair_list::{JournalPart, MASTER_FILE};
 use crate::segment::{self, Segment};
-use crate::{Journal, JournalError, files, policy};
+use crate::{Journal, JournalError, JournalRole, files, policy, tombstones};
 
 /// The result of reading a part.
 #[derive(Default)]
@@ -41,6 +42,43 @@ impl JournalCore {
         Ok(bytes)
     }
 
+    /// Checks a part in which a read has failed.
+    fn check_suspect(&self, part: &JournalPart) -> Result<(), JournalError> {
+        // Each read of a lost record fails again.
+        if self.repairs().lost.contains_key(part) {
+            return Ok(());
+        }
+        self.check(part)?;
+        let JournalPart::Segment(number) = part else { return Ok(()) };
+        let segment = self.find_segment(*number);
+        if segment.and_then(|it| it.with_pack(Pack::is_corrupted_in_archive)) == Some(true) {
+            self.note_corrupted(part.clone(), 0);
+        }
+        Ok(())
+    }
+
+    /// Fails while a repair may bring back what a reader of a part is about to skip.
+    pub fn await_repair(&self, part: &JournalPart) -> Result<(), JournalError> {
+        if self.role != JournalRole::Copy {
+            self.check_suspect(part)?;
+        }
+        if self.is_pending(part) {
+            let detail = format!("a repair is under way ({part})");
+            return Err(JournalError::corrupted(&self.folder, 0, detail));
+        }
+        Ok(())
+    }
+
+    /// Returns the facts of an unreadable record, unless its key may return. An index keeps them.
+    pub fn facts_of_unreadable(&self) -> Result<Facts, JournalError> {
+        let keys = JournalPart::UnitKeys;
+        let is_suspect = self.shelf.suspects.lock().contains(&keys);
+        if is_suspect || self.is_pending(&keys) {
+            self.await_repair(&keys)?;
+        }
+        Ok(Facts::default())
+    }
+
     pub(super) fn inspect_part(&self, part: &JournalPart) -> Result<Inspection, JournalError> {
         match part {
             JournalPart::Segment(number) => {
@@ -60,6 +98,11 @@ impl JournalCore {
                 let damage = (!numbers.is_empty()).then(|| crc32fast::hash(&numbers));
                 Ok(Inspection { bytes: slots * SLOT_BYTES as u64, damage })
             }
+            // Its damage shows at the start, and later the memory repairs it.
+            JournalPart::File(name) if name == tombstones::FILE_NAME => self
+                .tombstones
+                .rewrite_if_corrupted()
+                .map(|bytes| Inspection { bytes, damage: None }),
             JournalPart::File(name) => {
                 let oldest = self.oldest();
                 let own_name = || match name == MASTER_FILE {
@@ -120,6 +163,7 @@ impl Journal {
     pub fn parts(&self) -> Vec<JournalPart> {
         let core = self.core();
         let mut parts = vec![JournalPart::File(MASTER_FILE.to_owned()), JournalPart::UnitKeys];
+        parts.push(JournalPart::File(tombstones::FILE_NAME.to_owned()));
         parts.extend(core.flows.needed_names().into_iter().map(JournalPart::File));
         parts.extend(core.segments.read().iter().map(|it| JournalPart::Segment(it.number)));
         parts
@@ -150,18 +194,8 @@ impl Journal {
     /// Those of [`Self::check`].
     pub fn check_suspects(&self) -> Result<(), JournalError> {
         let core = self.core();
-        let mut suspects = std::mem::take(&mut *core.shelf.suspects.lock());
-        // Each read of a lost record fails again.
-        suspects.retain(|part| !core.repairs().lost.contains_key(part));
-        for part in suspects {
-            core.check(&part)?;
-            let JournalPart::Segment(number) = part else { continue };
-            let Some(segment) = core.find_segment(number) else { continue };
-            if segment.with_pack(Pack::is_corrupted_in_archive) == Some(true) {
-                core.note_corrupted(part, 0);
-            }
-        }
-        Ok(())
+        let suspects = std::mem::take(&mut *core.shelf.suspects.lock());
+        suspects.iter().try_for_each(|part| core.check_suspect(part))
     }
 
     /// Checks the segments whose files are gone, and the small files. It reads no other segment.

@@ -12,7 +12,7 @@ use crate::index::Index;
 use crate::pack::{Pack, PackName};
 use crate::repair_list::{JournalPart, MASTER_FILE};
 use crate::segment::{self, Segment, SegmentIndex};
-use crate::{Journal, JournalError, files, keys, sidecar};
+use crate::{Journal, JournalError, files, keys, sidecar, tombstones};
 
 /// Bytes of one read from a file that may have unreadable sectors.
 const SECTOR_BYTES: usize = 4_096;
@@ -194,6 +194,16 @@ impl Journal {
                 files::make_folder(&core.folder.join("keys"))?;
                 files::replace_file(&core.folder.join("keys"), "master", bytes)
             }
+            Some(part) if name == tombstones::FILE_NAME => {
+                let added = core.tombstones.merge(bytes, core.newest())?;
+                core.update_retention(|retention| retention.unscrubbed.extend(added))?;
+                if is_intact(name, bytes) && core.is_pending(&part) {
+                    core.update_repairs(|repairs| repairs.pending.extend([(part, 0)]));
+                }
+                core.note_change();
+                core.maintenance.wake();
+                Ok(())
+            }
             Some(JournalPart::File(_)) if is_intact(name, bytes) => {
                 core.flows.restore(name, bytes, core.newest())?;
                 // A manifest that returns may need chunks that the start has deleted.
@@ -205,7 +215,7 @@ impl Journal {
         }
     }
 
-    /// Takes the keys that are corrupted here from a range of a copy's file of keys.
+    /// Takes the keys that are corrupted here, or erased only there, from a range of a copy's file of keys.
     ///
     /// # Errors
     /// The disk fails.
@@ -221,7 +231,7 @@ impl Journal {
     pub fn finish_repair(&self, part: &JournalPart) -> Result<bool, JournalError> {
         let core = self.core();
         let Some(&wanted) = core.repairs().pending.get(part) else { return Ok(true) };
-        let mut is_long_enough = true;
+        let mut is_long_enough = wanted == 0;
         if let JournalPart::Segment(number) = *part {
             if core.find_segment(number).is_some_and(|segment| segment.file().is_ok()) {
                 // The open file may still have what its name has lost.

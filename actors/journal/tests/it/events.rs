@@ -117,6 +117,10 @@ fn a_flipped_bit_costs_the_events_of_its_frame_and_is_counted() {
         let (mut corrupted, mut expected) = (whole.clone(), events.to_vec());
         corrupted[at] ^= 4;
         fs::write(&path, corrupted).unwrap();
+        if at == 24 {
+            assert!(journal.read_events(START, 7).is_err(), "a repair may bring the frame back");
+            journal.give_up(&verdict_journal::JournalPart::Segment(1)).unwrap();
+        }
         expected.remove((at - 24) * 3 / (whole.len() - 24));
         let batch = read_all(&journal, START);
         assert_eq!((batch.events, batch.unreadable), (expected, 1), "byte {at}");

@@ -6,10 +6,11 @@ use std::sync::Arc;
 
 use verdict_config::{ObjectId, ObjectKind, ObjectName};
 use verdict_consensus::{ContentHash, Object};
+use verdict_experiments::event::UnitId;
 use verdict_journal::flows::NewFlow;
 use verdict_journal::{
-    CopyFolder, DecisionId, Journal, JournalPart, JournalRole, Policy, RepairSource, Sensitive,
-    files, is_intact,
+    CopyFolder, DecisionId, Journal, JournalHost, JournalPart, JournalRole, Policy, RepairSource,
+    Sensitive, files, is_intact,
 };
 
 use super::copy::{catch_up, hold, link, open, open_copy, write};
@@ -246,6 +247,102 @@ async fn an_old_image_gets_no_link_after_it_has_compacted_other_frames() {
             assert!(link(&returned, &mut pair.folder).is_none());
         }
     }
+}
+
+#[tokio::test]
+async fn a_reader_skips_a_corrupted_frame_only_after_its_loss_is_named() {
+    let (pair, journal) = Pair::new().await;
+    let place = journal.place_of(pair.ids[4]).unwrap().unwrap();
+    drop(journal);
+    let blocks = last_file(pair.bench.path(), "segment", ".vp");
+    flip(blocks.clone());
+    let journal = open(&pair.bench);
+    assert!(journal.counted_at(place).is_err());
+    assert_eq!(pair.repair(&journal), []);
+    assert!(journal.counted_at(place).unwrap().is_some());
+
+    drop(journal);
+    flip(blocks);
+    let journal = open(&pair.bench);
+    assert!(journal.counted_at(place).is_err());
+    journal.give_up(&JournalPart::Segment(2)).unwrap();
+    assert!(journal.counted_at(place).unwrap().is_none());
+}
+
+#[tokio::test]
+async fn no_later_frame_reaches_the_copy_before_a_segment_that_cannot_be_read() {
+    let (mut pair, journal) = Pair::new().await;
+    let (mut link, end) = (link(&journal, &mut pair.folder).unwrap(), pair.folder.end());
+    write(&pair.bench, &journal, "compacted");
+    journal.compact().unwrap();
+    write(&pair.bench, &journal, "later");
+    // As if upkeep had replaced the index after the listing.
+    let (index, hidden) =
+        (last_file(pair.bench.path(), "segment", ".vi"), pair.bench.path().join("x"));
+    fs::rename(&index, &hidden).unwrap();
+    let push = link.next_push(&journal, journal.sync_to_end().await.unwrap()).unwrap();
+    fs::rename(&hidden, &index).unwrap();
+    pair.folder.apply(push, 0).unwrap();
+    assert_eq!(pair.folder.end(), end);
+    catch_up(&journal, &mut link, &mut pair.folder).await;
+    assert_eq!(pair.folder.end(), journal.places().end);
+}
+
+#[tokio::test]
+async fn an_heir_detects_that_the_keys_of_its_copy_are_gone() {
+    let (pair, _journal) = Pair::new().await;
+    fs::remove_file(pair.disk.path().join("keys/units")).unwrap();
+    let now = pair.bench.at();
+    let (clock, may_expire) = (Arc::new(move || now), Arc::new(|| true));
+    let role = JournalRole::Inherited;
+    let host = JournalHost { node: 7, role, clock, may_expire, archive: None };
+    let (heir, _) = Journal::open_for(pair.disk.path(), pair.bench.options.clone(), host).unwrap();
+    assert_eq!(heir.corrupted_parts(), [JournalPart::UnitKeys]);
+}
+
+#[tokio::test]
+async fn corrupted_or_missing_tombstones_come_back_and_do_not_reach_the_copy() {
+    let damages: [fn(PathBuf); 2] = [flip, |path| fs::remove_file(path).unwrap()];
+    for damage in damages {
+        let (mut pair, journal) = Pair::new().await;
+        let (path, [first, second]) = (pair.bench.path().join("tombstones"), [[1; 16], [2; 16]]);
+        journal.erase_events("1", UnitId(first), None).unwrap();
+        pair.push(&journal).await;
+        damage(path.clone());
+        scrub(&journal);
+        assert_eq!(
+            fs::read(&path).unwrap(),
+            fs::read(pair.disk.path().join("tombstones")).unwrap()
+        );
+
+        drop(journal);
+        damage(path);
+        let journal = open(&pair.bench);
+        journal.erase_events("2", UnitId(second), None).unwrap();
+        pair.push(&journal).await;
+        assert!(!journal.finish_repair(&journal.corrupted_parts()[0]).unwrap());
+        assert_eq!(pair.repair(&journal), []);
+        drop(journal);
+        let journal = open(&pair.bench);
+        assert!([first, second].iter().all(|it| journal.is_erased(UnitId(*it), pair.bench.at())));
+    }
+}
+
+#[tokio::test]
+async fn a_copy_from_before_a_second_compaction_still_continues() {
+    let (mut pair, journal) = Pair::new().await;
+    assert!(journal.erase_unit("8").await.unwrap());
+    journal.compact().unwrap();
+    pair.push(&journal).await;
+    // Only a node that knows all holds lets frames expire.
+    journal
+        .set_policy(Policy { may_compact: true, is_current: true, ..Policy::default() })
+        .unwrap();
+    journal.compact().unwrap();
+    let [own, held] =
+        [pair.bench.path(), pair.disk.path()].map(|it| last_file(it, "segment", ".vp"));
+    assert_ne!(own.file_name(), held.file_name());
+    assert!(link(&journal, &mut pair.folder).is_some());
 }
 
 #[test]

@@ -2,10 +2,10 @@
 
 use verdict_config::definition::Outcome;
 use verdict_config::{TimestampMs, Value};
-use verdict_journal::{Journal, NewRecord, NewWindowEvent};
+use verdict_journal::{FlowPolicy, Journal, NewRecord, NewWindowEvent, Policy};
 use verdict_rules::WindowFunction;
 
-use super::support::{Bench, FLOW, RecordValues, counted, read};
+use super::support::{Bench, DAY_MS, FLOW, RecordValues, counted, read};
 
 #[tokio::test]
 async fn counts_by_key_and_window_but_no_tests() {
@@ -168,4 +168,19 @@ fn times_far_ahead_are_not_counted() {
     journal.append(record).unwrap();
     assert_eq!(journal.status().window_events_refused, 1);
     assert_eq!(counted(&journal, "c", TimestampMs(now.0 + 600_000)), 1);
+}
+
+#[test]
+fn the_ended_series_of_a_flow_without_further_decisions_go_after_a_day() {
+    for (idle_ms, is_kept) in [(DAY_MS / 2, true), (2 * DAY_MS, false)] {
+        let bench = Bench::new();
+        let (journal, _) = bench.open();
+        journal.install_window_key([1; 32]).unwrap();
+        let flows = [(FLOW.to_owned(), FlowPolicy::default())].into();
+        journal.set_policy(Policy { flows, ..Policy::default() }).unwrap();
+        bench.append(&journal, RecordValues { key: "card", ..RecordValues::default() });
+        bench.pass(idle_ms);
+        drop(journal);
+        assert_eq!(bench.open().1.window_series > 0, is_kept, "after {idle_ms} ms");
+    }
 }

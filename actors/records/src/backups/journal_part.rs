@@ -21,6 +21,8 @@ const CHECKPOINT: &str = "windows.checkpoint";
 const COPY_ERASURES: &str = "erasures";
 /// Attempts to link a journal's files while its upkeep replaces them.
 const ATTEMPTS_MAX: usize = 8;
+/// The files that are compared with the store at a time. Each is in memory twice.
+const LANES: usize = 4;
 const UNITS: &str = "keys/units";
 /// Time for which a backup waits until the node has repaired a file from its copy or the archive.
 const REPAIR_WAIT: Duration = Duration::from_secs(20);
@@ -131,37 +133,29 @@ fn write_files(cluster: &Records, id: &str, journal: &Journal) -> Step<JournalPa
         linked = linked.or_else(|_| link_files(journal, &folder, attempt == ATTEMPTS_MAX));
     }
     let ((end, listed), journal_id) = (linked?, journal.id());
-    let shared = listed.iter().filter(|it| matches!(it.kind, FileKind::Fixed | FileKind::Evicted));
-    let pin: String = shared.flat_map(|file| [&file.name, "\n"]).collect();
+    let has_units = listed.iter().any(|file| file.name == UNITS);
+    let is_shared = |file: &JournalFile| matches!(file.kind, FileKind::Fixed | FileKind::Evicted);
+    let (shared, own): (Vec<_>, Vec<_>) = listed.into_iter().partition(is_shared);
+    let pin: String = shared.iter().flat_map(|file| [&file.name, "\n"]).collect();
     places.data.put(&format!("pins/{journal_id}/{id}"), pin.as_bytes())?;
     let (mut keys, mut items, mut evicted) = (Vec::new(), Vec::new(), Vec::new());
     let mut damaged = BTreeSet::new();
-    if listed.iter().all(|file| file.name != UNITS) {
-        damaged.insert(UNITS.to_owned());
+    damaged.extend((!has_units).then(|| UNITS.to_owned()));
+    for (file, item, is_stored) in share_all(places, journal, &folder, &shared)? {
+        let list = if file.kind == FileKind::Evicted { &mut evicted } else { &mut items };
+        list.extend(item);
+        damaged.extend((!is_stored).then(|| file.name.clone()));
     }
-    for JournalFile { name, bytes, kind } in listed {
+    for JournalFile { name, bytes, kind } in own {
         let mut local = files::read_if_present(&folder, &name)?;
         if let Some(content) = local.as_mut().filter(|_| kind == FileKind::Growing) {
             content.truncate(bytes as usize);
         }
         let is_whole = |content: &[u8]| content.len() as u64 >= bytes || kind != FileKind::Growing;
         let is_good = local.as_deref().is_some_and(|it| is_whole(it) && is_intact(&name, it));
-        if !is_good && kind != FileKind::Evicted {
-            journal.suspect(&name);
-        }
         let object = match kind {
-            FileKind::Fixed | FileKind::Evicted => {
-                let object = journal_object(journal_id, &name);
-                let (item, is_stored) = share(places, &name, object, local, is_good)?;
-                let list = if kind == FileKind::Evicted { &mut evicted } else { &mut items };
-                list.extend(item);
-                damaged.extend((!is_stored).then_some(name));
-                continue;
-            }
             FileKind::Key => format!("keys/{id}/{journal_id}/{}", name.trim_start_matches("keys/")),
-            FileKind::State | FileKind::Growing => {
-                format!("backups/{id}/journals/{journal_id}/{name}")
-            }
+            _ => format!("backups/{id}/journals/{journal_id}/{name}"),
         };
         damaged.extend((!is_good).then(|| name.clone()));
         let Some(content) = local else { continue };
@@ -198,6 +192,37 @@ fn write_files(cluster: &Records, id: &str, journal: &Journal) -> Step<JournalPa
         files: items,
         evicted,
         damaged: damaged.into_iter().collect(),
+    })
+}
+
+/// Runs [`share`] for several files at a time, because each costs a round trip.
+fn share_all<'a>(
+    places: &Places,
+    journal: &Journal,
+    folder: &Path,
+    shared: &'a [JournalFile],
+) -> Step<Vec<(&'a JournalFile, Option<Item>, bool)>> {
+    let share_one = |file: &'a JournalFile| {
+        let (name, local) = (&file.name, files::read_if_present(folder, &file.name)?);
+        let is_good = local.as_deref().is_some_and(|content| is_intact(name, content));
+        if !is_good && file.kind != FileKind::Evicted {
+            journal.suspect(name);
+        }
+        let (item, is_stored) =
+            share(places, name, journal_object(journal.id(), name), local, is_good)?;
+        Ok((file, item, is_stored))
+    };
+    std::thread::scope(|scope| {
+        let start = |files: &'a [JournalFile]| {
+            let work = move || files.iter().map(share_one).collect::<Step<Vec<_>>>();
+            std::thread::Builder::new().spawn_scoped(scope, work)
+        };
+        let lanes = shared.chunks(shared.len().div_ceil(LANES).max(1)).map(start);
+        let mut all = Vec::new();
+        for lane in lanes.collect::<Result<Vec<_>, _>>()? {
+            all.extend(lane.join().map_err(|_| "a fault of the program ended the backup")??);
+        }
+        Ok(all)
     })
 }
 

@@ -1,7 +1,7 @@
 //! Erasures on their way to the store, as notes that have no unit in clear text.
 //!
 //! A note is for one journal. Each member writes those of its own journals, so a running backup is
-//! covered. The node that got the request adds those of all other journals in the backups of keys.
+//! covered, and those of its copies, so that no lost disk takes the only note with it. The node that got the request adds those of all other journals in the backups of keys.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use verdict_actors::{Handle, RuntimeError};
 use verdict_config::TimestampMs;
 
+use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{Duty, DutyResult, Next};
 use verdict_experiments::event::UnitId;
 use verdict_journal::{ErasureNote, JournalId, files};
@@ -26,6 +27,8 @@ use crate::handle::Agent;
 pub(crate) const FOLDER: &str = "erasures";
 /// Time for which the response to an erasure waits for the store.
 const UPLOAD_WAIT: Duration = Duration::from_millis(1_500);
+/// The folder of the copies in the state folder.
+pub(crate) const COPIES_FOLDER: &str = "copies";
 const CONTEXT: &[u8] = b"waiting erasure";
 
 /// The object `erasures/JOURNAL/ID`.
@@ -43,8 +46,25 @@ struct Waiting {
     unit: Option<UnitId>,
     ordered: TimestampMs,
     notes: Vec<(JournalId, ErasureNote)>,
-    /// The encrypted unit, if this node writes the notes of other journals too.
+    /// The encrypted unit. Version 11 has it only on the node that got the request.
     sealed: Option<Vec<u8>>,
+    /// Whether another node got the request, and writes the notes of other journals.
+    #[serde(default)]
+    is_passed_on: bool,
+}
+
+impl Waiting {
+    fn unit_name(&self, runtime: &Handle) -> Step<Option<String>> {
+        let Some(sealed) = &self.sealed else { return Ok(None) };
+        let name = runtime.journals().current().unseal(sealed, CONTEXT);
+        Ok(Some(String::from_utf8(name.ok_or("a waiting erasure does not decrypt")?)?))
+    }
+
+    /// Returns whether this node has got a journal since the erasure, as `recover` takes from a backup.
+    fn has_missed_journal(&self, runtime: &Handle) -> bool {
+        let is_noted = |id| self.notes.iter().any(|(noted, _)| *noted == id);
+        !runtime.journals().owned().iter().all(|journal| is_noted(journal.id()))
+    }
 }
 
 impl Records {
@@ -94,11 +114,18 @@ fn enqueue(
     for journal in runtime.journals().owned() {
         notes.push((journal.id(), ErasureNote::new(journal.folder(), name, unit, ordered)?));
     }
-    let own = runtime.journals().current();
-    let sealed = ordered.is_none().then(|| own.seal(None, name.as_bytes(), CONTEXT)).transpose()?;
-    let id = ulid::Ulid::from_parts(now().0.unsigned_abs(), rand::random()).to_string();
-    let waiting = Waiting { id, unit, ordered: ordered.unwrap_or_else(now), notes, sealed };
     let data_dir = cluster.backups.data_dir();
+    for copy in runtime.journals().copies().list() {
+        let folder = data_dir.join(COPIES_FOLDER).join(copy.id.to_string());
+        // The copy may have left meanwhile.
+        notes.extend(ErasureNote::new(&folder, name, unit, ordered).map(|note| (copy.id, note)));
+    }
+    let own = runtime.journals().current();
+    let (sealed, is_passed_on) =
+        (Some(own.seal(None, name.as_bytes(), CONTEXT)?), ordered.is_some());
+    let id = ulid::Ulid::from_parts(now().0.unsigned_abs(), rand::random()).to_string();
+    let waiting =
+        Waiting { id, unit, ordered: ordered.unwrap_or_else(now), notes, sealed, is_passed_on };
     let path = path_in(&data_dir.join(FOLDER), &waiting.id)?;
     files::sync_folder(&data_dir)?;
     files::replace_file(&data_dir.join(FOLDER), &waiting.id, &serde_json::to_vec(&waiting)?)?;
@@ -112,15 +139,15 @@ fn upload(cluster: &Records, runtime: &Handle, path: PathBuf) -> Step<()> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
         bytes => bytes?,
     };
-    let Waiting { id, unit, ordered, notes, sealed } = serde_json::from_slice(&bytes)?;
+    let waiting: Waiting = serde_json::from_slice(&bytes)?;
+    let Waiting { ref id, unit, ordered, ref notes, .. } = waiting;
     let put = |journal: JournalId, note: ErasureNote| -> Step<()> {
         let note = serde_json::to_vec(&StoredNote { unit, ordered, note })?;
         Ok(places.data.put(&format!("{FOLDER}/{journal}/{id}"), &note)?)
     };
     notes.iter().try_for_each(|(journal, note)| put(*journal, note.clone()))?;
-    if let Some(sealed) = sealed {
-        let name = runtime.journals().current().unseal(&sealed, CONTEXT);
-        let name = String::from_utf8(name.ok_or("a waiting erasure does not decrypt")?)?;
+    let is_for_all = !waiting.is_passed_on || waiting.has_missed_journal(runtime);
+    if is_for_all && let Some(name) = waiting.unit_name(runtime)? {
         // The newest backup of each journal's keys comes last, and stays.
         let mut others: BTreeMap<_, _> = places.backups_of_keys()?.into_iter().collect();
         others.retain(|journal, _| notes.iter().all(|(own, _)| own != journal));
@@ -138,8 +165,29 @@ fn upload(cluster: &Records, runtime: &Handle, path: PathBuf) -> Step<()> {
     Ok(())
 }
 
+/// Applies the waiting erasures to the journals that `recover` has taken from the store without them.
+async fn erase_in_recovered(agent: &Agent) -> Result<(), ClusterError> {
+    let (folder, runtime) = (agent.cluster.backups.data_dir().join(FOLDER), agent.runtime.clone());
+    let read = move |entry: std::fs::DirEntry| {
+        let waiting: Waiting = serde_json::from_slice(&std::fs::read(entry.path()).ok()?).ok()?;
+        let name = waiting.unit_name(&runtime).ok()??;
+        waiting.has_missed_journal(&runtime).then_some((name, waiting.ordered))
+    };
+    let reading = move || {
+        let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+        Ok(entries.filter_map(read).collect::<Vec<_>>())
+    };
+    for (unit, ordered) in blocking(reading).await.unwrap_or_default() {
+        agent.runtime.outcomes().erase_unit_before(&unit, Some(ordered)).await?;
+    }
+    Ok(())
+}
+
 /// Duty of every member: to upload the erasures that the store did not take at once.
-pub(crate) struct UploadErasures;
+#[derive(Default)]
+pub(crate) struct UploadErasures {
+    has_begun: bool,
+}
 
 impl Duty for UploadErasures {
     type Feature = Records;
@@ -147,13 +195,17 @@ impl Duty for UploadErasures {
     const PERIOD: Duration = Duration::from_secs(1);
 
     fn new(_: &Agent) -> Self {
-        Self
+        Self::default()
     }
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         let (backups, Agent { cluster, runtime, .. }) = (&agent.cluster.backups, agent.clone());
         if backups.places.is_none() {
             return Ok(Next::Change);
+        }
+        if !self.has_begun {
+            erase_in_recovered(agent).await?;
+            self.has_begun = true;
         }
         let folder = backups.data_dir().join(FOLDER);
         let uploading = blocking(move || {

@@ -39,6 +39,8 @@ pub struct RestoreOptions<'a> {
     pub dry_run: bool,
     /// Whether the node may get records of flows that are limited to other regions.
     pub outside_regions: bool,
+    /// Whether it goes on without the files of journals that the store has lost.
+    pub accept_loss: bool,
     /// Gets the name of each step.
     pub progress: &'a dyn Fn(&str),
 }
@@ -86,7 +88,8 @@ pub(crate) fn verify_in(
     progress: &dyn Fn(&str),
 ) -> Step<(String, Vec<BackupCheck>)> {
     let (places, manifest) = &open_backup(settings, id)?;
-    let unpacking = Unpacking { places, manifest, settings, folder, is_trial: true, region };
+    let (is_trial, accept_loss) = (true, false);
+    let unpacking = Unpacking { places, manifest, settings, folder, is_trial, region, accept_loss };
     Ok((manifest.id.clone(), unpacking.run(progress)))
 }
 
@@ -114,8 +117,8 @@ pub fn restore(settings: &Settings, options: &RestoreOptions<'_>) -> Step<Restor
     let scratch =
         if is_trial { temporary_folder() } else { Scratch::new(data_dir.join("restoring")) };
     let (scratch, state) = (scratch?, "state");
-    let folder = &scratch.0;
-    let checks = Unpacking { places, manifest, settings, folder, is_trial, region: None }
+    let (folder, region, accept_loss) = (&scratch.0, None, options.accept_loss);
+    let checks = Unpacking { places, manifest, settings, folder, is_trial, region, accept_loss }
         .run(options.progress);
     let faults =
         checks.iter().filter_map(|it| Some(format!("{}: {}", it.part, it.fault.as_ref()?)));
@@ -125,7 +128,12 @@ pub fn restore(settings: &Settings, options: &RestoreOptions<'_>) -> Step<Restor
         let other = other_verified(places, manifest);
         let other = other.map(|id| format!("\nThe last verified backup is {id}."));
         let (id, other) = (&manifest.id, other.unwrap_or_default());
-        return Err(format!("backup {id} cannot be restored\n  {faults}{other}").into());
+        let mut journals = checks.iter().filter(|it| it.part.starts_with("journal"));
+        let advice = match !accept_loss && journals.any(|it| it.fault.is_some()) {
+            true => "\nWith --accept-loss, a restore goes on without the lost files of journals.",
+            false => "",
+        };
+        return Err(format!("backup {id} cannot be restored\n  {faults}{other}{advice}").into());
     }
     let info = check_backup(&folder.join(state))?;
     let rows = recovery::check_state(&folder.join(state), &info, settings, true)?;
@@ -148,6 +156,13 @@ pub fn restore(settings: &Settings, options: &RestoreOptions<'_>) -> Step<Restor
         recovery::begin_cluster(&folder.join(state), &info, settings, true)?;
     }
     Ok(Restored { backup: manifest.describe(), info, rows, checks })
+}
+
+/// Returns whether an error says nothing about an object, so that another attempt may get it.
+fn is_store_failure(error: &(dyn std::error::Error + 'static)) -> bool {
+    matches!(error.downcast_ref(), Some(StoreError::Failed(_)))
+        || error.is::<std::io::Error>()
+        || error.is::<verdict_journal::JournalError>()
 }
 
 /// Returns whether a path is a folder with nothing but folders below it.
@@ -182,6 +197,7 @@ struct Unpacking<'a> {
     is_trial: bool,
     /// The region that decides which journals it leaves out.
     region: Option<&'a str>,
+    accept_loss: bool,
 }
 
 /// What the journals leave for the later steps.
@@ -282,6 +298,18 @@ impl Unpacking<'_> {
         open_journal(self.places, self.settings, folder, node, role)
     }
 
+    /// Fetches a file. With an accepted loss, a stored flow may come from another journal.
+    fn get_any(&self, item: &Item, folder: &Path) -> Step<()> {
+        let mut fetched = self.places.get_into(item, folder);
+        let files = self.manifest.journals().flat_map(|part| &part.files);
+        for same in files.filter(|it| self.accept_loss && it.name.starts_with("flows/")) {
+            if fetched.is_err() && same.name == item.name {
+                fetched = self.places.get_into(same, folder).or(fetched);
+            }
+        }
+        fetched.map(drop)
+    }
+
     fn journal(&self, part: &JournalPart, carried: &mut Carried) -> Step<String> {
         let (data, id) = (&self.places.data, part.id);
         let is_outside = |region| part.limited.iter().any(|(_, it)| !allows_region(it, region));
@@ -294,19 +322,33 @@ impl Unpacking<'_> {
         let folder = &self.folder.join(INHERITED_FOLDER).join(id.to_string());
         let _removal = self.is_trial.then(|| Scratch(folder.clone()));
         // A trial reads the blocks from the store, because the leader's disk has no room for them.
-        let mut remote = BTreeSet::new();
-        for item in part.keys.iter().chain(&part.files) {
+        let (mut remote, mut lacking) = (BTreeSet::new(), Vec::new());
+        let mut excuse = |item: &Item, fetched: Step<()>| match fetched {
+            Err(error) if self.accept_loss && !is_store_failure(&*error) => {
+                drop(std::fs::remove_file(folder.join(&item.name)));
+                lacking.push(item.name.clone());
+                Ok(())
+            }
+            fetched => fetched,
+        };
+        for item in &part.keys {
+            self.places.get_into(item, folder)?;
+        }
+        for item in &part.files {
             if self.is_trial && item.name.ends_with(".vp") && !part.damaged.contains(&item.name) {
-                self.places.get(item)?;
+                excuse(item, self.places.get(item).map(drop))?;
                 remote.insert(&item.name);
             } else {
-                self.places.get_into(item, folder)?;
+                excuse(item, self.get_any(item, folder))?;
             }
         }
         for item in &part.evicted {
-            if data.get(&item.object, Some(item.bytes.saturating_sub(1)..item.bytes))?.is_empty() {
-                return Err(StoreError::Absent(item.object.clone()).into());
-            }
+            let found = match data.get(&item.object, Some(item.bytes.saturating_sub(1)..item.bytes))
+            {
+                Ok(last) if last.is_empty() => Err(StoreError::Absent(item.object.clone())),
+                found => found,
+            };
+            excuse(item, found.map(drop).map_err(Into::into))?;
         }
         let mut notes = Vec::new();
         for object in data.list(&format!("{FOLDER}/{id}/"))? {
@@ -319,7 +361,9 @@ impl Unpacking<'_> {
         // Only its writer's role counts the frames after the checkpoint.
         let role = if part.has_windows { JournalRole::Own } else { JournalRole::Inherited };
         let (journal, report) = self.open(folder, id.node(), role)?;
-        let is_whole = part.damaged.is_empty();
+        lacking.iter().for_each(|name| journal.note_lacking(name));
+        lacking.extend(part.damaged.iter().cloned());
+        let is_whole = lacking.is_empty();
         let damage = report.damage.iter().find(|damage| !remote.contains(&damage.file));
         if let Some(damage) = damage.filter(|_| self.is_trial && is_whole) {
             return Err(format!("{}: {}", damage.file, damage.detail).into());
@@ -340,7 +384,7 @@ impl Unpacking<'_> {
             std::fs::remove_file(folder.join(name))?;
         }
         let read = match self.is_trial {
-            _ if !is_whole => format!(", with an accepted loss in {}", part.damaged.join(", ")),
+            _ if !is_whole => format!(", with an accepted loss in {}", lacking.join(", ")),
             true => format!(" ({} erased), {} outcomes", found.erased, found.outcomes),
             false => String::new(),
         };

@@ -10,10 +10,11 @@ use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{Duty, DutyResult, Next};
 use verdict_config::Code;
 use verdict_consensus::Log;
-use verdict_journal::{CopyLink, Journal, JournalId, LinkProgress, Place};
+use verdict_journal::{CopyLink, Journal, JournalId, JournalRole, LinkProgress, Place};
 
 use super::comparison::{continues, read_master, request_holdings};
-use super::{Action, CopyRequest, blocking, can_repair, permitted_holders, within};
+use super::repair::take_erasures;
+use super::{Action, CopyRequest, blocking, can_repair, permitted_holders, tell_rest, within};
 use crate::handle::Agent;
 
 /// The pause between pushes while the holder lacks more. It leaves the disk to decisions.
@@ -58,6 +59,8 @@ struct Link {
     pushed_at: Instant,
     /// The last pushes in a row that were slow.
     slow_pushes: u32,
+    /// Whether the holder has been told that this node rests.
+    is_resting: bool,
 }
 
 /// The reason why a link has ended.
@@ -78,6 +81,7 @@ impl Duty for PushCopies {
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         let (log, copying) = (agent.cluster.log(), agent.runtime.journals().copying());
+        copying.wake_holder(self.end_rest(agent)).await;
         let is_wanted = copying.is_on
             && log.command_version() >= JOURNALS_SINCE
             && log.members().members.len() > 1;
@@ -120,6 +124,16 @@ impl Duty for PushCopies {
 }
 
 impl PushCopies {
+    async fn end_rest(&mut self, agent: &Agent) {
+        self.links.values_mut().for_each(|link| link.is_resting = false);
+        if let Some(holder) = self.holder
+            && tell_rest(&agent.cluster, &agent.runtime, holder, false).await.is_err()
+        {
+            // The start of a link ends the rest too.
+            self.links.clear();
+        }
+    }
+
     async fn push_all(&mut self, agent: &Agent, to: Holder, journals: &[Journal]) -> Next {
         let (copying, started) = (agent.runtime.journals().copying(), Instant::now());
         let (holder, mut pushing) = (to.node, Vec::new());
@@ -182,13 +196,21 @@ async fn push(
     journal: &Journal,
     link: Option<Link>,
 ) -> Result<Link, Failure> {
-    let (mut link, slow_pushes) = match link {
-        Some(known) if known.pushed_at.elapsed() < HEARTBEAT && known.link.is_idle(journal) => {
-            return Ok(known);
-        }
-        Some(known) => (known.link, known.slow_pushes),
-        None => (begin(agent, holder, journal).await?, 0),
+    let is_idle = link.as_ref().is_some_and(|known| known.link.is_idle(journal));
+    let (mut link, slow_pushes, mut is_resting) = match link {
+        Some(known) if is_idle && known.pushed_at.elapsed() < HEARTBEAT => return Ok(known),
+        Some(known) => (known.link, known.slow_pushes, known.is_resting),
+        None => (begin(agent, holder, journal).await?, 0, false),
     };
+    if is_idle && !is_resting && may_rest(agent, holder.node, journal) {
+        agent.runtime.journals().copying().begin_rest();
+        // A decision from before the rest began has not waited.
+        is_resting = link.is_idle(journal);
+        if is_resting {
+            let telling = tell_rest(&agent.cluster, &agent.runtime, holder.node, true);
+            telling.await.map_err(Failure::Holder)?;
+        }
+    }
     let end = journal
         .sync_to_end()
         .await
@@ -212,7 +234,14 @@ async fn push(
         false if bytes == 0 => slow_pushes,
         false => 0,
     };
-    Ok(Link { link, pushed_at: Instant::now(), slow_pushes })
+    Ok(Link { link, pushed_at: Instant::now(), slow_pushes, is_resting })
+}
+
+/// Returns whether a decision can wait for a notice to the holder. Another region is too far.
+fn may_rest(agent: &Agent, holder: u64, journal: &Journal) -> bool {
+    let (cluster, placement) = (&agent.cluster, agent.cluster.placement());
+    let is_near = placement.region_of(holder) == placement.region_of(cluster.node_id());
+    is_near && journal.role() == JournalRole::Own && can_repair(cluster)
 }
 
 /// Begins a link. If the holder has frames that this node has lost, it sets that copy aside.
@@ -220,14 +249,19 @@ async fn begin(agent: &Agent, holder: Holder, journal: &Journal) -> Result<CopyL
     let master = read_master(journal).await.map_err(Failure::Here)?;
     let open = async {
         let holdings = request_holdings(agent, holder.node, journal, master.clone(), false).await?;
-        match continues(agent, holder.node, journal, &holdings).await? {
-            true => Ok(holdings),
-            false => request_holdings(agent, holder.node, journal, master, true).await,
-        }
+        let is_continued = continues(agent, holder.node, journal, &holdings).await?;
+        Ok(is_continued.then_some(holdings))
     };
     // The last member gets the time that it needs.
     let timeout = if holder.has_successor { BEGIN_TIMEOUT } else { LAST_BEGIN_TIMEOUT };
-    let holdings = within(timeout, open).await.map_err(Failure::Holder)?;
+    let holdings = match within(timeout, open).await.map_err(Failure::Holder)? {
+        Some(holdings) => holdings,
+        None => {
+            take_erasures(agent, holder.node, journal).await.map_err(Failure::Holder)?;
+            let anew = request_holdings(agent, holder.node, journal, master, true);
+            within(timeout, anew).await.map_err(Failure::Holder)?
+        }
+    };
     let (journal, sends_dropped) = (journal.clone(), can_repair(&agent.cluster));
     let link = blocking(move || Ok(CopyLink::new(&journal, holdings, sends_dropped)?));
     link.await.map_err(Failure::Here)

@@ -231,6 +231,23 @@ async fn repair_from(
     Ok(())
 }
 
+/// Applies the erasures that a member's copy has, before that copy is set aside. An old snapshot of a
+/// disk would otherwise bring erased units back.
+pub(super) async fn take_erasures(
+    agent: &Agent,
+    member: u64,
+    journal: &Journal,
+) -> Result<(), ClusterError> {
+    let source = RepairSource::Copy { whole_before: 0 };
+    let supplier = Supplier { member: Some(member), source, names: Vec::new() };
+    for (part, name) in
+        JournalPart::of_erasures().into_iter().filter(|_| can_repair(&agent.cluster))
+    {
+        restore(agent, journal, &supplier, &part, name.to_owned()).await?;
+    }
+    Ok(())
+}
+
 /// Fetches a file, and gives it to the journal.
 async fn restore(
     agent: &Agent,

@@ -12,6 +12,7 @@ use verdict_consensus::Log;
 use verdict_journal::{Journal, JournalId, JournalRole, Place};
 
 use super::comparison::{continues, read_master, request_holdings};
+use super::repair::take_erasures;
 use super::{Action, CopyRequest, CopyResponse, blocking, can_repair, is_gone};
 use super::{permitted_holders, within};
 use crate::handle::Agent;
@@ -44,7 +45,7 @@ impl Duty for KeepCopies {
         }
         // Each recorded owner is older than the listings, so its own one has the journal.
         let held = runtime.journals().copies().list();
-        let mut result = report_aside(agent).await;
+        let mut result = report_aside(agent).await.and(report_own_losses(agent).await);
         let listings = listings(Some(cluster), runtime).await;
         result = result.and(readmit_holders(agent, &listings).await);
         if cluster.log().time_since_contact() > CONTACT_MAX {
@@ -88,6 +89,23 @@ async fn report_aside(agent: &Agent) -> Result<(), ClusterError> {
         let part = format!("the records that only {folder} on node {} has", cluster.node_id());
         let cause = "their node went on from an earlier state of its disk";
         cluster.report_loss(Loss::new(id, part, cause)).await?;
+    }
+    Ok(())
+}
+
+/// Names what a clone of this node has decided, and what its outbox has lost.
+async fn report_own_losses(agent: &Agent) -> Result<(), ClusterError> {
+    let (cluster, id) = (&agent.cluster, agent.runtime.journals().current().id());
+    let of_clone = cluster.served_clone().map(|(address, started)| {
+        let part = format!("the records of the clone at {address} since {started}");
+        Loss { since: Some(started), ..Loss::new(id, part, "it served until it met the original") }
+    });
+    let of_outbox = cluster.outbox().corrupted_at.map(|at| {
+        let part = format!("outcomes and erasures that waited for other nodes at {at}");
+        Loss::new(id, part, "the outbox is corrupted: send those of the last hours again")
+    });
+    for loss in of_clone.into_iter().chain(of_outbox).filter(|_| can_repair(cluster)) {
+        cluster.report_loss(Loss { is_certain: false, ..loss }).await?;
     }
     Ok(())
 }
@@ -156,6 +174,7 @@ async fn delete_if_surplus(
     let master = read_master(journal).await?;
     let holdings = request_holdings(agent, member, journal, master, false).await?;
     if !continues(agent, member, journal, &holdings).await? {
+        take_erasures(agent, member, journal).await?;
         return cluster.request(member, &delete(Place::default())).await.map(drop);
     }
     let (checked, is_last) = (journal.clone(), !runtime.journals().copying().is_on);

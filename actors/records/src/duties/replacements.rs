@@ -65,17 +65,19 @@ async fn complete(
         cluster.step_down().await;
         return Ok(());
     }
-    cluster.secure_journals_of(runtime, old).await?;
     cluster.experiments.try_to_secure_rows_of(runtime, old).await;
     let what = format!("node {new} takes the place of node {old}");
     let origin = origin_from_token(&leader.catalogue, new, &what);
     let voted =
         leader.status.peers.iter().any(|peer| peer.member.node_id == old && peer.member.voter);
-    if voted {
-        cluster.replace_voter(old, new, &origin).await?;
-    } else {
-        cluster.remove(old, &origin).await?;
-    }
+    let removal = async {
+        cluster.secure_journals_of(runtime, old).await?;
+        match voted {
+            true => cluster.replace_voter(old, new, &origin).await,
+            false => cluster.remove(old, &origin).await,
+        }
+    };
+    cluster.retire(runtime, old, removal).await?;
     tracing::info!(old, new, "a member was replaced");
     Ok(())
 }

@@ -28,7 +28,7 @@ impl Records {
             let part = format!("the newest outcomes at node {owner}");
             return sighting.filter(|it| end < it.end).map(|_| Loss { part, ..loss });
         }
-        let Some(Sighting { end: seen, at, contact, .. }) = sighting else {
+        let Some(Sighting { end: seen, at, contact, is_resting, .. }) = sighting else {
             return Some(unknown("has not responded since the holder of its copy started", None));
         };
         let since = Some(TimestampMs(at.0.saturating_sub(CLOCK_MARGIN_MS)));
@@ -39,7 +39,9 @@ impl Records {
             }),
             Contact::CutOff => Some(unknown("was cut off, and may have gone on deciding", since)),
             // A node that stops in order, or is idle, has shown its last end.
-            _ if end > seen => Some(unknown("was still deciding when its pushes ended", since)),
+            _ if end > seen || !is_resting => {
+                Some(unknown("was still deciding when its pushes ended", since))
+            }
             Contact::Responding | Contact::Unclear | Contact::Ended => None,
         }
     }

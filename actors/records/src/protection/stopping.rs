@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::join_all;
 use tokio::time::Instant;
 use verdict_actors::Handle;
 use verdict_api::StopSafety;
@@ -10,8 +11,8 @@ use verdict_cluster::journals::{Sources, listings};
 use verdict_config::Code;
 use verdict_consensus::{Log, Member};
 
-use super::PAUSE;
 use super::survey::Survey;
+use super::{PAUSE, ProtectionRequest};
 use crate::Records;
 
 /// Time that copies get to reach the end that a journal had at the start of the check.
@@ -28,6 +29,11 @@ impl Records {
         node: Option<&str>,
     ) -> Result<StopSafety, ClusterError> {
         let node_id = node.map_or(Ok(self.node_id()), |node| self.find_member(node))?;
+        if self.names_losses() {
+            let check = |it| self.ask_about_copies(runtime, it, ProtectionRequest::CheckCopies);
+            let checking = join_all(self.member_ids().into_iter().map(check));
+            drop(tokio::time::timeout(CATCH_UP_MAX, checking).await);
+        }
         let (mut survey, started) = (Survey::default(), Instant::now());
         loop {
             survey.update(listings(Some(self), runtime).await);

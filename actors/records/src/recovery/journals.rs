@@ -9,12 +9,10 @@ use verdict_config::TimestampMs;
 use verdict_config::definition::allows_region;
 use verdict_config::model::sha256_hex;
 use verdict_config::settings::Settings;
-use verdict_journal::{CopyFolder, JournalId, erase_in_folder, files};
+use verdict_journal::{CopyFolder, ErasureNote, JournalId, erase_in_folder, files};
 
-use crate::backups::notes::{FOLDER, StoredNote};
+use crate::backups::notes::{COPIES_FOLDER, FOLDER, StoredNote};
 use crate::backups::places::{JournalPart, Manifest, Places, Scratch, Step, path_in};
-
-const COPIES_FOLDER: &str = "copies";
 
 /// A journal that a backup has, and that the node lacked in whole or in part.
 #[derive(Debug, Clone, Serialize)]
@@ -113,6 +111,27 @@ impl<'a> JournalStore<'a> {
         failure.map_or(Ok(None), |failure| Err(failure.into()))
     }
 
+    /// Applies the store's erasures to the journals on the disk. Their node may have been away.
+    pub fn erase_on_disk(&self, node_id: u64) -> Step<()> {
+        let objects = self.places.data.list(&format!("{FOLDER}/"))?;
+        let noted = objects.iter().filter_map(|it| JournalId::parse(it.name.split('/').nth(1)?));
+        for id in noted.collect::<BTreeSet<JournalId>>() {
+            let others = [COPIES_FOLDER, INHERITED_FOLDER].map(|name| format!("{name}/{id}"));
+            // The note of an earlier journal of this node matches no key.
+            let own = (u64::from(id.node()) == node_id).then(|| "journal".to_owned());
+            let mut folders = others.into_iter().chain(own).map(|name| self.data_dir.join(name));
+            if let Some(folder) = folders.find(|folder| folder.exists()) {
+                erase_in_folder(&folder, &self.notes_of(id)?)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn notes_of(&self, id: JournalId) -> Step<Vec<ErasureNote>> {
+        let objects = self.places.data.list(&format!("{FOLDER}/{id}/"))?;
+        objects.iter().map(|it| Ok(self.places.get_json::<StoredNote>(&it.name)?.note)).collect()
+    }
+
     /// Makes a journal of a backup an inherited one, or adds it to the node's copy.
     fn unpack(&self, part: &JournalPart, copy: Option<&Path>) -> Step<()> {
         let scratch = Scratch::new(self.data_dir.join("restoring"))?;
@@ -123,11 +142,7 @@ impl<'a> JournalStore<'a> {
         for item in items.clone().filter(|item| !item.name.starts_with("windows.")) {
             self.places.get_into(item, folder)?;
         }
-        let mut notes = Vec::new();
-        for object in self.places.data.list(&format!("{FOLDER}/{id}/"))? {
-            notes.push(self.places.get_json::<StoredNote>(&object.name)?.note);
-        }
-        erase_in_folder(folder, &notes)?;
+        erase_in_folder(folder, &self.notes_of(id)?)?;
         let Some(copy) = copy else {
             let inherited = self.data_dir.join(INHERITED_FOLDER);
             files::make_folder(&inherited)?;

@@ -55,7 +55,7 @@ pub fn recover(settings: &Settings, uses_store: bool) -> Result<Recovered, Strin
         let held = verdict_experiment_runs::home::held_shards(&data_dir);
         rows = RowsReport::of_survivor(catalogue, checkpoints, &held);
         if uses_store {
-            journals = take_missing(settings, old_id, Ledger::read(checkpoints).journals);
+            journals = take_missing(settings, &stored_identity, Ledger::read(checkpoints).journals);
         }
         let members = describe_members(lost, &data_dir, journals.as_deref().unwrap_or_default());
         let cause = "`recover` began a new cluster without that node";
@@ -78,15 +78,16 @@ pub fn recover(settings: &Settings, uses_store: bool) -> Result<Recovered, Strin
     Ok(Recovered { report, rows, before, journals })
 }
 
-/// Takes from the store what the node lacks of the journals of a cluster.
+/// Takes from the store what the node lacks of the journals of a cluster, and of their erasures.
 fn take_missing(
     settings: &Settings,
-    cluster_id: &str,
+    identity: &StoredIdentity,
     mut wanted: BTreeSet<JournalId>,
 ) -> Step<Vec<TakenJournal>> {
     let Some(store) = JournalStore::open(settings)? else { return Ok(Vec::new()) };
+    store.erase_on_disk(identity.node_id)?;
     // The state of an older program lists no journals.
-    wanted.extend(store.journals_of(cluster_id));
+    wanted.extend(store.journals_of(&identity.cluster_id));
     wanted.into_iter().filter_map(|id| store.take(id).transpose()).collect()
 }
 

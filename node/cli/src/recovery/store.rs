@@ -158,10 +158,10 @@ fn show_verified(backup: Option<&str>, checks: &[BackupCheck], output: &Output) 
 /// Creates a new cluster from a backup in the store.
 pub(super) fn restore(arguments: &RestoreArgs, output: &Output) -> CommandResult {
     let settings = crate::settings::load_file(&arguments.config, &[])?;
-    let RestoreArgs { dry_run, outside_regions, .. } = *arguments;
+    let RestoreArgs { dry_run, outside_regions, accept_loss, .. } = *arguments;
     let (backup, progress) =
         (backup_id(arguments.file.as_deref()), &|step: &str| output.note(step));
-    let options = RestoreOptions { backup, dry_run, outside_regions, progress };
+    let options = RestoreOptions { backup, dry_run, outside_regions, accept_loss, progress };
     let restored = restore::restore(&settings, &options);
     let Restored { backup, info, rows, checks } =
         restored.map_err(|error| Failure::new(error.to_string()))?;

@@ -40,6 +40,8 @@ fn a_single_node_founds_only_without_an_id_and_once_its_store_answers() {
     machine.configure("id = 'earlier'");
     let waiting = machine.launch();
     machine.wait_for_readiness(&["503", "cluster.id is earlier", "`verdict restore`"]);
+    let refused = machine.get("/v1/status").unwrap();
+    assert!(refused.starts_with("503") && refused.contains("`verdict restore`"), "{refused}");
     drop(waiting);
 
     // A file stands where the store needs a folder.

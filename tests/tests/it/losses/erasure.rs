@@ -85,6 +85,11 @@ fn no_search_of_a_copy_and_no_read_finds_an_erased_unit_whether_it_is_sensitive_
     check(&cluster);
     cluster.restart(owner);
     check(&cluster);
+
+    let url = format!("{}/v1/units/kept-one", cluster.nodes[reader].http);
+    let erase =
+        || read_response(cluster.agent.delete(&url).header("X-API-Key", &cluster.key).call());
+    assert_eq!([erase(), erase()].map(|it| it.unwrap().body["found"].clone()), [true, false]);
 }
 
 #[test]

@@ -152,6 +152,18 @@ impl Site {
         eventually(|| self.command(node, &arguments), |output| output.status.success());
     }
 
+    fn erase(&self, node: usize, card: &str) {
+        let Node { agent, http, .. } = &self.nodes[node];
+        let request = || agent.delete(format!("{http}/v1/units/{card}")).header("X-API-Key", KEY);
+        let send = || read_response(request().call()).map(|response| response.status);
+        eventually(send, |status| matches!(status, Some(200 | 202)));
+    }
+
+    fn wait_until_erased(&self, node: usize, id: &str) {
+        let read = || self.get(node, &format!("/v1/decisions/{id}"));
+        eventually(read, |response| response["code"] == "VD0406");
+    }
+
     fn recover(&self, node: usize, options: &[&str]) -> Output {
         self.command(node, &[&["recover", "--config", "node.toml"], options].concat())
     }
@@ -227,6 +239,51 @@ fn only_a_node_that_may_have_gone_on_deciding_leaves_a_loss() {
 }
 
 #[test]
+fn the_last_decision_of_an_idle_node_is_kept_or_named() {
+    let site = Site::form("");
+    let (node_id, holder) = (site.id_of(0), site.holder_of(0));
+    site.decide(0, "the first one");
+    site.wait_until_safe(holder, node_id);
+    let id = site.decide(0, "the last one");
+    site.destroy(0);
+    site.start(&[0]);
+    let is_told = |(found, missing): &(BTreeSet<String>, Json)| {
+        found.contains(&id) || *missing == json!([node_id])
+    };
+    eventually(|| site.search(holder, ""), is_told);
+}
+
+#[test]
+fn an_erasure_outlasts_an_old_volume_and_a_recovery_of_a_node_that_missed_it() {
+    let site = Site::form("");
+    let [rolled_back, missed] = ["rolled-back", "missed"].map(|card| site.decide(0, card));
+    let image = site.root.path().join("image");
+    site.nodes[0].terminate().unwrap();
+    assert!(Command::new("cp").arg("-a").args([&site.data(0), &image]).status().unwrap().success());
+    site.start(&[0]);
+    site.erase(0, "rolled-back");
+    site.nodes[0].terminate().unwrap();
+    std::fs::remove_dir_all(site.data(0)).unwrap();
+    std::fs::rename(&image, site.data(0)).unwrap();
+    site.start(&[0]);
+    site.wait_until_erased(0, &rolled_back);
+    assert_eq!(site.search(0, "&unit=rolled-back").0, BTreeSet::new());
+
+    site.wait_until_safe(0, site.id_of(0));
+    let holder = site.holder_of(0);
+    site.nodes[0].kill();
+    // No backup has the journal, so its note comes from the holder of its copy.
+    site.erase(holder, "missed");
+    eventually(|| names_in(&site.data(holder).join("erasures")), BTreeSet::is_empty);
+    site.destroy(1);
+    site.destroy(2);
+    assert!(site.recover(0, &["--accept-loss"]).status.success());
+    site.start(&[0]);
+    site.wait_until_erased(0, &missed);
+    assert_eq!(site.search(0, "&unit=missed").0, BTreeSet::new());
+}
+
+#[test]
 fn recover_takes_from_the_store_what_the_survivor_lacks() {
     let site = Site::form("");
     let mut ids = site.decide_on_all();
@@ -234,8 +291,7 @@ fn recover_takes_from_the_store_what_the_survivor_lacks() {
     let lost_ids = BTreeSet::from([site.id_of(1), site.id_of(2)]);
     (0..3).for_each(|node| site.wait_until_safe(node, site.id_of(node)));
     site.back_up(0);
-    let request = site.nodes[0].agent.delete(format!("{}/v1/units/erased", site.nodes[0].http));
-    assert_eq!(read_response(request.header("X-API-Key", KEY).call()).unwrap().status, 200);
+    site.erase(0, "erased");
     let notes = site.root.path().join("store/erasures");
     eventually(|| names_in(&notes).len(), |journals| *journals == 3);
     ids.insert(site.decide(0, "after the backup"));
@@ -265,10 +321,7 @@ fn recover_takes_from_the_store_what_the_survivor_lacks() {
     };
     eventually(|| site.search(0, ""), is_back);
     assert_eq!(site.search(0, "&field.card=erased").0, BTreeSet::new());
-    for id in erased {
-        let read = || site.get(0, &format!("/v1/decisions/{id}"));
-        eventually(read, |response| response["code"] == "VD0406");
-    }
+    erased.iter().for_each(|id| site.wait_until_erased(0, id));
     eventually(|| site.loss_alerts(0), |severities| *severities == ["warning"; 2]);
 
     assert_eq!(site.admin(1, &["losses", "accept", "no-such-loss"]).status.code(), Some(1));
@@ -287,9 +340,16 @@ fn a_lost_journal_is_named_and_its_backup_stays_until_it_is_back() {
     let lost_id = site.id_of(2);
     assert_eq!(site.admin(0, &["safe-to-stop", &lost_id.to_string()]).status.code(), Some(3));
     site.back_up(0);
+    let page_after = |page: &Json| {
+        let path = format!("/v1/streams/decisions?cursor={}", page["cursor"].as_str().unwrap());
+        eventually(|| site.get(0, &path), |page| page["cursor"].is_string())
+    };
+    let before = page_after(&json!({ "cursor": "now" }));
     site.destroy(2);
     site.start(&[2]);
     eventually(|| site.loss_alerts(0), |severities| *severities == ["critical"]);
+    let gap = page_after(&before);
+    assert_eq!([&gap["has_gap"], &page_after(&gap)["has_gap"]], [true, false]);
     let (found, missing) = site.search(0, "");
     assert_eq!((found.len(), missing), (6, json!([lost_id])));
     let doctor = site.admin(0, &["doctor"]);

@@ -10,7 +10,7 @@ use std::time::Duration;
 use verdict_actors::Cause;
 
 use crate::Agent;
-use crate::membership::greeting::Card;
+use crate::membership::greeting::{Card, OTHER_SECRET};
 
 /// The pause between two looks while a peer is silent, empty or in another cluster.
 const PAUSE: Duration = Duration::from_secs(5);
@@ -67,7 +67,16 @@ pub async fn check_for_split(agent: &Agent) -> bool {
     }
     *peers.sightings.clusters.lock() = others.keys().map(|id| (*id).to_owned()).collect();
     if others.is_empty() {
-        health.end_cause(Cause::OtherCluster);
+        // Members also have other secrets while theirs is replaced.
+        let lacks_peers = own.members < peers.expect;
+        match failures.iter().find(|failure| lacks_peers && failure.ends_with(OTHER_SECRET)) {
+            Some(failure) => {
+                let advice = "give all peers one cluster.secret";
+                let detail = format!("a peer may be in another cluster: {failure}: {advice}");
+                health.mark_decisions(Cause::OtherCluster, detail);
+            }
+            None => health.end_cause(Cause::OtherCluster),
+        }
         return is_whole;
     }
     let places = others.iter().map(|(id, addresses)| format!("{id} at {}", addresses.join(", ")));

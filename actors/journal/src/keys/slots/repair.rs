@@ -66,12 +66,16 @@ impl Keys {
         Ok((count.into(), corrupted))
     }
 
-    /// Takes the slots that are corrupted here from a range of a copy's file.
+    /// Takes the slots that are corrupted here, or erased only there, from a range of a copy's file.
     pub fn restore(&self, start: u64, copied: &[u8]) -> Result<(), JournalError> {
         let mut slots = self.slots.lock();
         let own = slots.read_bytes(start..start + copied.len() as u64)?;
         let pairs = own.as_chunks::<SLOT_BYTES>().0.iter().zip(copied.as_chunks::<SLOT_BYTES>().0);
         for (slot, (own, copied)) in ((start / SLOT_BYTES as u64) as u32..).zip(pairs) {
+            if let Some(key) = live_key(own).filter(|key| *copied == erased_slot(key.unit)) {
+                slots.erase(slot, key.unit)?;
+                self.cached.lock().remove(&slot);
+            }
             if Self::is_intact_slot(own) || !Self::is_intact_slot(copied) {
                 continue;
             }

@@ -28,6 +28,8 @@ pub struct Labels {
     now: TimestampMs,
     of_decisions: HashMap<u128, Vec<TimedOutcome>>,
     of_units: HashMap<u128, Vec<TimedOutcome>>,
+    /// The erased units whose rows are not marked yet, each with the last time that is erased.
+    erased: BTreeMap<UnitId, i64>,
     /// Whether a decision with these low bits has outcomes. Most have none, and then need no hash.
     marks: Vec<bool>,
 }
@@ -47,6 +49,7 @@ impl Labels {
             now: verdict_supervision::clock::now(),
             of_decisions: HashMap::new(),
             of_units: HashMap::new(),
+            erased: core.recording.journal.unscrubbed_units(),
             marks: vec![false; MARKS],
         }
     }
@@ -124,9 +127,10 @@ impl Labels {
         }
     }
 
-    /// Returns the units that have outcomes.
+    /// Returns the units that have outcomes, or may have had some until their erasure.
     pub fn units(&self) -> Vec<UnitId> {
-        self.of_units.keys().map(|unit| UnitId(unit.to_le_bytes())).collect()
+        let with_outcomes = self.of_units.keys().map(|unit| UnitId(unit.to_le_bytes()));
+        with_outcomes.chain(self.erased.keys().copied()).collect()
     }
 
     /// Returns the label of a decision; `None` if it is unknown.
@@ -142,8 +146,10 @@ impl Labels {
         let rank = outcomes.filter_map(|(_, event)| label.rank(event.name, event.value)).min();
         // Silence says nothing about a young decision, and a declined one could cause no outcome.
         // An erasure may have removed an outcome of the unit.
+        let erased_ms = found.unit.and_then(|unit| self.erased.get(&unit));
         let trusts_silence = found.outcome < Outcome::Decline
             && !found.is_erased
+            && erased_ms.is_none_or(|until_ms| found.at_ms > *until_ms)
             && own.iter().all(Option::is_some)
             && is_mature(label, found.at_ms, self.now);
         label.value_of(rank).filter(|_| rank.is_some() || trusts_silence)

@@ -197,9 +197,12 @@ async fn change_member(
         MemberAction::Promote => cluster.promote(node_id, origin).await?,
         MemberAction::Remove => {
             cluster.try_to_secure_rows_of(runtime, node_id).await;
-            // A removal does not depend on the member. The heir names what its copy lacks.
-            drop(records.secure_journals_of(runtime, node_id).await);
-            cluster.remove(node_id, origin).await?;
+            let removal = async {
+                // A removal does not depend on the member. The heir names what its copy lacks.
+                drop(records.secure_journals_of(runtime, node_id).await);
+                cluster.remove(node_id, origin).await
+            };
+            cluster.retire(runtime, node_id, removal).await?;
         }
         MemberAction::Drain => {
             cluster.move_homes_of(runtime, node_id).await;
