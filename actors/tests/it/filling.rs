@@ -451,4 +451,21 @@ async fn the_outcome_of_an_imported_event_counts_once_in_present_and_later_windo
         node.wait_until_filled().await;
         assert_eq!(windows.map(|window| node.value(window, "a")), [3.0, 6.0]);
     }
+    the_label_of_an_erased_unit_adds_nothing(&node).await;
+}
+
+async fn the_label_of_an_erased_unit_adds_nothing(node: &Node) {
+    let mut chargebacks: Vec<verdict_actors::NewOutcomeInput> = Vec::new();
+    for card in ["erased", "kept"] {
+        // Only a record with a sensitive field has a key to erase.
+        let input = json!({"card": card, "amount": 1, "holder": "h"});
+        let paid = json_of(&decide(&node.handle, "payment", request(input)).await.unwrap());
+        let id = &paid["decision_id"];
+        let outcome = json!({"id": card, "decision_id": id, "metric": "chargeback", "value": true});
+        chargebacks.push(serde_json::from_value(outcome).unwrap());
+    }
+    assert!(node.handle.outcomes().erase_unit("erased").await.unwrap());
+    node.handle.outcomes().record_outcomes(chargebacks).await.unwrap();
+    until("the other label counts", || node.value("windows.frauds", "kept") == 1.0).await;
+    assert_eq!(node.value("windows.frauds", "erased"), 0.0);
 }

@@ -58,6 +58,11 @@ fn outbox_entries_reach_a_node_after_it_returns() {
     // Both running nodes store the erasure and each outcome. A repeated outcome waits only once.
     assert_eq!((waiting(&cluster, 0), waiting(&cluster, 1)), (Some(4), Some(4)));
 
+    // A later hold must not stop the erasure.
+    let hold = json!({ "unit": "acc-1", "reason": "case 17", "until": "2999-01-01T00:00:00Z" });
+    let place_hold = || cluster.post(0, "/v1/holds", &hold, 0).map(|answer| answer.status);
+    eventually(place_hold, |status| *status == Some(200));
+
     // The node that stores the entries is killed, and still has them.
     cluster.signal(0, "-KILL");
     cluster.restart(0);
@@ -91,12 +96,18 @@ fn outbox_entries_reach_a_node_after_it_returns() {
 
     // Without a majority the erasure could not be stored safely. It is rejected and may be
     // repeated.
+    let kept = decide_payment(&cluster, 1, "acc-3");
     cluster.signal(0, "-STOP");
     cluster.signal(2, "-STOP");
+    // A process may still respond just after its signal.
+    let is_stale = || cluster.get(1, "/v1/status", 0).is_some_and(|it| it.body["stale"] == true);
+    eventually(is_stale, |stale| *stale);
     let result = erase(&cluster, 1, "acc-3");
     assert_eq!((result.status, &result.body["code"]), (503, &json!("VD0609")), "{}", result.body);
     cluster.signal(0, "-CONT");
     cluster.signal(2, "-CONT");
+    // An erasure that fails half-way has the same code, so only the record shows that none began.
+    eventually(|| replay(&cluster, 1, &kept), |status| *status == Some(200));
 }
 
 #[test]

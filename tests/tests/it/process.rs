@@ -62,6 +62,18 @@ pub fn write_files(folder: &Path, files: &[(&str, &str)]) {
     }
 }
 
+/// Returns every file below a folder with its bytes, in the order of their paths.
+pub fn files_in(folder: &Path) -> Vec<(String, Vec<u8>)> {
+    let paths = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path());
+    let read = |path: PathBuf| match std::fs::read(&path) {
+        Ok(bytes) => vec![(path.display().to_string(), bytes)],
+        Err(_) => files_in(&path),
+    };
+    let mut files: Vec<_> = paths.flat_map(read).collect();
+    files.sort();
+    files
+}
+
 impl Node {
     /// Starts a node that serves these catalogue files, and waits until it is ready.
     pub fn start(files: &[(&str, &str)]) -> Self {

@@ -15,7 +15,7 @@ use verdict_test_support::until_blocking;
 
 use crate::admin::Operator;
 use crate::cluster::harness::read_response;
-use crate::process::eventually;
+use crate::process::{eventually, files_in};
 
 /// A writer that sends changes one by one to the nodes in turn, repeating each with the same
 /// `request_id` until it is applied.
@@ -301,6 +301,29 @@ fn an_unused_new_ca_can_be_abandoned() {
     operator.run(&["status"]);
 }
 
+/// Checks that the CA's private key is in no log, snapshot or export, and not in a backup.
+fn assert_private_key_stays(operator: &Operator, backup: &str) {
+    let cluster = &operator.cluster;
+    let node = &cluster.nodes[0];
+    let identity = StoredIdentity::load(&node.dir.join("data/identity")).unwrap().unwrap();
+    let key = identity.authority_key_pem.expect("a voter has the key");
+    // One line, because JSON escapes the ends of lines.
+    let secret = key.lines().nth(1).expect("a line of the key");
+
+    let export = ["export", "exported", "--url", node.http.as_str()];
+    let output = crate::commands::run(cluster.folder.path(), &cluster.key, &export);
+    assert!(output.status.success(), "{output:?}");
+    let mut files = vec![(backup.to_owned(), std::fs::read(operator.path(backup)).unwrap())];
+    for folder in [node.dir.join("data/raft"), operator.path("exported")] {
+        let found = files_in(&folder);
+        assert!(!found.is_empty(), "{}", folder.display());
+        files.extend(found);
+    }
+    for (name, bytes) in files {
+        assert!(!String::from_utf8_lossy(&bytes).contains(secret), "{name}");
+    }
+}
+
 #[test]
 fn a_restored_cluster_has_its_own_certificate_authority() {
     let operator = Operator::new(1);
@@ -310,6 +333,7 @@ fn a_restored_cluster_has_its_own_certificate_authority() {
         settled(&operator, if step == "remove" { "install" } else { next });
     }
     operator.run(&["backup", "saved.tar"]);
+    assert_private_key_stays(&operator, "saved.tar");
     let before = digits(&operator.key);
     // The original operator keeps access, through the key file that the new node completes.
     let restored = operator.path("restored.key");

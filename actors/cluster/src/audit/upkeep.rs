@@ -164,12 +164,18 @@ async fn drop_stored(cluster: &Cluster, chain: &Chain) -> Result<(), ProposeErro
     cluster.log().write_audit(AuditCommand::Stored(end)).await
 }
 
+/// Returns the longest `keep_days` of the members. A silent member or a clock in doubt keeps all.
+fn longest_days(statuses: &[Option<(u64, u64)>], trusts_clock: bool) -> u64 {
+    if !trusts_clock {
+        return u64::MAX;
+    }
+    statuses.iter().map(|status| status.map_or(u64::MAX, |(_, days)| days)).max().unwrap_or(0)
+}
+
 /// Lets the files expire whose entries are all older than the `keep_days` of every member.
 async fn expire(cluster: &Cluster, chain: &Chain) -> Result<(), ClusterError> {
-    let mut keep_days = 0;
-    for status in join_all(members(cluster).into_iter().map(|it| status(cluster, it))).await {
-        keep_days = keep_days.max(status.map_or(u64::MAX, |(_, days)| days));
-    }
+    let statuses = join_all(members(cluster).into_iter().map(|it| status(cluster, it))).await;
+    let keep_days = longest_days(&statuses, cluster.log().trusts_clock());
     let oldest = TimestampMs(clock::now().0.saturating_sub(days_ms(keep_days)));
     let mut first = chain.first;
     for start in file_starts(chain.first, chain.stored()).take(64) {
@@ -182,6 +188,7 @@ async fn expire(cluster: &Cluster, chain: &Chain) -> Result<(), ClusterError> {
         }
         first = start + FILE_ENTRIES;
     }
+    // The clock may have come into doubt while the files were read.
     if first > chain.first && cluster.log().trusts_clock() {
         cluster.log().write_audit(AuditCommand::Expired(first)).await?;
     }
@@ -195,6 +202,14 @@ mod tests {
     use super::super::{backup_files, chain, check_members, restore_file};
     use super::*;
     use crate::test_node::start_node;
+
+    #[test]
+    fn nothing_expires_while_a_member_is_away_or_the_clock_is_in_doubt() {
+        assert_eq!(longest_days(&[Some((0, 7)), Some((0, 9))], true), 9);
+        assert_eq!(longest_days(&[Some((0, 7)), None], true), u64::MAX);
+        assert_eq!(longest_days(&[Some((0, 7))], false), u64::MAX);
+        assert_eq!(days_ms(u64::MAX), i64::MAX);
+    }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn old_files_expire_and_the_rest_is_verified_and_restored() {

@@ -1,6 +1,8 @@
 //! Tests of retention by size and by age. Whole segments are dropped, oldest first.
 
-use verdict_journal::{SearchQuery, Sensitive};
+use std::sync::Arc;
+
+use verdict_journal::{Journal, JournalHost, JournalRole, SearchQuery, Sensitive};
 
 use super::support::{Bench, DAY_MS, RecordValues, all};
 
@@ -52,7 +54,17 @@ fn old_segments_are_dropped() {
     for _ in 0..60 {
         bench.append(&journal, RecordValues { open: &[7; 400], ..RecordValues::default() });
     }
+    drop(journal);
     bench.pass(31 * DAY_MS);
+
+    // Nothing expires while the clock is in doubt.
+    let now = bench.at();
+    let clock = Arc::new(move || now);
+    let may_expire = Arc::new(|| false);
+    let host = JournalHost { node: 7, role: JournalRole::Own, clock, may_expire, archive: None };
+    let (journal, _) = Journal::open_for(bench.path(), bench.options.clone(), host).unwrap();
+    assert_eq!(all(&journal, &SearchQuery::default()).len(), 60);
+
     let (young, _) = bench.append(&journal, RecordValues::default());
     drop(journal);
     let (journal, _) = bench.open();

@@ -106,13 +106,21 @@ fn each_node_id_is_allocated_once() {
     assert_eq!(ask(&mut state, "a"), EntryReply::Allocated { node_id: 2 });
     assert_eq!(ask(&mut state, "a"), EntryReply::Allocated { node_id: 2 });
     assert_eq!(ask(&mut state, "b"), EntryReply::Allocated { node_id: 3 });
+    let set_members = |state: &mut ReplicatedState, index: u64, ids: &[u64]| {
+        let node = |id: &u64| (*id, super::super::types::NodeAttributes::default());
+        let nodes: BTreeMap<_, _> = ids.iter().map(node).collect();
+        let members = Membership::new(vec![BTreeSet::from([2])], nodes);
+        let log_id = openraft::testing::log_id(1, 1, index);
+        let entry = Entry { log_id, payload: Content::Membership(members) };
+        state.apply(&entry, &Blobs::new()).unwrap();
+    };
     // After the node has joined, the same request id allocates a new id.
-    let nodes = BTreeMap::from([(2, super::super::types::NodeAttributes::default())]);
-    let members = Membership::new(vec![BTreeSet::from([2])], nodes);
-    let log_id = openraft::testing::log_id(1, 1, 9);
-    let entry = Entry { log_id, payload: Content::Membership(members) };
-    state.apply(&entry, &Blobs::new()).unwrap();
+    set_members(&mut state, 9, &[2]);
     assert_eq!(ask(&mut state, "a"), EntryReply::Allocated { node_id: 4 });
+    // The node with the highest id joins and is removed. Its id stays used.
+    set_members(&mut state, 11, &[2, 4]);
+    set_members(&mut state, 12, &[2]);
+    assert_eq!(ask(&mut state, "c"), EntryReply::Allocated { node_id: 5 });
     for number in 0..PENDING_NODES_MAX {
         ask(&mut state, &format!("many-{number}"));
     }

@@ -7,7 +7,7 @@ use verdict_config::TimestampMs;
 use verdict_config::time::DAY_MS;
 use verdict_supervision::clock::system_now;
 
-use crate::process::eventually;
+use crate::process::{eventually, files_in};
 use crate::regions::support::{Layout, Place, Regions};
 
 const FLOW: &str = "flow: pay\nunit: card\nscore: { base: 500 }\nfields:\n  \
@@ -160,4 +160,49 @@ fn a_restore_suggests_the_fullest_cluster_first() {
     let (status, text) = attempt(&node, &["restore", "--config", settings.to_str().unwrap()]);
     assert!(status != Some(0) && text.contains(&format!("such as {full}")), "{text}");
     assert!(text.contains(&format!("{empty}: 0 records")), "{text}");
+
+    // A verification and a dry run write nothing. A running node could write meanwhile.
+    node.stop(1);
+    let before = files_in(&store);
+    let config = settings.to_str().unwrap();
+    node.run(1, &["backup", "--verify", &full, "--config", config]);
+    node.run(1, &["restore", &full, "--config", config, "--dry-run"]);
+    assert!(files_in(&store) == before, "the store has changed");
+    assert!(!data.exists());
+}
+
+#[test]
+fn a_restore_goes_on_without_a_lost_object_on_request_and_names_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = folder.path().join("store");
+    let node = start(&store, "[journal]\nsegment_seconds = 1\n");
+    pay(&node);
+    let stored = eventually(|| find_files(&store, ".vp"), |found| !found.is_empty()).remove(0);
+    let second = pay(&node);
+    make_backup(&node);
+    node.stop(1);
+    std::fs::remove_dir_all(node.dir(1).join("data")).unwrap();
+    std::fs::remove_file(stored).unwrap();
+
+    let (status, text) = attempt(&node, &["restore", "--config", "node-1/node.toml"]);
+    assert!(status != Some(0) && text.contains("--accept-loss"), "{text}");
+    node.run(1, &["restore", "--config", "node-1/node.toml", "--accept-loss"]);
+    node.start_again(1);
+    let losses = || node.get(1, "/v1/admin/losses").body.to_string();
+    eventually(losses, |text| text.contains("segment 1"));
+    node.record(1, &second);
+}
+
+#[test]
+fn backups_share_their_models() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = folder.path().join("store");
+    let node = Regions::start(layout(&store, ""));
+    node.run(1, &["apply", concat!(env!("CARGO_MANIFEST_DIR"), "/../node/demo")]);
+    node.wait_newest_served();
+    make_backup(&node);
+    let models = find_files(&store, ".tar");
+    assert!(!models.is_empty());
+    make_backup(&node);
+    assert_eq!(find_files(&store, ".tar"), models);
 }

@@ -80,6 +80,7 @@ fn a_guarded_change_needs_a_second_person_for_its_exact_content() {
         (team.state("d"), team.refused("releaser", &approve, &first)),
         (json!("waiting"), STATE.into())
     );
+    assert_eq!(team.refused("second-key", &approve, &second), "VD0802", "an earlier author");
     assert_eq!(team.ok("releaser", &approve, &second)["state"], "ready");
 
     // Another change of the object ends the approval.
@@ -104,6 +105,14 @@ fn a_guarded_change_needs_a_second_person_for_its_exact_content() {
         .as_u64()
         .unwrap();
     assert_eq!(team.pay(1, "b", 70)["outcome"], "review");
+
+    // A published draft never changes.
+    let again = json!({ "why": "again", "changes": limit(40) });
+    assert_eq!(team.refused("editor", "POST /v1/drafts/d", &again), STATE);
+    let comment = json!({ "text": "late" });
+    assert_eq!(team.refused("releaser", "POST /v1/drafts/d/comments", &comment), STATE);
+    assert_eq!(team.get("viewer", "/v1/drafts/d")["draft"]["content"], content.as_str());
+
     let undone = team.approve_and_publish("back", &limit(90));
     assert_eq!(team.stages(revision), json!(["draft", "publication", "rollback"]), "{undone}");
 
@@ -220,6 +229,20 @@ fn only_a_kill_switch_an_automatic_rollback_and_an_emergency_do_not_wait() {
     );
     lift["emergency"] = json!("no");
     assert_eq!(team.refused("operator", "POST /v1/drafts/lift/publish", &lift), MISSING);
+}
+
+#[test]
+fn a_freeze_and_the_deletion_of_a_key_do_not_wait() {
+    let team = Team::guarded(&["eu"], &["key", "automation"]);
+    let delete = |kind: &str, name: &str| json!({ "kind": kind, "name": name, "op": "delete" });
+    let freeze = put("automation", "freeze", &json!({ "reason": "a test" }));
+    for change in [freeze, delete("key", "bo")] {
+        team.ok("operator", "POST /v1/changes", &set(&[change]));
+    }
+    // Their opposites wait, so the guard covers both kinds.
+    for change in [delete("automation", "freeze"), key("cy", json!({ "role": "viewer" }))] {
+        assert_eq!(team.refused("operator", "POST /v1/changes", &set(&[change])), MISSING);
+    }
 }
 
 #[test]

@@ -21,6 +21,14 @@ fn wait_for(goal: usize, count: impl Fn() -> usize) {
     }
 }
 
+/// Checks that the case of a refused call came again.
+fn assert_repeated(receiver: &Remote, refused: usize) {
+    let calls = receiver.calls.lock();
+    let id_at = |position: usize| calls[position].json()["data"]["id"].as_u64();
+    let is_repeated = (refused + 1..calls.len()).any(|later| id_at(later) == id_at(refused));
+    assert!(is_repeated, "call {refused} was refused, and did not come again");
+}
+
 /// Ends the reviewers also if the test fails.
 struct Stop<'a>(&'a AtomicBool);
 
@@ -118,6 +126,9 @@ fn no_case_is_lost_or_resolved_twice_and_the_receiver_gets_each() {
         newest = newest.max(sequence);
     }
     assert_eq!((resolved.len(), seen.len()), (total, total));
+    // The receiver has responded to these calls with 503 and 400.
+    assert_repeated(&receiver, 0);
+    assert_repeated(&receiver, 2);
 
     // The decisions of the destroyed node get their labels in its copy, once an heir has it.
     let removal = format!("POST /v1/admin/members/{}:remove", destroyed + 1);

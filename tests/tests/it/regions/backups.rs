@@ -6,7 +6,7 @@ use serde_json::{Value as Json, json};
 use verdict_harness::http::ApiRequest;
 
 use super::support::{Layout, Place, Regions};
-use crate::process::eventually;
+use crate::process::{eventually, files_in};
 
 const FLOW: &str = "flow: pay\nunit: card\nrules: [pay]\nscore: { base: 500 }\nfields:\n  \
     card: { type: symbol, need: required, sensitive: true }\n";
@@ -36,16 +36,6 @@ fn start_experiment(cluster: &Regions) {
     let body = json!({ "request_id": "start", "why": "a test" });
     let started = cluster.post(1, "/v1/experiments/e:start", &body).body;
     cluster.wait_served(started["revision"].as_u64().unwrap());
-}
-
-/// Returns every file below a folder, with its bytes.
-fn files_in(folder: &Path) -> Vec<(String, Vec<u8>)> {
-    let paths = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|it| it.path());
-    let read = |path: std::path::PathBuf| match std::fs::read(&path) {
-        Ok(bytes) => vec![(path.display().to_string(), bytes)],
-        Err(_) => files_in(&path),
-    };
-    paths.flat_map(read).collect()
 }
 
 /// Counts the live keys of units in the backups of keys.

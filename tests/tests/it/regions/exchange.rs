@@ -1,11 +1,13 @@
 //! Windows that count across nodes: lag, silent and removed members, retries, and the key.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value as Json, json};
+use verdict_journal::{Journal, JournalOptions};
 
 use super::support::{Layout, Place, Regions};
-use crate::process::eventually;
+use crate::process::{eventually, files_in};
 
 const PLACES: [Place; 3] =
     [Place::voter("eu", "a"), Place::voter("eu", "b"), Place::voter("eu", "c")];
@@ -81,6 +83,22 @@ fn the_demo_stops_a_card_at_its_seventh_payment_on_three_nodes() {
     let stopped = [1, 2, 3].iter().cycle().take(19).position(is_stopped);
     assert_eq!(stopped, Some(6));
     assert!(cluster.metric(1, "verdict_windows_bytes_sent_total") > 0.0);
+    the_window_key_is_in_no_log_or_snapshot(&cluster);
+}
+
+/// Stops the first node, because it locks the journal that has the key.
+fn the_window_key_is_in_no_log_or_snapshot(cluster: &Regions) {
+    cluster.stop(1);
+    let data = cluster.dir(1).join("data");
+    let clock = Arc::new(verdict_supervision::clock::now);
+    let opened = Journal::open(&data.join("journal"), JournalOptions::default(), 1, clock);
+    let (journal, _) = opened.unwrap();
+    let key = journal.window_key().unwrap();
+    let files = files_in(&data.join("raft"));
+    assert!(!files.is_empty());
+    for (name, bytes) in files {
+        assert!(!bytes.windows(key.len()).any(|part| part == key), "{name}");
+    }
 }
 
 #[test]

@@ -187,6 +187,24 @@ fn the_other_flow_runs_in_shadow_before_and_after_the_promotion() {
 }
 
 #[test]
+fn a_shadow_run_adds_nothing_to_an_exact_window() {
+    let cluster = with_rules(r#"window_count("1h", shop, exact) > 1000"#);
+    let when = r#"window_count("1h", shop, exact) > 2000"#;
+    let run = Run::begin(&cluster, &rollout(when, &json!([{ "share": 100, "shadow": true }])));
+    let mut earlier = 0;
+    let decide = || {
+        // Read first, so that the last decision follows a whole shadow run.
+        let completed = counter(&cluster, r#"verdict_shadow_runs_total{result="completed"}"#);
+        let decision = run.decide(&cluster, "pay", &payment("c"));
+        let path = format!("/v1/decisions/{}", decision["decision_id"].as_str().unwrap());
+        assert_eq!(cluster.get(0, &path, 0).unwrap().body["windows"][0]["value"], earlier);
+        earlier += 1;
+        completed
+    };
+    eventually(decide, |completed| *completed > 0);
+}
+
+#[test]
 fn inputs_that_only_the_challenger_rejects_open_its_breaker() {
     let cluster = one_node("[inference]\nbreaker_failures = 2\nbreaker_pause_ms = 600000");
     let limits = |when| put("rule_set", "limits", &rules(when));
