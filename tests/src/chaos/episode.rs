@@ -162,15 +162,11 @@ impl Episode {
         }
         // The customers begin alone, because the whole load marks every window on a starved machine.
         let mut load = Load::start(&shared, self.seed, 0);
-        let mut optional = Vec::new();
         if !self.in_regions {
             records::prepare(&shared, self.seed).await?;
             // An erasure spares what seems to be hours newer than its order.
             load.add_customers(&shared, self.seed, !faults.iter().any(|it| it.moves_clocks()));
-            optional = wait_for_customers(&shared).await;
-        }
-        for what in &optional {
-            report_progress(format!("the episode may check no {what}: none came in time"));
+            wait_for_customers(&shared).await?;
         }
         load.add_clients(&shared, self.seed, 1);
         load.add_observers(&shared, self.seed, NODES);
@@ -218,7 +214,7 @@ impl Episode {
                 if self.in_regions { &CHECKED_IN_REGIONS } else { &CHECKED_AT_ONE_SITE };
             for &what in CHECKED_ALWAYS.iter().chain(further) {
                 let count = checks.checked.get(what).copied().unwrap_or(0);
-                ensure!(count > 0 || optional.contains(&what), "nothing was checked: {what}");
+                ensure!(count > 0, "nothing was checked: {what}");
             }
         }
         let corrupted = shared.cluster.links.corrupted();
@@ -283,11 +279,10 @@ impl Episode {
     /// Returns the faults to use.
     fn select_faults(&self) -> Result<Vec<Fault>> {
         let can = |fault: &Fault| self.clocks || !fault.moves_clocks();
-        let kinds: &[Fault] = if self.in_regions { &Fault::REGIONS } else { &Fault::ALL };
+        let kinds = Fault::of_topology(self.in_regions);
         if self.only.is_empty() {
             return Ok(kinds.iter().copied().filter(can).collect());
         }
-        let kinds = Fault::of_topology(self.in_regions);
         if let Some(fault) = self.only.iter().find(|fault| !kinds.contains(fault)) {
             bail!("{}: this topology has no such fault, --list names them", fault.name());
         }
@@ -334,26 +329,19 @@ impl Episode {
 }
 
 /// Waits for a resolution and a window without a mark, so that a short episode has some to check.
-/// Returns which of them did not come in time.
-async fn wait_for_customers(shared: &ClientContext) -> Vec<&'static str> {
+async fn wait_for_customers(shared: &ClientContext) -> Result<()> {
     let is_resolved = |record: &Record| matches!(record, Record::Resolved { .. });
     let has_window = |record: &Record| match record {
         Record::Charge(charge) => charge.sum.is_some_and(|sum| !sum.is_marked),
         _ => false,
     };
-    let until = Instant::now() + SETTLE_TIMEOUT;
+    let until = Instant::now() + 3 * SETTLE_TIMEOUT;
     loop {
         let records = shared.recorder.records();
-        let mut absent = Vec::new();
-        if !records.iter().any(is_resolved) {
-            absent.extend(["decisions in cases", "streamed items"]);
+        if records.iter().any(is_resolved) && records.iter().any(has_window) {
+            return Ok(());
         }
-        if !records.iter().any(has_window) {
-            absent.push("windows against records");
-        }
-        if absent.is_empty() || Instant::now() >= until {
-            return absent;
-        }
+        ensure!(Instant::now() < until, "no case is resolved, or every window has a mark");
         tokio::time::sleep(4 * super::cluster::POLL_INTERVAL).await;
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Customers have a flow of their own, so that an export of it is short. Each of them comes once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -93,6 +93,8 @@ pub struct Sought {
 pub struct Kept {
     /// The ids that a search of the cluster lists.
     pub listed: Vec<String>,
+    /// The nodes that this search names in `missing`.
+    pub missing: BTreeSet<u64>,
     /// The export of the customers' flow.
     pub exported: Vec<Json>,
     /// The responses to replays of the last decisions of destroyed nodes, by id.
@@ -163,32 +165,32 @@ pub async fn read_all(cluster: &Cluster, node: u64, list: &str, filter: &str) ->
     Ok(search(cluster, node, list, filter).await?.0)
 }
 
-/// Returns the items of all pages, and whether a page has `missing`.
+/// Returns the items of all pages, and the nodes in their `missing`.
 async fn search(
     cluster: &Cluster,
     node: u64,
     list: &str,
     filter: &str,
-) -> Result<(Vec<Json>, bool)> {
-    let (mut items, mut cursor, mut has_missing) = (Vec::new(), String::new(), false);
+) -> Result<(Vec<Json>, BTreeSet<u64>)> {
+    let (mut items, mut cursor, mut missing) = (Vec::new(), String::new(), BTreeSet::new());
     loop {
         let path = format!("/v1/{list}?scope=cluster&limit=1000{filter}{cursor}");
         let mut page = fetch(cluster, node, ApiRequest::get(&path)).await?;
         items.append(page[list].as_array_mut().context("a list")?);
-        has_missing |= !page["missing"][0].is_null();
-        let Some(next) = page["next"].as_str() else { return Ok((items, has_missing)) };
+        missing.extend(page["missing"].as_array().into_iter().flatten().filter_map(Json::as_u64));
+        let Some(next) = page["next"].as_str() else { return Ok((items, missing)) };
         cursor = format!("&cursor={next}");
     }
 }
 
-/// Returns the ids that a search of the cluster lists, and whether it has `missing`.
+/// Returns the ids that a search of the cluster lists, and the nodes in its `missing`.
 ///
 /// # Errors
 /// The node does not return a page.
-pub async fn list_decisions(cluster: &Cluster, node: u64) -> Result<(Vec<String>, bool)> {
-    let (listed, has_missing) = search(cluster, node, "decisions", "").await?;
+pub async fn list_decisions(cluster: &Cluster, node: u64) -> Result<(Vec<String>, BTreeSet<u64>)> {
+    let (listed, missing) = search(cluster, node, "decisions", "").await?;
     let ids = listed.iter().filter_map(|found| found["decision_id"].as_str());
-    Ok((ids.map(str::to_owned).collect(), has_missing))
+    Ok((ids.map(str::to_owned).collect(), missing))
 }
 
 /// Searches for a customer by the unit, and by the indexed field.
@@ -233,7 +235,7 @@ pub async fn record_kept(
 pub async fn read_kept(cluster: &Cluster, records: &[Record]) -> Result<Kept> {
     let ids = cluster.ids();
     let (oldest, newest) = ids.first().zip(ids.last()).context("a node")?;
-    let (listed, _) = list_decisions(cluster, *newest).await?;
+    let (listed, missing) = list_decisions(cluster, *newest).await?;
     let exported = read_all(cluster, *oldest, "records", &format!("&flow={FLOW}")).await?;
     let erased: Vec<&Visit> = visits(records).filter(|visit| visit.is_erased()).collect();
     let mut sought = Vec::new();
@@ -241,7 +243,7 @@ pub async fn read_kept(cluster: &Cluster, records: &[Record]) -> Result<Kept> {
         sought.extend(seek(cluster, *node, &visit.input).await?);
     }
     let cases = cases::read_cases(cluster, *newest).await?;
-    Ok(Kept { listed, exported, cases, sought, ..Kept::default() })
+    Ok(Kept { listed, missing, exported, cases, sought, ..Kept::default() })
 }
 
 /// Reads all that the oracle checks of the episode's own cluster.

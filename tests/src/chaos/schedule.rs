@@ -132,7 +132,7 @@ impl Fault {
     ];
 
     /// The kinds of an episode at one site.
-    pub const ALL: [Self; 35] = [
+    pub const ALL: [Self; 49] = [
         Self::KillLeader,
         Self::IsolateLeader,
         Self::Corrupt,
@@ -168,10 +168,6 @@ impl Fault {
         Self::LongerRecord,
         Self::LoseVolume,
         Self::LoseAddress,
-    ];
-
-    /// The kinds at one site that an episode has only if they are named.
-    pub const ON_REQUEST: [Self; 14] = [
         Self::DamagedJournal,
         Self::DamagedCopy,
         Self::DamagedStore,
@@ -262,18 +258,14 @@ impl Fault {
 
     /// Returns all kinds of a topology.
     #[must_use]
-    pub fn of_topology(in_regions: bool) -> Vec<Self> {
-        if in_regions {
-            Self::REGIONS.to_vec()
-        } else {
-            [&Self::ALL[..], &Self::ON_REQUEST].concat()
-        }
+    pub const fn of_topology(in_regions: bool) -> &'static [Self] {
+        if in_regions { &Self::REGIONS } else { &Self::ALL }
     }
 
     /// Returns the fault with this name.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
-        Self::of_topology(false).into_iter().chain(Self::REGIONS).find(|fault| fault.name() == name)
+        Self::ALL.into_iter().chain(Self::REGIONS).find(|fault| fault.name() == name)
     }
 }
 

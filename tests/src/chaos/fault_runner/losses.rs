@@ -95,13 +95,16 @@ impl FaultRunner {
         Ok(known.into_iter().collect())
     }
 
-    /// Starts a node from an earlier copy of its volume. Returns its decisions since that copy.
+    /// Starts a node from an earlier copy of its volume. Returns its decisions since that copy. A unit
+    /// that was erased since then must stay erased.
     async fn put_back_old_volume(&self, node: u64) -> Result<BTreeSet<String>> {
         let cluster = self.cluster();
         let (data, old) = (cluster.dir(node).join("data"), cluster.dir(node).join("old"));
+        let erased = self.decide_for_erasure(node).await?;
         cluster.terminate(node).await?;
         copy_folder(&data, &old)?;
         cluster.restart(node).await?;
+        self.erase(node, &erased).await?;
         let mut known = self.decide_at(node).await?;
         journals::wait_copied(cluster).await?;
         cluster.kill(node);
@@ -110,6 +113,7 @@ impl FaultRunner {
         cluster.restart(node).await?;
         known.extend(self.decide_at(node).await?);
         journals::wait_copied(cluster).await?;
+        self.record_searches(cluster.ids(), &erased).await?;
         Ok(known)
     }
 
@@ -142,12 +146,12 @@ impl FaultRunner {
     }
 
     async fn look(&self, node: u64, known: &BTreeSet<String>) -> Result<(usize, Naming)> {
-        let (listed, has_missing) = records::list_decisions(self.cluster(), node).await?;
+        let (listed, missing) = records::list_decisions(self.cluster(), node).await?;
         let listed: BTreeSet<String> = listed.into_iter().collect();
         let doctor = tokio::task::block_in_place(|| self.cluster().command(node, &["doctor"]))?;
         ensure!(!doctor.stdout.is_empty(), "{}", String::from_utf8_lossy(&doctor.stderr));
         let naming = Naming {
-            by_search: has_missing,
+            by_search: !missing.is_empty(),
             by_alert: self.has_alert(node).await?,
             by_doctor: String::from_utf8_lossy(&doctor.stdout).contains(ALERT),
         };

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use hyper::Method;
-use serde_json::json;
+use serde_json::{Value as Json, json};
 use tokio::time::Instant;
 
 use super::{CONVERGE_TIMEOUT, FaultRunner, Roles};
@@ -75,13 +75,10 @@ impl FaultRunner {
     }
 
     /// Erases a unit while the node with its compacted record is down, and searches for the unit.
-    pub(super) async fn erase_while_away(&mut self, step: Step, roles: &Roles) -> Result<()> {
+    pub(super) async fn erase_while_away(&self, step: Step, roles: &Roles) -> Result<()> {
         self.record_fault(step, &[]);
-        self.probes += 1;
         let (cluster, away) = (self.cluster(), roles.follower);
-        let input = records::input(&format!("{ERASABLE}-away"), self.probes, false);
-        let (path, body) = (format!("/v1/decisions/{FLOW}"), json!({ "input": input }));
-        fetch(cluster, away, ApiRequest::post(&path, &body)).await?;
+        let input = self.decide_for_erasure(away).await?;
         // The first of the next two may have been closed before the decision.
         let compacted = journals::count_compacted(cluster, away);
         let until = Instant::now() + CONVERGE_TIMEOUT;
@@ -91,17 +88,37 @@ impl FaultRunner {
         }
         journals::wait_copied(cluster).await?;
         cluster.kill(away);
+        self.erase(roles.leader, &input).await?;
+        let others = cluster.ids().into_iter().filter(|node| *node != away);
+        self.record_searches(others.collect(), &input).await
+    }
+
+    /// Decides for a new unit at a node. Returns the input.
+    pub(super) async fn decide_for_erasure(&self, node: u64) -> Result<Json> {
+        let number = self.shared.recorder.now_us();
+        let input = records::input(&format!("{ERASABLE}-away"), number, false);
+        let (path, body) = (format!("/v1/decisions/{FLOW}"), json!({ "input": input }));
+        fetch(self.cluster(), node, ApiRequest::post(&path, &body)).await.map(|_| input)
+    }
+
+    /// Erases the unit of an input at a node.
+    pub(super) async fn erase(&self, node: u64, input: &Json) -> Result<()> {
         let path = format!("/v1/units/{}", input["card"].as_str().unwrap_or_default());
         let erasure = ApiRequest { method: Method::DELETE, ..ApiRequest::get(&path) };
         let until = Instant::now() + CONVERGE_TIMEOUT;
-        while let Err(error) = fetch(cluster, roles.leader, erasure.clone()).await {
+        while let Err(error) = fetch(self.cluster(), node, erasure.clone()).await {
             ensure!(Instant::now() < until, "no erasure is accepted: {error:#}");
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+        Ok(())
+    }
+
+    /// Records what some nodes find of an erased unit, once that is nothing or after a timeout.
+    pub(super) async fn record_searches(&self, nodes: Vec<u64>, input: &Json) -> Result<()> {
         let until = Instant::now() + ERASURE_TIMEOUT;
-        for node in cluster.ids().into_iter().filter(|node| *node != away) {
+        for node in nodes {
             let sought = loop {
-                let sought = records::seek(cluster, node, &input).await;
+                let sought = records::seek(self.cluster(), node, input).await;
                 let is_gone = |all: &Vec<Sought>| all.iter().all(|sought| sought.found == 0);
                 if sought.as_ref().is_ok_and(is_gone) || Instant::now() >= until {
                     break sought?;

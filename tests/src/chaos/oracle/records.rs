@@ -106,6 +106,17 @@ pub fn check(records: &[Record], kept: &Kept, checks: &mut CheckResult) {
             checks.add(17, format!("a search of the cluster lacks decision {id} of node {node}"));
         }
     }
+    for call in calls(records).into_iter().filter(|call| call.kind == Kind::Decision) {
+        let id = call.body().and_then(|body| body["decision_id"].as_str());
+        let Some(id) = id.filter(|id| losses.has(call.node) && !listed.contains(id)) else {
+            continue;
+        };
+        checks.count("lost decisions", 1);
+        if !kept.missing.contains(&call.node) {
+            checks
+                .add(25, format!("decision {id} is lost, and no search names node {}", call.node));
+        }
+    }
     for (id, replay) in kept.replays.iter().filter(|(_, replay)| replay["equal"] != true) {
         checks.add(17, format!("decision {id} of a destroyed node is replayed as {replay}"));
     }

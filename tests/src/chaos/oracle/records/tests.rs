@@ -43,6 +43,7 @@ fn violated(forge: fn(&mut Kept)) -> Vec<u8> {
     ];
     let mut kept = Kept {
         listed: vec!["old".to_owned()],
+        missing: [3].into(),
         exported: vec![
             json!({ "decision": { "decision_id": "kept" }, "observed": [{}],
                 "input": { "card": "kept", "holder": "Ann" } }),
@@ -73,6 +74,7 @@ fn only_the_last_second_of_a_destroyed_node_may_be_lost() {
         |kept| kept.keys.extend([("kept".to_owned(), 1)]),
     ];
     assert_eq!(forgeries.map(violated), [[17]; 9]);
+    assert_eq!(violated(|kept| kept.missing.clear()), [25]);
 }
 
 #[test]
