@@ -93,6 +93,10 @@ fn a_cursor_passes_between_a_journal_and_its_copy() {
     let (journal, _) = bench.open();
     let first = write(&bench, &journal, FLOW, 12);
     let folder = snapshot(&journal);
+    let incomplete = open_as(&bench, folder.path(), JournalRole::Copy);
+    assert_eq!(follower.ids(&incomplete), (Vec::new(), 0), "it may have holes");
+    drop(incomplete);
+    std::fs::write(folder.path().join("complete"), "").unwrap();
     let copy = open_as(&bench, folder.path(), JournalRole::Copy);
     assert_eq!(follower.ids(&copy), (first, 0));
     let mut older = Follower { items: RECORDS, cursor: Cursor::at(copy.places().end) };
