@@ -3,7 +3,7 @@
 //! Each receiver has its own cursor and loop, so it gets them in order, and delays no other. A
 //! resolution that outcomes or lists refuse is set aside. A webhook is retried for ever.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -38,6 +38,8 @@ const RETRY: Duration = Duration::from_millis(250);
 const ASIDE_RETRY: Duration = Duration::from_secs(60);
 /// The age from which it is given up.
 const ASIDE_MS_MAX: i64 = 7 * DAY_MS;
+/// The time before a loss of records whose resolutions are recorded again.
+const REPEATED_MS: u64 = DAY_MS.unsigned_abs();
 
 /// Delivers resolutions for as long as the term lasts.
 pub(crate) struct DeliverResolutions(Handle);
@@ -114,9 +116,16 @@ async fn deliver(cluster: &People, runtime: &Handle, receiver: Receiver<'_>) {
     // `done` outlives a failed write, so a leader without a majority repeats nothing.
     let (mut pauses, mut done) = (RetryPauses::new(first), 0);
     let (name, mut tried) = (receiver.name(), Tried::new());
+    let mut repeated = BTreeSet::new();
     loop {
         cluster.records.note_behind(&name);
-        match deliver_batch(cluster, runtime, receiver, (&mut done, &mut tried)).await {
+        let delivering = async {
+            if matches!(receiver, Receiver::Outcomes) {
+                repeat_after_losses(cluster, runtime, &mut repeated).await?;
+            }
+            deliver_batch(cluster, runtime, receiver, (&mut done, &mut tried)).await
+        };
+        match delivering.await {
             Ok(is_full) => {
                 pauses.reset();
                 if !is_full {
@@ -130,6 +139,31 @@ async fn deliver(cluster: &People, runtime: &Handle, receiver: Receiver<'_>) {
             }
         }
     }
+}
+
+/// Records the outcomes of recent resolutions again after each loss of records, which may have taken
+/// them. `repeated` has the losses for which that is done.
+async fn repeat_after_losses(
+    cluster: &People,
+    runtime: &Handle,
+    repeated: &mut BTreeSet<String>,
+) -> Result<(), ClusterError> {
+    let mut losses = cluster.records.list_losses().losses;
+    losses.retain(|loss| loss.accepted_by.is_none() && !repeated.contains(&loss.id));
+    for loss in losses {
+        let (book, found_ms) = (cluster.book().await?, loss.found_at.0.unsigned_abs());
+        let recent = book.resolved_after(found_ms.saturating_sub(REPEATED_MS));
+        let cases: Vec<Case> = recent.take_while(|case| case.sequence <= Some(found_ms)).collect();
+        for batch in cases.chunks(BATCH_MAX) {
+            match record_outcomes(cluster, runtime, batch).await {
+                // The first delivery has set these aside.
+                Err(error) if is_final(&error) => {}
+                recorded => recorded?,
+            }
+        }
+        repeated.insert(loss.id);
+    }
+    Ok(())
 }
 
 /// Delivers the next resolutions. Returns whether more may wait.

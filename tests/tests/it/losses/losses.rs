@@ -10,6 +10,7 @@ use verdict_harness::launcher::Node;
 
 use crate::cluster::harness::{JsonResponse, read_response};
 use crate::commands::run;
+use crate::experiments::support::put;
 use crate::process::{KEY, VERDICT, eventually, reserve_addresses, write_files};
 
 /// Three nodes that form and heal by a secret, with a store that keeps one backup.
@@ -152,6 +153,20 @@ impl Site {
         eventually(|| self.command(node, &arguments), |output| output.status.success());
     }
 
+    /// Runs `between`, and then starts the first node from an image of its volume from before that.
+    fn roll_volume_back(&self, between: impl FnOnce()) {
+        let image = self.root.path().join("image");
+        self.nodes[0].terminate().unwrap();
+        let copied = Command::new("cp").arg("-a").args([&self.data(0), &image]).status();
+        assert!(copied.unwrap().success());
+        self.start(&[0]);
+        between();
+        self.nodes[0].terminate().unwrap();
+        std::fs::remove_dir_all(self.data(0)).unwrap();
+        std::fs::rename(&image, self.data(0)).unwrap();
+        self.start(&[0]);
+    }
+
     fn erase(&self, node: usize, card: &str) {
         let Node { agent, http, .. } = &self.nodes[node];
         let request = || agent.delete(format!("{http}/v1/units/{card}")).header("X-API-Key", KEY);
@@ -257,15 +272,7 @@ fn the_last_decision_of_an_idle_node_is_kept_or_named() {
 fn an_erasure_outlasts_an_old_volume_and_a_recovery_of_a_node_that_missed_it() {
     let site = Site::form("");
     let [rolled_back, missed] = ["rolled-back", "missed"].map(|card| site.decide(0, card));
-    let image = site.root.path().join("image");
-    site.nodes[0].terminate().unwrap();
-    assert!(Command::new("cp").arg("-a").args([&site.data(0), &image]).status().unwrap().success());
-    site.start(&[0]);
-    site.erase(0, "rolled-back");
-    site.nodes[0].terminate().unwrap();
-    std::fs::remove_dir_all(site.data(0)).unwrap();
-    std::fs::rename(&image, site.data(0)).unwrap();
-    site.start(&[0]);
+    site.roll_volume_back(|| site.erase(0, "rolled-back"));
     site.wait_until_erased(0, &rolled_back);
     assert_eq!(site.search(0, "&unit=rolled-back").0, BTreeSet::new());
 
@@ -281,6 +288,40 @@ fn an_erasure_outlasts_an_old_volume_and_a_recovery_of_a_node_that_missed_it() {
     site.start(&[0]);
     site.wait_until_erased(0, &missed);
     assert_eq!(site.search(0, "&unit=missed").0, BTreeSet::new());
+}
+
+#[test]
+fn the_label_of_a_resolution_returns_after_its_loss() {
+    let site = Site::form("");
+    let fields = json!({ "card": { "type": "string", "sensitive": true, "indexed": true } });
+    let flow = json!({ "flow": "pay", "unit": "card", "fields": fields, "rules": ["pay"],
+        "review": { "queue": "desk" } });
+    let rule = json!({ "id": "all", "when": "card != \"\"", "then": { "outcome": "review" } });
+    let rules = json!({ "rule_set": "pay", "flow": "pay", "rules": [rule] });
+    let changes = [
+        put("queue", "desk", &json!({ "queue": "desk" })),
+        put("flow", "pay", &flow),
+        put("rule_set", "pay", &rules),
+    ];
+    site.post(
+        0,
+        "/v1/changes",
+        &json!({ "request_id": "desk", "why": "a test", "changes": changes }),
+    );
+    site.decide(0, "doubtful");
+    let is_labelled = || {
+        let read = || site.get(0, "/v1/records?flow=pay").to_string();
+        eventually(read, |text| text.contains("verdict:resolution"));
+    };
+    site.roll_volume_back(|| {
+        let take = || site.post(1, "/v1/cases:next", &json!({ "queue": "desk" }))["case"].take();
+        let case = eventually(take, |case| case["id"].is_u64());
+        let review = json!({ "reason": "fraud", "lease": case["lease"]["id"] });
+        site.post(1, &format!("/v1/cases/{}:resolve", case["id"]), &review);
+        is_labelled();
+    });
+    eventually(|| site.loss_alerts(1), |severities| !severities.is_empty());
+    is_labelled();
 }
 
 #[test]
