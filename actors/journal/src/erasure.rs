@@ -39,13 +39,11 @@ impl JournalCore {
         self.keys.forget_cached();
         let notes = notes::read(&self.folder)?;
         let is_copy = self.role == JournalRole::Copy;
-        // Searches skip these units. A copy may have the owner's tombstone before its new indexes.
+        // Searches skip these units. A copy or a backup may have a tombstone before its new indexes.
         self.update_retention(|retention| {
             for (id, note) in notes.iter().filter_map(|note| Some((note.id?, note))) {
-                if is_copy || !self.tombstones.has_order(id, note.ordered_ms) {
-                    let known = retention.unscrubbed.entry(id).or_insert(i64::MIN);
-                    *known = self.erased_until_ms(id, note).max(*known);
-                }
+                let known = retention.unscrubbed.entry(id).or_insert(i64::MIN);
+                *known = self.erased_until_ms(id, note).max(*known);
             }
         })?;
         for note in &notes {

@@ -289,6 +289,18 @@ async fn no_later_frame_reaches_the_copy_before_a_segment_that_cannot_be_read() 
 }
 
 #[tokio::test]
+async fn a_note_hides_its_unit_also_where_a_backup_has_only_the_tombstone() {
+    let (pair, journal) = Pair::new().await;
+    let (id, ordered) = (UnitId([1; 16]), Some(pair.bench.at()));
+    let note = verdict_journal::ErasureNote::new(journal.folder(), "1", Some(id), ordered).unwrap();
+    journal.erase_events("1", id, ordered).unwrap();
+    fs::copy(journal.folder().join("tombstones"), pair.disk.path().join("tombstones")).unwrap();
+    verdict_journal::erase_in_folder(pair.disk.path(), &[note]).unwrap();
+    let restored = open_copy(&pair.bench, pair.disk.path(), JournalRole::Inherited);
+    assert!(restored.unscrubbed_units().contains_key(&id));
+}
+
+#[tokio::test]
 async fn an_heir_detects_that_the_keys_of_its_copy_are_gone() {
     let (pair, _journal) = Pair::new().await;
     fs::remove_file(pair.disk.path().join("keys/units")).unwrap();
