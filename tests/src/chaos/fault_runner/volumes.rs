@@ -138,6 +138,14 @@ impl FaultRunner {
         }
     }
 
+    /// Returns whether a node has a recent copy at another member than the slow one.
+    async fn has_passed_over(&self, (node, slow): (u64, u64)) -> bool {
+        let status = fetch(self.cluster(), node, ApiRequest::get("/v1/status")).await;
+        let copy = status.unwrap_or_default()["runtime"]["journal"]["copy"].clone();
+        let is_recent = |lag_ms| Duration::from_millis(lag_ms) < COPY_LAG_MAX / 2;
+        copy["holder"] != slow && copy["lag_ms"].as_u64().is_some_and(is_recent)
+    }
+
     /// Delays the link from a node to its holder for longer than any copy may lag, and destroys the
     /// node. It must have continued with the third member.
     pub(super) async fn slow_holder(&self, step: Step, roles: &Roles) -> Result<()> {
@@ -152,6 +160,12 @@ impl FaultRunner {
         }
         self.cluster().links.set(slow, Mode::Delay { ms: 2_500, jitter_ms: 500 });
         tokio::time::sleep(COPY_LAG_MAX + Duration::from_millis(step.hold_ms)).await;
+        // The next holder first needs the keys and the flows, which takes long on a busy machine.
+        let until = Instant::now() + CONVERGE_TIMEOUT;
+        while !self.has_passed_over(slow).await {
+            ensure!(Instant::now() < until, "node {} stays with its slow holder", slow.0);
+            tokio::time::sleep(LOOK_INTERVAL).await;
+        }
         self.record_copy_lag(slow.0).await;
         let at_us = self.shared.recorder.now_us();
         self.cluster().kill(slow.0);
