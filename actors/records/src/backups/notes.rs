@@ -1,7 +1,8 @@
 //! Erasures on their way to the store, as notes that have no unit in clear text.
 //!
 //! A note is for one journal. Each member writes those of its own journals, so a running backup is
-//! covered, and those of its copies, so that no lost disk takes the only note with it. The node that got the request adds those of all other journals in the backups of keys.
+//! covered, and those of its copies, so that no lost disk takes the only note with it. The node that
+//! got the request adds those of all other journals in the backups of keys.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
