@@ -73,6 +73,16 @@ def test_a_value_without_one_meaning_is_refused(value: object) -> None:
         client.decide("pay", {"value": value}, fallback="review")
 
 
+def test_an_item_without_json_does_not_fail_its_batch() -> None:
+    response = 200, {}, b'{"items": [{"decision_id": "d", "request_id": "b", "outcome": "approve"}]}'
+    items: Any = [{"input": {"ratio": float("inf")}}, {"request_id": "b", "input": {}}]
+    with Server(lambda _: response) as node, verdict.Client(node.url, "key") as client:
+        refused, decided = client.decide_batch("pay", items)
+    assert isinstance(refused, verdict.errors.InvalidRequest)
+    assert isinstance(decided, dict)
+    assert decided["outcome"] == "approve"
+
+
 def test_a_retry_from_another_process_has_the_same_body() -> None:
     program = "import sys, verdict; verdict.Client(sys.argv[1], 'k').decide('f', {'a': set('abcdefg')}, request_id='r')"
     with Server(lambda _: DECIDED) as node:

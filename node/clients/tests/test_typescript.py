@@ -54,6 +54,17 @@ def test_import_and_require_give_the_same_classes(project: Path) -> None:
     assert printed(project, "node", "--experimental-require-module", "--eval", code) == "true\n"
 
 
+def test_an_item_without_json_does_not_fail_its_batch(project: Path) -> None:
+    code = """
+        const items = [{ decision_id: "d", request_id: "b", outcome: "approve" }];
+        const fetch = async () => new Response(JSON.stringify({ items }));
+        new (require("verdict-client").Client)({ nodes: "http://127.0.0.1:1", apiKey: "key", fetch })
+          .decideBatch("pay", [{ input: { ratio: 1 / 0 } }, { request_id: "b", input: {} }])
+          .then(([refused, decided]) => console.log(refused.name, decided.outcome));
+    """
+    assert printed(project, "node", "--eval", code) == "InvalidRequest approve\n"
+
+
 def test_the_deadline_holds_for_a_fetch_that_ignores_its_signal(project: Path) -> None:
     code = """
         const signals = [];

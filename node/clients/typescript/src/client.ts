@@ -1,6 +1,6 @@
 // The calls of the client.
 import { BacktestFailed, Incomplete, InvalidRequest, Unavailable, type VerdictError } from "./errors.js";
-import { type Api, toText } from "./json.js";
+import { type Api, stringify, toText } from "./json.js";
 import { Nodes, pause, PAUSE_MAX_MS } from "./nodes.js";
 import { type Decision, OUTCOMES, readBatch, readDecision, readObject, readOutcomes } from "./responses.js";
 
@@ -170,6 +170,16 @@ export class Client {
       at,
       request: { ...request, request_id: request.request_id || newId() },
     }));
+    waiting = waiting.filter(({ at, request }) => {
+      try {
+        stringify(request);
+        return true;
+      } catch (error) {
+        results[at] = new InvalidRequest((error as Error).message);
+        return false;
+      }
+    });
+    let hasResponse = false;
     while (waiting.length) {
       const items = waiting.map(({ request }) => request);
       const requestIds = items.map(({ request_id }) => request_id);
@@ -180,8 +190,9 @@ export class Client {
           read: (value) => readBatch(flow, requestIds, value),
         });
         waiting.forEach(({ at }, place) => (results[at] = page[place] as Decision | VerdictError));
+        hasResponse = true;
       } catch (error) {
-        if (!(error instanceof Unavailable) || (fallback === undefined && !results.length)) throw error;
+        if (!(error instanceof Unavailable) || (fallback === undefined && !hasResponse)) throw error;
         waiting.forEach(({ at }) => (results[at] = error));
         break;
       }

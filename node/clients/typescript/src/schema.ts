@@ -1012,6 +1012,11 @@ export interface components {
             models: components["schemas"]["ModelContributions"][];
             /** @description Outcomes that were reported for the decision, oldest first. */
             observed: components["schemas"]["ReportedOutcome"][];
+            /**
+             * @description The decision that counts in place of this one, because another node decided the request first.
+             *     It has all outcomes of the request.
+             */
+            double_of?: string | null;
         };
         /** @description Assignment of the decision's unit to an arm. */
         Exposure: {

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Literal, NotRequired, TypedDict, cast, get_args
 
 from verdict import _frames, _replies, errors, types
-from verdict._json import to_plain, to_text
+from verdict._json import dumps, to_plain, to_text
 from verdict._operation import operation
 from verdict._retries import PAUSE_MAX_S, Nodes, Steps
 
@@ -52,6 +52,17 @@ def _path(template: str, *segments: object, **query: object) -> str:
 
 def _present(**fields: object) -> dict[str, object]:
     return {name: value for name, value in fields.items() if value is not None}
+
+
+def _find_unsendable(items: Sequence[object]) -> dict[int, errors.InvalidRequest]:
+    """Returns the error of each item that has no JSON, by position."""
+    found = {}
+    for at, item in enumerate(items):
+        try:
+            dumps(item)
+        except (TypeError, ValueError) as error:
+            found[at] = errors.InvalidRequest(str(error))
+    return found
 
 
 def _check_fallback(outcome: str | None) -> None:
@@ -163,7 +174,9 @@ class Calls:
         _check_fallback(fallback)
         items = [{**request, "request_id": to_plain(request.get("request_id")) or _new_id()} for request in requests]
         until = time.monotonic() + (self._timeout if deadline is None else deadline)
-        path, results, waiting = _path("/v1/decisions/{}:batch", flow), dict[int, Any](), list(range(len(items)))
+        path, results = _path("/v1/decisions/{}:batch", flow), dict[int, Any]()
+        unsendable = _find_unsendable(items)
+        waiting = [at for at in range(len(items)) if at not in unsendable]
         while waiting:
             sent = [items[at] for at in waiting]
             read = functools.partial(_replies.read_batch, flow, [item["request_id"] for item in sent])
@@ -181,6 +194,7 @@ class Calls:
             yield PAUSE_MAX_S
         if fallback is not None:
             results |= {at: _fallback(fallback, str(items[at]["request_id"]), results[at]) for at in waiting}
+        results.update(unsendable)
         return [results[at] for at in range(len(items))]
 
     @operation

@@ -1097,6 +1097,7 @@ class ExplainedDecision(TypedDict):
     outcome: Outcome
     models: list[ModelContributions]
     observed: list[ReportedOutcome]
+    double_of: NotRequired[str | None]
 
 
 class Reason(TypedDict):
