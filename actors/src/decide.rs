@@ -129,6 +129,8 @@ struct Decision<'a> {
     is_inexact: bool,
     /// The hash under which batches announce the request id.
     shared_request: Option<u128>,
+    /// The keyed checksum of the body that goes with it.
+    shared_body: u32,
     /// The window values that a retry at another node must read again.
     readings: Vec<Reading>,
     /// Whether the windows are those of an earlier attempt, so that no home is asked.
@@ -156,6 +158,7 @@ impl<'a> Decision<'a> {
             positive_labels: &[],
             is_inexact: false,
             shared_request: None,
+            shared_body: 0,
             readings: Vec::new(),
             has_first_windows: false,
         }
@@ -168,6 +171,9 @@ impl<'a> Decision<'a> {
         let name = self.served.flow.name();
         let body_sha256 = request.body_sha256();
         self.shared_request = self.core.recording.journal.shared_request(name, request_id);
+        let shared_body =
+            self.core.recording.journal.shared_request(name, &hex::encode(body_sha256));
+        self.shared_body = shared_body.unwrap_or_default() as u32;
         let turn = async {
             match self.core.recording.reserve_request(name, request_id, &body_sha256).await? {
                 RequestTurn::Reserved(guard) => {
@@ -198,7 +204,7 @@ impl<'a> Decision<'a> {
     ) -> Result<DecisionResponse, RuntimeError> {
         if let Some(rollout) = self.state.rollouts.of_flow(self.served.flow.name()) {
             let mut own = Self::new(self.core, self.state, self.served, self.timing);
-            own.shared_request = self.shared_request;
+            (own.shared_request, own.shared_body) = (self.shared_request, self.shared_body);
             // The box keeps the future of other flows small.
             return Box::pin(rollout::decide(own, rollout, request, guard)).await;
         }

@@ -47,8 +47,8 @@ pub use models::infer::{Inferred, RowError};
 pub use models::inventory::NodeBlobs;
 pub use models::staging::NodeReadiness;
 pub use outcomes::{
-    IdMatch, IdQuery, NOTE_CHARS_MAX, NewOutcomeInput, OUTCOMES_MAX, OwnId, PreparedOutcome,
-    too_many_outcomes,
+    Fingerprint, IdMatch, IdQuery, NOTE_CHARS_MAX, NewOutcomeInput, OUTCOMES_MAX, OwnId,
+    PreparedOutcome, too_many_outcomes,
 };
 pub use parts::{
     Changes, Experiments, Health, Journals, Models, Outcomes, Records, Regions, Rollouts, Windows,

@@ -344,12 +344,14 @@ fn check_result(
     if faults.is_empty() {
         faults = validator.check_steps(next, replaced);
     }
-    if faults.is_empty() {
+    let is_return = set.restores.is_some() || is_withdrawal(&set.changes);
+    if faults.is_empty() && is_return {
         faults = validator.check_catalogue(next, objects);
+    } else if faults.is_empty() {
+        faults = validator.check_strictly(next, objects);
     }
-    if faults.is_empty() && set.restores.is_none() && !is_withdrawal(&set.changes) {
-        faults = validator.check_refusals(next, objects);
-        faults.extend(validator.check_times(next, objects));
+    if faults.is_empty() && !is_return {
+        faults = validator.check_times(next, objects);
     }
     if faults.is_empty() { Ok(()) } else { Err(ChangeRejected::Invalid(faults)) }
 }

@@ -14,7 +14,7 @@ use verdict_config::settings::Role;
 use verdict_config::{Code, FromText, ObjectKind, ObjectType};
 
 use self::effects::Effects;
-use crate::catalogue::Catalogue;
+use crate::catalogue::{Catalogue, Object};
 use crate::command::{Change, ChangeSet, Op};
 use crate::digest::ContentHash;
 use crate::proof::Denied;
@@ -45,7 +45,7 @@ impl Demand {
         draft.approvals.iter().any(|approval| {
             approval.role >= self.role
                 && approval.content == draft.content
-                && !draft.authors.contains(&approval.by)
+                && !draft.authors.iter().any(|author| is_same_person(author, &approval.by))
         })
     }
 
@@ -57,6 +57,19 @@ impl Demand {
             format!("{object} is guarded: a second person with the role {role} must approve");
         Denied::new(Code::ApprovalMissing, detail)
     }
+}
+
+/// Returns whether two names count as one person. A sign-on writes an address in lower case, and a key
+/// may not.
+#[must_use]
+pub fn is_same_person(one: &str, other: &str) -> bool {
+    one.eq_ignore_ascii_case(other)
+}
+
+/// Returns whether a stored draft is open, without parsing its changes. `published` is its last field.
+#[must_use]
+pub fn is_open(draft: &Object) -> bool {
+    draft.body.ends_with(b"\"published\":null}")
 }
 
 /// Returns the changes of a draft as the log takes them.
@@ -172,11 +185,11 @@ pub fn check(catalogue: &Catalogue, set: &ChangeSet, author: &str) -> Result<(),
 /// Checks the start of a rollout, and a person's abort after its end. The steps between need nothing.
 fn check_step(catalogue: &Catalogue, key: &str, step: &Transition) -> Result<(), Denied> {
     let is_start = step.action == RolloutAction::Start;
-    let is_late_abort = step.action.is_withdrawal()
-        && !step.is_automatic()
-        && rollouts::read(catalogue, key)
-            .and_then(|rollout| rollout.state)
-            .is_some_and(|state| state.phase == RolloutPhase::Completed);
+    let ended = rollouts::read(catalogue, key).filter(|_| !step.is_automatic());
+    let ended = ended.and_then(|rollout| Some((rollout.state?.phase, rollout.state_revision)));
+    let ended = ended.filter(|(phase, _)| phase.is_terminal());
+    let is_late_abort =
+        step.action.is_withdrawal() && matches!(ended, Some((RolloutPhase::Completed, _)));
     let rollout = catalogue.find(ObjectKind::Rollout, key).filter(|_| is_start || is_late_abort);
     let Some(rollout) = rollout else { return Ok(()) };
     let put = Change::put(ObjectKind::Rollout, key, &*rollout.body);
@@ -185,6 +198,8 @@ fn check_step(catalogue: &Catalogue, key: &str, step: &Transition) -> Result<(),
     };
     let detail = if is_late_abort {
         format!("the rollout has ended, and {object} is guarded: roll back by a draft")
+    } else if ended.is_some_and(|(_, ended_at)| ended_at > rollout.revision) {
+        format!("the rollout has ended, and {object} is guarded: publish it again as a draft")
     } else if revision > rollout.revision {
         format!("the rollout is older than the guard of {object}: publish it as a draft")
     } else if object_revision > rollout.revision {

@@ -55,11 +55,10 @@ pub trait Validator: Send + Sync {
         Faults::new()
     }
 
-    /// Returns faults that older programs accepted, in the objects that a change set puts, with
-    /// paths `changes[N]...`. Not called for a rollback, which restores accepted values.
-    fn check_refusals(&self, next: &Catalogue, touched: &[ObjectId]) -> Faults {
-        let _ = (next, touched);
-        Faults::new()
+    /// Returns the faults of [`Self::check_catalogue`], or else those that older programs accepted, in
+    /// the objects that a change set puts. Not called for a rollback, which restores accepted values.
+    fn check_strictly(&self, next: &Catalogue, touched: &[ObjectId]) -> Faults {
+        self.check_catalogue(next, touched)
     }
 
     /// Returns faults that depend on the time of the change set, with paths `changes[N]...`. Called

@@ -84,6 +84,10 @@ pub struct ExplainedDecision {
     pub models: Vec<ModelContributions>,
     /// Outcomes that were reported for the decision, oldest first.
     pub observed: Vec<ReportedOutcome>,
+    /// The decision that counts in place of this one, because another node decided the request first.
+    /// It has all outcomes of the request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub double_of: Option<String>,
 }
 
 /// Parts of a row that contributed to a model's result.
@@ -194,6 +198,10 @@ pub struct ExportedDecision {
     pub erased: bool,
     /// Outcomes that were reported for the decision, oldest first.
     pub observed: Vec<ReportedOutcome>,
+    /// The decision that counts in place of this one, because another node decided the request first.
+    /// It has all outcomes of the request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub double_of: Option<String>,
 }
 
 /// A record that cannot be read.

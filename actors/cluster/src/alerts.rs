@@ -96,7 +96,7 @@ impl Alerts {
         change(&mut state);
         let (silences, now) = (silences(&log.catalogue()), clock::now());
         let is_silenced = |alert: &Alert| {
-            silences.iter().any(|(_, silence)| silence.covers(&alert.name, &alert.subject, now))
+            silences.iter().any(|(_, it)| is_held_back(it, &alert.name, &alert.subject, now))
         };
         state.notify(is_silenced, now);
         if state != *before {
@@ -166,6 +166,17 @@ pub fn count_delivery(target: String, sent: &Result<(), DeliveryError>) {
     };
     metrics::counter!("verdict_alert_deliveries_total", "target" => target, "result" => result)
         .increment(1);
+}
+
+/// Returns whether a silence covers an alert. Nobody can hide their own emergency.
+#[must_use]
+pub fn is_held_back(
+    silence: &SilenceDefinition,
+    alert: &str,
+    subject: &str,
+    now: TimestampMs,
+) -> bool {
+    alert != "approval_overridden" && silence.covers(alert, subject, now)
 }
 
 /// Returns the silences with their names, also those that have ended.

@@ -14,7 +14,7 @@ use verdict_consensus::experiments::Replaced;
 use verdict_consensus::{Catalogue, DefinitionValidator, Validator};
 use verdict_rules::RuleLimits;
 
-use super::{CatalogueObjects, CompileOptions, LastCompiled, compile};
+use super::{CatalogueObjects, CompileOptions, LastCompiled, ServingState, compile};
 
 /// Validator that checks definitions and references, and compiles the whole catalogue.
 pub struct CompilingValidator {
@@ -74,10 +74,12 @@ impl Validator for CompilingValidator {
         DefinitionValidator.check_steps(next, replaced)
     }
 
-    fn check_refusals(&self, next: &Catalogue, touched: &[ObjectId]) -> Faults {
-        // This revision was just compiled, unless nothing depends on the touched objects.
-        let state = self.last.get().filter(|state| state.revision == next.revision());
-        let refusals = state.map(|state| state.refusals()).unwrap_or_default();
+    fn check_strictly(&self, next: &Catalogue, touched: &[ObjectId]) -> Faults {
+        // A dry run may replace the shared state at any time, so this one is not read from there.
+        let refusals = match self.compile(next, touched) {
+            Ok(state) => state.refusals(),
+            Err(faults) => return faults,
+        };
         let mut faults = Faults::new();
         for (position, id) in touched.iter().enumerate() {
             let found = refusals.iter().filter_map(|finding| finding.fault_for(id));
@@ -91,19 +93,26 @@ impl Validator for CompilingValidator {
     }
 
     fn check_catalogue(&self, next: &Catalogue, touched: &[ObjectId]) -> Faults {
+        self.compile(next, touched).err().unwrap_or_default()
+    }
+}
+
+impl CompilingValidator {
+    /// Returns the compiled catalogue, or its faults. There are none if it needs no compilation.
+    fn compile(&self, next: &Catalogue, touched: &[ObjectId]) -> Result<Arc<ServingState>, Faults> {
         let faults = DefinitionValidator.check_catalogue(next, touched);
         if !faults.is_empty() || !touched.iter().any(is_compiled) {
-            return faults;
+            return Err(faults);
         }
         if let Some(faults) = check_independent_flags(next, touched) {
-            return faults;
+            return Err(faults);
         }
         let previous = self.last.get();
         let options = CompileOptions { limits: self.limits, check: false };
         let compilation = compile(&CatalogueObjects::from(next), previous.as_deref(), options);
-        if let Some(state) = compilation.state {
-            self.last.put(Arc::new(state));
-            return Faults::new();
+        if let Some(state) = compilation.state.map(Arc::new) {
+            self.last.put(Arc::clone(&state));
+            return Ok(state);
         }
         let placed = compilation.report.faults.into_iter().map(|found| {
             let position = touched.iter().position(|id| *id == found.object);
@@ -116,7 +125,7 @@ impl Validator for CompilingValidator {
                 }
             }
         });
-        placed.collect()
+        Err(placed.collect())
     }
 }
 

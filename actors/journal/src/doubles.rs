@@ -10,7 +10,11 @@ use verdict_config::time::HOUR_MS;
 use super::core::JournalCore;
 use super::head::{WindowEventsHead, read_head, window_events_key};
 use super::index::WINDOW_EVENTS_BODY;
-use super::{DecisionId, Journal, JournalError, Place};
+use super::places::PlacePage;
+use super::{DecisionId, Journal, JournalError, OutcomeTarget, Place};
+
+/// A double, and its first decision if the frame names that.
+type Double = (DecisionId, Option<DecisionId>);
 
 impl JournalCore {
     /// Returns the first decision that another node has announced for the request of a record.
@@ -30,13 +34,23 @@ impl Journal {
         i64::from(self.core().options.request_hours) * HOUR_MS
     }
 
-    /// Returns whether another node decided the request of a record first. Blocking.
+    /// Returns whether counts leave a record out, because another node decided its request first.
+    /// Blocking.
     ///
     /// # Errors
     /// An index cannot be read.
     pub fn is_double(&self, id: DecisionId) -> Result<bool, JournalError> {
         // In this order, a double that gets its frame meanwhile is found.
-        Ok(self.windows().is_waiting_double(id.0) || self.is_taken_out(id)?)
+        if self.windows().is_waiting_double(id.0) {
+            return Ok(true);
+        }
+        Ok(self.is_taken_out(id)? && self.is_replaced(id, self.first_of_double(id)?)?)
+    }
+
+    /// Returns whether the first decision stands for a double. An older program named none, so the
+    /// outcomes of its doubles would label nothing.
+    fn is_replaced(&self, id: DecisionId, first: Option<DecisionId>) -> Result<bool, JournalError> {
+        Ok(first.is_some() || self.outcomes_of(OutcomeTarget::Decision(id))?.is_empty())
     }
 
     /// Returns the decision that counts in place of a double. Returns `None` for any other record,
@@ -65,10 +79,10 @@ impl Journal {
         doubles: &mut HashSet<u128>,
     ) -> Result<(), JournalError> {
         while !range.is_empty() {
-            let page = self.outcome_rows(&range)?;
-            for (place, row) in page.rows {
-                if row.body == WINDOW_EVENTS_BODY {
-                    doubles.extend(self.double_at(place)?.map(|(id, _)| id));
+            let page = self.doubles_in(&range)?;
+            for (_, (id, first)) in page.rows {
+                if self.is_replaced(id, first)? {
+                    doubles.insert(id.0);
                 }
             }
             range.start = page.next;
@@ -76,11 +90,24 @@ impl Journal {
         Ok(())
     }
 
+    /// Returns the first page of the doubles that the frames of a range mark. Blocking.
+    ///
+    /// # Errors
+    /// An index or a frame cannot be read.
+    pub fn doubles_in(&self, range: &Range<Place>) -> Result<PlacePage<Double>, JournalError> {
+        let page = self.outcome_rows(range)?;
+        let mut rows = Vec::new();
+        for (place, _) in page.rows.into_iter().filter(|(_, row)| row.body == WINDOW_EVENTS_BODY) {
+            rows.extend(self.double_at(place)?.map(|double| (place, double)));
+        }
+        Ok(PlacePage { rows, next: page.next })
+    }
+
     /// Returns the double that a frame of window events marks, with its first decision.
-    fn double_at(&self, place: Place) -> Result<Option<(u128, Option<DecisionId>)>, JournalError> {
+    fn double_at(&self, place: Place) -> Result<Option<Double>, JournalError> {
         let Some((_, payload)) = self.frame_at(place)? else { return Ok(None) };
         let Ok((head, rest)) = read_head::<WindowEventsHead>(&payload) else { return Ok(None) };
         let first = rest.first_chunk::<16>().map(|bytes| DecisionId(u128::from_le_bytes(*bytes)));
-        Ok(head.takes_out.then_some((head.id, first)))
+        Ok(head.takes_out.then_some((DecisionId(head.id), first)))
     }
 }

@@ -74,6 +74,18 @@ impl Journal {
         self.core().apply_erasure_notes()
     }
 
+    /// Repeats the erasures of some notes. Blocking.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn erase_by_notes(&self, notes: &[ErasureNote]) -> Result<(), JournalError> {
+        notes::erase_in_open(self.folder(), &self.core().keys, notes)?;
+        self.apply_erasure_notes()?;
+        self.core().note_change();
+        self.core().maintenance.wake();
+        Ok(())
+    }
+
     /// Destroys the key of a unit. Returns, once it is gone from the disk, whether there was one.
     ///
     /// # Errors

@@ -8,12 +8,14 @@ use std::sync::Arc;
 
 use verdict_config::TimestampMs;
 
+use super::checks::segment_of;
 use super::compaction::Packer;
 use super::frame::{self, FILE_HEAD_BYTES, Frames, KIND_WINDOW_EVENTS, Step};
 use super::head::{RecordHead, read_head};
 use super::index::Index;
 use super::keys::Keys;
 use super::loss::{find_loss, find_lost};
+use super::lost_events::note_lost_events;
 use super::options::{CorruptedRange, JournalRecovery};
 use super::pack::{Pack, PackName, Shelf};
 use super::policy::RetentionFile;
@@ -258,6 +260,10 @@ impl Recovery<'_> {
             let until = TimestampMs(oldest.span().at_min).min((self.clock)());
             self.windows.store.mark_missing(until);
         }
+        if self.role == JournalRole::Own && self.has_skipped_events() {
+            // A repair brings the records back, but nothing counts their events.
+            note_lost_events(self.folder)?;
+        }
         self.report.segments = segments.len() as u64;
         self.report.window_series = self.windows.store.series_count();
         let Recovery { keys, windows, report, shelf, lacking, .. } = self;
@@ -273,6 +279,17 @@ impl Recovery<'_> {
             loss: None,
             lacking,
         })
+    }
+
+    /// Returns whether frames after the checkpoint of windows are corrupted or gone.
+    fn has_skipped_events(&self) -> bool {
+        let is_skipped = |range: &CorruptedRange| {
+            let end = if range.bytes == 0 { u64::MAX } else { range.offset + range.bytes };
+            let number = segment_of(&range.file).filter(|_| range.records != Some(0));
+            number.is_some_and(|number| (number, end) > self.windows_from)
+        };
+        self.report.damage.iter().any(is_skipped)
+            || self.lacking.iter().any(|end| *end > self.windows_from)
     }
 
     fn create_segment(&self, number: u64) -> Result<Segment, JournalError> {

@@ -4,6 +4,7 @@
 //! client can send, so the id is known for as long as the frame is retained.
 
 use verdict_decisions::WindowEvent;
+use verdict_windows::Event;
 
 use super::core::JournalCore;
 use super::event_part::{NewEvents, Parts};
@@ -58,35 +59,33 @@ impl Journal {
     /// # Errors
     /// An index or the frame cannot be read.
     pub fn window_events_once(&self, once: u128) -> Result<Option<Vec<SeriesId>>, JournalError> {
+        let found = self.core().counted_once(once)?;
+        Ok(found.map(|(_, events)| events.iter().map(|event| SeriesId(event.series)).collect()))
+    }
+
+    /// Takes the events of the frame with the id `once` out of their windows, once. Blocking.
+    ///
+    /// # Errors
+    /// The errors of [`Self::append`], or an index or the frame cannot be read.
+    pub fn take_out_window_events(&self, once: u128) -> Result<(), JournalError> {
         let core = self.core();
-        for segment in core.newest_first() {
-            let Some(row) = segment.find_outcome(window_events_key(once, false))? else { continue };
-            let events = read_head::<WindowEventsHead>(&segment.frame(row.offset)?.1)
-                .ok()
-                .and_then(|(head, _)| events::decode(&core.keys, once, &head.windows));
-            let events = events.ok_or_else(|| {
-                let detail = "its window events cannot be read";
-                JournalError::corrupted(&segment.path, row.offset.into(), detail)
-            })?;
-            let is_counted = segment.number >= core.windows.counted_from;
-            let counted = events.iter().filter(|_| is_counted);
-            return Ok(Some(counted.map(|event| SeriesId(event.series)).collect()));
+        let _turn = core.windows.frame_turn.lock();
+        let Some((head, events)) = core.counted_once(once)? else { return Ok(()) };
+        if events.is_empty() || core.has_window_events(once, true)? {
+            return Ok(());
         }
-        Ok(None)
+        let head = WindowEventsHead { takes_out: true, received_ms: core.now().0, ..head };
+        core.write_window_events(&head, None, || core.windows.store.take_out(once, &events))
+            .map(drop)
     }
 
     /// Takes the events of own decisions that another node made first out of their windows, up to
     /// 4,096 decisions a call. Returns how many had events. The removal survives a process crash, and
-    /// happens once. A compacted record lacks its events, so `events_of` computes them.
-    /// `report` gets each decision afterwards. Blocking.
+    /// happens once. A compacted record lacks its events, so `events_of` computes them. Blocking.
     ///
     /// # Errors
     /// The errors of [`Self::append`], or an unreadable index. The next call tries again.
-    pub fn take_out_doubles(
-        &self,
-        events_of: EventsOf<'_>,
-        report: impl Fn(DecisionId),
-    ) -> Result<u64, JournalError> {
+    pub fn take_out_doubles(&self, events_of: EventsOf<'_>) -> Result<u64, JournalError> {
         let mut count = 0;
         for decision in self.windows().doubles(DOUBLES_MAX) {
             match self.core().take_out(DecisionId(decision), events_of) {
@@ -95,7 +94,6 @@ impl Journal {
                 // The caller counts the removals so far, and meets the error at its next call.
                 Err(_) => break,
             }
-            report(DecisionId(decision));
         }
         Ok(count)
     }
@@ -110,6 +108,26 @@ impl Journal {
 }
 
 impl JournalCore {
+    /// Returns the frame with the id `once`, and those of its events that the windows have counted.
+    fn counted_once(
+        &self,
+        once: u128,
+    ) -> Result<Option<(WindowEventsHead, Vec<Event>)>, JournalError> {
+        for segment in self.newest_first() {
+            let Some(row) = segment.find_outcome(window_events_key(once, false))? else { continue };
+            let corrupted = || {
+                let detail = "its window events cannot be read";
+                JournalError::corrupted(&segment.path, row.offset.into(), detail)
+            };
+            let (_, payload) = segment.frame(row.offset)?;
+            let (head, _) = read_head::<WindowEventsHead>(&payload).map_err(|_| corrupted())?;
+            let events = events::decode(&self.keys, once, &head.windows).ok_or_else(corrupted)?;
+            let is_counted = segment.number >= self.windows.counted_from;
+            return Ok(Some((head, events.into_iter().filter(|_| is_counted).collect())));
+        }
+        Ok(None)
+    }
+
     fn has_window_events(&self, id: u128, takes_out: bool) -> Result<bool, JournalError> {
         let key = window_events_key(id, takes_out);
         for segment in self.newest_first() {

@@ -19,7 +19,7 @@ use verdict_cluster::ClusterError;
 use verdict_cluster::keys::Caller;
 use verdict_config::definition::{ChangeDraft, DraftedChange, RolloutDefinition};
 use verdict_config::{Code, FromText, ObjectKind};
-use verdict_consensus::guards::{changes_of, demand};
+use verdict_consensus::guards::{changes_of, demand, is_open};
 use verdict_consensus::rollouts::challenger;
 use verdict_consensus::{Catalogue, Change, ChangeSet, Object};
 
@@ -121,11 +121,6 @@ fn newest_first(catalogue: &Catalogue) -> Vec<&Object> {
         catalogue.of_kind(ObjectKind::ChangeDraft).map(|it| &**it).collect();
     all.sort_by_key(|object| std::cmp::Reverse(object.revision));
     all
-}
-
-/// Returns whether a stored draft is open, without parsing its changes. `published` is its last field.
-pub(crate) fn is_open(object: &Object) -> bool {
-    object.body.ends_with(b"\"published\":null}")
 }
 
 /// Returns the open drafts and the newest published ones, as far as the caller's scope covers them.

@@ -13,6 +13,7 @@ use verdict_cluster::keys::digest;
 use verdict_cluster::keys::sessions::{is_session, new_secret, session_name};
 use verdict_config::definition::{KeyDefinition, SESSION_PREFIX};
 use verdict_config::{Code, ObjectKind, TimestampMs};
+use verdict_consensus::guards::is_same_person;
 use verdict_consensus::{Author, Catalogue, Change, ChangeSet, Log};
 use verdict_supervision::{clock, spawn};
 
@@ -47,7 +48,7 @@ fn make_room(
     let (mut own, mut ended) = (0, Vec::new());
     for object in &sessions {
         let Ok(KeyDefinition { person: owner, expires, .. }) = object.parse() else { continue };
-        let is_own = owner.as_deref() == Some(person);
+        let is_own = owner.is_some_and(|owner| is_same_person(&owner, person));
         own += usize::from(is_own);
         if expires.is_some_and(|at| at <= now) || (is_own && own >= OWN_SESSIONS_MAX) {
             ended.push(Change::delete(ObjectKind::Key, object.id.name.as_str()));

@@ -5,6 +5,7 @@
 
 mod comparison;
 mod lag;
+mod old_snapshot;
 mod pushing;
 mod repair;
 mod scrub;
@@ -172,7 +173,7 @@ pub(crate) async fn tell_rest(
         .map(drop)
 }
 
-async fn blocking<T: Send + 'static>(
+pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, verdict_actors::RuntimeError> + Send + 'static,
 ) -> Result<T, ClusterError> {
     let ended = spawn::blocking("copies", work).await;

@@ -63,7 +63,7 @@ async fn read_record(
 
 /// Returns an explained decision as clients receive it.
 fn explained_decision(explained: Explained) -> ExplainedDecision {
-    let Explained { decision, explanation, models, observed } = explained;
+    let Explained { decision, explanation, models, observed, double_of } = explained;
     let models = models.into_iter().map(|model| api::ModelContributions {
         model: model.model.to_string(),
         stage: model.stage.to_string(),
@@ -80,6 +80,7 @@ fn explained_decision(explained: Explained) -> ExplainedDecision {
         explanation,
         models: models.collect(),
         observed: observed.into_iter().filter_map(|one| serde_json::from_value(one).ok()).collect(),
+        double_of,
     }
 }
 

@@ -33,6 +33,7 @@ pub use handle::Records;
 pub const TABLES: Tables<Records> = Tables {
     duties: &[
         always::<duties::outbox::DeliverOutbox>(),
+        always::<duties::doubles::FollowDoubles>(),
         always::<backups::notes::UploadErasures>(),
         always::<backups::jobs::WatchBackups>(),
         always::<copies::PushCopies>(),
@@ -54,6 +55,7 @@ pub const TABLES: Tables<Records> = Tables {
         row::<backups::part::PartRequest>(),
         row::<copies::CopyRequest>(),
         row::<decisions::DecisionRequest>(),
+        row::<duties::doubles::FingerprintRequest>(),
         row::<erasures::ErasureRequest>(),
         row::<ignored_fields::IgnoredFieldsRequest>(),
         row::<losses::LossRequest>(),

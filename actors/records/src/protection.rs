@@ -101,13 +101,18 @@ impl Records {
         holders.is_ok_and(|holders| !holders.into_iter().any(is_live))
     }
 
+    /// Returns the member that this node replaces, for as long as the catalogue has its token.
+    pub(crate) fn replaced_member(&self) -> Option<u64> {
+        let catalogue = self.log().catalogue();
+        let is_own = |by: &(u64, String)| by.0 == self.node_id();
+        tokens(&catalogue).find(|token| token.used_by.as_ref().is_some_and(is_own))?.replaces
+    }
+
     /// Waits, if this node replaces a member, until each journal has all the copies that the settings and
     /// the live members allow. No member knows which copies the lost one held, so it waits for all.
     pub async fn wait_as_replacement(&self, runtime: &Handle, obstacle: &Obstacle) {
         let (folder, node_id) = (self.backups.data_dir(), self.node_id());
-        let own_token = tokens(&self.log().catalogue())
-            .find(|token| token.used_by.as_ref().is_some_and(|by| by.0 == node_id));
-        let Some(old) = own_token.and_then(|token| token.replaces) else { return };
+        let Some(old) = self.replaced_member() else { return };
         if folder.join(WAITED_FILE).exists() {
             return;
         }

@@ -148,7 +148,8 @@ impl Records {
         // The reader may not have got the records of a loss before they were lost.
         let losses = self.list_losses().losses;
         let loss_ms = losses.iter().map(|it| it.found_at.0.unsigned_abs()).max().unwrap_or(0);
-        let has_loss = given.as_ref().is_some_and(|token| token.loss_ms < loss_ms);
+        let is_open = !is_now && losses.iter().any(|loss| loss.accepted_by.is_none());
+        let has_loss = given.as_ref().map_or(is_open, |token| token.loss_ms < loss_ms);
         let mut token = given.unwrap_or_default();
         token.loss_ms = token.loss_ms.max(loss_ms);
 

@@ -62,7 +62,7 @@ impl RuntimeCore {
         let (store, now) = (self.recording.journal.windows(), verdict_supervision::clock::now());
         let (origin, decision) = store.first_attempt(shared_request, now)?;
         let id = DecisionId(decision);
-        let readings = self.window_peers.readings.of_decision(id);
+        let (_, readings) = self.window_peers.readings.of_decision(id).unwrap_or_default();
         Some(FirstAttempt { store, origin, at: as_of.unwrap_or(id.at()), readings })
     }
 }
@@ -117,8 +117,8 @@ impl Decision<'_> {
         if guard.is_replacement() {
             self.core.recording.journal.windows().forget_first_decision(request);
         }
-        if !self.readings.is_empty() {
-            self.core.window_peers.readings.add_own(id, &self.readings);
+        if !self.core.window_peers.is_alone() {
+            self.core.window_peers.readings.add_own(id, self.shared_body, &self.readings);
         }
     }
 
@@ -144,6 +144,10 @@ impl Decision<'_> {
             }
             return Ok(RequestTurn::Reserved(guard));
         };
+        let announced = peers.readings.of_decision(DecisionId(first.decision));
+        if announced.is_some_and(|(body, _)| body != self.shared_body) {
+            return Err(RuntimeError::RequestIdConflict(request_id.to_owned()));
+        }
         let node_id = first.origin;
         // A removed member never returns, so an error would only repeat itself.
         if peers.roster().iter().all(|peer| peer.node_id != node_id) {
@@ -155,7 +159,12 @@ impl Decision<'_> {
         // A new decision may need the other half of the time.
         let limit = Duration::from_millis(peers.settings().retry_timeout_ms)
             .min(self.timing.deadline.saturating_duration_since(Instant::now()) / 2);
-        let fetched = tokio::time::timeout(limit, source.fetch(node_id, retry)).await;
+        // A batch would otherwise wait for a silent node once for each of its items.
+        let silence = Duration::from_millis(peers.settings().partial_after_ms).max(limit);
+        let fetched = match peers.lag_of(node_id).filter(|lag| *lag > silence) {
+            Some(lag) => Ok(Err(format!("no batch of windows for {lag:.0?}"))),
+            None => tokio::time::timeout(limit, source.fetch(node_id, retry)).await,
+        };
         match fetched.unwrap_or_else(|_| Err(format!("no response within {limit:?}"))) {
             Ok(FirstResponse::Found(response)) => return Ok(RequestTurn::Decided(response)),
             Ok(FirstResponse::Conflict) => {

@@ -257,7 +257,7 @@ impl<'a> RolloutRequest<'a> {
     }
 
     fn in_overlay(&self, overlay: &'a Overlay) -> Option<Decision<'a>> {
-        let Decision { core, state, timing, shared_request, .. } = self.own;
+        let Decision { core, state, timing, shared_request, shared_body, .. } = self.own;
         let served = overlay.state.flows.get(self.rollout.flow()?)?;
         let (source, score) = (&*overlay.state, overlay.score.as_deref());
         let positive_labels = overlay.positive_labels(self.rollout.is_promoted());
@@ -266,6 +266,7 @@ impl<'a> RolloutRequest<'a> {
             score,
             positive_labels,
             shared_request,
+            shared_body,
             ..Decision::new(core, state, served, timing)
         })
     }

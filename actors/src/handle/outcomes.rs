@@ -14,6 +14,7 @@ use verdict_config::{Code, Fault, Faults, TimestampMs};
 use verdict_consensus::LEARNING_SINCE;
 use verdict_journal::{DecisionId, NewOutcome, OutcomeState, Sender};
 
+pub use doubles::Fingerprint;
 pub use own_ids::{IdMatch, IdQuery, OwnId};
 pub use preparation::PreparedOutcome;
 

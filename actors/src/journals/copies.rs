@@ -391,6 +391,17 @@ impl KeptJournals {
             self.copies.change(id, |held| {
                 // The copy may have been inherited meanwhile.
                 let Some(held) = held else { return owned() };
+                if held.open.is_none() && held.folder.is_complete() {
+                    // The opening would pass over a corrupted frame of a plain segment.
+                    let names = held.folder.checked_names()?;
+                    let mut plain = names.iter().filter(|name| name.ends_with(".vj"));
+                    plain.try_for_each(|name| held.folder.check(name))?;
+                    if !held.folder.is_complete() {
+                        let detail = format!("the copy of the journal {id} is corrupted");
+                        let code = verdict_config::Code::StateDamaged;
+                        return Err(RuntimeError::Journal { code, detail, retryable: true });
+                    }
+                }
                 let open = || self.open_other(FOLDER_NAME, id, JournalRole::Copy);
                 let journal = held.open.take().map_or_else(open, Ok)?;
                 Ok(held.open.insert(journal).clone())

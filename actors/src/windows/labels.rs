@@ -99,6 +99,12 @@ pub fn arrivals(
     label.arrivals(ranks).into_iter().map(timed).collect()
 }
 
+/// Takes each value of a decision's label out of the windows. Blocking.
+pub(crate) fn take_out_label(journal: &Journal, id: DecisionId) -> Result<(), JournalError> {
+    let values = [LabelValue::Positive, LabelValue::Negative];
+    values.into_iter().try_for_each(|value| journal.take_out_window_events(once_id(id, value)))
+}
+
 fn once_id(id: DecisionId, value: LabelValue) -> u128 {
     let mut hasher = Sha256::new();
     hasher.update(id.0.to_le_bytes());

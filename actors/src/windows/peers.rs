@@ -4,7 +4,6 @@
 //! the roster is empty, and a decision pays for one atomic load.
 
 mod departures;
-mod late_doubles;
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -27,7 +26,6 @@ use crate::placement::PlacedMember;
 use crate::recording::DecisionResponse;
 use crate::windows::readings::Readings;
 use departures::DepartureFile;
-pub use late_doubles::LateDoubles;
 
 /// The longest wait of a removal for the member's last counts.
 const LAST_COUNTS_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -101,8 +99,6 @@ pub struct WindowPeers {
     first_decisions: OnceLock<Arc<dyn FirstDecisions>>,
     /// The window values that the newest decisions of all members have read.
     pub readings: Readings,
-    /// The own doubles whose outcomes have not gone to their first decisions yet.
-    pub late_doubles: LateDoubles,
 }
 
 impl std::fmt::Debug for WindowPeers {
@@ -125,7 +121,6 @@ impl WindowPeers {
             recorded: Notify::new(),
             first_decisions: OnceLock::new(),
             readings: Readings::default(),
-            late_doubles: LateDoubles::default(),
         }
     }
 

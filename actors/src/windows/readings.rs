@@ -1,7 +1,8 @@
 //! The window values that the newest decisions with a request id have read, for their retries.
 //!
 //! A bucket cannot forget one event of a maximum, and the outcome of a silent node's decision is
-//! unknown. So batches carry these values, and a retry decides with those of its first attempt.
+//! unknown. So batches carry these values, and a retry decides with those of its first attempt. A
+//! checksum of the body goes with them, so that another request with the same id is refused.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -88,19 +89,19 @@ pub struct Readings {
 }
 
 impl Readings {
-    /// Keeps the readings of an own decision.
-    pub(crate) fn add_own(&self, id: DecisionId, readings: &[Reading]) {
-        if let Ok(encoded) = bincode::serde::encode_to_vec(readings, bincode::config::standard()) {
+    /// Keeps the readings of an own decision, with the keyed checksum of its body.
+    pub(crate) fn add_own(&self, id: DecisionId, body: u32, readings: &[Reading]) {
+        let config = bincode::config::standard();
+        if let Ok(encoded) = bincode::serde::encode_to_vec((body, readings), config) {
             self.add(id, encoded.into());
         }
     }
 
-    /// Returns the readings of a decision, which are empty if they are not kept.
-    pub(crate) fn of_decision(&self, id: DecisionId) -> Vec<Reading> {
-        let Some(encoded) = self.encoded(id) else { return Vec::new() };
+    /// Returns the checksum of a decision's body and its readings, if they are kept.
+    pub(crate) fn of_decision(&self, id: DecisionId) -> Option<(u32, Vec<Reading>)> {
         let config = bincode::config::standard().with_limit::<NODE_BYTES_MAX>();
-        let decoded = bincode::serde::decode_from_slice::<Vec<Reading>, _>(&encoded, config);
-        decoded.map(|(readings, _)| readings).unwrap_or_default()
+        let (decoded, _) = bincode::serde::decode_from_slice(&self.encoded(id)?, config).ok()?;
+        Some(decoded)
     }
 
     /// Returns the readings that go with an own batch.
@@ -145,10 +146,10 @@ mod tests {
         let id = |node, number| DecisionId::new(TimestampMs(1_000), node, number);
         let read = [Reading::new(7, WindowFunction::Max, Some(&Value::Int(3)))];
         let (readings, count) = (Readings::default(), (NODE_BYTES_MAX / ENTRY_BYTES) as u64);
-        readings.add_own(id(1, 0), &read);
-        (0..=count).for_each(|number| readings.add_own(id(2, number), &read));
-        assert_eq!(readings.of_decision(id(1, 0)), read);
-        assert_eq!(readings.of_decision(id(2, count)), read);
-        assert!(readings.of_decision(id(2, 0)).is_empty());
+        readings.add_own(id(1, 0), 9, &read);
+        (0..=count).for_each(|number| readings.add_own(id(2, number), 9, &read));
+        assert_eq!(readings.of_decision(id(1, 0)), Some((9, read.to_vec())));
+        assert_eq!(readings.of_decision(id(2, count)), Some((9, read.to_vec())));
+        assert!(readings.of_decision(id(2, 0)).is_none());
     }
 }

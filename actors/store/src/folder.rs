@@ -30,8 +30,13 @@ pub(crate) struct Folder {
 impl Folder {
     pub fn open(root: &str, data_dir: Option<&Path>) -> Self {
         let note = data_dir.map(|folder| folder.join(NOTE));
-        let noted = note.as_ref().and_then(|note| fs::read_to_string(note).ok());
-        Self { root: root.into(), note, has_seen_marker: (noted.as_deref() == Some(root)).into() }
+        Self { root: root.into(), note, has_seen_marker: false.into() }
+    }
+
+    /// Notes that the folder is in use, unless the state folder has a note already.
+    pub fn note_in_use(root: &str, data_dir: &Path) -> io::Result<()> {
+        let note = data_dir.join(NOTE);
+        if note.try_exists()? { Ok(()) } else { write_note(&note, Path::new(root)) }
     }
 
     fn failed(&self, error: io::Error) -> StoreError {
@@ -42,14 +47,16 @@ impl Folder {
     fn check_marker(&self) -> io::Result<bool> {
         let exists = self.root.join(MARKER).try_exists()?;
         let was_seen = self.has_seen_marker.fetch_or(exists, Ordering::Relaxed);
-        if was_seen && !exists {
+        let is_noted = || {
+            let noted = self.note.as_ref().and_then(|note| fs::read_to_string(note).ok());
+            noted.is_some_and(|noted| Path::new(&noted) == self.root)
+        };
+        if !exists && (was_seen || is_noted()) {
             let advice = "mount its disk, or create that file to begin an empty store";
             return Err(io::Error::other(format!("the folder has lost {MARKER}: {advice}")));
         }
-        if let Some(note) = self.note.as_ref().filter(|_| exists && !was_seen) {
-            let root = self.root.as_os_str().as_encoded_bytes();
-            let temporary = note.with_added_extension("tmp");
-            write_atomically(note, &temporary, root, Access::Owner, Durability::Full)?;
+        if let Some(note) = self.note.as_ref().filter(|_| exists && !was_seen && !is_noted()) {
+            write_note(note, &self.root)?;
         }
         Ok(exists)
     }
@@ -105,6 +112,11 @@ impl Folder {
         }
         Ok(())
     }
+}
+
+fn write_note(note: &Path, root: &Path) -> io::Result<()> {
+    let (temporary, root) = (note.with_added_extension("tmp"), root.as_os_str().as_encoded_bytes());
+    write_atomically(note, &temporary, root, Access::Owner, Durability::Full)
 }
 
 fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {

@@ -52,6 +52,17 @@ impl Store {
         Ok(Some(Self { backend, settings: Arc::new(settings.clone()) }))
     }
 
+    /// Notes in a new state folder that the store exists, so that the node never creates its folder.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn note_in_use(&self, data_dir: &Path) -> std::io::Result<()> {
+        match self.settings.bucket() {
+            Some(_) => Ok(()),
+            None => Folder::note_in_use(&self.settings.url, data_dir),
+        }
+    }
+
     /// Returns its settings. Their `url` names the store in messages.
     #[must_use]
     pub fn settings(&self) -> &ArchiveSettings {

@@ -6,17 +6,21 @@
 //! Lists are the exception. People and programs edit them all day, so only a guard that names a list
 //! covers it.
 
+mod in_flow;
+
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value as Json;
 use verdict_config::definition::{
-    ArmDefinition, ExperimentDefinition, ExperimentState, LearningDefinition, QueueDefinition,
-    RolloutDefinition, SNOOZE_LIST_PREFIX,
+    ArmDefinition, ChangeDraft, ExperimentDefinition, ExperimentState, LearningDefinition,
+    QueueDefinition, RolloutDefinition, SNOOZE_LIST_PREFIX,
 };
 use verdict_config::kinds::{Kind, Reference};
 use verdict_config::{FromText, ObjectId, ObjectKind, ObjectName, ObjectType};
 
+use self::in_flow::{find_altered, find_overruled, find_switched, has_allow};
+use super::{changes_of, is_open};
 use crate::catalogue::Catalogue;
 use crate::command::{Change, Op};
 use crate::experiments::find_experiment;
@@ -36,12 +40,14 @@ pub(super) struct Effects<'a> {
     switched: OnceCell<Readers>,
     /// The flags that name a segment by `$ref`, or a model in a variant. The index lacks them too.
     naming: OnceCell<Readers>,
+    /// The objects that will read each object, by an approved draft or a rollout.
+    staged: OnceCell<Readers>,
 }
 
 impl<'a> Effects<'a> {
     pub fn new(catalogue: &'a Catalogue) -> Self {
-        let (switched, naming) = (OnceCell::new(), OnceCell::new());
-        Self { catalogue, followed: BTreeSet::new(), switched, naming }
+        let (switched, naming, staged) = Default::default();
+        Self { catalogue, followed: BTreeSet::new(), switched, naming, staged }
     }
 
     /// Returns the objects that a change alters, its own first. It may omit those of earlier calls.
@@ -65,7 +71,19 @@ impl<'a> Effects<'a> {
             if !self.followed.insert(place.clone()) {
                 continue;
             }
-            open.extend(self.find_readers(&place));
+            let readers = self.find_readers(&place);
+            if place.0 == ObjectKind::Flag {
+                let flows = readers.iter().filter(|(kind, _)| *kind == ObjectKind::Flow);
+                found.extend(flows.flat_map(|(_, flow)| find_switched(catalogue, flow, &place.1)));
+            }
+            open.extend(readers);
+            if place.0 == ObjectKind::RuleSet {
+                found.extend(find_overruled(
+                    catalogue,
+                    &place.1,
+                    stored(catalogue, place.0, &place.1),
+                ));
+            }
             if place.0 == ObjectKind::Experiment
                 && let Some(experiment) = find_experiment(catalogue, &place.1)
             {
@@ -78,7 +96,9 @@ impl<'a> Effects<'a> {
 
     /// Returns the objects whose results depend on an object.
     fn find_readers(&self, place: &Place) -> Vec<Place> {
-        use ObjectKind::{Alias, Experiment, Flag, Flow, Model, RuleSet, Segment, Suite, Table};
+        use ObjectKind::{
+            Alias, Experiment, Flag, Flow, Model, Queue, RuleSet, Segment, Suite, Table,
+        };
         let catalogue = self.catalogue;
         let unindexed = match place.0 {
             Flag => self.switched.get_or_init(|| index(catalogue, &[Flow, RuleSet])).get(place),
@@ -86,6 +106,7 @@ impl<'a> Effects<'a> {
                 self.naming.get_or_init(|| index(catalogue, &[Flag])).get(place)
             }
             RuleSet | Table | Experiment => None,
+            Queue => return find_referrers(catalogue, place, Queue),
             _ => return Vec::new(),
         };
         let Ok(name) = ObjectName::new(place.0, &place.1) else { return Vec::new() };
@@ -97,13 +118,20 @@ impl<'a> Effects<'a> {
         };
         let mut readers: Vec<Place> =
             catalogue.referrers_of(&id).filter(decides).map(place_of).collect();
-        readers.extend(unindexed.into_iter().flatten().cloned());
+        let staged = self.staged.get_or_init(|| index_staged(catalogue)).get(place);
+        readers.extend(unindexed.into_iter().chain(staged).flatten().cloned());
         readers
     }
 }
 
 fn place_of(id: &ObjectId) -> Place {
     (id.kind, id.name.to_string())
+}
+
+/// Returns the objects of a kind that refer to an object.
+fn find_referrers(catalogue: &Catalogue, place: &Place, kind: ObjectKind) -> Vec<Place> {
+    let Some(object) = catalogue.find(place.0, &place.1) else { return Vec::new() };
+    catalogue.referrers_of(&object.id).filter(|id| id.kind == kind).map(place_of).collect()
 }
 
 fn stored<'a>(catalogue: &'a Catalogue, kind: ObjectKind, name: &str) -> &'a [u8] {
@@ -164,6 +192,7 @@ fn find_displaced(catalogue: &Catalogue, change: &Change) -> Vec<Place> {
         (Experiment, _) => parse_running(change)
             .map(|experiment| find_replaced(catalogue, &experiment))
             .unwrap_or_default(),
+        (RuleSet, Some(text)) => find_overruled(catalogue, &change.name, text),
         (Flow | Flag, Some(text)) => {
             let before = find_targets(change.kind, stored(catalogue, change.kind, &change.name));
             let after = find_targets(change.kind, text);
@@ -176,7 +205,10 @@ fn find_displaced(catalogue: &Catalogue, change: &Change) -> Vec<Place> {
                 };
                 is_use && catalogue.find(place.0, &place.1).is_some()
             };
-            before.symmetric_difference(&after).filter(counts).cloned().collect()
+            let moved = before.symmetric_difference(&after).filter(counts).cloned();
+            let altered =
+                (change.kind == Flow).then(|| find_altered(catalogue, &change.name, text));
+            moved.chain(altered.into_iter().flatten()).collect()
         }
         _ => Vec::new(),
     }
@@ -190,6 +222,10 @@ fn find_replaced(catalogue: &Catalogue, experiment: &ExperimentDefinition) -> Ve
     let mut replaced = vec![(ObjectKind::Flow, flow.clone())];
     let rule_sets = arms.iter().flat_map(|arm| arm.rules.keys());
     replaced.extend(rule_sets.map(|name| (ObjectKind::RuleSet, name.clone())));
+    let mut replacements = arms.iter().flat_map(|arm| arm.rules.values());
+    if replacements.any(|name| has_allow(stored(catalogue, ObjectKind::RuleSet, name))) {
+        replaced.extend(find_used(catalogue, flow, ObjectKind::RuleSet));
+    }
     if arms.iter().any(|arm| !arm.models.is_empty()) {
         replaced.extend(find_used(catalogue, flow, ObjectKind::Alias));
     }
@@ -298,6 +334,37 @@ fn index(catalogue: &Catalogue, kinds: &[ObjectKind]) -> Readers {
         let value = parse_json(&object.body);
         for (kind, name) in find_loose_targets(object.id.kind, &value) {
             readers.entry((kind, name.to_owned())).or_default().push(place_of(&object.id));
+        }
+    }
+    readers
+}
+
+/// Returns the readers that approved drafts and rollouts will bring. Otherwise one person could rewrite
+/// an unused rule set after another has approved its use.
+fn index_staged(catalogue: &Catalogue) -> Readers {
+    use ObjectKind::{Alias, Experiment, Flag, Flow, RuleSet};
+    let drafts = catalogue.of_kind(ObjectKind::ChangeDraft).filter(|object| is_open(object));
+    let drafts = drafts.filter_map(|object| object.parse::<ChangeDraft>().ok());
+    let mut changes = Vec::new();
+    for change in drafts.filter(|draft| !draft.approvals.is_empty()).flat_map(|it| changes_of(&it))
+    {
+        changes.extend(find_published_later(catalogue, &change));
+        changes.push(change);
+    }
+    for rollout in rollouts::read_all(catalogue) {
+        if rollout.state.is_none() || rollout.live_state().is_some() {
+            changes.extend(rollouts::reach(catalogue, &rollout.definition));
+        }
+    }
+    let mut readers = Readers::new();
+    for change in changes {
+        let decides = matches!(change.kind, Flow | RuleSet | Alias | Flag | Experiment);
+        let Some(text) = change.body.as_deref().filter(|_| decides) else { continue };
+        let (value, mut targets) = (parse_json(text), find_targets(change.kind, text));
+        let loose = find_loose_targets(change.kind, &value).into_iter();
+        targets.extend(loose.map(|(kind, name)| (kind, name.to_owned())));
+        for target in targets {
+            readers.entry(target).or_default().push((change.kind, change.name.clone()));
         }
     }
     readers

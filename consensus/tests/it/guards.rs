@@ -5,7 +5,11 @@ use verdict_config::ObjectKind::{
     self, Alias, Experiment, Flag, Flow, Guard, List, Model, Rollout, RuleSet, Segment, Setting,
     Table,
 };
-use verdict_config::definition::{RolloutAction, RolloutPhase, RolloutState, Transition};
+use verdict_config::definition::{
+    ChangeDraft, DraftApproval, DraftedChange, RolloutAction, RolloutPhase, RolloutState,
+    Transition,
+};
+use verdict_config::settings::Role;
 use verdict_config::{Code, TimestampMs};
 use verdict_consensus::guards::check;
 use verdict_consensus::{
@@ -49,6 +53,7 @@ fn flow(more: &Json) -> Change {
     let plain = json!({
         "flow": "pay", "fields": {}, "rules": ["limits"], "switches": { "rules": "rules-on" },
         "models": { "risk": { "model": "champion" } }, "review": { "queue": "desk" },
+        "features": { "large": "true" },
     });
     put(Flow, "pay", &merge(plain, more))
 }
@@ -93,7 +98,8 @@ fn shop() -> Catalogue {
         put(RuleSet, "limits", &rules("limits")),
         put(RuleSet, "copy", &rules("copy")),
         put(Alias, "champion", &json!({ "model": "v1" })),
-        put(ObjectKind::Queue, "desk", &json!({ "queue": "desk" })),
+        put(ObjectKind::Queue, "desk", &json!({ "queue": "desk", "escalate_to": "senior" })),
+        put(ObjectKind::Queue, "senior", &json!({ "queue": "senior", "due": "2d" })),
         flag("risky", &risky),
         flag("first", &json!({ "segments": { "any": ["early"] } })),
         flag("picker", &json!({ "variants": { "off": { "model": "v2" } } })),
@@ -181,6 +187,15 @@ fn a_change_waits_if_it_alters_a_guarded_object() {
         ("rule_set/limits", any(Table, "risks"), true),
         ("rule_set/limits", any(List, "cards"), false),
         ("rule_set/limits", flag("rule-on", &json!({})), true),
+        ("rule_set/limits", flag("rules-on", &json!({ "defaultVariant": "on" })), true),
+        ("rule_set/limits", flow(&json!({ "switches": { "flow": "first" } })), true),
+        ("rule_set/limits", flow(&json!({ "switches": { "models": "first" } })), false),
+        ("alias", flow(&json!({ "switches": { "models": "first" } })), true),
+        ("alias", flag("rules-on", &json!({ "defaultVariant": "on" })), false),
+        ("rule_set/limits", flow(&json!({ "rules": ["limits", "new"] })), true),
+        ("rule_set/limits", flow(&json!({ "features": { "large": "false" } })), true),
+        ("rule_set/limits", flow(&json!({ "features": { "large": "true", "b": "1" } })), false),
+        ("queue/desk", put(ObjectKind::Queue, "senior", &json!({ "queue": "senior" })), true),
         ("rule_set/limits", snooze, true),
         ("rule_set/limits", Change::delete(Setting, "snooze-1"), false),
         ("rule_set/limits", any(List, "snooze.pay"), true),
@@ -213,6 +228,43 @@ fn a_change_waits_if_it_alters_a_guarded_object() {
 }
 
 #[test]
+fn a_rule_that_allows_alters_the_other_rule_sets_of_its_flow() {
+    let both = after(&shop(), vec![flow(&json!({ "rules": ["limits", "copy"] }))]);
+    let both = guard(&both, "rule_set/limits");
+    let rule = json!({ "id": "r", "when": "true", "flag": "vip", "then": { "allow": true } });
+    let allowing = put(RuleSet, "copy", &merge(rules("copy"), &json!({ "rules": [rule] })));
+    assert!(!waits(&both, &put(RuleSet, "copy", &rules("copy"))));
+    assert!(waits(&both, &allowing));
+    assert!(waits(&after(&both, vec![allowing]), &flag("vip", &json!({}))));
+}
+
+#[test]
+fn what_an_approved_change_brings_in_is_guarded_until_its_publication() {
+    let guarded = guard(&shop(), "flow/pay");
+    let body: Json =
+        serde_json::from_slice(&flow(&json!({ "rules": ["copy"] })).body.unwrap()).unwrap();
+    let drafted = DraftedChange {
+        kind: Flow,
+        name: "pay".to_owned(),
+        expected_revision: 1,
+        body: body.clone(),
+    };
+    let mut draft = ChangeDraft { changes: vec![drafted], ..ChangeDraft::default() };
+    let with_draft = |draft: &ChangeDraft| {
+        after(&guarded, vec![put(ObjectKind::ChangeDraft, "d", &json!(draft))])
+    };
+    let edit = put(RuleSet, "copy", &rules("copy"));
+    assert!(!waits(&with_draft(&draft), &edit));
+    let (by, content) = ("bo".to_owned(), String::new());
+    draft.approvals.push(DraftApproval { by, role: Role::Releaser, at: TimestampMs(1), content });
+    assert!(waits(&with_draft(&draft), &edit));
+
+    let changes = json!([{ "kind": "flow", "name": "pay", "body": body }]);
+    let rollout = json!({ "rollout": "r", "flow": "pay", "changes": changes });
+    assert!(waits(&after(&guarded, vec![put(Rollout, "r", &rollout)]), &edit));
+}
+
+#[test]
 fn an_approved_rollout_neither_undoes_a_later_approval_nor_is_undone_after_its_end() {
     let approved = after(&guard(&shop(), "rule_set"), vec![rollout()]);
     let definition = rollouts::read(&approved, "r").unwrap().definition;
@@ -226,6 +278,10 @@ fn an_approved_rollout_neither_undoes_a_later_approval_nor_is_undone_after_its_e
     let changed = merge(rules("limits"), &json!({ "rules": [] }));
     assert!(waits(&after(&approved, vec![put(RuleSet, "limits", &changed)]), &start));
     assert!(waits(&guard(&approved, "flow"), &start));
+
+    let withdrawn = after(&approved, vec![state(RolloutPhase::RolledBack, RolloutAction::Abort)]);
+    assert!(waits(&withdrawn, &start));
+    assert!(!waits(&after(&withdrawn, vec![rollout()]), &start));
 
     let abort = state(RolloutPhase::RolledBack, RolloutAction::Abort);
     for (phase, expected) in [(RolloutPhase::Champion, false), (RolloutPhase::Completed, true)] {

@@ -109,7 +109,12 @@ impl Report {
     pub fn add_backup(&mut self, newest: Option<TimestampMs>, interval_ms: i64) {
         let remedy = "Run `verdict backup`, and check backup.interval_seconds.";
         let Some(at) = newest else {
-            return self.add("backups", Level::Warning, "the store has no complete backup", remedy);
+            return self.add(
+                "backups",
+                Level::Warning,
+                "the store has no complete backup of this cluster",
+                remedy,
+            );
         };
         // A date in the future says nothing about its age.
         let ages_ms = -60_000..=interval_ms.saturating_mul(2);

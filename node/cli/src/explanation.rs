@@ -57,6 +57,7 @@ struct Explained {
     models: Vec<ModelContributions>,
     #[serde(default)]
     observed: Vec<ReportedOutcome>,
+    double_of: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -260,6 +261,10 @@ fn show(explained: &Explained, output: &Output) {
     show_contributions(&explained.models, output);
     for ReportedOutcome { metric, value, at, .. } in &explained.observed {
         output.print(format!("later: {metric} = {} at {}", as_text(value), as_text(at)));
+    }
+    if let Some(first) = &explained.double_of {
+        output
+            .print(format!("{first} came first for this request: it counts, and has all outcomes"));
     }
 }
 

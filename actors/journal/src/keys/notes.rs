@@ -13,7 +13,7 @@ use verdict_config::TimestampMs;
 use verdict_experiments::event::UnitId;
 
 use super::slots::{self, SLOT_BYTES};
-use super::{CLOCK_DIFFERENCE_MAX_MS, derive, key_name, keyed_hash, read_master};
+use super::{CLOCK_DIFFERENCE_MAX_MS, Keys, derive, key_name, keyed_hash, read_master};
 use crate::{JournalError, files};
 
 pub const FILE_NAME: &str = "erasures";
@@ -84,6 +84,27 @@ pub fn erase_in_folder(folder: &Path, notes: &[ErasureNote]) -> Result<bool, Jou
         found |= is_changed;
         is_changed
     })?;
+    append(folder, notes).map(|()| found)
+}
+
+/// Does the same for an open journal, whose `keys` must write the slots.
+pub(crate) fn erase_in_open(
+    folder: &Path,
+    keys: &Keys,
+    notes: &[ErasureNote],
+) -> Result<(), JournalError> {
+    let (erased, mut offset, mut result) = (ErasedKeys::of(notes), 0, Ok(()));
+    each_block(folder, &mut |block| {
+        if result.is_ok() && erased.destroy_in(block) {
+            result = keys.restore(offset, block);
+        }
+        offset += BLOCK_BYTES;
+        false
+    })?;
+    result.and_then(|()| append(folder, notes))
+}
+
+fn append(folder: &Path, notes: &[ErasureNote]) -> Result<(), JournalError> {
     let path = folder.join(FILE_NAME);
     let file = files::open_private(&path)?;
     let append = || {
@@ -91,7 +112,7 @@ pub fn erase_in_folder(folder: &Path, notes: &[ErasureNote]) -> Result<bool, Jou
         file.sync_data()
     };
     append().map_err(|error| JournalError::io(&path, &error))?;
-    files::sync_folder(folder).map(|()| found)
+    files::sync_folder(folder)
 }
 
 /// Begins each note with a line break, so that an incomplete one damages no other.

@@ -85,6 +85,24 @@ fn a_missing_synced_end_is_reported() {
     assert_eq!(report.damage.len(), 1);
     assert_eq!(report.damage[0].bytes, one as u64);
     assert_eq!(found(&journal), 2);
+    // The checkpoint has the events of that record.
+    assert_eq!(journal.lost_until(), None);
+}
+
+#[test]
+fn damage_after_the_checkpoint_marks_the_windows() {
+    for is_cut in [false, true] {
+        let bench = Bench::new();
+        filled(&bench, 3);
+        let segment = last_file(bench.path(), "segment", ".vj");
+        let mut bytes = fs::read(&segment).unwrap();
+        let middle = bytes.len() / 2;
+        bytes[middle] ^= 1;
+        bytes.truncate(if is_cut { middle } else { usize::MAX });
+        fs::write(&segment, bytes).unwrap();
+        fs::remove_file(bench.path().join("windows.checkpoint")).unwrap();
+        assert_eq!(bench.open().0.lost_until(), Some(bench.at()));
+    }
 }
 
 #[test]

@@ -155,8 +155,8 @@ fn a_double_is_taken_out_once_and_stays_out() {
     assert!(two.is_double(late).unwrap() && !one.is_double(early).unwrap());
     assert_eq!(
         (
-            one.take_out_doubles(&|_| Vec::new(), drop).unwrap(),
-            two.take_out_doubles(&|_| Vec::new(), drop).unwrap()
+            one.take_out_doubles(&|_| Vec::new()).unwrap(),
+            two.take_out_doubles(&|_| Vec::new()).unwrap()
         ),
         (0, 1)
     );
@@ -164,7 +164,7 @@ fn a_double_is_taken_out_once_and_stays_out() {
     // The crash loses the cursor, so the first node's request arrives again.
     let (second, two) = crash(&second);
     pull(&two, 1, &one);
-    assert_eq!(two.take_out_doubles(&|_| Vec::new(), drop).unwrap(), 0);
+    assert_eq!(two.take_out_doubles(&|_| Vec::new()).unwrap(), 0);
     assert!(two.is_taken_out(late).unwrap() && !one.is_taken_out(early).unwrap());
     let (mut scanned, limits) = (Vec::new(), (u64::MAX, Instant::now() + Duration::from_secs(60)));
     two.scan(&SearchQuery::default(), &[], limits, &mut |found| scanned.push(found.id)).unwrap();

@@ -17,6 +17,8 @@ use super::{Book, Index, decision_key};
 
 /// The most decisions of a case. Further ones of the unit open another.
 const DECISIONS_MAX: usize = 100;
+/// The newest open cases of a unit that a decision may join.
+const JOINABLE_MAX: usize = 8;
 /// The most escalations of a case.
 const ESCALATIONS_MAX: usize = 32;
 
@@ -54,8 +56,12 @@ impl Book {
                 continue;
             }
             let group = unit_hash.as_ref().map(|unit| format!("{flow}/{unit}"));
-            let open = group.and_then(|it| self.descending((Index::Joinable, &it), 1).next());
-            let open = open.and_then(|(_, id)| self.case(id));
+            // A case of another queue may ask for fewer reviews.
+            let open = group.and_then(|group| {
+                let newest = self.descending((Index::Joinable, &group), 1).take(JOINABLE_MAX);
+                let mut cases = newest.filter_map(|(_, id)| self.case(id));
+                cases.find(|case| [&case.opened_in, &case.queue].contains(&&queue.queue))
+            });
             let mut case =
                 open.filter(|it| it.decisions.len() < DECISIONS_MAX).unwrap_or_else(|| {
                     self.head.last_id += 1;

@@ -158,7 +158,13 @@ impl Asked<'_> {
                 .list
                 .iter()
                 .try_for_each(|list| check_listing(&catalogue, &list.name, revision))?;
-            book.review((queue, case), reviewer, request, rand::random_range(0..100))
+            // An escalation does not take a case out of the sample of its first queue.
+            let first = catalogue.find(ObjectKind::Queue, &case.opened_in);
+            let first = first.and_then(|object| object.parse::<QueueDefinition>().ok());
+            let percent = first.map_or(0, |first| first.second_review_percent);
+            let second_review_percent = percent.max(queue.second_review_percent);
+            let queue = QueueDefinition { second_review_percent, ..queue.clone() };
+            book.review((&queue, case), reviewer, request, rand::random_range(0..100))
         })
         .await
     }
@@ -235,16 +241,16 @@ impl Asked<'_> {
     pub(crate) async fn stream_resolutions(&self) -> Answer {
         let api::StreamParameters { cursor, flow, limit } = self.body()?;
         let (book, caller) = (self.cluster.book().await?, self.caller.clone());
-        let mut after = match cursor.as_deref() {
-            None => 0,
-            Some("now") => book.head.sequence,
-            Some(text) => text
-                .parse::<i64>()
-                .ok()
-                .and_then(|it| it.try_into().ok())
-                .ok_or_else(verdict_records::streams::invalid_cursor)?,
+        let losses = self.cluster.records.list_losses().losses;
+        let loss_ms = losses.iter().map(|it| it.found_at.0.unsigned_abs()).max().unwrap_or(0);
+        let (mut after, known_ms) = match cursor.as_deref() {
+            None => (0, loss_ms),
+            Some("now") => (book.head.sequence, loss_ms),
+            Some(text) => {
+                parse_cursor(text).ok_or_else(verdict_records::streams::invalid_cursor)?
+            }
         };
-        let has_gap = (1..book.head.dropped).contains(&after);
+        let has_gap = (1..book.head.dropped).contains(&after) || known_ms < loss_ms;
         let reading = compute(move || {
             let mut page = StreamPage { has_gap, ..StreamPage::default() };
             for (scanned, case) in book.resolved_after(after).enumerate() {
@@ -259,8 +265,18 @@ impl Asked<'_> {
                     page.items.extend(serde_json::value::to_raw_value(&case));
                 }
             }
-            StreamPage { cursor: after.to_string(), ..page }
+            let cursor =
+                if after < loss_ms { format!("{after}.{loss_ms}") } else { after.to_string() };
+            StreamPage { cursor, ..page }
         });
         reply(&reading.await?)
     }
+}
+
+/// Returns the sequence of a cursor, and the time until which its reader knows of losses. A sequence
+/// follows the clock, so the time is left out if it is no later.
+fn parse_cursor(text: &str) -> Option<(u64, u64)> {
+    let (sequence, known_ms) = text.split_once('.').unwrap_or((text, text));
+    let parse = |text: &str| u64::try_from(text.parse::<i64>().ok()?).ok();
+    parse(sequence).zip(parse(known_ms))
 }

@@ -5,7 +5,7 @@
 use verdict_api::{DraftView, Role};
 use verdict_config::Code;
 use verdict_consensus::Denied;
-use verdict_consensus::guards::Demand;
+use verdict_consensus::guards::{Demand, is_same_person};
 
 /// What a person wants to do to an open draft.
 #[derive(Debug, Clone, Copy)]
@@ -30,7 +30,7 @@ pub(super) fn check(
     verb: Verb<'_>,
     found: &DraftView,
 ) -> Result<(), Denied> {
-    let is_author = found.draft.authors.iter().any(|author| author == name);
+    let is_author = found.draft.authors.iter().any(|author| is_same_person(author, name));
     let (needs, what) = match verb {
         Verb::Annotate => return Ok(()),
         Verb::Remove if found.draft.schedule.is_some() => {

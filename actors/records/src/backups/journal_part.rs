@@ -12,6 +12,7 @@ use verdict_journal::JournalPart as CheckedPart;
 use verdict_journal::{FileKind, Journal, JournalFile, JournalRole, Place, files, is_intact};
 use verdict_store::{StoreError, journal_object};
 
+use super::lanes::in_lanes;
 use super::places::{Item, JournalPart, Places, Step, path_in};
 use super::restore::open_journal;
 use crate::Records;
@@ -21,8 +22,6 @@ const CHECKPOINT: &str = "windows.checkpoint";
 const COPY_ERASURES: &str = "erasures";
 /// Attempts to link a journal's files while its upkeep replaces them.
 const ATTEMPTS_MAX: usize = 8;
-/// The files that are compared with the store at a time. Each is in memory twice.
-const LANES: usize = 4;
 const UNITS: &str = "keys/units";
 /// Time for which a backup waits until the node has repaired a file from its copy or the archive.
 const REPAIR_WAIT: Duration = Duration::from_secs(20);
@@ -195,14 +194,14 @@ fn write_files(cluster: &Records, id: &str, journal: &Journal) -> Step<JournalPa
     })
 }
 
-/// Runs [`share`] for several files at a time, because each costs a round trip.
+/// Runs [`share`] for each file.
 fn share_all<'a>(
     places: &Places,
     journal: &Journal,
     folder: &Path,
     shared: &'a [JournalFile],
 ) -> Step<Vec<(&'a JournalFile, Option<Item>, bool)>> {
-    let share_one = |file: &'a JournalFile| {
+    in_lanes(shared, |file| {
         let (name, local) = (&file.name, files::read_if_present(folder, &file.name)?);
         let is_good = local.as_deref().is_some_and(|content| is_intact(name, content));
         if !is_good && file.kind != FileKind::Evicted {
@@ -211,18 +210,6 @@ fn share_all<'a>(
         let (item, is_stored) =
             share(places, name, journal_object(journal.id(), name), local, is_good)?;
         Ok((file, item, is_stored))
-    };
-    std::thread::scope(|scope| {
-        let start = |files: &'a [JournalFile]| {
-            let work = move || files.iter().map(share_one).collect::<Step<Vec<_>>>();
-            std::thread::Builder::new().spawn_scoped(scope, work)
-        };
-        let lanes = shared.chunks(shared.len().div_ceil(LANES).max(1)).map(start);
-        let mut all = Vec::new();
-        for lane in lanes.collect::<Result<Vec<_>, _>>()? {
-            all.extend(lane.join().map_err(|_| "a fault of the program ended the backup")??);
-        }
-        Ok(all)
     })
 }
 

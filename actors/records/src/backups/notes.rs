@@ -16,7 +16,7 @@ use verdict_config::TimestampMs;
 use verdict_cluster::ClusterError;
 use verdict_cluster::duty::{Duty, DutyResult, Next};
 use verdict_experiments::event::UnitId;
-use verdict_journal::{ErasureNote, JournalId, files};
+use verdict_journal::{ErasureNote, Journal, JournalId, files};
 use verdict_supervision::clock::now;
 
 use super::places::{Step, path_in};
@@ -30,6 +30,8 @@ pub(crate) const FOLDER: &str = "erasures";
 const UPLOAD_WAIT: Duration = Duration::from_millis(1_500);
 /// The folder of the copies in the state folder.
 pub(crate) const COPIES_FOLDER: &str = "copies";
+/// The alert about erasures in the queue.
+pub(crate) const WAITING_ALERT: &str = "erasures_waiting";
 const CONTEXT: &[u8] = b"waiting erasure";
 
 /// The object `erasures/JOURNAL/ID`.
@@ -184,6 +186,23 @@ async fn erase_in_recovered(agent: &Agent) -> Result<(), ClusterError> {
     Ok(())
 }
 
+/// Applies the notes that the store has for an open journal.
+pub(crate) async fn erase_by_stored_notes(cluster: &Records, journal: Journal) -> Step<()> {
+    let cluster = cluster.clone();
+    blocking(move || {
+        let Some(places) = &cluster.backups.places else { return Ok(()) };
+        let (mut notes, mut result) = (Vec::new(), Ok(()));
+        for object in places.data.list(&format!("{FOLDER}/{}/", journal.id()))? {
+            // One corrupted note must not hold up the others.
+            let read = places.get_json::<StoredNote>(&object.name);
+            result = result.and(read.map(|stored| notes.push(stored.note)));
+        }
+        journal.erase_by_notes(&notes)?;
+        result
+    })
+    .await
+}
+
 /// Duty of every member: to upload the erasures that the store did not take at once.
 #[derive(Default)]
 pub(crate) struct UploadErasures {
@@ -224,7 +243,7 @@ impl Duty for UploadErasures {
         let failure = uploading.await.err();
         backups.notes_wait.store(failure.is_some(), Ordering::SeqCst);
         let text = failure.map(|error| format!("erasures have not reached the backups: {error}"));
-        agent.runtime.journals().set_trouble("erasures_waiting", text);
+        agent.runtime.journals().set_trouble(WAITING_ALERT, text);
         Ok(Next::Period)
     }
 }

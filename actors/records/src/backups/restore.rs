@@ -26,6 +26,7 @@ use verdict_supervision::clock::now;
 use verdict_windows::RestoredParts;
 
 use super::choice::{open_backup, other_verified};
+use super::lanes::in_lanes;
 use super::notes::{FOLDER, StoredNote};
 use super::places::{Item, JournalPart, Manifest, Places, Scratch, Step};
 use super::places::{model_object, path_in, time_of};
@@ -322,34 +323,35 @@ impl Unpacking<'_> {
         let folder = &self.folder.join(INHERITED_FOLDER).join(id.to_string());
         let _removal = self.is_trial.then(|| Scratch(folder.clone()));
         // A trial reads the blocks from the store, because the leader's disk has no room for them.
-        let (mut remote, mut lacking) = (BTreeSet::new(), Vec::new());
-        let mut excuse = |item: &Item, fetched: Step<()>| match fetched {
+        let is_remote = |item: &Item| {
+            self.is_trial && item.name.ends_with(".vp") && !part.damaged.contains(&item.name)
+        };
+        // Returns the name of a file whose loss is accepted.
+        let excuse = |item: &Item, fetched: Step<()>| match fetched {
             Err(error) if self.accept_loss && !is_store_failure(&*error) => {
                 drop(std::fs::remove_file(folder.join(&item.name)));
-                lacking.push(item.name.clone());
-                Ok(())
+                Ok(Some(item.name.clone()))
             }
-            fetched => fetched,
+            fetched => fetched.map(|()| None),
         };
         for item in &part.keys {
             self.places.get_into(item, folder)?;
         }
-        for item in &part.files {
-            if self.is_trial && item.name.ends_with(".vp") && !part.damaged.contains(&item.name) {
-                excuse(item, self.places.get(item).map(drop))?;
-                remote.insert(&item.name);
-            } else {
-                excuse(item, self.get_any(item, folder))?;
-            }
-        }
-        for item in &part.evicted {
+        let of_files = in_lanes(&part.files, |item| match is_remote(item) {
+            true => excuse(item, self.places.get(item).map(drop)),
+            false => excuse(item, self.get_any(item, folder)),
+        })?;
+        let of_evicted = in_lanes(&part.evicted, |item| {
             let found = match data.get(&item.object, Some(item.bytes.saturating_sub(1)..item.bytes))
             {
                 Ok(last) if last.is_empty() => Err(StoreError::Absent(item.object.clone())),
                 found => found,
             };
-            excuse(item, found.map(drop).map_err(Into::into))?;
-        }
+            excuse(item, found.map(drop).map_err(Into::into))
+        })?;
+        let mut lacking: Vec<String> = of_files.into_iter().chain(of_evicted).flatten().collect();
+        let remote: BTreeSet<&String> =
+            part.files.iter().filter(|item| is_remote(item)).map(|item| &item.name).collect();
         let mut notes = Vec::new();
         for object in data.list(&format!("{FOLDER}/{id}/"))? {
             let StoredNote { unit, ordered, note } = self.places.get_json(&object.name)?;

@@ -12,6 +12,7 @@ use verdict_consensus::Log;
 use verdict_journal::{Journal, JournalId, JournalRole, Place};
 
 use super::comparison::{continues, read_master, request_holdings};
+use super::old_snapshot::follow_old_snapshot;
 use super::repair::take_erasures;
 use super::{Action, CopyRequest, CopyResponse, blocking, can_repair, is_gone};
 use super::{permitted_holders, within};
@@ -46,6 +47,7 @@ impl Duty for KeepCopies {
         // Each recorded owner is older than the listings, so its own one has the journal.
         let held = runtime.journals().copies().list();
         let mut result = report_aside(agent).await.and(report_own_losses(agent).await);
+        result = result.and(follow_old_snapshot(agent).await);
         let listings = listings(Some(cluster), runtime).await;
         result = result.and(readmit_holders(agent, &listings).await);
         if cluster.log().time_since_contact() > CONTACT_MAX {

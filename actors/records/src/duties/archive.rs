@@ -10,9 +10,12 @@ use verdict_journal::JournalId;
 use verdict_store::{ArchiveProgress, Archiver, StoreError};
 use verdict_supervision::spawn;
 
+use crate::backups::shared::blocking;
 use crate::followers::ARCHIVE;
 use crate::handle::Agent;
 
+/// The interval in which the duty looks whether the node has caught up with its cluster.
+const START_POLL: Duration = Duration::from_millis(100);
 /// Time for which an object outlasts its file, for readers and copies that lag behind.
 const GRACE: Duration = Duration::from_secs(600);
 /// Intervals after which an unchanged journal gets a pass, which also notices a store that is down.
@@ -32,6 +35,7 @@ struct Archived {
 pub(crate) struct KeepArchive {
     journals: BTreeMap<JournalId, Archived>,
     failures: u32,
+    has_begun: bool,
 }
 
 impl Archived {
@@ -81,6 +85,20 @@ impl Duty for KeepArchive {
             self.report(agent, None);
             return Ok(Next::Change);
         };
+        if !self.has_begun {
+            // A replacement must not take the empty mount point of its cluster's store for a new one.
+            let cluster = &agent.cluster;
+            if !cluster.may_read() {
+                return Ok(Next::After(START_POLL));
+            }
+            if cluster.replaced_member().is_some() {
+                let (store, data_dir) = (store.clone(), cluster.backups.data_dir());
+                let noting = blocking(move || Ok(store.note_in_use(&data_dir)?)).await;
+                noting
+                    .map_err(|it| ClusterError::new(Code::StorageFailed, it.to_string(), true))?;
+            }
+            self.has_begun = true;
+        }
         agent.cluster.note_behind(ARCHIVE);
         let interval = Duration::from_millis(store.settings().interval_ms);
         let (state, owned) = (agent.runtime.serving(), agent.runtime.journals().owned());

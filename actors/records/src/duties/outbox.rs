@@ -37,7 +37,6 @@ impl Duty for DeliverOutbox {
 
     async fn run(&mut self, agent: &Agent) -> DutyResult {
         let Agent { cluster, runtime, .. } = agent;
-        cluster.forward_early_outcomes(runtime).await;
         let (now, nodes) = (Instant::now(), cluster.outbox().nodes());
         self.unreached.retain(|node_id, _| nodes.contains(node_id));
         let is_due = |id: &&u64| self.unreached.get(id).is_none_or(|next| next.at <= now);
@@ -65,10 +64,6 @@ impl Duty for DeliverOutbox {
     }
 
     async fn woken(&mut self, agent: &Agent) {
-        let doubles = &agent.runtime.windows().window_peers().late_doubles;
-        tokio::select! {
-            () = agent.cluster.outbox().changed() => {}
-            () = doubles.added() => {}
-        }
+        agent.cluster.outbox().changed().await;
     }
 }

@@ -13,7 +13,7 @@ use crate::Records;
 
 impl Records {
     /// Puts the outcomes of those decisions that are doubles into the outbox. Repeats count once.
-    pub(super) async fn forward_outcomes(
+    pub(crate) async fn forward_outcomes(
         &self,
         runtime: &Handle,
         decisions: Vec<DecisionId>,
@@ -28,17 +28,5 @@ impl Records {
             self.store_for(vec![node_id], entries).await?;
         }
         Ok(())
-    }
-
-    /// Forwards the outcomes that arrived before their decisions were known to be doubles. After an
-    /// error they wait for the next call.
-    pub(crate) async fn forward_early_outcomes(&self, runtime: &Handle) {
-        let doubles = &runtime.windows().window_peers().late_doubles;
-        let waiting = doubles.waiting();
-        let count = waiting.len();
-        match self.forward_outcomes(runtime, waiting).await {
-            Ok(()) => doubles.remove_oldest(count),
-            Err(error) => tracing::debug!(%error, "the outcomes of doubles go on waiting"),
-        }
     }
 }

@@ -14,6 +14,7 @@ use verdict_consensus::{Log, Member};
 use super::survey::Survey;
 use super::{PAUSE, ProtectionRequest};
 use crate::Records;
+use crate::backups::notes::WAITING_ALERT;
 
 /// Time that copies get to reach the end that a journal had at the start of the check.
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
@@ -41,6 +42,10 @@ impl Records {
             reasons.extend(self.votes_at_risk(&survey, node_id));
             if survey.responds(node_id) && !self.has_shared_windows(runtime, node_id) {
                 reasons.push("no other member is known to have its window counts".to_owned());
+            }
+            let listing = survey.listings.get(&node_id).and_then(Option::as_ref);
+            if listing.iter().flat_map(|it| &it.troubles).any(|(name, _)| name == WAITING_ALERT) {
+                reasons.push("it has erasures that the store has not taken yet".to_owned());
             }
             if reasons.is_empty() || started.elapsed() >= CATCH_UP_MAX {
                 return Ok(StopSafety { node_id, safe: reasons.is_empty(), reasons });

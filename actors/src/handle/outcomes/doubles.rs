@@ -3,7 +3,11 @@
 //! A client whose response was lost has only the id of the double, while counts, exports and
 //! training sets read the first decision.
 
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
 use verdict_config::Code;
+use verdict_config::definition::Outcome;
 use verdict_consensus::APPLICATIONS_SINCE;
 use verdict_journal::{DecisionId, OutcomeTarget, StoredOutcome};
 
@@ -11,10 +15,21 @@ use super::NewOutcomeInput;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Outcomes;
+use crate::windows::labels::take_out_label;
+
+/// What two decisions of one request share, unless the client has used its id for two requests, or
+/// the nodes have judged differently.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fingerprint {
+    /// The outcome.
+    pub outcome: Outcome,
+    /// A keyed checksum of the input. It is too short to reveal the input to another region.
+    pub input: u16,
+}
 
 impl Outcomes<'_> {
     /// Returns the stored outcomes of those decisions that are doubles, each as an outcome of the
-    /// first decision.
+    /// first decision. That one counts the label, so the doubles' own labels leave the windows.
     ///
     /// # Errors
     /// An error of the journal.
@@ -42,6 +57,23 @@ impl Outcomes<'_> {
         };
         self.handle.blocking("outcomes", read).await
     }
+
+    /// Returns what two decisions of one request should share; `None` for a record that is absent,
+    /// erased or unreadable.
+    ///
+    /// # Errors
+    /// The node stops.
+    pub async fn fingerprint(self, id: DecisionId) -> Result<Option<Fingerprint>, RuntimeError> {
+        self.handle.blocking("outcomes", move |core| Ok(read_fingerprint(core, id))).await
+    }
+}
+
+fn read_fingerprint(core: &RuntimeCore, id: DecisionId) -> Option<Fingerprint> {
+    let (stored, record) = core.recording.read(&id.to_string()).ok()?;
+    let input = record.input().ok().filter(|_| !record.is_erased())?;
+    let text = serde_json::to_string(&BTreeMap::from_iter(input)).ok()?;
+    let hash = core.journals.own.shared_request(&stored.flow, &text)?;
+    Some(Fingerprint { outcome: record.open.outcome, input: hash as u16 })
 }
 
 /// Returns the decision that gets the outcomes of a double; `None` for any other record. Blocking.
@@ -71,5 +103,8 @@ fn read_forwarded(
         })
     };
     let stored = core.recording.journal.outcomes_of(OutcomeTarget::Decision(id))?;
+    if !stored.is_empty() {
+        take_out_label(&core.journals.own, id)?;
+    }
     Ok(stored.into_iter().filter_map(forward).collect())
 }

@@ -1,19 +1,25 @@
 //! Decisions as the leader gets them for webhooks: ids and codes, and no input.
 
 use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use verdict_config::definition::Outcome;
 use verdict_journal::{Cursor, DecisionId, FollowedItem, Items, Place, Progress};
+use verdict_supervision::clock;
 
 use super::reviews::{is_unreadable, read};
-use super::search::stream::has_passed_repair;
+use super::search::stream::refuse_during_repair;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Records;
+use crate::windows::peers::WindowPeer;
 
 /// The most declines of a page. A new leader may repeat as many.
 const DECLINES_MAX: usize = 64;
+/// The longest time after a decline in which its event waits to see whether it is a double.
+const DOUBLES_WAIT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// What a webhook says about a decision.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -61,7 +67,7 @@ impl Records<'_> {
         self.handle.blocking("events", work).await
     }
 
-    /// Reads the next declines, without tests and those of erased units. They are durable.
+    /// Reads the next declines, without tests, doubles and those of erased units. They are durable.
     ///
     /// # Errors
     /// An error of the journal.
@@ -72,6 +78,25 @@ impl Records<'_> {
     ) -> Result<(Vec<DecisionFacts>, Progress), RuntimeError> {
         let end = self.core.recording.journal.sync_to_end().await?;
         let work = move |core: &RuntimeCore| read_declines(core, &wanted, from, end);
+        let (mut found, progress) = self.handle.blocking("events", work).await?;
+        let with_id = found.iter().filter(|facts| facts.request_id.is_some());
+        let Some(newest) = with_id.map(|facts| DecisionId(facts.id).at()).max() else {
+            return Ok((found, progress));
+        };
+        // A node that was paused decides abandoned requests before it has the others' batches.
+        let (peers, began) = (&self.core.window_peers, Instant::now());
+        let lacks_batch = |peer: &WindowPeer| peers.complete_at(peer.node_id) < Some(began);
+        while clock::now().0 - newest.0 < DOUBLES_WAIT.as_millis() as i64
+            && began.elapsed() < DOUBLES_WAIT
+            && peers.roster().iter().any(lacks_batch)
+        {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        let work = move |core: &RuntimeCore| {
+            let journal = &core.recording.journal;
+            found.retain(|facts| !journal.is_double(DecisionId(facts.id)).unwrap_or(false));
+            Ok((found, progress))
+        };
         self.handle.blocking("events", work).await
     }
 }
@@ -123,6 +148,6 @@ fn read_declines(
     let from = from.unwrap_or_else(|| Cursor::at(journal.place_before(wanted.since_ms)));
     let mut progress = journal.follow(Items::Records(&flows), (from, end), &mut take)?;
     progress.has_gap |= has_unreadable;
-    progress.has_gap |= has_passed_repair(core, from.to_place(), progress.next.to_place());
+    refuse_during_repair(core, from.to_place(), progress.next.to_place())?;
     Ok((found, progress))
 }

@@ -15,7 +15,7 @@ use verdict_experiments::event::UnitId;
 use verdict_journal::{Hit, Match, StoredRecord};
 
 use super::recorded_flow::flow_of;
-use super::replay::outcomes_of;
+use super::replay::{double_of, outcomes_of};
 use super::search::labels::Labels;
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
@@ -156,6 +156,11 @@ impl<'a> Writer<'a> {
             outcome.shift_remove("key");
         }
         push(&mut out, ",\"observed\":", &observed)?;
+        if open.request.is_some()
+            && let Some(first) = double_of(core, &open.decision_id)?
+        {
+            push(&mut out, ",\"double_of\":", &first)?;
+        }
         out.push(b'}');
         String::from_utf8(out).map_err(RuntimeError::internal)
     }

@@ -41,6 +41,9 @@ pub struct Explained {
     pub models: Vec<ModelContributions>,
     /// Outcomes that were reported for the decision, oldest first.
     pub observed: Vec<serde_json::Value>,
+    /// The decision that counts in place of this one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub double_of: Option<String>,
 }
 
 /// Parts of a row that contributed to a model's result.
@@ -105,11 +108,12 @@ impl Records<'_> {
         let deadline = deadline.min(Instant::now() + CONTRIBUTIONS_TIMEOUT);
         let models = self.explain_models(&snapshot, calls, options, deadline).await;
         let text = decision_id.to_owned();
-        let observed =
-            self.handle.blocking("outcomes of", move |core| outcomes_of(core, &text)).await?;
+        let read =
+            move |core: &RuntimeCore| Ok((outcomes_of(core, &text)?, double_of(core, &text)?));
+        let (observed, double_of) = self.handle.blocking("outcomes of", read).await?;
         let decision = serde_json::from_slice(&snapshot.record.open.answer)
             .map_err(|error| RuntimeError::ReplayUnavailable(error.to_string()))?;
-        Ok(Explained { decision, explanation, models, observed })
+        Ok(Explained { decision, explanation, models, observed, double_of })
     }
 
     /// Computes a decision again at its revision. With `recompute`, its models run again too.
@@ -264,6 +268,12 @@ fn redact_contributions(
         }
     }
     contributions
+}
+
+/// Returns the decision that counts in place of a double.
+pub(super) fn double_of(core: &RuntimeCore, id: &str) -> Result<Option<String>, RuntimeError> {
+    let Ok(id) = id.parse() else { return Ok(None) };
+    Ok(core.recording.journal.first_of_double(id)?.map(|first| first.to_string()))
 }
 
 pub(super) fn outcomes_of(

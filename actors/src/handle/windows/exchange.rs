@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use verdict_journal::{Journal, OutcomeTarget, StoredRecord};
+use verdict_journal::{Journal, StoredRecord};
 
 use crate::error::RuntimeError;
 use crate::handle::parts::Windows;
@@ -33,14 +33,7 @@ impl<'a> Windows<'a> {
             let readers = self.core.filling.plan().readers_of(&stored.flow);
             readers.iter().flat_map(|reader| reader.window_events(&record)).collect()
         };
-        let journal = &self.core.recording.journal;
-        let report = |id| {
-            // After an error the outcomes are read again, which reports it.
-            if !journal.outcomes_of(OutcomeTarget::Decision(id)).is_ok_and(|it| it.is_empty()) {
-                self.core.window_peers.late_doubles.add(id);
-            }
-        };
-        Ok(journal.take_out_doubles(&events_of, report)?)
+        Ok(self.core.recording.journal.take_out_doubles(&events_of)?)
     }
 
     /// Returns this node's response to a request that a client has repeated at another member.

@@ -13,6 +13,7 @@ use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
 use crate::handle::parts::Windows;
 use crate::handle::records::recorded_flow::flow_of;
+use crate::journals::OLD_SNAPSHOT_FILE;
 use crate::windows::filling::{Filling, Sources};
 
 /// Interval between two looks for statements of other members.
@@ -47,7 +48,9 @@ impl Windows<'_> {
         );
         let record = |core: &RuntimeCore| {
             core.filling.record_lost_events();
-            Ok(())
+            let now = verdict_supervision::clock::now().0.to_string();
+            let folder = &core.journals.data_dir;
+            Ok(verdict_journal::files::replace_file(folder, OLD_SNAPSHOT_FILE, now.as_bytes())?)
         };
         self.handle.blocking("lost events", record).await
     }

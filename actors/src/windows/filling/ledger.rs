@@ -37,7 +37,7 @@ pub(super) enum Cause {
     RemovedMember,
     /// Counts from before the window key, for which no record gives the new name.
     NotCarried,
-    /// The state folder is from a backup or an old copy.
+    /// The state folder is from a backup or an old copy, or a start has skipped corrupted frames.
     Restored,
 }
 

@@ -216,7 +216,10 @@ impl Effect {
                 )
             }
             None if default == Some(variant) => ("nobody".to_owned(), true),
-            None => (format!("everybody: they get {} now", default.unwrap_or("no variant")), false),
+            None => (
+                format!("everybody, who has got {} so far", default.unwrap_or("no variant")),
+                false,
+            ),
         };
         let choice = match others.as_slice() {
             [] => "the flag has no other variant".to_owned(),
@@ -328,7 +331,7 @@ mod tests {
         let nothing = Some("name another with --variant: old");
         check(plain.clone(), "new", false, "nobody", nothing);
         check(plain.clone(), "new", true, "nobody", nothing);
-        check(plain, "old", true, "they get new now", None);
+        check(plain, "old", true, "has got new so far", None);
         let targeted = json!({ "state": "ENABLED", "defaultVariant": "old",
             "targeting": { "if": [true, "new", null] } });
         check(

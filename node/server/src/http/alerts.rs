@@ -5,7 +5,7 @@ use verdict_alerts::{Alert, AlertStatus};
 use verdict_api::{
     AlertList, AlertReport, AlertTargetReport, AlertTest, SilenceReport, TestedTarget,
 };
-use verdict_cluster::alerts::silences;
+use verdict_cluster::alerts::{is_held_back, silences};
 use verdict_cluster::fitness::alerts_of;
 use verdict_config::TimestampMs;
 use verdict_config::definition::SilenceDefinition;
@@ -32,7 +32,8 @@ pub(super) async fn list(State(services): SharedServices, request: Incoming) -> 
     }
     let firing = firing.iter().map(|(alert, since)| {
         let Alert { name, subject, .. } = alert;
-        let silence = silences.iter().find(|(_, silence)| silence.covers(name, subject, now));
+        let silence =
+            silences.iter().find(|(_, silence)| is_held_back(silence, name, subject, now));
         let silenced_by = silence.map(|(name, _)| name.clone());
         AlertReport { silenced_by, ..report(alert, *since) }
     });

@@ -26,6 +26,7 @@ windows:
   pause: { of: since_last, over: 1d, key: card }
   reviewed: { of: count, over: 1d, key: card, where: 'outcome == "review"' }
   exactly: { of: count, over: 1d, key: card, exact: true }
+  frauds: { of: count, over: 1d, key: card, where: 'label == "positive"' }
 rules: [pay]
 "#;
 const RULES: &str = "
@@ -67,13 +68,17 @@ fn windows(cluster: &Regions, node: u64, decision: &Json) -> Json {
     windows.clone()
 }
 
-/// Returns the count of a card at a node, or `None` while it is partial.
-fn tries(cluster: &Regions, node: u64, card: &str) -> Option<u64> {
+/// Returns a window of a card at a node, or `None` while it is partial.
+fn probe(cluster: &Regions, node: u64, card: &str, window: &str) -> Option<u64> {
     let mut probe = payment(&format!("probe-{}", rand::random::<u64>()), card, 1);
     probe["test"] = json!(true);
     let decision = cluster.decide(node, "pay", &probe);
-    let tries = windows(cluster, node, &decision)["tries"].as_u64();
-    tries.filter(|_| decision["windows"]["partial"] == false)
+    let count = windows(cluster, node, &decision)[window].as_u64();
+    count.filter(|_| decision["windows"]["partial"] == false)
+}
+
+fn tries(cluster: &Regions, node: u64, card: &str) -> Option<u64> {
+    probe(cluster, node, card, "tries")
 }
 
 fn report_chargeback(cluster: &Regions, node: u64, decision: &Json) {
@@ -102,6 +107,8 @@ fn a_request_with_two_decisions_reads_the_same_windows_and_counts_once() {
     eventually(|| tries(&cluster, 2, "c"), |tries| *tries == Some(2));
 
     cluster.cut_off(&[3]);
+    let reused = cluster.post(2, "/v1/decisions/pay", &payment("announced", "other", 1));
+    assert_eq!(reused.body["code"], "VD0405", "{}", reused.body);
     let retry = cluster.decide(2, "pay", &payment("announced", "c", 300));
     assert_ne!(retry["decision_id"], first["decision_id"]);
     assert_eq!(windows(&cluster, 2, &retry), read);
@@ -123,6 +130,10 @@ fn a_request_with_two_decisions_reads_the_same_windows_and_counts_once() {
     };
     assert_eq!([listed("decisions", ""), listed("records", "")], [3, 3]);
     assert_eq!(listed("decisions", "&request_id=unknown"), 2);
+    // Node 3 has the label by now, so a count of 1 is not the double's own.
+    for node in [3, 2] {
+        eventually(|| probe(&cluster, node, "d", "frauds"), |frauds| *frauds == Some(1));
+    }
 
     // The cases of a journal open in its order, so these two come after all others.
     for node in [2, 3] {
@@ -148,6 +159,36 @@ fn a_restarted_node_subtracts_the_first_attempt(cluster: &Regions) {
     let retry = cluster.decide(2, "pay", &payment("forgotten", "f", 7));
     let read = windows(cluster, 2, &retry);
     assert_eq!(json!([read["tries"], read["spent"], read["exactly"]]), json!([1, 5, 1]), "{read}");
+}
+
+#[test]
+fn a_double_that_differs_raises_an_alert_and_its_outcome_survives_a_crash() {
+    let cluster = start(three_nodes());
+    for node in [1, 2, 3] {
+        eventually(|| tries(&cluster, node, "none"), |tries| *tries == Some(0));
+    }
+    cluster.cut_off(&[3]);
+    let first = cluster.decide(3, "pay", &payment("reused", "c", 1));
+    let double = cluster.decide(2, "pay", &payment("reused", "c", 2));
+    report_chargeback(&cluster, 2, &double);
+    cluster.links.heal();
+    eventually(|| cluster.metric(2, "verdict_window_doubles_total"), |doubles| *doubles == 1.0);
+    cluster.kill(2);
+    cluster.start_again(2);
+
+    let labelled = || {
+        let counts = cluster.get(1, "/v1/decision-counts?scope=cluster&flow=pay").body;
+        json!([counts["total"]["count"], counts["total"]["labels"]["positive"]["count"]])
+    };
+    eventually(labelled, |counts| *counts == json!([1, 1]));
+    assert_eq!(cluster.record(1, &double)["double_of"], first["decision_id"]);
+    let alerts = || cluster.get(1, "/v1/alerts").body.to_string();
+    let alerts = eventually(alerts, |alerts| alerts.contains("doubles_differ"));
+    let ids = [&first, &double].map(|decision| decision["decision_id"].as_str().unwrap());
+    assert!(
+        ids.iter().all(|id| alerts.contains(id)) && alerts.contains("inputs differ"),
+        "{alerts}"
+    );
 }
 
 #[test]

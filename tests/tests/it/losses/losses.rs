@@ -313,6 +313,11 @@ fn the_label_of_a_resolution_returns_after_its_loss() {
         let read = || site.get(0, "/v1/records?flow=pay").to_string();
         eventually(read, |text| text.contains("verdict:resolution"));
     };
+    let page_after = |page: &Json| {
+        let path = format!("/v1/streams/resolutions?cursor={}", page["cursor"].as_str().unwrap());
+        eventually(|| site.get(1, &path), |page| page["cursor"].is_string())
+    };
+    let before = page_after(&json!({ "cursor": "now" }));
     site.roll_volume_back(|| {
         let take = || site.post(1, "/v1/cases:next", &json!({ "queue": "desk" }))["case"].take();
         let case = eventually(take, |case| case["id"].is_u64());
@@ -322,6 +327,90 @@ fn the_label_of_a_resolution_returns_after_its_loss() {
     });
     eventually(|| site.loss_alerts(1), |severities| !severities.is_empty());
     is_labelled();
+    let gap = eventually(|| page_after(&before), |page| page["has_gap"] == true);
+    assert_eq!(page_after(&gap)["has_gap"], false);
+}
+
+#[test]
+fn an_old_volume_names_its_loss_and_repeats_erasures_without_its_former_holder() {
+    let site = Site::form("");
+    let erased = site.decide(0, "erased");
+    let image = site.root.path().join("image");
+    site.nodes[0].terminate().unwrap();
+    assert!(Command::new("cp").arg("-a").args([&site.data(0), &image]).status().unwrap().success());
+    site.start(&[0]);
+    site.erase(0, "erased");
+    eventually(|| names_in(&site.data(0).join("erasures")), BTreeSet::is_empty);
+    site.wait_until_safe(0, site.id_of(0));
+    let holder = site.holder_of(0);
+    let other = 3 - holder;
+    // Only a member that has pulled windows from the lost run can show it.
+    site.decide(0, "counted");
+    let count = || {
+        let probe = json!({ "input": { "card": "counted" }, "test": true });
+        let id = site.post(other, "/v1/decisions/pay", &probe)["decision_id"].take();
+        site.get(other, &format!("/v1/decisions/{}", id.as_str().unwrap()))["windows"][0]["value"]
+            .take()
+    };
+    eventually(count, |count| *count == 1);
+    let notes = site.root.path().join("store/erasures");
+    for journal in names_in(&notes) {
+        std::fs::write(notes.join(journal).join("0-corrupted"), "{").unwrap();
+    }
+    site.nodes[holder].kill();
+    site.destroy(0);
+    std::fs::rename(&image, site.data(0)).unwrap();
+    site.start(&[0]);
+    site.wait_until_erased(0, &erased);
+    assert_eq!(site.search(0, "&unit=erased").0, BTreeSet::new());
+    eventually(|| site.loss_alerts(other), |severities| *severities == ["warning"]);
+}
+
+#[test]
+fn a_stream_passes_over_no_corrupted_frame_of_a_copy() {
+    let site = Site::form("");
+    let ids: BTreeSet<String> =
+        (0..9).map(|number| site.decide(0, &format!("c{number}"))).collect();
+    site.wait_until_safe(0, site.id_of(0));
+    let (holder, own) = (site.holder_of(0), site.id_of(0));
+    let page = site.get(holder, "/v1/streams/decisions?limit=1");
+    site.nodes[0].terminate().unwrap();
+    let copies = site.data(holder).join("copies");
+    let copy = names_in(&copies).into_iter().find(|id| id.ends_with(&format!("{own:04x}")));
+    let segment = copies.join(copy.unwrap()).join("segment-0000000001.vj");
+    let mut bytes = std::fs::read(&segment).unwrap();
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
+    std::fs::write(&segment, bytes).unwrap();
+
+    let (mut cursor, mut read) = (page["cursor"].clone(), page["items"].to_string());
+    let mut read_on = || {
+        let path = format!("/v1/streams/decisions?cursor={}", cursor.as_str().unwrap());
+        let page = eventually(|| site.get(holder, &path), |page| page["cursor"].is_string());
+        cursor = page["cursor"].clone();
+        read += &page["items"].to_string();
+        (page["silent"].clone(), ids.iter().all(|id| read.contains(id)))
+    };
+    assert_eq!(read_on(), (json!([own]), false));
+    assert_eq!(site.search(holder, "").1, json!([own]));
+    site.start(&[0]);
+    eventually(read_on, |(_, has_all)| *has_all);
+}
+
+#[test]
+fn a_replacement_begins_no_second_store_and_a_waiting_erasure_keeps_its_node() {
+    let site = Site::form("");
+    site.decide_on_all();
+    site.back_up(0);
+    let (store, away) = (site.root.path().join("store"), site.root.path().join("away"));
+    site.wait_until_safe(0, site.id_of(2));
+    std::fs::rename(&store, &away).unwrap();
+    site.destroy(2);
+    site.start(&[2]);
+    site.erase(2, "card-0");
+    let check = || parse(&site.admin(0, &["safe-to-stop", &site.id_of(2).to_string()])).to_string();
+    eventually(check, |text| text.contains("the store has not taken"));
+    assert!(!store.join(".verdict-store").exists());
 }
 
 #[test]

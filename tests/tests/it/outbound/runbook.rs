@@ -10,7 +10,8 @@ use crate::dependencies::packages;
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
 /// The places in which the sources name an alert, without white space.
-const NAMING: [&str; 5] = [
+const NAMING: [&str; 6] = [
+    r#"_ALERT:&str="(\w+)""#,
     r#"(?:Alert::new|set_trouble)\("(\w+)""#,
     r#"\("(\w+)",(?:AlertSeverity::)?(?:Info|Warning|Critical)\b"#,
     r#"=>"(rollout_\w+)""#,

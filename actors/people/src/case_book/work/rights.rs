@@ -4,6 +4,7 @@
 
 use verdict_api::{Case, CaseState};
 use verdict_config::TimestampMs;
+use verdict_consensus::guards::is_same_person;
 
 /// A reviewer at one moment.
 #[derive(Clone, Copy)]
@@ -43,7 +44,7 @@ impl Claim {
     /// # Errors
     /// The reason, as the end of a sentence about the case.
     pub fn check(&self, Reviewer { name, now }: Reviewer<'_>) -> Result<(), String> {
-        let includes = |people: &[String]| people.iter().any(|person| person == name);
+        let includes = |people: &[String]| people.iter().any(|person| is_same_person(person, name));
         if self.is_resolved {
             return Err("is resolved".to_owned());
         }

@@ -99,6 +99,25 @@ fn decisions_of_a_unit_join_its_case_once_and_raise_its_rank() {
 }
 
 #[test]
+fn a_decision_joins_only_a_case_of_its_queue() {
+    let mut book = book_of(vec![decision(1, "a", 1)]);
+    let lax = QueueDefinition { queue: "lax".to_owned(), ..queue() };
+    for (id, queue, case) in [(2, &lax, 2), (3, &queue(), 1), (4, &lax, 2)] {
+        let opened = book.open(queue, vec![decision(id, "a", 1)], (None, TimestampMs(0)));
+        assert_eq!(opened.cases, [case]);
+    }
+}
+
+#[test]
+fn capital_letters_make_no_second_person() {
+    let mut book = book_of(vec![decision(1, "a", 1)]);
+    let strict = QueueDefinition { second_review_percent: 100, ..queue() };
+    take(&mut book, "Cy@example.com").unwrap();
+    review(&mut book, &strict, "Cy@example.com", "fraud").unwrap();
+    assert!(take(&mut book, "cy@example.com").unwrap_err().contains("has your review"));
+}
+
+#[test]
 fn a_lease_keeps_others_away_until_it_ends() {
     let mut book = book_of(vec![decision(1, "a", 1)]);
     assert_eq!(next(&mut book, at("ann", 0), "1"), Some(1));

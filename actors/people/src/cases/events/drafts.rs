@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use verdict_api::{DraftEvent, DraftState, DraftView, ObjectReference};
 use verdict_config::settings::WebhookEvent;
 use verdict_config::{ObjectKind, TimestampMs};
+use verdict_consensus::guards::is_open;
 use verdict_consensus::{Catalogue, ContentHash};
 
 use super::{Batch, Event, Left};
 use crate::case_book::feeds::{Position, WaitingDraft};
-use crate::drafts::{is_open, view};
+use crate::drafts::view;
 
 /// Returns the events of the waits that are known and not sent. A new wait only becomes known.
 pub(super) fn read(

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
-use verdict_config::TimestampMs;
 use verdict_config::definition::NOTE_OUTCOME;
+use verdict_config::{Code, TimestampMs};
 use verdict_decisions::decision::REDACTED;
 use verdict_journal::{
     Cursor, DecisionId, FollowedItem, Hit, Items, JournalError, JournalPart, Place, Progress, Rank,
@@ -59,17 +59,30 @@ impl Records<'_> {
                 StreamKind::Decisions => read_decisions(core, &query, &reader, (from, end))?,
                 StreamKind::Outcomes => read_outcomes(core, &query, &reader, (from, end))?,
             };
-            let has_gap = has_gap || has_passed_repair(core, from.to_place(), next.to_place());
+            refuse_during_repair(core, from.to_place(), next.to_place())?;
             Ok((Followed { items, next: next.to_place(), more, has_gap, left_out }, next))
         };
         self.handle.blocking("stream", read).await
     }
 }
 
-/// Returns whether a page has passed a segment whose repair may add items behind the cursor.
-pub(crate) fn has_passed_repair(core: &RuntimeCore, from: Place, next: Place) -> bool {
+/// Refuses a page that has passed a segment whose repair may add items behind the cursor. Its reader
+/// asks again, until the segment is repaired or named as lost.
+pub(crate) fn refuse_during_repair(
+    core: &RuntimeCore,
+    from: Place,
+    next: Place,
+) -> Result<(), RuntimeError> {
     let passed = JournalPart::Segment(from.segment())..=JournalPart::Segment(next.segment());
-    from < next && core.recording.journal.corrupted_parts().iter().any(|it| passed.contains(it))
+    let parts = core.recording.journal.corrupted_parts();
+    match parts.iter().find(|part| from < next && passed.contains(part)) {
+        Some(part) => Err(RuntimeError::Journal {
+            code: Code::StateDamaged,
+            detail: format!("a repair is under way ({part})"),
+            retryable: true,
+        }),
+        None => Ok(()),
+    }
 }
 
 type Page = Result<(Vec<String>, Progress), RuntimeError>;
@@ -121,7 +134,11 @@ fn read_outcomes(
             return Ok(false);
         }
         match journal.reported_at(item.place) {
-            Err(JournalError::Corrupted { .. }) => has_unreadable = true,
+            Err(JournalError::Corrupted { .. }) => {
+                // The repair may be over by the end of the page.
+                refuse_during_repair(core, item.place, item.place.after())?;
+                has_unreadable = true;
+            }
             outcome => stored.extend(outcome?),
         }
         Ok(true)

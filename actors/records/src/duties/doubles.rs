@@ -1,0 +1,152 @@
+//! Duty of every member: to follow the doubles that its journals mark.
+//!
+//! It forwards the outcomes that came before a mark, and compares each double with its first decision.
+//! Both can be repeated, so it stores no cursor, and reads the last day again after a start.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use verdict_actors::{Fingerprint, Handle};
+use verdict_cluster::ClusterError;
+use verdict_cluster::duty::{Duty, DutyResult, Next};
+use verdict_cluster::reading::{AskPart, Part};
+use verdict_cluster::topic::{OlderForm, Senders, Topic};
+use verdict_config::time::DAY_MS;
+use verdict_consensus::{APPLICATIONS_SINCE, Log};
+use verdict_journal::{DecisionId, Journal, JournalId, Place};
+use verdict_supervision::clock;
+
+use crate::Records;
+use crate::copies::blocking;
+use crate::handle::{Agent, Incoming};
+
+/// The most doubles that wait for their comparison. The oldest give way.
+const UNCOMPARED_MAX: usize = 4_096;
+
+/// The request for the fingerprint of a decision.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum FingerprintRequest {
+    Of(u128),
+}
+
+impl OlderForm for FingerprintRequest {}
+
+impl Topic for FingerprintRequest {
+    type Feature = Records;
+    const NAME: &'static str = "fingerprints";
+    const VERSION: u16 = 1;
+    const SINCE: u16 = APPLICATIONS_SINCE;
+    type Response = Option<Fingerprint>;
+
+    fn senders(&self) -> Senders {
+        Senders::Members
+    }
+
+    async fn handle(self, incoming: Incoming<'_>) -> Result<Self::Response, ClusterError> {
+        let Self::Of(id) = self;
+        Ok(incoming.runtime.outcomes().fingerprint(DecisionId(id)).await?)
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct FollowDoubles {
+    places: BTreeMap<JournalId, Place>,
+    /// The own doubles with their first decisions.
+    uncompared: BTreeSet<(DecisionId, DecisionId)>,
+    /// The newest double that differs from its first decision, with the text of the alert.
+    differing: Option<(DecisionId, String)>,
+}
+
+impl Duty for FollowDoubles {
+    type Feature = Records;
+    const NAME: &'static str = "doubles";
+    const PERIOD: Duration = Duration::from_secs(1);
+
+    fn new(_: &Agent) -> Self {
+        Self::default()
+    }
+
+    async fn run(&mut self, Agent { cluster, runtime, .. }: &Agent) -> DutyResult {
+        if cluster.log().command_version() < APPLICATIONS_SINCE {
+            return Ok(Next::Change);
+        }
+        let mut result = Ok(Next::Period);
+        for journal in runtime.journals().owned() {
+            result = self.follow(cluster, runtime, journal).await.and(result);
+        }
+        self.compare(cluster, runtime).await?;
+        self.differing.take_if(|(double, _)| double.at().0 + DAY_MS < clock::now().0);
+        let text = self.differing.as_ref().map(|(_, text)| text.clone());
+        runtime.journals().set_trouble("doubles_differ", text);
+        result
+    }
+}
+
+impl FollowDoubles {
+    async fn follow(
+        &mut self,
+        cluster: &Records,
+        runtime: &Handle,
+        journal: Journal,
+    ) -> Result<(), ClusterError> {
+        let (id, end) = (journal.id(), journal.places().end);
+        // A node that was down for long has its last frames in the segment before the active one.
+        let last = Place::new(end.segment().saturating_sub(1), 0);
+        let start = || journal.place_before(clock::now().0 - DAY_MS).min(last);
+        let place = self.places.entry(id).or_insert_with(start);
+        while *place < end {
+            let (range, journal) = (*place..end, journal.clone());
+            let page = blocking(move || Ok(journal.doubles_in(&range)?)).await?;
+            let pairs = page.rows.into_iter().filter_map(|(_, (id, first))| Some((id, first?)));
+            let pairs: Vec<(DecisionId, DecisionId)> = pairs.collect();
+            if !pairs.is_empty() {
+                let doubles = pairs.iter().map(|(double, _)| *double).collect();
+                cluster.forward_outcomes(&runtime.journals().open(id).await?, doubles).await?;
+            }
+            self.uncompared.extend(pairs);
+            while self.uncompared.len() > UNCOMPARED_MAX {
+                self.uncompared.pop_first();
+            }
+            *place = page.next;
+        }
+        Ok(())
+    }
+
+    /// Compares the doubles whose first nodes respond. The others wait for the next run.
+    async fn compare(&mut self, cluster: &Records, runtime: &Handle) -> Result<(), ClusterError> {
+        let mut silent = BTreeSet::new();
+        for (double, first) in self.uncompared.clone() {
+            let node_id = u64::from(first.node());
+            if silent.contains(&node_id) {
+                continue;
+            }
+            if cluster.member_ids().contains(&node_id) {
+                let request = FingerprintRequest::Of(first.0);
+                let Ok(earlier) = cluster.ask_part(runtime, Part::Member(node_id), request).await
+                else {
+                    silent.insert(node_id);
+                    continue;
+                };
+                let later = runtime.outcomes().fingerprint(double).await?;
+                if let Some(how) = earlier.zip(later).and_then(describe_difference) {
+                    tracing::warn!(%first, %double, how, "two decisions of one request id differ");
+                    let text = format!(
+                        "the decisions {first} and {double} have one request id, and only the first \
+                         counts, but {how}: check both in your application"
+                    );
+                    self.differing = self.differing.take().max(Some((double, text)));
+                }
+            }
+            self.uncompared.remove(&(double, first));
+        }
+        Ok(())
+    }
+}
+
+fn describe_difference((first, double): (Fingerprint, Fingerprint)) -> Option<&'static str> {
+    if first.input != double.input {
+        return Some("their inputs differ");
+    }
+    (first.outcome != double.outcome).then_some("their outcomes differ")
+}
