@@ -287,6 +287,7 @@ impl<'a> Decision<'a> {
             decided.decision.degraded.push(DECIDED_AGAIN.into());
         }
         let is_announced = origin.request.is_some() || !decided.window_events.is_empty();
+        features.mark_out_of_range(&mut decided.decision);
         if self.is_inexact {
             decided.decision.degraded.push(WINDOWS_INEXACT.into());
         }

@@ -5,6 +5,7 @@
 
 mod detection_limits;
 mod duration_spellings;
+mod flow_keys;
 pub mod holds;
 mod learning_features;
 mod learning_steps;
@@ -12,7 +13,6 @@ mod model_features;
 mod people;
 mod regions;
 mod rollout_steps;
-mod unknown_fields;
 mod window_features;
 
 use std::collections::BTreeSet;
@@ -109,7 +109,7 @@ impl Validator for DefinitionValidator {
         faults.extend(model_features::check(next, touched));
         faults.extend(learning_features::check(next, touched));
         faults.extend(window_features::check(next, touched));
-        faults.extend(unknown_fields::check(next, touched));
+        faults.extend(flow_keys::check(next, touched));
         faults.extend(duration_spellings::check(next, touched));
         faults.extend(people::check(next, touched));
         faults.extend(detection_limits::check(next, touched));

@@ -219,7 +219,7 @@ impl Reader<'_> {
     fn read_import(&mut self, stored: &StoredRecord) -> Result<Option<Entry>, RuntimeError> {
         let row = ImportedRow::decode(stored);
         let row = row.ok_or_else(|| RuntimeError::DecisionNotFound(stored.id.to_string()))?;
-        if !self.period.contains(row.at) {
+        if !self.period.contains(row.at) || self.access.journal().is_taken_out(stored.id)? {
             return Ok(None);
         }
         if stored.sensitive == Sensitive::Erased {

@@ -24,13 +24,9 @@ pub(super) struct Version {
     flags: Arc<FlagSet>,
 }
 
-/// Returns how far the windows of a flow reach back. Whole buckets make a window a little longer.
+/// Returns how far the windows of a flow reach back.
 pub(super) fn reach_ms(flow: &CompiledFlow) -> u64 {
-    flow.windows()
-        .iter()
-        .map(|read| read.window_ms.saturating_add(read.window_ms / 8))
-        .max()
-        .unwrap_or(0)
+    flow.windows().iter().map(|read| read.past_needed_ms()).max().unwrap_or(0)
 }
 
 /// Returns whether an object's value has a name as a text, or as the start of a path.

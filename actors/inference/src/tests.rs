@@ -62,6 +62,8 @@ fn manifest() -> ModelManifest {
         parent: None,
         licence: None,
         reference_profile: None,
+        training_period: None,
+        levels: None,
         verified: None,
         definitions: Default::default(),
     }

@@ -11,6 +11,7 @@ use verdict_supervision::spawn;
 
 use super::core::JournalCore;
 use super::event_part::NewEvents;
+use super::events::unit_tag;
 use super::frame::KIND_ERASURE;
 use super::head::ErasureHead;
 use super::keys::{CLOCK_DIFFERENCE_MAX_MS, notes};
@@ -49,6 +50,11 @@ impl JournalCore {
         for note in &notes {
             let is_new = |id: &UnitId| !self.tombstones.has_order(*id, note.ordered_ms);
             let Some(id) = note.id.filter(is_new) else { continue };
+            // A restore takes the windows from memory.
+            if let Some(tag) = note.series {
+                let store = &self.windows.store;
+                store.erase(&store.series_of_unit(tag), TimestampMs(note.ordered_ms));
+            }
             let until_ms = self.erased_until_ms(id, note);
             let (ordered_ms, segment) = (note.ordered_ms, self.newest());
             let tombstone = Tombstone { ordered_ms, until_ms, segment };
@@ -80,6 +86,12 @@ impl Journal {
     /// The disk fails.
     pub fn erase_by_notes(&self, notes: &[ErasureNote]) -> Result<(), JournalError> {
         notes::erase_in_open(self.folder(), &self.core().keys, notes)?;
+        for note in notes {
+            let is_done = |id| self.core().tombstones.has_order(id, note.ordered_ms);
+            if let Some(tag) = note.series.filter(|_| !note.id.is_some_and(is_done)) {
+                self.core().erase_series(tag, TimestampMs(note.ordered_ms))?;
+            }
+        }
         self.apply_erasure_notes()?;
         self.core().note_change();
         self.core().maintenance.wake();
@@ -159,6 +171,10 @@ impl Journal {
         let ordered_ms = ordered.unwrap_or(now).0;
         // This node's clock may be ahead of the one that dated the order, as for keys.
         let until_ms = now.0.min(ordered_ms.saturating_add(CLOCK_DIFFERENCE_MAX_MS));
+        if !core.tombstones.has_order(id, ordered_ms) {
+            let tag = unit_tag(unit, |domain, parts| core.keys.window_hash(domain, parts));
+            core.erase_series(tag, TimestampMs(ordered_ms))?;
+        }
         // A request in progress may write to the next segment.
         core.tombstones.add(id, Tombstone { ordered_ms, until_ms, segment: core.newest() + 1 })?;
         core.note_change();
@@ -174,6 +190,11 @@ impl Journal {
     /// of its order in milliseconds.
     pub fn erased_since(&self, since: TimestampMs) -> Vec<(UnitId, i64)> {
         self.core().tombstones.since(since.0)
+    }
+
+    /// Does what [`Self::is_erased`] does, for the name of a unit.
+    pub fn is_name_erased(&self, unit: &str, received: TimestampMs) -> bool {
+        self.core().is_name_erased(unit, received)
     }
 
     /// Returns whether an erasure covers what this node received of a unit at a time.

@@ -17,7 +17,7 @@ use std::hash::Hasher;
 use verdict_config::{TimestampMs, Value};
 use verdict_rules::WindowRead;
 use verdict_rules::window::{WindowMeasure, WindowSpan};
-pub use verdict_windows::{Event as SeriesEvent, EventValue, canonical_bytes};
+pub use verdict_windows::{Event as SeriesEvent, EventValue, UnitTag, canonical_bytes};
 
 use super::keys::Keys;
 use super::record::{NewWindowEvent, SeriesId};
@@ -46,7 +46,7 @@ fn name_series(
     flow: &str,
     read: &WindowRead,
     key: &Value,
-    hash: impl FnOnce(&[u8], &[&[u8]]) -> u128,
+    hash: impl Fn(&[u8], &[&[u8]]) -> u128,
 ) -> SeriesId {
     let measure = match WindowMeasure::of(read.function) {
         WindowMeasure::Events => b"e",
@@ -57,7 +57,13 @@ fn name_series(
     };
     let (flow, fields) = (read.counted_flow(flow), read.series_text());
     let parts = [flow.as_bytes(), measure.as_slice(), fields.as_bytes(), &canonical_bytes(key)];
-    SeriesId(hash(b"window series", &parts))
+    let name = hash(b"window series", &parts);
+    SeriesId(read.unit_of(key).map_or(name, |unit| unit_tag(&unit, hash).put_on(name)))
+}
+
+/// Returns the tag of a unit's long series, by the hash that names series.
+pub fn unit_tag(unit: &str, hash: impl Fn(&[u8], &[&[u8]]) -> u128) -> UnitTag {
+    UnitTag::of(hash(b"window unit", &[unit.as_bytes()]))
 }
 
 /// Returns a decision's events, one per series, and the number of ignored ones. Events after

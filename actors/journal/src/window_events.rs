@@ -3,14 +3,16 @@
 //! Each frame has an id and counts once. It uses the index of reported outcomes, under a key that no
 //! client can send, so the id is known for as long as the frame is retained.
 
+use verdict_config::TimestampMs;
 use verdict_decisions::WindowEvent;
-use verdict_windows::Event;
+use verdict_windows::{Event, UnitTag};
 
 use super::core::JournalCore;
 use super::event_part::{NewEvents, Parts};
 use super::events;
 use super::frame::KIND_WINDOW_EVENTS;
 use super::head::{RecordHead, WindowEventsHead, read_head, window_events_key};
+use super::windows::ERASURE_FLOW;
 use super::{Appended, DecisionId, Journal, JournalError, NewWindowEvent, SeriesId, StoredRecord};
 
 /// Maximum doubles that one call takes out.
@@ -98,6 +100,30 @@ impl Journal {
         Ok(count)
     }
 
+    /// Makes an imported event a double of its correction, and takes its `events` out. Blocking.
+    ///
+    /// # Errors
+    /// The errors of [`Self::append`].
+    pub fn replace_import(
+        &self,
+        stored: &StoredRecord,
+        events: &[NewWindowEvent<'_>],
+        correction: DecisionId,
+    ) -> Result<(), JournalError> {
+        let core = self.core();
+        let _turn = core.windows.frame_turn.lock();
+        let events = core.window_events_of(events);
+        let head = WindowEventsHead {
+            id: stored.id.0,
+            takes_out: true,
+            received_ms: core.now().0,
+            flow: stored.flow.clone(),
+            windows: events::encode(&core.keys, stored.id.0, &events, &[]),
+        };
+        let take_out = || core.windows.store.take_out(head.id, &events);
+        core.write_window_events(&head, Some(correction), take_out).map(drop)
+    }
+
     /// Returns whether the events of a decision were taken out as a double. Blocking.
     ///
     /// # Errors
@@ -108,6 +134,25 @@ impl Journal {
 }
 
 impl JournalCore {
+    /// Erases the long series of a unit, once for each order. The frame repeats that after a crash.
+    pub fn erase_series(&self, unit: UnitTag, ordered: TimestampMs) -> Result<(), JournalError> {
+        let names = self.windows.store.series_of_unit(unit);
+        let id = unit.put_on(ordered.0.cast_unsigned().into());
+        let _turn = self.windows.frame_turn.lock();
+        if names.is_empty() || self.has_window_events(id, false)? {
+            return Ok(());
+        }
+        let head = WindowEventsHead {
+            id,
+            takes_out: false,
+            received_ms: self.now().0,
+            flow: ERASURE_FLOW.to_owned(),
+            windows: Vec::new(),
+        };
+        self.write_window_events(&head, None, || self.windows.store.erase(&names, ordered))
+            .map(drop)
+    }
+
     /// Returns the frame with the id `once`, and those of its events that the windows have counted.
     fn counted_once(
         &self,

@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 use verdict_config::TimestampMs;
-use verdict_windows::{Change, Request, Scope, WindowStore};
+use verdict_windows::{Change, Request, Scope, UnitTag, WindowStore};
 
 pub use checkpoint::Loaded;
 
@@ -24,6 +24,9 @@ pub type Position = (u64, u64);
 
 /// The position of a frame that is being written, which follows every change of the window key.
 const LIVE: Position = (u64::MAX, 0);
+
+/// The flow of a frame that erases long series. Its id has the unit's tag and the time of the order.
+pub const ERASURE_FLOW: &str = "erasure:";
 
 /// The window events of one frame.
 #[derive(Debug, Clone, Copy)]
@@ -108,7 +111,10 @@ impl Windows {
         now: TimestampMs,
     ) -> Option<()> {
         let events = &events::decode(keys, head.id, &head.windows)?;
-        if head.takes_out {
+        if head.flow == ERASURE_FLOW {
+            let names = self.store.series_of_unit(UnitTag::of(head.id));
+            self.store.erase(&names, TimestampMs(head.id as i64));
+        } else if head.takes_out {
             self.store.take_out(head.id, events);
         } else {
             self.record_at(keys, Recorded { flow: &head.flow, events, request: None }, at, now);

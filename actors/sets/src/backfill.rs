@@ -54,8 +54,7 @@ impl Backfill {
             backfill.series.extend(draft.windows.iter().map(|(_, id)| (*id, Vec::new())));
             backfill.found.extend(backfill.follows_journals.then_some((draft.row.decision, None)));
         }
-        // A window is a whole number of buckets, and so a little longer than its length.
-        let longest = columns.windows.values().map(|it| it.window_ms + it.window_ms / 8).max();
+        let longest = columns.windows.values().map(|it| it.past_needed_ms()).max();
         let oldest = waiting().map(|it| it.pending.as_ref().map_or(it.row.at, |it| it.as_of)).min();
         backfill.since =
             oldest.zip(longest).map(|(at, reach)| TimestampMs(at.0.saturating_sub_unsigned(reach)));

@@ -138,12 +138,12 @@ impl Columns {
         let name = read.text.strip_prefix(verdict_rules::WINDOW_PREFIX);
         let (key, value) = match name.and_then(|name| flow.definition().windows.get(name)) {
             Some(named) => {
-                (named.source_key.as_deref().or(Some(named.key.as_str())), named.value.as_deref())
+                (named.counted_key().iter().map(String::as_str).collect(), named.value.as_deref())
             }
-            None => (own(read.key_field), read.value_field.and_then(own)),
+            None => (flow.key_names(read), read.value_field.and_then(own)),
         };
         let fields = flow.window_fields(read).into_iter();
-        fields.filter(move |name| Some(*name) != key || key == value)
+        fields.filter(move |name| !key.contains(name) || Some(*name) == value)
     }
 
     /// Returns the key of a window of the flow, if a column reads it.

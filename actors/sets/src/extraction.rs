@@ -130,6 +130,7 @@ impl Reader<'_> {
                 // The id of an imported event has the event's own time.
                 let row = match if of_imports { id.at().0 } else { entry.at_ms } {
                     _ if entry.at_ms > query.as_of.0 => continue,
+                    _ if of_imports && journal.is_taken_out(id)? => continue,
                     at if at > mature_ms => Err(LeftOut::Immature.into()),
                     at if at < first_ms => Err(LeftOut::BeforeWindow.into()),
                     at if Some(TimestampMs(at)) < full_from => Err(LeftOut::BeyondRowsMax.into()),

@@ -142,7 +142,8 @@ impl Node {
     }
 
     async fn import(&self, events: Vec<PastEvent>, complete_from: Option<TimestampMs>) -> [u64; 3] {
-        let import = EventImport { flow: "payment".to_owned(), events, complete_from };
+        let import =
+            EventImport { flow: "payment".to_owned(), events, complete_from, replace: false };
         let result = self.handle.windows().import_events(import, Vec::new()).await.unwrap();
         [result.imported, result.repeated, result.rejected.len() as u64]
     }

@@ -41,6 +41,8 @@ fn manifest(name: &str) -> ModelManifest {
         parent: None,
         licence: None,
         reference_profile: None,
+        training_period: None,
+        levels: None,
         verified: None,
         definitions: Default::default(),
     }

@@ -15,16 +15,16 @@ use std::borrow::Cow;
 use jiff::tz::TimeZone;
 use unicode_normalization::{UnicodeNormalization, is_nfc};
 
-pub use numbers::DecimalMark;
+pub use numbers::{DecimalMark, NumberUnit};
 pub use roles::{ColumnRole, guess_role, name_words};
-pub use times::DateOrder;
+pub use times::{DateOrder, TimeSteps};
 
 use crate::excerpt::quote_excerpt;
 use crate::model::{ColumnKind, ModelValue};
 
 /// Common words for "no value".
-const MISSING: [&str; 11] =
-    ["", "na", "n/a", "nan", "null", "none", "?", "-", "#n/a", "<na>", "\\n"];
+const MISSING: [&str; 12] =
+    ["", "na", "n/a", "nan", "nat", "null", "none", "?", "-", "#n/a", "<na>", "\\n"];
 /// The spellings of false and of true, as programs and people write them.
 const BOOLEANS: [[&str; 8]; 2] = [
     ["false", "False", "FALSE", "no", "No", "NO", "0", "0.0"],
@@ -34,7 +34,8 @@ const BOOLEANS: [[&str; 8]; 2] = [
 /// Returns whether a cell of a column of numbers, booleans or times means "no value".
 #[must_use]
 pub fn is_missing(cell: &str) -> bool {
-    MISSING.iter().any(|word| cell.trim().eq_ignore_ascii_case(word))
+    let cell = cell.trim();
+    MISSING.iter().any(|word| cell.eq_ignore_ascii_case(word))
 }
 
 /// Reads a boolean.
@@ -42,6 +43,27 @@ pub fn is_missing(cell: &str) -> bool {
 pub fn parse_bool(cell: &str) -> Option<bool> {
     let has = |words: &[&str; 8]| words.iter().any(|word| cell.trim().eq_ignore_ascii_case(word));
     BOOLEANS.iter().position(has).map(|position| position == 1)
+}
+
+/// Reads a label: a boolean, or a word for one in a spreadsheet, a database or a review.
+#[must_use]
+pub fn parse_label(cell: &str) -> Option<bool> {
+    const WORDS: [&str; 2] = [
+        "negative n f nein non falsch faux falso good legit legitimate genuine cleared not_fraud",
+        "positive y t ja oui si sí wahr vrai verdadero bad fraud fraudulent confirmed",
+    ];
+    let has = |words: &&str| words.split(' ').any(|word| cell.trim().eq_ignore_ascii_case(word));
+    parse_bool(cell).or_else(|| WORDS.iter().position(has).map(|position| position == 1))
+}
+
+/// Returns a key or an id without the `.0` that a data frame adds to whole numbers if one is missing.
+#[must_use]
+pub fn without_point_zero(text: &str) -> &str {
+    let is_whole = |whole: &&str| {
+        let digits = whole.strip_prefix('-').unwrap_or(whole);
+        !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit())
+    };
+    text.strip_suffix(".0").filter(is_whole).unwrap_or(text)
 }
 
 /// Returns the other texts for the same category: without spaces around it, a whole number with or
@@ -72,6 +94,10 @@ pub struct Spelling {
     pub date_order: Option<DateOrder>,
     /// The zone of times that name none; UTC if absent.
     pub zone: Option<TimeZone>,
+    /// The meaning of a time that is a number, if it does not count from 1970.
+    pub steps: Option<TimeSteps>,
+    /// Whether ten digits are a date and an hour, and not seconds since 1970.
+    pub has_compact_times: bool,
 }
 
 impl Spelling {
@@ -130,6 +156,22 @@ pub struct SpellingEvidence {
     pub has_ranges: bool,
     /// Whether a time of day names no zone.
     pub lacks_zone: bool,
+    /// Whether a year has two digits.
+    pub has_short_years: bool,
+    /// The cells with a value, and those of the first hundred that are times such as `202601311200`.
+    given: u64,
+    compact_times: u64,
+    /// The cells that are a negative label, and a positive one. It ends when most are neither.
+    pub labels: [u64; 2],
+    /// Whether a value is not two capital letters. Among such codes, `NA` is Namibia.
+    has_other_than_codes: bool,
+    /// Whether a number has another fraction than `.0`. Among such versions, `8.0` is not `8`.
+    has_fractions: bool,
+    has_point_zero: bool,
+    /// Whether a cell is `NA`, and whether one is another word for "no value".
+    missing_words: [bool; 2],
+    /// Whether a number has the exponent with which spreadsheets shorten it.
+    pub has_exponents: bool,
     /// The first sign of a currency, and a different one.
     pub currencies: [Option<&'static str>; 2],
 }
@@ -139,10 +181,54 @@ impl SpellingEvidence {
     pub fn add(&mut self, cell: &str) {
         let cell = cell.trim();
         self.has_loose_accents = self.has_loose_accents || !(cell.is_ascii() || is_nfc(cell));
+        if is_missing(cell) {
+            self.missing_words[usize::from(cell != "NA")] |= !cell.is_empty();
+            return;
+        }
+        self.given += 1;
+        self.has_other_than_codes |=
+            cell.len() != 2 || !cell.bytes().all(|it| it.is_ascii_uppercase());
+        if self.given < 100 + 2 * (self.labels[0] + self.labels[1])
+            && let Some(label) = parse_label(cell)
+        {
+            self.labels[usize::from(label)] += 1;
+        }
         if cell.len() <= numbers::BYTES_MAX && cell.bytes().any(|byte| byte.is_ascii_digit()) {
             self.add_number(cell);
             self.add_time(cell);
         }
+    }
+
+    /// Returns whether nine in ten values of the column are labels.
+    #[must_use]
+    pub const fn is_boolean(&self) -> bool {
+        (self.labels[0] + self.labels[1]) * 10 > self.given * 9
+    }
+
+    /// Returns a key as an application sends it; `None` for a text that means "no value".
+    #[must_use]
+    pub fn key<'a>(&self, cell: &'a str) -> Option<&'a str> {
+        let cell = cell.trim();
+        if is_missing(cell) {
+            return Some(cell).filter(|cell| *cell == "NA" && self.has_short_codes());
+        }
+        Some(if self.has_fractions { cell } else { without_point_zero(cell) })
+    }
+
+    /// Returns whether [`Self::key`] takes a text of the column for no key.
+    #[must_use]
+    pub const fn has_missing_keys(&self) -> bool {
+        self.missing_words[1] || (self.missing_words[0] && !self.has_short_codes())
+    }
+
+    /// Returns whether [`Self::key`] drops a `.0` in the column.
+    #[must_use]
+    pub const fn has_float_keys(&self) -> bool {
+        self.has_point_zero && !self.has_fractions
+    }
+
+    const fn has_short_codes(&self) -> bool {
+        self.given > 0 && !self.has_other_than_codes
     }
 
     /// Returns whether the cells contradict each other.

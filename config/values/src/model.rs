@@ -3,7 +3,7 @@
 use indexmap::IndexMap;
 use serde::{Deserialize, Serialize};
 
-use crate::Date;
+use crate::{Date, TimestampMs};
 
 /// Kind of output that a model gives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -146,6 +146,12 @@ pub struct ModelManifest {
     /// The definition of each window and feature that the model learnt from, by column.
     #[serde(default, skip_serializing_if = "IndexMap::is_empty")]
     pub definitions: IndexMap<String, String>,
+    /// The times of the first and the last row of the history from which it learnt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub training_period: Option<[TimestampMs; 2]>,
+    /// The probabilities for the levels medium, high and critical that its validation suggests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub levels: Option<[f64; 3]>,
 }
 
 impl ModelManifest {
@@ -171,6 +177,8 @@ impl ModelManifest {
             reference_profile: None,
             verified: None,
             definitions: IndexMap::new(),
+            training_period: None,
+            levels: None,
         }
     }
 }

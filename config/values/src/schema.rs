@@ -7,6 +7,7 @@ use rust_decimal::Decimal;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
+use crate::cell::NumberUnit;
 use crate::{Code, EvaluationVersion, Fault, Faults, FieldType, TimestampMs, Value};
 
 /// Default maximum length of text in characters, if a field has no `max_chars`.
@@ -62,6 +63,12 @@ pub struct Field {
     /// Allowed symbols; any if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub symbols: Option<Vec<String>>,
+    /// The unit of a number. A request may then send it as a file has it, such as "12.5%" for 0.125.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unit: Option<NumberUnit>,
+    /// Whether `train` gives the field to a model. By default it does, unless the field is a key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub learn: Option<bool>,
     /// Meaning of the field, for people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
@@ -81,6 +88,8 @@ impl Field {
             min: None,
             max: None,
             symbols: None,
+            unit: None,
+            learn: None,
             description: None,
         }
     }

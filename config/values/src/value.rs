@@ -30,6 +30,12 @@ pub enum FieldType {
 }
 
 impl FieldType {
+    /// Returns whether values of the type are numbers.
+    #[must_use]
+    pub const fn is_number(self) -> bool {
+        matches!(self, Self::Int | Self::Decimal | Self::Float)
+    }
+
     /// Returns the type as written in files and messages.
     #[must_use]
     pub const fn as_str(self) -> &'static str {

@@ -36,6 +36,8 @@ pub const DECIDED_AGAIN: &str = "decided_again";
 /// The entry in `degraded` with which a node marks that an exact window had no confirmed value of its
 /// home.
 pub const WINDOWS_INEXACT: &str = "windows_inexact";
+/// Start of the entry of `degraded` for a field whose number is far from all that a model has learnt.
+pub const OUT_OF_RANGE_PREFIX: &str = "out_of_range:";
 
 /// The entry in `degraded` of a node whose disk finishes no sync.
 pub const DISK_STALLED: &str = "disk_stalled";

@@ -71,12 +71,22 @@ pub struct ModelInterface {
     pub ood_threshold: Option<f64>,
     /// The definition of each window and feature that it learnt from, by column.
     pub definitions: IndexMap<String, String>,
+    /// The times of the first and the last row of the history from which it learnt.
+    pub training_period: Option<[verdict_config::TimestampMs; 2]>,
+    /// The lowest and the highest number that it has learnt, by the position of the column.
+    pub ranges: Vec<(usize, [f64; 2])>,
 }
 
 impl ModelInterface {
     /// Creates the interface of a model under its catalogue name.
     #[must_use]
     pub fn from_manifest(name: &str, manifest: &ModelManifest, content_hash: &str) -> Self {
+        let range = |(position, column): (usize, &ModelColumn)| {
+            let profile = &manifest.reference_profile.as_ref()?["columns"][&column.name];
+            let ends = &profile["distribution"]["range"];
+            let [low, high] = [ends[0].as_f64()?, ends[1].as_f64()?];
+            (low < high).then_some((position, [low, high]))
+        };
         Self {
             name: name.to_owned(),
             version: manifest.version.clone(),
@@ -87,6 +97,8 @@ impl ModelInterface {
             columns: manifest.columns.clone(),
             ood_threshold: manifest.ood_threshold,
             definitions: manifest.definitions.clone(),
+            training_period: manifest.training_period,
+            ranges: manifest.columns.iter().enumerate().filter_map(range).collect(),
         }
     }
 

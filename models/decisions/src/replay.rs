@@ -19,7 +19,7 @@ use verdict_rules::Scratch;
 
 use crate::decision::{
     CHALLENGER_PREFIX, CLOCK_IN_DOUBT, DECIDED_AGAIN, DISK_STALLED, Decision, Detail,
-    WINDOWS_INEXACT,
+    OUT_OF_RANGE_PREFIX, WINDOWS_INEXACT,
 };
 use crate::flow::CompiledFlow;
 use crate::record::{DecisionRecord, StoredCall};
@@ -220,8 +220,10 @@ pub fn replay(
     decision.stale = recorded["stale"].as_bool().unwrap_or(false);
     let degraded = recorded["degraded"].as_array().into_iter().flatten().filter_map(Json::as_str);
     let marks = [DECIDED_AGAIN, WINDOWS_INEXACT, DISK_STALLED, CLOCK_IN_DOUBT];
-    let of_node =
-        degraded.filter(|entry| entry.starts_with(CHALLENGER_PREFIX) || marks.contains(entry));
+    let has_prefix = |entry: &str| {
+        [CHALLENGER_PREFIX, OUT_OF_RANGE_PREFIX].iter().any(|it| entry.starts_with(it))
+    };
+    let of_node = degraded.filter(|entry| has_prefix(entry) || marks.contains(entry));
     decision.degraded.extend(of_node.map(Arc::from));
     // The record has the input without the ignored fields, and with the repaired texts.
     decision.ignored_fields = read_names(&recorded["ignored_fields"]);

@@ -15,9 +15,13 @@ mod side;
 mod tables;
 mod totals;
 
+use std::sync::Arc;
+
 use verdict_config::definition::{LabelValue, Outcome};
 use verdict_config::{Fault, Value};
-use verdict_decisions::{BriefDecision, CompiledFlow, RequestRejected, Session, TestScorer};
+use verdict_decisions::{
+    BriefDecision, CompiledFlow, ModelInterface, RequestRejected, Session, TestScorer,
+};
 
 pub use options::{BacktestCosts, BacktestOptions};
 pub use report::{
@@ -94,6 +98,9 @@ pub struct Backtest {
     base: Option<Side>,
     plan: Plan,
     totals: Totals,
+    /// The models of the draft, and the cases from their periods of training.
+    models: Vec<Arc<ModelInterface>>,
+    trained_on: u64,
 }
 
 impl Backtest {
@@ -110,7 +117,15 @@ impl Backtest {
         let flows = std::iter::once(&draft).chain(&base).map(|timeline| &**timeline.flow());
         let plan = Plan::new(options, &flows.collect::<Vec<_>>())?;
         let totals = Totals::new(&plan);
-        Ok(Self { draft: Side::new(draft), base: base.map(Side::new), plan, totals })
+        let models = draft.models();
+        Ok(Self {
+            models,
+            trained_on: 0,
+            draft: Side::new(draft),
+            base: base.map(Side::new),
+            plan,
+            totals,
+        })
     }
 
     /// Returns the draft's windows.
@@ -161,6 +176,9 @@ impl Backtest {
     }
 
     fn measure(&mut self, case: &Case<'_>, compared: &Compared, sessions: &[&Session]) {
+        let mut periods = self.models.iter().filter_map(|model| model.training_period);
+        self.trained_on +=
+            u64::from(periods.any(|[first, last]| (first..=last).contains(&case.past.as_of)));
         let seen = Observation {
             label: case.label,
             amount: compared.amount.unwrap_or(0.0),
@@ -191,6 +209,7 @@ impl Backtest {
             proof: Some(totals.proof.clone()).filter(|it| it.replayed + it.not_replayed > 0),
             period: totals.period,
             decisions: all.count,
+            trained_on: self.trained_on,
             changed: totals.sum(|from, to| from != to).count,
             changes: totals.changes(),
             total: all,
@@ -211,6 +230,25 @@ impl Backtest {
         self.base.iter().for_each(|base| base.complete(&mut report.base, all));
         (report.curve, report.best_threshold) = self.draft.scores.curve(self.draft().flow(), costs);
         report.notes = self.notes(&report);
+        report.notes.splice(..0, self.training_note(all.count));
         report
+    }
+
+    fn training_note(&self, decisions: u64) -> Option<String> {
+        let periods = self.models.iter().filter_map(|model| model.training_period);
+        let Some(last) = periods.map(|[_, last]| last).max() else {
+            let model = self.models.iter().find(|model| !model.definitions.is_empty())?;
+            return Some(format!(
+                "The model {} does not say on which period it was trained. On that period the figures are too good.",
+                model.name
+            ));
+        };
+        let count =
+            format!("The model was trained on {} of these {decisions} decisions", self.trained_on);
+        let next = verdict_config::TimestampMs(last.0.saturating_add(1_000));
+        Some(match self.trained_on {
+            0 => format!("{count}."),
+            _ => format!("{count}, so the figures are too good: add --since {next}."),
+        })
     }
 }

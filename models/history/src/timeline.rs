@@ -9,10 +9,10 @@ use verdict_config::definition::{LabelValue, Outcome};
 use verdict_config::flags::FlagSet;
 use verdict_config::{TimestampMs, Value};
 use verdict_decisions::{
-    BeginOptions, BriefDecision, CompiledFlow, CountedDecision, DecideRequest, RequestRejected,
-    Session, TestScorer, WindowEvent,
+    BeginOptions, BriefDecision, CompiledFlow, CountedDecision, DecideRequest, ModelInterface,
+    RequestRejected, Session, TestScorer, WindowEvent,
 };
-use verdict_rules::window::WindowMeasure;
+use verdict_rules::window::{EVER_MS, WindowMeasure};
 use verdict_rules::{Scratch, WindowRead};
 use verdict_windows::{
     Change, Event, EventValue, Query, Scope, StoreOptions, WindowStore, canonical_bytes,
@@ -79,6 +79,20 @@ fn hash(bytes: &[u8]) -> u128 {
     SipHasher13::new().hash(bytes).as_u128()
 }
 
+/// The hashes of one decision's keys. Most of its windows share a few.
+#[derive(Default)]
+struct KeyHashes<'a>(Vec<(&'a Value, u128)>);
+
+impl<'a> KeyHashes<'a> {
+    fn of(&mut self, key: &'a Value) -> u128 {
+        self.0.iter().find(|(known, _)| *known == key).map(|(_, hash)| *hash).unwrap_or_else(|| {
+            let hash = hash(&canonical_bytes(key));
+            self.0.push((key, hash));
+            hash
+        })
+    }
+}
+
 impl Timeline {
     /// Creates a timeline with empty windows.
     #[must_use]
@@ -108,12 +122,26 @@ impl Timeline {
         &self.flow
     }
 
-    /// Returns the time from which no window reaches back before the first decision.
+    /// Returns the models that the flow can call.
+    #[must_use]
+    pub fn models(&self) -> Vec<Arc<ModelInterface>> {
+        let called = self.flow.called_models(&self.flags);
+        let all = self.flow.models().map(|(_, model)| &model.interface);
+        all.filter(|model| called.contains(&model.content_hash)).cloned().collect()
+    }
+
+    /// Sets the start of the history, in place of the time of the first decision, which may be wild.
+    #[must_use]
+    pub fn starting_at(self, first: Option<TimestampMs>) -> Self {
+        Self { first, ..self }
+    }
+
+    /// Returns the time from which no window reaches back before the start. `ever` begins with the history.
     #[must_use]
     pub fn warm_from(&self) -> Option<TimestampMs> {
         let known = self.flow.windows().iter().zip(&self.series).filter(|(_, it)| it.is_some());
-        let reach = known.map(|(read, _)| read.window_ms).max().unwrap_or(0);
-        Some(TimestampMs(self.first?.0.saturating_add_unsigned(reach)))
+        let reach = known.map(|(read, _)| read.window_ms).filter(|ms| *ms != EVER_MS).max();
+        Some(TimestampMs(self.first?.0.saturating_add_unsigned(reach.unwrap_or(0))))
     }
 
     /// Returns how many series were evicted before their window ended.
@@ -156,11 +184,17 @@ impl Timeline {
             revision: 0,
             snoozes: &[],
         })?;
-        let values = session.window_queries().iter().map(|query| {
+        let (queries, mut keys) = (session.window_queries(), KeyHashes::default());
+        let names = queries
+            .iter()
+            .map(|query| Some(self.series[self.position(&query.read)?]? ^ keys.of(&query.key)));
+        let names: Vec<u128> = names.map(Option::unwrap_or_default).collect();
+        self.store.prefetch(&names);
+        let values = queries.iter().zip(names).map(|(query, name)| {
             let position = self.position(&query.read)?;
             recorded(position).unwrap_or_else(|| {
-                let series = self.series[position]? ^ hash(&canonical_bytes(&query.key));
-                self.store.read(Query::of(series, &query.read, past.as_of)?).value.ok()
+                self.series[position]?;
+                self.store.read(Query::of(name, &query.read, past.as_of)?).value.ok()
             })
         });
         let values = values.collect();
@@ -223,11 +257,11 @@ impl Timeline {
     /// Returns the events of one decision for the store. Windows may share a series, which counts once.
     fn stored(&self, events: &[WindowEvent]) -> Vec<Event> {
         let mut stored: Vec<Event> = Vec::with_capacity(events.len());
+        let mut keys = KeyHashes::default();
         for WindowEvent { read, key, value, at } in events {
             let name = self.position(read).and_then(|position| self.series[position]);
             let Some((name, span)) = name.zip(read.span()) else { continue };
-            let (series, measure) =
-                (name ^ hash(&canonical_bytes(key)), WindowMeasure::of(read.function));
+            let (series, measure) = (name ^ keys.of(key), WindowMeasure::of(read.function));
             let value = value.as_ref().and_then(|value| match measure {
                 WindowMeasure::Values => {
                     Some(EventValue::Token(hash(&canonical_bytes(value)) as i64))

@@ -55,6 +55,8 @@ fn timeline(rules: Json, more: Json) -> Timeline {
         columns: vec![ModelColumn { name: "amount".into(), kind: ColumnKind::Number }],
         ood_threshold: None,
         definitions: Default::default(),
+        training_period: None,
+        ranges: Vec::new(),
     };
     let flags = Arc::new(FlagSet::default());
     let parts = FlowDependencies {

@@ -289,7 +289,7 @@ pub(crate) fn window_value_problem(
     use crate::WindowFunction as F;
     let of = field.field_type;
     match function {
-        F::Count | F::Distinct | F::SinceLast => None,
+        F::Count | F::Distinct | F::SinceLast | F::FirstSeen => None,
         F::Last if field.sensitive => Some(
             "is sensitive, and a window would keep its last value where no erasure reaches it: use \
              a field that is not sensitive, or count its distinct values"
@@ -309,7 +309,7 @@ pub(crate) const fn window_result(
 ) -> FieldType {
     use crate::WindowFunction as F;
     match (function, value) {
-        (F::Stddev | F::SinceLast, _) => FieldType::Float,
+        (F::Stddev | F::SinceLast | F::FirstSeen, _) => FieldType::Float,
         (F::Count | F::Distinct, _) | (_, None) => FieldType::Int,
         (F::Mean, Some(FieldType::Float)) => FieldType::Float,
         (F::Mean, Some(_)) => FieldType::Decimal,

@@ -215,9 +215,10 @@ pub const WINDOW_PREFIX: &str = "windows.";
 pub struct WindowRead {
     /// Function computed over the window.
     pub function: WindowFunction,
-    /// How far the window reaches back: its length of 1 s to 90 days, and its delay.
+    /// How far the window reaches back: its length and its delay.
     pub window_ms: u64,
-    /// The field whose value selects the decisions to count.
+    /// The field whose value selects the decisions to count. For a key of two fields or none, it is a
+    /// number beyond the fields that stands for them: see [`Self::key_fields`].
     pub key_field: Slot,
     /// The field that the function is computed over. A count has none, and neither has a window of
     /// another flow, whose field is not in this flow's schema.
@@ -242,6 +243,10 @@ pub struct NamedWindow {
     pub series_text: String,
     /// Type of the value field in the counted flow.
     pub value_type: Option<FieldType>,
+    /// The fields of the key in the flow that reads the window.
+    pub key_fields: Vec<Slot>,
+    /// In a long window, the position in the key of the unit with whose erasure a series goes.
+    pub unit_position: Option<usize>,
     /// Whether events have their key in a field of another name than the one that reads use.
     pub has_source_key: bool,
     /// Whether the condition reads the label. The events are then labels and not decisions.
@@ -251,10 +256,37 @@ pub struct NamedWindow {
 }
 
 impl WindowRead {
+    /// Returns the fields of the key.
+    #[must_use]
+    pub fn key_fields(&self) -> &[Slot] {
+        self.named.as_ref().map_or(std::slice::from_ref(&self.key_field), |it| &it.key_fields)
+    }
+
+    /// Returns the key by which a decision reads the window, given the values of its fields.
+    pub fn key(&self, value_of: impl FnMut(Slot) -> Option<Value>) -> Option<Value> {
+        crate::window::key_of(self.key_fields().iter().copied().map(value_of))
+    }
+
+    /// Returns the unit with whose erasure the series of a key goes.
+    #[must_use]
+    pub fn unit_of(&self, key: &Value) -> Option<Box<str>> {
+        let position = self.named.as_ref()?.unit_position?;
+        match key {
+            Value::Set(parts) => parts.get(position).cloned(),
+            single => crate::window::key_part(single.clone()),
+        }
+    }
+
     /// Returns the time by which the window ends earlier; 0 without a delay.
     #[must_use]
     pub fn delay_ms(&self) -> u64 {
         self.named.as_ref().map_or(0, |named| named.delay_ms)
+    }
+
+    /// Returns how much of the past can count in the window.
+    #[must_use]
+    pub const fn past_needed_ms(&self) -> u64 {
+        crate::window::past_needed_ms(self.window_ms)
     }
 
     /// Returns length and delay; `None` if they are invalid.

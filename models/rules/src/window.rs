@@ -42,7 +42,9 @@ pub use distinct::{DISTINCT_EXACT_MAX, Distinct};
 pub use function::WindowFunction;
 pub use last::{LAST_BYTES_MAX, LAST_TEXT_BYTES_MAX, Last};
 pub use series::{AddResult, MergeMismatch, WindowSeries, aggregate, read_buckets, read_merged};
-pub use span::{BUCKETS, DELAY_LENGTHS_MAX, WINDOW_MS_MAX, WindowSpan};
+pub use span::{
+    BUCKETS, DELAY_LENGTHS_MAX, EVER_MS, SHORT_MS_MAX, WINDOW_MS_MAX, WindowSpan, past_needed_ms,
+};
 pub use squares::Squares;
 
 /// The data that a series stores of events. Functions with the same measure, window, key and value
@@ -71,6 +73,7 @@ impl WindowMeasure {
             WindowFunction::Sum
             | WindowFunction::Min
             | WindowFunction::Max
+            | WindowFunction::FirstSeen
             | WindowFunction::Mean => Self::Amounts,
             WindowFunction::Distinct => Self::Values,
             WindowFunction::Last | WindowFunction::SinceLast => Self::Last,
@@ -113,6 +116,24 @@ impl WindowUnknown {
             Self::Overflow => "a value of the window, or its sum, is too large",
             Self::Unsupported => "the window does not keep what is asked for",
         }
+    }
+}
+
+/// Returns the key for the values of a window's key fields; `None` if one is absent.
+pub fn key_of(mut values: impl ExactSizeIterator<Item = Option<Value>>) -> Option<Value> {
+    if values.len() == 1 {
+        return values.next()?;
+    }
+    values.map(|value| key_part(value?)).collect::<Option<_>>().map(Value::Set)
+}
+
+/// Returns a value as one of the two parts of a key. A unit has the same text.
+pub(crate) fn key_part(value: Value) -> Option<Box<str>> {
+    match value {
+        Value::Text(text) => Some(text),
+        Value::Int(number) => Some(number.to_string().into()),
+        Value::Bool(truth) => Some(truth.to_string().into()),
+        Value::Decimal(_) | Value::Float(_) | Value::Time(_) | Value::Set(_) => None,
     }
 }
 

@@ -18,7 +18,7 @@ use verdict_config::{Code, Facts, Fault, Faults, Field, FieldType, Schema, Times
 
 use crate::resources::{window_result, window_value_problem};
 use crate::unknown_names::unknown_name;
-use crate::window::{DELAY_LENGTHS_MAX, WINDOW_MS_MAX, WindowSpan};
+use crate::window::{DELAY_LENGTHS_MAX, EVER_MS, SHORT_MS_MAX, WINDOW_MS_MAX, WindowSpan, key_of};
 use crate::{
     NamedWindow, RuleLimits, Scratch, Slot, WINDOW_PREFIX, WindowFunction, WindowRead, duration,
 };
@@ -33,6 +33,8 @@ pub struct CounterContext<'a> {
     pub other_flow: Option<&'a str>,
     /// Fields of the counted flow.
     pub counted: &'a Schema,
+    /// The fields with the unit in the reading flow and in the counted one.
+    pub units: [Option<&'a str>; 2],
     /// The label object of the counted flow.
     pub label: Option<&'a LabelDefinition>,
     /// Lists by name.
@@ -60,7 +62,7 @@ pub struct WindowCounter {
     read: Arc<WindowRead>,
     /// The fields of the counted flow, to which all slots below belong.
     schema: Schema,
-    key: Slot,
+    key: Vec<Slot>,
     value: Option<Slot>,
     condition: Option<WindowCondition>,
     label: Option<LabelDefinition>,
@@ -85,7 +87,7 @@ impl WindowCounter {
             compiled.map_err(|faults| check.faults.extend(faults)).ok()
         });
         check.exact(condition.as_ref());
-        let (Some((length_ms, delay_ms)), Some((key_field, key)), true) =
+        let (Some((length_ms, delay_ms)), Some((key_fields, key)), true) =
             (times, keys, check.faults.is_empty())
         else {
             return Err(check.faults);
@@ -94,11 +96,22 @@ impl WindowCounter {
         let label = context.label.filter(|_| counts_labels);
         let value_type = value.and_then(|slot| Some(context.counted.field(slot)?.1.field_type));
         let function = function_of(definition.of);
+        let unit_position = unit_position(definition, context).filter(|_| length_ms > SHORT_MS_MAX);
+        let mut series_text =
+            series_text(definition, (length_ms, delay_ms), condition.as_ref(), label);
+        series_text.extend(unit_position.map(|position| format!(" erased by key {position}")));
+        let key_field = match key_fields[..] {
+            [field] => field,
+            [first, second] => (first + 1) << 16 | second,
+            _ => Slot::MAX,
+        };
         let named = NamedWindow {
             flow: context.other_flow.map(str::to_owned),
-            series_text: series_text(definition, (length_ms, delay_ms), condition.as_ref(), label),
+            series_text,
+            key_fields,
+            unit_position,
             value_type,
-            has_source_key: source_key(definition) != definition.key,
+            has_source_key: definition.counted_key() != definition.key.fields(),
             counts_labels,
             delay_ms,
         };
@@ -112,7 +125,7 @@ impl WindowCounter {
             exact: definition.exact,
             named: Some(Arc::new(named)),
         };
-        let mut slots: Vec<Slot> = std::iter::once(key).chain(value).collect();
+        let mut slots: Vec<Slot> = key.iter().copied().chain(value).collect();
         slots.extend(condition.iter().flat_map(|condition| &condition.fields));
         slots.sort_unstable();
         slots.dedup();
@@ -162,11 +175,12 @@ impl WindowCounter {
         facts: &'f Facts,
         decision: DecisionFacts,
         scratch: &mut Scratch,
-    ) -> Option<(&'f Value, Option<&'f Value>)> {
-        let key = facts.get(self.key)?;
+    ) -> Option<(Value, Option<&'f Value>)> {
         let counts = decision.label.is_some() == self.read.counts_labels()
             && self.condition.as_ref().is_none_or(|it| it.holds(facts, decision, scratch));
-        counts.then(|| (key, self.read.event_value(self.value.and_then(|slot| facts.get(slot)))))
+        let key =
+            counts.then(|| key_of(self.key.iter().map(|slot| facts.get(*slot).cloned())))??;
+        Some((key, self.read.event_value(self.value.and_then(|slot| facts.get(slot)))))
     }
 }
 
@@ -181,11 +195,15 @@ const fn function_of(aggregate: WindowAggregate) -> WindowFunction {
         WindowAggregate::Last => WindowFunction::Last,
         WindowAggregate::Stddev => WindowFunction::Stddev,
         WindowAggregate::SinceLast => WindowFunction::SinceLast,
+        WindowAggregate::FirstSeen => WindowFunction::FirstSeen,
     }
 }
 
-fn source_key(definition: &WindowDefinition) -> &str {
-    definition.source_key.as_ref().unwrap_or(&definition.key)
+/// Returns the position of the key's field that is a unit, in the counted flow or else in the reading one.
+fn unit_position(definition: &WindowDefinition, context: &CounterContext<'_>) -> Option<usize> {
+    let find = |key: &[String], unit| key.iter().position(|name| Some(name.as_str()) == unit);
+    let [own, counted] = context.units;
+    find(definition.counted_key(), counted).or_else(|| find(definition.key.fields(), own))
 }
 
 /// Returns the text of [`WindowRead::series_text`]. Without a condition it is that of the equal call
@@ -196,7 +214,9 @@ fn series_text(
     condition: Option<&WindowCondition>,
     label: Option<&LabelDefinition>,
 ) -> String {
-    let mut text = format!("\"{}\", {}", duration::canonical(length_ms), source_key(definition));
+    let length =
+        if length_ms == EVER_MS { "ever".to_owned() } else { duration::canonical(length_ms) };
+    let mut text = format!("\"{length}\", {}", definition.counted_key().join("+"));
     if let Some(value) = &definition.value
         && function_of(definition.of).has_value()
     {
@@ -233,8 +253,15 @@ impl<'a> Check<'a> {
     /// Returns the length and the delay.
     fn times(&mut self) -> Option<(u64, u64)> {
         let WindowDefinition { over, delay, .. } = self.definition;
-        let length = self.length("over", over);
-        let delay = delay.as_ref().map_or(Some(0), |delay| self.length("delay", delay));
+        if over == "ever" {
+            if delay.is_some() {
+                return self.fault(Code::InvalidValue, "delay", "`ever` has no delay: remove it");
+            }
+            return Some((EVER_MS, 0));
+        }
+        let length = self.length("over", over, WINDOW_MS_MAX);
+        let delay =
+            delay.as_ref().map_or(Some(0), |delay| self.length("delay", delay, SHORT_MS_MAX));
         let (length, delay) = (length?, delay?);
         WindowSpan::delayed(length, delay).map(|_| (length, delay)).or_else(|| {
             let message = format!(
@@ -245,13 +272,15 @@ impl<'a> Check<'a> {
         })
     }
 
-    fn length(&mut self, path: &str, text: &str) -> Option<u64> {
+    fn length(&mut self, path: &str, text: &str, max_ms: u64) -> Option<u64> {
         let length =
             verdict_config::time::parse_duration_ms(text).and_then(|ms| ms.try_into().ok());
-        length.filter(|length| (1_000..=WINDOW_MS_MAX).contains(length)).or_else(|| {
+        length.filter(|length| (1_000..=max_ms).contains(length)).or_else(|| {
             let over: String = text.chars().take(64).collect();
+            let days = max_ms / verdict_config::time::DAY_MS.unsigned_abs();
+            let ever = if path == "over" { ", or ever" } else { "" };
             let message = format!(
-                "got {over:?}: write a length of 1 second to 90 days, like \"30s\", \"1h\" or \"7d\""
+                "got {over:?}: write a length of 1 second to {days} days, like \"30s\", \"1h\" or \"7d\"{ever}"
             );
             self.fault(Code::InvalidValue, path, message)
         })
@@ -275,23 +304,50 @@ impl<'a> Check<'a> {
     }
 
     /// Returns the slots of the key in the reading flow and in the counted one.
-    fn keys(&mut self) -> Option<(Slot, Slot)> {
+    fn keys(&mut self) -> Option<(Vec<Slot>, Vec<Slot>)> {
+        let (own, counted) = (self.definition.key.fields(), self.definition.counted_key());
+        if own.len() > 2 || matches!(own, [first, second] if first == second) {
+            return self.fault(
+                Code::InvalidValue,
+                "key",
+                "a key has at most two fields, which differ",
+            );
+        }
+        if own.len() != counted.len() {
+            return self.fault(
+                Code::InvalidValue,
+                "source_key",
+                "name as many fields as `key` has",
+            );
+        }
+        own.iter().zip(counted).map(|(own, counted)| self.key(own, counted)).collect()
+    }
+
+    fn key(&mut self, name: &str, counted_name: &str) -> Option<(Slot, Slot)> {
         let definition = self.definition;
         let path = if definition.source_key.is_some() { "source_key" } else { "key" };
-        let (slot, own) = self.field("key", &definition.key, false)?;
-        let (counted_slot, counted) = self.field(path, source_key(definition), true)?;
+        let (slot, own) = self.field("key", name, false)?;
+        let (counted_slot, counted) = self.field(path, counted_name, true)?;
         let (own, counted) = (own.field_type, counted.field_type);
         if own == FieldType::Set {
             return self.fault(Code::RuleType, "key", "a set cannot be the key of a window");
         }
         let is_text = |of| matches!(of, FieldType::Symbol | FieldType::String);
+        let is_part = is_text(own) || matches!(own, FieldType::Int | FieldType::Bool);
+        if definition.key.fields().len() > 1 && !is_part {
+            let message = format!(
+                "{name} is {}: a key of two fields has texts, ints and bools",
+                own.as_str()
+            );
+            return self.fault(Code::RuleType, "key", message);
+        }
         if own != counted && !(is_text(own) && is_text(counted)) {
             let message = format!(
                 "the key {} is {}, and the counted {} is {}, so no values are equal: give both one \
                  type",
-                definition.key,
+                name,
                 own.as_str(),
-                source_key(definition),
+                counted_name,
                 counted.as_str()
             );
             return self.fault(Code::RuleType, path, message);
@@ -306,7 +362,7 @@ impl<'a> Check<'a> {
             if !function.has_value() {
                 return None;
             }
-            let message = "only count and since_last need no value: name the field to compute over";
+            let message = "only count, since_last and first_seen need no value: name the field to compute over";
             return self.fault(Code::MissingKey, "value", message);
         };
         let (slot, field) = self.field("value", name, true)?;
@@ -336,7 +392,7 @@ impl<'a> Check<'a> {
             "counts another flow"
         } else if definition.delay.is_some() {
             "ends earlier"
-        } else if source_key(definition) != definition.key {
+        } else if definition.counted_key() != definition.key.fields() {
             "adds under another key than it reads"
         } else if condition.is_some_and(|it| it.reads_outcome || it.reads_label) {
             "needs the outcome or the label, which come later"

@@ -254,6 +254,8 @@ fn manifest(dataset: &Dataset, options: &TrainOptions, network: Network) -> Mode
         parent: options.parent.clone(),
         licence: options.licence.clone(),
         reference_profile: Some(reference_profile(dataset)),
+        training_period: None,
+        levels: None,
         verified: None,
         definitions: Default::default(),
     }

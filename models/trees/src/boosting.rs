@@ -8,6 +8,7 @@
 mod derive;
 mod grow;
 mod histogram;
+mod importance;
 
 use verdict_stats::random::SeededRandom;
 
@@ -297,7 +298,7 @@ impl<'a> Booster<'a> {
             let range = row * outputs..(row + 1) * outputs;
             let margins = &mut self.margins[range.clone()];
             for tree in trees {
-                margins[tree.output as usize] += leaf_value(tree, self.table, row);
+                margins[tree.output as usize] += leaf_value(tree, self.table, |_| row);
             }
             let shares = self.parts.link.probabilities(margins);
             self.probabilities[range].copy_from_slice(&shares[shares.len() - outputs..]);
@@ -308,14 +309,14 @@ impl<'a> Booster<'a> {
     }
 }
 
-/// Walks a tree that is not packed yet.
-fn leaf_value(tree: &Tree, table: &Table, row: usize) -> f64 {
+/// Walks a tree that is not packed yet. `row_of` gives the row that has the value of a feature.
+fn leaf_value(tree: &Tree, table: &Table, row_of: impl Fn(u32) -> usize) -> f64 {
     let mut position = 0;
     loop {
         match &tree.nodes[position as usize] {
             Node::Leaf { values, .. } => return values[0],
             Node::Split { feature, test, missing_left, left, right, .. } => {
-                let value = table.columns[*feature as usize].values[row];
+                let value = table.columns[*feature as usize].values[row_of(*feature)];
                 position = if test.goes_left(value, *missing_left) { *left } else { *right };
             }
         }

@@ -47,5 +47,5 @@ pub use event::{
 };
 pub use requests::FirstDecision;
 pub use settled::{Settled, Ticket};
-pub use store::RestoredParts;
 pub use store::{OwnSeries, Relay, RelayCursor, SettledOf, Snapshot, SnapshotError, WindowStore};
+pub use store::{RestoredParts, UnitTag};

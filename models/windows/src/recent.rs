@@ -65,6 +65,11 @@ impl RecentEvents {
         }
     }
 
+    /// Forgets the events of some series.
+    pub fn forget(&mut self, is_erased: impl Fn(u128) -> bool) {
+        self.buckets.retain(|(series, _), _| !is_erased(*series));
+    }
+
     fn merge_oldest(&mut self) {
         let Some(key) = self.order.pop_front() else { return };
         let Some(split) = self.buckets.get_mut(&key) else { return };

@@ -224,6 +224,15 @@ impl Series {
         self.part(current.part()).first().is_some_and(|slot| slot.stamp != current)
     }
 
+    /// Drops the parts of others and empties the own one, whose sequence number the caller has advanced.
+    pub fn erase(&mut self) {
+        self.slots.truncate(self.range(OWN).end);
+        for slot in &mut self.slots {
+            slot.stamp = Stamp::new(OWN, self.sequence);
+            slot.cell = Cell::EMPTY;
+        }
+    }
+
     pub fn remove_part(&mut self, part: Part) {
         self.slots.drain(self.range(part));
         if let Some(settled) = &mut self.settled {
@@ -267,7 +276,8 @@ impl View<'_> {
     /// Computes a query over the slots and further buckets, which must be within its window.
     pub fn read(&self, query: Query, more: &[Bucket]) -> WindowReading {
         let Query { span, function, result, as_of, .. } = query;
-        let (first, last) = span.buckets_at(as_of).into_inner();
+        let places = self.slots.iter().filter(|slot| slot.cell.count() > 0).map(|slot| slot.place);
+        let (first, last) = span.counted_buckets(as_of, &places).into_inner();
         let cells = self.slots.iter().filter(|slot| (first..=last).contains(&slot.place));
         let cells = cells.map(|slot| &slot.cell);
         let mut reading = if self.measure == WindowMeasure::Events {

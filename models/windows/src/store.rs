@@ -5,6 +5,7 @@
 //! anyway, and a page of a batch is small.
 
 mod ending;
+mod erasure;
 mod exchange;
 mod own;
 mod relay;
@@ -18,9 +19,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 use verdict_config::{TimestampMs, Value};
 use verdict_rules::window::{Bucket, WindowReading};
 
+pub use erasure::UnitTag;
 pub use relay::{Relay, RelayCursor};
 pub use restore::RestoredParts;
 pub use snapshot::{OwnSeries, Snapshot, SnapshotError};
@@ -188,6 +191,23 @@ impl WindowStore {
     #[must_use]
     pub fn read(&self, query: Query) -> WindowReading {
         self.shard(query.series).view(query).read(query, &[])
+    }
+
+    /// Brings some series into the processor's cache. Reads wait for the memory one by one, and these
+    /// loads overlap, because no lock is between them.
+    pub fn prefetch(&mut self, names: &[u128]) {
+        let shards: SmallVec<[&Shard; SHARDS]> =
+            self.shards.iter_mut().map(|it| &*it.get_mut()).collect();
+        let found = names.iter().filter_map(|name| shards[shard_of(*name)].get(*name));
+        let all: SmallVec<[_; 16]> = found.map(Series::slots).collect();
+        let mut sum = 0;
+        for slots in &all {
+            sum ^= slots.iter().step_by(2).fold(0, |sum, slot| sum ^ slot.stamp.version());
+        }
+        for slots in &all {
+            sum ^= slots.iter().fold(0, |sum, slot| sum ^ slot.cell.count());
+        }
+        std::hint::black_box(sum);
     }
 
     /// Reads a window with further events, which the store does not keep. `more` chooses them by the

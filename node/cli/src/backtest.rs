@@ -45,7 +45,7 @@ pub struct BacktestArgs {
     /// File for the report as one HTML page with plots.
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// Field or feature with the money; default: amount.
+    /// Field or feature with the money; default: amount, or the flow's money.
     #[arg(long, alias = "amount", value_name = "COLUMN", help_heading = HEADING)]
     money: Option<String>,
     /// Columns to segment by; default: the money, and the fields with few values.
@@ -117,7 +117,7 @@ fn run_on_file(
     }
     let base_label = base.as_ref().and_then(|base| base.label.as_ref());
     let label = draft.label.as_ref().or(base_label);
-    let history = arguments.history.open(&both, label, output)?;
+    let history = arguments.history.open(&both, &draft.flow.key_fields(), label, output)?;
     let base_timeline = base.as_ref().map(|base| base.timeline(&history, output));
     let backtest =
         Backtest::new(draft.timeline(&history, output), base_timeline, arguments.options());

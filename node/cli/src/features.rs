@@ -38,8 +38,12 @@ pub struct FeaturesArgs {
 pub fn features(arguments: &FeaturesArgs, output: &Output) -> CommandResult {
     data::check_out_file(&arguments.out, output.is_json())?;
     let folder = FolderFlow::open(&arguments.catalogue, &arguments.flow)?;
-    let history =
-        arguments.history.open(folder.flow.definition(), folder.label.as_ref(), output)?;
+    let history = arguments.history.open(
+        folder.flow.definition(),
+        &folder.flow.key_fields(),
+        folder.label.as_ref(),
+        output,
+    )?;
     let mut columns = tables::columns(history.table().header());
     let copied = columns.len();
     let computed = folder.flow.computed_columns().iter().map(|column| &*column.name);
@@ -65,8 +69,8 @@ pub fn features(arguments: &FeaturesArgs, output: &Output) -> CommandResult {
     drop(meter);
     file.finish()?;
 
-    report_evictions(&rows.timeline, output);
-    let (summary, problems) = (&rows.summary, &rows.history.problems);
+    report_evictions(&rows.counter.timeline, output);
+    let (summary, problems) = (&rows.counter.summary, &rows.history.problems);
     let status = report_problems(problems, output);
     if summary.rows == 0 {
         output.warn("The period has no rows.");

@@ -11,7 +11,10 @@ use verdict_config::flags::FlagSet;
 use verdict_config::{Code, Faults, ObjectKind};
 use verdict_decisions::CompiledFlow;
 use verdict_history::Timeline;
-use verdict_history_files::{History, HistoryOptions, ProblemKind, Problems};
+pub use verdict_history_files::Chronicle;
+use verdict_history_files::{
+    History, HistoryOptions, ID_COLUMNS, ProblemKind, Problems, TIME_COLUMNS, value_column,
+};
 use verdict_rules::RuleLimits;
 use verdict_tables::TableReader;
 
@@ -136,6 +139,7 @@ impl FolderFlow {
                 .warn(format!("{} is unknown in every row, because it counts {cause}.", read.text));
         }
         Timeline::new(Arc::clone(flow), Arc::clone(&self.flags), knowledge)
+            .starting_at(history.span.map(|[first, _]| first))
     }
 }
 
@@ -165,7 +169,7 @@ impl HistoryFileArgs {
             let found = defaults.iter().find(|name| table.header().find_column(name).is_some());
             given.clone().or_else(|| found.map(|name| (*name).to_owned()))
         };
-        let time = choose(&self.time, &["as_of", "at", "time", "timestamp"]).ok_or_else(|| {
+        let time = choose(&self.time, &TIME_COLUMNS).ok_or_else(|| {
             let names = tables::columns(table.header()).join(", ");
             Failure::new(format!(
                 "{} has no column `time`: name one of {names} with --time",
@@ -183,8 +187,13 @@ impl HistoryFileArgs {
         }
         // An export has both columns. Elsewhere a column `outcome` may mean anything.
         let is_export = table.header().find_column("decision_id").is_some() && !is_field("outcome");
+        // A field `id` may name a customer. Only outcomes show that it names a decision.
+        let ids: Vec<&str> = ID_COLUMNS
+            .into_iter()
+            .filter(|name| self.more.outcomes.is_some() || !is_field(name))
+            .collect();
         Ok(HistoryOptions {
-            id: choose(&self.more.id, &["request_id", "id", "decision_id"]),
+            id: choose(&self.more.id, &ids),
             label: self.label.clone(),
             label_time: self.more.label_time.clone(),
             outcome: choose(&self.more.outcome, if is_export { &["outcome"] } else { &[] }),
@@ -194,6 +203,28 @@ impl HistoryFileArgs {
         })
     }
 
+    /// Opens the outcomes, and prints what is assumed about them and about the times of both tables.
+    ///
+    /// # Errors
+    /// The faults of the file.
+    pub fn open_outcomes(
+        &self,
+        table: &TableReader,
+        options: &HistoryOptions,
+        output: &Output,
+    ) -> Result<Option<TableReader>, Failure> {
+        let outcomes =
+            self.more.outcomes.as_ref().map(|path| self.table.open(path, Purpose::Summary, output));
+        let outcomes = outcomes.transpose()?;
+        outcomes.iter().try_for_each(|outcomes| note_outcome_columns(outcomes, options, output))?;
+        for table in outcomes.iter().chain([table]) {
+            let notes = table.time_notes(&options.time);
+            notes.iter().for_each(|note| output.note(format!("{}: {note}.", table.name())));
+        }
+        options.label_time.iter().for_each(|column| tables::note_zone(table, column, output));
+        Ok(outcomes)
+    }
+
     /// Opens the history of a flow, and prints what it assumes and ignores.
     ///
     /// # Errors
@@ -201,10 +232,11 @@ impl HistoryFileArgs {
     pub fn open(
         &self,
         flow: &FlowDefinition,
+        keys: &[String],
         label: Option<&LabelDefinition>,
         output: &Output,
     ) -> Result<History, Failure> {
-        self.open_from(self.open_table(output)?, flow, label, output)
+        self.open_from(self.open_table(output)?, flow, keys, label, output)
     }
 
     /// Does what [`Self::open`] does, with the result of [`Self::open_table`].
@@ -215,22 +247,15 @@ impl HistoryFileArgs {
         &self,
         table: TableReader,
         flow: &FlowDefinition,
+        keys: &[String],
         label: Option<&LabelDefinition>,
         output: &Output,
     ) -> Result<History, Failure> {
         let options = self.options(&table, |name| flow.fields.contains_key(name))?;
         note_columns(&table, flow, &options, output)?;
-        let outcomes =
-            self.more.outcomes.as_ref().map(|path| self.table.open(path, Purpose::Summary, output));
-        let outcomes = outcomes.transpose()?;
-        outcomes.iter().for_each(|outcomes| note_outcome_columns(outcomes, &options, output));
-        for table in outcomes.iter().chain([&table]) {
-            let note = table.zone_note(&options.time);
-            note.iter().for_each(|note| output.note(format!("{}: {note}.", table.name())));
-        }
-        options.label_time.iter().for_each(|column| tables::note_zone(&table, column, output));
+        let outcomes = self.open_outcomes(&table, &options, output)?;
         let (fields, mut meter) =
-            (tables::field_reader(flow, &table, output), Meter::new(output, "ordering"));
+            (tables::field_reader(flow, keys, &table, output), Meter::new(output, "ordering"));
         let mut progress = |done, all| meter.update(done, all, "");
         Ok(History::open((table, fields), outcomes, label, &options, &mut progress)
             .map_err(|it| vec![it])?)
@@ -244,7 +269,7 @@ fn note_columns(
     options: &HistoryOptions,
     output: &Output,
 ) -> Result<(), Failure> {
-    let has = |name: &str| table.header().find_column(name).is_some();
+    let has = |name: &str| table.column_of(name).is_some();
     if has("input") && !flow.fields.contains_key("input") {
         return Ok(());
     }
@@ -269,8 +294,9 @@ fn note_columns(
         ));
     }
     let named = [&options.id, &options.label, &options.label_time, &options.outcome];
+    let read: Vec<&str> = flow.fields.keys().filter_map(|name| table.column_of(name)).collect();
     let is_used = |name: &&str| {
-        flow.fields.contains_key(*name)
+        read.contains(name)
             || *name == options.time
             || named.iter().any(|it| it.as_deref() == Some(name))
     };
@@ -281,9 +307,35 @@ fn note_columns(
     Ok(())
 }
 
+/// Returns the column with the values of outcomes, and says so if it has another name than `value`.
+///
+/// # Errors
+/// Several columns may have the values.
+pub fn find_values<'t>(
+    table: &'t TableReader,
+    named: [&str; 2],
+    output: &Output,
+) -> Result<&'t str, Failure> {
+    let name = value_column(table, named).map_err(|fault| vec![fault])?.unwrap_or("value");
+    if name != "value" {
+        output.warn(format!(
+            "{}: the column `{name}` has labels such as 0 and 1, so it is the outcome's value, and a row with 0 \
+             is not positive. If it means something else, remove it.",
+            table.name()
+        ));
+    }
+    Ok(name)
+}
+
 /// Names the columns of outcomes that have no use. One of them may say that a row is no positive.
-fn note_outcome_columns(table: &TableReader, options: &HistoryOptions, output: &Output) {
-    let (file, optional) = (table.name(), ["metric", "value"]);
+fn note_outcome_columns(
+    table: &TableReader,
+    options: &HistoryOptions,
+    output: &Output,
+) -> Result<(), Failure> {
+    let values =
+        find_values(table, [options.id.as_deref().unwrap_or_default(), &options.time], output)?;
+    let (file, optional) = (table.name(), ["metric", values]);
     if table.rows() == 0 {
         output.warn(format!("{file} has no outcomes, so no decision is positive."));
     }
@@ -300,12 +352,38 @@ fn note_outcome_columns(table: &TableReader, options: &HistoryOptions, output: &
     } else if !unused.is_empty() {
         output.note(text);
     }
+    Ok(())
+}
+
+/// Reads the times and ids of a table for a command that keeps its order, and prints the problems.
+///
+/// # Errors
+/// A column is absent.
+pub fn read_chronicle(
+    table: &mut TableReader,
+    time: &str,
+    id: Option<&str>,
+    output: &Output,
+) -> Result<Chronicle, Failure> {
+    let mut meter = Meter::new(output, "ordering");
+    let read = Chronicle::read(
+        table,
+        time,
+        id,
+        &mut |done, all| meter.update(done, all, ""),
+        &mut |_, _| {},
+    );
+    let mut chronicle = read.map_err(|fault| vec![fault])?;
+    drop(meter);
+    chronicle.problems.0.remove(&ProblemKind::OutOfOrder);
+    report_problems(&chronicle.problems, output);
+    Ok(chronicle)
 }
 
 /// Prints the count and the first examples of each problem. Returns the command's exit status.
 pub fn report_problems(problems: &Problems, output: &Output) -> u8 {
     for (kind, problem) in &problems.0 {
-        let is_harmless = *kind == ProblemKind::OutOfOrder;
+        let is_harmless = matches!(kind, ProblemKind::OutOfOrder | ProblemKind::RepeatedHour);
         let examples = problem.examples.iter().take(if is_harmless { 1 } else { usize::MAX });
         let examples: String = examples.map(|fault| format!("\n  {fault}")).collect();
         let text = format!("{}: {}{examples}", kind.describe(), problem.count);

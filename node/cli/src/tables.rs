@@ -8,13 +8,14 @@ use std::fs::File;
 use std::path::Path;
 
 use clap::{Args, ValueEnum};
-use verdict_config::cell::{DateOrder, DecimalMark, Spelling};
+use verdict_config::cell::{DateOrder, DecimalMark, Spelling, TimeSteps};
 use verdict_config::csv::CsvText;
+use verdict_config::time::parse_duration_ms;
 use verdict_engines::dataset::ROWS_MAX;
 use verdict_tables::{ReadOptions, TableReader};
 
 pub use exports::is_export;
-pub use fields::field_reader;
+pub use fields::{field_reader, read_keys};
 pub use verdict_tables::{Fields as FieldReader, plain_time};
 pub use writing::{OutArgs, OutFile, added_columns, added_names};
 
@@ -34,6 +35,12 @@ pub struct TableArgs {
     /// Zone of times that name none, such as Europe/Berlin; default: UTC.
     #[arg(long, value_name = "ZONE", help_heading = HEADING)]
     time_zone: Option<String>,
+    /// Unit of times that are steps or seconds from a start.
+    #[arg(long, value_parser = ["ms", "s", "m", "h", "d"], value_name = "UNIT", help_heading = HEADING)]
+    time_unit: Option<String>,
+    /// Time of step 0; default: 1970-01-01.
+    #[arg(long, value_name = "TIME", requires = "time_unit", help_heading = HEADING)]
+    time_origin: Option<String>,
     /// Sheet of a spreadsheet that has several.
     #[arg(long, value_name = "NAME", help_heading = HEADING)]
     sheet: Option<String>,
@@ -95,7 +102,7 @@ impl TableArgs {
         output: &Output,
     ) -> Result<TableReader, Failure> {
         let zone = self.time_zone.as_deref().map(verdict_config::time_zone).transpose();
-        let spelling = Spelling {
+        let mut spelling = Spelling {
             decimal: self
                 .decimal
                 .map(|it| if it == Mark::Point { DecimalMark::Point } else { DecimalMark::Comma }),
@@ -105,6 +112,12 @@ impl TableArgs {
             zone: zone.map_err(|reason| Failure::new(format!("--time-zone: {reason}")))?,
             ..Spelling::default()
         };
+        let origin = self.time_origin.as_deref().map(|text| spelling.time(text)).transpose();
+        let origin = origin.map_err(|reason| Failure::new(format!("--time-origin: {reason}")))?;
+        let unit_ms =
+            self.time_unit.as_ref().and_then(|unit| parse_duration_ms(&format!("1{unit}")));
+        spelling.steps =
+            unit_ms.map(|unit_ms| TimeSteps { unit_ms, origin: origin.unwrap_or_default() });
         let options = ReadOptions {
             spelling,
             sheet: self.sheet.clone(),
@@ -136,6 +149,8 @@ impl TableArgs {
             ("--decimal", self.decimal.and_then(|it| it.to_possible_value()).map(name)),
             ("--date-order", self.date_order.and_then(|it| it.to_possible_value()).map(name)),
             ("--time-zone", self.time_zone.clone()),
+            ("--time-unit", self.time_unit.clone()),
+            ("--time-origin", self.time_origin.clone()),
             ("--sheet", self.sheet.clone()),
         ];
         let pairs = given.into_iter().filter_map(|(name, value)| Some([name.to_owned(), value?]));
@@ -163,9 +178,9 @@ pub fn columns(header: &verdict_config::csv::CsvRecord) -> Vec<String> {
     header.iter().map(str::to_owned).collect()
 }
 
-/// Says so if the times of a column are taken as UTC.
+/// Says what the reader assumes about the times of a column.
 pub fn note_zone(table: &TableReader, column: &str, output: &Output) {
-    if let Some(note) = table.zone_note(column) {
+    for note in table.time_notes(column) {
         output.note(format!("Note: {note}."));
     }
 }

@@ -10,6 +10,7 @@ mod heads;
 mod history;
 mod host;
 mod inputs;
+mod levels;
 mod networks;
 mod risk;
 mod scope;
@@ -23,10 +24,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
+use verdict_config::TimestampMs;
 use verdict_config::definition::FlowDefinition;
 use verdict_config::model::{ColumnKind, ModelManifest, ModelTask};
 use verdict_decisions::CompiledFlow;
 use verdict_engines::{CALIBRATION_FILE, Dataset, FeatureSelection, ModelFiles, NeuralError};
+use verdict_stats::calibration::CalibrationMethod;
 use verdict_training::{ModelCard, Network, TrainHost, TrainOptions, Trained};
 
 use super::{CommandResult, EXIT_OK, Failure, data};
@@ -37,6 +40,7 @@ use arguments::train_options;
 use checkpoints::TrainingIdentity;
 use history::{HistoryReport, TrainingHistory};
 use host::CommandHost;
+use levels::Validation;
 use serve::ServingFlow;
 
 pub use crate::meter::Meter;
@@ -101,7 +105,13 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
     let mut manifest = verdict_training::planned_manifest(&dataset, &options).map_err(refused)?;
     remember_definitions(&mut manifest, computing.as_deref());
     abstention::check_target(manifest.task, arguments.target_accuracy)?;
-    let plan = serving.map(|serving| serving.plan(&manifest, history.is_some())).transpose()?;
+    let plan = |manifest: &ModelManifest| {
+        serving
+            .as_ref()
+            .map(|it| it.plan(manifest, history.is_some(), arguments.levels.are_given()))
+            .transpose()
+    };
+    plan(&manifest)?;
     let warnings = verdict_training::check_data(&dataset, &options).map_err(refused)?;
     let mut notes = [dataset.notes.as_slice(), &warnings].concat();
     for note in &notes {
@@ -114,6 +124,23 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
     host.stage("writing the model and its card");
     remember_definitions(trained.model.manifest_mut(), computing.as_deref());
     trained.model = super::drift::with_training_profile(trained.model, &dataset, &trained.held_out);
+    let is_risk = options.positive_label.as_deref() == Some(history::POSITIVE);
+    let latest = history.as_ref().filter(|_| is_risk);
+    let latest =
+        latest.and_then(|it| Validation::new(&arguments.levels, &dataset, &trained.held_out, it));
+    let period = dataset.times.first().zip(dataset.times.last()).filter(|_| history.is_some());
+    manifest.levels = latest.as_ref().map(|it| it.levels);
+    let written = trained.model.manifest_mut();
+    // Levels from options are the user's own, which a later training leaves.
+    written.levels = manifest.levels.filter(|_| !arguments.levels.are_given());
+    written.training_period =
+        period.map(|(first, last)| [first, last].map(|at| TimestampMs(*at as i64)));
+    if history.is_some() && written.metrics.get("auc").is_some_and(|auc| *auc < 0.55) {
+        output.warn(
+            "On the latest rows the model is hardly better than chance: do not serve it yet.",
+        );
+    }
+    let plan = plan(&manifest)?;
     let Trained { model, held_out, .. } = &trained;
     let card = ModelCard::of_training(&trained, &dataset, &warnings).map_err(refused)?;
     let mut files = model.to_files();
@@ -129,7 +156,7 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
     let abstention =
         AbstentionReport::new(model, &validation, &held_out.outputs(), arguments.target_accuracy);
     let hash = verdict_engines::content_hash(&files);
-    let written = Written { hash, flow, definition, history, notes, abstention };
+    let written = Written { hash, flow, definition, history, latest, notes, abstention };
     print_trained(arguments, &trained, &written, output);
     Ok(written.history.map_or(EXIT_OK, |history| history.status))
 }
@@ -172,6 +199,10 @@ fn read_examples(
         if options.head.encoder.is_none() && options.ensemble.members.is_empty() {
             options.network.get_or_insert(Network::Trees);
         }
+        if options.network == Some(Network::Trees) {
+            // Steps that are fitted to a few positives would tie the highest scores.
+            options.calibration.get_or_insert(CalibrationMethod::Identity);
+        }
         if options.network != Some(Network::IsolationForest) {
             options.positive_label.get_or_insert_with(|| history::POSITIVE.to_owned());
         }
@@ -200,7 +231,7 @@ fn print_use(flow: &FlowDefinition, manifest: &ModelManifest, output: &Output) {
     if let Some(levels) = risk::describe_levels(flow).filter(|_| is_staged) {
         output.print("The stage `risk` gives these levels where no rule adds points; `score.levels` moves them:");
         let rows = levels.iter().map(|(level, from, outcome)| {
-            vec![level.to_string(), format!("{from:.3}"), outcome.as_str().to_owned()]
+            vec![level.to_string(), format!("{from:.6}"), outcome.as_str().to_owned()]
         });
         output.table(&["level", "from probability", "outcome"], rows.collect());
     } else if manifest.labels.len() == 2 && flow.models.is_empty() && flow.classify.is_some() {
@@ -220,6 +251,7 @@ struct Written {
     flow: Option<PathBuf>,
     definition: Option<FlowDefinition>,
     history: Option<HistoryReport>,
+    latest: Option<Validation>,
     notes: Vec<String>,
     abstention: Option<AbstentionReport>,
 }
@@ -259,7 +291,7 @@ pub(super) fn write_model(folder: &Path, files: &ModelFiles) -> Result<(), Failu
 
 fn print_trained(arguments: &TrainArgs, trained: &Trained, written: &Written, output: &Output) {
     let manifest = trained.model.manifest();
-    let Written { hash, flow, definition, history, notes, abstention } = written;
+    let Written { hash, flow, definition, history, latest, notes, abstention } = written;
     let card = arguments.card.clone().unwrap_or_else(|| arguments.out.join("card.html"));
     if output.is_json() {
         output.json(&json!({
@@ -268,7 +300,8 @@ fn print_trained(arguments: &TrainArgs, trained: &Trained, written: &Written, ou
             "positive_label": manifest.positive_label,
             "columns": manifest.columns, "notes": notes, "report": trained.report,
             "calibration": trained.model.calibration(), "abstention": abstention, "card": card,
-            "history": history.as_ref().map(HistoryReport::to_json),
+            "history": history.as_ref().map(HistoryReport::to_json), "latest": latest,
+            "training_period": manifest.training_period,
         }));
         return;
     }
@@ -303,6 +336,7 @@ fn print_trained(arguments: &TrainArgs, trained: &Trained, written: &Written, ou
         let json = serde_json::to_value(validation).unwrap_or_default();
         print_measures("Validation", &json, output);
     }
+    latest.iter().for_each(|latest| latest.print(output));
     if let Some(abstention) = abstention {
         abstention.print(output);
     }
@@ -313,6 +347,13 @@ fn print_trained(arguments: &TrainArgs, trained: &Trained, written: &Written, ou
     }
     if let Some(definition) = definition {
         print_use(definition, manifest, output);
+        if manifest.levels.is_some() && manifest.levels != definition.score.levels.probabilities() {
+            output.print("The flow keeps its own levels: --review-share replaces them.");
+        }
+    }
+    if let Some([_, last]) = manifest.training_period {
+        let next = TimestampMs(last.0.saturating_add(1_000));
+        output.print(format!("A backtest needs later rows: give it --since {next}."));
     }
 }
 

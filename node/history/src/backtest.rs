@@ -30,8 +30,14 @@ impl FileBacktest {
         };
         let draft = types(backtest.draft());
         let base = backtest.base().map(types).filter(|base| *base != draft);
+        let sides = std::iter::once(backtest.draft()).chain(backtest.base());
+        let keys: Vec<String> = sides.flat_map(|side| side.flow().key_fields()).collect();
         let reader = |types: Vec<_>| {
-            Fields::new(types.iter().map(|(name, field_type)| (name, *field_type)), history.table())
+            Fields::new(
+                types.iter().map(|(name, field_type)| (name, *field_type)),
+                &keys,
+                history.table(),
+            )
         };
         let (draft_fields, base_fields) = (reader(draft), base.map(reader));
         // A cell that one side cannot read may be valid for the other.
@@ -61,7 +67,7 @@ impl FileBacktest {
         let (width, mut unread) = (self.added_columns().len(), 0_u64);
         while let Some(mut row) = self.history.read(progress)? {
             let compared = self.decide(&mut row, models);
-            unread += u64::from(row.is_selected && compared.is_none());
+            unread += u64::from(row.is_selected && !row.is_replaced && compared.is_none());
             if let Some(file) = file.as_mut().filter(|_| row.is_selected) {
                 let mut added = compared.as_ref().map(cells).unwrap_or_default();
                 added.resize(width, Json::Null);

@@ -1,6 +1,6 @@
 //! A column that an option names, with the spelling of its cells.
 
-use verdict_config::cell::Spelling;
+use verdict_config::cell::{Spelling, is_missing};
 use verdict_config::{Code, Fault, TimestampMs};
 use verdict_tables::{Row, TableReader};
 
@@ -34,6 +34,11 @@ impl Column {
 
     pub fn text<'r>(&self, row: &'r Row) -> Option<&'r str> {
         row.cells.get(self.position).map(str::trim).filter(|text| !text.is_empty())
+    }
+
+    /// Returns the text of a cell, unless it means "no value".
+    pub fn value<'r>(&self, row: &'r Row) -> Option<&'r str> {
+        self.text(row).filter(|text| !is_missing(text))
     }
 
     pub fn time(&self, row: &Row) -> Result<TimestampMs, String> {

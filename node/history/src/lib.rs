@@ -5,25 +5,34 @@
 //! decisions ── survey of times ─┴─ sort on disk, if needed ──> timeline ── sort back ──> results
 //! ```
 //!
-//! Memory holds the outcomes and the windows, but no more decisions than one run of the sort.
+//! Memory holds the outcomes, the windows and a hash of each id, but no more decisions than one run of the sort.
 
 mod backtest;
+mod chronicle;
 mod column;
+pub mod design;
 mod features;
+mod label_column;
+mod leaks;
 mod outcomes;
 mod problems;
 mod reader;
 mod results;
 mod sorter;
+mod spread;
 mod survey;
 mod training;
+mod trial;
 
 pub use backtest::FileBacktest;
-pub use features::{FeatureRow, FeatureRows, FeatureSummary};
+pub use chronicle::{Chronicle, ID_COLUMNS, TIME_COLUMNS};
+pub use features::{FeatureRow, FeatureRows, FeatureSummary, RowCounter};
+pub use label_column::{corrected_lines, value_column};
+pub use leaks::Leak;
 pub use problems::{Problem, ProblemKind, Problems};
 pub use reader::{History, HistoryOptions, HistoryRow};
 pub use results::ResultFile;
-pub use survey::{ColumnSurvey, Survey};
+pub use survey::{Metrics, Survey, read_metrics};
 pub use training::{TrainingCounts, TrainingRows};
 use verdict_config::{Code, Fault};
 

@@ -1,11 +1,11 @@
 //! The file of outcomes, joined with the decisions by their ids.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use serde_json::Value as Json;
 use siphasher::sip128::SipHasher13;
 use smallvec::SmallVec;
-use verdict_config::cell::{is_missing, parse_bool};
+use verdict_config::cell::{is_missing, parse_bool, parse_label, without_point_zero};
 use verdict_config::csv::quote_excerpt;
 use verdict_config::definition::{LabelDefinition, LabelValue};
 use verdict_config::{Code, Fault, TimestampMs};
@@ -14,6 +14,8 @@ use verdict_experiments::label::Label;
 use verdict_tables::{Row, TableReader};
 
 use crate::column::Column;
+use crate::label_column::{corrected_lines, value_column};
+use crate::spread::Spread;
 use crate::{ProblemKind, Problems};
 
 /// Maximum rows of the file, which the memory must hold.
@@ -50,14 +52,15 @@ pub struct Outcomes {
     label: Label,
     /// The first outcome that means positive, with a value that matches it.
     positive: (String, Json),
+    /// The lines that a newer one corrects.
+    corrected: HashSet<u32>,
     by_id: HashMap<u128, Entry>,
-    pub newest: Option<TimestampMs>,
+    pub spread: Spread,
 }
 
-/// Returns the key of an id. A data frame writes 1000 as 1000.0 if one id is missing.
+/// Returns the key of an id.
 pub fn key_of(id: &str) -> u128 {
-    let whole = id.strip_suffix(".0").filter(|it| it.bytes().all(|byte| byte.is_ascii_digit()));
-    SipHasher13::new().hash(whole.unwrap_or(id).as_bytes()).as_u128()
+    SipHasher13::new().hash(without_point_zero(id).as_bytes()).as_u128()
 }
 
 /// Refuses a file of outcomes that the memory may not hold.
@@ -73,7 +76,7 @@ pub fn check_size(table: &TableReader) -> Result<(), Fault> {
 
 impl Outcomes {
     pub fn read(
-        table: TableReader,
+        mut table: TableReader,
         [id, time]: [&str; 2],
         definition: &LabelDefinition,
     ) -> Result<Self, Fault> {
@@ -85,20 +88,26 @@ impl Outcomes {
             id: Column::require(&table, id, "the ids of the decisions")?,
             time: Column::require(&table, time, "the times at which the outcomes arrived")?,
             metric: Column::find(&table, "metric"),
-            value: Column::find(&table, "value"),
+            value: value_column(&table, [id, time])?.and_then(|name| Column::find(&table, name)),
             label: Label::new(definition),
             positive: positive.unwrap_or_default(),
+            corrected: corrected_lines(&mut table, [id, time])?,
             by_id: HashMap::new(),
-            newest: None,
+            spread: Spread::default(),
             table,
         };
         while let Some(row) = all.table.read().transpose()? {
             let (at, rank) = (all.time.time(&row), all.rank(&row));
             let Some(id) = all.id.text(&row) else { continue };
+            let flag = all.flag(&row);
+            // A good row needs no date of a chargeback.
+            if all.corrected.contains(&row.line) || (flag == Some(Some(false)) && at.is_err()) {
+                continue;
+            }
             let entry = all.by_id.entry(key_of(id)).or_default();
-            all.newest = all.newest.max(at.as_ref().ok().copied());
+            at.iter().for_each(|at| all.spread.add(*at));
             match (at, rank) {
-                (_, Err(_)) => {}
+                (_, Err(_)) => entry.is_invalid |= flag == Some(None),
                 (Ok(at), Ok(rank)) => entry.outcomes.push((at, rank)),
                 (Err(_), Ok(_)) => entry.is_invalid = true,
             }
@@ -107,11 +116,23 @@ impl Outcomes {
         Ok(all)
     }
 
+    /// Returns the cell of a column of labels, if the file has that in place of `value`.
+    fn flag(&self, row: &Row) -> Option<Option<bool>> {
+        let column = self.value.as_ref().filter(|column| column.name != "value")?;
+        Some(column.text(row).and_then(parse_label))
+    }
+
     /// Returns the position of the label's rule that an outcome matches, or describes the outcome.
     fn rank(&self, row: &Row) -> Result<u8, String> {
         let [metric, value] = [&self.metric, &self.value].map(|it| it.as_ref()?.text(row));
         let metric = metric.unwrap_or(&self.positive.0);
-        let readings = match value.filter(|text| !is_missing(text)) {
+        let mut given = value.filter(|text| !is_missing(text));
+        if let Some(flag) = self.flag(row) {
+            // A 1 says that the outcome occurred, whichever value the label expects.
+            let occurred = flag.ok_or("the cell is no label: write 1 or 0")?;
+            given = (!occurred).then_some("0");
+        }
+        let readings = match given {
             None if metric == self.positive.0 => vec![self.positive.1.clone()],
             None => vec![true.into()],
             Some(text) => {
@@ -142,17 +163,30 @@ impl Outcomes {
     }
 
     /// Reports every outcome that does not count as it is. Note all decisions first.
-    pub fn report(&mut self, problems: &mut Problems) -> Result<(), Fault> {
+    /// With `has_ids`, the last decision with an id has replaced the others.
+    pub fn finish(
+        &mut self,
+        has_ids: bool,
+        newest: TimestampMs,
+        problems: &mut Problems,
+    ) -> Result<(), Fault> {
+        if has_ids {
+            self.by_id.values_mut().for_each(|entry| entry.decisions = entry.decisions.min(1));
+        }
         self.table.rewind()?;
         while let Some(row) = self.table.read().transpose()? {
-            if let Some((kind, code, column, message)) = self.find_problem(&row) {
+            if let Some((kind, code, column, message)) = self.find_problem(&row, newest) {
                 problems.add(kind, || column.fault(&self.table, &row, code, message));
             }
         }
         Ok(())
     }
 
-    fn find_problem(&self, row: &Row) -> Option<(ProblemKind, Code, &Column, String)> {
+    fn find_problem(
+        &self,
+        row: &Row,
+        newest: TimestampMs,
+    ) -> Option<(ProblemKind, Code, &Column, String)> {
         use ProblemKind as Kind;
         let id = self.id.text(row).unwrap_or_default();
         let (entry, id) =
@@ -162,6 +196,13 @@ impl Outcomes {
             return Some((Kind::UnknownId, Code::DecisionNotFound, &self.id, message));
         };
         let (kind, column, message) = match (self.rank(row), self.time.time(row)) {
+            _ if self.corrected.contains(&row.line) => {
+                (Kind::RepeatedId, &self.id, format!("a newer row of {id} says the opposite"))
+            }
+            (_, Err(_)) if self.flag(row) == Some(Some(false)) => return None,
+            (Err(message), _) if self.flag(row) == Some(None) => {
+                (Kind::InvalidOutcome, self.value.as_ref()?, message)
+            }
             (Err(message), _) => {
                 (Kind::UnreadOutcome, self.metric.as_ref().or(self.value.as_ref())?, message)
             }
@@ -170,7 +211,7 @@ impl Outcomes {
                 (Kind::AmbiguousId, &self.id, format!("{decisions} decisions have the id {id}"))
             }
             (_, Ok(at)) => {
-                let (kind, message) = compare_times(at, decided_at)?;
+                let (kind, message) = compare_times(at, decided_at, newest)?;
                 (kind, &self.time, message)
             }
         };
@@ -198,8 +239,18 @@ impl Outcomes {
     }
 }
 
-/// Returns the problem of an outcome that is not later than its decision.
-pub fn compare_times(at: TimestampMs, decided_at: TimestampMs) -> Option<(ProblemKind, String)> {
+/// Returns the problem of an outcome that is not later than its decision, or later than `newest`.
+pub fn compare_times(
+    at: TimestampMs,
+    decided_at: TimestampMs,
+    newest: TimestampMs,
+) -> Option<(ProblemKind, String)> {
+    if at > newest.max(decided_at) {
+        return Some((
+            ProblemKind::WildTime,
+            format!("it is {at}, and the others end at {newest}"),
+        ));
+    }
     let kind = if at < decided_at {
         ProblemKind::OutcomeBeforeDecision
     } else {

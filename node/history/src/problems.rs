@@ -16,6 +16,18 @@ pub enum ProblemKind {
     InvalidRow,
     /// A decision is older than the one before it.
     OutOfOrder,
+    /// A later row has the id of this one.
+    RepeatedId,
+    /// So many rows share ids that these name something else.
+    SharedId,
+    /// A row without an id has the same cells as a later one.
+    EqualRow,
+    /// A label is empty, while others say that their rows are negative.
+    EmptyLabel,
+    /// A time is far from all others.
+    WildTime,
+    /// A local time occurs twice, because the clocks went back.
+    RepeatedHour,
     /// An outcome or a label cannot be read.
     InvalidOutcome,
     /// No decision has the id of an outcome.
@@ -39,6 +51,27 @@ impl ProblemKind {
         match self {
             Self::InvalidRow => "Invalid rows, which have no values and count in no window",
             Self::OutOfOrder => "Rows that are older than the row before, so the file was sorted",
+            Self::RepeatedId => {
+                "Rows that count nowhere, because a later row with their id replaces them"
+            }
+            Self::SharedId => {
+                "Rows that repeat an id. Too many have another time to be corrections, so all count: \
+                 --id names another column"
+            }
+            Self::EqualRow => {
+                "Rows that equal a later one. Without --id each counts, and copies can make figures too good"
+            }
+            Self::EmptyLabel => {
+                "Empty labels beside labels 0. They count as good, unless the label's file has \
+                 `silence: unknown`"
+            }
+            Self::WildTime => {
+                "Times far from all others, which move neither the start nor the end of the history"
+            }
+            Self::RepeatedHour => {
+                "Times in the hour that occurs twice. They are read as the first, unless the order of \
+                 the rows shows the second"
+            }
             Self::InvalidOutcome => "Invalid outcomes, whose decisions have no label",
             Self::UnknownId => "Outcomes with an unknown id, which count nowhere",
             Self::AmbiguousId => "Outcomes whose id names several decisions, which have no label",

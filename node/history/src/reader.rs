@@ -1,7 +1,7 @@
 //! The rows of a history in the order of time, each with its label.
 
 use serde_json::{Map, Value as Json};
-use verdict_config::cell::{is_missing, parse_bool};
+use verdict_config::cell::parse_label;
 use verdict_config::csv::quote_excerpt;
 use verdict_config::definition::{LabelDefinition, LabelValue, Outcome};
 use verdict_config::{Code, Fault, TimestampMs};
@@ -12,7 +12,7 @@ use verdict_tables::{Fields, Progress, Row, TableReader};
 use crate::column::Column;
 use crate::outcomes::{Labelled, Outcomes, compare_times};
 use crate::sorter::{self, Sorted, Sorter};
-use crate::{ProblemKind, Problems, disk_fault};
+use crate::{Chronicle, ProblemKind, Problems, disk_fault};
 
 /// The meaning of a history's columns, and its period.
 #[derive(Debug, Clone, Default)]
@@ -44,15 +44,17 @@ pub struct HistoryRow {
     pub is_selected: bool,
     /// The label at the newest time of the history.
     pub label: LabelState,
-    /// The request; `None` if the row is invalid, which the history has counted.
+    /// The request; `None` if the row is invalid or replaced, which the history has counted.
     pub past: Option<PastDecision>,
+    /// Whether a later row with its id replaces it.
+    pub is_replaced: bool,
 }
 
 /// A history that is read once, in the order of time.
 pub struct History {
     table: TableReader,
     fields: Fields,
-    time: Column,
+    chronicle: Chronicle,
     id: Option<Column>,
     label: Option<Column>,
     label_time: Option<Column>,
@@ -63,7 +65,7 @@ pub struct History {
     /// The rows, if the file is in another order.
     sorted: Option<Sorted>,
     read: u64,
-    /// The oldest and the newest time of a decision.
+    /// The oldest and the newest time of a decision, without wild ones.
     pub span: Option<[TimestampMs; 2]>,
     /// The time at which labels are taken: the newest in both files.
     pub newest: TimestampMs,
@@ -77,7 +79,7 @@ impl History {
     /// # Errors
     /// A column is absent, no row has a time, or a file cannot be read or written.
     pub fn open(
-        (table, fields): (TableReader, Fields),
+        (mut table, fields): (TableReader, Fields),
         outcomes: Option<TableReader>,
         definition: Option<&LabelDefinition>,
         options: &HistoryOptions,
@@ -91,64 +93,54 @@ impl History {
             (None, _) => Err(Fault::new(Code::MissingKey, "", "outcomes name their decisions by an id: name its column with --id")),
             (_, None) => Err(Fault::new(Code::UnknownReference, "", "the flow has no label that says what outcomes mean: write labels/NAME.yaml, and `label: NAME` in the flow")),
         });
+        let mut outcomes = outcomes.transpose()?;
+        let id = column(&options.id, "the ids")?;
+        let label = column(&options.label, "the labels")?;
+        let label_time = column(&options.label_time, "the times of the labels")?;
+        let outcome = column(&options.outcome, "the outcomes of the decisions")?;
+        let mut times = outcomes.as_ref().map(|it| it.spread.clone()).unwrap_or_default();
+        let mut each = |row: &Row, at| {
+            times.add(at);
+            label_time.iter().flat_map(|it| it.time(row)).for_each(|at| times.add(at));
+            if let Some((outcomes, id)) =
+                outcomes.as_mut().zip(id.as_ref().and_then(|id| id.value(row)))
+            {
+                outcomes.note_decision(id, at);
+            }
+        };
+        let mut chronicle =
+            Chronicle::read(&mut table, &options.time, options.id.as_deref(), progress, &mut each)?;
+        let span = chronicle.spread.span();
+        if let (None, Some(fault)) = (span, chronicle.unreadable.take()) {
+            return Err(fault);
+        }
+        let newest = times.span().into_iter().chain(span).map(|[_, last]| last).max();
+        let newest = newest.unwrap_or(TimestampMs(i64::MIN));
+        let mut problems = std::mem::take(&mut chronicle.problems);
+        if let Some(outcomes) = &mut outcomes {
+            outcomes.finish(chronicle.has_ids, newest, &mut problems)?;
+        }
         let mut history = Self {
-            time: Column::require(&table, &options.time, "the times")?,
-            id: column(&options.id, "the ids")?,
-            label: column(&options.label, "the labels")?,
-            label_time: column(&options.label_time, "the times of the labels")?,
-            outcome: column(&options.outcome, "the outcomes of the decisions")?,
-            period: [options.since, options.until],
-            definition: definition.map(Label::new),
-            outcomes: outcomes.transpose()?,
-            sorted: None,
-            read: 0,
-            span: None,
-            newest: TimestampMs(i64::MIN),
-            problems: Problems::default(),
             table,
             fields,
+            chronicle,
+            id,
+            label,
+            label_time,
+            outcome,
+            period: [options.since, options.until],
+            definition: definition.map(Label::new),
+            outcomes,
+            sorted: None,
+            read: 0,
+            span,
+            newest,
+            problems,
         };
-        history.survey(progress)?;
         if !history.is_in_order() {
             history.sort(progress)?;
         }
         Ok(history)
-    }
-
-    fn survey(&mut self, progress: Progress<'_>) -> Result<(), Fault> {
-        let (mut before, mut unreadable) = (TimestampMs(i64::MIN), None);
-        for done in 0.. {
-            let Some(row) = self.table.read().transpose()? else { break };
-            report(progress, done, self.rows());
-            let at = self.time.time(&row).map_err(|reason| {
-                unreadable.get_or_insert_with(|| {
-                    self.time.fault(&self.table, &row, Code::InvalidValue, reason)
-                });
-            });
-            let Ok(at) = at else { continue };
-            if at < before {
-                let message = || format!("{at} follows {before}");
-                let fault = || self.time.fault(&self.table, &row, Code::InvalidValue, message());
-                self.problems.add(ProblemKind::OutOfOrder, fault);
-            }
-            before = at;
-            self.span =
-                Some(self.span.map_or([at; 2], |[first, last]| [first.min(at), last.max(at)]));
-            let labelled_at = self.label_time.as_ref().and_then(|it| it.time(&row).ok());
-            self.newest = self.newest.max(at).max(labelled_at.unwrap_or(at));
-            let id = self.id.as_ref().and_then(|id| id.text(&row));
-            if let Some((outcomes, id)) = self.outcomes.as_mut().zip(id) {
-                outcomes.note_decision(id, at);
-            }
-        }
-        if let (None, Some(fault)) = (self.span, unreadable) {
-            return Err(fault);
-        }
-        if let Some(outcomes) = &mut self.outcomes {
-            self.newest = self.newest.max(outcomes.newest.unwrap_or(self.newest));
-            outcomes.report(&mut self.problems)?;
-        }
-        self.table.rewind()
     }
 
     /// Sorts by time. Equal times go by id, short ones first, so that no order of the file matters.
@@ -157,7 +149,7 @@ impl History {
         for number in 0_u64.. {
             let Some(row) = self.table.read().transpose()? else { break };
             report(progress, number, self.rows());
-            let at = self.time.time(&row).map_or(i64::MIN, |at| at.0);
+            let at = self.chronicle.time_of(&row).map_or(i64::MIN, |at| at.0);
             let id = self.id.as_ref().and_then(|id| id.text(&row)).unwrap_or_default();
             let (at, length) = ((at ^ i64::MIN).to_be_bytes(), (id.len() as u32).to_be_bytes());
             let key = [&at[..], &length, id.as_bytes(), &number.to_be_bytes()].concat();
@@ -201,7 +193,7 @@ impl History {
 
     /// Leaves the input of each request empty, for a caller that reads the fields itself.
     pub(crate) fn read_no_fields(&mut self) {
-        self.fields = Fields::new(std::iter::empty(), &self.table);
+        self.fields = Fields::new(std::iter::empty(), &[], &self.table);
     }
 
     /// Counts a row with a problem that its reader has found.
@@ -225,12 +217,19 @@ impl History {
             let Some((row, number)) = next else { return Ok(None) };
             report(progress, self.read, self.rows());
             self.read += 1;
-            let (at, [since, until]) = (self.time.time(&row), self.period);
+            let (at, [since, until]) = (self.chronicle.time_of(&row), self.period);
             if at.as_ref().is_ok_and(|at| until.is_some_and(|until| *at >= until)) {
                 continue;
             }
             let is_selected = at.as_ref().map_or(true, |at| Some(*at) >= since);
-            let at = at.map_err(|reason| Fault::new(Code::InvalidValue, &self.time.name, reason));
+            let is_replaced = self.chronicle.is_replaced(row.line);
+            if is_replaced {
+                let (label, past) = (LabelState::Unknown, None);
+                return Ok(Some(HistoryRow { number, row, is_selected, label, past, is_replaced }));
+            }
+            let at = at.map_err(|reason| {
+                Fault::new(Code::InvalidValue, &self.chronicle.time.name, reason)
+            });
             let (past, label) = match at.and_then(|at| self.read_decision(&row, at)) {
                 Ok((past, label)) => (Some(past), label),
                 Err(fault) => {
@@ -238,7 +237,7 @@ impl History {
                     (None, LabelState::Unknown)
                 }
             };
-            return Ok(Some(HistoryRow { number, row, is_selected, label, past }));
+            return Ok(Some(HistoryRow { number, row, is_selected, label, past, is_replaced }));
         }
     }
 
@@ -247,9 +246,14 @@ impl History {
         row: &Row,
         as_of: TimestampMs,
     ) -> Result<(PastDecision, LabelState), Fault> {
+        if let Some([first, last]) = self.span.filter(|span| as_of < span[0] || span[1] < as_of) {
+            let message = format!("it is {as_of}, and the others are from {first} to {last}");
+            let fault = self.chronicle.time.fault(&self.table, row, Code::InvalidValue, message);
+            self.problems.add(ProblemKind::WildTime, || fault);
+        }
         let input: Map<String, Json> = self.fields.input_of(row)?;
         let outcome = self.outcome.as_ref().and_then(|column| {
-            let text = column.text(row).filter(|text| !is_missing(text))?;
+            let text = column.value(row)?;
             let found = Outcome::ALL.iter().find(|it| it.as_str().eq_ignore_ascii_case(text));
             Some(found.copied().ok_or_else(|| {
                 let message = format!(
@@ -262,7 +266,7 @@ impl History {
         let outcome = outcome.transpose()?;
         let mature_ms = self.definition.as_ref().map_or(0, Label::mature_after_ms);
         let mature_at = TimestampMs(as_of.0.saturating_add(mature_ms));
-        let id = self.id.as_ref().and_then(|id| id.text(row));
+        let id = self.id.as_ref().and_then(|id| id.value(row));
         let labelled = match &self.outcomes {
             Some(outcomes) => outcomes.label_of(id, as_of),
             None => self.read_label(row, as_of, mature_at),
@@ -285,7 +289,13 @@ impl History {
 
     fn read_label(&mut self, row: &Row, as_of: TimestampMs, mature_at: TimestampMs) -> Labelled {
         let Some(column) = &self.label else { return Labelled::Unknown };
-        let Some(text) = column.text(row).filter(|text| !is_missing(text)) else {
+        let Some(text) = column.value(row) else {
+            if mature_at <= self.newest && self.table.evidence(&column.name).labels[0] > 0 {
+                let fault = || {
+                    column.fault(&self.table, row, Code::OutcomeInvalid, "it is empty".to_owned())
+                };
+                self.problems.add(ProblemKind::EmptyLabel, fault);
+            }
             return Labelled::Silent;
         };
         let mut report = |kind, column: &Column, message| {
@@ -293,29 +303,21 @@ impl History {
                 .add(kind, || column.fault(&self.table, row, Code::OutcomeInvalid, message));
             Labelled::Unknown
         };
-        let named = ["negative", "positive"].iter().position(|it| it.eq_ignore_ascii_case(text));
-        let value =
-            match named.map(|at| at == 1).or_else(|| parse_bool(text.trim_end_matches(".0"))) {
-                Some(true) => LabelValue::Positive,
-                Some(false) => LabelValue::Negative,
-                None => {
-                    let message = format!(
-                        "{} is no label: write 1 or 0, true or false, or positive or negative",
-                        quote_excerpt(text)
-                    );
-                    return report(ProblemKind::InvalidOutcome, column, message);
-                }
-            };
-        let timed = self
-            .label_time
-            .as_ref()
-            .filter(|it| it.text(row).is_some_and(|text| !is_missing(text)));
+        let Some(is_positive) = parse_label(text) else {
+            let message = format!(
+                "{} is no label: write 1 or 0, true or false, or positive or negative",
+                quote_excerpt(text)
+            );
+            return report(ProblemKind::InvalidOutcome, column, message);
+        };
+        let value = if is_positive { LabelValue::Positive } else { LabelValue::Negative };
+        let timed = self.label_time.as_ref().filter(|it| it.value(row).is_some());
         let Some(time) = timed else { return Labelled::Known(value, vec![(value, mature_at)]) };
         let at = match time.time(row) {
             Ok(at) => at,
             Err(reason) => return report(ProblemKind::InvalidOutcome, time, reason),
         };
-        if let Some((kind, message)) = compare_times(at, as_of) {
+        if let Some((kind, message)) = compare_times(at, as_of, self.newest) {
             report(kind, time, message);
         }
         if at < as_of { Labelled::Unknown } else { Labelled::Known(value, vec![(value, at)]) }

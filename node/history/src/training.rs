@@ -5,10 +5,15 @@ use sha2::{Digest, Sha256};
 use verdict_config::definition::LabelValue;
 use verdict_config::model::{ColumnKind, ModelRow, ModelValue};
 use verdict_config::{Code, Fault};
-use verdict_decisions::flow::{FlowColumn, cell};
+use verdict_decisions::flow::{ColumnSource, FlowColumn, cell};
 use verdict_experiments::label::LabelState;
+use verdict_rules::WindowFunction;
+use verdict_rules::window::EVER_MS;
 use verdict_tables::Progress;
 
+use crate::leaks::{Leak, find_leak, find_order_leak};
+use crate::survey::number_of_text;
+use crate::trial::{Gain, Trial};
 use crate::{FeatureRow, FeatureRows};
 
 /// What became of the rows of the period. Each row counts once, for the first cause that applies.
@@ -18,7 +23,9 @@ pub struct TrainingCounts {
     pub rows: u64,
     /// Rows without a time, or that the flow rejects.
     pub invalid: u64,
-    /// Rows with a window that reaches back before the history begins.
+    /// Rows that a later row with their id replaces.
+    pub replaced: u64,
+    /// Rows with a window that reaches back before the history begins, if a model is better without them.
     pub not_warm: u64,
     /// Rows whose label is not mature.
     pub immature: u64,
@@ -28,6 +35,8 @@ pub struct TrainingCounts {
     pub used: u64,
     /// Those of them with the label 1.
     pub positives: u64,
+    /// Those of them whose windows are not warm.
+    pub used_cold: u64,
 }
 
 /// Rows for a training, in the order of time.
@@ -41,6 +50,10 @@ pub struct TrainingRows {
     pub lines: Vec<u32>,
     /// The time of each row in milliseconds.
     pub times: Vec<f64>,
+    /// The money of each row, or 1 if the flow has none.
+    pub amounts: Vec<f64>,
+    /// A hash of the unit of each row.
+    pub units: Vec<Option<u64>>,
     /// The SHA-256 of all cells, labels and times.
     pub sha256: [u8; 32],
     /// The counts.
@@ -48,7 +61,7 @@ pub struct TrainingRows {
 }
 
 impl FeatureRows<'_> {
-    /// Reads the whole period, and keeps the rows with warm windows and a mature label.
+    /// Reads the whole period, and keeps the rows with a mature label.
     ///
     /// # Errors
     /// A file cannot be read, or more than `rows_max` rows remain.
@@ -60,15 +73,22 @@ impl FeatureRows<'_> {
     ) -> Result<TrainingRows, Fault> {
         let (mut set, mut hash) = (TrainingRows::default(), Sha256::new());
         let has_labels = self.history.knowledge().labels;
+        let flow = std::sync::Arc::clone(self.counter.timeline.flow());
+        let money = flow
+            .definition()
+            .money()
+            .and_then(|name| flow.column(name))
+            .filter(|it| !it.is_sensitive);
+        let unit = flow.definition().unit.as_ref().and_then(|name| flow.column(name));
         while let Some(FeatureRow { row, session, is_warm }) = self.read(progress)? {
             let counts = &mut set.counts;
             counts.rows += 1;
             let Some(session) = session else {
-                counts.invalid += 1;
+                counts.replaced += u64::from(row.is_replaced);
+                counts.invalid += u64::from(!row.is_replaced);
                 continue;
             };
             let cause = match row.label {
-                _ if !is_warm => Some(&mut counts.not_warm),
                 LabelState::Immature => Some(&mut counts.immature),
                 LabelState::Unknown if has_labels => Some(&mut counts.unlabelled),
                 LabelState::Known(_) | LabelState::Unknown => None,
@@ -79,6 +99,7 @@ impl FeatureRows<'_> {
             }
             let is_positive = matches!(row.label, LabelState::Known(LabelValue::Positive));
             counts.used += 1;
+            counts.used_cold += u64::from(!is_warm);
             counts.positives += u64::from(is_positive);
             if counts.used > rows_max {
                 let message =
@@ -93,11 +114,99 @@ impl FeatureRows<'_> {
             hash.update([u8::from(is_positive)]);
             set.rows.push(cells);
             set.labels.extend(has_labels.then_some(u32::from(is_positive)));
+            set.amounts
+                .push(money.map_or(Some(1.0), |it| session.value(it)?.as_f64()).unwrap_or(0.0));
+            let unit = unit.and_then(|it| session.value(it));
+            set.units.push(unit.map(|it| number_of_text(&it.to_json().to_string()).to_bits()));
             set.lines.push(row.row.line);
             set.times.push(session.as_of().0 as f64);
         }
         set.sha256 = hash.finalize().into();
+        self.blank_cold_counts(&mut set, columns);
         Ok(set)
+    }
+
+    /// Makes counts and sums missing where they lack older rows. A mean of fewer rows is still a mean. A
+    /// window that most rows have cold stays, because a model would otherwise hardly see it.
+    fn blank_cold_counts(&self, set: &mut TrainingRows, columns: &[(&FlowColumn, ColumnKind)]) {
+        let [first, _] = self.history.span.unwrap_or_default();
+        for (position, (column, _)) in columns.iter().enumerate() {
+            let ColumnSource::Window(at) = column.source else { continue };
+            let read = &self.counter.timeline.flow().windows()[at];
+            let grows = matches!(
+                read.function,
+                WindowFunction::Count | WindowFunction::Sum | WindowFunction::Distinct
+            );
+            let cold = set.times.partition_point(|at| *at < first.0 as f64 + read.window_ms as f64);
+            if grows && read.window_ms != EVER_MS && cold * 2 <= set.rows.len() {
+                set.rows[..cold].iter_mut().for_each(|row| row[position] = ModelValue::Missing);
+            }
+        }
+    }
+}
+
+impl TrainingRows {
+    fn value(&self, row: usize, column: usize) -> f64 {
+        match &self.rows[row][column] {
+            ModelValue::Number(number) => *number,
+            ModelValue::Text(text) if !verdict_config::cell::is_missing(text) => {
+                number_of_text(text)
+            }
+            ModelValue::Text(_) | ModelValue::Missing => f64::NAN,
+        }
+    }
+
+    fn labelled(&self) -> impl Iterator<Item = (usize, bool)> + Clone {
+        self.labels.iter().map(|label| *label == 1).enumerate()
+    }
+
+    /// Returns a warning if the order of the file gives the label away.
+    #[must_use]
+    pub fn find_order_leak(&self) -> Option<&'static str> {
+        find_order_leak(&Vec::from_iter(
+            self.labelled().map(|(row, label)| (self.times[row] as i64, label)),
+        ))
+    }
+
+    /// Describes how a column gives the label away.
+    #[must_use]
+    pub fn find_leak(&self, column: usize, kind: ColumnKind) -> Option<Leak> {
+        find_leak(
+            self.labelled().map(|(row, label)| (self.value(row, column), label)),
+            kind != ColumnKind::Number,
+        )
+    }
+
+    /// Drops the rows whose windows are not warm, if quick trees are then clearly better on later rows.
+    pub fn drop_harmful_cold_rows(&mut self, kinds: &[ColumnKind]) {
+        let cold = self.counts.used_cold as usize;
+        let cold_positives: u64 = self.labelled().take(cold).map(|row| u64::from(row.1)).sum();
+        // The later rows cannot vouch for the loss of a kind of fraud that they do not have.
+        if cold == 0
+            || Trial::new(&self.labelled().skip(cold)).evidence().is_none()
+            || cold_positives * 2 > self.counts.positives
+        {
+            return;
+        }
+        let trial = Trial::new(&self.labelled());
+        let column = |(at, kind): (usize, &ColumnKind)| {
+            trial.column(|row| self.value(row, at), *kind != ColumnKind::Number)
+        };
+        let warm = trial.rows.partition_point(|row| *row < cold);
+        let losses =
+            |start| trial.judge_from(kinds.iter().enumerate().map(column).collect(), start, warm).0;
+        let gain = Gain::of(&losses(warm), &losses(0));
+        if gain.certainty > 3.0 && gain.share > 0.05 {
+            self.rows.drain(..cold);
+            self.labels.drain(..cold);
+            self.lines.drain(..cold);
+            self.times.drain(..cold);
+            self.amounts.drain(..cold);
+            self.units.drain(..cold);
+            self.counts.not_warm = std::mem::take(&mut self.counts.used_cold);
+            self.counts.used -= self.counts.not_warm;
+            self.counts.positives -= cold_positives;
+        }
     }
 }
 

@@ -69,8 +69,11 @@ pub struct DecideArgs {
     #[arg(long, value_name = "COLUMN")]
     unit: Option<String>,
     /// Column with the reference time of each decision; default: as_of.
-    #[arg(long, value_name = "COLUMN")]
+    #[arg(long, value_name = "COLUMN", visible_alias = "time")]
     as_of: Option<String>,
+    /// Column with the id of a row that has a time; default: request_id or id. Each id counts once.
+    #[arg(long, value_name = "COLUMN")]
+    id: Option<String>,
     /// Make test decisions, which count in no window and no experiment.
     #[arg(long)]
     test: bool,
@@ -200,7 +203,7 @@ fn decide_on_node(client: &mut HttpClient, run: Run<'_>) -> Result<Summary, Fail
     }
     let object = changes::read(client, ObjectKind::Flow, &arguments.flow)?;
     let definition: FlowDefinition = changes::value(&object)?;
-    let mut run = run.start(&definition)?;
+    let mut run = run.start(&definition, &verdict_cli::tables::read_keys(client, &definition)?)?;
     if !arguments.test {
         output.warn(format!(
             "the node makes real decisions of {}, which count in its live windows and experiments. \

@@ -1,7 +1,7 @@
 //! Conversion of a table's cells to the fields of a flow.
 
 use serde_json::{Map, Value as Json};
-use verdict_values::cell::{Spelling, is_missing, parse_bool};
+use verdict_values::cell::{Spelling, SpellingEvidence, is_missing, parse_bool};
 use verdict_values::{Code, Fault, FieldType, TimestampMs};
 
 use crate::{Row, TableReader};
@@ -10,7 +10,28 @@ struct Field {
     name: String,
     field_type: FieldType,
     spelling: Spelling,
+    /// The name and the position of its column.
+    source: String,
     column: Option<usize>,
+    /// What the column shows, if the field is a text that is a key.
+    key: Option<SpellingEvidence>,
+}
+
+impl Field {
+    fn read_text(&self, text: &str) -> Result<Json, String> {
+        match &self.key {
+            Some(evidence) => Ok(evidence.key(text).into()),
+            None => typed_text(self.field_type, text, &self.spelling),
+        }
+    }
+
+    fn read(&self, value: &Json) -> Result<Json, String> {
+        match value {
+            Json::String(text) => self.read_text(text),
+            Json::Number(number) if self.key.is_some() => self.read_text(&number.to_string()),
+            _ => typed_value(self.field_type, value, &self.spelling),
+        }
+    }
 }
 
 /// The fields of a flow, each with the spelling of its column. Invalid values stay strings, so that
@@ -18,16 +39,27 @@ struct Field {
 pub struct Fields(Vec<Field>);
 
 impl Fields {
-    /// Finds the columns of fields.
+    /// Finds the columns of fields. The fields `keys` get the spelling that an application sends.
     pub fn new<'a>(
         fields: impl Iterator<Item = (&'a String, FieldType)>,
+        keys: &[String],
         table: &TableReader,
     ) -> Self {
-        let field = |(name, field_type): (&String, _)| Field {
-            name: name.clone(),
-            field_type,
-            spelling: table.spelling(name),
-            column: table.header().find_column(name),
+        // An export has what the application sent.
+        let is_export = table.header().find_column("decision_id").is_some();
+        let field = |(name, field_type): (&String, _)| {
+            let source = table.column_of(name).unwrap_or(name);
+            let column = table.header().find_column(source);
+            let is_text = matches!(field_type, FieldType::Symbol | FieldType::String);
+            let is_key = is_text && !is_export && column.is_some() && keys.contains(name);
+            Field {
+                name: name.clone(),
+                field_type,
+                spelling: table.spelling(source),
+                source: source.to_owned(),
+                column,
+                key: is_key.then(|| table.evidence(source)),
+            }
         };
         Self(fields.map(field).collect())
     }
@@ -37,7 +69,7 @@ impl Fields {
     /// # Errors
     /// A cell has two readings.
     pub fn input(&self, row: &Map<String, Json>) -> Result<Map<String, Json>, Fault> {
-        self.collect(|it| Some(typed_value(it.field_type, row.get(&it.name)?, &it.spelling)))
+        self.collect(|it| Some(it.read(row.get(&it.source)?)))
     }
 
     /// Returns the input of a row. In JSON its fields may stand below `input`, as in an export.
@@ -51,7 +83,7 @@ impl Fields {
             }
             None => self.collect(|it| {
                 let text = row.cells.get(it.column?).filter(|text| !text.is_empty())?;
-                Some(typed_text(it.field_type, text, &it.spelling))
+                Some(it.read_text(text))
             }),
         }
     }

@@ -10,6 +10,7 @@
 
 mod fields;
 mod json;
+mod names;
 mod parquet_files;
 mod reader;
 mod rows;
@@ -18,6 +19,7 @@ mod unpack;
 mod writer;
 
 pub use fields::{Fields, plain_time};
+pub use names::{field_name, field_names};
 pub use reader::{ReadOptions, TableReader};
 pub use rows::Row;
 use verdict_values::{Code, Fault};

@@ -31,6 +31,8 @@ pub struct ReadOptions {
 pub struct TableReader {
     name: String,
     survey: Survey,
+    /// The field that stands for each column.
+    fields: Vec<String>,
     rows: Rows,
     /// The unpacked file, and whether it is JSON.
     text: (Arc<File>, bool),
@@ -68,6 +70,7 @@ impl TableReader {
         let keeps_blank_rows = options.keeps_blank_rows;
         Ok(Self {
             name,
+            fields: crate::field_names(&survey.header.iter().collect::<Vec<_>>()),
             survey,
             rows,
             text: (file, is_json),
@@ -115,6 +118,17 @@ impl TableReader {
         &self.survey.header
     }
 
+    /// Returns each column with the name of the field that stands for it.
+    pub fn fields(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.header().iter().zip(self.fields.iter().map(String::as_str))
+    }
+
+    /// Returns the column that a field reads.
+    #[must_use]
+    pub fn column_of(&self, field: &str) -> Option<&str> {
+        self.fields().find(|(column, own)| *column == field || *own == field).map(|it| it.0)
+    }
+
     /// Returns the spelling of each column.
     #[must_use]
     pub fn spellings(&self) -> &[Spelling] {
@@ -140,12 +154,23 @@ impl TableReader {
         &self.survey.notes
     }
 
-    /// Returns a note if a column has times of day without a zone, and the options name none.
+    /// Returns what the reader assumes about the times of a column.
     #[must_use]
-    pub fn zone_note(&self, name: &str) -> Option<String> {
-        (self.evidence(name).lacks_zone && self.spelling(name).zone.is_none()).then(|| {
-            format!("column `{name}` has times without a zone, which are read as UTC: --time-zone sets another")
-        })
+    pub fn time_notes(&self, name: &str) -> Vec<String> {
+        let (evidence, spelling) = (self.evidence(name), self.spelling(name));
+        let notes = [
+            (
+                evidence.lacks_zone && spelling.zone.is_none(),
+                "times without a zone, which are read as UTC: --time-zone sets another",
+            ),
+            (
+                spelling.has_compact_times && spelling.steps.is_none(),
+                "compact times, which are read as year, month, day, hour, minute and second",
+            ),
+            (evidence.has_short_years, "years of two digits, which are read as 1950 to 2049"),
+        ];
+        let applying = notes.into_iter().filter(|(applies, _)| *applies);
+        applying.map(|(_, note)| format!("column `{name}` has {note}")).collect()
     }
 
     /// Returns what the cells of a column show.

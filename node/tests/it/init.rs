@@ -1,5 +1,10 @@
 //! The commands `init` and `train` on a small history, run as processes.
 
+#[path = "init/reading.rs"]
+mod reading;
+#[path = "init/shapes.rs"]
+mod shapes;
+
 use std::fmt::Write;
 use std::fs;
 use std::path::Path;
@@ -60,7 +65,7 @@ fn init_writes_a_catalogue_without_findings() {
     let written = succeed(folder, &format!("init c {HISTORY}"));
     assert_eq!(
         written["fields"],
-        json!({"card_id": "symbol", "amount": "decimal", "no": "symbol"})
+        json!({"card_id": "symbol", "amount": "decimal", "no": "symbol", "bad_name": "symbol"})
     );
     assert_eq!((&written["unit"], &written["mature_after"]), (&json!("card_id"), &json!("2d")));
     assert_clean(folder, "c");
@@ -91,10 +96,10 @@ fn a_history_trains_the_stage_risk_and_trains_it_again_after_a_change() {
     let before = fs::read_to_string(&path).unwrap();
     let train = format!("{TRAIN} {HISTORY} --out c/models/first");
     let trained = succeed(folder, &train);
-    // The windows reach back 16 days, and the last six labels are not mature.
+    // The last six labels are not mature.
     let counts = ["rows", "not_warm", "immature", "used"]
         .map(|key| trained["history"][key].as_u64().unwrap());
-    assert_eq!(counts, [672, 384, 6, 282]);
+    assert_eq!(counts, [672, 0, 6, 666]);
     let columns = trained["columns"].as_array().unwrap();
     let has = |name: &str| columns.iter().any(|column| column["name"] == name);
     assert!(
@@ -104,7 +109,7 @@ fn a_history_trains_the_stage_risk_and_trains_it_again_after_a_change() {
     assert!(
         flow.starts_with(&before)
             && flow.contains("risk: { model: first }")
-            && flow.contains("high: 0.2"),
+            && flow.contains(&format!("high: {}", trained["latest"]["levels"][1])),
         "{flow}"
     );
     assert_clean(folder, "c");
@@ -118,8 +123,8 @@ fn a_history_trains_the_stage_risk_and_trains_it_again_after_a_change() {
 
     assert_refused(
         folder,
-        &format!("{train} --until 2026-01-10"),
-        "216 rows have windows that are not warm",
+        &format!("{train} --since 2026-01-28T20:00:00Z"),
+        "4 rows have a label that is not mature",
     );
     assert_refused(folder, &format!("{train} --features pase"), "no such field, window or feature");
     assert_refused(

@@ -260,8 +260,12 @@ async fn read_ending(shared: &ClientContext, records: &[Record]) -> Result<Kept>
         let replay = cluster.ask(*node, ApiRequest::post(&path, &json!({}))).await;
         replays.insert(id.to_owned(), replay.map_err(|error| anyhow!("{path}: {error:?}"))?.body);
     }
-    let filter = format!("&flow={}", windows::FLOW);
-    let charged = read_all(cluster, *ids.first().context("a node")?, "records", &filter).await?;
+    let mut charged = Vec::new();
+    for flow in [windows::FLOW, windows::LONG_FLOW] {
+        let filter = format!("&flow={flow}");
+        charged
+            .extend(read_all(cluster, *ids.first().context("a node")?, "records", &filter).await?);
+    }
     let followed = cases::read_followed(shared, &kept.cases, &kept.exported).await?;
     let doubles = retries::read_counts(cluster, records).await?;
     let units: Vec<&str> = visits(records).map(Visit::unit).collect();

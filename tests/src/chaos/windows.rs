@@ -1,7 +1,8 @@
 //! Payments at one site, whose responses show which records a window has counted.
 //!
 //! As in [`regions`](super::regions), the n-th payment of a card has the amount 4^n. The window is
-//! short, because the loss of a node marks every decision until the window has passed.
+//! short, because the loss of a node marks every decision until the window has passed. Every
+//! third card pays in a second flow, whose window never forgets.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
@@ -10,6 +11,8 @@ use super::catalogue::put;
 
 /// The flow of the payments.
 pub const FLOW: &str = "charge";
+/// The flow whose window is over `ever`, by a key of two fields.
+pub const LONG_FLOW: &str = "long-charge";
 /// Payments of a card. Their sum fits into 60 bits.
 pub const POSITIONS: u8 = 30;
 /// The age up to which a payment is in the window, whatever its buckets are.
@@ -43,19 +46,30 @@ pub struct Charge {
     pub sum: Option<Sum>,
 }
 
+/// Returns the flow in which a card pays.
+#[must_use]
+pub const fn flow_of(card: u64) -> &'static str {
+    if card.is_multiple_of(3) { LONG_FLOW } else { FLOW }
+}
+
 /// Returns the input of a payment.
 #[must_use]
 pub fn input(card: u64, position: u8) -> Json {
-    json!({ "card": format!("card-{card}"), "amount": 1_u64 << (2 * position) })
+    json!({ "card": format!("card-{card}"), "shop": "s", "amount": 1_u64 << (2 * position) })
 }
 
-/// Returns the flow and its rule.
+/// Returns the flows and their rules.
 #[must_use]
 pub fn objects() -> Vec<Json> {
-    let rule = json!({ "id": "seen", "when": "window_sum(\"1m\", card, amount) >= 0",
-        "then": { "points": 1, "reason": "SEEN" } });
-    let flow = json!({ "flow": FLOW, "unit": "card", "rules": [FLOW],
-        "fields": { "card": { "type": "string" }, "amount": { "type": "int" } } });
-    let rules = json!({ "rule_set": FLOW, "flow": FLOW, "rules": [rule] });
-    vec![put("flow", FLOW, flow), put("rule_set", FLOW, rules)]
+    let objects = |name: &str, when: &str, windows: Json| {
+        let rule = json!({ "id": "seen", "when": when, "then": { "points": 1, "reason": "SEEN" } });
+        let text = json!({ "type": "string" });
+        let flow = json!({ "flow": name, "unit": "card", "rules": [name], "windows": windows,
+            "fields": { "card": text, "shop": text, "amount": { "type": "int" } } });
+        let rules = json!({ "rule_set": name, "flow": name, "rules": [rule] });
+        [put("flow", name, flow), put("rule_set", name, rules)]
+    };
+    let ever = json!({ "of": "sum", "over": "ever", "key": ["card", "shop"], "value": "amount" });
+    let short = objects(FLOW, "window_sum(\"1m\", card, amount) >= 0", json!({}));
+    [short, objects(LONG_FLOW, "windows.paid >= 0", json!({ "paid": ever }))].concat()
 }

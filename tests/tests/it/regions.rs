@@ -12,6 +12,8 @@ mod features;
 mod fill;
 #[path = "regions/language.rs"]
 mod language;
+#[path = "regions/long_memory.rs"]
+mod long_memory;
 #[path = "regions/placement.rs"]
 mod placement;
 #[path = "regions/proof.rs"]

@@ -29,6 +29,10 @@ pub struct ImportRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "TimestampMs")]
     pub complete_from: Option<TimestampMs>,
+    /// Whether an event replaces a different one that this node has imported with its id. If that is a
+    /// number below a million, the time or the input must be the same. It needs version 12 of the cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replace: bool,
 }
 
 /// A request that another system decided.
@@ -70,6 +74,12 @@ pub struct ImportResponse {
     pub uncounted: u64,
     /// Events that a member had already.
     pub repeated: u64,
+    /// Those of them that another member has. This node cannot replace them.
+    #[serde(default)]
+    pub elsewhere: u64,
+    /// Events that have replaced an earlier one.
+    #[serde(default)]
+    pub replaced: u64,
     /// Stored events that are not older than a member's first recorded decision of the flow. If
     /// Verdict decided these requests too, they now count twice.
     pub overlapping: u64,

@@ -10,8 +10,8 @@ use verdict_api::{KeyWindow, KeyWindows, MemberHomes, MemberSummary, NodeWindow,
 use verdict_config::schema::read_value_as;
 use verdict_config::{Code, Value};
 use verdict_consensus::{ClusterStatus, PeerStatus};
-use verdict_decisions::CompiledFlow;
 use verdict_decisions::decision::ShownValue;
+use verdict_decisions::{CompiledFlow, WindowRead};
 use verdict_experiments::event::SHARDS;
 
 use crate::windows::exact::{ExactRequest, ExactResponse, HomeStatus};
@@ -94,7 +94,7 @@ impl Cluster {
         runtime.regions().check_receiver(&format!("the flow {}", flow.name()), regions, node_id)?;
         let mut windows = Vec::new();
         for read in flow.windows() {
-            let Some((field, key)) = read_key(flow, read.key_field, request) else { continue };
+            let Some((field, key)) = read_key(flow, read, request) else { continue };
             let counted = state.regions_of_flow(read.counted_flow(flow.name())).unwrap_or_default();
             // The lag is taken before the values, so it claims no batch that they lack.
             let lag_of = |member: u64| (member, self.windows_lag_ms(runtime, member));
@@ -117,7 +117,7 @@ impl Cluster {
             };
             windows.push(KeyWindow {
                 window: read.text.clone(),
-                field: field.to_owned(),
+                field,
                 value: to_json(value.as_ref()),
                 partial: is_partial,
                 home,
@@ -131,24 +131,35 @@ impl Cluster {
     }
 }
 
-/// Returns the name of a key field and the requested key as its value, if the field can hold it.
-fn read_key<'f>(
-    flow: &'f CompiledFlow,
-    slot: u32,
+/// Returns the name of a key field and the requested key as its value, if the field can hold it. Any
+/// other key is a list in JSON, and its name is `card+shop`.
+fn read_key(
+    flow: &CompiledFlow,
+    window: &WindowRead,
     request: &WindowsRequest,
-) -> Option<(&'f str, Value)> {
-    let (name, field) = flow.schema().field(slot)?;
-    if request.field.as_deref().is_some_and(|wanted| wanted != name) {
+) -> Option<(String, Value)> {
+    let name = flow.key_names(window).join("+");
+    let texts: Vec<String> = match window.key_fields().len() {
+        1 => vec![request.key.clone()],
+        _ => serde_json::from_str(&request.key).ok()?,
+    };
+    if request.field.as_ref().is_some_and(|wanted| *wanted != name)
+        || texts.len() != window.key_fields().len()
+    {
         return None;
     }
-    let read = |json: Json| read_value_as(field, &json, flow.schema().decimals()).ok();
-    let key = read(request.key.as_str().into());
-    Some((name, key.or_else(|| read(serde_json::from_str(&request.key).ok()?))?))
+    let mut texts = texts.iter();
+    let key = window.key(|slot| {
+        let (text, field) = (texts.next()?, flow.schema().field(slot)?.1);
+        let read = |json: Json| read_value_as(field, &json, flow.schema().decimals()).ok();
+        read(text.as_str().into()).or_else(|| read(serde_json::from_str(text).ok()?))
+    });
+    Some((name, key?))
 }
 
 fn no_window(flow: &CompiledFlow) -> ClusterError {
-    let fields = flow.windows().iter().filter_map(|read| flow.schema().field(read.key_field));
-    let fields: BTreeSet<&str> = fields.map(|(name, _)| name).collect();
+    let fields: BTreeSet<String> =
+        flow.windows().iter().map(|read| flow.key_names(read).join("+")).collect();
     let (name, fields) = (flow.name(), Vec::from_iter(fields).join(", "));
     let detail = if fields.is_empty() {
         format!("The flow {name} has no windows. Name a flow whose rules read one.")

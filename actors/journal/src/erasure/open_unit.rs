@@ -3,6 +3,7 @@
 //! Every read takes the unit out of a record that a tombstone covers, and compaction stores the result.
 
 use serde_json::{Map, Value as Json};
+use verdict_config::TimestampMs;
 use verdict_decisions::decision::REDACTED;
 use verdict_decisions::record::StoredValue;
 use verdict_decisions::{DecisionRecord, OpenRecord};
@@ -13,23 +14,41 @@ use crate::pack::blocks::Frame;
 use crate::{Sensitive, StoredRecord};
 
 impl JournalCore {
+    pub fn is_name_erased(&self, unit: &str, received: TimestampMs) -> bool {
+        let key = self.retention().policy.unit_key;
+        key.is_some_and(|key| self.tombstones.covers(UnitId::new(&key, unit), received.0))
+    }
+
+    /// Returns the open part of an imported event without its unit, if that is erased. The unit's field
+    /// then counts as a sensitive one.
+    fn import_without_unit(&self, stored: &StoredRecord) -> Option<Vec<u8>> {
+        let mut row: Json = serde_json::from_slice(&stored.open).ok()?;
+        let field = row.get("unit_field")?.as_str()?.to_owned();
+        // Without the field, a compaction has taken it out.
+        if let Some(unit) = row["input"].as_object_mut()?.remove(&field) {
+            let unit = unit.as_str().map_or_else(|| unit.to_string(), str::to_owned);
+            self.is_name_erased(&unit, stored.at).then_some(())?;
+            row["hidden"].as_array_mut()?.push(field.into());
+        }
+        Some(row.to_string().into_bytes())
+    }
+
     /// Returns a record as readers may see it.
     pub fn without_erased_unit(&self, stored: StoredRecord) -> StoredRecord {
-        let is_decision = !stored.is_exposure() && !stored.is_import();
-        if !is_decision || !self.tombstones.may_cover(stored.at.0) {
+        if stored.is_exposure() || !self.tombstones.may_cover(stored.at.0) {
             return stored;
         }
         // An erasure would have destroyed the key.
         if matches!(stored.sensitive, Sensitive::Plain(_)) {
             return stored;
         }
+        if stored.is_import() {
+            let Some(open) = self.import_without_unit(&stored) else { return stored };
+            return StoredRecord { open, sensitive: Sensitive::Erased, ..stored };
+        }
         let Some(DecisionRecord { mut open, .. }) = self.decode(&stored) else { return stored };
         let retention = self.retention();
-        let key = retention.policy.unit_key;
-        let is_erased = |unit: &str| {
-            key.is_some_and(|key| self.tombstones.covers(UnitId::new(&key, unit), stored.at.0))
-        };
-        let Some(unit) = open.unit.take_if(|unit| is_erased(unit)) else {
+        let Some(unit) = open.unit.take_if(|unit| self.is_name_erased(unit, stored.at)) else {
             // A compaction has taken the unit out of a record that had no key.
             let sensitive = if open.has_sensitive { Sensitive::Erased } else { stored.sensitive };
             return StoredRecord { sensitive, ..stored };

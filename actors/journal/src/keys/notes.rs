@@ -30,6 +30,9 @@ pub struct ErasureNote {
     /// The keys that existed. Their time of creation may seem later than the order.
     keys: Vec<u64>,
     pub(crate) id: Option<UnitId>,
+    /// The tag of its long series.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) series: Option<verdict_windows::UnitTag>,
     pub(crate) ordered_ms: i64,
     /// The last time of receipt that is erased.
     pub(crate) until_ms: i64,
@@ -47,7 +50,9 @@ impl ErasureNote {
         id: Option<UnitId>,
         ordered: Option<TimestampMs>,
     ) -> Result<Self, JournalError> {
-        let secret = derive(&read_master(folder)?, "hashes");
+        let master = read_master(folder)?;
+        let series = super::window_key::read_unit_tag(folder, &master, unit);
+        let secret = derive(&master, "hashes");
         let hash = |name: &str| keyed_hash(&secret, b"unit", &[name.as_bytes()]);
         let (first, second) = (hash(unit), id.map(|id| hash(&key_name(id))));
         let now = verdict_supervision::clock::now().0;
@@ -67,7 +72,7 @@ impl ErasureNote {
             false
         })?;
         let units = std::iter::once(first).chain(second).collect();
-        Ok(Self { units, keys, id, ordered_ms, until_ms: now.min(tolerated(ordered_ms)) })
+        Ok(Self { units, keys, id, series, ordered_ms, until_ms: now.min(tolerated(ordered_ms)) })
     }
 }
 

@@ -7,9 +7,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use chacha20poly1305::{KeyInit, XChaCha20Poly1305};
 use serde::{Deserialize, Serialize};
+use verdict_windows::UnitTag;
 
-use super::{Keys, keyed_hash, open, seal};
+use super::{Keys, derive, keyed_hash, open, seal};
 use crate::head::{push_head, read_head};
 use crate::{JournalError, files};
 
@@ -36,15 +38,25 @@ impl WindowKey {
     }
 }
 
+fn read(folder: &Path, cipher: &XChaCha20Poly1305) -> Result<Option<WindowKey>, JournalError> {
+    let Some(sealed) = files::read_if_present(folder, FILE_NAME)? else { return Ok(None) };
+    let plain = open(cipher, &sealed, CONTEXT);
+    let (key, _) = plain.as_deref().and_then(|plain| read_head(plain).ok()).ok_or_else(|| {
+        JournalError::corrupted(&folder.join(FILE_NAME), 0, "the window key is not whole")
+    })?;
+    Ok(Some(key))
+}
+
+/// Returns the tag of a unit's long series in the journal of a folder; `None` without a window key.
+pub(super) fn read_unit_tag(journal: &Path, master: &[u8; 32], unit: &str) -> Option<UnitTag> {
+    let cipher = XChaCha20Poly1305::new(&derive(master, "node").into());
+    let key = read(&journal.join("keys"), &cipher).ok()??;
+    Some(crate::events::unit_tag(unit, |domain, parts| keyed_hash(&key.secret, domain, parts)))
+}
+
 impl Keys {
     pub(super) fn load_window_key(&self, folder: &Path) -> Result<(), JournalError> {
-        let Some(sealed) = files::read_if_present(folder, FILE_NAME)? else { return Ok(()) };
-        let plain = open(&self.node, &sealed, CONTEXT);
-        let (key, _) =
-            plain.as_deref().and_then(|plain| read_head(plain).ok()).ok_or_else(|| {
-                JournalError::corrupted(&folder.join(FILE_NAME), 0, "the window key is not whole")
-            })?;
-        self.window_key.store(Some(Arc::new(key)));
+        self.window_key.store(read(folder, &self.node)?.map(Arc::new));
         Ok(())
     }
 

@@ -12,7 +12,6 @@ use verdict_api::{
 };
 use verdict_cluster::ClusterError;
 use verdict_config::definition::NOTE_OUTCOME;
-use verdict_config::schema::read_value_as;
 use verdict_decisions::DecisionRecord;
 use verdict_decisions::decision::{ExposureKind, REDACTED, ShownValue};
 use verdict_experiments::event::{TextHash, UnitId};
@@ -314,16 +313,17 @@ impl<'a> Reader<'a> {
     fn windows_of(&mut self, own: &Handle, flow: &str, input: &Input) -> Vec<UnitWindow> {
         let (state, now) = (own.serving(), verdict_supervision::clock::now());
         let Some(served) = state.flows.get(flow) else { return Vec::new() };
-        let schema = served.flow.schema();
         let windows = served.flow.windows().iter().filter_map(|read| {
-            let (name, field) = schema.field(read.key_field)?;
+            // A pair is shown by its field that is not the unit.
+            let is_unit = |name: &&str| served.flow.definition().unit.as_deref() == Some(*name);
+            let name = served.flow.key_names(read).into_iter().min_by_key(is_unit)?;
             let key = self.field_value(input, name)?;
             let identity = (flow.to_owned(), read.text.clone(), key.hash.clone());
             // One more than fit shows that the list is cut.
             if self.windows.len() > WINDOWS_MAX || !self.windows.insert(identity) {
                 return None;
             }
-            let typed = read_value_as(field, input.all.get(name)?, schema.decimals()).ok()?;
+            let typed = served.flow.recorded_key(read, &input.all)?;
             let parts = own.windows().window_parts((&state, served), read, &typed, now)?;
             let is_sensitive = read.value_field.is_some_and(|slot| served.flow.is_sensitive(slot));
             let value =

@@ -155,6 +155,9 @@ impl Reader<'_> {
         if id.at() < since && self.columns.flow.counted_label(flow).is_none() {
             return Ok(());
         }
+        if self.access.journal().is_taken_out(id).map_err(RuntimeError::from)? {
+            return Ok(());
+        }
         let ((row, _), outcomes) = (self.read_import(id, flow)?, self.counted_outcomes(flow, id)?);
         let served = &self.columns.flow;
         let (own_label, events): (Vec<_>, Vec<_>) =

@@ -94,12 +94,18 @@ fn read_forwarded(
 ) -> Result<Vec<NewOutcomeInput>, RuntimeError> {
     let Some(first) = first_decision(core, id)? else { return Ok(Vec::new()) };
     let forward = |stored: StoredOutcome| {
+        let mut outcome: NewOutcomeInput = serde_json::from_slice(&stored.body).ok()?;
+        // The correction of an imported event can be in the journal that has this id already.
+        if first.node() == id.node() {
+            outcome.id =
+                format!("{first}-{:x}", verdict_journal::content_hash(outcome.id.as_bytes()));
+        }
         Some(NewOutcomeInput {
             decision_id: Some(first.to_string()),
             source: stored.sender.source,
             key: stored.sender.key,
             is_forwarded: true,
-            ..serde_json::from_slice::<NewOutcomeInput>(&stored.body).ok()?
+            ..outcome
         })
     };
     let stored = core.recording.journal.outcomes_of(OutcomeTarget::Decision(id))?;

@@ -76,7 +76,7 @@ fn count_label(
     let first_new = outcomes.len();
     outcomes.extend(new);
     let labels = if stored.is_import() {
-        let Some(row) = ImportedRow::decode(&stored) else {
+        let Some(row) = ImportedRow::read(&stored, journal, &core.serving.state()) else {
             count_uncounted("corrupted");
             return Ok(());
         };

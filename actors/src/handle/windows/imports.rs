@@ -1,12 +1,15 @@
 //! The import of past events: requests that another system decided, as events of windows.
 
+mod corrections;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 use verdict_config::definition::{LabelValue, Outcome};
 use verdict_config::schema::read_value;
 use verdict_config::{Code, Fault, Faults, TimestampMs};
-use verdict_decisions::{CompiledFlow, DecideRequest, WindowEvent};
+use verdict_decisions::{CompiledFlow, WindowEvent};
 use verdict_journal::{NewRecord, NewWindowEvent, request_hash};
+use verdict_rules::window::EVER_MS;
 use verdict_supervision::clock;
 
 use crate::core::RuntimeCore;
@@ -46,7 +49,13 @@ pub struct EventImport {
     pub events: Vec<PastEvent>,
     /// The time from which no event of the flow is missing after this import.
     pub complete_from: Option<TimestampMs>,
+    /// Whether an event replaces an earlier one with its id.
+    pub replace: bool,
 }
+
+/// The time in the mark of an event that its id alone identifies.
+const ANY_TIME: i64 = i64::MIN;
+const ROW_NUMBERS_BELOW: u32 = 1_000_000;
 
 /// The identity of a past event, without its content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,7 +75,13 @@ impl EventImport {
         };
         let aliases =
             self.events.iter().filter_map(|event| Some(mark(event, event.alias.as_ref()?)));
-        self.events.iter().map(|event| mark(event, &event.id)).chain(aliases).collect()
+        let own = |event: &PastEvent| {
+            // Two files may number their rows alike.
+            let is_row_number = event.id.parse::<u32>().is_ok_and(|id| id < ROW_NUMBERS_BELOW);
+            let at_ms = if self.replace && !is_row_number { ANY_TIME } else { event.at.0 };
+            EventMark { at_ms, ..mark(event, &event.id) }
+        };
+        self.events.iter().map(own).chain(aliases).collect()
     }
 }
 
@@ -88,6 +103,10 @@ pub struct ImportResult {
     pub uncounted: u64,
     /// Events that a node had already.
     pub repeated: u64,
+    /// Those of them that another node has.
+    pub elsewhere: u64,
+    /// Events that have replaced an earlier one.
+    pub replaced: u64,
     /// Stored events that are not older than a node's first recorded decision of the flow.
     pub overlapping: u64,
     /// Invalid events, by position.
@@ -95,6 +114,12 @@ pub struct ImportResult {
 }
 
 impl Windows<'_> {
+    /// Returns whether every member can find and replace an event by its id alone.
+    #[must_use]
+    pub fn can_replace_events(self) -> bool {
+        self.core.log.command_version() >= verdict_consensus::APPLICATIONS_SINCE
+    }
+
     /// Checks an import as a whole, without its events.
     ///
     /// # Errors
@@ -177,9 +202,17 @@ fn check_size(events: usize) -> Result<(), RuntimeError> {
 }
 
 fn has_event(core: &RuntimeCore, mark: EventMark) -> Result<bool, RuntimeError> {
-    let journal = &core.recording.journal;
-    let id = journal.import_id(mark.request, TimestampMs(mark.at_ms));
-    Ok(journal.contains(id)? || journal.has_request(mark.request)?)
+    // After a restore, or the loss of a member, the event is in an inherited journal.
+    for journal in core.journals.owned() {
+        let is_imported = match mark.at_ms {
+            ANY_TIME => !journal.records_of_request(mark.request)?.is_empty(),
+            at_ms => journal.contains(journal.import_id(mark.request, TimestampMs(at_ms)))?,
+        };
+        if is_imported || journal.has_request(mark.request)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn store(
@@ -195,19 +228,30 @@ fn store(
     let own_first_ms = turn.find(&core.recording.journal, &import.flow)?;
     let first_ms = elsewhere.iter().filter_map(|it| it.first_decision_ms).chain(own_first_ms).min();
     let mut result = ImportResult::default();
+    let is_elsewhere =
+        |position: usize| elsewhere.iter().any(|known| known.has.get(position) == Some(&true));
     let is_known = |position: usize| {
-        let is_elsewhere = elsewhere.iter().any(|known| known.has.get(position) == Some(&true));
-        Ok::<_, RuntimeError>(is_elsewhere || has_event(core, marks[position])?)
+        Ok::<_, RuntimeError>(is_elsewhere(position) || has_event(core, marks[position])?)
     };
     let mut aliases = import.events.len()..;
     for (position, (event, &mark)) in import.events.into_iter().zip(&marks).enumerate() {
         let alias = event.alias.as_ref().and_then(|_| aliases.next());
-        match check_event(core, flow, event) {
+        let checked = check_event(core, flow, event);
+        if let (Ok(row), true) = (&checked, import.replace)
+            && let Some(replaced) = corrections::replace(core, flow, row, mark)?
+        {
+            result.replaced += u64::from(replaced.is_ok());
+            result.rejected.extend(replaced.err().map(|fault| (position, vec![fault])));
+            continue;
+        }
+        match checked {
             Err(faults) => result.rejected.push((position, faults)),
             Ok(_) if is_known(position)? || alias.map_or(Ok(false), is_known)? => {
-                result.repeated += 1
+                result.repeated += 1;
+                result.elsewhere += u64::from(is_elsewhere(position));
             }
             Ok(row) => {
+                let mark = EventMark { at_ms: row.at.0, ..mark };
                 result.uncounted += u64::from(!append(core, flow, row, mark)?);
                 if let Some(alias) = alias.map(|at| marks[at]).filter(|alias| *alias != mark) {
                     append_alias(core, alias)?;
@@ -254,7 +298,7 @@ fn check_event(
         hidden.extend(field.filter(|(_, field)| field.sensitive).map(|_| name.clone()));
     }
     if faults.is_empty() {
-        Ok(ImportedRow { at, outcome, label, input, hidden })
+        Ok(ImportedRow { at, outcome, label, input, hidden, unit_field: None })
     } else {
         Err(faults)
     }
@@ -292,22 +336,17 @@ fn append_alias(core: &RuntimeCore, mark: EventMark) -> Result<(), RuntimeError>
 fn append(
     core: &RuntimeCore,
     flow: &CompiledFlow,
-    row: ImportedRow,
+    mut row: ImportedRow,
     mark: EventMark,
 ) -> Result<bool, RuntimeError> {
     let (journal, name, now) = (&core.recording.journal, &**flow.name(), clock::now());
-    let request = DecideRequest { input: row.input.clone(), ..DecideRequest::default() };
-    let unit = flow.unit_in(&request).map(|(unit, _)| unit);
+    let (unit, field) = row.unit(flow).unzip();
+    row.unit_field = field.map(ToString::to_string);
     let (open, sensitive) = row.clone().encode().map_err(RuntimeError::internal)?;
-    let plan = core.filling.plan();
-    let readers = plan.readers_of(name);
-    let events: Vec<WindowEvent> = readers.iter().flat_map(|it| row.events(it, name)).collect();
-    let window_events: Vec<NewWindowEvent<'_>> = events
-        .iter()
-        .map(|event| NewWindowEvent::of(journal.series(name, &event.read, &event.key), event))
-        .collect();
+    let events = events_of(core, name, &row);
+    let window_events = name_events(core, name, &events);
     journal.append(NewRecord {
-        id: journal.import_id(mark.request, row.at),
+        id: journal.import_id(mark.request, TimestampMs(mark.at_ms)),
         at: now,
         flow: &import_flow(name),
         // The index needs a value. No search finds an imported event.
@@ -320,5 +359,22 @@ fn append(
         sensitive: sensitive.as_deref(),
         window_events: &window_events,
     })?;
-    Ok(events.iter().any(|event| event.at.0.saturating_add_unsigned(event.read.window_ms) > now.0))
+    Ok(events.iter().any(|event| {
+        event.at.0.saturating_add_unsigned(event.read.window_ms) > now.0
+            || event.read.window_ms == EVER_MS
+    }))
+}
+
+/// Returns the events of a row in the present windows.
+fn events_of(core: &RuntimeCore, flow: &str, row: &ImportedRow) -> Vec<WindowEvent> {
+    core.filling.plan().readers_of(flow).iter().flat_map(|it| row.events(it, flow)).collect()
+}
+
+fn name_events<'a>(
+    core: &RuntimeCore,
+    flow: &str,
+    events: &'a [WindowEvent],
+) -> Vec<NewWindowEvent<'a>> {
+    let series = |event: &WindowEvent| core.recording.journal.series(flow, &event.read, &event.key);
+    events.iter().map(|event| NewWindowEvent::of(series(event), event)).collect()
 }

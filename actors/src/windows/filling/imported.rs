@@ -8,9 +8,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
+use verdict_compiler::ServingState;
 use verdict_config::TimestampMs;
 use verdict_config::definition::{LabelValue, Outcome};
-use verdict_decisions::{CompiledFlow, CountedDecision, WindowEvent};
+use verdict_decisions::{CompiledFlow, CountedDecision, DecideRequest, WindowEvent};
 use verdict_journal::{
     DecisionId, IMPORT_PREFIX, Journal, JournalError, Place, Sensitive, StoredRecord,
 };
@@ -61,6 +62,9 @@ pub struct ImportedRow {
     pub input: Map<String, Json>,
     /// The names of the fields in the sensitive part.
     pub hidden: Vec<String>,
+    /// The field of `input` with the unit, which the journal takes out after an erasure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unit_field: Option<String>,
 }
 
 impl ImportedRow {
@@ -80,6 +84,27 @@ impl ImportedRow {
             row.input.extend(serde_json::from_slice::<Map<_, _>>(hidden).ok()?);
         }
         Some(row)
+    }
+
+    /// Does what [`Self::decode`] does. Rows of earlier releases do not name their unit, so the flow shows whether it is erased.
+    pub(crate) fn read(
+        stored: &StoredRecord,
+        journal: &Journal,
+        state: &ServingState,
+    ) -> Option<Self> {
+        let mut row = Self::decode(stored)?;
+        let served = state.flows.get(counted_flow(stored)).filter(|_| row.unit_field.is_none());
+        if let Some((unit, field)) = served.and_then(|served| row.unit(&served.flow))
+            && journal.is_name_erased(&unit, stored.at)
+        {
+            row.input.remove(&**field);
+        }
+        Some(row)
+    }
+
+    /// Returns the unit and its field.
+    pub(crate) fn unit<'f>(&self, flow: &'f CompiledFlow) -> Option<(Arc<str>, &'f Arc<str>)> {
+        flow.unit_in(&DecideRequest { input: self.input.clone(), ..DecideRequest::default() })
     }
 
     /// Returns the events that this row of `flow` and its label add to the windows of a reader.

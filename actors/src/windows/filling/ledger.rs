@@ -20,8 +20,7 @@ const AHEAD_MS: u64 = 600_000;
 
 /// Returns the time of receipt before which no record has an event in a window at `now_ms`.
 pub(super) const fn oldest_needed_ms(window_ms: u64, now_ms: i64) -> i64 {
-    // A window is a whole number of buckets, and so a little longer than its length.
-    now_ms.saturating_sub_unsigned(window_ms + window_ms / 8 + AHEAD_MS)
+    now_ms.saturating_sub_unsigned(verdict_rules::window::past_needed_ms(window_ms) + AHEAD_MS)
 }
 
 /// The reason why a window lacks events that no fill can bring.

@@ -233,7 +233,10 @@ impl<'a> Scan<'a> {
     }
 
     fn add_import(&mut self, stored: &StoredRecord, counted: &Counted) -> Result<(), RuntimeError> {
-        let Some(row) = ImportedRow::decode(stored) else {
+        if self.journal.is_taken_out(stored.id)? {
+            return Ok(());
+        }
+        let Some(row) = ImportedRow::read(stored, self.journal, self.sources.state) else {
             self.lose_all(stored.at.0, &Cause::Unreadable);
             return Ok(());
         };
@@ -279,11 +282,14 @@ impl<'a> Scan<'a> {
                 }
                 return Ok(());
             };
-            if counted_flow(&stored) != self.job.flow || stored.test {
+            if counted_flow(&stored) != self.job.flow
+                || stored.test
+                || self.journal.is_taken_out(id)?
+            {
                 return Ok(());
             }
             let labels = if stored.is_import() {
-                let Some(row) = ImportedRow::decode(&stored) else {
+                let Some(row) = ImportedRow::read(&stored, self.journal, self.sources.state) else {
                     self.lose_all(received_ms, &Cause::Unreadable);
                     return Ok(());
                 };
@@ -344,7 +350,14 @@ impl<'a> Scan<'a> {
     fn find_losses(&mut self, at: TimestampMs, mut judge: impl FnMut(&str) -> Option<Cause>) {
         for (counter, known) in self.job.counters.iter().zip(&mut self.found.losses) {
             let fields = counter.reader.window_fields(&counter.read);
-            if let Some(cause) = fields.into_iter().find_map(&mut judge) {
+            // A series that goes with its unit's erasure lacks nothing afterwards.
+            let is_erasable = counter
+                .read
+                .named
+                .as_ref()
+                .is_some_and(|it| it.unit_position.is_some() && !it.has_source_key);
+            let mut causes = fields.into_iter().filter_map(&mut judge);
+            if let Some(cause) = causes.find(|cause| !is_erasable || *cause != Cause::Erased) {
                 Loss { until_ms: at.0, cause }.raise(known);
             }
         }

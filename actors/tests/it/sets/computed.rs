@@ -80,7 +80,8 @@ async fn imported_events_are_rows_once_they_are_warm_and_mature() {
         ..PastEvent::default()
     };
     let events = [14, 0, 39, 10, 2, 12].map(event).into();
-    let import = EventImport { flow: "shop".to_owned(), events, complete_from: None };
+    let import =
+        EventImport { flow: "shop".to_owned(), events, complete_from: None, replace: false };
     handle.windows().import_events(import, Vec::new()).await.unwrap();
 
     let set = build_for(handle, &["payments", "frauds"], json!({})).await;

@@ -27,7 +27,7 @@ pub use features::{FEATURES_MAX, FeatureDefinition};
 pub use record::{INDEXED_MAX, KEEP_DAYS_MAX, RecordDefinition, RecordMode, RecordOptions};
 pub use regions::{REGIONS_MAX, allows_region};
 pub use training::CONTROL_GROUP_PERCENT_MAX;
-pub use windows::{NAMED_WINDOWS_MAX, WindowAggregate, WindowDefinition};
+pub use windows::{NAMED_WINDOWS_MAX, WindowAggregate, WindowDefinition, WindowKey};
 
 /// Maximum number of fields in a flow.
 pub const FIELDS_MAX: usize = 512;
@@ -470,6 +470,10 @@ fn add_field_faults(name: &str, field: &Field, faults: &mut BoundedFaults) {
     if !is_field_name(name) {
         let message = format!("{name:?} is no field name: [A-Za-z_][A-Za-z0-9_]{{0,63}}");
         faults.push(Fault::new(Code::InvalidName, path.as_str(), message));
+    }
+    if field.unit.is_some() && !field.field_type.is_number() {
+        let message = "only a number has a unit: remove it, or change the type";
+        faults.push(Fault::new(Code::InvalidValue, format!("{path}.unit"), message));
     }
     if let (Some(min), Some(max)) = (field.min, field.max)
         && min > max

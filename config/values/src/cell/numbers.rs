@@ -3,9 +3,12 @@
 use std::borrow::Cow;
 
 use rust_decimal::Decimal;
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
 
 use super::durations::Duration;
 use super::{Spelling, SpellingEvidence};
+use crate::FieldType;
 use crate::excerpt::quote_excerpt;
 
 /// Maximum length of a cell that is a number or a time in another form than the plain one.
@@ -23,6 +26,44 @@ pub enum DecimalMark {
     Point,
     /// `1.234,5`
     Comma,
+}
+
+/// What a number measures.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum NumberUnit {
+    /// A fraction: "12.5%" is 0.125.
+    Percent,
+    /// An amount, such as "$1,500.00". Reports sum the first such field of a flow.
+    Money,
+    /// A duration: "1h 30m" is 5400.
+    Seconds,
+}
+
+impl NumberUnit {
+    /// Returns the unit whose sign a cell has.
+    #[must_use]
+    pub fn of(cell: &str) -> Option<Self> {
+        let cell =
+            Some(cell.trim()).filter(|it| it.len() <= BYTES_MAX && it.parse::<f64>().is_err())?;
+        match Written::new(cell) {
+            Some(written) if written.is_percentage => Some(Self::Percent),
+            Some(written) if written.currency.is_some() => Some(Self::Money),
+            _ => Duration::new(cell).map(|_| Self::Seconds),
+        }
+    }
+
+    /// Returns the plain number for a text that has the sign of this unit, and one reading.
+    #[must_use]
+    pub fn read(self, text: &str, field_type: FieldType) -> Option<Json> {
+        Self::of(text).filter(|unit| *unit == self)?;
+        let spelling = Spelling { has_durations: true, ..Spelling::default() };
+        let plain = spelling.plain_number(text).ok()??;
+        match field_type {
+            FieldType::Decimal => Some(plain.into()),
+            _ => plain.parse::<f64>().ok().map(Json::from),
+        }
+    }
 }
 
 /// A cell that may be a number, split into its digits and the signs around them.
@@ -140,8 +181,21 @@ impl Spelling {
 
 impl SpellingEvidence {
     pub(super) fn add_number(&mut self, cell: &str) {
+        if cell.contains('.') {
+            let is_whole = super::without_point_zero(cell).len() < cell.len();
+            let is_number = || cell.parse::<f64>().is_ok();
+            let has_exponent = cell.bytes().skip(1).any(|byte| byte == b'+') && is_number();
+            self.has_point_zero |= is_whole;
+            self.has_exponents |= has_exponent;
+            self.has_fractions = self.has_fractions || (!is_whole && !has_exponent && is_number());
+        }
         let is_plain = |byte: u8| byte.is_ascii_digit() || (byte == b'.' && self.marks[0]);
-        if cell.bytes().all(is_plain) {
+        // Most cells of a large file are plain numbers, ids such as `c17`, or dates.
+        let is_other = matches!(
+            cell.as_bytes(),
+            [b'a'..=b'z', b'0'..=b'9', ..] | [b'1' | b'2', _, _, _, b'-', _, _, b'-', ..]
+        );
+        if is_other || cell.bytes().all(is_plain) {
             return;
         }
         if !self.has_durations

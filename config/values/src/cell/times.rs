@@ -2,7 +2,7 @@
 
 use jiff::civil::{Date, DateTime, Time};
 use jiff::fmt::strtime;
-use jiff::tz::TimeZone;
+use jiff::tz::{Disambiguation, TimeZone};
 
 use super::{Spelling, SpellingEvidence};
 use crate::TimestampMs;
@@ -23,6 +23,8 @@ const DATES: [&str; 12] = [
     "%b-%Y",
     "%b %Y",
 ];
+/// Number of cells that show whether a column has compact times.
+const COMPACT_CELLS: u64 = 100;
 const CLOCKS: [&str; 4] = ["%H:%M:%S%.f", "%H:%M", "%I:%M:%S %p", "%I:%M %p"];
 
 /// The order of day and month in a date that ends with its year.
@@ -32,6 +34,15 @@ pub enum DateOrder {
     DayFirst,
     /// `01/31/2026`
     MonthFirst,
+}
+
+/// Times that are numbers of steps from a start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TimeSteps {
+    /// The length of a step.
+    pub unit_ms: i64,
+    /// The time of step 0.
+    pub origin: TimestampMs,
 }
 
 /// A cell that is a date, perhaps with a time of day.
@@ -65,6 +76,25 @@ impl Written {
         let clock = CLOCKS.iter().find_map(|form| Time::strptime(form, clock.trim_end()).ok())?;
         Some(Self { dates, clock: Some(clock), zone })
     }
+
+    /// Reads `20260131`, perhaps with hours, minutes, seconds and milliseconds.
+    fn compact(cell: &str) -> Option<Self> {
+        let cell = super::without_point_zero(cell);
+        let (date, clock) = cell.trim_end_matches('Z').split_at_checked(8)?;
+        let clock = clock.strip_prefix(['T', ' ', '_', '-']).unwrap_or(clock);
+        let fits = (date.starts_with("19") || date.starts_with("20"))
+            && matches!(clock.len(), 0 | 2 | 4 | 6 | 9)
+            && date.bytes().chain(clock.bytes()).all(|byte| byte.is_ascii_digit());
+        let text = fits.then(|| format!("{date}{clock:0<9}"))?;
+        let at = DateTime::strptime("%Y%m%d%H%M%S%f", text).ok()?;
+        let zone = cell.ends_with('Z').then_some(TimeZone::UTC);
+        Some(Self { dates: [Some(at.date()); 2], clock: Some(at.time()), zone })
+    }
+}
+
+/// Returns the year that two digits mean. Births before 1970 are more usual than dates after 2049.
+const fn full_year(year: i16) -> i16 {
+    year + if year < 50 { 2000 } else { 1900 }
 }
 
 fn read_offset(text: &str) -> Option<TimeZone> {
@@ -80,14 +110,21 @@ fn read_date(text: &str) -> Option<[Option<Date>; 2]> {
     {
         let year = match (year.len(), year.parse::<i16>().ok()?) {
             (4, year) => year,
-            // As in POSIX. `1.2.24` is rather a version, and `26-01-31` has more readings.
-            (2, year) if text.contains('/') => year + if year < 69 { 2000 } else { 1900 },
+            // `1.2.24` is rather a version, and `26-01-31` has more readings.
+            (2, year) if text.contains('/') || (text.contains('.') && text.len() == 8) => {
+                full_year(year)
+            }
             _ => return None,
         };
         let day_first = Date::new(year, second, first).ok();
         // Nobody writes the month first with points.
         let month_first = Date::new(year, first, second).ok().filter(|_| !text.contains('.'));
         return Some([day_first, month_first]);
+    }
+    if matches!(parts[..], [day, month, year] if day.len() <= 2 && month.len() == 3 && year.len() == 2)
+    {
+        let date = Date::strptime("%d-%b-%y", text).ok()?;
+        return Some([Date::new(full_year(date.year() % 100), date.month(), date.day()).ok(); 2]);
     }
     let has_year = text.split(|other: char| !other.is_ascii_digit()).any(|part| part.len() == 4);
     let read = |form: &&str| {
@@ -126,7 +163,25 @@ impl Spelling {
     /// # Errors
     /// The cell is no time, or has two readings.
     pub fn time(&self, cell: &str) -> Result<TimestampMs, String> {
-        let cell = cell.trim();
+        self.read_time(cell.trim(), Disambiguation::Compatible)
+    }
+
+    /// Reads a time like [`Self::time`], but takes the later one in the hour that occurs twice.
+    #[must_use]
+    pub fn later_time(&self, cell: &str) -> Option<TimestampMs> {
+        self.zone.as_ref().and_then(|_| self.read_time(cell.trim(), Disambiguation::Later).ok())
+    }
+
+    fn read_time(&self, cell: &str, choice: Disambiguation) -> Result<TimestampMs, String> {
+        if let Some(TimeSteps { unit_ms, origin }) = self.steps
+            && let Ok(Some(steps)) = self.number(cell)
+        {
+            let at = origin.0 as f64 + (steps * unit_ms as f64).round();
+            let is_near = at.abs() < 1e13;
+            let far =
+                || format!("step {} is centuries away: check --time-unit", quote_excerpt(cell));
+            return is_near.then_some(TimestampMs(at as i64)).ok_or_else(far);
+        }
         if let Some(at) = self.zone.is_none().then(|| read_plain(cell)).flatten() {
             return Ok(at);
         }
@@ -134,8 +189,18 @@ impl Spelling {
         if strict.is_ok() && (self.zone.is_none() || cell.starts_with("9999")) {
             return strict;
         }
-        let Some(Written { dates, clock, zone }) = Written::new(cell) else {
-            return read_epoch(cell).map_or(strict, Ok);
+        let may_be_compact = self.has_compact_times || super::without_point_zero(cell).len() != 10;
+        let compact = may_be_compact.then(|| Written::compact(cell)).flatten();
+        let Some(Written { dates, clock, zone }) = compact.or_else(|| Written::new(cell)) else {
+            let advice = || {
+                format!(
+                    "{} is no time since 1970. For steps or seconds from another start, add \
+                     --time-unit s|m|h|d, and --time-origin TIME if you know the start",
+                    quote_excerpt(cell)
+                )
+            };
+            let is_number = cell.parse::<f64>().is_ok_and(f64::is_finite);
+            return if is_number { read_epoch(cell).ok_or_else(advice) } else { strict };
         };
         let date = match (self.date_order, dates) {
             (Some(DateOrder::DayFirst), [date, _]) | (Some(DateOrder::MonthFirst), [_, date]) => {
@@ -151,7 +216,8 @@ impl Spelling {
         };
         let zone = zone.or_else(|| self.zone.clone()).unwrap_or(TimeZone::UTC);
         let local = date.map(|date| DateTime::from_parts(date, clock.unwrap_or_default()));
-        let at = local.and_then(|local| zone.to_timestamp(local).ok());
+        let at =
+            local.and_then(|local| zone.to_ambiguous_timestamp(local).disambiguate(choice).ok());
         at.map_or(strict, |at| Ok(TimestampMs(at.as_millisecond()).min(TimestampMs::FOR_EVER)))
     }
 }
@@ -177,7 +243,18 @@ fn read_plain(cell: &str) -> Option<TimestampMs> {
 }
 
 impl SpellingEvidence {
+    /// Returns whether the column has times such as `202601311200`.
+    #[must_use]
+    pub fn has_compact_times(&self) -> bool {
+        self.compact_times * 10 > self.given.min(COMPACT_CELLS) * 9
+    }
+
     pub(super) fn add_time(&mut self, cell: &str) {
+        if self.given <= COMPACT_CELLS {
+            self.compact_times += u64::from(Written::compact(cell).is_some());
+            let has_year = cell.split(|it: char| !it.is_ascii_digit()).any(|part| part.len() == 4);
+            self.has_short_years |= !has_year && is_date(cell);
+        }
         // Only dates that end with the year show an order, and one time shows a lack of zones.
         let may_show_order = cell.bytes().take(3).skip(1).any(|byte| b"/-".contains(&byte));
         if !may_show_order && (self.lacks_zone || !cell.contains(':') || cell.ends_with('Z')) {

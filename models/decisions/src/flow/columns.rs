@@ -138,11 +138,11 @@ impl CompiledFlow {
     /// Returns a text that two windows share exactly if they count alike, whatever their names.
     #[must_use]
     pub fn window_definition(&self, read: &WindowRead) -> String {
-        let key = self.schema.field(read.key_field).map_or("", |(name, _)| name);
+        let key = self.key_names(read).join("+");
         let mut text = format!("{}({}", read.function.as_str(), read.series_text());
         if let Some(named) = &read.named {
             text.extend(named.flow.iter().flat_map(|flow| [" of the flow ", flow]));
-            text.extend(named.has_source_key.then_some([" by ", key]).into_iter().flatten());
+            text.extend(named.has_source_key.then_some([" by ", &key]).into_iter().flatten());
         }
         text
     }

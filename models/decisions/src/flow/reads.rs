@@ -25,8 +25,9 @@ impl CompiledFlow {
         for (window, read) in self.definition.windows.values().zip(&self.windows) {
             names.extend(window.value.as_deref());
             // Two different keys compare the values of two fields.
-            if let Some(source) = window.source_key.as_deref().filter(|it| *it != window.key) {
-                names.extend([source, &window.key]);
+            if window.counted_key() != window.key.fields() {
+                let both = window.counted_key().iter().chain(window.key.fields());
+                names.extend(both.map(String::as_str));
             }
             let condition = window.condition.as_deref().unwrap_or_default();
             let words = condition.split(|one: char| !one.is_alphanumeric() && one != '_');

@@ -40,8 +40,10 @@ impl CompiledFlow {
     /// Returns the key by which a decision with this input reads one of this flow's windows.
     #[must_use]
     pub fn recorded_key(&self, read: &WindowRead, input: &Map<String, Json>) -> Option<Value> {
-        let (name, field) = self.schema.field(read.key_field)?;
-        read_value_as(field, input.get(name)?, Decimals::Rounded).ok()
+        read.key(|slot| {
+            let (name, field) = self.schema.field(slot)?;
+            read_value_as(field, input.get(name)?, Decimals::Rounded).ok()
+        })
     }
 
     /// Returns a window of the flow by `windows.NAME` or by the text of its call, in any spelling.
@@ -53,8 +55,8 @@ impl CompiledFlow {
 
     /// Returns the position of the window that has the values of a window of another version.
     pub(crate) fn position_of(&self, version: &Self, read: &WindowRead) -> Option<usize> {
-        let key = version.schema.field(read.key_field)?.0;
-        let has_key = |own: &WindowRead| self.schema.slot(key) == Some(own.key_field);
+        let key = version.key_names(read);
+        let has_key = |own: &WindowRead| self.key_names(own) == key;
         let is_same = |own: &Arc<WindowRead>| own.has_same_value(read) && has_key(own);
         // A flow may read one series both exactly and not.
         let alike = self.windows.iter().position(|own| is_same(own) && own.exact == read.exact);

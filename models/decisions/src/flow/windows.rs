@@ -9,7 +9,7 @@ use serde_json::{Map, Value as Json};
 use verdict_config::definition::{FlowDefinition, LabelDefinition, LabelValue, Outcome};
 use verdict_config::schema::{Decimals, read_value_as};
 use verdict_config::{Facts, TimestampMs, Value};
-use verdict_rules::{DecisionFacts, Scratch, WindowCounter, WindowRead};
+use verdict_rules::{DecisionFacts, Scratch, WindowCounter, WindowFunction, WindowRead};
 
 use super::CompiledFlow;
 use crate::record::DecisionRecord;
@@ -53,6 +53,19 @@ impl CompiledFlow {
     #[must_use]
     pub fn counted_label(&self, flow: &str) -> Option<&LabelDefinition> {
         self.counters_of(flow).find_map(WindowCounter::label)
+    }
+
+    /// Returns the names of the fields by which this flow reads one of its windows.
+    #[must_use]
+    pub fn key_names(&self, read: &WindowRead) -> Vec<&str> {
+        read.key_fields().iter().filter_map(|slot| Some(self.schema.field(*slot)?.0)).collect()
+    }
+
+    /// Returns the names of the unit and of the keys of all windows. A name may repeat.
+    #[must_use]
+    pub fn key_fields(&self) -> Vec<String> {
+        let read = self.windows.iter().flat_map(|read| self.key_names(read)).map(str::to_owned);
+        read.chain(self.definition.named_keys()).collect()
     }
 
     /// Returns whether the events of a window depend on the outcomes of decisions.
@@ -186,5 +199,7 @@ fn named_event(
     let (key, value) = counter.event(facts, decision, scratch)?;
     let read = Arc::clone(counter.read());
     let at = if read.delay_ms() > 0 { decision.as_of } else { at };
-    Some(WindowEvent { read, key: key.clone(), value: value.cloned(), at })
+    let is_time = read.function == WindowFunction::FirstSeen;
+    let value = if is_time { Some(Value::Int(at.0)) } else { value.cloned() };
+    Some(WindowEvent { read, key, value, at })
 }

@@ -9,6 +9,7 @@ use verdict_config::definition::LevelThresholds;
 use verdict_config::flags::{ErrorCode, EvaluationContext, Resolution};
 use verdict_config::schema::{Decimals, read_value_as};
 use verdict_config::{Code, Facts, FieldType, TimestampMs, Value};
+use verdict_rules::window::key_of;
 use verdict_rules::{RuleMask, WindowRead};
 
 use super::exposures::{Assignments, UnitEnrolment};
@@ -231,11 +232,18 @@ impl CompiledFlow {
         Ok(Session::new(inputs))
     }
 
-    /// Returns the input. Numbers of decimal fields are text if a float would lose digits.
+    /// Returns the input. Numbers of decimal fields are text if a float would lose digits. A number
+    /// that has the sign of its field's unit is a plain one.
     fn exact_input<'r>(&self, request: &'r DecideRequest) -> Cow<'r, Map<String, Json>> {
         let mut input = Cow::Borrowed(&request.input);
         if self.schema.decimals() == Decimals::Rounded {
             return input;
+        }
+        for (name, field) in self.schema.fields() {
+            let plain = || field.unit?.read(request.input.get(name)?.as_str()?, field.field_type);
+            if let Some(number) = plain() {
+                input.to_mut().insert(name.to_owned(), number);
+            }
         }
         for (name, text) in &request.exact_numbers {
             let field = self.schema.slot(name).and_then(|slot| self.schema.field(slot));
@@ -255,21 +263,21 @@ impl CompiledFlow {
             return keys;
         }
         let input = self.exact_input(request);
+        let value_of = |slot| {
+            let (name, field) = self.schema.field(slot)?;
+            read_value_as(field, input.get(name)?, self.schema.decimals()).ok()
+        };
         for read in &self.windows {
             if keys.iter().any(|(known, _)| known.key_field == read.key_field) {
                 continue;
             }
-            let Some((name, field)) = self.schema.field(read.key_field) else { continue };
-            let json = input.get(name).filter(|json| !json.is_null());
-            let key = json.and_then(|json| read_value_as(field, json, self.schema.decimals()).ok());
-            keys.extend(key.map(|key| (read, key)));
+            keys.extend(read.key(value_of).map(|key| (read, key)));
         }
         // A request also adds under each `source_key`, which later requests read as their key.
         for (window, read) in self.definition.windows.values().zip(&self.windows) {
             let added = || {
-                let (name, field) =
-                    self.schema.field(self.schema.slot(window.source_key.as_ref()?)?)?;
-                let key = read_value_as(field, input.get(name)?, self.schema.decimals()).ok()?;
+                let names = window.source_key.as_ref()?.fields().iter();
+                let key = key_of(names.map(|name| value_of(self.schema.slot(name)?)))?;
                 Some((self.windows.iter().find(|first| first.key_field == read.key_field)?, key))
             };
             keys.extend(added().filter(|_| read.counted_flow(&self.name) == &*self.name));
@@ -395,7 +403,7 @@ fn window_queries(inputs: &DecisionInputs) -> Vec<WindowQuery> {
     let windows = inputs.flow.windows.iter().enumerate();
     windows
         .filter_map(|(position, read)| {
-            let key = inputs.facts.get(read.key_field)?.clone();
+            let key = read.key(|slot| inputs.facts.get(slot).cloned())?;
             Some(WindowQuery { read: Arc::clone(read), key, position })
         })
         .collect()

@@ -173,7 +173,7 @@ fn invalid_windows_have_faults_that_say_what_to_do() {
         window
     };
     for (window, message) in [
-        (json!({"over": "91d"}), "1 second to 90 days"),
+        (json!({"over": "401d"}), "1 second to 400 days"),
         (json!({"delay": "5d"}), "at most 100 times"),
         (json!({"delay": "1500ms"}), "whole seconds"),
         (json!({"delay": "1h", "exact": true}), "ends earlier"),

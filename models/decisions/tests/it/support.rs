@@ -138,6 +138,8 @@ impl World {
             columns: vec![ModelColumn { name: "text".to_owned(), kind: ColumnKind::Text }],
             ood_threshold: Some(2.0),
             definitions: Default::default(),
+            training_period: None,
+            ranges: Vec::new(),
         };
         self.models.insert(name.to_owned(), Arc::new(interface));
         self.answer(name, scores, Some(1.0))
@@ -155,6 +157,8 @@ impl World {
             columns: vec![ModelColumn { name: "amount".to_owned(), kind: ColumnKind::Number }],
             ood_threshold: None,
             definitions: Default::default(),
+            training_period: None,
+            ranges: Vec::new(),
         };
         self.models.insert(name.to_owned(), Arc::new(interface));
         self.answer(name, &[score], None)

@@ -145,6 +145,8 @@ fn columns_of_a_model_keep_their_kinds() {
         parent: None,
         licence: None,
         reference_profile: None,
+        training_period: None,
+        levels: None,
         verified: None,
         definitions: Default::default(),
     };

@@ -101,7 +101,11 @@ impl Plan {
         let BacktestOptions { money, mut segments, costs } = options;
         let money = match money {
             Some(name) => check_money(flows, &name).map(|()| Some(name))?,
-            None => check_money(flows, "amount").ok().map(|()| "amount".to_owned()),
+            None => {
+                let found = flows.iter().filter_map(|flow| flow.definition().money());
+                let mut names = std::iter::once("amount").chain(found);
+                names.find(|name| check_money(flows, name).is_ok()).map(str::to_owned)
+            }
         };
         if segments.len() > SEGMENT_COLUMNS_MAX {
             let message = format!("segment by at most {SEGMENT_COLUMNS_MAX} columns");

@@ -22,6 +22,9 @@ pub struct BacktestReport {
     pub period: Option<[TimestampMs; 2]>,
     /// The number of decisions.
     pub decisions: u64,
+    /// Those of them from the period on which a model of the draft was trained.
+    #[serde(default)]
+    pub trained_on: u64,
     /// The number of decisions whose outcomes differ between the base and the draft.
     pub changed: u64,
     /// These decisions by their outcomes, the most frequent first.

@@ -104,10 +104,13 @@ impl Checker<'_, '_> {
     fn window_ms(&mut self, node: &Node) -> Option<u64> {
         let milliseconds = self.duration_literal(node)?;
         let length = u64::try_from(milliseconds).unwrap_or(0);
-        if (1_000..=crate::window::WINDOW_MS_MAX).contains(&length) {
+        if (1_000..=crate::window::SHORT_MS_MAX).contains(&length) {
             return Some(length);
         }
-        self.add_type_fault(node, "a window is 1 second to 90 days long")
+        self.add_type_fault(
+            node,
+            "a window is 1 second to 90 days long: name a longer one in the flow",
+        )
     }
 
     fn add_window_usage<T>(
@@ -118,7 +121,7 @@ impl Checker<'_, '_> {
     ) -> Option<T> {
         let name = function.as_str();
         let value = match function {
-            WindowFunction::Count | WindowFunction::SinceLast => "",
+            WindowFunction::Count | WindowFunction::SinceLast | WindowFunction::FirstSeen => "",
             WindowFunction::Distinct | WindowFunction::Last => ", field",
             _ => ", amount",
         };

@@ -31,6 +31,8 @@ fn fields() -> BTreeMap<&'static str, (u32, Field)> {
         min,
         max: None,
         symbols: symbols.map(|symbols| symbols.iter().map(|text| (*text).to_owned()).collect()),
+        unit: None,
+        learn: None,
         description: None,
     };
     BTreeMap::from([

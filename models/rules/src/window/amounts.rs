@@ -2,7 +2,7 @@
 
 use rust_decimal::{Decimal, RoundingStrategy};
 use serde::{Deserialize, Serialize};
-use verdict_config::{FieldType, Value};
+use verdict_config::{FieldType, TimestampMs, Value};
 
 use super::{WindowFunction, WindowUnknown, convert_number};
 
@@ -93,6 +93,7 @@ impl Amounts {
             | WindowFunction::Count
             | WindowFunction::Last
             | WindowFunction::Stddev
+            | WindowFunction::FirstSeen
             | WindowFunction::SinceLast => Err(WindowUnknown::Unsupported),
             _ if self.count == 0 => Err(WindowUnknown::Empty),
             WindowFunction::Min => convert_number(unscaled(self.min)?, result),
@@ -102,6 +103,12 @@ impl Amounts {
                 convert_number(mean.ok_or(WindowUnknown::Overflow)?, result)
             }
         }
+    }
+
+    /// Returns the seconds from the smallest amount, which is a time, to `as_of`.
+    pub(super) fn seconds_until(&self, as_of: TimestampMs) -> Option<Value> {
+        let age_ms = (i128::from(as_of.0) - self.min / SCALE).max(0);
+        (self.count > 0).then(|| Value::Float(age_ms as f64 / 1_000.0))
     }
 
     fn sum(&self) -> Result<Decimal, WindowUnknown> {

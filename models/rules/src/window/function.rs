@@ -24,10 +24,12 @@ pub enum WindowFunction {
     Stddev,
     /// Seconds since the newest event.
     SinceLast,
+    /// Seconds since the oldest event, whose amount is its time. Only named windows have it.
+    FirstSeen,
 }
 
 impl WindowFunction {
-    /// Every function.
+    /// Every function that a rule can call.
     pub const ALL: [Self; 9] = [
         Self::Count,
         Self::Sum,
@@ -43,7 +45,7 @@ impl WindowFunction {
     /// Returns whether the function is computed over a field.
     #[must_use]
     pub const fn has_value(self) -> bool {
-        !matches!(self, Self::Count | Self::SinceLast)
+        !matches!(self, Self::Count | Self::SinceLast | Self::FirstSeen)
     }
 
     /// Returns the function's name in expressions.
@@ -59,6 +61,7 @@ impl WindowFunction {
             Self::Last => "window_last",
             Self::Stddev => "window_stddev",
             Self::SinceLast => "window_since_last",
+            Self::FirstSeen => "window_first_seen",
         }
     }
 }

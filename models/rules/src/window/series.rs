@@ -194,8 +194,10 @@ pub fn read_merged<'s>(
     as_of: TimestampMs,
 ) -> WindowReading {
     let (mut complete, mut totals) = (true, Totals::default());
-    for series in series {
-        let (first, last) = series.span.buckets_at(as_of).into_inner();
+    let all: Vec<&WindowSeries> = series.into_iter().collect();
+    let places = all.iter().flat_map(|series| &series.buckets).map(|(place, _)| *place);
+    for series in &all {
+        let (first, last) = series.span.counted_buckets(as_of, &places).into_inner();
         complete &= series.is_complete(first);
         totals.add(series.buckets_between(first, last), series.measure, function);
     }
@@ -271,6 +273,9 @@ impl<'b> Totals<'b> {
             WindowFunction::SinceLast => {
                 self.newest.map(|last| last.seconds_until(as_of)).ok_or(WindowUnknown::Empty)
             }
+            WindowFunction::FirstSeen => {
+                self.amounts.seconds_until(as_of).ok_or(WindowUnknown::Empty)
+            }
             WindowFunction::Last => {
                 self.newest.map_or(Err(WindowUnknown::Empty), |last| last.read(result))
             }
@@ -302,7 +307,7 @@ pub fn aggregate<'v>(
 ) -> WindowReading {
     let mut series = WindowSeries::new(span, WindowMeasure::of(function));
     for (at, value) in events {
-        if span.holds(as_of, at) {
+        if span.is_ever() || span.holds(as_of, at) {
             series.add(at, value);
         }
     }

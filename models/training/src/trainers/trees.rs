@@ -48,7 +48,7 @@ pub fn train(
     let mut trainer = Trainer { dataset, options, manifest: &manifest, host, curve: Vec::new() };
     let rounds_max = options.trees.rounds.or(options.epochs_max).unwrap_or(ROUNDS_MAX) as usize;
     let mut engine = trainer.fit(&split, rounds_max, None)?;
-    let best = best_round(&trainer.curve);
+    let best = best_round(&trainer.curve).max(trainer.rounds_min());
     let validated = Model::new(manifest.clone(), engine.clone());
     let held_out = hold_out(&validated, dataset, &split)?;
     let mut tables = vec![rank_columns(&validated, dataset, &split)?];
@@ -87,6 +87,14 @@ struct Trainer<'a> {
 }
 
 impl Trainer<'_> {
+    /// Returns the rounds that stay in any case. The latest rows may have few positives, or another share
+    /// of them, and their loss then stops the trees before these rank anything.
+    fn rounds_min(&self) -> usize {
+        let is_timed = !self.dataset.times.is_empty() && self.options.patience.is_none();
+        let rate = boost_options(self.options, self.dataset.rows.len()).learning_rate;
+        if is_timed { self.curve.len().min(default_patience(rate) as usize) } else { 0 }
+    }
+
     /// Fits features and trees. A refit keeps the derived columns that were validated.
     fn fit(
         &mut self,
@@ -136,7 +144,7 @@ impl Trainer<'_> {
                  {advice}--learning-rate"
             ));
         }
-        booster.forest(kept).map_err(training_error)
+        booster.forest(kept.max(self.rounds_min())).map_err(training_error)
     }
 }
 

@@ -6,7 +6,7 @@
 
 use serde::de::DeserializeOwned;
 use verdict_config::TimestampMs;
-use verdict_rules::window::{WINDOW_MS_MAX, WindowMeasure, WindowSeries, WindowSpan};
+use verdict_rules::window::{SHORT_MS_MAX, WindowMeasure, WindowSeries, WindowSpan};
 
 use super::own::own_part;
 use super::{Progress, WindowStore};
@@ -47,7 +47,7 @@ fn decode<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, SnapshotError> {
 
 /// The bound on the names under which the form of a single node stores marks of evictions. Such a
 /// name is the window's length. No hash has so many leading zeros.
-const MARK_NAME_MAX: u128 = WINDOW_MS_MAX as u128;
+const MARK_NAME_MAX: u128 = SHORT_MS_MAX as u128;
 
 impl Snapshot {
     /// Appends the bytes for [`WindowStore::restore`]. They have no checksum and no version.

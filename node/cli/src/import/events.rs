@@ -45,7 +45,7 @@ pub struct EventsArgs {
     /// Column with the time of the event; default: as_of, at, time or timestamp.
     #[arg(long, value_name = "COLUMN", alias = "as-of")]
     time: Option<String>,
-    /// Column with a unique id; default: request_id, else the content of the row.
+    /// Column with a unique id; default: request_id or id, else the content of the row.
     #[arg(long, value_name = "COLUMN")]
     id: Option<String>,
     /// Column with the outcome, such as approve or decline; default: outcome.
@@ -74,6 +74,10 @@ struct Report {
     imported: u64,
     uncounted: u64,
     repeated: u64,
+    elsewhere: u64,
+    /// Rows that have replaced an imported event, and rows that a later row of the file replaces.
+    replaced: u64,
+    outdated: u64,
     overlapping: u64,
     rejected: u64,
     ignored_columns: BTreeSet<String>,
@@ -95,6 +99,7 @@ struct Import {
     client: HttpClient,
     file: String,
     report: Report,
+    has_ids: bool,
     /// The next request, with the line of each event and its size in bytes.
     events: Vec<ImportedEvent>,
     lines: Vec<u32>,
@@ -132,11 +137,13 @@ impl Import {
         let (events, lines) = (std::mem::take(&mut self.events), std::mem::take(&mut self.lines));
         self.bytes = 0;
         let call = IMPORT_EVENTS.call(&ImportParameters { key: self.report.flow.clone() });
-        let call = call.body(&ImportRequest { events, complete_from });
+        let call = call.body(&ImportRequest { events, complete_from, replace: self.has_ids });
         let response = call_with_retries(&self.client, &call)?.read()?;
         self.report.imported += response.imported;
         self.report.uncounted += response.uncounted;
         self.report.repeated += response.repeated;
+        self.report.elsewhere += response.elsewhere;
+        self.report.replaced += response.replaced;
         self.report.overlapping += response.overlapping;
         self.report.complete_from = complete_from;
         for rejected in response.rejected {
@@ -162,9 +169,11 @@ pub fn import(arguments: &EventsArgs, output: &Output) -> CommandResult {
     let mut client = arguments.target.connect()?;
     let definition: FlowDefinition =
         changes::value(&changes::read(&mut client, ObjectKind::Flow, &flow)?)?;
-    let mut converter = Converter::new(arguments, &flow, definition, &reader, output)?;
+    let keys = crate::tables::read_keys(&mut client, &definition)?;
+    let mut converter = Converter::new(arguments, &flow, definition, &keys, &mut reader, output)?;
     let mut import = Import {
         client,
+        has_ids: converter.chronicle.as_ref().is_some_and(|it| it.has_ids),
         file: arguments.file.display().to_string(),
         report: Report { flow, ..Report::default() },
         events: Vec::new(),
@@ -179,7 +188,13 @@ pub fn import(arguments: &EventsArgs, output: &Output) -> CommandResult {
         ));
     }
     sent?;
-    if import.report.repeated > 0 && converter.has_labels {
+    if import.report.elsewhere > 0 && import.has_ids {
+        output.warn(format!(
+            "another node has {} of these ids, and keeps its events: import corrections at that node",
+            import.report.elsewhere
+        ));
+    }
+    if import.report.repeated > 0 && converter.has_labels && !import.has_ids {
         output.warn(
             "rows that were imported before keep the label that they had: send later labels with \
              `verdict import outcomes`",
@@ -204,7 +219,11 @@ fn send_rows(
             meter.update(import.report.rows, reader.table.rows(), "");
         }
         import.report.rows += 1;
-        match row.and_then(|row| converter.convert(&row)) {
+        if converter.chronicle.as_ref().is_some_and(|it| it.is_replaced(line)) {
+            import.report.outdated += 1;
+            continue;
+        }
+        match row.and_then(|row| converter.convert(line, &row)) {
             Ok(event) => import.add(line, event)?,
             Err(fault) => import.reject(line, [fault]),
         }
@@ -227,6 +246,11 @@ fn print_report(report: &Report, arguments: &EventsArgs, output: &Output) {
     output.print(format!(
         "Rows: {rows}. Imported into {flow}: {imported}, imported before: {repeated}, rejected: {rejected}."
     ));
+    if report.replaced > 0 {
+        output
+            .print(format!("Rows that have replaced an event with their id: {}.", report.replaced));
+        output.note("Windows of min, max, distinct, last and times may keep a replaced value until it is too old.");
+    }
     if !report.ignored_columns.is_empty() {
         let names: Vec<&str> = report.ignored_columns.iter().map(String::as_str).collect();
         output

@@ -12,6 +12,7 @@ use verdict_api::{
     ReportedOutcome,
 };
 use verdict_config::{Code, Fault};
+use verdict_history_files::corrected_lines;
 
 use super::events::rows::RowReader;
 use super::events::{FAULTS_LISTED_MAX, serialize_faults};
@@ -43,7 +44,7 @@ pub struct OutcomesArgs {
     /// Flow of the decisions; default: the column `flow`, else the flow that has the id.
     #[arg(long, value_name = "NAME")]
     flow: Option<String>,
-    /// Column with the request id of the decision; default: request_id, or decision_id.
+    /// Column with the request id of the decision; default: request_id, decision_id or id.
     #[arg(long, value_name = "COLUMN")]
     id: Option<String>,
     /// Column with the time of the outcome; default: at, time, timestamp or as_of.
@@ -163,10 +164,21 @@ impl Import {
         converter: &mut Converter,
         output: &Output,
     ) -> Result<(), Failure> {
+        let corrected =
+            corrected_lines(reader.restart(), converter.named()).map_err(|it| vec![it])?;
+        if !corrected.is_empty() {
+            output.warn(format!(
+                "rows that a newer one with their id corrects are left out: {}",
+                corrected.len()
+            ));
+        }
         let mut meter = Meter::new(output, "importing");
         let (mut batch, mut batch_bytes) = (Batch::new(), 0);
         while let Some((line, row)) = reader.read() {
             self.report.rows += 1;
+            if corrected.contains(&line) {
+                continue;
+            }
             match row.and_then(|row| converter.convert(&row, &mut self.client)) {
                 Ok(outcome) => {
                     batch_bytes += serde_json::to_vec(&outcome).map_or(0, |bytes| bytes.len());

@@ -1,30 +1,26 @@
 //! The texts of a new catalogue's files.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde_json::{Value as Json, json};
+use verdict_config::FieldType;
+use verdict_config::cell::NumberUnit;
+use verdict_history_files::Metrics;
+use verdict_history_files::design::{Design, Formula};
 
-use super::Outline;
-use super::windows::{Definition, Definitions};
+use super::report::{fields, is_input, is_key, windows_by_key};
 use crate::yaml::{inline, scalar};
 
 /// Metrics and values that say that a decision was good.
 const GOOD_WORDS: &str =
     "false good legit legitimate genuine ok negative not_fraud cleared repaid paid";
 
-type Metrics = BTreeMap<String, BTreeSet<String>>;
-
 /// Returns the files by their paths.
-pub(super) fn write(
-    outline: &Outline,
-    definitions: &Definitions,
-    metrics: &Metrics,
-) -> BTreeMap<String, Vec<u8>> {
-    let name = &outline.flow;
+pub(super) fn write(name: &str, design: &Design, metrics: &Metrics) -> BTreeMap<String, Vec<u8>> {
     let files = [
-        (format!("flows/{name}.yaml"), "flow", flow(outline, definitions)),
-        ("labels/fraud.yaml".to_owned(), "label", label(outline, metrics)),
-        (format!("rules/{name}.yaml"), "rule_set", rules(outline, definitions)),
+        (format!("flows/{name}.yaml"), "flow", flow(name, design)),
+        ("labels/fraud.yaml".to_owned(), "label", label(design, metrics)),
+        (format!("rules/{name}.yaml"), "rule_set", rules(name, design)),
     ];
     let with_schema = |(path, schema, lines): (String, &str, Vec<String>)| {
         let text = verdict_config::catalogue::schema_line(schema) + &lines.join("\n") + "\n";
@@ -33,25 +29,38 @@ pub(super) fn write(
     files.into_iter().map(with_schema).collect()
 }
 
-fn flow(outline: &Outline, definitions: &Definitions) -> Vec<String> {
-    let name = scalar(&outline.flow);
+fn field(design: &Design, at: usize) -> String {
+    let field = &design.fields[at];
+    let mut keys = json!({ "type": field.field_type });
+    if let Some(unit) = field.unit {
+        keys["unit"] = json!(unit);
+    }
+    let is_readable = !matches!(field.field_type, FieldType::Time | FieldType::Set);
+    if is_readable && is_input(design, at) == is_key(design, at) {
+        keys["learn"] = is_input(design, at).into();
+    }
+    if let Some(column) = field.column() {
+        keys["description"] = column.into();
+    }
+    let remark =
+        if field.unit == Some(NumberUnit::Percent) { " # send 0.125 or \"12.5%\"" } else { "" };
+    format!("  {}: {}{remark}", scalar(&field.name), inline(&keys))
+}
+
+fn flow(name: &str, design: &Design) -> Vec<String> {
+    let name = scalar(name);
     let mut lines = vec![format!("flow: {name}")];
-    lines.extend(
-        outline
-            .keys
-            .first()
-            .map(|unit| format!("unit: {} # whom a decision is about", scalar(unit))),
-    );
+    let unit = design.unit.map(|unit| scalar(&design.fields[unit].name));
+    lines.extend(unit.map(|unit| format!("unit: {unit} # whom a decision is about")));
     lines.push(format!("label: fraud\nrules: [{name}]\n"));
     lines.push(
-        "# What a request has. `sensitive: true` encrypts a field in the records.\nfields:"
+        "# What a request has. `sensitive: true` encrypts a field in the records.\n\
+         # A model reads all but keys and times, unless `learn` says otherwise.\nfields:"
             .to_owned(),
     );
-    let field = |(name, of): &(String, verdict_config::FieldType)| {
-        format!("  {}: {{ type: {} }}", scalar(name), of.as_str())
-    };
-    lines.extend(outline.fields.iter().map(field));
-    if !definitions.windows.is_empty() {
+    lines.extend(fields(design).into_iter().map(|at| field(design, at)));
+    let groups = windows_by_key(design);
+    if !groups.is_empty() {
         lines.push(
             "\n# What each key did before. Rules read windows.NAME, and a model reads NAME.\n\
              # A window with a delay ends earlier, so it counts only decisions whose label is known.\n\
@@ -59,28 +68,36 @@ fn flow(outline: &Outline, definitions: &Definitions) -> Vec<String> {
                 .to_owned(),
         );
     }
-    for group in definitions.windows.chunk_by(|a, b| a.key == b.key) {
-        lines.extend(group.first().map(|first| format!("  # By {}", first.key)));
-        let mut group: Vec<&Definition> = group.iter().collect();
-        group.sort_by_key(|it| {
-            (it.text.contains("delay:"), it.name.rsplit_once('_').map(|it| it.0), length_of(it))
-        });
-        lines.extend(group.iter().map(|it| {
-            format!("  {}: {{ {}, description: {} }}", scalar(&it.name), it.text, it.description)
-        }));
+    for (key, group) in groups {
+        lines.push(format!("  # By {key}"));
+        for (candidate, window) in group {
+            let mut keys = design.written(window);
+            if !candidate.is_input {
+                keys["learn"] = false.into();
+            }
+            keys["description"] = json!(candidate.description);
+            let text = inline(&keys);
+            // A length needs no quotes.
+            let text = ["over", "delay"]
+                .iter()
+                .filter_map(|key| keys[key].as_str())
+                .fold(text, |text, length| text.replace(&format!("\"{length}\""), length));
+            lines.push(format!("  {}: {text}", scalar(&candidate.name)));
+        }
     }
-    lines.push(
-        "\n# Rules read features.NAME. A description is the text of a principal reason.\nfeatures:"
-            .to_owned(),
+    let mut head = Some(
+        "\n# Rules read features.NAME. A description is the text of a principal reason.\nfeatures:",
     );
-    lines.extend(definitions.features.iter().map(|it| {
-        format!(
-            "  {}:\n    value: {}\n    description: {}",
-            scalar(&it.name),
-            it.text,
-            it.description
-        )
-    }));
+    for feature in design.kept() {
+        if let Formula::Feature(text) = &feature.formula {
+            lines.extend(head.take().map(str::to_owned));
+            lines.push(format!(
+                "  {}:\n    value: {text}\n    description: {}",
+                scalar(&feature.name),
+                feature.description
+            ));
+        }
+    }
     lines.push(
         "\n# `verdict train` adds the model as the stage `risk`, with levels as its probabilities."
             .to_owned(),
@@ -88,12 +105,8 @@ fn flow(outline: &Outline, definitions: &Definitions) -> Vec<String> {
     lines
 }
 
-/// Returns the milliseconds with which the name of a window ends.
-fn length_of(window: &Definition) -> Option<i64> {
-    verdict_config::time::parse_duration_ms(window.name.rsplit('_').next()?)
-}
-
-fn label(outline: &Outline, metrics: &Metrics) -> Vec<String> {
+/// Returns the entries of the label.
+pub(super) fn meanings(metrics: &Metrics) -> Vec<Json> {
     let is_good = |text: &str| GOOD_WORDS.split(' ').any(|word| word.eq_ignore_ascii_case(text));
     let (mut positive, mut negative) = (Vec::new(), Vec::new());
     for (metric, values) in metrics {
@@ -122,36 +135,44 @@ fn label(outline: &Outline, metrics: &Metrics) -> Vec<String> {
     if positive.is_empty() {
         positive.push(json!({ "outcome": "chargeback", "means": "positive" }));
     }
+    [positive, negative].concat()
+}
+
+fn label(design: &Design, metrics: &Metrics) -> Vec<String> {
     let head = format!(
         "label: fraud\n\
          # After this time a decision without an outcome counts as good. Keep the flow's delays equal to it.\n\
          mature_after: {}\n\
          # The metrics of outcomes, and what they mean. An earlier entry outranks a later one.\n\
          outcomes:",
-        outline.mature_after
+        design.mature_after
     );
-    let rules = positive.iter().chain(&negative).map(|rule| format!("  - {}", inline(rule)));
+    let rules = meanings(metrics).into_iter().map(|rule| format!("  - {}", inline(&rule)));
     std::iter::once(head).chain(rules).collect()
 }
 
-fn rules(outline: &Outline, definitions: &Definitions) -> Vec<String> {
-    let (id, when, tests) = match (&definitions.ratio, &outline.amount, &definitions.pace) {
-        (Some((ratio, mean)), Some(amount), _) => {
+fn rules(name: &str, design: &Design) -> Vec<String> {
+    let example = design.example.map(|at| &design.candidates[at]);
+    let (id, when, tests) = match (example, design.money) {
+        (Some(example), Some(money)) => {
+            let (ratio, amount) = (&example.name, &design.fields[money].name);
+            let mean = &design.candidates[example.windows[0]].name;
             let test = |given: u32| {
                 format!("given: {{ {}: {given} }}, windows: {{ {mean}: 20 }}", scalar(amount))
             };
             ("unusual_amount", format!("features.{ratio} > 10.0"), vec![test(250), test(30)])
         }
-        (_, _, Some(pace)) => {
+        (Some(example), None) => {
+            let pace = &example.name;
             let test = |count: u32| format!("windows: {{ {pace}: {count} }}");
             ("many_tries", format!("windows.{pace} >= 20"), vec![test(20), test(2)])
         }
         _ => {
-            let field = outline.fields.first().map_or("", |(name, _)| name);
+            let field = &design.fields[design.unit.unwrap_or(0)].name;
             ("incomplete", format!("'!has({field})'"), vec!["given: {}".to_owned()])
         }
     };
-    let (name, reason) = (scalar(&outline.flow), id.to_uppercase());
+    let (name, reason) = (scalar(name), id.to_uppercase());
     let head = format!(
         "rule_set: {name}\nflow: {name}\nrules:\n  \
          # An example. `verdict backtest` shows what it catches, and what it costs.\n  \

@@ -69,9 +69,9 @@ pub struct TrainArgs {
     /// Seed of all random choices. Equal seeds give equal weights on one machine.
     #[arg(long, default_value_t = 1, value_name = "N", help_heading = "Data and network")]
     pub(super) seed: u64,
-    /// Share of rows kept for early stopping and calibration.
-    #[arg(long, default_value_t = 0.1, value_name = "SHARE", help_heading = "Validation")]
-    pub(super) validation_share: f64,
+    /// Share of rows kept for early stopping and calibration; default: 0.1, and 0.2 for a history.
+    #[arg(long, value_name = "SHARE", help_heading = "Validation")]
+    pub(super) validation_share: Option<f64>,
     /// Validate on the latest rows by this column of dates or numbers; default: by a hash of the row.
     #[arg(long, value_name = "COLUMN", help_heading = "Validation")]
     pub(super) time: Option<String>,
@@ -132,6 +132,8 @@ pub struct TrainArgs {
     pub(super) history: bool,
     #[command(flatten)]
     pub(super) past: crate::history::HistoryArgs,
+    #[command(flatten)]
+    pub(super) levels: super::levels::LevelArgs,
     #[command(flatten)]
     pub(super) trees: trees::TreeArgs,
     #[command(flatten)]
@@ -196,7 +198,11 @@ pub(super) fn train_options(arguments: &TrainArgs) -> TrainOptions {
         epochs_max: arguments.epochs,
         batch_size: arguments.batch_size,
         learning_rate: arguments.learning_rate,
-        validation_share: arguments.validation_share,
+        validation_share: arguments.validation_share.unwrap_or(if arguments.is_history() {
+            0.2
+        } else {
+            0.1
+        }),
         class_weights: arguments.class_weight.iter().cloned().collect(),
         schedule: arguments.schedule.unwrap_or_default(),
         patience: arguments.patience,

@@ -10,7 +10,7 @@ use verdict_decisions::CompiledFlow;
 use verdict_decisions::flow::{ColumnSource, FlowColumn};
 use verdict_engines::dataset::ROWS_MAX;
 use verdict_engines::{Dataset, DatasetOptions, FeatureSelection};
-use verdict_history_files::{FeatureRows, History, Problems, TrainingCounts};
+use verdict_history_files::{FeatureRows, History, Leak, Problems, TrainingCounts, TrainingRows};
 
 use super::serve::{ServingFlow, kind_of};
 use super::{Meter, TrainArgs, selection};
@@ -26,6 +26,8 @@ pub(super) fn check_arguments(arguments: &TrainArgs) -> Result<(), Failure> {
     let message = if !arguments.is_history() && arguments.past != HistoryArgs::default() {
         "--id, --label-time, --outcome, --since and --until describe a history: add --outcomes FILE \
          or --history, or leave them out"
+    } else if !arguments.is_history() && arguments.levels.are_given() {
+        "--review-share and --cost-false-decline need a history: add --outcomes FILE or --history"
     } else if arguments.is_history() && arguments.catalogue.is_none() {
         "a history needs the flow that defines its windows and features: add --catalogue and --flow. \
          `verdict init` writes one"
@@ -51,6 +53,10 @@ pub(super) struct HistoryReport {
     warm_from: Option<TimestampMs>,
     labels_as_of: TimestampMs,
     problems: Problems,
+    /// The money and the unit of each row that is used.
+    pub amounts: Vec<f64>,
+    pub units: Vec<Option<u64>>,
+    pub money: Option<String>,
     pub status: u8,
 }
 
@@ -75,12 +81,20 @@ impl TrainingHistory {
         let is_nested = table.header().find_column("input").is_some();
         let mut defaults = default_columns(&folder.flow);
         defaults.retain(|name| {
-            let is_given = is_nested || table.header().find_column(name).is_some();
-            let is_described =
-                later.contains(name) || options.id.as_ref() == Some(name) || *name == options.time;
+            let is_given = is_nested || table.column_of(name).is_some();
+            let column = &table.column_of(name).unwrap_or(name).to_owned();
+            let is_described = later.contains(column)
+                || options.id.as_ref() == Some(column)
+                || *column == options.time;
             !definition.fields.contains_key(name) || (is_given && !is_described)
         });
-        let history = files.open_from(table, definition, folder.label.as_ref(), output)?;
+        let history = files.open_from(
+            table,
+            definition,
+            &folder.flow.key_fields(),
+            folder.label.as_ref(),
+            output,
+        )?;
         Ok(Self { folder, history, defaults, later })
     }
 
@@ -109,8 +123,8 @@ impl TrainingHistory {
         options: &DatasetOptions,
         output: &Output,
     ) -> Result<(Dataset, HistoryReport), Failure> {
-        let Self { folder, history, later, .. } = self;
-        let columns = find_columns(&folder.flow, options, &later)?;
+        let Self { folder, history, later, defaults } = self;
+        let mut columns = find_columns(&folder.flow, options, &later)?;
         let timeline = folder.timeline(&history, output);
         let mut rows = FeatureRows::new(history, timeline, &folder.models);
         if rows.decides() {
@@ -122,12 +136,19 @@ impl TrainingHistory {
         let set = rows.collect_training_rows(&columns, ROWS_MAX, &mut |done, all| {
             meter.update(done, all, "")
         });
-        let set = set.map_err(|fault| vec![fault])?;
+        let mut set = set.map_err(|fault| vec![fault])?;
         drop(meter);
-        report_evictions(&rows.timeline, output);
+        report_evictions(&rows.counter.timeline, output);
+        let is_chosen = options.features != FeatureSelection::Columns(defaults);
+        drop_leaks(&mut set, &mut columns, &folder.flow, is_chosen, output);
+        set.drop_harmful_cold_rows(&columns.iter().map(|(_, kind)| *kind).collect::<Vec<_>>());
+        let is_open = |name: &&str| folder.flow.column(name).is_some_and(|it| !it.is_sensitive);
         let report = HistoryReport {
+            amounts: set.amounts,
+            units: set.units,
+            money: folder.flow.definition().money().filter(is_open).map(str::to_owned),
             counts: set.counts,
-            warm_from: rows.summary.warm_from,
+            warm_from: rows.counter.summary.warm_from,
             labels_as_of: rows.history.newest,
             status: report_problems(&rows.history.problems, output),
             problems: rows.history.problems,
@@ -155,6 +176,37 @@ impl TrainingHistory {
     }
 }
 
+/// Leaves out the columns that give the label away, unless the user has asked for them.
+fn drop_leaks(
+    set: &mut TrainingRows,
+    columns: &mut Vec<(&FlowColumn, ColumnKind)>,
+    flow: &CompiledFlow,
+    is_chosen: bool,
+    output: &Output,
+) {
+    set.find_order_leak().into_iter().for_each(|warning| output.warn(warning));
+    for (position, (column, kind)) in columns.clone().into_iter().enumerate().rev() {
+        // A window has only what came before.
+        let leak = flow.column_windows(column).is_empty().then(|| set.find_leak(position, kind));
+        let Some(leak) = leak.flatten() else { continue };
+        let name = &*column.name;
+        let Leak::Certain(cause) = leak else {
+            output.warn(Leak::doubt(name));
+            continue;
+        };
+        let is_wanted = flow.definition().fields.get(name).is_some_and(|it| it.learn == Some(true));
+        if is_chosen || is_wanted || columns.len() == 1 {
+            output.warn(format!(
+                "The figures may be too good, because the model reads `{name}`: {cause}."
+            ));
+            continue;
+        }
+        output.warn(format!("The column `{name}` is left out: {cause}. If that is wrong, name it in --features, or give its field `learn: true`."));
+        columns.remove(position);
+        set.rows.iter_mut().for_each(|row| drop(row.remove(position)));
+    }
+}
+
 /// Returns the columns that a model can read, without ids, which it would memorise, and without
 /// sensitive values that the flow keeps out of training.
 pub(super) fn default_columns(flow: &CompiledFlow) -> Vec<String> {
@@ -169,15 +221,17 @@ pub(super) fn default_columns(flow: &CompiledFlow) -> Vec<String> {
         let mut slots: Vec<u32> =
             windows.iter().filter_map(|at| flow.windows().get(*at)?.value_field).collect();
         match column.source {
-            ColumnSource::Field(slot)
-                if flow.windows().iter().any(|read| read.key_field == slot) =>
-            {
+            ColumnSource::Field(slot) => {
+                let is_key = definition.unit.as_deref() == Some(&*column.name)
+                    || flow.windows().iter().any(|read| read.key_fields().contains(&slot));
+                if !definition.fields[&*column.name].learn.unwrap_or(!is_key) {
+                    return false;
+                }
+                slots.push(slot);
+            }
+            ColumnSource::Window(at) if definition.windows[at].learn == Some(false) => {
                 return false;
             }
-            ColumnSource::Field(_) if definition.unit.as_deref() == Some(&*column.name) => {
-                return false;
-            }
-            ColumnSource::Field(slot) => slots.push(slot),
             ColumnSource::Window(_) => {}
             ColumnSource::Feature(at) => {
                 slots.extend(
@@ -236,7 +290,7 @@ fn find_columns<'f>(
 impl HistoryReport {
     /// Refuses rows from which nothing can be learnt, and names each cause with its remedy.
     fn check(&self, has_labels: bool) -> Result<(), Failure> {
-        let TrainingCounts { rows, invalid, not_warm, immature, unlabelled, used, positives } =
+        let TrainingCounts { rows, invalid, immature, unlabelled, used, positives, .. } =
             self.counts;
         let problem = match used {
             _ if rows == 0 => "the period has no rows: check --since and --until".to_owned(),
@@ -247,15 +301,8 @@ impl HistoryReport {
             ),
             _ => return Ok(()),
         };
-        let warm_from = self.warm_from.unwrap_or(self.labels_as_of);
         let causes = [
             (invalid, "are invalid: correct the file or the flow's fields".to_owned()),
-            (
-                not_warm,
-                format!(
-                    "have windows that are not warm before {warm_from}: add older rows, or shorten the longest window"
-                ),
-            ),
             (
                 immature,
                 format!(
@@ -284,19 +331,34 @@ impl HistoryReport {
     }
 
     pub(super) fn print(&self, output: &Output) {
-        let TrainingCounts { rows, invalid, not_warm, immature, unlabelled, used, positives } =
-            self.counts;
+        let TrainingCounts {
+            rows,
+            invalid,
+            replaced,
+            not_warm,
+            immature,
+            unlabelled,
+            used,
+            positives,
+            used_cold,
+        } = self.counts;
         let head = [
             "rows",
             "invalid",
-            "windows not warm",
+            "replaced",
+            "left out as cold",
             "label not mature",
             "no label",
             "used",
             "with label 1",
         ];
-        let counts = [rows, invalid, not_warm, immature, unlabelled, used, positives];
+        let counts = [rows, invalid, replaced, not_warm, immature, unlabelled, used, positives];
         output.print(format!("History, with the labels as of {}:", self.labels_as_of));
         output.table(&head, vec![counts.map(|count| count.to_string()).into()]);
+        if not_warm > 0 {
+            output.print("The rows whose windows are not warm are left out, because a model is clearly better without them.");
+        } else if used_cold > 0 {
+            output.print(format!("{used_cold} of the used rows have a window that reaches back before the history begins."));
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value as Json, json};
 use verdict_config::definition::{
-    FlowDefinition, FlowLevels, Level, ModelChoice, Outcome, ScoreDefinition,
+    FlowDefinition, FlowLevels, Level, ModelChoice, Outcome, RiskModelDefinition, ScoreDefinition,
 };
 
 use crate::{Failure, yaml};
@@ -36,6 +36,16 @@ pub(super) fn put_model(
     flow.models
         .insert(STAGE.to_owned(), serde_json::from_value(stage).map_err(anyhow::Error::from)?);
     Ok(Some(flow))
+}
+
+/// Returns whether a flow can take levels that are probabilities of a model.
+pub(super) fn takes_levels(flow: &FlowDefinition, model: &str) -> bool {
+    let is_alone = |stage: &RiskModelDefinition| {
+        stage.points_per_logit == 0.0 && stage.model.names_model(model)
+    };
+    flow.models.len() == 1
+        && flow.models.get(STAGE).is_some_and(is_alone)
+        && flow.score.levels.probabilities().is_some()
 }
 
 /// Returns the text of a flow's file with the stages and the score of a new definition.

@@ -20,6 +20,7 @@ use verdict_config::model::{
 use verdict_config::{Code, Fault, Field, FieldType, ObjectId, ObjectKind, ObjectName};
 use verdict_engines::ModelFiles;
 use verdict_rules::RuleLimits;
+use verdict_tables::field_name;
 
 use super::{risk, write_model};
 use crate::{Failure, catalogue_dir, data, error_text};
@@ -83,12 +84,34 @@ impl ServingFlow {
     /// Checks before the training that the flow can serve the model, and returns the files to
     /// write. `manifest` is complete except for the results of the training.
     /// With `is_risk`, a classifier becomes the stage `risk`.
-    pub(super) fn plan(self, manifest: &ModelManifest, is_risk: bool) -> Result<Plan, Failure> {
+    /// It gets the model's levels if it has none of the user's, or with `sets_levels`.
+    pub(super) fn plan(
+        &self,
+        manifest: &ModelManifest,
+        is_risk: bool,
+        sets_levels: bool,
+    ) -> Result<Plan, Failure> {
         let is_risk = is_risk && manifest.task == ModelTask::Classification;
-        let definition = match &self.existing {
+        let mut definition = match &self.existing {
             Some(existing) => self.extended(existing, manifest, is_risk)?,
             None => Some(new_flow(&self.flow, manifest)),
         };
+        let flow = definition.as_ref().or(self.existing.as_ref());
+        let flow = flow.filter(|flow| is_risk && risk::takes_levels(flow, &manifest.name));
+        if sets_levels && flow.is_none() {
+            return Err(Failure::new(
+                "--review-share and --cost-false-decline need a flow whose only model is the stage `risk`, \
+                 with levels as probabilities: leave them out, and take the levels from the report",
+            ));
+        }
+        if let Some((flow, [medium, high, critical])) = flow.zip(manifest.levels)
+            && (sets_levels || !self.has_own_levels())
+        {
+            let levels =
+                serde_json::json!({ "medium": medium, "high": high, "critical": critical });
+            definition.insert(flow.clone()).score.levels =
+                serde_json::from_value(levels).map_err(anyhow::Error::from)?;
+        }
         let mut objects = CatalogueObjects::from(&self.text);
         objects.at_ms = verdict_supervision::clock::now().0;
         let model = object_id(ObjectKind::Model, &manifest.name)?;
@@ -130,7 +153,19 @@ impl ServingFlow {
         if !faults.is_empty() {
             return Err(Failure::Faults(with_advice(faults)));
         }
-        Ok(Plan { dir: self.dir, flow: self.flow, files, definition: definition.or(self.existing) })
+        let definition = definition.or_else(|| self.existing.clone());
+        Ok(Plan { dir: self.dir.clone(), flow: self.flow.clone(), files, definition })
+    }
+
+    /// Returns whether the flow has other levels than those that came with its model.
+    fn has_own_levels(&self) -> bool {
+        let Some(flow) = &self.existing else { return false };
+        let suggested = || {
+            let ModelChoice::Name(name) = &flow.models.get(risk::STAGE)?.model else { return None };
+            let model = self.text.objects.get(&object_id(ObjectKind::Model, name).ok()?)?;
+            <[f64; 3]>::deserialize(&model.body["manifest"]["levels"]).ok()
+        };
+        flow.score.levels.probabilities().is_some_and(|levels| Some(levels) != suggested())
     }
 
     /// Returns an existing flow extended by the model, or `None` if it already refers to the model.
@@ -277,21 +312,6 @@ fn with_advice(mut faults: Vec<Fault>) -> Vec<Fault> {
         (fault.file, fault.line, fault.column) = (None, None, None);
     }
     faults
-}
-
-/// Returns a valid field name that resembles a column's name.
-fn field_name(column: &str) -> String {
-    let plain = |character: char| {
-        if character.is_ascii_alphanumeric() { character.to_ascii_lowercase() } else { '_' }
-    };
-    let name: String = column.chars().map(plain).collect();
-    let words: Vec<&str> = name.split('_').filter(|word| !word.is_empty()).collect();
-    let name: String = words.join("_").chars().take(60).collect();
-    match name.chars().next() {
-        Some(first) if first.is_ascii_digit() => format!("n_{name}"),
-        Some(_) => name,
-        None => "column_1".to_owned(),
-    }
 }
 
 fn object_id(kind: ObjectKind, name: &str) -> Result<ObjectId, Failure> {

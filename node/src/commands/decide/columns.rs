@@ -44,11 +44,11 @@ impl ColumnUse {
     pub fn check(
         flow: &FlowDefinition,
         arguments: &DecideArgs,
-        as_of: Option<&str>,
+        [as_of, id]: [Option<&str>; 2],
         names: &[String],
         rows: u64,
     ) -> Result<Self, Failure> {
-        let options = [arguments.label.as_deref(), arguments.unit.as_deref(), as_of];
+        let options = [arguments.label.as_deref(), arguments.unit.as_deref(), as_of, id];
         let is_option = |name: &String| options.contains(&Some(name.as_str()));
         let columns: HashSet<&str> = names.iter().map(String::as_str).collect();
         let has_column = |name: &str| columns.contains(name);

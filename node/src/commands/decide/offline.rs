@@ -97,7 +97,7 @@ async fn serve(
         ))
     })?;
     let definition = served.flow.definition();
-    let mut run = run.start(definition)?;
+    let mut run = run.start(definition, &served.flow.key_fields())?;
     warn_of_empty_windows(&served.flow, output);
     if !run.has_times() && !served.flow.windows().is_empty() {
         output.note("Note: without --as-of, windows count all rows as if they arrived now.");

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 
 use serde_json::{Map, Value as Json};
 use verdict_cli::Failure;
+use verdict_cli::history::{Chronicle, read_chronicle};
 use verdict_cli::output::{Output, as_text};
 use verdict_cli::tables::{self, FieldReader, Meter, OutFile, Purpose, is_export};
 use verdict_config::definition::FlowDefinition;
@@ -42,6 +43,9 @@ pub struct Started<'a> {
     run: Run<'a>,
     fields: FieldReader,
     export: Option<Export>,
+    chronicle: Option<Chronicle>,
+    /// For each position, whether a later row replaces it. It then gets a test decision, which counts nowhere.
+    replaced: Vec<bool>,
     columns: ColumnUse,
     /// The rows that are left by time and position, if the table has times.
     timed: Option<Spool<(TimestampMs, usize)>>,
@@ -76,23 +80,42 @@ impl<'a> Run<'a> {
         Ok(Self { arguments, output, reader, columns, added, as_of })
     }
 
-    pub fn start(mut self, flow: &FlowDefinition) -> Result<Started<'a>, Failure> {
+    pub fn start(mut self, flow: &FlowDefinition, keys: &[String]) -> Result<Started<'a>, Failure> {
         let DecideArgs { out, format, positive, .. } = self.arguments;
         let export =
             is_export(&self.columns).then(|| Export::read(&mut self.reader, flow, self.output));
         let export = export.transpose()?;
-        let names = export.as_ref().map_or(&self.columns, |export| &export.names);
+        let is_id = |name: &&str| {
+            self.reader.column_of(name) == Some(name) && !flow.fields.contains_key(*name)
+        };
+        let time = self.as_of.as_deref().filter(|_| export.is_none() && self.reader.rows() > 0);
+        let found = ["request_id", "id"].into_iter().find(is_id).filter(|_| time.is_some());
+        let id = self.arguments.id.as_deref().or(found);
+        if id.is_some() && self.as_of.is_none() {
+            return Err(Failure::new(
+                "--id describes a history: name the column of its times with --time",
+            ));
+        }
+        let chronicle = time.map(|time| read_chronicle(&mut self.reader, time, id, self.output));
+        let chronicle = chronicle.transpose()?;
+        let name = |(column, field): (&str, &str)| {
+            if flow.fields.contains_key(field) { field.to_owned() } else { column.to_owned() }
+        };
+        let own: Vec<String> = self.reader.fields().map(name).collect();
+        let names = export.as_ref().map_or(&own, |export| &export.names);
         let columns = ColumnUse::check(
             flow,
             self.arguments,
-            self.as_of.as_deref(),
+            [self.as_of.as_deref(), id],
             names,
             self.reader.rows(),
         )?;
         let create = |out| format.create(out, [&self.columns[..], &self.added].concat());
         let mut started = Started {
-            fields: tables::field_reader(flow, &self.reader, self.output),
+            fields: tables::field_reader(flow, keys, &self.reader, self.output),
             export,
+            chronicle,
+            replaced: Vec::new(),
             columns,
             timed: None,
             results: None,
@@ -177,6 +200,7 @@ impl Started<'_> {
         let Run { arguments, reader, as_of: time_column, .. } = &mut self.run;
         let mut requests = Vec::with_capacity(count);
         let spelling = reader.spelling(time_column.as_deref().unwrap_or_default());
+        let units = reader.evidence(arguments.unit.as_deref().unwrap_or_default());
         for read in reader.read_rows(count)? {
             let row = read.to_object(reader.header());
             let cell = |column: &Option<String>| {
@@ -184,15 +208,26 @@ impl Started<'_> {
             };
             let placed =
                 |fault: Fault| vec![fault.at(tables::name_of(&arguments.data), read.line, 1)];
-            let as_of = cell(time_column).map(|time| tables::plain_time(&time, &spelling));
+            let chronicle = self.chronicle.as_ref();
+            let as_of = cell(time_column).map(|time| {
+                match chronicle.map(|it| it.time_at(read.line, &time)) {
+                    Some(Ok(at)) => Ok(at.to_string()),
+                    Some(Err(reason)) if time.parse::<f64>().is_ok_and(f64::is_finite) => {
+                        Err(reason)
+                    }
+                    _ => tables::plain_time(&time, &spelling),
+                }
+            });
+            let is_replaced = chronicle.map(|it| it.is_replaced(read.line));
+            self.replaced.extend(is_replaced);
             let of_time = |reason| {
                 Fault::new(Code::InvalidValue, time_column.clone().unwrap_or_default(), reason)
             };
             let request = RecordRequest {
                 input: self.fields.input(&row).map_err(placed)?,
-                unit: cell(&arguments.unit),
+                unit: cell(&arguments.unit).and_then(|unit| units.key(&unit).map(str::to_owned)),
                 as_of: as_of.transpose().map_err(of_time).map_err(placed)?,
-                test: arguments.test,
+                test: arguments.test || is_replaced == Some(true),
             };
             self.columns.add(&row);
             requests.push((row, request));
@@ -204,7 +239,9 @@ impl Started<'_> {
     pub fn take(&mut self, decided: &DecisionResult) -> Result<(), Failure> {
         let (position, row) = self.waiting.pop_front().unwrap_or_default();
         self.summary.add(decided);
-        if let Some(label) = &self.run.arguments.label {
+        if let Some(label) = &self.run.arguments.label
+            && self.replaced.get(position) != Some(&true)
+        {
             self.measuring.add(row.get(label), decided);
         }
         let Some(file) = &mut self.file else { return Ok(()) };

@@ -146,7 +146,10 @@ impl Survey {
             match value {
                 Json::String(text) => evidence.add(text),
                 // A number of JSON has a decimal point, whatever the strings beside it have.
-                Json::Number(number) if number.is_f64() => evidence.add("0.5"),
+                Json::Number(number) if number.as_f64().is_some_and(|it| it.fract() != 0.0) => {
+                    evidence.add("0.5")
+                }
+                Json::Number(_) | Json::Bool(_) => evidence.add(&value.to_string()),
                 _ => {}
             }
         }
@@ -238,6 +241,8 @@ impl Survey {
                     .or(evidence.date_order())
                     .or(date_order.filter(|_| !evidence.is_mixed())),
                 zone: given.zone.clone(),
+                steps: given.steps,
+                has_compact_times: evidence.has_compact_times(),
             });
         }
     }

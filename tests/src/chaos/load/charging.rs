@@ -7,14 +7,13 @@ use verdict_harness::tally;
 use super::{Client, Stop};
 use crate::chaos::history::Record;
 use crate::chaos::http::ApiRequest;
-use crate::chaos::windows::{self, Charge, FLOW, POSITIONS, Sum};
+use crate::chaos::windows::{self, Charge, POSITIONS, Sum};
 
 /// Cards in use at once. The later ones pay seldom, so that they outlast a fault.
 const LANES: usize = 3;
 
 impl Client {
     pub(super) async fn charge(mut self, stop: Stop) {
-        let path = format!("/v1/decisions/{FLOW}");
         let mut lanes = [(0, POSITIONS); LANES];
         while !stop.is_set() {
             self.pause(300).await;
@@ -25,6 +24,7 @@ impl Client {
             }
             let (card, position) = lanes[lane];
             lanes[lane].1 += 1;
+            let path = format!("/v1/decisions/{}", windows::flow_of(card));
             let node = self.choose_node();
             let body = json!({ "input": windows::input(card, position) });
             let begin_us = self.shared.recorder.now_us();
@@ -39,7 +39,7 @@ impl Client {
 
 fn sum_of(decision: &Json) -> Option<Sum> {
     Some(Sum {
-        value: tally::value(decision, "window_sum")?,
+        value: tally::value(decision, "window")?,
         lag_ms: decision["windows"]["lag_ms"].as_u64()?,
         is_marked: !decision["degraded"].as_array()?.is_empty(),
     })

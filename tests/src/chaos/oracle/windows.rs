@@ -9,7 +9,7 @@ use super::{CheckResult, Losses};
 use crate::chaos::history::Record;
 use crate::chaos::records::Kept;
 use crate::chaos::schedule::Fault;
-use crate::chaos::windows::{COUNTED_US, Charge, input};
+use crate::chaos::windows::{COUNTED_US, Charge, LONG_FLOW, flow_of, input};
 
 const WINDOWS: u8 = 22;
 
@@ -45,13 +45,15 @@ pub fn check(records: &[Record], kept: &Kept, checks: &mut CheckResult) {
             charges.iter().map(|charge| has_record(charge) || losses.has(charge.node)).collect();
         for read in charges.iter().filter(|read| has_right_time(read)) {
             let Some(sum) = read.sum.filter(|sum| !sum.is_marked) else { continue };
+            let is_long = flow_of(read.card) == LONG_FLOW;
             checks.count("windows against records", 1);
+            checks.count("long windows against records", is_long.into());
             // The lag is in whole milliseconds.
             let complete_us = read.begin_us.saturating_sub((sum.lag_ms + 1) * 1_000);
             for (charge, may_count) in charges.iter().zip(&may_count) {
                 let is_due = charge.sum.is_some()
                     && charge.end_us < complete_us
-                    && read.end_us < charge.begin_us + COUNTED_US
+                    && (is_long || read.end_us < charge.begin_us + COUNTED_US)
                     && has_right_time(charge);
                 let most = u64::from(*may_count && charge.position != read.position);
                 let least = u64::from(is_due).min(most);

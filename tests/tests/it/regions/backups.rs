@@ -15,7 +15,7 @@ const RULES: &str = "rule_set: pay\nflow: pay\nrules:\n  - id: often\n    \
 const BUSY: &str = "card-over-its-limit";
 const ERASED: &str = "card-that-is-erased";
 
-fn layout(store: &Path, nodes: usize) -> Layout {
+pub(super) fn layout(store: &Path, nodes: usize) -> Layout {
     let mut layout = Layout::near(&vec![Place::voter("local", "local"); nodes]);
     layout.setup.sections =
         format!("[journal]\nsegment_seconds = 1\n[archive]\nurl = {store:?}\n").leak();

@@ -30,6 +30,11 @@ windows:
   reported: { of: count, over: 2d, key: shop, where: 'label == "positive"' }
   settled: { of: count, over: 7d, delay: 2d, key: shop }
   frauds: { of: count, over: 7d, delay: 2d, key: shop, where: 'label == "positive"' }
+  seen: { of: first_seen, over: ever, key: card }
+  paid: { of: sum, over: ever, key: card, value: amount }
+  robbed: { of: count, over: ever, key: card, where: 'label == "positive"' }
+  visits: { of: count, over: 400d, key: [shop, card] }
+  traffic: { of: count, over: 2d, key: [] }
 features:
   surprise: log(1 + abs(double(amount) - double(windows.mean)) / windows.spread)
   rate: double(windows.frauds) / double(windows.settled)
@@ -111,7 +116,7 @@ fn a_file_and_three_nodes_give_the_same_bits() {
             let record = cluster.record(node, &cluster.decide(node, "pay", &request));
             let values =
                 ["windows", "derived"].iter().flat_map(|it| record[it].as_array().unwrap());
-            assert_eq!(values.clone().count(), 11);
+            assert_eq!(values.clone().count(), 16);
             let differs = |it: &&Json| {
                 let (_, name) = it["name"].as_str().unwrap().split_once('.').unwrap();
                 match &it["value"] {
@@ -126,7 +131,10 @@ fn a_file_and_three_nodes_give_the_same_bits() {
         eventually(|| differences(json!({"test": true})), Vec::is_empty);
         assert_eq!(differences(json!({"request_id": row["tx"]})), [""; 0]);
     }
-    for column in ["declined", "reported", "frauds", "rate", "surprise"] {
+    for column in [
+        "declined", "reported", "frauds", "rate", "surprise", "seen", "paid", "robbed", "visits",
+        "traffic",
+    ] {
         assert!(
             rows.iter().any(|row| row[column].parse().is_ok_and(|it: f64| it > 0.0)),
             "{column}"
@@ -158,7 +166,7 @@ h,2026-01-10 12:00,x,s,30
         ("invalid_row", 2, "payments.csv", 4),
         ("unknown_id", 1, "chargebacks.csv", 3),
         ("outcome_before_decision", 1, "chargebacks.csv", 4),
-        ("ambiguous_id", 1, "chargebacks.csv", 5),
+        ("repeated_id", 1, "payments.csv", 7),
     ] {
         let first = &problems[kind]["examples"][0];
         assert_eq!(
@@ -169,9 +177,9 @@ h,2026-01-10 12:00,x,s,30
     let text = std::fs::read_to_string(folder.path().join("rows.csv")).unwrap();
     let column =
         |name: &str| read_rows(&text).iter().map(|row| row[name]).collect::<Vec<_>>().join(",");
-    assert_eq!(column("label"), "1,,,,0,,,0,");
-    assert_eq!(column("reported"), "0,0,,,1,1,0,0,0");
-    assert_eq!(column("frauds"), "0,0,,,1,1,1,1,0");
-    assert_eq!(column("settled"), "0,0,,,1,2,2,3,5");
-    assert_eq!(column("pause"), ",129600.0,,,172800.0,86400.0,,86400.0,259200.0");
+    assert_eq!(column("label"), "1,,,,0,,1,0,");
+    assert_eq!(column("reported"), "0,0,,,1,,0,0,0");
+    assert_eq!(column("frauds"), "0,0,,,1,,1,1,1");
+    assert_eq!(column("settled"), "0,0,,,1,,2,3,4");
+    assert_eq!(column("pause"), ",129600.0,,,172800.0,,,86400.0,259200.0");
 }

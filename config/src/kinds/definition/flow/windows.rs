@@ -3,8 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::FlowDefinition;
+use crate::cell::NumberUnit;
 use crate::kinds::{ExpressionNames, Reference};
-use crate::{Code, Fault, Faults, ObjectKind};
+use crate::{Code, Fault, Faults, FieldType, ObjectKind};
 
 /// Maximum number of named windows in a flow.
 pub const NAMED_WINDOWS_MAX: usize = 64;
@@ -18,14 +19,14 @@ pub struct WindowDefinition {
     pub description: Option<String>,
     /// The function over the window's events.
     pub of: WindowAggregate,
-    /// Length of the window, from `1s` to `90d`.
+    /// Length of the window, from `1s` to `400d`, or `ever`.
     pub over: String,
     /// The time by which the window ends earlier, from `1s` to `90d`. A label then counts at the
     /// time of its decision, once it has arrived.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delay: Option<String>,
-    /// The field of this flow whose value selects the events.
-    pub key: String,
+    /// The field of this flow whose value selects the events, or a list of two. An empty list selects all.
+    pub key: WindowKey,
     /// The field of the counted flow that the function is computed over. A count needs none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
@@ -34,13 +35,45 @@ pub struct WindowDefinition {
     pub flow: Option<String>,
     /// The field of the counted flow that holds the key, if its name is not `key`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub source_key: Option<String>,
+    pub source_key: Option<WindowKey>,
     /// Condition on the counted flow's fields, a decision's `outcome` and its `label`.
     #[serde(default, rename = "where", skip_serializing_if = "Option::is_none")]
     pub condition: Option<String>,
     /// Whether the key's home node reads and adds in one step.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub exact: bool,
+    /// Whether `train` gives the window to a model, as it does by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub learn: Option<bool>,
+}
+
+/// The fields whose values select the events of a window.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(untagged, expecting = "expected the name of a field, or a list of names")]
+pub enum WindowKey {
+    /// One field.
+    Field(String),
+    /// At most two fields.
+    Fields(Vec<String>),
+}
+
+impl WindowKey {
+    /// Returns the names of the fields.
+    #[must_use]
+    pub fn fields(&self) -> &[String] {
+        match self {
+            Self::Field(name) => std::slice::from_ref(name),
+            Self::Fields(names) => names,
+        }
+    }
+}
+
+impl WindowDefinition {
+    /// Returns the fields of the counted flow that hold the key.
+    #[must_use]
+    pub fn counted_key(&self) -> &[String] {
+        self.source_key.as_ref().unwrap_or(&self.key).fields()
+    }
 }
 
 /// The function of a named window.
@@ -66,6 +99,8 @@ pub enum WindowAggregate {
     Stddev,
     /// Seconds since the newest event.
     SinceLast,
+    /// Seconds since the oldest event.
+    FirstSeen,
 }
 
 impl FlowDefinition {
@@ -73,6 +108,25 @@ impl FlowDefinition {
     pub fn other_counted_flows(&self) -> impl Iterator<Item = &String> {
         let named = self.windows.values().filter_map(|window| window.flow.as_ref());
         named.filter(|flow| **flow != self.flow)
+    }
+
+    /// Returns the names of the unit and of the keys of named windows. A name may repeat.
+    pub fn named_keys(&self) -> impl Iterator<Item = String> {
+        let keys =
+            self.windows.values().flat_map(|it| it.key.fields().iter().chain(it.counted_key()));
+        keys.chain(&self.unit).cloned()
+    }
+
+    /// Returns the field with the money: the first of that unit, `amount`, or a decimal that a window reads.
+    #[must_use]
+    pub fn money(&self) -> Option<&str> {
+        let named = self.fields.iter().find(|(_, field)| field.unit == Some(NumberUnit::Money));
+        let values = self.windows.values().filter_map(|window| window.value.as_deref());
+        let mut read = values.filter_map(|name| self.fields.get_key_value(name));
+        let usual = self.fields.get_key_value("amount").filter(|(_, it)| it.field_type.is_number());
+        let found =
+            named.or(usual).or_else(|| read.find(|(_, it)| it.field_type == FieldType::Decimal));
+        found.map(|(name, _)| name.as_str())
     }
 
     pub(super) fn window_faults(&self) -> Faults {
@@ -100,7 +154,7 @@ impl FlowDefinition {
             if let Some(flow) = window.flow.as_ref().filter(|flow| **flow != self.flow) {
                 let path = format!("windows.{name}.flow");
                 let mut reference = Reference::new(&[ObjectKind::Flow], flow, path);
-                reference.parts.push(window.source_key.as_ref().unwrap_or(&window.key).clone());
+                reference.parts.extend_from_slice(window.counted_key());
                 reference.parts.extend(window.value.clone());
                 references.push(reference);
             }

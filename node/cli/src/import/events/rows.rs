@@ -6,14 +6,16 @@ use std::path::Path;
 use serde_json::{Map, Value as Json};
 use sha2::{Digest, Sha256};
 use verdict_api::ImportedEvent;
-use verdict_config::cell::{Spelling, is_missing};
+use verdict_config::cell::{Spelling, is_missing, parse_label, without_point_zero};
 use verdict_config::csv::quote_excerpt;
 use verdict_config::definition::FlowDefinition;
 use verdict_config::{Code, Fault, FieldType, TimestampMs};
+use verdict_history_files::TIME_COLUMNS;
 use verdict_tables::TableReader;
 
 use super::EventsArgs;
 use crate::Failure;
+use crate::history::{Chronicle, read_chronicle};
 use crate::output::{Output, as_text};
 use crate::tables::{self, FieldReader, Purpose, TableArgs};
 
@@ -52,6 +54,27 @@ impl RowReader {
         Ok(reader)
     }
 
+    /// Reads the times and ids of all rows, unless they stand below `input`. Call it before the first row.
+    pub fn read_chronicle(
+        &mut self,
+        time: &str,
+        id: Option<&str>,
+        output: &Output,
+    ) -> Result<Option<Chronicle>, Failure> {
+        let has = |name: &str| self.table.header().find_column(name).is_some();
+        let id = id.filter(|id| has(id));
+        if !has(time) {
+            return Ok(None);
+        }
+        read_chronicle(self.restart(), time, id, output).map(Some)
+    }
+
+    /// Returns the table for a pass that rewinds it.
+    pub fn restart(&mut self) -> &mut TableReader {
+        self.first = None;
+        &mut self.table
+    }
+
     /// Returns a cell of the first row.
     pub fn first_text(&self, column: &str) -> Option<String> {
         self.first.as_ref()?.1.as_ref().ok()?.get(column).map(as_text)
@@ -79,6 +102,11 @@ pub struct Converter {
     flow: String,
     definition: FlowDefinition,
     fields: FieldReader,
+    /// The columns that fields read.
+    read: Vec<String>,
+    pub chronicle: Option<Chronicle>,
+    /// Whether no option has named the column `id`, which earlier releases then ignored.
+    is_id_found: bool,
     /// The spellings of `time` and of `label_time`.
     spellings: [Spelling; 2],
     time: String,
@@ -99,11 +127,13 @@ impl Converter {
         arguments: &EventsArgs,
         flow: &str,
         definition: FlowDefinition,
-        reader: &RowReader,
+        keys: &[String],
+        reader: &mut RowReader,
         output: &Output,
     ) -> Result<Self, Failure> {
         let file = tables::name_of(&arguments.file);
-        let has = |name: &str| reader.columns.iter().any(|column| column == name);
+        let columns = reader.columns.clone();
+        let has = |name: &str| columns.iter().any(|column| column == name);
         let listed = reader.columns.join(", ");
         let choose = |given: &Option<String>, default: &str| match given {
             Some(name) if !has(name) => {
@@ -112,7 +142,7 @@ impl Converter {
             Some(name) => Ok(Some(name.clone())),
             None => Ok((!definition.fields.contains_key(default)).then(|| default.to_owned())),
         };
-        let found = ["as_of", "at", "time", "timestamp"].into_iter().find(|name| has(name));
+        let found = TIME_COLUMNS.into_iter().find(|name| has(name));
         let time =
             arguments.time.clone().or_else(|| found.map(str::to_owned)).ok_or_else(|| {
                 Failure::new(format!(
@@ -120,7 +150,9 @@ impl Converter {
                 ))
             })?;
         choose(&arguments.time, "")?;
-        if !definition.fields.keys().any(|name| has(name)) {
+        let column_of = |name: &String| reader.table.column_of(name).unwrap_or(name).to_owned();
+        let read: Vec<String> = definition.fields.keys().map(column_of).collect();
+        if !read.iter().any(|name| has(name)) {
             let fields: Vec<&str> = definition.fields.keys().map(String::as_str).collect();
             return Err(Failure::new(format!(
                 "no column of {file} is a field of the flow {flow}: name the columns {}",
@@ -132,12 +164,19 @@ impl Converter {
             tables::note_zone(&reader.table, name, output);
             reader.table.spelling(name)
         });
+        let is_id_found = arguments.id.is_none() && !has("request_id") && has("id");
+        let mut id = choose(&arguments.id, if is_id_found { "id" } else { "request_id" })?;
+        let chronicle = reader.read_chronicle(&time, id.as_deref(), output)?;
+        id.take_if(|_| is_id_found && chronicle.as_ref().is_none_or(|it| !it.has_ids));
         let mut converter = Self {
-            fields: tables::field_reader(&definition, &reader.table, output),
+            read,
+            chronicle,
+            is_id_found,
+            fields: tables::field_reader(&definition, keys, &reader.table, output),
             spellings,
             flow: flow.to_owned(),
             time,
-            id: choose(&arguments.id, "request_id")?,
+            id,
             outcome: choose(&arguments.outcome, "outcome")?,
             label: choose(&arguments.label, "label")?,
             label_time,
@@ -153,7 +192,7 @@ impl Converter {
     fn note_ignored<'a>(&mut self, columns: impl IntoIterator<Item = &'a String>) {
         for column in columns {
             let named = [&self.id, &self.outcome, &self.label, &self.label_time];
-            let is_used = self.definition.fields.contains_key(column)
+            let is_used = self.read.contains(column)
                 || *column == self.time
                 || column == "flow"
                 || named.into_iter().flatten().any(|name| name == column);
@@ -164,11 +203,11 @@ impl Converter {
     }
 
     /// Returns the event of a row. The node checks the fields.
-    pub fn convert(&mut self, row: &Row) -> Result<ImportedEvent, Fault> {
+    pub fn convert(&mut self, line: u32, row: &Row) -> Result<ImportedEvent, Fault> {
         self.note_ignored(row.keys());
         let cell = |column: &Option<String>| {
             let (name, value) = row.get_key_value(column.as_ref()?)?;
-            let is_absent = value.as_str().is_some_and(is_missing) && column != &self.id;
+            let is_absent = value.as_str().is_some_and(is_missing);
             (!value.is_null() && !is_absent).then_some((name.as_str(), value))
         };
         let other_flow = row.get("flow").map(as_text).filter(|flow| *flow != self.flow);
@@ -177,10 +216,12 @@ impl Converter {
                 format!("the row is of the flow {}: import it apart", quote_excerpt(&other));
             return Err(Fault::new(Code::InvalidValue, "flow", message));
         }
-        let at = read_time(
-            (self.time.as_str(), row.get(&self.time).unwrap_or(&Json::from(""))),
-            &self.spellings[0],
-        )?;
+        let time = row.get(&self.time).map(as_text).unwrap_or_default();
+        let at = match &self.chronicle {
+            Some(chronicle) => chronicle.time_at(line, &time),
+            None => self.spellings[0].time(&time),
+        };
+        let at = at.map_err(|message| Fault::new(Code::InvalidValue, &self.time, message))?;
         let outcome = cell(&self.outcome).map(|(name, value)| {
             serde_json::from_value(as_text(value).trim().to_lowercase().into()).map_err(|_| {
                 let message = format!(
@@ -194,10 +235,13 @@ impl Converter {
             outcome.transpose()?,
             cell(&self.label_time).map(|cell| read_time(cell, &self.spellings[1])).transpose()?,
         );
-        let label = cell(&self.label).map(|(_, value)| value.clone());
+        let label = cell(&self.label)
+            .map(|(_, value)| parse_label(&as_text(value)).map_or(value.clone(), Json::from));
         let input = self.fields.input(row)?;
         let (id, alias) = match cell(&self.id) {
-            Some((_, id)) => (as_text(id), None),
+            // The alias is the id that an earlier release has stored.
+            Some((_, id)) if self.is_id_found => (read_id(id), Some(self.id_of_cells(row))),
+            Some((_, id)) => (read_id(id), Some(as_text(id)).filter(|it| *it != read_id(id))),
             None => (self.id_of_values(at, &input), Some(self.id_of_cells(row))),
         };
         self.has_labels |= label.is_some();
@@ -241,6 +285,11 @@ impl Converter {
         *number += 1;
         format!("{}-{number}", hex::encode(hash))
     }
+}
+
+/// Returns an id as an application sends it.
+pub fn read_id(cell: &Json) -> String {
+    without_point_zero(as_text(cell).trim()).to_owned()
 }
 
 pub fn read_time(

@@ -6,7 +6,7 @@ use serde_json::{Map, Value as Json};
 use sha2::{Digest, Sha256};
 use verdict_admin::Request;
 use verdict_api::{NodeStatus, ReportedOutcome};
-use verdict_config::cell::Spelling;
+use verdict_config::cell::{Spelling, parse_label};
 use verdict_config::csv::quote_excerpt;
 use verdict_config::definition::{FlowDefinition, LabelDefinition, LabelValue};
 use verdict_config::{Code, Fault, ObjectKind};
@@ -14,7 +14,7 @@ use verdict_config::{Code, Fault, ObjectKind};
 use super::OutcomesArgs;
 use crate::admin::changes;
 use crate::client::{Client, HttpClient};
-use crate::import::events::rows::{RowReader, read_time};
+use crate::import::events::rows::{RowReader, read_id, read_time};
 use crate::output::{Output, as_text};
 use crate::{Failure, tables};
 
@@ -32,7 +32,8 @@ pub struct Converter {
     id: String,
     time: Option<(String, Spelling)>,
     has_metric: bool,
-    /// The spelling of the column `value`, if the file has it.
+    /// The column with the values, and its spelling if the file has it.
+    values: String,
     value: Option<Spelling>,
     /// The first positive outcome of each flow, or the reason why it has none.
     positives: BTreeMap<Option<String>, Result<Observation, String>>,
@@ -57,19 +58,22 @@ impl Converter {
             Some(name) => Ok(Some(name.clone())),
             None => Ok(defaults.iter().copied().find(|name| has(name)).map(str::to_owned)),
         };
-        let id = choose(&arguments.id, "--id", &["request_id", "decision_id"])?;
+        let id = choose(&arguments.id, "--id", &["request_id", "decision_id", "id"])?;
         let id = id.ok_or_else(|| lacks("request_id", "--id"))?;
         let time = choose(&arguments.time, "--time", &["at", "time", "timestamp", "as_of"])?;
         match &time {
             Some(column) => tables::note_zone(&reader.table, column, output),
             None => output.note("Note: without --time, each outcome has the time of its import."),
         }
+        let named = [&id, time.as_deref().unwrap_or_default()];
+        let values = crate::history::find_values(&reader.table, named, output)?;
         let mut converter = Self {
             flow: arguments.flow.clone(),
             id,
             time: time.map(|column| (column.clone(), reader.table.spelling(&column))),
             has_metric: has("metric"),
-            value: has("value").then(|| reader.table.spelling("value")),
+            values: values.to_owned(),
+            value: has(values).then(|| reader.table.spelling(values)),
             positives: BTreeMap::new(),
         };
         if !converter.has_metric && (arguments.flow.is_some() || !has("flow")) {
@@ -78,10 +82,15 @@ impl Converter {
         Ok(converter)
     }
 
+    /// Returns the columns with the id and the time.
+    pub fn named(&self) -> [&str; 2] {
+        [&self.id, self.time.as_ref().map_or("", |(column, _)| column)]
+    }
+
     /// Returns the columns without a meaning.
     pub fn ignored(&self, reader: &RowReader) -> Vec<String> {
-        let time = self.time.as_ref().map_or("", |(column, _)| column.as_str());
-        let used = [self.id.as_str(), time, "flow", "metric", "value"];
+        let [id, time] = self.named();
+        let used = [id, time, "flow", "metric", &self.values];
         reader.columns.iter().filter(|column| !used.contains(&column.as_str())).cloned().collect()
     }
 
@@ -119,7 +128,7 @@ impl Converter {
                 ));
             }
         }
-        let target = cell(&self.id).map(as_text).ok_or_else(|| empty(&self.id))?;
+        let target = cell(&self.id).map(read_id).ok_or_else(|| empty(&self.id))?;
         let flow = cell("flow").map(as_text).or_else(|| self.flow.clone());
         if self.flow.is_some() && flow != self.flow {
             let other = quote_excerpt(flow.as_deref().unwrap_or_default());
@@ -134,7 +143,12 @@ impl Converter {
         let at = at.transpose()?;
         let given =
             cell("value").zip(self.value.as_ref()).map(|(it, spelling)| read_value(it, spelling));
-        let given = given.transpose().map_err(|reason| invalid("value", &reason))?;
+        let mut given = given.transpose().map_err(|reason| invalid("value", &reason))?;
+        if self.values != "value" {
+            let occurred = cell(&self.values).and_then(|it| parse_label(&as_text(it)));
+            let occurred = occurred.ok_or_else(|| invalid(&self.values, "write 1 or 0"))?;
+            given = (!occurred || self.has_metric).then_some(occurred.into());
+        }
         let (metric, value) = if self.has_metric {
             let metric = cell("metric").map(as_text).ok_or_else(|| empty("metric"))?;
             let value = match given {

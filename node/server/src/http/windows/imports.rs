@@ -16,13 +16,15 @@ pub(in crate::http) async fn post(
     let (api::ImportParameters { key: flow }, faults) = request.parameters_and_faults()?;
     caller.require_flow(&flow)?;
     faults.finish()?;
-    let ImportRequest { events, complete_from } =
+    let ImportRequest { events, complete_from, replace } =
         body::json(request, services.http.body_bytes_max, &services.http).await?;
     let events = events.into_iter().map(|event| {
         let ImportedEvent { id, alias, at, input, outcome, label, labelled_at } = event;
         PastEvent { id, alias, at, input, outcome, label, labelled_at }
     });
-    let import = EventImport { flow: flow.clone(), events: events.collect(), complete_from };
+    let replace = replace && services.runtime.windows().can_replace_events();
+    let import =
+        EventImport { flow: flow.clone(), events: events.collect(), complete_from, replace };
     let runtime = &services.runtime;
     let result = match &services.cluster {
         Some(cluster) => cluster.import_events(runtime, import).await?,
@@ -47,6 +49,8 @@ pub(in crate::http) async fn post(
         imported: result.imported,
         uncounted: result.uncounted,
         repeated: result.repeated,
+        elsewhere: result.elsewhere,
+        replaced: result.replaced,
         overlapping: result.overlapping,
         rejected: rejected.collect(),
     })

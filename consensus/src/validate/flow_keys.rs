@@ -1,11 +1,32 @@
-//! The gate for the key `unknown_fields` of a flow, which older programs cannot read.
+//! The gate for the keys of a flow that programs before cluster version 12 cannot read.
 
+use serde_json::Value as Json;
+use verdict_config::time::{DAY_MS, parse_duration_ms};
 use verdict_config::{Code, Fault, Faults, ObjectId, ObjectKind};
 
 use crate::catalogue::{Catalogue, challenger_flows};
 use crate::command::APPLICATIONS_SINCE;
 
-/// Rejects the key, also in the challenger of a rollout, until the cluster has the version.
+/// Returns the path of the first such key.
+fn find_new_key(flow: &Json) -> Option<String> {
+    let find = |section: &str, is_new: &dyn Fn(&Json) -> bool| {
+        let (name, _) = flow[section].as_object()?.iter().find(|(_, value)| is_new(value))?;
+        Some(format!("{section}.{name}"))
+    };
+    let is_new_field = |field: &Json| field.get("unit").or(field.get("learn")).is_some();
+    let is_new_window = |window: &Json| {
+        window["over"] == "ever"
+            || window["over"].as_str().and_then(parse_duration_ms) > Some(90 * DAY_MS)
+            || window["of"] == "first_seen"
+            || window.get("learn").is_some()
+            || window["key"].is_array()
+            || window["source_key"].is_array()
+    };
+    let own = flow.get("unknown_fields").map(|_| "unknown_fields".to_owned());
+    own.or_else(|| find("fields", &is_new_field)).or_else(|| find("windows", &is_new_window))
+}
+
+/// Rejects these keys, also in the challenger of a rollout, until the cluster has the version.
 pub(super) fn check(next: &Catalogue, touched: &[ObjectId]) -> Faults {
     if next.version() >= APPLICATIONS_SINCE {
         return Faults::new();
@@ -17,9 +38,10 @@ pub(super) fn check(next: &Catalogue, touched: &[ObjectId]) -> Faults {
             ObjectKind::Rollout => challenger_flows(&object.body),
             _ => return None,
         };
-        let (name, _) = flows.iter().find(|(_, flow)| flow.get("unknown_fields").is_some())?;
+        let (name, key) =
+            flows.iter().find_map(|(name, flow)| Some((name, find_new_key(flow)?)))?;
         let message = format!(
-            "the key `unknown_fields` of the flow {name} needs version {APPLICATIONS_SINCE} of the \
+            "the key `{key}` of the flow {name} needs version {APPLICATIONS_SINCE} of the \
              cluster, which has version {}: upgrade every node first, and release the version if \
              it is held",
             next.version()
@@ -36,6 +58,21 @@ mod tests {
     use super::*;
     use crate::command::{Author, Change, ChangeSet, Command, Propose};
     use crate::validate::DefinitionValidator;
+
+    #[test]
+    fn long_windows_pairs_and_units_are_new() {
+        let is_new = |section: &str, text: &str| {
+            let value: Json = serde_json::from_str(text).unwrap();
+            find_new_key(&serde_json::json!({ section: { "a": value } })).is_some()
+        };
+        for window in
+            [r#"{"over":"91d"}"#, r#"{"over":"ever"}"#, r#"{"of":"first_seen"}"#, r#"{"key":[]}"#]
+        {
+            assert!(is_new("windows", window), "{window}");
+        }
+        assert!(is_new("fields", r#"{"unit":"money"}"#));
+        assert!(!is_new("windows", r#"{"of":"count","over":"90d","key":"card"}"#));
+    }
 
     #[test]
     fn the_key_waits_for_the_upgrade_of_all_nodes() {

@@ -1,0 +1,85 @@
+//! The replacement of an imported event by its correction.
+//!
+//! The earlier record becomes a double of the new one. So it leaves windows, backtests and training sets,
+//! and its outcomes move on, as for a request that was decided twice.
+
+use verdict_config::schema::read_value;
+use verdict_config::{Code, Fault, TimestampMs};
+use verdict_decisions::CompiledFlow;
+use verdict_journal::{JournalRole, Sensitive};
+
+use super::{ANY_TIME, EventMark, ImportedRow, append, events_of, name_events};
+use crate::core::RuntimeCore;
+use crate::error::RuntimeError;
+
+/// Maximum corrections of one event. A journal finds at most 16 records of an id.
+const CORRECTIONS_MAX: i64 = 12;
+
+/// Returns whether a row says something that an earlier one did not. What it leaves out is no change.
+fn corrects(flow: &CompiledFlow, earlier: &ImportedRow, row: &ImportedRow) -> bool {
+    let has_other_value = flow.schema().fields().any(|(name, field)| {
+        let value = |of: &ImportedRow| read_value(field, of.input.get(name)?).ok();
+        value(row).is_some_and(|new| Some(new) != value(earlier))
+    });
+    has_other_value
+        || row.at != earlier.at
+        || (row.outcome.is_some() && row.outcome != earlier.outcome)
+        || (row.label.is_some() && row.label != earlier.label)
+}
+
+/// Stores a row in place of the events that it corrects. Returns `None` if there are none. Blocking.
+pub(super) fn replace(
+    core: &RuntimeCore,
+    flow: &CompiledFlow,
+    row: &ImportedRow,
+    mut mark: EventMark,
+) -> Result<Option<Result<(), Fault>>, RuntimeError> {
+    let refuse = |message| Ok(Some(Err(Fault::new(Code::InvalidValue, "id", message))));
+    let unit = row.unit(flow).map(|(unit, _)| unit);
+    let (mut outdated, mut equal) = (Vec::new(), None);
+    for journal in core.journals.owned() {
+        for id in journal.records_of_request(mark.request)? {
+            let Some(stored) = journal.get(id)?.filter(|it| it.is_import()) else { continue };
+            let Some(earlier) = ImportedRow::decode(&stored) else { continue };
+            let is_erased = stored.sensitive == Sensitive::Erased
+                || unit.as_ref().is_some_and(|unit| journal.is_name_erased(unit, stored.at));
+            let is_same =
+                mark.at_ms == ANY_TIME || earlier.at == row.at || earlier.input == row.input;
+            if is_erased || !is_same || journal.is_taken_out(id)? {
+                continue;
+            }
+            if corrects(flow, &earlier, row) {
+                if journal.role() != JournalRole::Own {
+                    return refuse(
+                        "the event with this id is of a node that is gone, and cannot be corrected"
+                            .to_owned(),
+                    );
+                }
+                outdated.push((stored, earlier));
+            } else {
+                equal = Some(id);
+            }
+        }
+    }
+    let Some((_, earlier)) = outdated.first() else { return Ok(None) };
+    let journal = &core.recording.journal;
+    mark.at_ms = row.at.0;
+    let id_of = |mark: EventMark| journal.import_id(mark.request, TimestampMs(mark.at_ms));
+    // After a crash the correction may be there already.
+    if equal.is_none() {
+        while journal.contains(id_of(mark))? && mark.at_ms < row.at.0 + CORRECTIONS_MAX {
+            mark.at_ms += 1;
+        }
+        if journal.contains(id_of(mark))? {
+            return refuse(format!("an event can be corrected {CORRECTIONS_MAX} times"));
+        }
+        let (outcome, label) = (row.outcome.or(earlier.outcome), row.label.or(earlier.label));
+        append(core, flow, ImportedRow { outcome, label, ..row.clone() }, mark)?;
+    }
+    for (stored, earlier) in outdated {
+        let events = events_of(core, flow.name(), &earlier);
+        let events = name_events(core, flow.name(), &events);
+        journal.replace_import(&stored, &events, equal.unwrap_or(id_of(mark)))?;
+    }
+    Ok(Some(Ok(())))
+}
