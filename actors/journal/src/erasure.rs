@@ -11,10 +11,9 @@ use verdict_supervision::spawn;
 
 use super::core::JournalCore;
 use super::event_part::NewEvents;
-use super::events::unit_tag;
 use super::frame::KIND_ERASURE;
 use super::head::ErasureHead;
-use super::keys::{CLOCK_DIFFERENCE_MAX_MS, notes};
+use super::keys::{CLOCK_DIFFERENCE_MAX_MS, notes, unit_tag};
 use super::tombstones::Tombstone;
 use super::{Appended, ErasureNote, Journal, JournalError, JournalRole, SearchQuery};
 

@@ -17,9 +17,9 @@ use std::hash::Hasher;
 use verdict_config::{TimestampMs, Value};
 use verdict_rules::WindowRead;
 use verdict_rules::window::{WindowMeasure, WindowSpan};
-pub use verdict_windows::{Event as SeriesEvent, EventValue, UnitTag, canonical_bytes};
+pub use verdict_windows::{Event as SeriesEvent, EventValue, canonical_bytes};
 
-use super::keys::Keys;
+use super::keys::{Keys, unit_tag};
 use super::record::{NewWindowEvent, SeriesId};
 
 /// Returns the value that an event adds to a series. A distinct value becomes a keyed hash.
@@ -59,11 +59,6 @@ fn name_series(
     let parts = [flow.as_bytes(), measure.as_slice(), fields.as_bytes(), &canonical_bytes(key)];
     let name = hash(b"window series", &parts);
     SeriesId(read.unit_of(key).map_or(name, |unit| unit_tag(&unit, hash).put_on(name)))
-}
-
-/// Returns the tag of a unit's long series, by the hash that names series.
-pub fn unit_tag(unit: &str, hash: impl Fn(&[u8], &[&[u8]]) -> u128) -> UnitTag {
-    UnitTag::of(hash(b"window unit", &[unit.as_bytes()]))
 }
 
 /// Returns a decision's events, one per series, and the number of ignored ones. Events after

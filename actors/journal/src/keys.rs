@@ -33,7 +33,7 @@ use super::head::KeyRef;
 use super::{JournalError, JournalId, files};
 pub use slots::SLOT_BYTES;
 use slots::{Slot, SlotState, Slots};
-pub use window_key::WindowKey;
+pub use window_key::{WindowKey, unit_tag};
 
 const NONCE_BYTES: usize = 24;
 /// Slot number for the node's own key.

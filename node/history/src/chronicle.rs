@@ -3,11 +3,9 @@
 use verdict_config::{Code, Fault, TimestampMs};
 use verdict_tables::{Progress, Row, TableReader};
 
-use crate::column::Column;
-use crate::outcomes::key_of;
-use crate::reader::report;
+use crate::column::{Column, key_of};
 use crate::spread::Spread;
-use crate::{ProblemKind, Problems};
+use crate::{ProblemKind, Problems, report};
 
 /// The columns that have the time, and the id, unless an option names another.
 pub const TIME_COLUMNS: [&str; 4] = ["as_of", "at", "time", "timestamp"];

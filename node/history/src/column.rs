@@ -1,6 +1,7 @@
 //! A column that an option names, with the spelling of its cells.
 
-use verdict_config::cell::{Spelling, is_missing};
+use siphasher::sip128::SipHasher13;
+use verdict_config::cell::{Spelling, is_missing, without_point_zero};
 use verdict_config::{Code, Fault, TimestampMs};
 use verdict_tables::{Row, TableReader};
 
@@ -48,4 +49,9 @@ impl Column {
     pub fn fault(&self, table: &TableReader, row: &Row, code: Code, message: String) -> Fault {
         Fault::new(code, &self.name, message).at(table.name(), row.line, 1)
     }
+}
+
+/// Returns the key of an id.
+pub fn key_of(id: &str) -> u128 {
+    SipHasher13::new().hash(without_point_zero(id).as_bytes()).as_u128()
 }

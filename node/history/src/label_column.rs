@@ -6,9 +6,10 @@ use verdict_config::cell::{name_words, parse_label};
 use verdict_config::{Code, Fault};
 use verdict_tables::TableReader;
 
-use crate::column::Column;
-use crate::outcomes::{check_size, key_of};
+use crate::column::{Column, key_of};
 
+/// Maximum rows of the file, which the memory must hold.
+const OUTCOMES_MAX: u64 = 10_000_000;
 /// Last words of the names of columns that have the label.
 const LABEL_WORDS: [&str; 4] = ["fraud", "fraudulent", "label", "target"];
 
@@ -72,4 +73,15 @@ pub fn corrected_lines(
     let versions = rows.chunk_by(|one, next| one.0 == next.0);
     let corrected = versions.flat_map(|all| all.iter().filter(|row| row.3 != all[all.len() - 1].3));
     table.rewind().map(|()| corrected.map(|row| row.2).collect())
+}
+
+/// Refuses a file of outcomes that the memory may not hold.
+pub fn check_size(table: &TableReader) -> Result<(), Fault> {
+    if table.rows() > OUTCOMES_MAX {
+        let message = format!(
+            "a history has at most {OUTCOMES_MAX} outcomes: leave out those that silence implies"
+        );
+        return Err(Fault::new(Code::LimitExceeded, "", message).at(table.name(), 1, 1));
+    }
+    Ok(())
 }

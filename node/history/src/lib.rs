@@ -40,3 +40,9 @@ fn disk_fault(error: std::io::Error) -> Fault {
     let message = format!("rows cannot be written or sorted ({error}): check the disk, and TMPDIR");
     Fault::new(Code::Internal, "", message)
 }
+
+fn report(progress: verdict_tables::Progress<'_>, done: u64, all: u64) {
+    if done.is_multiple_of(4_096) {
+        progress(done, all);
+    }
+}

@@ -3,9 +3,8 @@
 use std::collections::{HashMap, HashSet};
 
 use serde_json::Value as Json;
-use siphasher::sip128::SipHasher13;
 use smallvec::SmallVec;
-use verdict_config::cell::{is_missing, parse_bool, parse_label, without_point_zero};
+use verdict_config::cell::{is_missing, parse_bool, parse_label};
 use verdict_config::csv::quote_excerpt;
 use verdict_config::definition::{LabelDefinition, LabelValue};
 use verdict_config::{Code, Fault, TimestampMs};
@@ -13,13 +12,10 @@ use verdict_experiments::event::{OutcomeValue, TextHash};
 use verdict_experiments::label::Label;
 use verdict_tables::{Row, TableReader};
 
-use crate::column::Column;
-use crate::label_column::{corrected_lines, value_column};
+use crate::column::{Column, key_of};
+use crate::label_column::{check_size, corrected_lines, value_column};
 use crate::spread::Spread;
 use crate::{ProblemKind, Problems};
-
-/// Maximum rows of the file, which the memory must hold.
-const OUTCOMES_MAX: u64 = 10_000_000;
 
 /// What the files say about the label of a decision.
 pub(crate) enum Labelled {
@@ -56,22 +52,6 @@ pub struct Outcomes {
     corrected: HashSet<u32>,
     by_id: HashMap<u128, Entry>,
     pub spread: Spread,
-}
-
-/// Returns the key of an id.
-pub fn key_of(id: &str) -> u128 {
-    SipHasher13::new().hash(without_point_zero(id).as_bytes()).as_u128()
-}
-
-/// Refuses a file of outcomes that the memory may not hold.
-pub fn check_size(table: &TableReader) -> Result<(), Fault> {
-    if table.rows() > OUTCOMES_MAX {
-        let message = format!(
-            "a history has at most {OUTCOMES_MAX} outcomes: leave out those that silence implies"
-        );
-        return Err(Fault::new(Code::LimitExceeded, "", message).at(table.name(), 1, 1));
-    }
-    Ok(())
 }
 
 impl Outcomes {

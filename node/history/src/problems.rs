@@ -106,6 +106,8 @@ impl Problems {
         problem.count += 1;
         if problem.examples.len() < EXAMPLES_MAX {
             problem.examples.push(fault());
+            // The reading of a file runs ahead of its windows.
+            problem.examples.sort_by_key(|fault| fault.line);
         }
     }
 }

@@ -12,7 +12,7 @@ use verdict_tables::{Fields, Progress, Row, TableReader};
 use crate::column::Column;
 use crate::outcomes::{Labelled, Outcomes, compare_times};
 use crate::sorter::{self, Sorted, Sorter};
-use crate::{Chronicle, ProblemKind, Problems, disk_fault};
+use crate::{Chronicle, ProblemKind, Problems, disk_fault, report};
 
 /// The meaning of a history's columns, and its period.
 #[derive(Debug, Clone, Default)]
@@ -321,11 +321,5 @@ impl History {
             report(kind, time, message);
         }
         if at < as_of { Labelled::Unknown } else { Labelled::Known(value, vec![(value, at)]) }
-    }
-}
-
-pub(crate) fn report(progress: Progress<'_>, done: u64, all: u64) {
-    if done.is_multiple_of(4_096) {
-        progress(done, all);
     }
 }

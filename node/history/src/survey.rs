@@ -10,9 +10,8 @@ use verdict_config::{Code, Fault, FieldType};
 use verdict_experiments::label::LabelState;
 use verdict_tables::{Progress, TableReader};
 
-use crate::column::Column;
-use crate::outcomes::{check_size, key_of};
-use crate::value_column;
+use crate::column::{Column, key_of};
+use crate::label_column::{check_size, value_column};
 use crate::{History, HistoryOptions, HistoryRow, ProblemKind};
 
 /// Maximum rows and cells in memory.

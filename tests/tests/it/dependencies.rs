@@ -81,7 +81,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
          experiments history history-files html monitoring outbound records rollouts rules stats \
          suites supervision tables training",
     ),
-    ("history-files", "config decisions experiments history tables"),
+    ("history-files", "config decisions experiments history rules stats tables trees"),
     ("links", ""),
     ("tables", "values"),
     (

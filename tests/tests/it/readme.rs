@@ -216,7 +216,7 @@ fn seven_printed_commands_lead_from_two_files_to_a_backtest_and_a_served_model()
         readme_run.run_block(command);
     }
     let trained = readme_run.run(train);
-    assert!(trained["history"]["not_warm"].as_u64() > Some(0), "{trained}");
+    assert!(trained["history"]["used_cold"].as_u64() > Some(0), "{trained}");
 
     // The model has not seen these days.
     let compared = readme_run.run(backtest);

@@ -51,7 +51,12 @@ fn read(folder: &Path, cipher: &XChaCha20Poly1305) -> Result<Option<WindowKey>, 
 pub(super) fn read_unit_tag(journal: &Path, master: &[u8; 32], unit: &str) -> Option<UnitTag> {
     let cipher = XChaCha20Poly1305::new(&derive(master, "node").into());
     let key = read(&journal.join("keys"), &cipher).ok()??;
-    Some(crate::events::unit_tag(unit, |domain, parts| keyed_hash(&key.secret, domain, parts)))
+    Some(unit_tag(unit, |domain, parts| keyed_hash(&key.secret, domain, parts)))
+}
+
+/// Returns the tag of a unit's long series, by the hash that names series.
+pub fn unit_tag(unit: &str, hash: impl Fn(&[u8], &[&[u8]]) -> u128) -> UnitTag {
+    UnitTag::of(hash(b"window unit", &[unit.as_bytes()]))
 }
 
 impl Keys {

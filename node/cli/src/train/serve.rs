@@ -483,7 +483,8 @@ mod tests {
         for (column, expected) in [
             ("Annual Income (k$)", "annual_income_k"),
             ("2nd score", "n_2nd_score"),
-            ("名前", "column_1"),
+            ("名前", "mingqian"),
+            ("%", "column_1"),
             ("amount", "amount"),
         ] {
             assert_eq!(field_name(column), expected);

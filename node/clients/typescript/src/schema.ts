@@ -159,6 +159,11 @@ export interface components {
             period: components["schemas"]["Timestamp"][] | null;
             /** @description The number of decisions. */
             decisions: number;
+            /**
+             * @description Those of them from the period on which a model of the draft was trained.
+             * @default 0
+             */
+            trained_on: number;
             /** @description The number of decisions whose outcomes differ between the base and the draft. */
             changed: number;
             /** @description These decisions by their outcomes, the most frequent first. */

@@ -39,6 +39,13 @@ pub struct Window {
     pub(super) counts_frauds: bool,
 }
 
+impl Window {
+    /// Returns the length and the delay; 0 for `ever`, which begins with the history.
+    pub(super) fn reach_ms(&self) -> i64 {
+        self.over.iter().chain(&self.delay).map(|it| it.0).sum()
+    }
+}
+
 /// The source of a candidate's value.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Formula {
@@ -104,7 +111,7 @@ impl Design {
     pub fn bytes_of(&self, window: &Window) -> f64 {
         let values: f64 =
             window.source.iter().map(|it| self.fields[*it].distinct.max(1) as f64).product();
-        let reach = window.over.map_or(0, |over| over.0 + window.delay.map_or(0, |it| it.0));
+        let reach = window.reach_ms();
         let is_counted = |label| !window.counts_frauds || label == Some(true);
         let events = self.rows.iter().filter(|row| is_counted(row.label)).count() as f64;
         let buckets =

@@ -21,6 +21,8 @@ const ROUNDS: [(f64, usize); 3] = [(0.0, 100), (0.75, 60), (1.5, WINDOWS_MAX)];
 const SHARE_MIN: f64 = 0.002;
 /// With fewer later positives, a usual candidate stays unless it does harm.
 const STRONG_EVIDENCE: usize = 300;
+/// The gain from which a candidate clearly matters.
+const STRONG_SHARE: f64 = 0.05;
 /// The gain from which a feature of the request alone may leak the label.
 const SUSPECT_SHARE: f64 = 5.0;
 /// Maximum doubtful candidates that get a trial of their own.
@@ -64,6 +66,24 @@ impl Design {
                 .filter(|at| self.certainty_needed(*at) < 1.0),
         );
         self.keep(usual, WINDOWS_MAX);
+    }
+
+    /// Returns the candidates over frauds that reach back too far for the earlier half to show their worth,
+    /// for keys whose frauds clearly matter.
+    fn unjudged_frauds(&self) -> Vec<usize> {
+        let frauds =
+            |at: usize| match &self.candidates[*self.candidates[at].windows.first()?].formula {
+                Formula::Window(window) if window.counts_frauds => Some(window),
+                _ => None,
+            };
+        let mut all = self.with_prior(|prior| prior <= Prior::Possible);
+        let strong = all.iter().filter(|at| self.candidates[**at].gain > Some(STRONG_SHARE));
+        let keys: Vec<_> = strong.filter_map(|at| Some(&frauds(*at)?.key)).collect();
+        all.retain(|at| {
+            frauds(*at)
+                .is_some_and(|it| keys.contains(&&it.key) && 2 * it.reach_ms() > self.span_ms())
+        });
+        all
     }
 
     /// Returns how clearly a doubtful candidate must help.
@@ -120,6 +140,7 @@ impl Design {
             .iter()
             .zip(gains)
             .for_each(|(at, gain)| self.candidates[*at].gain = Some(gain.share));
+        chosen.extend(self.unjudged_frauds());
         self.keep(chosen, WINDOWS_MAX);
         for candidate in &self.candidates {
             let is_plain =

@@ -116,7 +116,7 @@ fn a_short_file_trains_with_its_cold_rows() {
 fn claims_have_codes_a_unit_a_leak_and_levels() {
     let Walk { folder, written, trained, lines: [train, backtest], .. } =
         walk("holder,garage,damage,refusal", "--unit holder", |number, day, random, rows| {
-            let (garage, damage) = (random.below(120) * 7, 60.0 * random.unit());
+            let (garage, damage) = (random.below(46) * 7, 60.0 * random.unit());
             let is_bad =
                 random.unit() < if garage % 23 == 1 || damage > 58.0 { 0.95 } else { 0.003 };
             let refusal = if is_bad && number % 3 > 0 { "staged" } else { "" };

@@ -132,12 +132,14 @@ fn outcomes_name_their_decision_by_the_clients_id(cluster: &Regions) {
         let words = ["--json", "import", kind, "ids.csv", "--flow", "payment", "--id", "tx"];
         serde_json::from_slice::<Json>(&cluster.command(id, &words).unwrap().stdout).unwrap()
     };
-    let events = "tx,time,card_id\nold,2018-04-01,c\ntwice,2018-04-01,c\ntwice,2018-04-02,c\n";
-    assert_eq!(import(2, "events", events)["imported"], 3);
+    // Two files that number their rows can each have the id 7.
+    let events = "tx,time,card_id\nold,2018-04-01,c\n7,2018-04-01,c\n";
+    assert_eq!(import(2, "events", events)["imported"], 2);
+    assert_eq!(import(2, "events", "tx,time,card_id\n7,2018-04-02,d\n")["imported"], 1);
     let body = json!({"request_id": "live", "input": {"card_id": "c", "amount": 1}});
     cluster.decide(2, "payment", &body);
     for (id, imported) in [(1, 2), (2, 0)] {
-        let report = import(id, "outcomes", "tx,remark\nold,a\nnone,b\ntwice,c\nlive,d\n");
+        let report = import(id, "outcomes", "tx,remark\nold,a\nnone,b\n7,c\nlive,d\n");
         let counts = ["imported", "repeated", "rejected", "unknown"].map(|it| report[it].clone());
         assert_eq!(counts, [imported, 2 - imported, 2, 1], "{report}");
         assert_eq!([&report["faults"][0]["line"], &report["faults"][1]["line"]], [3, 4]);

@@ -832,6 +832,7 @@ class BacktestReport(TypedDict):
     proof: ReplayProof | None
     period: list[Timestamp] | None
     decisions: int
+    trained_on: int
     changed: int
     changes: list[OutcomeChange]
     total: BacktestTally
