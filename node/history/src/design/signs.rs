@@ -158,7 +158,7 @@ impl FieldDesign {
             Gain::of(&losses(true), &losses(false))
         });
         let Gain { share, certainty } = gain.unwrap_or_default();
-        if is_jagged { certainty > -2.0 } else { certainty > 2.0 && share > 0.01 }
+        if is_jagged { certainty > -2.0 || share > -0.05 } else { certainty > 2.0 && share > 0.01 }
     }
 
     /// Returns whether whole numbers are spread like those of the unit, as its counterparts' are.

@@ -146,7 +146,7 @@ fn claims_have_codes_a_unit_a_leak_and_levels() {
     fs::write(&path, &edited).unwrap();
     assert_eq!(succeed(folder, &train)["columns"], trained["columns"]);
     assert_eq!(fs::read_to_string(&path).unwrap(), edited);
-    succeed(folder, &format!("{train} --review-share 0.1"));
+    succeed(folder, &format!("{train} --review-share 0.1 --no-refit"));
     let tested = succeed(folder, &backtest);
     let reviews = tested["changes"].as_array().unwrap().iter().find(|it| it["to"] == "review");
     let share = reviews.unwrap()["count"].as_f64().unwrap() / tested["decisions"].as_f64().unwrap();
