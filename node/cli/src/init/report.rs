@@ -1,4 +1,4 @@
-//! What `init` has kept and why, for people and as JSON.
+//! The report on what `init` has kept and why, for people and as JSON.
 
 use indexmap::IndexMap;
 use serde_json::{Map, Value as Json, json};

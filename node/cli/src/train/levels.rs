@@ -1,4 +1,4 @@
-//! What the validation of a history shows: the levels for review and decline, the money at each
+//! The findings of a validation by time: the levels for review and decline, the money at each
 //! threshold, and the quality on new units.
 
 use std::collections::HashSet;

@@ -1,4 +1,4 @@
-//! What is worth a try for each key, category, pair, time and place.
+//! The proposals for each key, category, pair, time and place.
 
 use verdict_config::FieldType;
 use verdict_config::time::{DAY_MS, DurationMs, HOUR_MS};

@@ -1,4 +1,4 @@
-//! What the name and the values of a column show about its meaning. Values are in the order of time.
+//! The signs of a column's meaning in its name and its values. Values are in the order of time.
 
 use std::collections::HashMap;
 
