@@ -68,9 +68,14 @@ fn describe(payment: &Payment, reading: &Reading) -> String {
 }
 
 pub fn check(records: &[Record], checks: &mut CheckResult) {
+    let removals_us = records.iter().filter_map(|record| match record {
+        Record::Healed { name, at_us } if name == "churn" => Some(*at_us),
+        _ => None,
+    });
+    let removals_us: Vec<u64> = removals_us.collect();
     for card in cards(records).values() {
         for (payment, reading) in &card.reads {
-            check_read(card, payment, reading, checks);
+            check_read(card, payment, reading, &removals_us, checks);
         }
         check_exact(card, checks);
         check_retries(card, checks);
@@ -84,7 +89,13 @@ pub fn check(records: &[Record], checks: &mut CheckResult) {
 }
 
 /// Checks that a response has every payment from before its lag, and none that was not sent.
-fn check_read(card: &CardHistory<'_>, read: &Payment, reading: &Reading, checks: &mut CheckResult) {
+fn check_read(
+    card: &CardHistory<'_>,
+    read: &Payment,
+    reading: &Reading,
+    removals_us: &[u64],
+    checks: &mut CheckResult,
+) {
     checks.count("lags", 1);
     // The lag is in whole milliseconds.
     let complete_us = read.begin_us.saturating_sub(reading.lag_ms.saturating_mul(1_000) + 1_000);
@@ -99,7 +110,13 @@ fn check_read(card: &CardHistory<'_>, read: &Payment, reading: &Reading, checks:
             checks.add(WINDOWS, format!("{} {what}", describe(read, reading)));
         }
         let due = card.acknowledged_us(position).filter(|at_us| *at_us < complete_us);
-        if let Some(at_us) = due.filter(|_| times == 0) {
+        // The lag covers members. A node that has just joined marks that it lacks a removed one's counts.
+        let is_removed = |it: &&Payment| {
+            let between = it.end_us..read.begin_us;
+            !is_permanent(it.node) && removals_us.iter().any(|at_us| between.contains(at_us))
+        };
+        let is_named = reading.is_partial && card.attempts_of(position).iter().any(is_removed);
+        if let Some(at_us) = due.filter(|_| times == 0 && !is_named) {
             let (lag, age) = (reading.lag_ms, (read.begin_us - at_us) / 1_000);
             let what = format!(
                 "reports a lag of {lag} ms, and lacks payment {position} of {age} ms before"
