@@ -111,6 +111,8 @@ impl IdQuery {
         if matches.iter().any(|it| !it.is_test) {
             matches.retain(|it| !it.is_test);
         }
+        // A correction has taken the place of such an event.
+        matches.retain(|it| !(it.is_import && it.is_double));
         matches.sort_by_key(|it| (it.is_double, it.id));
         let is_certain = |first: &IdMatch| first.counts() && (self.flow.is_some() || flows == 1);
         if let Some(gap) = gap.filter(|_| !matches.first().is_some_and(is_certain)) {

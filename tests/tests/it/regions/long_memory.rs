@@ -74,6 +74,7 @@ fn long_series_take_corrections_end_when_idle_and_go_with_their_unit() {
     let corrected = events.replace(",7,4\n", ",7,40\n");
     assert_eq!(import("events", &corrected)["replaced"], 1);
     assert_eq!(import("events", &corrected)["repeated"], 5);
+    assert_eq!(import("outcomes", "id,metric\nc,chargeback\n")["imported"], 1);
     assert_windows(&cluster, "7", &[1_042, 40, 2, 5]);
     let wider = format!("{FLOW}  turnover: {{ of: sum, over: ever, key: shop, value: amount }}\n");
     cluster.apply(&[("flows/pay.yaml", &wider)]);
