@@ -341,6 +341,27 @@ impl Filling {
         stored
     }
 
+    /// Runs the correction of an imported event while no window starts or stops. Returns `None` during
+    /// a fill, which may or may not have counted the event. Blocking.
+    pub(crate) fn correct<T>(
+        &self,
+        flow: &str,
+        imported: TimestampMs,
+        correct: impl FnOnce() -> T,
+    ) -> Result<Option<T>, JournalError> {
+        let known = &mut *self.known.lock();
+        if let Some(book) = &mut known.book {
+            let plan = self.plan.read();
+            if plan.counters.values().any(|it| it.flow() == flow && book.next_gap(it.id).is_some())
+            {
+                return Ok(None);
+            }
+            book.ledger.miss_correction(flow, imported.0, clock::now().0);
+            book.try_store(&self.journal)?;
+        }
+        Ok(Some(correct()))
+    }
+
     /// Records that the journal lacks events until the present. Blocking.
     pub(crate) fn record_lost_events(&self) {
         self.lost_ms.fetch_max(self.journal.record_lost_events().0, Ordering::SeqCst);

@@ -141,6 +141,7 @@ impl Book {
             });
             let is_in_gap = |at: &i64| entry.stopped.is_some_and(|(_, since)| *at >= since);
             entry.removal_ms = entry.removal_ms.max(removal.map(|at| at.0).filter(is_in_gap));
+            entry.flow = Some(counter.flow().to_owned());
             entry.start(end);
             self.measures.insert(*id, WindowMeasure::of(counter.read.function));
         }

@@ -38,6 +38,8 @@ pub(super) enum Cause {
     NotCarried,
     /// The state folder is from a backup or an old copy, or a start has skipped corrupted frames.
     Restored,
+    /// An imported event was corrected while the window did not count.
+    Corrected,
 }
 
 /// Events that a window lacks for good.
@@ -90,6 +92,12 @@ pub(super) struct Entry {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_ms: Option<i64>,
     pub statement: Option<Statement>,
+    /// The counted flow. Ledgers of earlier releases lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flow: Option<String>,
+    /// Time of the last correction whose earlier event the window may still have.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub corrected_ms: Option<i64>,
 }
 
 impl Entry {
@@ -122,6 +130,7 @@ impl Entry {
         let others = [
             (self.removal_ms, Cause::RemovedMember),
             (self.lost_ms, Cause::Restored),
+            (self.corrected_ms, Cause::Corrected),
             (left_ms.filter(|_| self.is_carried), Cause::NotCarried),
         ];
         let others =
@@ -157,6 +166,16 @@ impl Ledger {
                 since_ms >= oldest_needed_ms(entry.window_ms, now_ms)
             }
         });
+    }
+
+    /// Marks the stopped windows that may have an event which was imported at `imported_ms`.
+    pub fn miss_correction(&mut self, flow: &str, imported_ms: i64, now_ms: i64) {
+        for entry in self.windows.values_mut() {
+            let had_it = entry.stopped.is_some_and(|(_, since_ms)| since_ms >= imported_ms);
+            if had_it && entry.flow.as_ref().is_none_or(|counted| counted == flow) {
+                entry.corrected_ms = Some(now_ms);
+            }
+        }
     }
 
     /// Moves all places into a journal that a power loss may have cut.

@@ -123,3 +123,40 @@ fn imports_count_once_and_an_open_unit_stays_erased_after_a_restore() {
         assert_at(&new, &[1], card, &[0, 0, 0, 3, 0]);
     }
 }
+
+#[test]
+fn a_correction_reaches_filled_windows_and_marks_a_removed_one() {
+    let cluster = Regions::start(Layout::near(&[Place::voter("eu", "a")]));
+    let flow = format!("rules: [much]\n{FLOW}");
+    let rules =
+        "rule_set: much\nrules: [{ id: much, when: windows.paid > 9, then: { points: 1 } }]\n";
+    cluster.apply(&[
+        ("flows/pay.yaml", &flow),
+        ("rules/much.yaml", rules),
+        ("labels/fraud.yaml", LABEL),
+    ]);
+    let at = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() - 60;
+    let event = |amount| format!("id,time,card,shop,amount\na,{at},x,7,{amount}\n");
+    let marks = || {
+        let request = json!({"input": {"card": "x", "shop": "7"}, "test": true});
+        cluster.decide(1, "pay", &request)["degraded"].clone()
+    };
+    import(&cluster, "events", &event(5));
+    import(&cluster, "outcomes", &format!("id,time\na,{at}\n"));
+    let wider = format!(
+        "{flow}  bad: {{ of: sum, over: 9d, key: shop, value: amount, where: 'label == \"positive\"' }}\n"
+    );
+    cluster.apply(&[("flows/pay.yaml", &wider)]);
+    assert_at(&cluster, &[1], "x", &[5, 5, 1, 1, 5]);
+    assert_eq!(import(&cluster, "events", &event(7))["replaced"], 1);
+    assert_at(&cluster, &[1], "x", &[7, 7, 1, 1, 7]);
+    assert_eq!(marks(), json!([]));
+
+    cluster.apply(&[("flows/pay.yaml", &wider.replacen("over: ever", "over: 5d", 1))]);
+    eventually(|| import(&cluster, "events", &event(8)), |report| report["replaced"] == 1);
+    cluster.kill(1);
+    cluster.start_again(1);
+    cluster.apply(&[("flows/pay.yaml", &wider)]);
+    eventually(|| cluster.run(1, &["status"]), |text| text.contains("both versions"));
+    assert_eq!(marks(), json!(["windows_partial"]));
+}

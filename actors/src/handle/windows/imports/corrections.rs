@@ -5,12 +5,13 @@
 
 use verdict_config::schema::read_value;
 use verdict_config::{Code, Fault, TimestampMs};
-use verdict_decisions::CompiledFlow;
-use verdict_journal::{JournalRole, Sensitive};
+use verdict_decisions::{CompiledFlow, WindowEvent};
+use verdict_journal::{DecisionId, JournalRole, LabelTarget, Sensitive};
 
 use super::{ANY_TIME, EventMark, ImportedRow, append, events_of, name_events};
 use crate::core::RuntimeCore;
 use crate::error::RuntimeError;
+use crate::windows::filling::imported::imported_label_events;
 
 /// Maximum corrections of one event. A journal finds at most 16 records of an id.
 const CORRECTIONS_MAX: i64 = 12;
@@ -61,7 +62,7 @@ pub(super) fn replace(
             }
         }
     }
-    let Some((_, earlier)) = outdated.first() else { return Ok(None) };
+    let Some((first, earlier)) = outdated.first() else { return Ok(None) };
     let journal = &core.recording.journal;
     mark.at_ms = row.at.0;
     let id_of = |mark: EventMark| journal.import_id(mark.request, TimestampMs(mark.at_ms));
@@ -73,13 +74,42 @@ pub(super) fn replace(
         if journal.contains(id_of(mark))? {
             return refuse(format!("an event can be corrected {CORRECTIONS_MAX} times"));
         }
-        let (outcome, label) = (row.outcome.or(earlier.outcome), row.label.or(earlier.label));
-        append(core, flow, ImportedRow { outcome, label, ..row.clone() }, mark)?;
     }
-    for (stored, earlier) in outdated {
-        let events = events_of(core, flow.name(), &earlier);
-        let events = name_events(core, flow.name(), &events);
-        journal.replace_import(&stored, &events, equal.unwrap_or(id_of(mark)))?;
+    let corrected = core.filling.correct(flow.name(), first.at, || {
+        if equal.is_none() {
+            let (outcome, label) = (row.outcome.or(earlier.outcome), row.label.or(earlier.label));
+            append(core, flow, ImportedRow { outcome, label, ..row.clone() }, mark)?;
+        }
+        for (stored, earlier) in &outdated {
+            let mut events = events_of(core, flow.name(), earlier);
+            events.extend(filled_label_events(core, flow.name(), stored.id, earlier)?);
+            let events = name_events(core, flow.name(), &events);
+            journal.replace_import(stored, &events, equal.unwrap_or(id_of(mark)))?;
+        }
+        Ok(Some(Ok(())))
+    })?;
+    let is_filling = "a new window is being filled; import this correction again afterwards";
+    corrected.unwrap_or_else(|| refuse(is_filling.to_owned()))
+}
+
+/// Returns the events that a fill has counted for the outcomes of a row. No frame has them, so they
+/// do not leave when the outcomes move.
+fn filled_label_events(
+    core: &RuntimeCore,
+    flow: &str,
+    id: DecisionId,
+    row: &ImportedRow,
+) -> Result<Vec<WindowEvent>, RuntimeError> {
+    let journal = &core.recording.journal;
+    let (outcomes, _) = journal.label_outcomes(LabelTarget::Decision(id))?;
+    let timed: Vec<_> = outcomes.iter().map(|it| (TimestampMs(it.at_ms), it.event)).collect();
+    let readers = core.filling.plan().readers_of(flow);
+    let mut filled = Vec::new();
+    for label in imported_label_events(&readers, id, flow, row, &timed) {
+        let Some(framed) = journal.window_events_once(label.once)? else { continue };
+        let is_filled =
+            |it: &WindowEvent| !framed.contains(&journal.series(flow, &it.read, &it.key));
+        filled.extend(label.events.into_iter().filter(is_filled));
     }
-    Ok(Some(Ok(())))
+    Ok(filled)
 }
