@@ -76,6 +76,9 @@ pub fn train_with(
     let network = chosen_network(dataset, options);
     check(dataset, network, options)?;
     let trained = match network {
+        Network::EncoderHead if options.head.from_titles => {
+            head::titles::train(dataset, options, host)
+        }
         Network::EncoderHead if options.head.fine_tune => {
             fine_tuning::train(dataset, options, host)
         }
@@ -133,9 +136,10 @@ pub fn planned_manifest(
 
 fn check(dataset: &Dataset, network: Network, options: &TrainOptions) -> Result<(), NeuralError> {
     let refuse = |detail: String| Err(NeuralError::Training { detail });
-    if dataset.columns.is_empty() || dataset.rows.len() < ROWS_MIN {
+    let rows_min = if options.head.from_titles { 2 } else { ROWS_MIN };
+    if dataset.columns.is_empty() || dataset.rows.len() < rows_min {
         return refuse(format!(
-            "the data has {} rows and {} input columns; training needs at least {ROWS_MIN} rows and \
+            "the data has {} rows and {} input columns; training needs at least {rows_min} rows and \
              one column",
             dataset.rows.len(),
             dataset.columns.len()

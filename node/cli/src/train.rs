@@ -18,6 +18,7 @@ mod score;
 mod serve;
 mod store;
 mod tally;
+mod titles;
 mod trees;
 
 use std::path::{Path, PathBuf};
@@ -115,7 +116,7 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
     let warnings = verdict_training::check_data(&dataset, &options).map_err(refused)?;
     let mut notes = [dataset.notes.as_slice(), &warnings].concat();
     for note in &notes {
-        output.warn(format!("{}: {note}.", arguments.data.display()));
+        output.warn(format!("{}: {note}.", arguments.file().display()));
     }
     let identity = TrainingIdentity::new(&dataset, &options);
     let mut host = CommandHost::open(&arguments.host, &arguments.out, identity, output)?;
@@ -123,7 +124,10 @@ pub fn train(arguments: &TrainArgs, output: &Output) -> CommandResult {
         verdict_training::train_with(&dataset, &options, &mut host).map_err(refused)?;
     host.stage("writing the model and its card");
     remember_definitions(trained.model.manifest_mut(), computing.as_deref());
-    trained.model = super::drift::with_training_profile(trained.model, &dataset, &trained.held_out);
+    if !options.head.from_titles {
+        trained.model =
+            super::drift::with_training_profile(trained.model, &dataset, &trained.held_out);
+    }
     let is_risk = options.positive_label.as_deref() == Some(history::POSITIVE);
     let latest = history.as_ref().filter(|_| is_risk);
     let latest =
@@ -186,13 +190,17 @@ fn read_examples(
     let (table, mut columns) = if let Some(history) = &history {
         history.choose(arguments)
     } else {
-        let table = arguments.table.read(&arguments.data, Purpose::Summary, output);
+        let table = arguments.table.read(arguments.file(), Purpose::Summary, output);
         let table = table.map_err(|it| it.with_code(verdict_config::Code::TrainingData))?;
         let fields = serving.and_then(ServingFlow::fields);
-        let columns = inputs::choose(arguments, &table, fields, flow.as_deref(), output)?;
+        let columns = match arguments.from_titles {
+            Some(_) => titles::choose(arguments, &table, output)?,
+            None => inputs::choose(arguments, &table, fields, flow.as_deref(), output)?,
+        };
         (table, columns)
     };
     options.head = arguments.heads.read_head(&table, &arguments.out, &mut columns, output)?;
+    options.head.from_titles = arguments.from_titles.is_some();
     options.ensemble = arguments.heads.read_ensemble(&arguments.out, &mut columns)?;
     let (dataset, history) = if let Some(history) = history {
         let (dataset, report) = history.read(&columns, output)?;
@@ -209,8 +217,8 @@ fn read_examples(
         (dataset, Some(report))
     } else {
         let mut dataset = Dataset::from_table(&table, &columns)
-            .map_err(|faults| data::in_file(faults, &arguments.data))?;
-        dataset.sha256 = Some(inputs::content_hash(&arguments.data, &table, &arguments.table)?);
+            .map_err(|faults| data::in_file(faults, arguments.file()))?;
+        dataset.sha256 = Some(inputs::content_hash(arguments.file(), &table, &arguments.table)?);
         (dataset, None)
     };
     arguments.networks.apply(&mut options)?;

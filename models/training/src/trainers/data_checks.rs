@@ -31,7 +31,11 @@ pub fn check_data(dataset: &Dataset, options: &TrainOptions) -> Result<Vec<Strin
     let network = super::chosen_network(dataset, options);
     super::check(dataset, network, options)?;
     let mut notes = Vec::from_iter(find_constant_columns(dataset));
-    if network != Network::IsolationForest {
+    if options.head.from_titles {
+        notes.push(
+            "titles cannot show the accuracy: measure it on real texts with `verdict eval`".into(),
+        );
+    } else if network != Network::IsolationForest {
         notes.extend(check_rare_labels(dataset)?);
         let split = Split::new(dataset, options)?;
         notes.extend(check_split_labels(dataset, &split)?);

@@ -10,6 +10,7 @@ mod network;
 mod pooling;
 mod references;
 mod svm;
+pub(super) mod titles;
 
 use verdict_config::model::{ColumnKind, ModelManifest};
 use verdict_engines::encoder::TextEncoder;
@@ -41,6 +42,8 @@ pub struct HeadOptions {
     pub encoder: Option<TextEncoder>,
     /// Whether the encoder is trained too.
     pub fine_tune: bool,
+    /// Whether the rows are titles of the labels and no examples. One row a label is then enough.
+    pub from_titles: bool,
     /// Whether the nearest training rows vote. The model then contains their texts.
     pub neighbours: bool,
     /// Levels above the labels, in any order.
@@ -57,6 +60,7 @@ impl HeadOptions {
     pub(super) fn first_given(&self) -> Option<&'static str> {
         let given = [
             ("--fine-tune", self.fine_tune),
+            ("--from-titles", self.from_titles),
             ("--neighbours", self.neighbours),
             ("--level", !self.levels.is_empty()),
             ("--outlier-label", self.outlier_label.is_some()),

@@ -84,6 +84,7 @@ pub fn encoder() -> TextEncoder {
 fn options() -> TrainOptions {
     let head = HeadOptions {
         fine_tune: false,
+        from_titles: false,
         encoder: Some(encoder()),
         neighbours: true,
         levels: vec![Level { name: "sector".into(), grouping: Grouping::Prefix(1) }],
@@ -234,4 +235,32 @@ fn corrupted_folders_of_heads_never_panic() {
     let mut files = MODEL.to_files();
     files.remove("encoder/tokenizer.json");
     assert!(Model::from_files(&files).unwrap_err().to_string().contains("encoder/tokenizer.json"));
+}
+
+#[test]
+fn one_title_for_each_code_gives_a_model_that_reads_long_texts() {
+    let columns = DatasetOptions {
+        label: Some("code".into()),
+        text: vec!["title".into()],
+        ..DatasetOptions::default()
+    };
+    let read = |rows: &str| Dataset::from_csv(format!("code,title\n{rows}").as_bytes(), &columns);
+    let titles = read("11,bread bakery\n12,casino games\n21,card payment\n").unwrap();
+    let texts = read("11,the bread bakery\n12,casino games now\n21,quick card payment\n").unwrap();
+    for levels in [Vec::new(), options().head.levels] {
+        let head = HeadOptions {
+            encoder: Some(encoder()),
+            from_titles: true,
+            levels,
+            ..HeadOptions::default()
+        };
+        let options = TrainOptions { head, ..TrainOptions::default() };
+        verdict_training::check_data(&titles, &options).unwrap();
+        let trained = train_with(&titles, &options, &mut MemoryHost::default()).unwrap().model;
+        let model = Model::from_files(&trained.to_files()).unwrap();
+        assert_eq!(model.outputs(&texts.rows).unwrap(), trained.outputs(&texts.rows).unwrap());
+        assert!(model.evaluate(&texts).unwrap().metrics().contains(&("accuracy", 1.0)));
+        let page = "bread ".repeat(2 * encoder().settings.max_tokens);
+        assert!(!model.encoder().unwrap().tokenize(&page, None).unwrap().is_cut());
+    }
 }

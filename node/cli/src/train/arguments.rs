@@ -1,6 +1,6 @@
 //! Arguments and help text of `train`. The modules of the networks add their own arguments.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -31,6 +31,7 @@ Examples:
       --network auto --minutes 5 --target-accuracy 0.99
   verdict train --data trades.csv --label code --text text --encoder ./minilm --neighbours \\
       --level division=2 --out ./model
+  verdict train --from-titles codes.csv --encoder ./minilm --out ./model
   verdict train --data clients.csv --label default --ensemble trees,tabular --out ./model
   verdict train --data clients.csv --label default --network trees --time opened --out ./model \\
       --catalogue ./catalogue --flow credit
@@ -44,11 +45,21 @@ Then open ./model/card.html, measure with `verdict eval`, and serve with `verdic
 pub struct TrainArgs {
     /// Table with a row for each example.
     #[arg(long, value_name = "FILE", help_heading = "Data and network")]
-    pub(super) data: PathBuf,
+    #[arg(required_unless_present = "from_titles")]
+    data: Option<PathBuf>,
+    /// Table of codes with their titles or phrases, in place of examples. One row for each code is enough.
+    #[arg(long, value_name = "FILE", requires = "encoder", help_heading = "Data and network")]
+    #[arg(conflicts_with_all = [
+        "data", "features", "network", "validation_share", "time", "no_refit", "calibration",
+        "target_accuracy", "epochs", "batch_size", "learning_rate", "schedule", "balanced",
+        "class_weight", "history", "outcomes", "teacher", "fine_tune", "outlier_label",
+        "in_scope_share", "ensemble",
+    ])]
+    pub(super) from_titles: Option<PathBuf>,
     #[command(flatten)]
     pub(super) table: crate::tables::TableArgs,
-    /// Column with the label. Only --outcomes and --network forest need none.
-    #[arg(long, value_name = "COLUMN", required_unless_present_any = ["network", "outcomes"])]
+    /// Column with the label. Only --outcomes, --from-titles and --network forest need none.
+    #[arg(long, value_name = "COLUMN", required_unless_present_any = ["network", "outcomes", "from_titles"])]
     #[arg(help_heading = "Data and network")]
     pub(super) label: Option<String>,
     /// Column with free text; can be repeated.
@@ -147,6 +158,11 @@ pub struct TrainArgs {
 }
 
 impl TrainArgs {
+    /// Returns the table of examples or titles. The parser requires one of them.
+    pub(super) fn file(&self) -> &Path {
+        self.data.as_deref().or(self.from_titles.as_deref()).unwrap_or(Path::new(""))
+    }
+
     /// Returns whether the command computes windows and features.
     pub(super) const fn is_history(&self) -> bool {
         self.history || self.past.outcomes.is_some()

@@ -149,6 +149,7 @@ impl HeadArgs {
         Ok(HeadOptions {
             encoder: encoder.transpose()?,
             fine_tune: self.fine_tune,
+            from_titles: false,
             neighbours: self.neighbours,
             levels,
             outlier_label: self.outlier_label.clone(),

@@ -68,7 +68,7 @@ impl TrainingHistory {
     ) -> Result<Self, Failure> {
         let folder = serving.compile(&arguments.model_name())?;
         let files = HistoryFileArgs {
-            data: Some(arguments.data.clone()),
+            data: Some(arguments.file().to_owned()),
             time: arguments.time.clone(),
             label: arguments.label.clone(),
             more: arguments.past.clone(),

@@ -55,7 +55,7 @@ pub(super) fn choose(
         .map(|message| Fault::new(Code::TrainingData, "", message))
         .collect();
     if !faults.is_empty() {
-        return Err(data::in_file(faults, &arguments.data));
+        return Err(data::in_file(faults, arguments.file()));
     }
     let takes_all = match options.features {
         FeatureSelection::All => true,

@@ -128,6 +128,7 @@ fn options_of_copy(model: &Model, seed: u64) -> Option<TrainOptions> {
         Network::from_name(&model.manifest().network).filter(|n| *n != Network::Layers)?;
     let head = HeadOptions {
         fine_tune: false,
+        from_titles: false,
         encoder: model.head().map(|head| head.encoder.clone()),
         neighbours: model.has_neighbours(),
         levels: model.levels().into_iter().map(|level| level.level).collect(),

@@ -20,7 +20,7 @@ const PROBES: usize = 32;
 /// Number of rows in one product for the covariance.
 const ROWS_AT_ONCE: usize = 512;
 
-fn dot(left: &[f32], right: &[f32]) -> f32 {
+pub fn dot(left: &[f32], right: &[f32]) -> f32 {
     left.iter().zip(right).map(|(left, right)| left * right).sum()
 }
 

@@ -31,7 +31,7 @@ pub fn select(
     let by_label = labelled.chunk_by(|left, right| left.1 == right.1);
     let mut turns: Vec<_> = by_label.flat_map(|rows| rows.iter().enumerate()).collect();
     turns.sort_unstable();
-    let votes = examples.options.head.neighbours;
+    let votes = examples.options.head.neighbours || examples.options.head.from_titles;
     if votes && turns.len() > NEIGHBOURS_MAX {
         host.note(format!(
             "the model keeps {NEIGHBOURS_MAX} of {} rows as neighbours",
