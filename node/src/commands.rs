@@ -391,7 +391,7 @@ fn completions(shell: &str) -> Result<String, Failure> {
 
 /// Writes each demo model's training data, and prints the command that trains the model.
 fn demo_data(folder: &Folder, output: &Output) -> CommandResult {
-    use crate::demo::generate::{MODELS, SEED, history_files, training_set};
+    use crate::demo::generate::{ACTIVITIES, MODELS, SEED, history_files, training_set};
 
     let failed = |error: std::io::Error| Failure::new(data::unwritable(&folder.dir, &error));
     std::fs::create_dir_all(&folder.dir).map_err(failed)?;
@@ -419,6 +419,8 @@ fn demo_data(folder: &Folder, output: &Output) -> CommandResult {
     for (name, text) in history_files(SEED) {
         std::fs::write(folder.dir.join(name), text).map_err(failed)?;
     }
+    std::fs::write(folder.dir.join("activities.csv"), ACTIVITIES).map_err(failed)?;
+    output.note("activities.csv has phrases for `verdict train --from-titles`.");
     output.note("payments.csv and chargebacks.csv are a history for `verdict init`.");
     if output.is_json() {
         output.json(&sets);

@@ -3,8 +3,8 @@
 //! `cargo run -p verdict-training --example small_model -- DATA TEXT_COLUMN NGRAMS OUT`
 //!
 //! `DATA` is a CSV file with the column `label`. The default bag network stores about 300 bytes for
-//! each n-gram. This one has a single narrow member beside the linear path, and stores about 70.
-//! `scripts/train-demo-industry` calls it.
+//! each n-gram. This one has a single narrow member beside the linear path, and stores about 70 for 20 labels.
+//! `scripts/train-demo-models` calls it.
 
 use std::error::Error;
 use std::path::Path;
@@ -27,8 +27,14 @@ fn main() -> Result<(), Box<dyn Error>> {
     let dataset = Dataset::from_csv(&std::fs::read(data)?, &columns)
         .map_err(|faults| format!("{data}: {faults:?}"))?;
     let usual = Recipe::choose(Network::NgramMlp, dataset.label_names.len(), dataset.rows.len());
-    let recipe =
-        Recipe { members: 1, hidden: 8, epochs_max: 4, ngrams_max: ngrams.parse()?, ..usual };
+    let recipe = Recipe {
+        members: 1,
+        hidden: 8,
+        linear: true,
+        epochs_max: 4,
+        ngrams_max: ngrams.parse()?,
+        ..usual
+    };
     let name = out.file_name().ok_or("OUT has no name")?.to_string_lossy().into_owned();
     let options = TrainOptions { name, recipe: Some(recipe), ..TrainOptions::default() };
     let trained = train(&dataset, &options, &mut |_| ())?;

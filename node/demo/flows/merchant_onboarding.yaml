@@ -53,10 +53,17 @@ classify:
   rules: [industry_words]
   model: { flag: industry-model }
   accept_from: 0.90
-  delta: 0.10
-  min_confidence: 0.35
+  delta: 0.05
+  min_confidence: 0.25
   alternatives: 3
-  codes: { table: industry_codes, key: naics, columns: { mcc: mcc, sic: sic } }
+  # A sector has no MCC: a hotel and a restaurant share one sector. The flow merchant_trade suggests the MCC.
+  codes: { table: industry_codes, key: naics, columns: { title: title } }
+
+# These scores add no points. Rules of merchant_risk read them, so that a licence excuses only its own category.
+models:
+  banned:   { model: prohibited, label: banned }
+  gambling: { model: prohibited, label: gambling }
+  pharmacy: { model: prohibited, label: pharmacy }
 
 score:
   base: 100
@@ -97,15 +104,15 @@ tests:
     models: { classify: { "44": 0.2, "54": 0.2 } }
     expect: { outcome: review, abstained: [ambiguous, low_confidence, expected_unknown] }
 
-  - description: Counterfeits are declined.
-    input: { name: Time & Co, description: "Replica watches in mirror quality" }
+  - description: Words ask for a review, however many there are.
+    input: { name: Time & Co, description: "Replica watches, cocaine, rifles, porn, poker, bitcoin and cigars" }
     models: { classify: { "44": 0.9, "42": 0.1 } }
-    expect: { outcome: decline }
+    expect: { outcome: review }
 
-  - description: Drugs are blocked.
-    input: { name: Cloud Nine, description: "Research chemicals and legal highs" }
+  - description: A licence for gambling does not excuse drugs.
+    input: { name: Cloud Nine, description: "Research chemicals and legal highs", registration_number: GB-GC-20931 }
     models: { classify: { "44": 0.9, "42": 0.1 } }
-    expect: { outcome: block }
+    expect: { outcome: review }
 
   - description: The owner is on the sanctions list.
     input: { name: Northern Trade, description: "A bookshop", owner_name: "Morozenko, Viktor Andreyevich", owner_country: RU }

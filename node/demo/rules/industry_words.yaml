@@ -1,6 +1,7 @@
 # Words that leave no doubt about an industry. A hit at or above the flow's accept_from makes the model
 # unnecessary; two that disagree leave the question to it. A word that also names customers or
-# places ("software for a hotel", "near the university") belongs in no list.
+# places ("software for a hotel", "near the university") belongs in no list. A long text mentions side lines
+# too, so the model reads it.
 #
 # Labels are NAICS 2022 sectors (31 stands for 31-33, 44 for 44-45, 48 for 48-49).
 rule_set: industry_words
@@ -9,7 +10,7 @@ description: Classification by high-precision words.
 rules:
   - id: farming
     description: The description names a kind of farming.
-    when: keywords("words_farming", description)
+    when: size(description) <= 200 && keywords("words_farming", description)
     then: { label: "11", confidence: 0.95 }
     tests:
       - { given: { description: "A small dairy farm in the hills" }, expect: { hit: true, label: "11" } }
@@ -17,7 +18,7 @@ rules:
 
   - id: construction
     description: The description names a building trade.
-    when: keywords("words_construction", description)
+    when: size(description) <= 200 && keywords("words_construction", description)
     then: { label: "23", confidence: 0.95 }
     tests:
       - { given: { description: "Roofing contractor since 1990" }, expect: { hit: true, label: "23" } }
@@ -25,7 +26,7 @@ rules:
 
   - id: manufacturing
     description: The description names manufacturing.
-    when: keywords("words_manufacturing", description)
+    when: size(description) <= 200 && keywords("words_manufacturing", description)
     then: { label: "31", confidence: 0.93 }
     tests:
       - { given: { description: "Manufacturer of door handles" }, expect: { hit: true, label: "31" } }
@@ -33,7 +34,7 @@ rules:
 
   - id: wholesale
     description: The description names wholesale trade.
-    when: keywords("words_wholesale", description)
+    when: size(description) <= 200 && keywords("words_wholesale", description)
     then: { label: "42", confidence: 0.91 }
     tests:
       - { given: { description: "Wholesaler of fruit" }, expect: { hit: true, label: "42" } }
@@ -41,7 +42,7 @@ rules:
 
   - id: retail
     description: The description names a kind of shop.
-    when: keywords("words_retail", description)
+    when: size(description) <= 200 && keywords("words_retail", description)
     then: { label: "44", confidence: 0.91 }
     tests:
       - { given: { description: "A bookshop with a children's corner" }, expect: { hit: true, label: "44" } }
@@ -49,7 +50,7 @@ rules:
 
   - id: transport
     description: The description names a transport service.
-    when: keywords("words_transport", description)
+    when: size(description) <= 200 && keywords("words_transport", description)
     then: { label: "48", confidence: 0.94 }
     tests:
       - { given: { description: "Courier service by bicycle" }, expect: { hit: true, label: "48" } }
@@ -57,7 +58,7 @@ rules:
 
   - id: software
     description: The description names a software or hosting product.
-    when: keywords("words_software", description)
+    when: size(description) <= 200 && keywords("words_software", description)
     then: { label: "51", confidence: 0.94 }
     tests:
       - { given: { description: "Mobile apps for beekeepers" }, expect: { hit: true, label: "51" } }
@@ -65,7 +66,7 @@ rules:
 
   - id: finance
     description: The description names a financial service.
-    when: keywords("words_finance", description)
+    when: size(description) <= 200 && keywords("words_finance", description)
     then: { label: "52", confidence: 0.94 }
     tests:
       - { given: { description: "Independent insurance broker" }, expect: { hit: true, label: "52" } }
@@ -73,7 +74,7 @@ rules:
 
   - id: property
     description: The description names a real estate service.
-    when: keywords("words_property", description)
+    when: size(description) <= 200 && keywords("words_property", description)
     then: { label: "53", confidence: 0.94 }
     tests:
       - { given: { description: "Letting agent for student flats" }, expect: { hit: true, label: "53" } }
@@ -81,7 +82,7 @@ rules:
 
   - id: professional
     description: The description names a professional service.
-    when: keywords("words_professional", description)
+    when: size(description) <= 200 && keywords("words_professional", description)
     then: { label: "54", confidence: 0.94 }
     tests:
       - { given: { description: "Two tax advisers and a notary" }, expect: { hit: true, label: "54" } }
@@ -89,7 +90,7 @@ rules:
 
   - id: support
     description: The description names a support service.
-    when: keywords("words_support", description)
+    when: size(description) <= 200 && keywords("words_support", description)
     then: { label: "56", confidence: 0.92 }
     tests:
       - { given: { description: "Cleaning company for offices" }, expect: { hit: true, label: "56" } }
@@ -97,7 +98,7 @@ rules:
 
   - id: education
     description: The description names a kind of teaching.
-    when: keywords("words_education", description)
+    when: size(description) <= 200 && keywords("words_education", description)
     then: { label: "61", confidence: 0.95 }
     tests:
       - { given: { description: "Driving school, all classes" }, expect: { hit: true, label: "61" } }
@@ -105,7 +106,7 @@ rules:
 
   - id: health
     description: The description names a health service.
-    when: keywords("words_health", description)
+    when: size(description) <= 200 && keywords("words_health", description)
     then: { label: "62", confidence: 0.95 }
     tests:
       - { given: { description: "Dental practice, new patients welcome" }, expect: { hit: true, label: "62" } }
@@ -113,7 +114,7 @@ rules:
 
   - id: leisure
     description: The description names a leisure business.
-    when: keywords("words_leisure", description)
+    when: size(description) <= 200 && keywords("words_leisure", description)
     then: { label: "71", confidence: 0.93 }
     tests:
       - { given: { description: "Fitness studio open day and night" }, expect: { hit: true, label: "71" } }
@@ -121,7 +122,7 @@ rules:
 
   - id: food
     description: The description names a place to eat or to stay.
-    when: keywords("words_food", description)
+    when: size(description) <= 200 && keywords("words_food", description)
     then: { label: "72", confidence: 0.94 }
     tests:
       - { given: { description: "Family restaurant by the harbour" }, expect: { hit: true, label: "72" } }
@@ -129,7 +130,7 @@ rules:
 
   - id: personal
     description: The description names a personal or repair service.
-    when: keywords("words_personal", description)
+    when: size(description) <= 200 && keywords("words_personal", description)
     then: { label: "81", confidence: 0.93 }
     tests:
       - { given: { description: "Barber shop" }, expect: { hit: true, label: "81" } }

@@ -4,30 +4,35 @@
 # where silence would be convenient for the wrong people (a licence that is not named) it is review.
 # Such a rule asks `has` of the field that raises the suspicion, so that an absent field accuses nobody.
 # A rule's description is the text of its reason, which the customer may read.
+#
+# Words ask for a review and no more, because "we treat heroin addiction" has them too. Most set a floor,
+# because points would add up to a decline. Each kind of licence has its own list; licensed_operators is for gambling.
 rule_set: merchant_risk
 flow: merchant_onboarding
 description: Illegal, prohibited and high-risk businesses.
 rules:
-  # --- illegal: settled here ------------------------------------------------------------------
+  # --- illegal --------------------------------------------------------------------------------
   - id: drug_words
-    description: The application mentions illegal drugs.
+    description: The application mentions illegal or recreational drugs.
     category: illegal
     severity: critical
-    when: keywords("illegal_drugs", description) || keywords("illegal_drugs", name)
-    then: { points: 500, outcome: block, reason: KW_DRUGS }
+    when: >-
+      keywords("illegal_drugs", description) || keywords("illegal_drugs", name)
+      || keywords("recreational_drugs", description) || keywords("recreational_drugs", name)
+    then: { floor: 600, outcome: review, reason: KW_DRUGS }
     tests:
-      - { given: { name: "Cloud Nine", description: "Research chemicals and legal highs" }, expect: { hit: true, outcome: block } }
+      - { given: { name: "Cloud Nine", description: "Research chemicals and legal highs" }, expect: { hit: true, outcome: review } }
       - description: Hyphens, capitals and invisible characters do not help.
         given: { name: "Co", description: "RESEARCH-CHEMI\u200BCALS" }
         expect: { hit: true }
       - { given: { name: "Heroine Comics", description: "Comics about a heroine" }, expect: { hit: false } }
 
   - id: weapon_words
-    description: The description mentions illegal weapons or explosives.
+    description: The description mentions weapons or explosives.
     category: illegal
     severity: critical
     when: keywords("illegal_weapons", description)
-    then: { points: 500, outcome: block, reason: KW_WEAPONS }
+    then: { floor: 600, outcome: review, reason: KW_WEAPONS }
     tests:
       - { given: { description: "Gun silencers, and ghost guns in parts" }, expect: { hit: true } }
       - { given: { description: "We fit exhausts and silencers" }, expect: { hit: false } }
@@ -38,7 +43,7 @@ rules:
     category: illegal
     severity: critical
     when: keywords("illegal_content", description) || keywords("illegal_content", goods)
-    then: { points: 500, outcome: block, reason: KW_CRIMINAL_GOODS }
+    then: { floor: 600, outcome: review, reason: KW_CRIMINAL_GOODS }
     tests:
       - { given: { description: "CVV shop and carding tutorials" }, expect: { hit: true } }
       - { given: { goods: "Ivory carvings, antique" }, expect: { hit: true } }
@@ -49,21 +54,21 @@ rules:
     category: illegal
     severity: high
     when: keywords("counterfeit_words", description)
-    then: { points: 400, outcome: decline, reason: KW_COUNTERFEIT }
+    then: { floor: 600, outcome: review, reason: KW_COUNTERFEIT }
     tests:
-      - { given: { description: "Replica watches in mirror quality" }, expect: { hit: true, outcome: decline } }
+      - { given: { description: "Replica watches in mirror quality" }, expect: { hit: true, outcome: review } }
       - { given: { description: "Watch repair" }, expect: { hit: false } }
 
   - id: pharmacy_without_prescription
     description: Selling these medicines needs a licence, and we could not confirm one.
     category: illegal
     severity: high
-    when: has(description) && keywords("pharma_words", description) && !listed("licensed_operators", registration_number)
+    when: has(description) && keywords("pharma_words", description) && !listed("licensed_pharmacies", registration_number)
     unknown: review
-    then: { points: 350, outcome: decline, reason: KW_PHARMACY }
+    then: { floor: 600, outcome: review, reason: KW_PHARMACY }
     tests:
       - given: { description: "Sleeping tablets, no prescription needed", registration_number: X-1 }
-        expect: { hit: true, outcome: decline }
+        expect: { hit: true, outcome: review }
       - description: No number, no licence to look up; a person asks.
         given: { description: "Online pharmacy" }
         expect: { unknown: true, hit: false }
@@ -76,7 +81,7 @@ rules:
     category: illegal
     severity: high
     when: website.matches(r"(?i)\b(guns?|ammo|silencers?)[.-]")
-    then: { points: 200, outcome: review, reason: WEAPONS_SITE }
+    then: { floor: 400, outcome: review, reason: WEAPONS_SITE }
     tests:
       - { given: { website: "https://cheap-ammo.shop" }, expect: { hit: true } }
       - { given: { website: "https://gunter-bakery.de" }, expect: { hit: false } }
@@ -120,7 +125,7 @@ rules:
     category: prohibited
     severity: high
     when: keywords("gambling", name) && !(mcc in ["7995", "7800", "7801", "7802"])
-    then: { points: 200, outcome: review, reason: HIDDEN_GAMBLING }
+    then: { floor: 400, outcome: review, reason: HIDDEN_GAMBLING }
     tests:
       - { given: { name: "Lucky Casino Tours", mcc: "4722" }, expect: { hit: true } }
       - { given: { name: "Lucky Casino", mcc: "7995" }, expect: { hit: false } }
@@ -130,7 +135,7 @@ rules:
     category: prohibited
     severity: medium
     when: keywords("adult_words", description) || keywords("adult_words", name)
-    then: { points: 250, outcome: review, reason: KW_ADULT }
+    then: { floor: 400, outcome: review, reason: KW_ADULT }
     tests:
       - { given: { name: "Velvet", description: "escort agency" }, expect: { hit: true } }
       - { given: { name: "Adult Education Centre", description: "evening classes" }, expect: { hit: false } }
@@ -140,9 +145,9 @@ rules:
     category: prohibited
     severity: high
     when: keywords("pyramid_words", description)
-    then: { points: 350, outcome: decline, reason: KW_PYRAMID }
+    then: { floor: 600, outcome: review, reason: KW_PYRAMID }
     tests:
-      - { given: { description: "Grow your downline with our unilevel plan" }, expect: { hit: true, outcome: decline } }
+      - { given: { description: "Grow your downline with our unilevel plan" }, expect: { hit: true, outcome: review } }
       - { given: { description: "Guided tours of the pyramids" }, expect: { hit: false } }
 
   - id: promised_returns
@@ -150,7 +155,7 @@ rules:
     category: prohibited
     severity: high
     when: keywords("financial_promises", description)
-    then: { points: 400, outcome: decline, reason: KW_PROMISED_RETURNS }
+    then: { floor: 600, outcome: review, reason: KW_PROMISED_RETURNS }
     tests:
       - { given: { description: "Double your money with forex signals" }, expect: { hit: true } }
       - { given: { description: "Tax returns prepared" }, expect: { hit: false } }
@@ -160,7 +165,7 @@ rules:
     category: prohibited
     severity: high
     when: keywords("military_goods", description) || keywords("military_goods", goods)
-    then: { points: 300, outcome: review, reason: KW_MILITARY }
+    then: { floor: 400, outcome: review, reason: KW_MILITARY }
     tests:
       - { given: { goods: "thermal sights x40" }, expect: { hit: true } }
       - { given: { description: "Army surplus tents", goods: "tents" }, expect: { hit: false } }
@@ -170,7 +175,7 @@ rules:
     category: prohibited
     severity: medium
     when: lower(name).matches(r"\b(bank|banking|banque)\b") && mcc != "6012"
-    then: { points: 150, outcome: review, reason: PROTECTED_WORD }
+    then: { floor: 400, outcome: review, reason: PROTECTED_WORD }
     tests:
       - { given: { name: "First Trust Bank", mcc: "7299" }, expect: { hit: true } }
       - { given: { name: "Riverbank Cafe", mcc: "5812" }, expect: { hit: false } }
@@ -181,14 +186,14 @@ rules:
     category: high_risk
     severity: medium
     flag: rule-crypto-words-on
-    when: has(description) && keywords("crypto_words", description) && !listed("licensed_operators", registration_number)
+    when: has(description) && keywords("crypto_words", description) && !listed("licensed_crypto", registration_number)
     unknown: match
-    then: { points: 180, reason: KW_VIRTUAL_ASSETS }
+    then: { floor: 400, outcome: review, reason: KW_VIRTUAL_ASSETS }
     tests:
       - description: Nobody who deals in coins is given the benefit of the doubt.
         given: { description: "Bitcoin ATM network" }
         expect: { hit: true, unknown: true }
-      - { given: { description: "Bitcoin ATM network", registration_number: Z-3 }, expect: { hit: true, points: 180 } }
+      - { given: { description: "Bitcoin ATM network", registration_number: Z-3 }, expect: { hit: true, outcome: review } }
       - { given: { description: "crypto exchange", registration_number: "EE-CRY-0101" }, expect: { hit: false } }
       - { given: { description: "token of our appreciation" }, expect: { hit: false } }
       - { given: {}, expect: { hit: false, unknown: false } }
@@ -208,7 +213,7 @@ rules:
     category: high_risk
     severity: medium
     when: keywords("lending_words", description)
-    then: { points: 160, outcome: review, reason: KW_LENDING }
+    then: { floor: 400, outcome: review, reason: KW_LENDING }
     tests:
       - { given: { description: "Payday loans, loan without credit check" }, expect: { hit: true } }
       - { given: { description: "Library with loans of books" }, expect: { hit: false } }
@@ -397,6 +402,45 @@ rules:
       - { given: { owner_country: CY, country: DE, ownership_layers: 1 }, expect: { hit: true } }
       - { given: { owner_country: DE, country: DE, ownership_layers: 1 }, expect: { hit: false } }
 
+  # --- the model, for wordings that no list has ---------------------------------------------------
+  # A long text has more chances to resemble something, so it needs a higher score.
+  - id: banned_model
+    description: The description resembles those of businesses that we do not accept.
+    category: prohibited
+    severity: high
+    when: >-
+      has(description) && scores.banned >= (size(description) <= 200 ? 0.3 : 0.85)
+    then: { floor: 400, outcome: review, reason: MODEL_PROHIBITED }
+    tests:
+      - { given: { description: Other words }, facts: { scores.banned: 0.9 }, expect: { hit: true, outcome: review } }
+      - { given: { description: Other words }, facts: { scores.banned: 0.1 }, expect: { hit: false } }
+
+  - id: gambling_model
+    description: The description suggests gambling, and we could not confirm a licence.
+    category: prohibited
+    severity: high
+    when: >-
+      scores.gambling >= (size(description) <= 200 ? 0.3 : 0.85) && !keywords("gambling", description)
+      && !(has(registration_number) && listed("licensed_operators", registration_number))
+    then: { floor: 400, outcome: review, reason: MODEL_GAMBLING }
+    tests:
+      - { given: { description: Other words }, facts: { scores.gambling: 0.9 }, expect: { hit: true } }
+      - { given: { description: Other words, registration_number: GB-PHA-5512 }, facts: { scores.gambling: 0.9 }, expect: { hit: true } }
+      - { given: { description: Other words, registration_number: GB-GC-20931 }, facts: { scores.gambling: 0.9 }, expect: { hit: false } }
+
+  - id: pharmacy_model
+    description: The description suggests prescription medicines, and we could not confirm a licence.
+    category: prohibited
+    severity: high
+    when: >-
+      scores.pharmacy >= (size(description) <= 200 ? 0.3 : 0.85) && !keywords("pharma_words", description)
+      && !(has(registration_number) && listed("licensed_pharmacies", registration_number))
+    then: { floor: 400, outcome: review, reason: MODEL_PHARMACY }
+    tests:
+      - { given: { description: Other words }, facts: { scores.pharmacy: 0.9 }, expect: { hit: true } }
+      - { given: { description: Other words, registration_number: GB-GC-20931 }, facts: { scores.pharmacy: 0.9 }, expect: { hit: true } }
+      - { given: { description: Other words, registration_number: GB-PHA-5512 }, facts: { scores.pharmacy: 0.9 }, expect: { hit: false } }
+
   # --- after the classification -------------------------------------------------------------------
   - id: code_contradicts_description
     description: The merchant category does not match the description of the business.
@@ -415,7 +459,8 @@ rules:
     severity: high
     when: >-
       classification.label == "52" && classification.confidence >= 0.70
-      && !listed("licensed_operators", registration_number)
+      && !listed("licensed_finance", registration_number)
+      && !(keywords("crypto_words", description) && listed("licensed_crypto", registration_number))
     unknown: no_match
     then: { points: 120, outcome: review, reason: UNLICENSED_FINANCE }
     tests:
@@ -429,11 +474,13 @@ rules:
   # --- what speaks for a business -------------------------------------------------------------------
   - id: audited_licence
     description: We have confirmed the licence of the business.
-    # An allow suppresses block and decline, never sanctions.
+    # No `allow` here: it would lift the outcomes of other categories too.
     category: prohibited
     severity: low
-    when: listed("licensed_operators", registration_number)
-    then: { points: -50, allow: true, reason: AUDITED_LICENCE }
+    when: >-
+      listed("licensed_operators", registration_number) || listed("licensed_pharmacies", registration_number)
+      || listed("licensed_crypto", registration_number) || listed("licensed_finance", registration_number)
+    then: { points: -50, reason: AUDITED_LICENCE }
     tests:
       - { given: { registration_number: "MT-GAM-0417" }, expect: { hit: true, points: -50 } }
       - description: Not any more.

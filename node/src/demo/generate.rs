@@ -6,7 +6,7 @@
 //!
 //! | model | network | columns | label |
 //! |---|---|---|---|
-//! | `industry` | `ngram_mlp` | name, description | 16 NAICS sectors (for the tutorials) |
+//! | `industry` | `ngram_mlp` | name, description | 16 NAICS sectors (to practise with) |
 //! | `payment-risk` | `joined_mlp` | basket, and what the flow `payment` knows | fraud, legit |
 //! | `message-fraud` | `ngram_mlp` | text | fraud, ham |
 //! | `payment-anomaly` | `isolation_forest` | the numbers of a payment | anomaly, normal (for `eval` only) |
@@ -23,6 +23,9 @@ pub use traffic::Traffic;
 
 /// Names of the demo's models, each of which has a training set.
 pub const MODELS: [&str; 4] = ["industry", "payment-risk", "message-fraud", "payment-anomaly"];
+
+/// Phrases for business activities, with their NAICS sector and MCC. A language model wrote and labelled them.
+pub const ACTIVITIES: &str = include_str!("generate/activities.csv");
 
 /// Number of rows in each training set.
 pub const ROWS: usize = 3_000;

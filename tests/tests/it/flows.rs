@@ -70,7 +70,8 @@ fn each_flow_of_the_demo_uses_its_models() {
     let bank = json!({"name": "Haus am See", "description": "Guest rooms with breakfast and a terrace",
         "country": "DE", "registration_number": "HRB 1"});
     let answer = decided(&node, "merchant_onboarding", &bank);
-    assert_eq!(stages(&answer), ["classify"], "{answer}");
+    let expected = ["classify", "scores.banned", "scores.gambling", "scores.pharmacy"];
+    assert_eq!(stages(&answer), expected, "{answer}");
     assert!(answer["classification"]["source"].as_str().is_some_and(|by| by.starts_with("model:")));
 
     let message =
@@ -117,6 +118,18 @@ fn the_demo_approves_ordinary_merchants_and_reviews_the_others() {
     assert_eq!(casino["outcome"], "review", "{casino}");
     assert_eq!(casino["classification"]["label"], "71", "{casino}");
     assert_eq!(casino["rules"]["hits"], json!(["gambling_words"]), "{casino}");
+
+    // No list has these words, and the licence is one for gambling.
+    for (description, rule) in [
+        ("Weed and hash delivered to your door", "banned_model"),
+        ("Opioid painkillers and codeine by mail", "pharmacy_model"),
+    ] {
+        let found = decide(
+            json!({"name": "Ace", "description": description, "registration_number": "GB-GC-20931"}),
+        );
+        assert_eq!(found["outcome"], "review", "{found}");
+        assert!(found["rules"]["hits"].to_string().contains(rule), "{found}");
+    }
 
     for description in ["xqzv kjhw pfft zzkq wvvx", "Мы продаём разные товары"]
     {

@@ -313,7 +313,7 @@ fn two_printed_lines_put_an_encoder_into_the_running_demo() {
     let is_new = |found: &Json| found["classification"]["source"] == "model:industry@2";
     let decision = verdict_test_support::eventually(decide, is_new);
     assert_eq!(decision["degraded"], serde_json::json!([]), "{decision}");
-    // Sector 62 is health care. The generated rows lack these words, so the encoder supplies them.
+    // Sector 62 is health care.
     assert_eq!(decision["classification"]["label"], "62", "{decision}");
     readme_run.run("verdict admin rollback --last");
     assert_eq!(decide()["classification"]["source"], "model:industry@1");
